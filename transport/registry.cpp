@@ -4,6 +4,7 @@
 
 namespace gossamer {
 
+TransportEntry auto_transport_entry() noexcept;
 TransportEntry inproc_entry() noexcept;
 TransportEntry tcp_entry() noexcept;
 TransportEntry ucx_entry() noexcept;
@@ -14,6 +15,7 @@ const std::array kTransports = {
     inproc_entry(),
     ucx_entry(),
     tcp_entry(),
+    auto_transport_entry(),
 };
 
 }  // namespace

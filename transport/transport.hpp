@@ -64,6 +64,7 @@ class Endpoint {
   virtual void halt() noexcept {}
 
   /// A descriptor to sleep on. After arm() has returned true it becomes readable when progress() has something to do.
+  /// It stays the same from the last connect() on.
   [[nodiscard]] virtual int event_fd() const noexcept = 0;
   /// To be called before sleeping on event_fd(). False when progress() has something to do already.
   virtual bool arm() = 0;

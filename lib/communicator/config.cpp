@@ -27,7 +27,7 @@ constexpr std::array kKeys = {
         "pushes by which a rank may be ahead of those whose messages it receives: goss_pull waits for them; an integer "
         "from 0, or none"},
     Key{"outer", "none", "optimiser whose steps are exchanges: none, slowmo, bmuf, nesterov, e.g. slowmo:beta=0.5"},
-    Key{"transport", "ucx", "ucx or tcp for processes, inproc for ranks that are threads of one process"},
+    Key{"transport", "auto", "auto, ucx or tcp for processes, inproc for ranks that are threads of one process"},
     Key{"timeout", "30", "seconds without an answer from a peer after which a call fails"},
     Key{"on_failure", "fail",
         "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "

@@ -9,7 +9,7 @@ trap 'rm -r "$folder"' EXIT
 unset ${!UCX_@}
 
 # What `gossamer info` tells of UCX within a host and between hosts.
-say() { "$@" "$gossamer" info | grep -A 1 'transport ucx:'; }
+say() { "$@" "$gossamer" info | sed -n '/^  ucx$/,/^  tcp$/p' | grep -A 1 'transport ucx:'; }
 
 # expect SETTING PATTERN COUNT: in ucx.conf or a variable, it leaves COUNT lines with PATTERN.
 expect() {
@@ -31,3 +31,19 @@ for setting in $(sed -n 's/.*settings: //p' <<<"$chosen"); do
   # A file with UCX's own default looks like none.
   [ "$key" = TCP_CONN_NB ] || expect "UCX_$key=4096" " $key=" 0
 done
+
+# between_hosts SETTING PATTERN: what the default transport makes of a setting, in ucx.conf or a variable.
+between_hosts() {
+  local said way
+  echo "$1" >"$folder/ucx.conf"
+  for way in "UCX_CONFIG_DIR=$folder" "$1"; do
+    said=$(env "$way" "$gossamer" info | sed -n '/^  auto$/,/other host/p' | sed '1,/same host/d')
+    grep -q -- "$2" <<<"$said" || { echo "$way, $1: '$2' is not in: $said" && exit 1; }
+  done
+}
+between_hosts UCX_TLS=self,tcp 'transport ucx:.* TLS self,tcp'
+between_hosts "UCX_NET_DEVICES=${device:-lo}" 'transport tcp:'
+export UCX_NET_DEVICES=${device:-lo}  # and no RDMA, if this machine has any
+between_hosts UCX_TCP_PORT_RANGE=28630-28639 'transport tcp: port 2863'
+between_hosts UCX_TCP_SNDBUF=2m 'of 2048 KiB for sending'
+between_hosts UCX_TCP_RCVBUF=300kb 'and 300 KiB for receiving'

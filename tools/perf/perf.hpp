@@ -26,7 +26,7 @@ struct PerfOptions {
   int warmup = 5;
   std::string codec = "identity";
   std::string topology;   ///< empty: the default
-  std::string transport;  ///< empty: ucx, or inproc under --inproc
+  std::string transport;  ///< empty: auto, or inproc under --inproc
   std::string config;     ///< further key=value words
   goss_dtype dtype = GOSS_FLOAT32;
   PerfOp op = PerfOp::sum;

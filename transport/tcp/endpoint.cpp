@@ -25,10 +25,6 @@ constexpr Batch kNear = {std::size_t{1} << 20, std::size_t{1} << 20};
 /// Of several each takes what fits into the first ten packets of a connection, so that a message goes out by all.
 constexpr Batch kFar = {14000, 14000};
 
-std::vector<std::string> devices_of(const EndpointContext& context) {
-  return context.interface.empty() ? context.devices : std::vector<std::string>{context.interface};
-}
-
 /// What a stream cannot send yet is left for others that can.
 void limit_unsent(const Stream& stream) {
   const int bytes = 32 << 10;
@@ -39,9 +35,9 @@ void limit_unsent(const Stream& stream) {
 
 TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
     : rank_(context.rank),
-      settings_(options),
+      settings_(options, context),
       events_(::epoll_create1(EPOLL_CLOEXEC)),
-      door_(context.rank, context.size, settings_.ports, devices_of(context)),
+      door_(context.rank, context.size, settings_.ports, settings_.devices),
       peers_(static_cast<std::size_t>(context.size)) {
   if (!events_.valid()) fail(Status::system, "transport tcp: no descriptor for events: ", errno_text(errno));
   for (const pollfd& each : door_.waits_for()) watch(each.fd, kReadable, kDoor);

@@ -6,13 +6,13 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
 #include <fstream>
 #include <optional>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "transport/site.hpp"
 
 namespace gossamer::tcp {
 namespace {
@@ -26,7 +26,7 @@ constexpr std::array kKeys = {
     Key{"congestion", "auto",
         "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 5 ms on, "
         "if the system offers it, else the system's"},
-    Key{"buffer_kib", "auto", "send and receive buffer of a connection, 64 to 1048576 KiB; auto: the system's choice"},
+    Key{"buffer_kib", "auto", "send and receive buffer of a connection, 64 to 1048576 KiB; auto: UCX_TCP_SNDBUF and UCX_TCP_RCVBUF if set, else the system's choice"},
     Key{"ports", "auto",
         "range for the port on which a rank listens, e.g. 30000-31000; auto: UCX_TCP_PORT_RANGE if "
         "set, else any free port"},
@@ -64,10 +64,9 @@ std::optional<PortRange> parse_ports(std::string_view text) {
   return PortRange{*from, *to};
 }
 
-PortRange ports_of(const Options& options) {
-  const char* const site = std::getenv("UCX_TCP_PORT_RANGE");
+PortRange ports_of(const Options& options, const std::string& site) {
   const bool own = options.given("ports") && options.text("ports") != "auto";
-  if (!own && site == nullptr) return {0, 0};
+  if (!own && site.empty()) return {0, 0};
   const std::optional<PortRange> range = parse_ports(own ? options.text("ports") : site);
   if (range) return *range;
   if (own) options.refuse("ports", "auto, or two ports from 1 to 65535, as in 30000-31000");
@@ -80,12 +79,18 @@ std::span<const Key> Settings::keys() noexcept {
   return kKeys;
 }
 
-Settings::Settings(const Options& options) : ports(ports_of(options)) {
+Settings::Settings(const Options& options, const EndpointContext& context) {
+  const Site site = Site::read(context.interface);
+  const std::string& device = site.device.empty() ? context.interface : site.device;
+  devices = device.empty() ? context.devices : std::vector{device};
+  ports = ports_of(options, site.ports);
+  send_buffer_bytes = site.send_buffer_bytes;
+  receive_buffer_bytes = site.receive_buffer_bytes;
   if (options.text("connections") != "auto") {
     connections = static_cast<std::size_t>(options.integer("connections", 1, kMostConnections));
   }
   if (options.text("buffer_kib") != "auto") {
-    buffer_bytes = static_cast<int>(options.integer("buffer_kib", 64, 1 << 20) * 1024 - 1);
+    send_buffer_bytes = receive_buffer_bytes = static_cast<int>(options.integer("buffer_kib", 64, 1 << 20) * 1024);
   }
   if (options.text("congestion") == "auto") return;
   congestion = options.text("congestion");
@@ -109,19 +114,18 @@ std::size_t Settings::connections_for(double round_trip_seconds, std::size_t pee
 std::string Settings::text() const {
   const std::string usual = congestion.empty() ? last_word_of("tcp_congestion_control") : congestion;
   const bool differs = congestion.empty() && usual != "bbr" && is_available("bbr");
-  const auto kib = [](const std::string& bytes) { return parse_number<std::int64_t>(bytes).value_or(0) / 1024; };
-  const std::string buffers = buffer_bytes > 0
-                                  ? sentence("of ", buffer_bytes / 1024, " KiB")
-                                  : sentence("of up to ", kib(last_word_of("tcp_wmem")), " KiB for sending and ",
-                                             kib(last_word_of("tcp_rmem")), " KiB for receiving");
-  return sentence("congestion control ", usual, differs ? ", for round trips from 5 ms on bbr" : "", "; buffers ",
-                  buffers);
+  const auto size = [](int bytes, const char* setting) {
+    if (bytes > 0) return sentence(bytes / 1024, " KiB");
+    return sentence("up to ", parse_number<std::int64_t>(last_word_of(setting)).value_or(0) / 1024, " KiB");
+  };
+  return sentence("congestion control ", usual, differs ? ", for round trips from 5 ms on bbr" : "", "; buffers of ",
+                  size(send_buffer_bytes, "tcp_wmem"), " for sending and ", size(receive_buffer_bytes, "tcp_rmem"),
+                  " for receiving");
 }
 
 void Settings::apply(const Fd& socket) const {
-  if (buffer_bytes > 0) {
-    setsockopt(socket.get(), SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
-    setsockopt(socket.get(), SOL_SOCKET, SO_RCVBUF, &buffer_bytes, sizeof buffer_bytes);
+  for (const auto& [option, bytes] : {std::pair(SO_SNDBUF, send_buffer_bytes), {SO_RCVBUF, receive_buffer_bytes}}) {
+    if (bytes > 0) setsockopt(socket.get(), SOL_SOCKET, option, &bytes, sizeof bytes);
   }
   if (!congestion.empty()) {
     set_congestion(socket, congestion);

@@ -3,9 +3,11 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "base/spec.hpp"
 #include "lib/membership/net/socket.hpp"
+#include "transport/transport.hpp"
 
 namespace gossamer::tcp {
 
@@ -14,13 +16,15 @@ using PortRange = std::pair<std::uint16_t, std::uint16_t>;  ///< from, to; 0, 0:
 /// The transport's keys. Zeros and empty texts: chosen for each connection, or left to the system.
 struct Settings {
   static std::span<const Key> keys() noexcept;
-  /// Throws `argument`. Reads UCX_TCP_PORT_RANGE.
-  explicit Settings(const Options& options);
+  /// Throws `argument`. What neither `options` nor `context` says is the Site's.
+  Settings(const Options& options, const EndpointContext& context);
 
   std::size_t connections = 0;  ///< to each peer
   std::string congestion;
-  int buffer_bytes = 0;
+  int send_buffer_bytes = 0;
+  int receive_buffer_bytes = 0;
   PortRange ports;
+  std::vector<std::string> devices;  ///< whose addresses the peers shall use; none: all of this host
 
   /// How many connections a peer gets whose round trip takes so long, when there are so many peers.
   [[nodiscard]] std::size_t connections_for(double round_trip_seconds, std::size_t peers) const noexcept;

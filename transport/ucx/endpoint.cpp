@@ -7,10 +7,10 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <clocale>
 #include <cstring>
 #include <utility>
 
+#include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
 
@@ -75,23 +75,6 @@ void settle(Transfer& transfer, Status status, std::size_t bytes) noexcept {
   transfer.handle = nullptr;
   transfer.state = Transfer::State::done;
 }
-
-/// Gives the calling thread the locale "C" while the object exists: UCX reads numbers in its settings, such as 0.5, by
-/// the locale, which may want a decimal comma.
-class DecimalPoints {
- public:
-  DecimalPoints() noexcept : classic_(newlocale(LC_ALL_MASK, "C", nullptr)), before_(uselocale(classic_)) {}
-  ~DecimalPoints() {
-    uselocale(before_);
-    freelocale(classic_);
-  }
-  DecimalPoints(const DecimalPoints&) = delete;
-  DecimalPoints& operator=(const DecimalPoints&) = delete;
-
- private:
-  locale_t classic_;
-  locale_t before_;
-};
 
 }  // namespace
 

@@ -1,0 +1,95 @@
+#include "transport/routed_endpoint.hpp"
+#include "transport/site.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr std::uint64_t kMagic = 0x6F747561'73736F67;  // "gossauto"
+
+std::unique_ptr<Endpoint> open_by_name(const std::string& name, const EndpointContext& context) {
+  const TransportEntry& entry = find_transport(name);
+  return entry.open(Options("transport " + name, {}, entry.keys), context);
+}
+
+/// Reaches a peer by UCX if the two share memory, or if both have a reason for UCX; else by tcp.
+class AutoEndpoint final : public RoutedEndpoint {
+ public:
+  explicit AutoEndpoint(const EndpointContext& context);
+
+  [[nodiscard]] std::vector<std::byte> address() const override;
+  void connect(int peer, Bytes address, bool same_host) override;
+  [[nodiscard]] std::string describe() const override;
+
+ private:
+  /// Stands before the addresses of UCX and of tcp.
+  struct Head {
+    std::uint64_t magic = 0;
+    std::uint32_t wants_ucx = 0;
+    std::uint32_t ucx_bytes = 0;
+  };
+  [[nodiscard]] bool wants_ucx() const noexcept { return !site_.reason_for_ucx.empty(); }
+
+  Site site_;
+  bool by_memory_;                 // to peers on this host
+  std::unique_ptr<Endpoint> ucx_;  // null if no peer can need it
+  std::unique_ptr<Endpoint> tcp_;  // the same
+};
+
+AutoEndpoint::AutoEndpoint(const EndpointContext& context)
+    : RoutedEndpoint(context.rank),
+      site_(Site::read(context.interface)),
+      by_memory_(context.shares_memory && !context.survives) {
+  if (wants_ucx() || (context.any_same_host && by_memory_)) {
+    EndpointContext own = context;
+    own.any_other_host &= wants_ucx();
+    ucx_ = open_by_name("ucx", own);
+  }
+  if (context.any_other_host || (context.any_same_host && !by_memory_)) {
+    EndpointContext own = context;
+    own.interface = site_.device;  // of several, some of which may be for RDMA
+    tcp_ = open_by_name("tcp", own);
+  }
+}
+
+std::vector<std::byte> AutoEndpoint::address() const {
+  const std::vector<std::byte> ucx = ucx_ ? ucx_->address() : std::vector<std::byte>();
+  const std::vector<std::byte> tcp = tcp_ ? tcp_->address() : std::vector<std::byte>();
+  std::vector<std::byte> bytes(sizeof(Head) + ucx.size() + tcp.size());
+  ByteWriter writer(bytes);
+  writer.put(Head{kMagic, wants_ucx() ? 1U : 0U, static_cast<std::uint32_t>(ucx.size())});
+  writer.put_bytes(ucx);
+  writer.put_bytes(tcp);
+  return bytes;
+}
+
+void AutoEndpoint::connect(int peer, Bytes address, bool same_host) {
+  ByteReader reader(address);
+  const Head head = address.size() >= sizeof(Head) ? reader.get<Head>() : Head();
+  if (head.magic != kMagic) {
+    fail(Status::argument, "transport auto: rank ", peer, " sent ", address.size(),
+         " bytes that are no address of it; all ranks must use the same transport");
+  }
+  const Bytes ucx = reader.take(head.ucx_bytes);
+  const bool by_ucx = (same_host && by_memory_) || (wants_ucx() && head.wants_ucx != 0);
+  Endpoint* const endpoint = by_ucx ? ucx_.get() : tcp_.get();
+  if (endpoint == nullptr) fail(Status::internal, "transport auto was not told of the host of rank ", peer);
+  endpoint->connect(peer, by_ucx ? ucx : reader.take(reader.remaining()), same_host);
+  route(peer, *endpoint);
+}
+
+std::string AutoEndpoint::describe() const {
+  const std::string choice = wants_ucx() ? "ucx, for " + site_.reason_for_ucx : "ucx for shared memory, else tcp";
+  return sentence("transport auto: ", choice, '\n', RoutedEndpoint::describe());
+}
+
+std::unique_ptr<Endpoint> open(const Options& /*options*/, const EndpointContext& context) {
+  return std::make_unique<AutoEndpoint>(context);
+}
+
+}  // namespace
+
+TransportEntry auto_transport_entry() noexcept {
+  return {"auto", "ucx for shared memory and RDMA, tcp for other networks", {}, open, false};
+}
+
+}  // namespace gossamer

@@ -1,0 +1,71 @@
+#include "transport/routed_endpoint.hpp"
+
+#include <sys/epoll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+namespace gossamer {
+
+RoutedEndpoint::RoutedEndpoint(int rank) : rank_(rank), events_(::epoll_create1(EPOLL_CLOEXEC)) {
+  if (events_ < 0) fail(Status::system, "no file descriptor for a transport's events: ", std::strerror(errno));
+}
+
+RoutedEndpoint::~RoutedEndpoint() {
+  ::close(events_);
+}
+
+void RoutedEndpoint::route(int peer, Endpoint& endpoint) {
+  const auto index = static_cast<std::size_t>(peer);
+  by_peer_.resize(std::max(by_peer_.size(), index + 1));
+  by_peer_[index] = &endpoint;
+  if (std::ranges::find(used_, &endpoint) != used_.end()) return;
+  used_.push_back(&endpoint);
+  if (used_.size() == 1) return;  // the kernel would tell events_ of every packet, in vain
+  for (const Endpoint* const each : used_) {
+    epoll_event event{};
+    event.events = EPOLLIN;
+    if (::epoll_ctl(events_, EPOLL_CTL_ADD, each->event_fd(), &event) != 0 && errno != EEXIST) {
+      fail(Status::system, "cannot watch several endpoints: ", std::strerror(errno));
+    }
+  }
+}
+
+Endpoint* RoutedEndpoint::find(int peer) const noexcept {
+  const auto index = static_cast<std::size_t>(peer);
+  return index < by_peer_.size() ? by_peer_[index] : nullptr;
+}
+
+Endpoint& RoutedEndpoint::endpoint_to(int peer) const {
+  Endpoint* const endpoint = find(peer);
+  if (endpoint == nullptr) fail(Status::internal, "rank ", rank_, " is not connected to rank ", peer);
+  return *endpoint;
+}
+
+bool RoutedEndpoint::progress() {
+  bool moved = false;
+  for (Endpoint* const endpoint : used_) moved |= endpoint->progress();
+  return moved;
+}
+
+void RoutedEndpoint::abandon(Transfer& transfer) noexcept {
+  if (Endpoint* const endpoint = find(transfer.peer)) endpoint->abandon(transfer);
+}
+
+void RoutedEndpoint::halt() noexcept {
+  for (Endpoint* const endpoint : used_) endpoint->halt();
+}
+
+bool RoutedEndpoint::arm() {
+  return std::ranges::all_of(used_, &Endpoint::arm);
+}
+
+std::string RoutedEndpoint::describe() const {
+  std::string text;
+  for (const Endpoint* const endpoint : used_) text += endpoint->describe();
+  return text;
+}
+
+}  // namespace gossamer

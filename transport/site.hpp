@@ -1,0 +1,21 @@
+#pragma once
+
+#include <string>
+
+namespace gossamer {
+
+/// What this host offers, and what its site or user has set for UCX, in UCX_* variables or a ucx.conf. All transports
+/// obey it. Empty texts and zeros: nothing is set.
+struct Site {
+  /// `interface`: see EndpointContext; it goes before UCX_NET_DEVICES. Takes about a millisecond.
+  static Site read(const std::string& interface);
+
+  std::string ports;             ///< UCX_TCP_PORT_RANGE
+  int send_buffer_bytes = 0;     ///< UCX_TCP_SNDBUF
+  int receive_buffer_bytes = 0;  ///< UCX_TCP_RCVBUF
+  std::string device;            ///< the first of the named network devices that carries IP
+  /// Why UCX can do more here than one TCP device: "RDMA port mlx5_0:1", "UCX_TLS=rc,sm", "devices eth0,eth1".
+  std::string reason_for_ucx;
+};
+
+}  // namespace gossamer

@@ -58,6 +58,11 @@ void RoutedEndpoint::halt() noexcept {
   for (Endpoint* const endpoint : used_) endpoint->halt();
 }
 
+Received RoutedEndpoint::received_from(int peer) const noexcept {
+  const Endpoint* const endpoint = find(peer);
+  return endpoint == nullptr ? Received() : endpoint->received_from(peer);
+}
+
 bool RoutedEndpoint::arm() {
   return std::ranges::all_of(used_, &Endpoint::arm);
 }

@@ -25,6 +25,7 @@ class RoutedEndpoint : public Endpoint {
   bool progress() final;
   void abandon(Transfer& transfer) noexcept final;
   void halt() noexcept final;
+  [[nodiscard]] Received received_from(int peer) const noexcept final;
   [[nodiscard]] int event_fd() const noexcept final { return used_.size() == 1 ? used_.front()->event_fd() : events_; }
   bool arm() final;
   [[nodiscard]] std::string describe() const override;

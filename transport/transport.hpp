@@ -32,6 +32,12 @@ struct Transfer {
   void* handle = nullptr;   ///< for the endpoint only
 };
 
+/// What has come from a peer so far.
+struct Received {
+  std::uint64_t bytes = 0;     ///< also of messages that are still arriving
+  std::uint64_t messages = 0;  ///< that have arrived whole
+};
+
 /// This rank's end of a transport. No function blocks; any thread may call, but only one at a time.
 ///
 /// Messages match by (sender, tag). The caller makes sure that no two senders use the same tag towards one receiver at
@@ -62,6 +68,9 @@ class Endpoint {
   /// and waits for no peer. Then only abandon(), describe() and the destructor are called. For endpoints that touch no
   /// buffer after abandon() there is nothing to do.
   virtual void halt() noexcept {}
+  /// Shows that a long message is on its way. Zeros for a rank that is not connected, and from endpoints that see whole
+  /// messages only.
+  [[nodiscard]] virtual Received received_from(int /*peer*/) const noexcept { return {}; }
 
   /// A descriptor to sleep on. After arm() has returned true it becomes readable when progress() has something to do.
   /// It stays the same from the last connect() on.

@@ -157,8 +157,9 @@ class Engine {
   void stop_driving();
   void progress_loop();
 
-  // failures.cpp: failed ranks, lost connections and timeouts
+  // failures.cpp: failed ranks and lost connections
   void check_peers(Clock::time_point now);
+  [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;
   void read_lifelines();
   void on_failure(const Failure& failure);
   [[nodiscard]] bool is_other_rank(int rank) const noexcept { return rank >= 0 && rank != options_.rank; }
@@ -167,8 +168,14 @@ class Engine {
   [[nodiscard]] bool in_doubt(const Transfer& transfer) const noexcept;
   void end_doubts(Clock::time_point now);
   void check_farewells(Clock::time_point now);
+
+  // timeouts.cpp: answers, and ranks that give none
+  [[nodiscard]] Clock::duration timeout() const noexcept;
   void on_answer(int peer, const Call& call);
-  void count_answers(Clock::time_point now) noexcept;
+  void look_for_long_messages(Clock::time_point now);
+  void count_answers(Clock::time_point now);
+  void report_progress(Clock::time_point begun, Clock::time_point now);
+  void count_progress(Clock::time_point begun, Clock::time_point now) noexcept;
   void check_timeouts(Clock::time_point now);
   void call_roll(const Wait* overdue, Clock::time_point now);
   [[nodiscard]] std::string longest_call() const;
@@ -210,6 +217,9 @@ class Engine {
   Clock::time_point last_check_{};          // of the peers
   std::vector<Clock::time_point> answers_;  // by rank: when the oldest call began that got a message since last_check_
   bool any_answer_ = false;
+  Clock::time_point last_look_{};       // for long messages
+  Clock::time_point reported_at_{};     // when some rank last reported the progress of a long call
+  Clock::time_point reported_begun_{};  // when that call began
   Clock::duration longer_spin_{};      // before the thread yields its core
   Clock::time_point crowded_until_{};  // until then yielding takes too long, and the thread sleeps instead
   Clock::duration crowded_for_{};      // from a long yield to crowded_until_; doubles each time

@@ -51,6 +51,7 @@ class Wait {
   const Call& call_;
   std::coroutine_handle<> waiter_;
   Clock::time_point since_;   // the beginning, or the last answer of the peer
+  Received received_;         // from the peer, when the engine last looked
   Wait* previous_ = nullptr;  // in the engine's list of all waits
   Wait* next_ = nullptr;
   Wait* next_ready_ = nullptr;  // in the engine's queue of waits to resume

@@ -82,6 +82,7 @@ class Schedule {
   void check(Clock::time_point now, bool silent) noexcept;
   /// To be called before the first part.
   void set_round_trip(Clock::duration to_neighbours) noexcept { round_trip_ = to_neighbours; }
+  [[nodiscard]] Clock::duration round_trip() const noexcept { return round_trip_; }
   /// Whether messages take so long that a call needs more parts under way than the processor does.
   [[nodiscard]] bool is_far() const noexcept;
 

@@ -14,7 +14,7 @@
 namespace gossamer::lifeline_wire {
 
 /// hello is the first frame of the rank that connects, welcome the reply.
-enum Kind : std::uint32_t { hello = 1, welcome = 2, news = 3, farewell = 4, answer = 5 };
+enum Kind : std::uint32_t { hello = 1, welcome = 2, news = 3, farewell = 4, answer = 5, progress = 6 };
 
 struct Hello {
   std::uint64_t token;  ///< of the rank that listens
@@ -27,6 +27,12 @@ struct Answer {
   std::uint32_t roll_call = 0;  ///< the number of the roll call
   std::int32_t rank = 0;
   std::string call;
+};
+
+/// Bytes of a long call still reach some rank.
+struct ProgressReport {
+  std::uint32_t number;            ///< one more than that of the last report of which this rank has heard
+  std::uint32_t age_milliseconds;  ///< of the call
 };
 
 constexpr std::size_t kLargestNews = 2 * sizeof(std::int32_t) + Lifelines::kLongestSentence;

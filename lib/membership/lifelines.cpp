@@ -67,6 +67,8 @@ void Lifelines::read_frames(Neighbour& neighbour) {
       neighbour.farewell = Clock::now();
     } else if (frame->kind == wire::answer) {
       take_answer(frame->payload, neighbour);
+    } else if (frame->kind == wire::progress) {
+      take_report(frame->payload, neighbour);
     } else {
       fail(Status::corrupt, "a message of kind ", frame->kind);
     }
@@ -83,6 +85,22 @@ void Lifelines::take_failure(const Failure& failure, const Neighbour& from) {
 void Lifelines::announce(const Failure& failure) {
   if (!reported_.insert(failure.rank).second) return;
   send_to_all(wire::news, wire::encode(failure), nullptr);
+}
+
+void Lifelines::report_progress(Clock::time_point begun) {
+  const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun);
+  const wire::ProgressReport report{++reports_, static_cast<std::uint32_t>(age.count())};
+  send_to_all(wire::progress, wire::bytes_of(report), nullptr);
+}
+
+/// Reports that ranks make at the same time have the same number: each rank passes on one of them.
+void Lifelines::take_report(Bytes payload, const Neighbour& from) {
+  const auto report = ByteReader(payload).get<wire::ProgressReport>();
+  if (report.number <= reports_) return;
+  reports_ = report.number;
+  const Clock::time_point begun = Clock::now() - std::chrono::milliseconds(report.age_milliseconds);
+  progress_ = std::min(progress_.value_or(begun), begun);
+  send_to_all(wire::progress, payload, &from);
 }
 
 void Lifelines::call_roll() {

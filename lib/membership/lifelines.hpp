@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -62,6 +63,11 @@ class Lifelines {
   /// Readable when poll() has something to do.
   [[nodiscard]] int wait_fd() const noexcept { return epoll_.get(); }
 
+  /// Tells all ranks that this one still receives bytes for a call that has `begun` long ago.
+  void report_progress(Clock::time_point begun);
+  /// When the oldest call began whose progress other ranks have reported since the last time, as far as poll() has read.
+  std::optional<Clock::time_point> take_progress() noexcept { return std::exchange(progress_, std::nullopt); }
+
   /// Begins a new roll call: all ranks forget the answers to the last one. The first roll call needs no call_roll().
   void call_roll();
   /// Tells all ranks which call this rank is in, whereupon those that are in a call answer, too. Does nothing if this
@@ -107,6 +113,7 @@ class Lifelines {
   void read_frames(Neighbour& neighbour);
   void take_failure(const Failure& failure, const Neighbour& from);
   void take_answer(Bytes payload, const Neighbour& from);
+  void take_report(Bytes payload, const Neighbour& from);
   void send(Neighbour& neighbour, std::uint32_t kind, Bytes payload);
   void send_to_all(std::uint32_t kind, Bytes payload, const Neighbour* except);
   void watch(Neighbour& neighbour);
@@ -122,6 +129,8 @@ class Lifelines {
   std::deque<Failure> news_;           // not yet returned by poll()
   std::uint32_t roll_calls_ = 0;       // begun so far, by any rank
   Roll roll_;
+  std::uint32_t reports_ = 0;  // of progress, by any rank
+  std::optional<Clock::time_point> progress_;
 };
 
 }  // namespace gossamer

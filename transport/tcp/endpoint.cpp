@@ -140,8 +140,13 @@ void TcpEndpoint::abandon(Transfer& transfer) noexcept {
   transfer.handle = nullptr;
   if (!operation->is_send) return peer.in.abandon(*static_cast<Receive*>(operation));
   if (peer.out.abandon(*static_cast<Send*>(operation))) return;
-  for (const auto& stream : peer.streams) stream->close();
+  for (const auto& stream : peer.streams) close(*stream);
   peer.broken = any_broken_ = true;
+}
+
+Received TcpEndpoint::received_from(int peer) const noexcept {
+  const auto index = static_cast<std::size_t>(peer);
+  return index < peers_.size() && peers_[index] != nullptr ? peers_[index]->in.received() : Received();
 }
 
 bool TcpEndpoint::progress() {
@@ -180,18 +185,24 @@ bool TcpEndpoint::read(Peer& peer, Stream& stream) {
   bool moved = false;
   try {
     moved = stream.read(peer.in);
-    if (stream.has_ended()) {
-      // What has come by the others was sent before.
-      for (const auto& other : peer.streams) {
-        while (other->read(peer.in)) moved = true;
-      }
-      peer.broken = any_broken_ = true;
-    }
+    if (stream.has_ended()) moved |= end(peer, stream);
   } catch (const std::exception&) {  // no memory, or bytes that no rank sends
     peer.broken = any_broken_ = true;
   }
   if (peer.in.is_full()) watch(peer);
   return moved;
+}
+
+/// A peer that leaves closes all its streams, and the end of one may overtake the last messages on the others. A stream
+/// that breaks may be the only one to do so, and has lost bytes.
+bool TcpEndpoint::end(Peer& peer, Stream& stream) {
+  ::epoll_ctl(events_.get(), EPOLL_CTL_DEL, stream.fd(), nullptr);
+  if (!stream.is_broken() && !std::ranges::all_of(peer.streams, &Stream::has_ended)) return false;
+  for (const auto& other : peer.streams) {
+    while (other->read(peer.in)) continue;
+  }
+  peer.broken = any_broken_ = true;
+  return true;
 }
 
 /// Lets the streams take segments in turn, until nothing is left or the system takes no more.
@@ -216,7 +227,7 @@ void TcpEndpoint::watch(Peer& peer) {
   for (std::size_t i = 0; i < peer.streams.size(); ++i) {
     Stream& stream = *peer.streams[i];
     const std::uint32_t wanted = reading | (stream.is_blocked() ? kWritable : 0);
-    if (stream.watched_for == wanted) continue;
+    if (stream.watched_for == wanted || stream.has_ended()) continue;
     watch(stream.fd(), wanted, static_cast<std::uint64_t>(peer.rank) << 32 | i);
     stream.watched_for = wanted;
   }
@@ -231,13 +242,19 @@ void TcpEndpoint::watch(int fd, std::uint32_t events, std::uint64_t key) {
   }
 }
 
+/// epoll would go on reporting a socket of which a forked child has a copy.
+void TcpEndpoint::close(Stream& stream) noexcept {
+  ::epoll_ctl(events_.get(), EPOLL_CTL_DEL, stream.fd(), nullptr);
+  stream.close();
+}
+
 void TcpEndpoint::fail_broken() noexcept {
   const std::lock_guard lock(description_mutex_);
   any_broken_ = false;
   for (const auto& peer : peers_) {
     if (peer == nullptr || !peer->broken || peer->failed) continue;
     peer->failed = true;
-    for (const auto& stream : peer->streams) stream->close();
+    for (const auto& stream : peer->streams) close(*stream);
     peer->out.fail_all(Status::peer);
     peer->in.fail_all(Status::peer);
   }
@@ -253,7 +270,7 @@ void TcpEndpoint::halt() noexcept {
   halted_ = true;
   for (const auto& peer : peers_) {
     if (peer == nullptr) continue;
-    for (const auto& stream : peer->streams) stream->close();
+    for (const auto& stream : peer->streams) close(*stream);
   }
 }
 

@@ -28,6 +28,7 @@ class TcpEndpoint final : public Endpoint {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override;
+  [[nodiscard]] Received received_from(int peer) const noexcept override;
   [[nodiscard]] int event_fd() const noexcept override { return events_.get(); }
   bool arm() override { return !any_broken_; }
   [[nodiscard]] std::string describe() const override;
@@ -54,9 +55,11 @@ class TcpEndpoint final : public Endpoint {
   void add_stream(Arrival arrival);
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
+  bool end(Peer& peer, Stream& stream);
   bool flush(Peer& peer);
   void watch(Peer& peer);
   void watch(int fd, std::uint32_t events, std::uint64_t key);
+  void close(Stream& stream) noexcept;
   void fail_broken() noexcept;
   [[nodiscard]] bool has_unsent() const noexcept;
 

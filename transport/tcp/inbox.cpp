@@ -63,6 +63,7 @@ void Inbox::arrived(Message& message, std::size_t length) noexcept {
   message.arrived += length;
   if (message.arrived < message.size) return;
   message.complete = true;
+  ++received_.messages;
   std::erase(arriving_, &message);
   if (message.receive != nullptr) {
     finish(*message.receive, Status::ok, message.size);

@@ -19,6 +19,9 @@ class Inbox {
   /// for a head that no rank sends.
   Message& begin_segment(const Head& head);
   void arrived(Message& message, std::size_t length) noexcept;
+  /// Bytes of a segment have come.
+  void count(std::size_t bytes) noexcept { received_.bytes += bytes; }
+  [[nodiscard]] const Received& received() const noexcept { return received_; }
   /// Whether so many bytes wait for their receives that the peer should wait, too. Never while a receive is pending:
   /// its message may be behind the others.
   [[nodiscard]] bool is_full() const noexcept { return waiting_bytes_ > kMostWaiting && pending_ == 0; }
@@ -55,6 +58,7 @@ class Inbox {
   std::deque<bool> matched_beyond_;
   std::size_t pending_ = 0;
   std::size_t waiting_bytes_ = 0;
+  Received received_;
 };
 
 }  // namespace gossamer::tcp

@@ -30,6 +30,7 @@ bool Stream::read(Inbox& inbox) {
   } while (got < 0 && errno == EINTR);
   if (got <= 0) {
     ended_ = got == 0 || (errno != EAGAIN && errno != EWOULDBLOCK);
+    broken_ = ended_ && (got < 0 || head_bytes_ > 0);
     return false;
   }
   const auto bytes = static_cast<std::size_t>(got);
@@ -62,6 +63,7 @@ void Stream::absorb(Inbox& inbox, Bytes bytes) {
 }
 
 void Stream::arrive(Inbox& inbox, std::size_t bytes) noexcept {
+  inbox.count(bytes);
   segment_read_ += bytes;
   if (segment_read_ < head_.length) return;
   Message& message = *std::exchange(message_, nullptr);

@@ -38,6 +38,8 @@ class Stream {
   void unblock() noexcept { blocked_ = false; }
   /// The other side has closed the connection, or it is broken.
   [[nodiscard]] bool has_ended() const noexcept { return ended_; }
+  /// It has ended by an error, or in the middle of a segment.
+  [[nodiscard]] bool is_broken() const noexcept { return broken_; }
   void close() noexcept { socket_.reset(); }
 
   std::uint32_t watched_for = kUnwatched;  ///< the events that the endpoint's epoll reports
@@ -53,6 +55,7 @@ class Stream {
 
   Fd socket_;
   bool ended_ = false;
+  bool broken_ = false;
 
   // The segment that is being read.
   Head head_{};

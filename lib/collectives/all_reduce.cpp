@@ -13,8 +13,7 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
       element_bytes(size_of(shape.dtype)),
       kind(reducer_kind(codec, options.gathered)) {
   const bool lossy = kind != ReducerKind::in_place;
-  std::size_t ranks = 1;
-  for (const RankDimension& dimension : dimensions) ranks *= dimension.size;
+  const std::size_t ranks = ranks_of(dimensions);
   framed = dimensions.size() > 1 && lossy;
   const std::size_t kept = dimensions.empty() ? 1 : dimensions.front().chunks_per_digit;
   const std::size_t message_chunks = !lossy || framed ? kept : 1;

@@ -17,4 +17,26 @@ std::vector<RankDimension> dimensions_of(const Topology& topology, int rank) {
   return dimensions;
 }
 
+std::vector<int> owners_of(const Topology& topology) {
+  std::vector<int> owners(static_cast<std::size_t>(topology.size()));
+  for (int rank = 0; rank < topology.size(); ++rank) {
+    std::size_t chunk = 0;
+    for (const Dimension& each : topology.dimensions()) chunk = chunk * each.size + topology.digit(rank, each);
+    owners[chunk] = rank;
+  }
+  return owners;
+}
+
+std::size_t ranks_of(const std::vector<RankDimension>& dimensions) noexcept {
+  std::size_t ranks = 1;
+  for (const RankDimension& each : dimensions) ranks *= each.size;
+  return ranks;
+}
+
+std::size_t steps_of(const std::vector<RankDimension>& dimensions) noexcept {
+  std::size_t steps = 0;
+  for (const RankDimension& each : dimensions) steps += 2 * (each.direct ? 1 : each.size - 1);
+  return steps;
+}
+
 }  // namespace gossamer

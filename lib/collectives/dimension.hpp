@@ -20,5 +20,11 @@ struct RankDimension : Dimension {
 
 /// The dimensions of `topology` as `rank` sees them, in the order in which an all-reduce uses them.
 std::vector<RankDimension> dimensions_of(const Topology& topology, int rank);
+/// All ranks of `topology`, in the order of the chunks that they own, which is that of their records.
+std::vector<int> owners_of(const Topology& topology);
+/// How many ranks the dimensions join.
+std::size_t ranks_of(const std::vector<RankDimension>& dimensions) noexcept;
+/// How many messages of an all-reduce wait for each other.
+std::size_t steps_of(const std::vector<RankDimension>& dimensions) noexcept;
 
 }  // namespace gossamer

@@ -24,7 +24,7 @@ struct GatherHop {
   std::uint64_t sent_tag;
 };
 
-constexpr std::size_t kHopsAtOnce = 4;  // of a direct dimension; a ring has two, one each way
+constexpr std::size_t kHopsAtOnce = 7;  // of a direct dimension; a ring has two, one each way
 
 struct GatherHops {
   std::array<GatherHop, kHopsAtOnce> all;

@@ -23,10 +23,10 @@ Pipeline::Pipeline(Engine& engine, const AllReducePlan& plan, std::unique_ptr<Re
     : plan_(plan),
       own_slots_(std::move(own_slots)),
       reducer_(std::move(reducer)),
+      steps_(steps_of(plan.dimensions)),
       part_(engine),
       receives_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)},
       sends_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)} {
-  for (const RankDimension& each : plan.dimensions) steps_ += 2 * (each.direct ? 1 : each.size - 1);
   for (std::size_t i = 0; i < plan.receive_buffers; ++i) incoming_.push_back(slots.take(plan.message_bytes));
   if (!in_place()) {
     for (MutableBytes& slot : outgoing_) slot = slots.take(plan.message_bytes);

@@ -101,7 +101,7 @@ class Pipeline {
   Call* call_ = nullptr;    // the call under way
   std::uint32_t slab_ = 0;  // the one under way, as its tags call it
   Operands operands_;
-  std::size_t steps_ = 0;  // messages of a slab that wait for each other
+  std::size_t steps_;  // messages of a slab that wait for each other
 
   Schedule::Part part_;
   std::array<Flight, 2> receives_;

@@ -20,6 +20,13 @@ void Communicator::measure_codecs(Bootstrap& bootstrap, const Links& links) {
     costs = costs_of_links(sum_graph_of_hosts(*topology_, leaders, links), links.among(leaders));
     sharing = static_cast<double>(host.sharing);
   }
+  if (shortcuts_.most_payload_bytes() > 0) {
+    const std::vector<RankDimension>& usual = host_ ? host_->group().between : dimensions_;
+    costs.shortcut_bytes = sharing * static_cast<double>(shortcuts_.most_payload_bytes());
+    costs.shortcut_latency_seconds = costs.latency_seconds *
+                                     static_cast<double>(steps_of(shortcuts_.for_sum(usual, 0))) /
+                                     static_cast<double>(steps_of(usual));
+  }
   const double ranks_per_core = std::max(1.0, static_cast<double>(ranks_on_cores_) / static_cast<double>(cores_.count));
   using Work = decltype(costs.work_seconds);
   for (const Work& theirs : all_or_none<Work>(bootstrap, [&](Work& mine) {

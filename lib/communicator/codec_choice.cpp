@@ -46,8 +46,9 @@ PredictedSeconds predicted_seconds(const CodecCosts& costs, DType type, std::siz
   PredictedSeconds seconds{};
   for (std::size_t i = 0; i < kCandidates.size(); ++i) {
     const double bytes = kCandidates[i].bytes > 0 ? kCandidates[i].bytes : static_cast<double>(size_of(type));
-    seconds[i] =
-        costs.latency_seconds + static_cast<double>(count) * (bytes * costs.seconds_per_byte + costs.work_seconds[i]);
+    const bool is_small = count > 0 && static_cast<double>(count) * bytes <= costs.shortcut_bytes;
+    seconds[i] = (is_small ? costs.shortcut_latency_seconds : costs.latency_seconds) +
+                 static_cast<double>(count) * (bytes * costs.seconds_per_byte + costs.work_seconds[i]);
   }
   return seconds;
 }

@@ -30,6 +30,8 @@ struct CodecCosts {
   double latency_seconds = 0;                                ///< of the steps of an all-reduce
   double seconds_per_byte = 0;                               ///< of the links, for each byte of the tensor's payload
   std::array<double, kCandidates.size()> work_seconds = {};  ///< of the processor, for each element, by candidate
+  double shortcut_bytes = 0;                                 ///< payloads of up to so many bytes take Shortcuts,
+  double shortcut_latency_seconds = 0;                       ///< whose steps take so long
 
   /// "identity 0.31, bf16 1.4, int8 2.4 ns for each element"
   [[nodiscard]] std::string work_text() const;

@@ -51,6 +51,7 @@ std::string Communicator::describe() const {
   if (codec_costs_) text += "\ncodecs: " + codec_costs_->work_text();
   if (!topology_->reason().empty()) text += "\nchosen: " + topology_->reason();
   if (host_) text += "\nall-reduces: " + host_->group().describe();
+  if (const std::string shortcuts = shortcuts_.describe(); !shortcuts.empty()) text += "\nshortcuts: " + shortcuts;
   if (host_mixing_) {
     text += sentence("\ngossip: the ", host_->group().ranks.size, " ranks of a host take their mean, then ",
                      host_->group().hosts, " hosts mix, spectral gap ", host_mixing_->spectral_gap());

@@ -166,6 +166,7 @@ class Communicator {
   void make_topology(Bootstrap& bootstrap, const Links* links);
   Links choose_topology(Bootstrap& bootstrap);
   [[nodiscard]] std::vector<int> neighbours() const;
+  [[nodiscard]] std::vector<int> shortcut_members() const;
   void connect(Bootstrap& bootstrap, Reception reception);
   void start_engine(const std::vector<int>& neighbours);
   void connect_gpus(Bootstrap& bootstrap);
@@ -215,7 +216,7 @@ class Communicator {
   template <typename Record>
   void gather(Call& call, std::vector<Record>& records) {
     try {
-      engine_->run(call, gather_records(call, dimensions_, Phase::agree,
+      engine_->run(call, gather_records(call, shortcuts_.for_records(dimensions_), Phase::agree,
                                         {std::as_writable_bytes(std::span(records)), sizeof(Record)}));
       call.all_joined();
     } catch (...) {
@@ -239,6 +240,7 @@ class Communicator {
   std::optional<CodecCosts> codec_costs_;
   std::unique_ptr<Topology> topology_;
   std::vector<RankDimension> dimensions_;
+  Shortcuts shortcuts_;
   std::unique_ptr<Lifelines> lifelines_;
   std::optional<ForkGuard> fork_guard_;
   std::unique_ptr<Trace> trace_;

@@ -19,12 +19,18 @@ struct Findings {
 
   std::array<std::array<char, kNameBytes>, 8> devices{};  ///< that lead to other hosts; the first few
   bool sees_files = true;                                 ///< of its neighbours on this host
+  bool has_shortcuts = true;                              ///< has reached all their possible peers, by these devices
+  Clock::duration round_trip{};                           ///< to its farthest neighbour
 };
 
 class Connector {
  public:
-  Connector(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::span<const int> neighbours)
-      : bootstrap_(bootstrap), config_(config), places_(places), neighbours_(neighbours) {}
+  Connector(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers)
+      : bootstrap_(bootstrap),
+        config_(config),
+        places_(places),
+        members_(peers.members),
+        neighbours_(peers.neighbours.begin(), peers.neighbours.end()) {}
 
   Connections connect(Reception reception);
 
@@ -33,6 +39,8 @@ class Connector {
   std::vector<std::byte> tell(const Findings& findings);
   Findings explore(const std::vector<Card>& cards);
   void learn(const std::vector<Findings>& all);
+  void add_shortcuts(const std::vector<Findings>& all);
+  [[nodiscard]] std::vector<int> without_neighbours(std::vector<int> ranks) const;
   void connect_endpoints();
   std::unique_ptr<Endpoint> open_endpoints();
 
@@ -43,7 +51,8 @@ class Connector {
   Bootstrap& bootstrap_;
   const Config& config_;
   std::span<const Place> places_;
-  std::span<const int> neighbours_;
+  std::span<const int> members_;
+  std::vector<int> neighbours_;  // with the peers of shortcuts, once the ranks know that they have them
   Connections made_;
   std::vector<std::vector<std::byte>> addresses_;  // of the ranks' endpoints, once all have told them
   bool several_networks_ = false;                  // some hosts have several that lead to other hosts
@@ -75,6 +84,7 @@ void Connector::connect_lifelines(Reception reception) {
     addresses_.emplace_back(blob.begin() + sizeof(Findings), blob.end());
   }
   learn(all);
+  add_shortcuts(all);
   if (shares_no_host() && !several_networks_) return;
   made_.endpoint.reset();
   addresses_.clear();
@@ -108,9 +118,14 @@ Findings Connector::explore(const std::vector<Card>& cards) {
     addresses.emplace_back(cards[rank].lifeline.begin(), cards[rank].lifeline.end());
     same_host.push_back(is_near(static_cast<int>(rank)) ? 1 : 0);
   }
-  made_.lifelines->connect(neighbours_, addresses, same_host, kConnectingShare * config_.timeout_seconds);
+  const std::vector<int> spares = without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank()));
+  made_.lifelines->connect(neighbours_, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
 
-  Findings findings;
+  Findings findings{.round_trip = made_.lifelines->round_trip()};
+  const auto is_known = [&](const std::string& device) {
+    return device.empty() ||
+           std::ranges::any_of(findings.devices, [&](const auto& name) { return device == name.data(); });
+  };
   std::size_t found = 0;
   for (const int neighbour : neighbours_) {
     if (is_near(neighbour)) {
@@ -118,11 +133,31 @@ Findings Connector::explore(const std::vector<Card>& cards) {
       continue;
     }
     const std::string device = made_.lifelines->device_to(neighbour);
-    const auto is_known = [&](const auto& name) { return device == name.data(); };
-    if (device.empty() || found == findings.devices.size() || std::ranges::any_of(findings.devices, is_known)) continue;
+    if (found == findings.devices.size() || is_known(device)) continue;
     device.copy(findings.devices[found++].data(), Findings::kNameBytes - 1);
   }
+  // Another device may belong to a slow network for administration.
+  findings.has_shortcuts = std::ranges::all_of(spares, [&](int spare) {
+    return made_.lifelines->has_reached(spare) && is_known(made_.lifelines->device_to(spare));
+  });
   return findings;
+}
+
+std::vector<int> Connector::without_neighbours(std::vector<int> ranks) const {
+  std::erase_if(ranks, [this](int rank) { return std::ranges::find(neighbours_, rank) != neighbours_.end(); });
+  return ranks;
+}
+
+void Connector::add_shortcuts(const std::vector<Findings>& all) {
+  made_.round_trip = std::ranges::max_element(all, {}, &Findings::round_trip)->round_trip;
+  if (const auto without = std::ranges::find(all, false, &Findings::has_shortcuts); without != all.end()) {
+    made_.without_shortcut = static_cast<int>(without - all.begin());
+  } else {
+    made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), made_.round_trip);
+  }
+  const std::vector<int> more = without_neighbours(made_.shortcuts.peers());
+  made_.lifelines->keep_spares(more);
+  neighbours_.insert(neighbours_.end(), more.begin(), more.end());
 }
 
 /// Ranks of a host use the same devices, also those without neighbours elsewhere: over two devices they might not reach
@@ -200,9 +235,9 @@ Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   return card;
 }
 
-Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places,
-                          std::span<const int> neighbours, Reception reception) {
-  return Connector(bootstrap, config, places, neighbours).connect(std::move(reception));
+Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
+                          Reception reception) {
+  return Connector(bootstrap, config, places, peers).connect(std::move(reception));
 }
 
 }  // namespace gossamer

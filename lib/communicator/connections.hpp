@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/open_file.hpp"
+#include "lib/collectives/shortcuts.hpp"
 #include "lib/communicator/config.hpp"
 #include "lib/membership/bootstrap.hpp"
 #include "lib/membership/lifelines.hpp"
@@ -20,7 +21,16 @@ namespace gossamer {
 struct Connections {
   std::unique_ptr<Lifelines> lifelines;  ///< null where ranks are threads of one process
   std::unique_ptr<Endpoint> endpoint;
-  EndpointContext context;  ///< with which the endpoint has been opened
+  EndpointContext context;       ///< with which the endpoint has been opened
+  Clock::duration round_trip{};  ///< the longest between neighbours, of any rank
+  Shortcuts shortcuts;
+  int without_shortcut = -1;  ///< a rank that has not reached a peer of its shortcuts, so that no rank has any
+};
+
+/// To whom a rank connects.
+struct Peers {
+  std::span<const int> neighbours;    ///< each of which names this rank, too
+  std::span<const int> members = {};  ///< between which Shortcuts are wanted, if the neighbours' network leads there
 };
 
 /// What a rank tells of itself before it connects.
@@ -43,11 +53,11 @@ struct Reception {
 /// the ranks that wait for it in the bootstrap run into the timeout.
 constexpr double kConnectingShare = 0.8;
 
-/// Connects this rank to `neighbours`, each of which names this rank, too. First by lifelines: they tell the transport
+/// Connects this rank to its peers. First by lifelines: they tell the transport
 /// over which network devices the ranks reach each other, and whether those of a host may share memory. Then by the
 /// configured transport, until a message has come from every neighbour. Collective and blocking. If it fails on one
 /// rank, all ranks throw. `reception`: without cards the ranks open and exchange them here.
-Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places,
-                          std::span<const int> neighbours, Reception reception = {});
+Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
+                          Reception reception = {});
 
 }  // namespace gossamer

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 #include <iterator>
+#include <set>
 
 #include "base/token.hpp"
 #include "lib/communicator/communicator.hpp"
@@ -59,8 +60,8 @@ std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, std::st
   const Config& config = comm->config_;
   const Links links = comm->choose_topology(bootstrap);
   comm->share_memory(bootstrap, links);
-  if (is_automatic(config.codec)) comm->measure_codecs(bootstrap, links);
   comm->connect(bootstrap, std::move(reception));
+  if (is_automatic(config.codec)) comm->measure_codecs(bootstrap, links);
   comm->connect_gpus(bootstrap);
   if (comm->host_) {
     const std::size_t slot = MemorySum::slot_bytes(comm->host_->group());
@@ -164,14 +165,31 @@ std::vector<int> Communicator::neighbours() const {
   return ranks;
 }
 
+/// The ranks between which small calls take Shortcuts: those that sum by messages, if each has a host of its own.
+std::vector<int> Communicator::shortcut_members() const {
+  if (!config_.shortcuts || (host_ && !host_->group().even())) return {};
+  std::set<std::uint64_t> hosts;
+  for (const Place& place : places_) hosts.insert(place.host);
+  std::vector<int> members = host_ ? host_->group().owners : owners_of(*topology_);
+  if (members.size() != hosts.size() || members.size() < 3) members.clear();
+  return members;
+}
+
 void Communicator::connect(Bootstrap& bootstrap, Reception reception) {
   const std::vector<int> neighbours = this->neighbours();
-  Connections connections = connect_ranks(bootstrap, config_, places_, neighbours, std::move(reception));
+  const std::vector<int> members = shortcut_members();
+  Connections connections = connect_ranks(bootstrap, config_, places_, {neighbours, members}, std::move(reception));
+  if (connections.without_shortcut == rank_) {
+    log_.warn(
+        "small calls follow the topology, since the network of this rank's neighbours does not lead to all other ",
+        "hosts; shortcuts=off spares the attempt");
+  }
+  shortcuts_ = std::move(connections.shortcuts);
   lifelines_ = std::move(connections.lifelines);
   endpoint_ = std::move(connections.endpoint);
   fork_guard_.emplace(lifelines_.get());
   start_engine(neighbours);
-  if (lifelines_) engine_->schedule().set_round_trip(lifelines_->round_trip());
+  engine_->schedule().set_round_trip(connections.round_trip);
   log_.debug("connected to ", neighbours.size(), " neighbours by ", config_.transport);
 }
 

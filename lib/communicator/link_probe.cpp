@@ -234,7 +234,7 @@ Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const 
   if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
   const std::vector<int> partners = partners_of(bootstrap.rank(), places, pairs);
   Probes probes;
-  const Connections connections = connect_ranks(bootstrap, config, places, partners);
+  const Connections connections = connect_ranks(bootstrap, config, places, {partners});
   all_or_none(bootstrap, [&] {
     const Engine::Options options{.rank = bootstrap.rank(),
                                   .timeout_seconds = config.timeout_seconds,

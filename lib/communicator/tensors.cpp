@@ -152,6 +152,7 @@ World Communicator::world() const noexcept {
   return {.engine = *engine_,
           .topology = *topology_,
           .dimensions = dimensions_,
+          .shortcuts = shortcuts_,
           .rank = rank_,
           .size = size_,
           .seed = config_.seed,

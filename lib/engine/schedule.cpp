@@ -15,7 +15,6 @@ constexpr std::uint32_t kMostUnderWay = 4 << 20;
 constexpr std::uint32_t kLeastUnderWay = 1 << 20;
 constexpr std::uint32_t kMostFar = 64 << 20;
 constexpr auto kLongestPart = std::chrono::milliseconds(50);
-constexpr auto kFar = std::chrono::milliseconds(4);
 // Messages of lossy codecs have room for more than they mostly carry.
 constexpr std::uint32_t kLongestMessage = 256 << 10;
 constexpr auto kSilence = std::chrono::milliseconds(20);

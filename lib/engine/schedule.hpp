@@ -22,6 +22,8 @@ namespace gossamer {
 class Schedule {
  public:
   class Beginning;
+  /// Hosts with a longer round trip are far from each other.
+  static constexpr auto kFar = std::chrono::milliseconds(4);
 
   /// A part's messages that wait for each other.
   struct Messages {

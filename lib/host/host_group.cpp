@@ -91,7 +91,9 @@ HostGroup HostGroup::of(int rank, const Topology& topology, std::span<const Plac
   group.caches = caches_of(*own, places, sizes.cache);
   group.ranks_of = std::move(groups);
   if (place >= group.sharing) return group;
-  group.between = dimensions_of(sum_graph_of_hosts(topology, group.leaders(), links), static_cast<int>(group.host));
+  const Topology hosts = sum_graph_of_hosts(topology, group.leaders(), links);
+  for (const int host : owners_of(hosts)) group.owners.push_back(group.ranks_of[static_cast<std::size_t>(host)][place]);
+  group.between = dimensions_of(hosts, static_cast<int>(group.host));
   for (RankDimension& dimension : group.between) {
     for (int& peer : dimension.peers) peer = group.ranks_of[static_cast<std::size_t>(peer)][place];
   }

@@ -35,6 +35,7 @@ struct HostGroup {
   RankDimension ranks;                 ///< of this host
   std::size_t sharing = 1;             ///< ranks of each host that get a share: as many as the smallest host has
   std::vector<RankDimension> between;  ///< the hosts' graph; empty on one host, and for a rank without a share
+  std::vector<int> owners;             ///< all ranks of that graph, see owners_of()
   std::size_t hosts = 1;
   std::size_t largest = 1;                   ///< ranks on the host that has most
   std::size_t host = 0;                      ///< number of this rank's

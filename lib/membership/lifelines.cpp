@@ -149,9 +149,17 @@ void Lifelines::close(Neighbour& neighbour) {
   neighbour.stream.disconnect();
 }
 
+const Lifelines::Neighbour* Lifelines::find(int rank) const noexcept {
+  for (const std::vector<Neighbour>* const list : {&neighbours_, &spares_}) {
+    const auto found = std::ranges::find(*list, rank, &Neighbour::rank);
+    if (found != list->end()) return &*found;
+  }
+  return nullptr;
+}
+
 std::string Lifelines::device_to(int rank) const {
-  const auto found = std::ranges::find(neighbours_, rank, &Neighbour::rank);
-  return found == neighbours_.end() ? "" : local_device(found->stream.fd());
+  const Neighbour* const found = find(rank);
+  return found == nullptr ? "" : local_device(found->stream.fd());
 }
 
 Clock::duration Lifelines::round_trip() const noexcept {

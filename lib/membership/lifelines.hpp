@@ -51,9 +51,15 @@ class Lifelines {
   /// Connects to the neighbours, each of which calls connect(), too. To be called once. `addresses` and `same_host` are
   /// indexed by rank. Connections from anybody else are ignored. On failure the neighbours already connected are told,
   /// and it throws `system` (no route to a rank; with the addresses tried and the error of each), `timeout` (names a
-  /// rank that did not come), or the failure that a neighbour reports.
+  /// rank that did not come), or the failure that a neighbour reports. `spares`: other ranks, which name this
+  /// one as a spare, too. That one is not reached, seconds after the last neighbour, is no failure.
   void connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
-               std::span<const char> same_host, double timeout_seconds);
+               std::span<const char> same_host, double timeout_seconds, std::span<const int> spares = {});
+  /// Makes neighbours of the spares among `ranks`, and closes the connections to the other spares. Both ends decide
+  /// alike.
+  void keep_spares(std::span<const int> ranks);
+  /// Whether `rank` is a neighbour, or a spare that connect() has reached.
+  [[nodiscard]] bool has_reached(int rank) const noexcept { return find(rank) != nullptr; }
 
   /// Reads and passes on what has arrived. Returns the next failure that is new to this rank, or nothing: only then may
   /// the caller sleep on wait_fd(). Costs a system call.
@@ -65,7 +71,8 @@ class Lifelines {
 
   /// Tells all ranks that this one still receives bytes for a call that has `begun` long ago.
   void report_progress(Clock::time_point begun);
-  /// When the oldest call began whose progress other ranks have reported since the last time, as far as poll() has read.
+  /// When the oldest call began whose progress other ranks have reported since the last time, as far as poll() has
+  /// read.
   std::optional<Clock::time_point> take_progress() noexcept { return std::exchange(progress_, std::nullopt); }
 
   /// Begins a new roll call: all ranks forget the answers to the last one. The first roll call needs no call_roll().
@@ -76,7 +83,7 @@ class Lifelines {
   /// The answers to the last roll call. If there are any, this rank should answer, too.
   [[nodiscard]] const Roll& roll() const noexcept { return roll_; }
   [[nodiscard]] int size() const noexcept { return size_; }
-  /// The network device by which this rank has reached a neighbour, see local_device().
+  /// The network device by which this rank has reached a neighbour or spare, see local_device().
   [[nodiscard]] std::string device_to(int rank) const;
   /// To the neighbour that is farthest away, see round_trip_of().
   [[nodiscard]] Clock::duration round_trip() const noexcept;
@@ -107,8 +114,10 @@ class Lifelines {
   void connect_all(Connecting& connecting);
   void accept_neighbours(Connecting& connecting);
   void dial_neighbours(Connecting& connecting);
-  void add_neighbour(int rank, const Contact& contact, FrameStream stream);
+  void take_connection(Connecting& connecting, int rank, FrameStream stream);
+  void add_neighbour(Neighbour neighbour);
 
+  [[nodiscard]] const Neighbour* find(int rank) const noexcept;
   void serve(Neighbour& neighbour);
   void read_frames(Neighbour& neighbour);
   void take_failure(const Failure& failure, const Neighbour& from);
@@ -125,6 +134,7 @@ class Lifelines {
   Fd epoll_;
   Contact self_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
+  std::vector<Neighbour> spares_;      // not read until keep_spares()
   std::set<int> reported_;             // ranks of which there has been news
   std::deque<Failure> news_;           // not yet returned by poll()
   std::uint32_t roll_calls_ = 0;       // begun so far, by any rank

@@ -33,23 +33,39 @@ void notice_vanished_host(int fd) {
 struct Lifelines::Connecting {
   Deadline deadline;
   double timeout_seconds;
-  std::map<int, Contact> missing{};         // neighbours that are not connected yet
+  std::span<const int> spares;
+  std::map<int, Contact> missing{};         // neighbours and spares that are not connected yet
   std::map<int, Dialer> dialers{};          // to missing neighbours of lower rank
   std::vector<FrameStream> strangers{};     // accepted, but yet to say hello
   std::string no_route{};                   // the error of the first neighbour that could not be reached
   std::optional<Deadline> give_up_after{};  // set with no_route
+  std::optional<Deadline> spares_until{};   // set when no neighbour is missing
 
+  [[nodiscard]] bool is_spare(int rank) const { return std::ranges::find(spares, rank) != spares.end(); }
+  [[nodiscard]] std::optional<int> missing_neighbour() const {
+    const auto found = std::ranges::find_if(missing, [this](const auto& each) { return !is_spare(each.first); });
+    return found == missing.end() ? std::nullopt : std::optional(found->first);
+  }
+  /// Whether only spares are missing, and have had their time: enough to send a lost first packet twice more.
+  bool gives_up_spares() {
+    constexpr double kSparesSeconds = 4;
+    if (missing_neighbour() || give_up_after) return false;
+    if (!spares_until) spares_until = Deadline::in(std::min(kSparesSeconds, deadline.remaining_seconds()));
+    return spares_until->expired();
+  }
   [[nodiscard]] std::string name_of(int rank) const {
     return sentence("rank ", rank, " (host ", missing.at(rank).host, ")");
   }
 };
 
 void Lifelines::connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
-                        std::span<const char> same_host, double timeout_seconds) {
-  make_room_for_files(neighbours.size(), sentence("a rank with ", neighbours.size(), " neighbours"));
+                        std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
+  std::vector<int> ranks(neighbours.begin(), neighbours.end());
+  ranks.insert(ranks.end(), spares.begin(), spares.end());
+  make_room_for_files(ranks.size(), sentence("a rank with ", ranks.size(), " neighbours"));
   size_ = static_cast<int>(addresses.size());
-  Connecting connecting{Deadline::in(timeout_seconds), timeout_seconds};
-  for (const int rank : neighbours) {
+  Connecting connecting{Deadline::in(timeout_seconds), timeout_seconds, spares};
+  for (const int rank : ranks) {
     const auto index = static_cast<std::size_t>(rank);
     const Contact& contact = connecting.missing.emplace(rank, Contact::from_blob(addresses[index])).first->second;
     if (rank > rank_) continue;
@@ -75,9 +91,9 @@ void Lifelines::connect_all(Connecting& connecting) {
     if (connecting.give_up_after && (connecting.missing.empty() || connecting.give_up_after->expired())) {
       fail(Status::system, connecting.no_route);
     }
-    if (connecting.missing.empty()) return;
-    if (connecting.deadline.expired()) {
-      const int rank = connecting.missing.begin()->first;
+    if (connecting.missing.empty() || connecting.gives_up_spares()) return;
+    if (connecting.deadline.expired() && connecting.missing_neighbour()) {
+      const int rank = *connecting.missing_neighbour();
       const auto dialer = connecting.dialers.find(rank);
       fail(Status::timeout, connecting.name_of(rank), " did not answer rank ", rank_, "'s lifeline within ",
            connecting.timeout_seconds, " s", dialer == connecting.dialers.end() ? "" : ": " + dialer->second.report());
@@ -117,8 +133,7 @@ void Lifelines::accept_neighbours(Connecting& connecting) {
     const auto contact = connecting.missing.find(hello.rank);
     if (hello.token != self_.token || hello.rank <= rank_ || contact == connecting.missing.end()) continue;
     stranger.send(wire::welcome, wire::bytes_of(contact->second.token));
-    add_neighbour(hello.rank, contact->second, std::move(stranger));
-    connecting.missing.erase(contact);
+    take_connection(connecting, hello.rank, std::move(stranger));
   }
 }
 
@@ -126,13 +141,12 @@ void Lifelines::dial_neighbours(Connecting& connecting) {
   for (auto place = connecting.dialers.begin(); place != connecting.dialers.end();) {
     auto& [rank, dialer] = *place;
     if (std::optional<FrameStream> stream = dialer.step()) {
-      add_neighbour(rank, connecting.missing.at(rank), std::move(*stream));
-      connecting.missing.erase(rank);
+      take_connection(connecting, rank, std::move(*stream));
       place = connecting.dialers.erase(place);
     } else if (dialer.failed()) {
       // Neighbours that connect within the next second are then told of the failure.
       constexpr double kOthersSeconds = 1;
-      if (!connecting.give_up_after) {
+      if (!connecting.give_up_after && !connecting.is_spare(rank)) {
         connecting.give_up_after = Deadline::in(kOthersSeconds);
         connecting.no_route =
             sentence("no route from rank ", rank_, " to ", connecting.name_of(rank), ": ", dialer.report());
@@ -145,16 +159,33 @@ void Lifelines::dial_neighbours(Connecting& connecting) {
   }
 }
 
-void Lifelines::add_neighbour(int rank, const Contact& contact, FrameStream stream) {
+void Lifelines::take_connection(Connecting& connecting, int rank, FrameStream stream) {
+  Neighbour reached{rank, connecting.missing.at(rank).host, std::move(stream)};
+  connecting.missing.erase(rank);
+  if (connecting.is_spare(rank)) {
+    spares_.push_back(std::move(reached));
+  } else {
+    add_neighbour(std::move(reached));
+  }
+}
+
+void Lifelines::keep_spares(std::span<const int> ranks) {
+  for (Neighbour& spare : std::exchange(spares_, {})) {
+    if (std::ranges::find(ranks, spare.rank) != ranks.end()) add_neighbour(std::move(spare));
+  }
+}
+
+void Lifelines::add_neighbour(Neighbour neighbour) {
+  FrameStream& stream = neighbour.stream;
   stream.accept_up_to(wire::kLargestNews);
   notice_vanished_host(stream.fd());
   epoll_event event{};
   event.events = EPOLLIN;
   event.data.u64 = neighbours_.size();
   if (epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, stream.fd(), &event) != 0) {
-    fail(Status::system, "cannot watch the lifeline to rank ", rank, ": ", errno_text(errno));
+    fail(Status::system, "cannot watch the lifeline to rank ", neighbour.rank, ": ", errno_text(errno));
   }
-  neighbours_.push_back({rank, contact.host, std::move(stream)});
+  neighbours_.push_back(std::move(neighbour));
   serve(neighbours_.back());  // the stream may have read more than the hello, of which epoll does not tell
 }
 

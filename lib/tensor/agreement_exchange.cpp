@@ -7,16 +7,28 @@
 #include "lib/collectives/gather_broadcast.hpp"
 
 namespace gossamer {
+namespace {
 
-AgreementExchange::AgreementExchange(const std::vector<RankDimension>& dimensions, int ranks, Extras extras,
+bool agrees_on_board(const World& world) noexcept {
+  return world.board != nullptr && world.board->group().even();
+}
+
+}  // namespace
+
+AgreementExchange::AgreementExchange(const World& world, Extras extras)
+    : AgreementExchange(
+          world.shortcuts.for_records(agrees_on_board(world) ? world.board->group().between : world.agreeing()), extras,
+          agrees_on_board(world) ? world.board : nullptr) {}
+
+AgreementExchange::AgreementExchange(const std::vector<RankDimension>& dimensions, Extras extras,
                                      std::shared_ptr<HostBoard> board)
     : dimensions_(dimensions),
-      ranks_(ranks),
+      ranks_(static_cast<int>(ranks_of(dimensions) * (board ? board->group().ranks.size : 1))),
       extras_(extras),
-      board_(board && board->group().even() ? std::move(board) : nullptr),
+      board_(std::move(board)),
       mine_(sizeof(Agreement) + (extras.measures ? sizeof(Measured) : 0) + extras.shown_bytes),
-      records_(static_cast<std::size_t>(ranks) * mine_.size()),
-      shown_(extras.shown_bytes > 0 ? static_cast<std::size_t>(ranks) : 0) {
+      records_(static_cast<std::size_t>(ranks_) * mine_.size()),
+      shown_(extras.shown_bytes > 0 ? static_cast<std::size_t>(ranks_) : 0) {
   for (std::size_t i = 0; i < shown_.size(); ++i) {
     shown_[i] = records_.data() + (i + 1) * mine_.size() - extras.shown_bytes;
   }
@@ -54,8 +66,8 @@ Task AgreementExchange::gather_between_hosts(Call& call) {
   const HostGroup& group = board_->group();
   const std::size_t of_place = group.hosts * mine_.size();
   const MutableBytes own = MutableBytes(records_).subspan(group.ranks.digit * of_place, of_place);
-  std::ranges::copy(mine_, own.begin() + static_cast<std::ptrdiff_t>(own_record(group.between) * mine_.size()));
-  co_await gather_records(call, group.between, Phase::agree, {own, mine_.size()});
+  std::ranges::copy(mine_, own.begin() + static_cast<std::ptrdiff_t>(own_record(dimensions_) * mine_.size()));
+  co_await gather_records(call, dimensions_, Phase::agree, {own, mine_.size()});
   co_await board_->gather(call, records_);
 }
 

@@ -8,6 +8,7 @@
 #include "lib/engine/call.hpp"
 #include "lib/host/host_board.hpp"
 #include "lib/tensor/memory.hpp"
+#include "lib/tensor/world.hpp"
 
 namespace gossamer {
 
@@ -19,9 +20,11 @@ class AgreementExchange {
     bool measures = false;        ///< the densities that the rank has measured
     std::size_t shown_bytes = 0;  ///< of the rank's data
   };
-  /// `dimensions`, of `ranks` ranks, must outlive this object. `board`: of the same ranks, or null.
-  AgreementExchange(const std::vector<RankDimension>& dimensions, int ranks, Extras extras,
-                    std::shared_ptr<HostBoard> board = nullptr);
+  /// Between the ranks of `dimensions`, which must outlive this object, by messages.
+  AgreementExchange(const std::vector<RankDimension>& dimensions, Extras extras)
+      : AgreementExchange(dimensions, extras, nullptr) {}
+  /// Between all ranks of the communicator.
+  AgreementExchange(const World& world, Extras extras);
   /// Bytes on the board that the ranks of a host need for this rank's record, if there are so many hosts.
   static std::size_t board_bytes(std::size_t hosts, std::size_t shown_bytes) noexcept {
     return hosts * (sizeof(Agreement) + sizeof(Measured) + shown_bytes);
@@ -39,12 +42,13 @@ class AgreementExchange {
   [[nodiscard]] std::span<const std::byte* const> shown() const noexcept { return shown_; }
 
  private:
+  AgreementExchange(const std::vector<RankDimension>& dimensions, Extras extras, std::shared_ptr<HostBoard> board);
   Task gather(Call& call);
   Task gather_between_hosts(Call& call);
   void compare(std::string_view tensor, const Agreement& mine);
   void expect_each_residual_once(std::string_view tensor) const;
 
-  const std::vector<RankDimension>& dimensions_;
+  const std::vector<RankDimension>& dimensions_;  // along which messages go: with a board, between the hosts
   int ranks_;
   Extras extras_;
   std::shared_ptr<HostBoard> board_;  // null if the records go by messages

@@ -37,7 +37,7 @@ Task MeanOfChanges::run(Call& call, std::byte* data) {
 
 GroupMean::Group::Group(const Tensor& tensor, std::size_t size)
     : ring(size > 1 ? 1 : 0, RankDimension{{.size = size}, 0, 1, 0, {}}),
-      agreement(ring, static_cast<int>(size), tensor.record_extras()),
+      agreement(ring, tensor.record_extras()),
       sum(make_sum(tensor, ring)) {}
 
 GroupMean::GroupMean(Tensor& tensor) : tensor_(tensor) {

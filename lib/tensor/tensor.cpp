@@ -30,7 +30,7 @@ Tensor::Tensor(const World& world, TensorIdentity identity, Shape shape, CodecCh
       call_(world.engine, std::move(identity.name)),
       memory_(shape_, choice, world_.summed()),
       sum_(sum ? std::move(sum) : make_summation(world_, shape_, memory_)),
-      agreement_(world_.agreeing(), world_.topology.size(), record_extras(), world_.board),
+      agreement_(world_, record_extras()),
       dense_calls_(sum_->exact() ? 0 : choice.dense_calls),
       loaded_(world.rank, world.size) {}
 

@@ -7,6 +7,7 @@
 
 #include "lib/collectives/dimension.hpp"
 #include "lib/collectives/partition.hpp"
+#include "lib/collectives/shortcuts.hpp"
 #include "lib/engine/engine.hpp"
 #include "lib/gossip/gossip_choice.hpp"
 #include "lib/host/host_board.hpp"
@@ -41,6 +42,7 @@ struct World {
   Engine& engine;
   const Topology& topology;
   const std::vector<RankDimension>& dimensions;  ///< along which tensors are summed
+  const Shortcuts& shortcuts;
   int rank = 0;
   int size = 1;  ///< ranks that a sum is over
   std::uint64_t seed = 0;
@@ -57,6 +59,10 @@ struct World {
   std::optional<std::size_t> shown_bytes{};
 
   [[nodiscard]] std::vector<Dimension> summed() const { return {dimensions.begin(), dimensions.end()}; }
+  /// Along which an all-reduce of `count` values goes.
+  [[nodiscard]] const std::vector<RankDimension>& dimensions_for(Codec& codec, std::size_t count) const noexcept {
+    return shortcuts.for_sum(dimensions, codec, count);
+  }
   /// Whether uncompressed values are summed on the board.
   [[nodiscard]] bool sums_in_memory() const noexcept {
     return board != nullptr && board->slot_bytes() > 0 && all_dimensions == nullptr;

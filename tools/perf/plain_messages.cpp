@@ -37,7 +37,7 @@ PlainMessages::PlainMessages(Session& session, const PerfOptions& options)
   SessionBootstrap bootstrap(session);
   const std::vector<Place> places = all_or_none<Place>(bootstrap, [](Place& mine) { mine = this_place(); });
   const std::vector<int> neighbours = topology_.neighbours(rank_);
-  connections_ = connect_ranks(bootstrap, config, places, neighbours);
+  connections_ = connect_ranks(bootstrap, config, places, {neighbours});
   engine_ = std::make_unique<Engine>(
       *connections_.endpoint, nullptr,
       Engine::Options{rank_, config.timeout_seconds, false, connections_.context.any_same_host});

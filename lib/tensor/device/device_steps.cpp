@@ -9,7 +9,7 @@ namespace {
 
 std::size_t slot_bytes(const World& world, const Shape& shape, Codec& codec) {
   const auto none = [](const AllReducePlan&, Slots&) { return std::unique_ptr<Reducer>(); };  // tells the plan enough
-  return AllReducePlan(world.dimensions, codec, shape,
+  return AllReducePlan(world.dimensions_for(codec, shape.count()), codec, shape,
                        {.message_bytes = world.message_bytes, .make_device_reducer = none})
       .slot_bytes;
 }
@@ -36,7 +36,7 @@ class DeviceSteps final : public DeviceMethod {
       return make_device_digit_reducer(work, *codec.sends_digits(), digits, plan.reducer, slots);
     };
     all_reduce_ = std::make_unique<AllReduce>(
-        world.engine, world.dimensions, codec, shape,
+        world.engine, world.dimensions_for(codec, shape.count()), codec, shape,
         AllReduceOptions{.message_bytes = world.message_bytes, .slots = &slots_, .make_device_reducer = make});
   }
 

@@ -24,13 +24,12 @@ std::unique_ptr<Summation> unused_sum(const World& world, const Shape& shape, co
 }  // namespace
 
 World between_groups(const World& world, const std::vector<RankDimension>& between) {
-  std::size_t groups = 1;
-  for (const RankDimension& dimension : between) groups *= dimension.size;
   return {.engine = world.engine,
           .topology = world.topology,
           .dimensions = between,
+          .shortcuts = world.shortcuts,
           .rank = world.rank,
-          .size = static_cast<int>(groups),
+          .size = static_cast<int>(ranks_of(between)),
           .seed = world.seed,
           .nonfinite_is_error = world.nonfinite_is_error,
           .message_bytes = world.message_bytes,

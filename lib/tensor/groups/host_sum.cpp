@@ -12,7 +12,7 @@ Shape flat(const Shape& shape) {
 
 HostSum::HostSum(const World& world, const std::vector<RankDimension>& between, const Shape& shape)
     : board_(world.board), sum_(board_, flat(shape)), nonfinite_is_error_(world.nonfinite_is_error) {
-  if (!between.empty()) between_.emplace(world, between, sum_.share());
+  if (!between.empty()) between_.emplace(world, world.shortcuts.for_sum(between, sum_.share().bytes()), sum_.share());
 }
 
 Task HostSum::run(Call& call, std::byte* data, double mean, StepContext /*context*/) {

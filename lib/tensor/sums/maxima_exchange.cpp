@@ -11,7 +11,8 @@ constexpr int kRound = 1;  // the tensor's own all-reduce is round 0
 
 MaximaExchange::MaximaExchange(const World& world, std::size_t count)
     : maximum_(make_maximum()),
-      all_reduce_(world.engine, world.dimensions, *maximum_, {DType::float32, {count}}, {.round = kRound}) {}
+      all_reduce_(world.engine, world.dimensions_for(*maximum_, count), *maximum_, {DType::float32, {count}},
+                  {.round = kRound}) {}
 
 Task MaximaExchange::run(Call& call, std::span<float> maxima) {
   Operands operands;

@@ -12,8 +12,8 @@ constexpr std::uint32_t kStale = 32;
 std::size_t most_slots(const World& world, const Shape& shape, const std::vector<ReductionPlan>& plans) {
   std::size_t most = 0;
   for (const ReductionPlan& plan : plans) {
-    const AllReducePlan needs(world.dimensions, *plan.codec->stepwise(), shape,
-                              {.gathered = plan.gathered, .message_bytes = world.message_bytes});
+    const AllReducePlan needs(world.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
+                              shape, {.gathered = plan.gathered, .message_bytes = world.message_bytes});
     most = std::max(most, needs.slot_bytes);
   }
   return most;
@@ -25,7 +25,7 @@ StepwiseSum::StepwiseSum(const World& world, const Shape& shape, TensorMemory& m
     : LossySum(shape, memory), dimensions_(world.summed()), slots_(most_slots(world, shape_, memory.plans)) {
   for (const ReductionPlan& plan : memory_.plans) {
     all_reduces_.push_back(std::make_unique<AllReduce>(
-        world.engine, world.dimensions, *plan.codec->stepwise(), shape_,
+        world.engine, world.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(), shape_,
         AllReduceOptions{.gathered = plan.gathered, .message_bytes = world.message_bytes, .slots = &slots_}));
   }
   if (!codec().maxima().empty()) maxima_ = std::make_unique<MaximaExchange>(world, codec().maxima().size());

@@ -9,7 +9,7 @@ namespace gossamer {
 
 std::unique_ptr<Summation> make_exact_sum(const World& world, const Shape& shape) {
   if (world.sums_in_memory()) return std::make_unique<HostSum>(world, world.board->group().between, shape);
-  return std::make_unique<ExactSum>(world, world.dimensions, shape);
+  return std::make_unique<ExactSum>(world, world.shortcuts.for_sum(world.dimensions, shape.bytes()), shape);
 }
 
 std::unique_ptr<Summation> make_summation(const World& world, const Shape& shape, TensorMemory& memory) {

@@ -16,8 +16,9 @@ VectorExchange::VectorExchange(const World& world, const Shape& shape, LinearCod
   for (const std::size_t floats : codec.vectors()) {
     const Shape vector{DType::float32, {floats}};
     std::unique_ptr<TensorCodec> wire = make_codec(codec.wire(), vector).codec;
-    auto all_reduce = std::make_unique<AllReduce>(world.engine, world.dimensions, *wire->stepwise(), vector,
-                                                  AllReduceOptions{.round = static_cast<int>(vectors_.size())});
+    auto all_reduce =
+        std::make_unique<AllReduce>(world.engine, world.dimensions_for(*wire->stepwise(), floats), *wire->stepwise(),
+                                    vector, AllReduceOptions{.round = static_cast<int>(vectors_.size())});
     vectors_.push_back({std::vector<float>(floats), std::move(wire), std::move(all_reduce)});
     longest = std::max(longest, floats);
   }

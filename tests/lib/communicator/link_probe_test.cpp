@@ -157,7 +157,7 @@ TEST_CASE("when a rank cannot measure, all ranks fail and say which") {
       } else {
         // The steps of measure_links(), of which the last fails.
         const std::vector<int> others = {0, 2};
-        const Connections connections = connect_ranks(*bootstrap, Config::parse("transport=inproc"), places, others);
+        const Connections connections = connect_ranks(*bootstrap, Config::parse("transport=inproc"), places, {others});
         all_or_none(*bootstrap, [] { fail(Status::system, "the cable is out"); });
       }
     } catch (const Error& error) {

@@ -1,0 +1,89 @@
+#include "lib/collectives/shortcuts.hpp"
+
+#include <algorithm>
+
+#include "lib/engine/schedule.hpp"
+#include "topology/shape.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr std::size_t kFarRadix = 8;
+constexpr std::size_t kMostDirect = 32;  // a larger prime factor is a ring
+// Fixed sizes, not bandwidth times delay: the shape decides about the last bits of a sum, which a run is to repeat.
+constexpr std::size_t kMostNearBytes = std::size_t{64} << 10;
+constexpr std::size_t kMostFarBytes = std::size_t{2} << 20;
+
+/// Far sizes are products of adjacent near ones, so that near peers are among the far peers.
+std::vector<std::size_t> sizes_for(std::size_t members, bool far) {
+  std::vector<std::size_t> sizes;
+  for (const std::size_t factor : prime_factors(members)) {
+    if (far && !sizes.empty() && sizes.back() * factor <= kFarRadix) {
+      sizes.back() *= factor;
+    } else {
+      sizes.push_back(factor);
+    }
+  }
+  return sizes;
+}
+
+}  // namespace
+
+Shortcuts::Shortcuts(std::span<const int> members, int rank, Clock::duration round_trip)
+    : far_(round_trip > Schedule::kFar) {
+  if (members.empty()) return;
+  const auto own = static_cast<std::size_t>(std::ranges::find(members, rank) - members.begin());
+  std::size_t stride = members.size();
+  for (const std::size_t size : sizes_for(members.size(), far_)) {
+    stride /= size;
+    const std::size_t digit = own / stride % size;
+    std::vector<int> peers;
+    for (std::size_t other = 0; other < size; ++other) peers.push_back(members[own + (other - digit) * stride]);
+    const Dimension dimension{.size = size, .stride = stride, .direct = size <= kMostDirect};
+    dimensions_.push_back({dimension, digit, stride, static_cast<std::uint32_t>(dimensions_.size()), std::move(peers)});
+  }
+}
+
+std::vector<int> Shortcuts::possible_peers(std::span<const int> members, int rank) {
+  return Shortcuts(members, rank, Clock::duration::max()).peers();
+}
+
+std::vector<int> Shortcuts::peers() const {
+  std::vector<int> ranks;
+  for (const RankDimension& dimension : dimensions_) {
+    for (const int peer : dimension.peers) {
+      const bool adjacent = dimension.direct || peer == dimension.next() || peer == dimension.previous();
+      if (adjacent && peer != dimension.peers[dimension.digit]) ranks.push_back(peer);
+    }
+  }
+  return ranks;
+}
+
+const std::vector<RankDimension>& Shortcuts::for_records(const std::vector<RankDimension>& usual) const noexcept {
+  return !dimensions_.empty() && ranks_of(usual) == ranks_of(dimensions_) ? dimensions_ : usual;
+}
+
+const std::vector<RankDimension>& Shortcuts::for_sum(const std::vector<RankDimension>& usual,
+                                                     std::size_t bytes) const noexcept {
+  const bool is_small = bytes <= (far_ ? kMostFarBytes : kMostNearBytes);
+  return is_small && steps_of(dimensions_) < steps_of(usual) ? for_records(usual) : usual;
+}
+
+const std::vector<RankDimension>& Shortcuts::for_sum(const std::vector<RankDimension>& usual, Codec& codec,
+                                                     std::size_t count) const noexcept {
+  return far_ || codec.in_place() != nullptr ? for_sum(usual, codec.typical_payload(count)) : usual;
+}
+
+std::size_t Shortcuts::most_payload_bytes() const noexcept {
+  return far_ && !dimensions_.empty() ? kMostFarBytes : 0;
+}
+
+std::string Shortcuts::describe() const {
+  if (dimensions_.empty()) return {};
+  std::string text;
+  for (const RankDimension& dimension : dimensions_) text += sentence(text.empty() ? "" : " ", dimension.describe());
+  return sentence(text, ", for records and ", far_ ? "payloads" : "uncompressed tensors", " of up to ",
+                  (far_ ? kMostFarBytes : kMostNearBytes) / 1024, " KiB");
+}
+
+}  // namespace gossamer

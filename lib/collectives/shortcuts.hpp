@@ -1,0 +1,47 @@
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/deadline.hpp"
+#include "compress/codec.hpp"
+#include "lib/collectives/dimension.hpp"
+
+namespace gossamer {
+
+/// A second product graph between hosts, beside the topology's, for calls whose time is that of their steps and not
+/// that of their bytes. Between near hosts a message costs more than its latency: the graph is a hypercube, which has
+/// the fewest messages. Between far hosts up to eight ranks exchange directly, in the fewest steps.
+class Shortcuts {
+ public:
+  /// None: all calls follow the topology.
+  Shortcuts() = default;
+  /// `members`: one rank of each host, in the order of their records (see own_record()), which shortcuts keep.
+  /// `round_trip`: the same on all of them.
+  Shortcuts(std::span<const int> members, int rank, Clock::duration round_trip);
+  /// The peers that `rank` may have, whatever the round trip.
+  static std::vector<int> possible_peers(std::span<const int> members, int rank);
+
+  /// The ranks with which this one exchanges messages.
+  [[nodiscard]] std::vector<int> peers() const;
+  /// Along which the ranks of the dimensions `usual` gather records: `usual`, unless they are the members.
+  [[nodiscard]] const std::vector<RankDimension>& for_records(const std::vector<RankDimension>& usual) const noexcept;
+  /// The same for an all-reduce of `bytes` uncompressed bytes.
+  [[nodiscard]] const std::vector<RankDimension>& for_sum(const std::vector<RankDimension>& usual,
+                                                          std::size_t bytes) const noexcept;
+  /// The same for `count` values in the payloads of a codec.
+  [[nodiscard]] const std::vector<RankDimension>& for_sum(const std::vector<RankDimension>& usual, Codec& codec,
+                                                          std::size_t count) const noexcept;
+  /// Of the largest payload that takes shortcuts under any codec; 0 between near hosts, where lossy codecs keep the
+  /// results that their topology gives.
+  [[nodiscard]] std::size_t most_payload_bytes() const noexcept;
+  /// "direct(4), for records and payloads of up to 2048 KiB"; empty if there are none.
+  [[nodiscard]] std::string describe() const;
+
+ private:
+  std::vector<RankDimension> dimensions_;
+  bool far_ = false;
+};
+
+}  // namespace gossamer

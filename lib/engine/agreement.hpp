@@ -30,7 +30,9 @@ struct Agreement {
   /// Added to `op` of an all-reduce if the codec's memory in a loaded state was of no use to this rank. All ranks then
   /// begin it anew.
   static constexpr std::uint8_t kBeginsAnew = 64;
-  static constexpr std::uint8_t kOfLoadedState = kOtherHeir | kBeginsAnew;
+  /// Added to `op` of an all-reduce that this rank has begun already, see EarlySum.
+  static constexpr std::uint8_t kEarly = 32;
+  static constexpr std::uint8_t kMayDiffer = kOtherHeir | kBeginsAnew | kEarly;
 
   /// The rank in whose place this one has loaded the residual of a saved state. All ranks together must load each
   /// residual once.
@@ -53,8 +55,8 @@ struct Agreement {
 
   [[nodiscard]] bool same_call(const Agreement& other) const noexcept {
     // A rank whose data are refused cannot tell who would have summed them.
-    const int way = op & ~kOfLoadedState;
-    const int other_way = other.op & ~kOfLoadedState;
+    const int way = op & ~kMayDiffer;
+    const int other_way = other.op & ~kMayDiffer;
     bool same_way = refused != 0 || other.refused != 0 || way / 2 == other_way / 2;
     // Of models, one rank may make its first exchange and another a later one: their steps tell more.
     same_way = same_way || (way / 4 == 1 && other_way / 4 == 1 && step != other.step);

@@ -89,14 +89,14 @@ Task Engine::run_job(CoroutineHome&, Job& job, Task body) {
     job.status = Status::internal;
     job.sentence = error.what();
   }
-  // The other ranks are in the middle of this call and must hear that it has failed here. They notice by themselves:
-  // data that cannot be used, NaN or Inf in the input, and a death that the communicator survives.
-  all_know = all_know || job.status == Status::numeric || (job.status == Status::peer && options_.survives);
-  if (job.status != Status::ok && !all_know) {
-    fail_all({rank(), job.status, sentence("rank ", rank(), ": ", job.sentence)});
-  }
+  if (job.status != Status::ok && !all_know) tell_others(job.status, job.sentence);
   job.next = finished_;
   finished_ = &job;
+}
+
+void Engine::tell_others(Status status, std::string_view why) {
+  if (status == Status::numeric || (status == Status::peer && options_.survives)) return;
+  fail_all({rank(), status, sentence("rank ", rank(), ": ", why)});
 }
 
 void Engine::submit(Job& job, CoroutineHome& home, Task body, bool wait_follows) {

@@ -118,6 +118,9 @@ class Engine {
   void remove_handler(ProgressHandler& handler) { std::erase(handlers_, &handler); }
   /// Ends the communicator: every job, also a later one, fails with `failure`, and so do those of all other ranks.
   void fail_all(const Failure& failure);
+  /// A call has failed here, and the other ranks are in the middle of it: ends the communicator, unless they notice by
+  /// themselves, as they do NaN or Inf in the input, and a death that the communicator survives.
+  void tell_others(Status status, std::string_view why);
   /// Whether the rank is among failures().
   [[nodiscard]] bool failed(int rank) const noexcept;
   /// Throws `peer` if the call needs all ranks and one of them has failed.
@@ -220,9 +223,9 @@ class Engine {
   Clock::time_point last_look_{};       // for long messages
   Clock::time_point reported_at_{};     // when some rank last reported the progress of a long call
   Clock::time_point reported_begun_{};  // when that call began
-  Clock::duration longer_spin_{};      // before the thread yields its core
-  Clock::time_point crowded_until_{};  // until then yielding takes too long, and the thread sleeps instead
-  Clock::duration crowded_for_{};      // from a long yield to crowded_until_; doubles each time
+  Clock::duration longer_spin_{};       // before the thread yields its core
+  Clock::time_point crowded_until_{};   // until then yielding takes too long, and the thread sleeps instead
+  Clock::duration crowded_for_{};       // from a long yield to crowded_until_; doubles each time
   Clock::time_point last_driven_{};
   Clock::time_point roll_answered_{};  // when this rank last told the others which call it is in
   Clock::time_point timeouts_from_{};  // timeouts do not count the time before, when no thread drove

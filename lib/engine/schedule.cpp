@@ -27,6 +27,11 @@ bool Schedule::is_far() const noexcept {
   return round_trip_ > kFar;
 }
 
+bool Schedule::may_copy(std::size_t bytes) const noexcept {
+  constexpr double kBytesPerSecond = 100e6;  // of the round trip; a core copies into new memory 20 times as fast
+  return static_cast<double>(copied_ + bytes) <= kBytesPerSecond * Seconds(round_trip_).count();
+}
+
 Schedule::Beginning Schedule::Part::begin(Messages messages, const Call& call, Flight& first) {
   Schedule& schedule = engine_.schedule();
   if (state_ == State::under_way) schedule.finish(*this);

@@ -88,6 +88,12 @@ class Schedule {
   /// Whether messages take so long that a call needs more parts under way than the processor does.
   [[nodiscard]] bool is_far() const noexcept;
 
+  /// Whether a call may copy so many bytes in order to save a latency: as long as all such copies together take the
+  /// processor a small part of that time.
+  [[nodiscard]] bool may_copy(std::size_t bytes) const noexcept;
+  void add_copy(std::size_t bytes) noexcept { copied_ += bytes; }
+  void remove_copy(std::size_t bytes) noexcept { copied_ -= bytes; }
+
  private:
   void begin(Part& part) noexcept;
   void finish(const Part& part) noexcept;
@@ -97,6 +103,7 @@ class Schedule {
   std::vector<Part*> waiting_;   // in the order in which they came
   std::uint32_t limit_;          // for bytes under way
   std::uint32_t under_way_ = 0;  // bytes
+  std::size_t copied_ = 0;       // bytes
   Clock::duration round_trip_{};
   Clock::time_point last_message_{};  // or the last time that nothing waited
 };

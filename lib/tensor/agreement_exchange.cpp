@@ -109,11 +109,22 @@ void AgreementExchange::compare(std::string_view tensor, const Agreement& mine) 
   if (nonfinite >= 0) fail(Status::numeric, "the input of rank ", nonfinite, " to '", tensor, "' has NaN or Inf");
 }
 
+Agreement AgreementExchange::record(int number) const {
+  return ByteReader(Bytes(records_).subspan(static_cast<std::size_t>(number) * mine_.size())).get<Agreement>();
+}
+
+bool AgreementExchange::any_early() const {
+  for (int i = 0; i < ranks_; ++i) {
+    if ((record(i).op & Agreement::kEarly) != 0) return true;
+  }
+  return false;
+}
+
 /// Two ranks may have loaded the same saved state.
 void AgreementExchange::expect_each_residual_once(std::string_view tensor) const {
   std::map<int, int> loaded_by;  // rank, by the rank whose residual it has loaded
   for (int i = 0; i < ranks_; ++i) {
-    const auto other = ByteReader(Bytes(records_).subspan(static_cast<std::size_t>(i) * mine_.size())).get<Agreement>();
+    const Agreement other = record(i);
     const auto [first, alone] = loaded_by.emplace(other.heir(), other.rank);
     if (alone) continue;
     throw DataError(Status::mismatch,

@@ -38,6 +38,8 @@ class AgreementExchange {
   [[nodiscard]] const Measured& all_measured() const noexcept { return all_measured_; }
   /// After run(): whether all ranks are to forget their codec's memory of the tensor; see Agreement::kBeginsAnew.
   [[nodiscard]] bool begins_anew() const noexcept { return begins_anew_; }
+  /// After run(), also if it has refused the call: whether a rank has begun its sum; see Agreement::kEarly.
+  [[nodiscard]] bool any_early() const;
   /// After run(): the data that the ranks have shown, in the same order on all ranks.
   [[nodiscard]] std::span<const std::byte* const> shown() const noexcept { return shown_; }
 
@@ -45,6 +47,7 @@ class AgreementExchange {
   AgreementExchange(const std::vector<RankDimension>& dimensions, Extras extras, std::shared_ptr<HostBoard> board);
   Task gather(Call& call);
   Task gather_between_hosts(Call& call);
+  [[nodiscard]] Agreement record(int number) const;
   void compare(std::string_view tensor, const Agreement& mine);
   void expect_each_residual_once(std::string_view tensor) const;
 

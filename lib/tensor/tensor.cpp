@@ -4,6 +4,7 @@
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/tensor/device/device_sum.hpp"
+#include "lib/tensor/early_sum.hpp"
 #include "lib/tensor/gossip.hpp"
 
 namespace gossamer {
@@ -51,6 +52,13 @@ StepContext Tensor::context(std::uint64_t number) const noexcept {
 // ---- Collectives ---------------------------------------------------------------------------------------------------
 
 Task Tensor::agree(Agreement mine, const std::byte* data) {
+  co_await compare(mine, data);
+  follow_agreement(mine);
+  if (data != nullptr && sum_->shown_bytes() > 0) sum_->take_shown(agreement_.shown());
+  all_agreed();
+}
+
+Task Tensor::compare(Agreement mine, const std::byte* data) {
   mine.rank = world_.rank;
   ++progress().calls;
   mine.refused = static_cast<std::uint8_t>(refused());
@@ -58,15 +66,17 @@ Task Tensor::agree(Agreement mine, const std::byte* data) {
   if (reduces && heir_) mine.say_heir(*heir_);
   if (reduces && begins_anew_) mine.op |= Agreement::kBeginsAnew;
   const std::size_t shown = data == nullptr ? 0 : sum_->shown_bytes();
-  co_await agreement_.run(call_, mine, memory_.measured, {data, shown});
-  if (reduces) {
+  return agreement_.run(call_, mine, memory_.measured, {data, shown});
+}
+
+/// Does what the records of the other ranks ask for.
+void Tensor::follow_agreement(const Agreement& mine) {
+  if (mine.kind == Agreement::all_reduce) {
     heir_.reset();
     begins_anew_ = false;
   }
   if (agreement_.begins_anew()) saved().memory.reset_codec();
-  if (shown > 0) sum_->take_shown(agreement_.shown());
   if (sum_->chooses()) sum_->choose(agreement_.all_measured());
-  all_agreed();
 }
 
 Agreement Tensor::record_of(Op op) {
@@ -141,16 +151,26 @@ Task Tensor::sum_ranks(std::byte* data, Op op) {
   if (!device_data_finite_) co_await sum.prepare(call_, data);
   Agreement mine = record_of(op);
   mine.finite = finite;
-  co_await agree(mine, data);
   const double mean = is_mean(op) ? 1.0 / world_.ranks_in_mean(sum_->exact()) : 1.0;
-  // The codec does not count uncompressed calls, which would use up its warm-up.
-  const StepContext step = context(progress().calls - progress().dense);
+  if (world_.engine.schedule().is_far() && &sum == sum_.get() && EarlySum::suits(world_, sum, memory_)) {
+    bool summed = false;
+    co_await agree_while_summing(mine, data, mean, summed);
+    if (summed) co_return;
+  } else {
+    co_await agree(mine, data);
+  }
+  const StepContext step = sum_context();
   if (device_data_finite_) {
     co_await device_sum_->run(call_, data, static_cast<float>(mean), step);
     co_return;
   }
   co_await sum.run(call_, data, mean, step);
   if (&sum != sum_.get() && ++progress().dense >= dense_calls_) uncompressed_.reset();
+}
+
+/// The codec does not count uncompressed calls, which would use up its warm-up.
+StepContext Tensor::sum_context() noexcept {
+  return context(progress().calls - progress().dense);
 }
 
 Summation& Tensor::next_sum(Op op) {

@@ -186,6 +186,9 @@ class Tensor {
  private:
   std::span<float> host_residual();
   Task reduce_with_carried(std::byte* data, Op op);
+  Task compare(Agreement mine, const std::byte* data = nullptr);
+  void follow_agreement(const Agreement& mine);
+  [[nodiscard]] StepContext sum_context() noexcept;
   Summation& next_sum(Op op);
   [[nodiscard]] std::uint32_t step() noexcept { return static_cast<std::uint32_t>(progress().calls); }
   Task broadcast_from(std::byte* data, int root);
@@ -195,6 +198,10 @@ class Tensor {
   Task end_mailbox();
   void expect_finite(Bytes model) const;
   void forget_gossip();
+  // early_sum.cpp
+  [[nodiscard]] bool begins_early(const Agreement& mine, const std::byte* data) const noexcept;
+  Task agree_while_summing(Agreement mine, std::byte* data, double mean, bool& summed);
+  Task sum_in_vain(double mean);
   // state.cpp
   [[nodiscard]] SavedState::Origin origin_of(const SavedState& state, const Saved& mine) const;
   void take_progress(const SavedState& state, const SavedState::Origin& from, const Saved& mine);
@@ -225,6 +232,7 @@ class Tensor {
   std::uint64_t collectives_made_ = 0;  // since the registration
   std::uint64_t rounds_made_ = 0;       // gossip rounds since the registration
   bool rounds_compared_ = false;
+  std::optional<Agreement> last_sum_;  // on which all ranks have agreed; between far hosts only
   LoadedStates loaded_;
   CarriedResidual carried_;
   // What a loaded state means for other ranks, until an all-reduce has told them:

@@ -8,6 +8,13 @@ namespace {
 // What `busy_` holds for each rank. The times of a host and of a rack are with its lowest rank.
 enum Port : std::size_t { out_of_rank, into_rank, out_of_host, into_host, out_of_rack, into_rack, ports };
 
+/// How much longer than with equal shares the messages between two digits are: the mean of reduce-scatter and
+/// all-gather, which overlap, each in another direction of a slow link.
+double stretch(const Dimension& dimension, std::size_t digit, std::size_t other) {
+  if (dimension.shares.empty()) return 1;
+  return static_cast<double>(dimension.size) * (dimension.shares[digit] + dimension.shares[other]) / 2;
+}
+
 }  // namespace
 
 ContentionModel::ContentionModel(const Links& links, std::size_t ranks) : links_(links), busy_(ranks * ports, 0) {}
@@ -49,8 +56,9 @@ double all_reduce_seconds(std::span<const Dimension> dimensions, std::span<const
     for (std::size_t position = 0; position < order.size(); ++position) {
       const std::size_t digit = position / stride % dimension.size;
       for (std::size_t hop = 1; hop <= hops; ++hop) {
-        const std::size_t peer = position + ((digit + hop) % dimension.size - digit) * stride;
-        messages.send(order[position], order[peer], bytes);
+        const std::size_t other = (digit + hop) % dimension.size;
+        messages.send(order[position], order[position + (other - digit) * stride],
+                      bytes * stretch(dimension, digit, other));
       }
     }
     total += 2 * static_cast<double>(dimension.direct ? 1 : dimension.size - 1) * messages.seconds();

@@ -34,6 +34,9 @@ struct Dimension {
   std::size_t stride = 1;  ///< distance in positions between neighbours in the group
   bool direct = false;     ///< every member exchanges with every other (two-shot); otherwise a ring
   SummedBy summed_by = SummedBy::messages;
+  /// By digit: the part of a tensor that the rank owns; they add up to 1. Empty: equal parts. Only for a direct
+  /// dimension that is its topology's only one.
+  std::vector<double> shares = {};
 
   /// "ring(4)"
   [[nodiscard]] std::string describe() const;

@@ -26,7 +26,8 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   reducer = {0, kept, ranks};
   const std::size_t payloads = (framed ? 1 : 0) + reducer_slots(kind, reducer);
   const std::size_t slots = (messages * message_chunks + payloads) * options.budget;
-  partition = choose_partition(codec, shape, {ranks, slots, kind, options.message_bytes});
+  const std::span<const double> shares = dimensions.size() == 1 ? dimensions.front().shares : std::span<const double>();
+  partition = choose_partition(codec, shape, {ranks, slots, kind, options.message_bytes, shares});
   in_place = !lossy && !options.make_device_reducer;
   if (!lossy && !in_place) {
     // The partition is the same on all ranks, but messages of a tensor on a device need buffers.

@@ -1,6 +1,7 @@
 #include "lib/collectives/partition.hpp"
 
 #include <algorithm>
+#include <cmath>
 
 namespace gossamer {
 namespace {
@@ -25,7 +26,30 @@ std::size_t aligned(std::size_t elements, std::size_t grain) noexcept {
   return divide_up(elements, unit_of(elements, grain)) * unit_of(elements, grain);
 }
 
+/// The largest share, in equal ones.
+double longest_share(const std::vector<double>& borders) noexcept {
+  double longest = 0;
+  for (std::size_t i = 1; i < borders.size(); ++i) longest = std::max(longest, borders[i] - borders[i - 1]);
+  return borders.empty() ? 1 : longest * static_cast<double>(borders.size() - 1);
+}
+
+std::vector<double> borders_of(std::span<const double> shares) {
+  if (shares.empty()) return {};
+  std::vector<double> borders = {0};
+  for (const double share : shares) borders.push_back(borders.back() + share);
+  borders.back() = 1;
+  return borders;
+}
+
 }  // namespace
+
+std::size_t Partition::longest_chunk() const noexcept {
+  if (balanced != nullptr) return chunk_count * Balanced::kLongest + 1;
+  if (borders.empty()) return chunk_count;
+  const std::size_t unit = unit_of(chunk_count, grain);
+  const auto longest = static_cast<std::size_t>(longest_share(borders) * static_cast<double>(chunk_count));
+  return divide_up(longest + 2, unit) * unit;  // both borders are rounded
+}
 
 Chunk Partition::chunks(std::size_t slab, std::size_t first, std::size_t chunks) const noexcept {
   const std::size_t start = slab * slab_count();
@@ -34,6 +58,14 @@ Chunk Partition::chunks(std::size_t slab, std::size_t first, std::size_t chunks)
   if (balanced != nullptr) {
     const std::size_t from = balanced->border(start, length, first, ranks);
     return {nullptr, balanced->border(start, length, first + chunks, ranks) - from, from, first};
+  }
+  if (!borders.empty()) {
+    const std::size_t unit = unit_of(chunk_count, grain);
+    const auto border = [&](std::size_t chunk) {
+      const auto exact = static_cast<std::size_t>(borders[chunk] * static_cast<double>(length));
+      return std::min(divide_up(exact, unit) * unit, length);
+    };
+    return {nullptr, border(first + chunks) - border(first), start + border(first), first};
   }
   const std::size_t each = length == slab_count() ? chunk_count : aligned(divide_up(length, ranks), grain);
   const std::size_t from = std::min(first * each, length);
@@ -44,8 +76,11 @@ Chunk Partition::chunks(std::size_t slab, std::size_t first, std::size_t chunks)
 Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds& needs) {
   Partition partition{shape.count(), needs.ranks, 0, 1, codec.grain(), needs.kind == ReducerKind::gather};
   partition.balanced = codec.balanced();
+  if (!partition.gathered && partition.balanced == nullptr) partition.borders = borders_of(needs.shares);
   // Slots must hold the longest chunk.
-  const std::size_t stretch = partition.balanced != nullptr ? Balanced::kLongest : 1;
+  const std::size_t stretch = partition.balanced != nullptr
+                                  ? Balanced::kLongest
+                                  : static_cast<std::size_t>(std::ceil(longest_share(partition.borders)));
   const std::size_t slots = std::max<std::size_t>(needs.slots, 1) * stretch;
   const std::size_t shares = partition.gathered ? 1 : partition.ranks;
   const std::size_t whole = aligned(divide_up(std::max<std::size_t>(partition.count, 1), shares), partition.grain);

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
+#include <vector>
 
 #include "compress/codec.hpp"
 #include "lib/collectives/reducer.hpp"
@@ -18,16 +20,15 @@ inline constexpr std::size_t kMessageBytes = 256 * 1024;
 struct Partition {
   std::size_t count = 0;  ///< elements of the tensor
   std::size_t ranks = 1;
-  std::size_t chunk_count = 0;  ///< elements of a full chunk
+  std::size_t chunk_count = 0;  ///< elements of a full chunk; of unequal ones, on average
   std::size_t pipelines = 1;
   std::size_t grain = 1;  ///< chunks start at multiples of it, see Codec::grain()
   bool gathered = false;
   const Balanced* balanced = nullptr;  ///< the codec, if it chooses the borders of chunks; else null
+  std::vector<double> borders = {};    ///< of unequal chunks: the part of a slab before each, and 1; else empty
 
   /// Most elements that a chunk can have.
-  [[nodiscard]] std::size_t longest_chunk() const noexcept {
-    return balanced == nullptr ? chunk_count : chunk_count * Balanced::kLongest + 1;
-  }
+  [[nodiscard]] std::size_t longest_chunk() const noexcept;
   [[nodiscard]] std::size_t slab_count() const noexcept { return gathered ? chunk_count : chunk_count * ranks; }
   [[nodiscard]] std::size_t slabs() const noexcept {
     return count == 0 ? 0 : (count + slab_count() - 1) / slab_count();
@@ -42,6 +43,7 @@ struct PipelineNeeds {
   std::size_t slots = 1;  ///< buffers, each as long as a chunk's payload
   ReducerKind kind = ReducerKind::in_place;
   std::size_t message_bytes = kMessageBytes;  ///< about as long should messages be
+  std::span<const double> shares = {};        ///< see Dimension::shares
 };
 
 /// Chooses chunks whose messages have the wanted length, if the tensor is long enough. All slots together take at most

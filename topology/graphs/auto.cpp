@@ -7,6 +7,7 @@
 #include "topology/prediction.hpp"
 #include "topology/ring_order.hpp"
 #include "topology/shape.hpp"
+#include "topology/shares.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer {
@@ -71,7 +72,11 @@ std::vector<Candidate> candidates(const Layout& layout) {
     }
   }
   add({"hypercube", rings(prime_factors(layout.size))});
-  if (layout.size <= kMostComplete) add({"complete", {{.size = layout.size, .direct = true}}});
+  if (layout.size > kMostComplete) return list;
+  add({"complete", {{.size = layout.size, .direct = true}}});
+  if (std::vector<double> shares = shares_by_rates(layout); layout.links.measured() && !shares.empty()) {
+    list.push_back({"complete:chunks=measured", {{.size = layout.size, .direct = true, .shares = std::move(shares)}}});
+  }
   return list;
 }
 
@@ -98,6 +103,9 @@ std::string explain(const std::vector<Candidate>& list, const Candidate& chosen,
                layout.links.measured() ? "the measured" : "supposed", " links");
   for (std::size_t i = 0; i < std::min(others.size(), kShown); ++i) {
     text += (i == 0 ? "; others: " : ", ") + name_and_time(others[i]);
+  }
+  for (const Dimension& dimension : chosen.dimensions) {
+    if (!dimension.shares.empty()) text += sentence("; ", shares_text(dimension.shares));
   }
   return chosen.order.tour.empty() ? text : text + "; " + chosen.order.reason;
 }

@@ -1,11 +1,26 @@
+#include <array>
+
 #include "topology/gossip_graph.hpp"
+#include "topology/shares.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer {
 namespace {
 
-ProductGraph complete(const Options& /*options*/, const Layout& layout) {
-  return {.dimensions = {{.size = layout.size, .direct = true}}};
+constexpr std::array kKeys = {
+    Key{"chunks", "equal",
+        "equal; measured: links are measured first, and ranks own chunks in proportion to their rates"},
+};
+
+bool is_measured(const Options& options) {
+  return options.choice("chunks", {"equal", "measured"}) == 1;
+}
+
+ProductGraph complete(const Options& options, const Layout& layout) {
+  Dimension all{.size = layout.size, .direct = true};
+  if (!is_measured(options)) return {.dimensions = {all}};
+  all.shares = shares_by_rates(layout);
+  return {.dimensions = {all}, .reason = shares_text(all.shares)};
 }
 
 }  // namespace
@@ -14,7 +29,9 @@ TopologyEntry complete_entry() noexcept {
   return {.name = "complete",
           .summary = "everybody exchanges with everybody in two steps",
           .form = "complete",
-          .make = complete};
+          .keys = kKeys,
+          .make = complete,
+          .wants_links = is_measured};
 }
 
 }  // namespace gossamer

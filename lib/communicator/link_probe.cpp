@@ -1,6 +1,7 @@
 #include "lib/communicator/link_probe.hpp"
 
 #include <algorithm>
+#include <deque>
 #include <limits>
 #include <map>
 #include <memory>
@@ -27,6 +28,12 @@ constexpr double kLongTripSeconds = 10e-3;
 constexpr double kGrowingSeconds = 60e-3;
 constexpr int kTrips = 4;  // of each size; the median counts, since a traffic shaper may let the first ones through
 
+// Over far links.
+constexpr std::size_t kStreamBytes = 32 * 1024;  // of a message
+constexpr std::size_t kFirstWindow = 8;          // messages under way
+constexpr double kIntervalTrips = 3;             // over which a rate is taken
+constexpr double kShortestInterval = 0.1;        // seconds
+
 // The first byte of every message.
 constexpr std::byte kMore{1};
 constexpr std::byte kLast{0};
@@ -50,6 +57,44 @@ double median(std::vector<double> values) {
   std::nth_element(values.begin(), middle, values.end());
   return *middle;
 }
+
+/// Finds the rate at which a stream settles, once congestion control has found the link's.
+class SettledRate {
+ public:
+  explicit SettledRate(double interval_seconds) noexcept : interval_seconds_(interval_seconds) {}
+
+  /// Bytes have arrived.
+  void add(std::size_t bytes) {
+    constexpr double kGrown = 1.25;
+    bytes_ += static_cast<double>(bytes);
+    const double seconds = seconds_since(begun_);
+    if (settled() || seconds < interval_seconds_) return;
+    if (bytes_ / seconds > kGrown * best_) {
+      steady_ = {};
+    } else {
+      steady_ = {steady_.intervals + 1, steady_.bytes + bytes_, steady_.seconds + seconds};
+    }
+    best_ = std::max(best_, bytes_ / seconds);
+    bytes_ = 0;
+    begun_ = Clock::now();
+  }
+  [[nodiscard]] bool settled() const noexcept { return steady_.intervals == 3; }
+  [[nodiscard]] double bytes_per_second() const noexcept { return steady_.bytes / steady_.seconds; }
+
+ private:
+  /// The intervals since the rate has last grown.
+  struct Steady {
+    int intervals = 0;
+    double bytes = 0;
+    double seconds = 0;
+  };
+
+  double interval_seconds_;
+  Clock::time_point begun_ = Clock::now();  // the present interval
+  double bytes_ = 0;                        // in it
+  double best_ = 0;                         // rate of an interval
+  Steady steady_;
+};
 
 /// Measures the links from this rank to its partners, one after the other. The tag of a message is its sender's rank.
 class Prober {
@@ -82,9 +127,17 @@ class Prober {
       shortest = std::min(shortest, trip_seconds_);
       spent += trip_seconds_;
     }
+    link.latency_seconds = shortest / 2;
+    Task rate = Seconds(shortest) > Schedule::kFar ? rate_of_stream(peer, link) : rate_of_trips(peer, link);
+    co_await rate;
+    probes_.out[0] = kLast;
+    co_await round_trip(peer, kPingBytes);
+  }
+
+  Task rate_of_trips(int peer, Link& link) {
     std::size_t bytes = kSmallestBytes;
     double long_trip = 0;
-    spent = 0;
+    double spent = 0;
     while (true) {
       std::vector<double> trips;
       for (int trip = 0; trip < kTrips && spent < kGrowingSeconds; ++trip) {
@@ -96,11 +149,35 @@ class Prober {
       if (bytes == kLargestBytes || long_trip >= kLongTripSeconds || spent >= kGrowingSeconds) break;
       bytes *= kGrowth;
     }
-    probes_.out[0] = kLast;
-    co_await round_trip(peer, kPingBytes);
     // Where a long message seems to take little longer than a ping, something else has delayed the pings.
-    const double transfer = std::max(long_trip - shortest, long_trip / 2);
-    link = {shortest / 2, 2 * static_cast<double>(bytes) / transfer};
+    const double transfer = std::max(long_trip - 2 * link.latency_seconds, long_trip / 2);
+    link.bytes_per_second = 2 * static_cast<double>(bytes) / transfer;
+  }
+
+  /// Keeps more and more messages under way, until they wait for each other longer than for the trip.
+  Task rate_of_stream(int peer, Link& link) {
+    struct Sent {
+      explicit Sent(Engine& engine) : flight(engine) {}
+      Flight flight;
+      Clock::time_point time = Clock::now();
+    };
+    const double interval = std::max(kIntervalTrips * 2 * link.latency_seconds, kShortestInterval);
+    SettledRate rate(interval);
+    std::deque<Sent> under_way;
+    std::size_t window = kFirstWindow;
+    while (!rate.settled() || !under_way.empty()) {
+      receiving_.receive(peer, static_cast<std::uint64_t>(peer), probes_.in);
+      while (!rate.settled() && under_way.size() < window) {
+        Flight& flight = under_way.emplace_back(call_.engine).flight;
+        flight.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.out).first(kStreamBytes), call_.traffic);
+      }
+      const std::size_t bytes = co_await receiving_.done(call_);
+      co_await under_way.front().flight.done(call_);
+      rate.add(bytes);
+      if (seconds_since(under_way.front().time) < interval) ++window;
+      under_way.pop_front();
+    }
+    link.bytes_per_second = rate.bytes_per_second();
   }
 
   Task round_trip(int peer, std::size_t bytes) {

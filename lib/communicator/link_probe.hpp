@@ -28,6 +28,9 @@ enum class Pairs { all, between_hosts };
 /// has one pair for every other rank on its host and, if it is the first there, one for every other host. A tournament
 /// ends after 64 rounds, when not all pairs may have been measured.
 ///
+/// Over a far link a single message would show the trip, or the slow start of TCP. There the bandwidth is the rate at
+/// which a stream of messages settles, there and back: a pair takes some 35 round trips, and half a second at least.
+///
 /// All links between two NUMA nodes of a host, and all within one node, count as the best measured there. Links of
 /// which none was measured count as the median within hosts, or between hosts.
 ///

@@ -430,7 +430,7 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME far
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/far_check.sh $<TARGET_FILE:laws_far> $<TARGET_FILE:failure_hosts>)
   set_tests_properties(failure.hosts far
-    PROPERTIES LABELS "processes;slow" TIMEOUT 180 PROCESSORS 2 SKIP_RETURN_CODE 77)
+    PROPERTIES LABELS "processes;slow" TIMEOUT 300 PROCESSORS 2 SKIP_RETURN_CODE 77)
 endif()
 
 # The convergence tests train models, which takes minutes without optimisation.

@@ -27,7 +27,7 @@ TEST_CASE("kill -9 on another host: every survivor names the dead rank within 2 
   std::uint64_t seed = 20260400;
   for (const Style style : {Style::blocking, Style::wait_all}) {
     for (int victim = 0; victim < 4; ++victim) {
-      const Trial trial{"transport=ucx", 4, style, 3, 500'000};
+      const Trial trial{seed % 3 == 0 ? "transport=ucx" : "transport=auto", 4, style, 3, 500'000};
       INFO("seed " << seed << ", killed: rank " << victim << ", " << text_of(trial));
       std::mt19937_64 random(seed++);
       Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
@@ -50,7 +50,7 @@ TEST_CASE("kill -9 on another host: every survivor names the dead rank within 2 
 }
 
 TEST_CASE("no route to a peer is a system error that names it") {
-  const Trial trial{sentence("transport=ucx timeout=", kTimeoutSeconds), 4};
+  const Trial trial{sentence("timeout=", kTimeoutSeconds), 4};
   const std::string route = "unreachable " + address_of(2) + "/32";
   in_lab(name_of_host(3), "ip route add " + route);
   Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
@@ -67,14 +67,16 @@ TEST_CASE("no route to a peer is a system error that names it") {
 /// Links of another rate in both directions while it exists.
 class SlowLinks {
  public:
-  SlowLinks(int hosts, const std::string& rate) : hosts_(hosts) { set(rate); }
-  ~SlowLinks() { set("1gbit"); }
+  SlowLinks(int hosts, const std::string& rate, const std::string& burst = "256kb") : hosts_(hosts) {
+    set(rate, burst);
+  }
+  ~SlowLinks() { set("1gbit", "256kb"); }
   SlowLinks(const SlowLinks&) = delete;
   SlowLinks& operator=(const SlowLinks&) = delete;
 
  private:
-  void set(const std::string& rate) const {
-    const std::string shape = sentence("root tbf rate ", rate, " burst 256kb latency 50ms");
+  void set(const std::string& rate, const std::string& burst) const {
+    const std::string shape = sentence("root tbf rate ", rate, " burst ", burst, " latency 50ms");
     for (int host = 0; host < hosts_; ++host) {
       in_lab(name_of_host(host), "tc qdisc change dev eth0 " + shape);
       in_lab(sentence("gosslab-", lab(), "-switch"), sentence("tc qdisc change dev port", host, " ", shape));
@@ -97,8 +99,43 @@ TEST_CASE("calls queue behind slow links for longer than the timeout, and nobody
   }
 }
 
+TEST_CASE("a message takes several timeouts, and neither its receiver nor those who wait for that rank give up") {
+  // Messages of 4 MiB take 8 s to and from host 0.
+  const Trial trial{"timeout=3 message_kib=4096", 4, Style::blocking, 1, 17'000'000};
+  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  start_one_on_each(fleet);
+  REQUIRE(fleet.reach(Stage::running, kHangSeconds));
+  const SlowLinks slow(1, "4mbit", "70kb");
+  std::this_thread::sleep_for(std::chrono::seconds(12));
+  for (int rank = 0; rank < trial.ranks; ++rank) {
+    INFO("rank " << rank << " said: " << fleet.report(rank).said);
+    CHECK(fleet.report(rank).at() == Stage::running);
+  }
+}
+
+TEST_CASE("hosts that reach their neighbours only do without shortcuts") {
+  const Trial trial{"topology=ring", 4};
+  // Rank 3 dials rank 1: it is refused at once, or gets no answer.
+  for (const auto& [from, to] : {std::pair(3, 1), {1, 3}}) {
+    const std::string route = "blackhole " + address_of(to) + "/32";
+    in_lab(name_of_host(from), "ip route add " + route);
+    Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+    start_one_on_each(fleet);
+    CHECK(fleet.reach(Stage::running, kHangSeconds));
+    for (int rank = 0; rank < trial.ranks; ++rank) CHECK(fleet.report(rank).at() == Stage::running);
+    in_lab(name_of_host(from), "ip route del " + route);
+  }
+}
+
 TEST_CASE("a rank dies while messages queue behind slow links: none lands in memory that survivors have freed") {
-  const Trial trial{"transport=ucx", 4, Style::wait_all, 4, 1'000'000};
+  std::string config;
+  SUBCASE("by default") {
+    config = "transport=auto";
+  }
+  SUBCASE("over UCX") {
+    config = "transport=ucx";
+  }
+  const Trial trial{config, 4, Style::wait_all, 4, 1'000'000};
   const int victim = 1;
   Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
   start_one_on_each(fleet);
@@ -115,7 +152,7 @@ TEST_CASE("a rank dies while messages queue behind slow links: none lands in mem
 void check_crossings(const std::string& node, double tensors, std::size_t neighbours) {
   INFO(node);
   // Ranks 0 and 2 are on one host, 1 and 3 on the other: a ring in the order of ranks would cross four times.
-  const Trial trial{"transport=ucx " + node, 4, Style::blocking, 1, 1'000'000};
+  const Trial trial{node, 4, Style::blocking, 1, 1'000'000};
   const int n = trial.ranks;
   Fleet fleet(GOSSAMER_FAILURE_WORKER, n, plan_of(trial));
   fleet.board().plan.gather = n;
@@ -155,7 +192,7 @@ TEST_CASE("hosts whose ranks sum in shared memory send no more than if they had 
 
 // The last test, since for a while after it the other hosts lack the hardware address of this one.
 TEST_CASE("a host that goes silent is a dead peer within 10 s") {
-  const Trial trial{"transport=ucx", 4, Style::blocking, 1, 500'000};
+  const Trial trial{"transport=auto", 4, Style::blocking, 1, 500'000};
   const int silent = 2;
   Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
   start_one_on_each(fleet);

@@ -26,6 +26,12 @@ class LockstepNetwork {
     for (auto& [key, message] : std::exchange(sent_, {})) arrived_[key].push_back(std::move(message));
   }
   [[nodiscard]] std::size_t ticks() const noexcept { return ticks_; }
+  /// That have been sent, and not received.
+  [[nodiscard]] std::size_t stray_messages() const noexcept {
+    std::size_t count = sent_.size();
+    for (const auto& [key, messages] : arrived_) count += messages.size();
+    return count;
+  }
 
  private:
   friend class LockstepEndpoint;
@@ -107,6 +113,7 @@ class Lockstep {
     }
   }
   [[nodiscard]] Engine& engine(int rank) noexcept { return *engines_[static_cast<std::size_t>(rank)]; }
+  [[nodiscard]] std::size_t stray_messages() const noexcept { return network_.stray_messages(); }
 
   /// Runs `body(rank)` on all ranks, whose frames live in `homes`. Returns how many ticks that took.
   std::size_t run(const std::vector<std::unique_ptr<Call>>& homes, const std::function<Task(int rank)>& body) {

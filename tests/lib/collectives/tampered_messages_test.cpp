@@ -145,7 +145,8 @@ void run_rank(ThreadGroup& group, int rank, const Scenario& scenario, std::atomi
                              over);
   connect_neighbours(endpoint, topology, group, rank);
   Engine engine(endpoint, nullptr, {rank, 20, false});
-  const World world{engine, topology, dimensions, rank, scenario.ranks, 1, true};
+  const Shortcuts none;
+  const World world{engine, topology, dimensions, none, rank, scenario.ranks, 1, true};
   tensor =
       std::make_unique<Tensor>(world, TensorIdentity{"t"}, scenario.shape, make_codec(scenario.codec, scenario.shape));
   group.barrier();

@@ -184,7 +184,8 @@ TEST_CASE("slots take at most a quarter of a tensor of some MiB, for every codec
       const std::vector<Place> places(static_cast<std::size_t>(ranks));
       const Topology topology = Topology::from_spec(topology_spec, places);
       const std::vector<RankDimension> dimensions = dimensions_of(topology, 0);
-      const World world{engine, topology, dimensions, 0, ranks, 0, true};
+      const Shortcuts none;
+      const World world{engine, topology, dimensions, none, 0, ranks, 0, true};
       for (const std::string& codec : every_codec()) {
         for (const Dims& dims : {Dims{1024, 1024}, Dims{1009, 1013}}) {
           for (const DType dtype : {DType::float32, DType::float16}) {

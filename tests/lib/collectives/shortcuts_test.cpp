@@ -1,0 +1,61 @@
+#include <doctest/doctest.h>
+
+#include "tests/support/lockstep_tensor.hpp"
+
+namespace gossamer::test {
+namespace {
+
+/// Of a call after the first, on a ring with shortcuts.
+std::size_t latencies(int ranks, Clock::duration round_trip, std::size_t count, const std::string& codec) {
+  LockstepTensor tensor({"ring", ranks, round_trip, true}, {count}, codec);
+  expect_laws_of_first_call(tensor);
+  return tensor.all_reduce();
+}
+
+}  // namespace
+
+TEST_CASE("the peers of shortcuts name each other, and are among those that ranks try to reach") {
+  for (int size = 1; size <= 75; ++size) {
+    std::vector<int> members;
+    for (int i = size; i > 0; --i) members.push_back(3 * i);
+    for (const Clock::duration trip : {Clock::duration(), Clock::duration(kFarTrip)}) {
+      for (const int rank : members) {
+        const std::vector<int> possible = Shortcuts::possible_peers(members, rank);
+        for (const int peer : Shortcuts(members, rank, trip).peers()) {
+          REQUIRE(std::ranges::count(possible, peer) == 1);
+          REQUIRE(std::ranges::count(Shortcuts(members, peer, trip).peers(), rank) == 1);
+        }
+      }
+    }
+  }
+}
+
+TEST_CASE("small calls on a ring take the steps of a hypercube, and between far hosts those of direct exchanges") {
+  CHECK(latencies(16, {}, 16, "identity") == 4);
+  CHECK(latencies(12, {}, 16, "identity") == 3);
+  CHECK(latencies(16, {}, 4000, "identity") == 4 + 2 * 4);
+  CHECK(latencies(16, kFarTrip, 16, "identity") == 2);
+  for (int ranks = 3; ranks <= 8; ++ranks) {
+    CAPTURE(ranks);
+    CHECK(latencies(ranks, kFarTrip, 16, "identity") == 1);
+    for (const std::string codec : {"identity", "int8", "topk:ratio=0.1"})
+      CHECK(latencies(ranks, kFarTrip, 10007, codec) == 2);
+  }
+}
+
+TEST_CASE("large calls follow the topology, and so do lossy codecs between near hosts") {
+  CHECK(latencies(3, kFarTrip, 600'000, "identity") == 2 * 2);
+  CHECK(latencies(8, {}, 4000, "int8") == 3 + 2 * 7);
+}
+
+TEST_CASE("values that travel with the records are added in the same order with shortcuts and without") {
+  for (const auto& [topology, ranks] : {std::pair("ring", 6), {"torus:3x4", 12}, {"hypercube", 8}, {"complete", 7}}) {
+    LockstepTensor with({topology, ranks, kFarTrip, true}, {100}, "identity");
+    LockstepTensor without({topology, ranks}, {100}, "identity");
+    expect_laws_of_first_call(with);
+    expect_laws_of_first_call(without);
+    CHECK(same_bits(with.data.front(), without.data.front()));
+  }
+}
+
+}  // namespace gossamer::test

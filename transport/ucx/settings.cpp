@@ -45,6 +45,9 @@ constexpr std::array kTcp = {
     Setting{"TCP_TX_SEG_SIZE", "64k", {"8K", "64K"}, {"TCP_TX_SEG_SIZE", "TCP_RX_SEG_SIZE"}},
     /// Else UCX waits for each connection: for two minutes where a network swallows packets.
     Setting{"TCP_CONN_NB", "y", {"n"}},
+    /// When a peer fails, UCX 1.13 closes all connections to it, and ends the process if one more event of these is
+    /// among those that it has fetched together.
+    Setting{"TCP_MAX_POLL", "1", {"16"}},
 };
 constexpr Setting kBridges = {"TCP_BRIDGE_ENABLE", "y", {"n"}};
 

@@ -15,6 +15,7 @@
   X(efsign)                \
   X(onebit)                \
   X(three_lc)              \
+  X(int4)                  \
   X(dettmers8)             \
   X(inceptionn)            \
   X(terngrad)              \

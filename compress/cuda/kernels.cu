@@ -76,27 +76,54 @@ struct Half : AddedToZero<Half<kFormat>> {
   }
 };
 
+/// Finds the scale of a warp's values, whose largest code is `levels`, and writes it into the payload.
+__device__ Int8Scale write_scale(Share& share, float levels, std::byte* payload) {
+  unsigned largest = 0;  // the bits of the largest magnitude
+  const auto raise = [&](unsigned bits) { largest = bits > largest ? bits : largest; };
+  share.each([&](std::size_t, float value) { raise(__float_as_uint(value) & 0x7fffffffU); });
+  for (int lanes = kWarp / 2; lanes > 0; lanes /= 2) raise(__shfl_xor_sync(kAllLanes, largest, lanes));
+  const Int8Scale steps = int8_scale(__uint_as_float(largest), levels);
+  if (share.first % kInt8Block == 0 && share.first < share.count) {
+    reinterpret_cast<float*>(payload)[share.first / kInt8Block] = steps.scale;
+  }
+  return steps;
+}
+
 struct Int8 : AddedToZero<Int8> {
-  __device__ static std::size_t scales(std::size_t count) { return payload_bytes(Format::int8, count) - count; }
   __device__ static float decode(const std::byte* payload, std::size_t count, std::size_t i) {
-    const auto code = static_cast<std::int8_t>(payload[scales(count) + i]);
+    const auto code = static_cast<std::int8_t>(payload[scale_bytes(count) + i]);
     return __fmul_rn(static_cast<float>(code), reinterpret_cast<const float*>(payload)[i / kInt8Block]);
   }
   __device__ static void encode(Share& share, std::byte* payload) {
-    unsigned largest = 0;  // the bits of the largest magnitude
-    const auto raise = [&](unsigned bits) { largest = bits > largest ? bits : largest; };
-    share.each([&](std::size_t, float value) { raise(__float_as_uint(value) & 0x7fffffffU); });
-    for (int lanes = kWarp / 2; lanes > 0; lanes /= 2) raise(__shfl_xor_sync(kAllLanes, largest, lanes));
-    const Int8Scale steps = int8_scale(__uint_as_float(largest));
-    if (share.first % kInt8Block == 0 && share.first < share.count) {
-      reinterpret_cast<float*>(payload)[share.first / kInt8Block] = steps.scale;
-    }
-    std::byte* const codes = payload + scales(share.count);
+    const Int8Scale steps = write_scale(share, 127.0F, payload);
+    std::byte* const codes = payload + scale_bytes(share.count);
     share.each([&](std::size_t i, float& value) {
       const float exact = __fmul_rn(__fmul_rn(value, steps.lift), steps.inverse);
       const auto code = steps.inverse == 0.0F ? std::int8_t{0}
                                               : static_cast<std::int8_t>(rintf(fminf(fmaxf(exact, -127.0F), 127.0F)));
       codes[i] = static_cast<std::byte>(code);
+      value = __fadd_rn(value, -__fmul_rn(static_cast<float>(code), steps.scale));
+    });
+  }
+};
+
+/// Both halves of a byte belong to one thread.
+struct Int4 : AddedToZero<Int4> {
+  static_assert(kInt4Half == kWarp);
+  __device__ static float decode(const std::byte* payload, std::size_t count, std::size_t i) {
+    const int code = int4_code(payload + scale_bytes(count), i);
+    return __fmul_rn(static_cast<float>(code), reinterpret_cast<const float*>(payload)[i / kInt8Block]);
+  }
+  __device__ static void encode(Share& share, std::byte* payload) {
+    const Int8Scale steps = write_scale(share, kInt4Levels, payload);
+    std::byte* const codes = payload + scale_bytes(share.count);
+    int both = 0;
+    share.each([&](std::size_t i, float& value) {
+      const float exact = __fmul_rn(__fmul_rn(value, steps.lift), steps.inverse);
+      const int code = steps.inverse == 0.0F ? 0 : static_cast<int>(rintf(exact));
+      const bool is_high = int4_shift(i) > 0;
+      both = is_high ? both | (code & 15) << 4 : code & 15;
+      if (is_high || i + kInt4Half >= share.count) codes[int4_byte(i)] = static_cast<std::byte>(both);
       value = __fadd_rn(value, -__fmul_rn(static_cast<float>(code), steps.scale));
     });
   }
@@ -139,7 +166,7 @@ constexpr std::size_t kPerBlock = kThreads * kPerThread;
 int load() {
   int error = load_kernels(look, hop<Float32>, hop<Half<Format::float16>>, hop<Half<Format::bfloat16>>, hop<Int8>,
                                  place<Float32>, place<Half<Format::float16>>, place<Half<Format::bfloat16>>,
-                                 place<Int8>);
+                                 place<Int8>, hop<Int4>, place<Int4>);
   if (error == cudaSuccess) error = load_largest();
   if (error == cudaSuccess) error = load_digits();
   return error != cudaSuccess ? error : load_products();
@@ -152,6 +179,8 @@ int launch_hop(Stream stream, Format format, const Hop& work) {
     GOSSAMER_LAUNCH(hop<Float32>, blocks, stream, work);
   } else if (format == Format::int8) {
     GOSSAMER_LAUNCH(hop<Int8>, blocks, stream, work);
+  } else if (format == Format::int4) {
+    GOSSAMER_LAUNCH(hop<Int4>, blocks, stream, work);
   } else if (format == Format::float16) {
     GOSSAMER_LAUNCH(hop<Half<Format::float16>>, blocks, stream, work);
   } else {
@@ -167,6 +196,8 @@ int launch_place(Stream stream, Format format, const Place& work, std::uint32_t*
     GOSSAMER_LAUNCH(place<Float32>, blocks, stream, work, not_finite);
   } else if (format == Format::int8) {
     GOSSAMER_LAUNCH(place<Int8>, blocks, stream, work, not_finite);
+  } else if (format == Format::int4) {
+    GOSSAMER_LAUNCH(place<Int4>, blocks, stream, work, not_finite);
   } else if (format == Format::float16) {
     GOSSAMER_LAUNCH(place<Half<Format::float16>>, blocks, stream, work, not_finite);
   } else {

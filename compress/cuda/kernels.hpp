@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "base/philox.hpp"
+#include "compress/kernels/int4.hpp"
 
 /// The codecs' work on tensors in device memory. libgossamer_cuda.so has the kernels; the library opens it when a
 /// program first passes device memory. This header needs none of CUDA's.
@@ -16,13 +17,21 @@ enum class Format : std::uint32_t {
   float32,   ///< the values themselves
   float16,   ///< 2 bytes per value
   bfloat16,  ///< 2 bytes per value
-  int8       ///< one float scale per kInt8Block values, then one byte per value
+  int8,      ///< one float scale per kInt8Block values, then one byte per value
+  int4       ///< the same scales, then the codes of compress/kernels/int4.hpp
 };
 inline constexpr std::size_t kInt8Block = 256;  ///< values
 
+constexpr bool has_scales(Format format) noexcept {
+  return format == Format::int8 || format == Format::int4;
+}
+/// Bytes of the scales of `count` values.
+constexpr std::size_t scale_bytes(std::size_t count) noexcept {
+  return (count + kInt8Block - 1) / kInt8Block * sizeof(float);
+}
 /// Bytes of a payload of `count` values, without the codec's header.
 constexpr std::size_t payload_bytes(Format format, std::size_t count) noexcept {
-  if (format == Format::int8) return (count + kInt8Block - 1) / kInt8Block * sizeof(float) + count;
+  if (has_scales(format)) return scale_bytes(count) + (format == Format::int8 ? count : int4_bytes(count));
   return (format == Format::float32 ? 4 : 2) * count;
 }
 
@@ -164,7 +173,7 @@ struct PlaceProduct {
 /// What libgossamer_cuda.so offers. Pointers are to memory that the device can access. Every function returns at once,
 /// and its kernel starts when the stream has come to it. Returns 0 or a cudaError_t.
 struct Kernels {
-  static constexpr std::uint32_t kVersion = 6;
+  static constexpr std::uint32_t kVersion = 7;
   std::uint32_t version;  ///< kVersion of the library's build
   /// Loads all kernels onto the current device, and returns when they are there. A kernel that is loaded later, when it
   /// first starts, may wait for everything that the device does.

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "compress/kernels/half.hpp"
+#include "compress/kernels/int4_kernels.hpp"
 #include "compress/kernels/int8_scale.hpp"
 #include "compress/kernels/kernels.hpp"
 
@@ -148,6 +149,27 @@ void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::sp
     float block_scale = 0.0F;
     std::memcpy(&block_scale, scales.data() + i / block * sizeof(float), sizeof(float));
     out[i] += scale * (static_cast<float>(static_cast<std::int8_t>(codes[i])) * block_scale);
+  }
+}
+
+void quantise_int4(std::span<const float> in, const Int8Blocks& out) noexcept {
+  std::ranges::fill(out.codes, std::byte{0});
+  Int8Scale scale;
+  for (std::size_t i = 0; i < in.size(); ++i) {
+    if (i % out.block == 0) {
+      scale = int8_scale(max_abs(in.subspan(i, std::min(out.block, in.size() - i))), kInt4Levels);
+      std::memcpy(out.scales.data() + i / out.block * sizeof(float), &scale.scale, sizeof(float));
+    }
+    const int code = scale.inverse == 0.0F ? 0 : static_cast<int>(std::nearbyint(in[i] * scale.lift * scale.inverse));
+    out.codes[int4_byte(i)] |= static_cast<std::byte>((code & 15) << int4_shift(i));
+  }
+}
+
+void add_int4(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept {
+  for (std::size_t i = 0; i < out.size(); ++i) {
+    float block_scale = 0.0F;
+    std::memcpy(&block_scale, scales.data() + i / block * sizeof(float), sizeof(float));
+    out[i] += scale * (static_cast<float>(int4_code(codes.data(), i)) * block_scale);
   }
 }
 

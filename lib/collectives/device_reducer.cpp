@@ -97,7 +97,7 @@ class DeviceReducer final : public Reducer {
   const std::byte* to_device(Bytes payload, std::size_t count) {
     ByteReader reader(payload);
     const std::uint64_t values = exact() ? count : reader.get<std::uint64_t>();
-    const std::size_t block = format_ == cuda::Format::int8 ? reader.get<std::uint32_t>() : cuda::kInt8Block;
+    const std::size_t block = cuda::has_scales(format_) ? reader.get<std::uint32_t>() : cuda::kInt8Block;
     if (values != count || block != cuda::kInt8Block) {
       fail(Status::corrupt, "payload is of ", values, " values in blocks of ", block, "; ", count, " in blocks of ",
            cuda::kInt8Block, " were expected");
@@ -126,7 +126,7 @@ class DeviceReducer final : public Reducer {
     run(hop);
     ByteWriter writer(slot);
     if (!exact()) writer.put(std::uint64_t{hop.values.count});
-    if (format_ == cuda::Format::int8) writer.put(static_cast<std::uint32_t>(cuda::kInt8Block));
+    if (cuda::has_scales(format_)) writer.put(static_cast<std::uint32_t>(cuda::kInt8Block));
     const MutableBytes body = writer.take(cuda::payload_bytes(format_, hop.values.count));
     stream_.copy(body.data(), outgoing_.data(), body.size());
     expect_end();

@@ -47,12 +47,12 @@ inline std::string bf16(std::span<const float> tensor, std::size_t offset, std::
 /// Each block's error is at most `steps` quantisation steps; 2^-14 of a step is float rounding, 2^-149 that of the
 /// scale.
 inline std::string blocks_within(std::span<const float> values, std::span<const float> decoded, std::size_t block,
-                                 double steps) {
+                                 double steps, double levels = 127) {
   for (std::size_t start = 0; start < decoded.size(); start += block) {
     const std::size_t end = std::min(start + block, decoded.size());
     double largest = 0.0;
     for (std::size_t i = start; i < end; ++i) largest = std::max(largest, std::abs(static_cast<double>(values[i])));
-    const double allowed = (largest / 127.0 + 0x1p-149) * (steps + 0x1p-14);
+    const double allowed = (largest / levels + 0x1p-149) * (steps + 0x1p-14);
     for (std::size_t i = start; i < end; ++i) {
       const double error = std::abs(static_cast<double>(decoded[i]) - static_cast<double>(values[i]));
       if (!(error <= allowed)) return wrong(i, values[i], decoded[i], allowed);
@@ -63,6 +63,11 @@ inline std::string blocks_within(std::span<const float> values, std::span<const 
 
 inline std::string int8_nearest(std::span<const float> tensor, std::size_t offset, std::span<const float> decoded) {
   return blocks_within(tensor.subspan(offset, decoded.size()), decoded, 256, 0.5);
+}
+
+template <std::size_t kBlock>
+std::string int4(std::span<const float> tensor, std::size_t offset, std::span<const float> decoded) {
+  return blocks_within(tensor.subspan(offset, decoded.size()), decoded, kBlock, 0.5, 7);
 }
 
 inline std::string int8_stochastic(std::span<const float> tensor, std::size_t offset, std::span<const float> decoded) {

@@ -31,6 +31,8 @@ std::vector<CodecCase> quantisation_cases() {
       {"onebit:block=100", bounds::two_means<100>},
       {"3lc", bounds::zero_or_largest<100>},
       {"3lc:sparsity=1.75", bounds::zero_or_largest<175>},
+      {"int4", bounds::int4<256>},
+      {"int4:block=64", bounds::int4<64>},
       {"dettmers8", bounds::dynamic_tree<2048>},
       {"dettmers8:block=100", bounds::dynamic_tree<100>},
       {"inceptionn", bounds::within_bound<10>},

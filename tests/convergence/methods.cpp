@@ -31,6 +31,7 @@ constexpr Method kMethods[] = {
     {"bf16", kOptimiser, 1, kRounds, "8 bits of precision"},
     {"fp8", kOptimiser, 1, kRounds, "4 bits of precision and EF"},
     {"int8", kOptimiser, 1, kRounds, "127 levels a block and EF"},
+    {"int4", kOptimiser, 1, kRounds, "7 levels a block and EF"},
     {"dettmers8", kOptimiser, 1, kRounds, "8 bits, no loss (Dettmers), and EF"},
     {"inceptionn", kOptimiser, 1, kRounds, "below a thousandth is zero: no loss (Li et al.)"},
     {"natural", kOptimiser, 1, kRounds, "unbiased, 1/8 of the energy is noise"},

@@ -44,6 +44,7 @@ every_codec="
 0.9 bf16 -
 0.9 fp8 -
 0.9 int8 -
+0.9 int4 -
 0.9 dettmers8 -
 0.9 inceptionn -
 0.9 natural -

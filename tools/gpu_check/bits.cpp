@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/error.hpp"
+#include "compress/kernels/int4_kernels.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/device/device_memory.hpp"
 #include "lib/device/device_stream.hpp"
@@ -89,7 +90,7 @@ class Payload {
   Payload(Format format, std::size_t count)
       : format_(format),
         bytes_(cuda::payload_bytes(format, count)),
-        scales_(format == Format::int8 ? bytes_.size() - count : 0) {}
+        scales_(cuda::has_scales(format) ? cuda::scale_bytes(count) : 0) {}
 
   /// The values keep what encoding drops, or all if the format is exact.
   void encode(std::span<float> values) {
@@ -97,6 +98,8 @@ class Payload {
     if (format_ == Format::float32) return static_cast<void>(std::ranges::copy(std::as_bytes(values), all.begin()));
     if (format_ == Format::int8) {
       kernels::reference::quantise_int8(values, {cuda::kInt8Block, all.first(scales_), all.subspan(scales_)});
+    } else if (format_ == Format::int4) {
+      kernels::reference::quantise_int4(values, {cuda::kInt8Block, all.first(scales_), all.subspan(scales_)});
     } else {
       kernels::reference::narrow(half(), values, all);
     }
@@ -109,6 +112,8 @@ class Payload {
       kernels::reference::add_scaled(DType::float32, std::as_writable_bytes(values), all, scale);
     } else if (format_ == Format::int8) {
       kernels::reference::add_int8(all.first(scales_), all.subspan(scales_), cuda::kInt8Block, scale, values);
+    } else if (format_ == Format::int4) {
+      kernels::reference::add_int4(all.first(scales_), all.subspan(scales_), cuda::kInt8Block, scale, values);
     } else {
       kernels::reference::add_widened(half(), all, scale, values);
     }

@@ -10,11 +10,11 @@
 namespace gossamer::tools {
 
 constexpr std::string_view name_of(cuda::Format format) noexcept {
-  constexpr std::string_view names[] = {"float32", "float16", "bfloat16", "int8"};
+  constexpr std::string_view names[] = {"float32", "float16", "bfloat16", "int8", "int4"};
   return names[static_cast<int>(format)];
 }
-inline constexpr cuda::Format kFormats[] = {cuda::Format::float32, cuda::Format::int8, cuda::Format::float16,
-                                            cuda::Format::bfloat16};
+inline constexpr cuda::Format kFormats[] = {cuda::Format::float32, cuda::Format::int8, cuda::Format::int4,
+                                            cuda::Format::float16, cuda::Format::bfloat16};
 
 /// The first GPU of this machine.
 class Gpu {

@@ -29,6 +29,7 @@ struct FormatCase {
 };
 constexpr FormatCase kFormats[] = {{Format::float32, "identity", 0},
                                    {Format::int8, "int8", 12},
+                                   {Format::int4, "int4", 12},
                                    {Format::float16, "fp16", 8},
                                    {Format::bfloat16, "bf16", 8}};
 constexpr std::size_t kCounts[] = {1, 31, 255, 256, 257, 1009, 5000};
@@ -217,9 +218,9 @@ TEST_CASE("device kernels: a value that is not finite survives a hop, and is see
       const cuda::Place place = {hop.values, payload.data()};
       REQUIRE(device().kernels->place(device().stream, format.format, place, placed_not_finite.data()) == 0);
       CHECK(placed_not_finite.values()[0] == 1);
-      // int8 gives up the whole block, and no other.
+      // int8 and int4 give up the whole block, and no other.
       const std::vector<float> placed = data.values();
-      const std::size_t block = format.format == Format::int8 ? cuda::kInt8Block : 1;
+      const std::size_t block = cuda::has_scales(format.format) ? cuda::kInt8Block : 1;
       std::size_t wrong = 0;
       for (std::size_t i = 0; i < placed.size(); ++i) wrong += std::isfinite(placed[i]) == (i / block == at / block);
       CHECK(wrong == 0);

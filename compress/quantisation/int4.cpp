@@ -1,0 +1,57 @@
+#include <array>
+#include <cmath>
+
+#include "compress/cuda/kernels.hpp"
+#include "compress/dense_codec.hpp"
+#include "compress/kernels/int4_kernels.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr std::array kKeys = {
+    Key{"block", "256", "values that share one scale, a multiple of 64 up to 1048576"},
+};
+
+/// Payload: u64 count, u32 block, one float scale per block, the codes of compress/kernels/int4.hpp.
+class Int4 final : public BlockCodec {
+ public:
+  explicit Int4(std::size_t block) noexcept : BlockCodec("int4.1", block, 1), on_device_(block == cuda::kInt8Block) {}
+
+  [[nodiscard]] std::optional<cuda::Format> device_format() const noexcept override {
+    return on_device_ ? std::optional(cuda::Format::int4) : std::nullopt;
+  }
+
+ private:
+  [[nodiscard]] std::size_t code_bytes(std::size_t values) const noexcept override { return int4_bytes(values); }
+  void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept override {
+    kernels::quantise_int4(chunk.floats(), {out.block, out.floats, out.codes});
+  }
+  void add_blocks(const Blocks<Bytes>& in, float scale, std::span<float> out) const noexcept override {
+    kernels::add_int4(in.floats, in.codes, in.block, scale, out);
+  }
+  /// NaN is how an encoder passes on a block that is not finite.
+  [[nodiscard]] bool possible(float value, std::size_t) const noexcept override {
+    return !(value < 0.0F) && !std::isinf(value);
+  }
+
+  bool on_device_;  // the kernels know only the default block
+};
+
+std::unique_ptr<TensorCodec> make_int4(const Options& options, const Shape& /*shape*/) {
+  const auto block = static_cast<std::size_t>(options.integer("block", kInt4Group, BlockCodec::kLargestBlock));
+  if (block % kInt4Group != 0) options.refuse("block", "a multiple of 64");
+  return std::make_unique<Int4>(block);
+}
+
+}  // namespace
+
+CodecEntry int4_entry() noexcept {
+  return {.name = "int4",
+          .summary = "4-bit linear codes with one scale per block",
+          .error_feedback = true,
+          .error = 3.0 / 7,  // half a step of max|x|/7, where max|x| < 6 deviations
+          .keys = kKeys,
+          .make = make_int4};
+}
+
+}  // namespace gossamer

@@ -226,9 +226,21 @@ GOSS_API goss_status goss_tensor_wait(goss_tensor* tensor);
  * NUMERIC: a rank with NaN or Inf in its input, and its neighbours, get this status and keep their models. A rank whose
  * round results in NaN or Inf also gets it, and has lost its model, except between hosts. ARGUMENT: the method or its
  * step size does not work with on_failure=continue. UNSUPPORTED: the tensor has a lossy codec, but the method does not
- * compress; it has dense_calls=, but the method makes no all-reduces; or it is part of a model (granularity=model). */
+ * compress; it has dense_calls=, but the method makes no all-reduces; or it is part of a model (granularity=model),
+ * and the method is not `mean`.
+ * With mixing=mean, fragments= and late= (docs/outer.md) an exchange goes on after the call has returned, in memory of
+ * the library. The call that applies its result returns its error; other functions on the tensor, but for
+ * goss_tensor_stats, first wait until it has ended. */
 GOSS_API goss_status goss_mix(goss_tensor* tensor, void* data);
 GOSS_API goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request);
+/* Makes the next goss_mix or goss_imix of the tensor a flush. That is no step of every= and none of outer=: it ends an
+ * exchange that is under way and mixes the whole model, so that under mixing=mean all ranks then have the same bits.
+ * For the start and the end of a training. Local, but all ranks must flush in the same call. Errors: ARGUMENT (a call
+ * is under way). */
+GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
+/* *due is 1 if the next goss_mix needs the model in `data` or changes it, 0 if it only counts a local step: then a
+ * program that copies its weights into `data` can spare the copy. Local. Errors: ARGUMENT (a call is under way). */
+GOSS_API goss_status goss_mix_due(const goss_tensor* tensor, int* due);
 /* Asynchronous gossip (push-sum), on graphs whose columns sum to 1. goss_push sends shares of this rank's mass to the
  * out-neighbours, and never waits for a peer. `data` stays as it is; this rank's weight shrinks. A neighbour that has
  * not taken its last share yet gets no new one: this rank keeps the new share. NUMERIC (on this rank only): NaN or Inf

@@ -1,6 +1,5 @@
 #include <optional>
 
-#include "lib/api/codec_apply.hpp"
 #include "lib/api/guard.hpp"
 
 using namespace gossamer;
@@ -55,6 +54,7 @@ void start_all_reduce(goss_tensor* tensor, void* data, goss_op op, Form form) {
   const auto stays = [&](const DeviceAllocation& place) { return slot.tensor->take_from_device(values, place); };
   const HostView::Order order = form == Form::on_stream ? HostView::Order::by_stream : HostView::Order::by_host;
   slot.comm->start(slot, "all-reduce", form, [&] {
+    slot.tensor->wait_for_exchange();
     std::byte* const place = usable(slot, values, stays, order);
     Task call = slot.tensor->all_reduce(place, operation);
     if (!slot.comm->spreads_nonfinite()) return call;
@@ -109,13 +109,10 @@ void start_broadcast(goss_tensor* tensor, void* data, int root) {
   if (root < 0 || root >= slot.comm->size()) {
     fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->size() - 1);
   }
-  slot.comm->start(slot, "broadcast", Form::blocking,
-                   [&] { return slot.tensor->broadcast(usable(slot, values), root); });
-}
-
-/// Host memory with the `count` floats at `data`, for functions in which no other rank takes part.
-float* floats_at(HostView& view, const float* data, std::size_t count) {
-  return reinterpret_cast<float*>(view.open(const_cast<float*>(data), count * sizeof(float)));
+  slot.comm->start(slot, "broadcast", Form::blocking, [&] {
+    slot.tensor->wait_for_exchange();
+    return slot.tensor->broadcast(usable(slot, values), root);
+  });
 }
 
 void collect(goss_tensor* tensor) {
@@ -206,6 +203,22 @@ goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request) {
     required(request, "request");
     start_mix(tensor, data, Form::non_blocking);
     *request = request_of(tensor);
+  });
+}
+
+goss_status goss_mix_flush(goss_tensor* tensor) {
+  return guard([&] {
+    TensorSlot& slot = slot_of(tensor);
+    slot.comm->expect_idle(slot);
+    slot.tensor->flush_next_mix();
+  });
+}
+
+goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
+  return guard([&] {
+    const TensorSlot& slot = slot_of(tensor);
+    slot.comm->expect_idle(slot);
+    required(due, "due") = slot.tensor->mix_is_due() ? 1 : 0;
   });
 }
 
@@ -302,82 +315,5 @@ goss_status goss_request_notify(goss_request* request, void (*done)(void* contex
     if (done == nullptr) fail(Status::argument, "done is NULL");
     const auto tell = [done, context](Status status) { done(context, static_cast<goss_status>(status)); };
     if (!slot.job.notify(tell)) fail(Status::argument, "the request has a function to call already");
-  });
-}
-
-goss_status goss_tensor_residual(goss_tensor* tensor, float* out) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
-    const std::size_t count = slot.tensor->shape().count();
-    if (count == 0) return;
-    HostView view;
-    slot.tensor->copy_residual({floats_at(view, &required(out, "out"), count), count});
-    view.write_back();
-  });
-}
-
-goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    required(bytes, "bytes");
-    slot.comm->expect_idle(slot);
-    const std::size_t needed = slot.tensor->saved_bytes();
-    if (buffer != nullptr) {
-      if (capacity < needed)
-        fail(Status::argument, "capacity is ", capacity, " bytes; the state of '", slot.tensor->name(), "' has ",
-             needed);
-      HostView view;
-      slot.tensor->save({view.open(buffer, needed), needed});
-      view.write_back();
-    }
-    *bytes = needed;
-  });
-}
-
-goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    required(static_cast<const std::byte*>(buffer), "buffer");
-    HostView view;
-    slot.comm->load(slot, {view.open(const_cast<void*>(buffer), bytes), bytes});
-  });
-}
-
-goss_status goss_tensor_reset(goss_tensor* tensor) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
-    slot.tensor->reset();
-  });
-}
-
-goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
-    const std::size_t count = slot.tensor->shape().count();
-    if (count > 0) required(moments, "moments");
-    HostView view;
-    slot.tensor->take_second_moments({floats_at(view, moments, count), count});
-  });
-}
-
-goss_status goss_codec_apply(const char* codec, const float* in, float* out, int ndim, const size_t* dims,
-                             uint64_t seed, size_t* payload_bytes) {
-  return guard([&] {
-    const Shape shape = shape_of(GOSS_FLOAT32, ndim, dims);
-    const std::size_t count = shape.count();
-    if (count > 0) {
-      required(in, "in");
-      required(out, "out");
-    }
-    HostView input;
-    HostView output;
-    const std::span<const float> values(floats_at(input, in, count), count);
-    const std::span<float> result(floats_at(output, out, count), count);
-    const std::size_t bytes = apply_codec(&required(codec, "codec"), values, result, shape, seed);
-    output.write_back();
-    required(payload_bytes, "payload_bytes") = bytes;
   });
 }

@@ -24,7 +24,7 @@ void expect_not_busy(const TensorSlot& slot) {
 
 Communicator::~Communicator() {
   stream_calls_.stop();
-  for (const auto& slot : tensors_) close_mailbox(*slot);
+  for (const auto& slot : tensors_) end_gossip(*slot);
   if (engine_ && lifelines_) {
     lifelines_->farewell();
     // Neighbours may still need messages of this rank: it stays until they have said farewell, too.

@@ -190,6 +190,7 @@ class Communicator {
   void load_anew(TensorSlot& slot, const Making& making, const SavedState& state);
 
   // tensors.cpp
+  [[nodiscard]] std::vector<std::string> names_of(const std::string& name) const;
   void check_name(const std::string& name) const;
   void take_name(const std::string& name);
   void free_name(const std::string& name);
@@ -207,7 +208,7 @@ class Communicator {
                                       std::shared_ptr<HostBoard> board) const;
   std::unique_ptr<Tensor> join_group(const TensorIdentity& identity, const Shape& shape, const std::string& codec,
                                      const std::shared_ptr<HostBoard>& board);
-  void close_mailbox(TensorSlot& slot) noexcept;
+  void end_gossip(TensorSlot& slot) noexcept;
   std::unique_ptr<TensorSlot> drop(TensorSlot& slot);
 
   [[nodiscard]] bool on_this_host(int rank) const noexcept;

@@ -25,6 +25,11 @@ constexpr std::array kKeys = {
     Key{"mixing", "average", "what goss_mix does with the neighbours' models, e.g. choco:gamma=auto"},
     Key{"every", "1", "calls of goss_mix for one exchange; in the others nothing is sent"},
     Key{"every_from", "0", "calls of goss_mix that all exchange before every= counts (post-local)"},
+    Key{"fragments", "1",
+        "under mixing=mean: parts of a model that are exchanged in turn, each once in every= calls; 1 to 64"},
+    Key{"late", "0",
+        "under mixing=mean: calls of goss_mix during which an exchange goes on before its result is applied; 0 to "
+        "every / fragments"},
     Key{"staleness", "none",
         "pushes by which a rank may be ahead of those whose messages it receives: goss_pull waits for them; an integer "
         "from 0, or none"},
@@ -146,6 +151,20 @@ void read_node(const Options& options, Config& config) {
   if (options.text("caches") == "off") config.ranks_of_cache = 0;
 }
 
+void read_local_steps(const Options& options, Config& config) {
+  config.every = static_cast<std::uint64_t>(options.integer("every", 1, INT64_MAX));
+  config.every_from = static_cast<std::uint64_t>(options.integer("every_from", 0, INT64_MAX));
+  config.fragments = static_cast<std::uint64_t>(options.integer("fragments", 1, 64));
+  config.late = static_cast<std::uint64_t>(options.integer("late", 0, INT64_MAX));
+  if (config.gossip().in_fragments() && Spec::parse(config.mixing).name != "mean") {
+    fail(Status::argument, "configuration: fragments= and late= are for mixing=mean, not for mixing=", config.mixing);
+  }
+  if (config.fragments > config.every) options.refuse("fragments", sentence("1 to every=", config.every));
+  if (const std::uint64_t gap = config.every / config.fragments; config.late > gap) {
+    options.refuse("late", sentence("0 to ", gap, ", which is every / fragments: the next exchange begins then"));
+  }
+}
+
 /// The value of GOSSAMER_<KEY>, or null.
 const char* from_environment(std::string_view key) {
   std::string variable = "GOSSAMER_";
@@ -183,8 +202,7 @@ Config Config::parse(std::string_view text) {
   config.weights = options.text("weights");
   config.codec = options.text("codec");
   config.mixing = options.text("mixing");
-  config.every = static_cast<std::uint64_t>(options.integer("every", 1, INT64_MAX));
-  config.every_from = static_cast<std::uint64_t>(options.integer("every_from", 0, INT64_MAX));
+  read_local_steps(options, config);
   if (options.text("staleness") != "none")
     config.staleness = static_cast<std::uint64_t>(options.integer("staleness", 0, INT64_MAX));
   config.outer = options.text("outer");
@@ -234,7 +252,8 @@ std::string Config::common() const {
       !ranks_of_cache        ? "auto"
       : *ranks_of_cache == 0 ? "off"
                              : std::to_string(*ranks_of_cache),
-      " granularity=", kGranularities[static_cast<std::size_t>(granularity)], shortcuts ? "" : " shortcuts=off");
+      " granularity=", kGranularities[static_cast<std::size_t>(granularity)], shortcuts ? "" : " shortcuts=off",
+      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
 }
 
 }  // namespace gossamer

@@ -7,6 +7,7 @@
 
 #include "base/log.hpp"
 #include "base/spec.hpp"
+#include "lib/gossip/gossip_choice.hpp"
 
 namespace gossamer {
 
@@ -31,6 +32,8 @@ struct Config {
   std::string outer;
   std::uint64_t every = 1;
   std::uint64_t every_from = 0;
+  std::uint64_t fragments = 1;
+  std::uint64_t late = 0;
   std::optional<std::uint64_t> staleness;  ///< nothing: goss_pull does not wait
   std::string transport;
   double timeout_seconds = 30;
@@ -58,6 +61,10 @@ struct Config {
   static std::string value_of(std::string_view key, std::string_view text);
   /// The keys that must have the same values on all ranks, as one text.
   [[nodiscard]] std::string common() const;
+  /// Refers to this object.
+  [[nodiscard]] GossipChoice gossip() const noexcept {
+    return {mixing, outer, every, every_from, staleness, fragments, late};
+  }
 };
 
 /// All keys, with their defaults and meanings.

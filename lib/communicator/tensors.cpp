@@ -1,9 +1,9 @@
 // How tensors are registered and destroyed.
 #include <algorithm>
 #include <array>
-#include <functional>
 
 #include "lib/communicator/communicator.hpp"
+#include "lib/tensor/fragments.hpp"
 #include "lib/tensor/groups/group_tensor.hpp"
 #include "lib/tensor/groups/memory_sum.hpp"
 #include "lib/tensor/sums/gathered_sum.hpp"
@@ -68,11 +68,20 @@ void expect_registered(const Registration& wanted) {
 
 }  // namespace
 
-/// Also the name that the tensor's share would have.
+/// The tensor's own, and those that its fragments and shares would have.
+std::vector<std::string> Communicator::names_of(const std::string& name) const {
+  std::vector<std::string> names = {name, GroupTensor::share_of(name)};
+  for (std::size_t i = 0; config_.gossip().in_fragments() && i < config_.fragments; ++i) {
+    names.push_back(Fragments::name_of(name, i));
+    names.push_back(GroupTensor::share_of(names.back()));
+  }
+  return names;
+}
+
 void Communicator::check_name(const std::string& name) const {
   if (name.empty()) fail(Status::argument, "a tensor needs a name of at least one character");
   std::lock_guard lock(mutex_);
-  for (const std::string& each : {name, GroupTensor::share_of(name)}) {
+  for (const std::string& each : names_of(name)) {
     const auto place = names_.find(Tensor::id_of(each));
     if (place == names_.end()) continue;
     if (place->second == each) fail(Status::argument, "a tensor named '", each, "' exists already");
@@ -80,14 +89,14 @@ void Communicator::check_name(const std::string& name) const {
   }
 }
 
-/// Also the name that the tensor's share would have. With mutex_ locked.
+/// With mutex_ locked.
 void Communicator::take_name(const std::string& name) {
-  for (const std::string& each : {name, GroupTensor::share_of(name)}) names_.emplace(Tensor::id_of(each), each);
+  for (const std::string& each : names_of(name)) names_.emplace(Tensor::id_of(each), each);
 }
 
 /// With mutex_ locked.
 void Communicator::free_name(const std::string& name) {
-  for (const std::string& each : {name, GroupTensor::share_of(name)}) names_.erase(Tensor::id_of(each));
+  for (const std::string& each : names_of(name)) names_.erase(Tensor::id_of(each));
 }
 
 /// Takes the name and chooses the codec, or notes why this rank cannot register the tensor.
@@ -148,7 +157,6 @@ void Communicator::agree_on_tensors(Call& call, const std::vector<Registration>&
 }
 
 World Communicator::world() const noexcept {
-  const GossipChoice gossip{config_.mixing, config_.outer, config_.every, config_.every_from, config_.staleness};
   return {.engine = *engine_,
           .topology = *topology_,
           .dimensions = dimensions_,
@@ -157,10 +165,13 @@ World Communicator::world() const noexcept {
           .size = size_,
           .seed = config_.seed,
           .nonfinite_is_error = config_.nonfinite_is_error,
-          .gossip = gossip,
+          .gossip = config_.gossip(),
           .survives = config_.survives,
           .message_bytes = config_.message_bytes,
-          .host_mixing = host_mixing_ ? &*host_mixing_ : nullptr};
+          .host_mixing = host_mixing_ ? &*host_mixing_ : nullptr,
+          .make_tensor = [this](auto&&... arguments) {
+            return make_tensor(std::forward<decltype(arguments)>(arguments)...);
+          }};
 }
 
 /// How the ranks of the topology's first dimension sum.
@@ -215,7 +226,7 @@ std::unique_ptr<Tensor> Communicator::join_group(const TensorIdentity& identity,
   }
   std::unique_ptr<ModelGroup>& group = models_[codec];
   if (!group) {
-    group = std::make_unique<ModelGroup>(world(), codec, std::bind_front(&Communicator::make_tensor, this));
+    group = std::make_unique<ModelGroup>(world(), codec);
     take_name(group->name());
   }
   return group->add(identity, shape, board);
@@ -233,7 +244,8 @@ HostBoard::Layout Communicator::board_layout(const Registration& wanted) const {
   const CodecChoice& choice = wanted.choice;
   const bool sums =
       is_uncompressed(*choice.codec) || choice.dense_calls > 0 || compresses_sums(choice.spec) || host_mixing_;
-  const bool alone = config_.granularity == Granularity::tensor;  // or perhaps the board is for many tensors
+  // Or perhaps the board is for many tensors, or for fragments.
+  const bool alone = config_.granularity == Granularity::tensor && !config_.gossip().in_fragments();
   const HostGroup& group = host_->group();
   const std::size_t bytes = alone ? MemorySum::slot_bytes(group, wanted.shape) : MemorySum::slot_bytes(group);
   const std::size_t most = GatheredSum::most_bytes(size_);
@@ -302,7 +314,9 @@ std::vector<TensorSlot*> Communicator::create_tensors(std::vector<Registration> 
   return register_tensors(call, std::move(wanted));
 }
 
-void Communicator::close_mailbox(TensorSlot& slot) noexcept {
+/// Ends what goes on between the calls on a tensor.
+void Communicator::end_gossip(TensorSlot& slot) noexcept {
+  slot.tensor->wait_for_exchange();
   if (!slot.tensor->has_mailbox()) return;
   engine_->submit(slot.job, slot.tensor->home(), slot.tensor->close_mailbox(), true);
   engine_->wait(slot.job);
@@ -324,7 +338,7 @@ std::unique_ptr<TensorSlot> Communicator::drop(TensorSlot& slot) {
 void Communicator::destroy_tensor(TensorSlot& slot) {
   stream_calls_.forget(slot);
   engine_->wait(slot.job);
-  close_mailbox(slot);
+  end_gossip(slot);
   slot.job.task = Task();
   std::unique_ptr<TensorSlot> owned;
   {

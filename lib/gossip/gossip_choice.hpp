@@ -14,10 +14,24 @@ struct GossipChoice {
   std::uint64_t every_from = 0;         ///< after a first `every_from` calls that all exchange
   /// By how many pushes a rank may be ahead of an in-neighbour; empty: by any number.
   std::optional<std::uint64_t> staleness;
+  std::uint64_t fragments = 1;  ///< parts of a model that are exchanged in turn, each once in `every` calls
+  std::uint64_t late = 0;       ///< calls after which the result of an exchange is applied; every / fragments at most
 
-  /// Whether goss_mix exchanges anything in its call number `call`, counted from 0.
-  [[nodiscard]] bool exchanges(std::uint64_t call) const noexcept {
-    return call < every_from || (call - every_from + 1) % every == 0;
+  /// Whether exchanges are those of Fragments.
+  [[nodiscard]] bool in_fragments() const noexcept { return fragments > 1 || late > 0; }
+  /// The fragment whose exchange begins in call number `call` of goss_mix, counted from 0, once `every` counts.
+  [[nodiscard]] std::optional<std::uint64_t> fragment_of(std::uint64_t call) const noexcept {
+    if (call < every_from) return std::nullopt;
+    const std::uint64_t gap = every / fragments;
+    const std::uint64_t left = every - 1 - (call - every_from) % every;  // calls until that of the last fragment
+    if (left % gap != 0 || left / gap >= fragments) return std::nullopt;
+    return fragments - 1 - left / gap;
+  }
+  /// Whether an exchange begins in that call.
+  [[nodiscard]] bool exchanges(std::uint64_t call) const noexcept { return call < every_from || fragment_of(call); }
+  /// Whether that call applies the result of an earlier one's exchange.
+  [[nodiscard]] bool applies(std::uint64_t call) const noexcept {
+    return late > 0 && call >= late && fragment_of(call - late);
   }
 };
 

@@ -67,18 +67,24 @@ std::span<const OuterEntry> outer_optimisers() noexcept {
 }
 
 void OuterOptimiser::step(std::span<float> model) noexcept {
-  const std::span<float> start = std::span(memory_).first(count_);
-  const std::span<float> u = std::span(memory_).subspan(count_, count_);
-  float& begun = memory_.back();
-  if (begun != 0) {
-    for (std::size_t i = 0; i < count_; ++i) {
-      const float descent = start[i] - model[i];
-      u[i] = rule_.beta * u[i] + descent;
-      model[i] = start[i] - rule_.alpha * (rule_.nesterov ? descent + rule_.beta * u[i] : u[i]);
-    }
+  if (start().empty()) return set_start(model);
+  step_part(model, 0);
+}
+
+void OuterOptimiser::step_part(std::span<float> part, std::size_t first) noexcept {
+  const std::span<float> start = std::span(memory_).subspan(first, part.size());
+  const std::span<float> u = std::span(memory_).subspan(count_ + first, part.size());
+  for (std::size_t i = 0; i < part.size(); ++i) {
+    const float descent = start[i] - part[i];
+    u[i] = rule_.beta * u[i] + descent;
+    part[i] = start[i] - rule_.alpha * (rule_.nesterov ? descent + rule_.beta * u[i] : u[i]);
   }
-  begun = 1;
-  std::ranges::copy(model, start.begin());
+  set_start(part, first);
+}
+
+void OuterOptimiser::set_start(std::span<const float> part, std::size_t first) noexcept {
+  std::ranges::copy(part, std::span(memory_).subspan(first).begin());
+  if (first + part.size() == count_) memory_.back() = 1;
 }
 
 std::unique_ptr<OuterOptimiser> make_outer(std::string_view text, std::size_t count, int ranks) {

@@ -26,6 +26,10 @@ class OuterOptimiser {
 
   /// `model`: the result x of the exchange, which is replaced by the model from which the next local steps start.
   void step(std::span<float> model) noexcept;
+  /// The same for the elements from number `first` on, once there is an x_0.
+  void step_part(std::span<float> part, std::size_t first) noexcept;
+  /// Sets these elements of x_0, without a step. There is an x_0 once its last element is set.
+  void set_start(std::span<const float> part, std::size_t first = 0) noexcept;
   /// x_0; empty before the first exchange.
   [[nodiscard]] std::span<const float> start() const noexcept {
     return std::span(memory_).first(memory_.back() == 0 ? 0 : count_);

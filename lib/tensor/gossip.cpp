@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "lib/gossip/registry.hpp"
+#include "lib/tensor/fragments.hpp"
 #include "lib/tensor/groups/host_exchange.hpp"
 #include "lib/tensor/mean_exchange.hpp"
 #include "lib/tensor/neighbour_exchange.hpp"
@@ -56,8 +57,9 @@ std::unique_ptr<ModelExchange> make_exchange(Tensor& tensor, std::uint32_t finge
         tensor, method, fingerprint, NeighbourExchange::Values{tensor.shape(), tensor.codec_spec(), world.dimensions});
   }
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(tensor);
+  if (!tensor.exact()) expect_sizes(tensor, tensor.saved().memory.codec());
+  if (world.gossip.in_fragments()) return std::make_unique<Fragments>(tensor);
   if (tensor.exact()) return std::make_unique<MeanOfAllRanks>(tensor);
-  expect_sizes(tensor, tensor.saved().memory.codec());
   return std::make_unique<MeanOfChanges>(tensor);
 }
 
@@ -66,18 +68,30 @@ std::unique_ptr<ModelExchange> make_exchange(Tensor& tensor, std::uint32_t finge
 Gossip::Gossip(Tensor& tensor)
     : tensor_(tensor),
       exchange_(make_exchange(tensor, fingerprint())),
-      outer_(make_outer(tensor.world().gossip.outer, tensor.shape().count(), tensor.world().size)),
+      outer_(fragments() != nullptr
+                 ? nullptr
+                 : make_outer(tensor.world().gossip.outer, tensor.shape().count(), tensor.world().size)),
       staged_(outer_ && tensor.shape().dtype != DType::float32 ? tensor.shape().count() : 0) {}
+
+Fragments* Gossip::fragments() const noexcept {
+  return dynamic_cast<Fragments*>(exchange_.get());
+}
 
 std::uint32_t Gossip::fingerprint_of(const World& world) noexcept {
   const std::uint64_t parts[] = {fnv1a(world.gossip.mixing.data(), world.gossip.mixing.size()),
                                  fnv1a(world.gossip.outer.data(), world.gossip.outer.size()),
                                  world.topology.fingerprint(), static_cast<std::uint64_t>(world.size),
                                  world.survives ? 1U : 0U};
-  return static_cast<std::uint32_t>(fnv1a(reinterpret_cast<const char*>(parts), sizeof parts));
+  std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(parts), sizeof parts);
+  if (world.gossip.in_fragments()) {
+    const std::uint64_t turns[] = {world.gossip.fragments, world.gossip.late > 0 ? 1U : 0U};
+    hash = fnv1a(reinterpret_cast<const char*>(turns), sizeof turns, hash);
+  }
+  return static_cast<std::uint32_t>(hash);
 }
 
 std::uint32_t Gossip::state_fingerprint() const noexcept {
+  if (fragments() != nullptr) return fingerprint() ^ static_cast<std::uint32_t>(tensor_.placement());
   const HostMixing* const hosts = tensor_.world().host_mixing;
   if (hosts == nullptr || !has_mixer()) return fingerprint();
   const std::span<const int> partners = hosts->partners();
@@ -89,8 +103,11 @@ std::uint32_t Gossip::state_fingerprint() const noexcept {
 
 Task Gossip::mix(Call& call, std::byte* data) {
   const World& world = tensor_.world();
-  if (!world.gossip.exchanges(tensor_.progress().mixes++)) {
-    tensor_.expect_usable();  // nothing is exchanged, so only this rank's call fails
+  const std::optional<MixStep> step = tensor_.count_mix();
+  if (!step) co_return;
+  if (Fragments* const parts = fragments()) {
+    Task due = step->flushes ? parts->flush(call, data) : parts->run(call, data);
+    co_await due;
     co_return;
   }
   if (!std::exchange(tensor_.rounds_compared(), true) && world.mixing_graph().topology.period() > 1) {
@@ -100,7 +117,7 @@ Task Gossip::mix(Call& call, std::byte* data) {
   call.tag = has_mixer() ? tensor_.next_round_tag() : tensor_.next_tag();
   if (outer_) recall_start();
   co_await exchange_->run(call, data);
-  if (outer_) step_outer(call, data);
+  if (outer_) step_outer(call, data, step->flushes);
 }
 
 /// Throws `mismatch` unless every rank that is a neighbour of this rank in some round is about to make the same round
@@ -129,17 +146,18 @@ void Gossip::recall_start() {
   common->forget();
 }
 
-void Gossip::step_outer(Call& call, std::byte* data) {
+void Gossip::step_outer(Call& call, std::byte* data, bool flushes) {
+  const auto step = [&](std::span<float> model) { flushes ? outer_->set_start(model) : outer_->step(model); };
   const Stopwatch watch(call.time.reduce);
   const Shape& shape = tensor_.shape();
-  if (staged_.empty()) return outer_->step({reinterpret_cast<float*>(data), shape.count()});
+  if (staged_.empty()) return step({reinterpret_cast<float*>(data), shape.count()});
   const MutableBytes bytes(data, shape.bytes());
   if (CommonModel* const common = exchange_->common()) {
     common->read(staged_);  // what `data` lacks of it by rounding
   } else {
     stage_in(shape.dtype, bytes, staged_);
   }
-  outer_->step(staged_);
+  step(staged_);
   stage_out(shape.dtype, staged_, bytes);
 }
 
@@ -161,6 +179,7 @@ std::size_t Gossip::memory_bytes() const noexcept {
 }
 
 std::vector<std::span<float>> Gossip::state() const {
+  if (Fragments* const parts = fragments()) return parts->state();
   std::vector<std::span<float>> all;
   if (has_mixer()) all = exchange_->mixer()->state();
   if (outer_) {

@@ -45,6 +45,8 @@ class Gossip {
 
   /// Whether rounds are messages between neighbours, not all-reduces.
   [[nodiscard]] bool has_mixer() const noexcept { return exchange_->mixer() != nullptr; }
+  /// Null without fragments= and late=.
+  [[nodiscard]] Fragments* fragments() const noexcept;
   [[nodiscard]] bool settled() const noexcept;
   [[nodiscard]] double weight() const noexcept { return has_mixer() ? exchange_->mixer()->weight() : 1; }
   /// See Mixer and ModelExchange.
@@ -54,8 +56,8 @@ class Gossip {
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
 
   // What goes into goss_tensor_save.
-  /// Hash of the method, the graph, the outer optimiser, and whether the communicator survives failures. State that was
-  /// saved under one fingerprint is of no use under another.
+  /// Hash of the method, the graph, the outer optimiser, the turns of fragments, and whether the communicator survives
+  /// failures. State that was saved under one fingerprint is of no use under another.
   [[nodiscard]] std::uint32_t fingerprint() const noexcept { return fingerprint_of(tensor_.world()); }
   static std::uint32_t fingerprint_of(const World& world) noexcept;
   /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
@@ -65,13 +67,13 @@ class Gossip {
  private:
   Task compare_rounds(Call& call);
   void recall_start();
-  void step_outer(Call& call, std::byte* data);
+  void step_outer(Call& call, std::byte* data, bool flushes);
 
   Tensor& tensor_;
   std::unique_ptr<ModelExchange> exchange_;
-  std::unique_ptr<OuterOptimiser> outer_;
-  std::vector<float> staged_;            // float32 copy of a tensor of another type, for the outer optimiser
-  std::list<MessageSlots> comparisons_;  // for compare_rounds(); kept if messages may still arrive
+  std::unique_ptr<OuterOptimiser> outer_;  // null also with fragments, which have their own
+  std::vector<float> staged_;              // float32 copy of a tensor of another type, for the outer optimiser
+  std::list<MessageSlots> comparisons_;    // for compare_rounds(); kept if messages may still arrive
 };
 
 }  // namespace gossamer

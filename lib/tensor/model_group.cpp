@@ -46,14 +46,41 @@ void ModelGroup::seal() {
   const Shape shape{DType::float32, {count}};
   values_.resize(count);
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
-  whole_ = make_({name(), 0, members_hash}, shape, make_codec(codec_, shape), order_.front()->board);
+  whole_ = world_.make_tensor({name(), 0, members_hash}, shape, make_codec(codec_, shape), order_.front()->board);
 }
 
 Task ModelGroup::all_reduce(Call& call, Member& member, std::byte* data, Op op) {
+  return exchange(call, member, data, op);
+}
+
+Task ModelGroup::mix(Call& call, Member& member, std::byte* data, MixStep step) {
+  return exchange(call, member, data, step);
+}
+
+void ModelGroup::prepare_gossip() {
   Tensor& all = whole();
-  if (arrived_ == 0) op_ = op;
-  if (op != op_)
-    fail(Status::argument, "'", member.name, "' is to be all-reduced by another op than the rest of its model");
+  const std::lock_guard lock(mutex_);
+  all.prepare_gossip();
+}
+
+/// The vector hears only of the mixes that are due.
+Task ModelGroup::run(Request request) {
+  auto* const values = reinterpret_cast<std::byte*>(values_.data());
+  const MixStep* const step = std::get_if<MixStep>(&request);
+  if (step == nullptr) return whole_->all_reduce(values, std::get<Op>(request));
+  whole_->progress().mixes = step->number;
+  if (step->flushes) whole_->flush_next_mix();
+  return whole_->mix(values);
+}
+
+Task ModelGroup::exchange(Call& call, Member& member, std::byte* data, Request request) {
+  Tensor& all = whole();
+  if (arrived_ == 0) request_ = request;
+  if (request != request_) {
+    fail(Status::argument, "'", member.name, "' is to be ",
+         std::holds_alternative<Op>(request) ? "all-reduced by another op" : "mixed, in another call",
+         " than the rest of its model");
+  }
   const std::span<float> mine = std::span(values_).subspan(member.offset, member.shape.count());
   const MutableBytes bytes(data, member.shape.bytes());
   stage_in(member.shape.dtype, bytes, mine);
@@ -66,7 +93,7 @@ Task ModelGroup::all_reduce(Call& call, Member& member, std::byte* data, Op op) 
     arrived_ = 0;
     error_ = nullptr;
     try {
-      co_await all.all_reduce(reinterpret_cast<std::byte*>(values_.data()), op);
+      co_await run(request);
     } catch (...) {
       error_ = std::current_exception();
     }
@@ -74,8 +101,10 @@ Task ModelGroup::all_reduce(Call& call, Member& member, std::byte* data, Op op) 
       if (each != &member) each->done.raise();
     }
   }
+  // A mix that fails may have applied some fragments, and leaves the other values as they were.
+  const bool in_fragments = std::holds_alternative<MixStep>(request) && world_.gossip.in_fragments();
+  if (!error_ || in_fragments) stage_out(member.shape.dtype, mine, bytes);
   if (error_) std::rethrow_exception(error_);
-  stage_out(member.shape.dtype, mine, bytes);
   share(call, member);
 }
 
@@ -99,9 +128,26 @@ Task ModelMember::all_reduce(std::byte* data, Op op) {
 }
 
 void ModelMember::prepare_gossip() {
-  expect_rounds(find_gossip_method(world().gossip.mixing), world().topology);
+  const GossipMethod& method = find_gossip_method(world().gossip.mixing);
+  expect_rounds(method, world().topology);
+  if (std::holds_alternative<MeanOfAll>(method.kind)) return group_.prepare_gossip();
   fail(Status::unsupported, "'", name(), "' is ", group_.role_of_members(),
-       ", which goss_mix does not take: leave granularity= out");
+       ", which goss_mix takes under mixing=mean only: leave granularity= out");
+}
+
+Task ModelMember::mix(std::byte* data) {
+  call().begin("gossip", Tag());
+  member_.refusal = refusal();
+  return counted(mix_with_others(data));
+}
+
+Task ModelMember::mix_with_others(std::byte* data) {
+  const std::optional<MixStep> step = count_mix();
+  if (step) co_await group_.mix(call(), member_, data, *step);
+}
+
+Fragments* ModelMember::fragments() {
+  return group_.sealed() ? group_.whole().fragments() : nullptr;
 }
 
 void ModelMember::expect_independent() const {

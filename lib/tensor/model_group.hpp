@@ -1,12 +1,12 @@
 #pragma once
 
 #include <exception>
-#include <functional>
 #include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "lib/tensor/tensor.hpp"
@@ -28,13 +28,7 @@ class ModelGroup {
     Signal done;                       ///< the vector has been exchanged
   };
 
-  /// Makes the vector's tensor.
-  using Maker = std::function<std::unique_ptr<Tensor>(const TensorIdentity& identity, const Shape& shape,
-                                                      CodecChoice codec, std::shared_ptr<HostBoard> board)>;
-
-  /// `make` may be called by any thread.
-  ModelGroup(const World& world, std::string codec, Maker make)
-      : world_(world), codec_(std::move(codec)), make_(std::move(make)) {}
+  ModelGroup(const World& world, std::string codec) : world_(world), codec_(std::move(codec)) {}
 
   /// Name of the vector in messages and errors.
   [[nodiscard]] std::string name() const { return codec_ == "identity" ? "the bundle" : "model of " + codec_; }
@@ -55,14 +49,22 @@ class ModelGroup {
 
   /// An all-reduce of one member. Adds the member's share of the vector's traffic and time to `call`.
   Task all_reduce(Call& call, Member& member, std::byte* data, Op op);
+  /// The same for a call of goss_mix that is due.
+  Task mix(Call& call, Member& member, std::byte* data, MixStep step);
+  /// See Tensor::prepare_gossip(). Any thread.
+  void prepare_gossip();
 
  private:
+  /// What all members must ask for.
+  using Request = std::variant<Op, MixStep>;
+
+  Task exchange(Call& call, Member& member, std::byte* data, Request request);
+  Task run(Request request);
   void seal();
   void share(Call& call, const Member& member) const;
 
   World world_;
   std::string codec_;
-  Maker make_;
   std::mutex mutex_;  // guards members_ and whole_ until the group is sealed
   std::list<Member> members_;
   std::vector<Member*> order_;
@@ -71,12 +73,12 @@ class ModelGroup {
 
   // Of the call under way; only the driving thread uses these.
   std::size_t arrived_ = 0;
-  Op op_ = Op::sum;
+  Request request_;
   std::exception_ptr error_;
 };
 
 /// A tensor of a ModelGroup. Its own codec is `identity`. Its saved state contains its part of the vector's residual;
-/// the state of the group's first member also contains the memory of the codec.
+/// the state of the group's first member also contains the memory of the codec, and that of outer steps.
 class ModelMember final : public Tensor {
  public:
   ModelMember(const World& world, TensorIdentity identity, CodecChoice codec, ModelGroup& group,
@@ -86,6 +88,7 @@ class ModelMember final : public Tensor {
 
   Task all_reduce(std::byte* data, Op op) override;
   void prepare_gossip() override;
+  Task mix(std::byte* data) override;
   /// The vector is in host memory.
   bool prepare_device(const DeviceAllocation& /*place*/) override { return false; }
   void expect_independent() const override;
@@ -94,6 +97,8 @@ class ModelMember final : public Tensor {
   void copy_residual(std::span<float> out) override;
 
  private:
+  Task mix_with_others(std::byte* data);
+  [[nodiscard]] Fragments* fragments() override;
   [[nodiscard]] Saved saved() override;
   [[nodiscard]] std::span<const float> residual() override;
   [[nodiscard]] bool owns_codec() override;

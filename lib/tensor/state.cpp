@@ -6,6 +6,7 @@
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/tensor/device/device_sum.hpp"
+#include "lib/tensor/fragments.hpp"
 #include "lib/tensor/gossip.hpp"
 #include "lib/tensor/tensor.hpp"
 
@@ -87,13 +88,21 @@ std::uint64_t Tensor::placement() const noexcept {
   return hash;
 }
 
+/// The tensor whose gossip this one saves: the first member of a ModelGroup saves that of the vector.
+Tensor& Tensor::mixed() {
+  Tensor& summed = saved().summed;
+  return owns_codec() ? summed : *this;
+}
+
 std::size_t Tensor::saved_bytes() {
+  wait_for_exchange();
   const Saved mine = saved();
   const std::size_t residual = mine.summed.carried_.empty() ? mine.residual.size() : shape_.count();
-  return SavedState::bytes_for(residual + mine.codec.size() + floats_in(state_of(gossip_)));
+  return SavedState::bytes_for(residual + mine.codec.size() + floats_in(state_of(mixed().gossip_)));
 }
 
 void Tensor::save(MutableBytes out) {
+  wait_for_exchange();
   const Saved mine = saved();
   const Progress& progress = mine.memory.progress;
   std::vector<float> with_carried;
@@ -102,7 +111,7 @@ void Tensor::save(MutableBytes out) {
     copy_residual(with_carried);
   }
   std::vector<std::span<const float>> floats = {with_carried.empty() ? mine.residual : with_carried, mine.codec};
-  const std::vector<std::span<float>> gossip = state_of(gossip_);
+  const std::vector<std::span<float>> gossip = state_of(mixed().gossip_);
   floats.insert(floats.end(), gossip.begin(), gossip.end());
   const std::string_view layout = mine.memory.codec().name();
   const SavedState::Header header{
@@ -111,32 +120,34 @@ void Tensor::save(MutableBytes out) {
       .measured = mine.memory.measured,
       .dense = progress.dense,
       .mixes = this->progress().mixes,
-      .rounds = this->progress().rounds,
+      .rounds = mixed().progress().rounds,
       .mailbox = mailbox_ ? mailbox_->state() : Asynchronous::State(),
       .residual_count = floats.front().size(),
       .codec_count = mine.codec.size(),
       .gossip_count = floats_in(gossip),
-      .gossip = gossip_ ? gossip_->state_fingerprint() : 0};
+      .gossip = mixed().gossip_ ? mixed().gossip_->state_fingerprint() : 0};
   // What the other ranks have yet to hear of a loaded state is saved too. Gossip's memory is always this rank's.
-  const Origin origin{.rank = gossip_ ? world_.rank : mine.summed.heir_.value_or(world_.rank),
+  const Origin origin{.rank = mixed().gossip_ ? world_.rank : mine.summed.heir_.value_or(world_.rank),
                       .ranks = world_.size,
                       .placement = placement(),
                       .share = mine.share.value_or(ElementRange{0, shape_.count()}),
                       .layout = mine.summed.begins_anew_ ? 0 : hash_of(layout),
                       .grouped = mine.share ? 1U : 0U,
                       .feedback = feedback_of(mine.memory),
-                      .outer = gossip_ ? outer_of(world_) : 0};
+                      .outer = mixed().gossip_ ? outer_of(world_) : 0};
   SavedState::write(out, header, origin, floats);
 }
 
 // ---- Loading -------------------------------------------------------------------------------------------------------
 
 void Tensor::load(const SavedState& state) {
+  wait_for_exchange();
   const Saved mine = saved();
   const Origin from = origin_of(state, mine);
   const LoadedStates::Use use = loaded_.use_of(state, from, name(), totals_.calls);
   if (use != LoadedStates::Use::residual_too) {
-    const std::vector<std::span<float>> gossip = gossip_for(state, from);
+    const std::vector<std::span<float>> gossip = mixed().gossip_for(state, from);
+    if (Fragments* const parts = fragments()) parts->forget_failure();
     take_progress(state, from, mine);
     take_codec_memory(state, from, mine);
     // What can be taken without the rest of gossip's memory is its end.
@@ -192,7 +203,7 @@ void Tensor::take_progress(const SavedState& state, const Origin& from, const Sa
   Progress& gossip_progress = progress();  // a share's tensor counts the sums only
   rounds_compared_ = rounds_compared_ && header.rounds == gossip_progress.rounds;
   gossip_progress.mixes = header.mixes;
-  gossip_progress.rounds = header.rounds;
+  mixed().progress().rounds = header.rounds;
   mine.memory.progress.calls = header.calls;
   mine.memory.progress.dense = header.dense;
   mine.memory.measured = header.measured;
@@ -257,17 +268,18 @@ std::vector<std::span<float>> Tensor::gossip_for(const SavedState& state, const 
   std::vector<std::span<float>> all = gossip_->state();
   const bool same =
       gossip_->state_fingerprint() == state.header().gossip && floats_in(all) == state.header().gossip_count;
-  const bool own = from.ranks == 0 || from.rank == world_.rank || !gossip_->has_mixer();
+  const bool own = from.ranks == 0 || from.rank == world_.rank || (!gossip_->has_mixer() && fragments() == nullptr);
   if (same && own) return all;
   if (same || (from.ranks == world_.size && from.placement == placement())) {
     if (!own) {
-      fail(Status::mismatch, "the saved state of '", name(), "' is that of rank ", from.rank,
-           ", which has other neighbours for gossip: load on rank ", world_.rank,
+      fail(Status::mismatch, "the saved state of '", name(), "' is that of rank ", from.rank, ", which has ",
+           gossip_->has_mixer() ? "other neighbours for gossip" : "other residuals", ": load on rank ", world_.rank,
            " the state that it has saved itself");
     }
     fail(Status::mismatch, "the saved state of '", name(),
          "' is of another gossip method, outer optimiser or graph than mixing=", world_.gossip.mixing,
-         " outer=", world_.gossip.outer, " on ", world_.topology.spec());
+         " outer=", world_.gossip.outer, " on ", world_.topology.spec(),
+         ", or of other fragments than fragments=", world_.gossip.fragments, " late=", world_.gossip.late);
   }
   forget_gossip();
   if (from.outer == 0 || from.outer != outer_of(world_)) return {};
@@ -279,6 +291,7 @@ std::vector<std::span<float>> Tensor::gossip_for(const SavedState& state, const 
 }
 
 void Tensor::reset() {
+  wait_for_exchange();
   const Saved mine = saved();
   std::ranges::fill(mine.residual, 0.0F);
   mine.summed.carried_.forget({mine.first, shape_.count()});
@@ -286,13 +299,13 @@ void Tensor::reset() {
   loaded_.forget();
   rounds_compared_ = rounds_compared_ && progress().rounds == 0;
   mine.memory.progress = {};
-  progress().mixes = progress().rounds = 0;
+  progress().mixes = mixed().progress().rounds = 0;
   if (owns_codec()) {
     mine.memory.reset_codec();
     mine.memory.measured = {};
   }
   if (mailbox_) mailbox_->restore({});
-  forget_gossip();
+  mixed().forget_gossip();
 }
 
 void Tensor::take_second_moments(std::span<const float> moments) {

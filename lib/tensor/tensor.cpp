@@ -5,6 +5,7 @@
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/tensor/device/device_sum.hpp"
 #include "lib/tensor/early_sum.hpp"
+#include "lib/tensor/fragments.hpp"
 #include "lib/tensor/gossip.hpp"
 
 namespace gossamer {
@@ -232,6 +233,29 @@ void Tensor::prepare_gossip() {
 Task Tensor::mix(std::byte* data) {
   call_.begin("gossip", Tag(), gossip_->has_mixer() ? Needs::neighbours : Needs::all_ranks);
   return counted(gossip_->mix(call_, data));
+}
+
+bool Tensor::mix_is_due() const noexcept {
+  const std::uint64_t number = memory_.progress.mixes;
+  return flushes_ || world_.gossip.exchanges(number) || world_.gossip.applies(number);
+}
+
+std::optional<MixStep> Tensor::count_mix() {
+  const bool due = mix_is_due();
+  const MixStep step{progress().mixes, std::exchange(flushes_, false)};
+  if (!step.flushes) ++progress().mixes;
+  if (due) return step;
+  expect_usable();  // nothing is exchanged, so only this rank's call fails
+  return std::nullopt;
+}
+
+Fragments* Tensor::fragments() {
+  return gossip_ ? gossip_->fragments() : nullptr;
+}
+
+void Tensor::wait_for_exchange() {
+  if (world_.gossip.late == 0) return;
+  if (Fragments* const parts = fragments()) parts->wait();
 }
 
 void Tensor::forget_gossip() {

@@ -19,6 +19,7 @@ namespace gossamer {
 struct DeviceAllocation;
 class Asynchronous;
 class DeviceSum;
+class Fragments;
 class Gossip;
 
 /// Running totals of a tensor's calls.
@@ -38,6 +39,14 @@ struct TensorIdentity {
   std::uint64_t generation = 0;    ///< earlier registrations of the name; keeps their messages apart
   std::uint32_t members_hash = 0;  ///< of the vector of a ModelGroup: hash of its tensors; else 0
   std::string codec{};  ///< by which the program has registered it, if ranks sum in a way that needs none; else empty
+};
+
+/// A call of goss_mix.
+struct MixStep {
+  std::uint64_t number = 0;  ///< of calls before, without flushes
+  bool flushes = false;
+
+  bool operator==(const MixStep&) const = default;
 };
 
 /// A registered tensor: its codec, all state that outlives a call, and the memory its calls need. One call at a time.
@@ -60,7 +69,15 @@ class Tensor {
   /// Must be called before mix(). Throws `argument` if the communicator's graph does not suit its gossip method,
   /// `unsupported` if this tensor does not suit the method.
   virtual void prepare_gossip();
-  Task mix(std::byte* data);
+  virtual Task mix(std::byte* data);
+  /// See goss_mix_flush() and goss_mix_due().
+  void flush_next_mix() noexcept { flushes_ = true; }
+  [[nodiscard]] bool mix_is_due() const noexcept;
+  /// Blocks while an exchange is under way that an earlier mix has left behind, see Fragments::wait(). Due before all
+  /// calls but mixes, and before the state is read or changed.
+  void wait_for_exchange();
+  /// Null unless this tensor, or the vector of which it is a part, is mixed in fragments.
+  [[nodiscard]] virtual Fragments* fragments();
   /// Must be called before push() and pull(). Throws like prepare_gossip().
   void prepare_mailbox();
   Task push(std::byte* data);
@@ -153,6 +170,9 @@ class Tensor {
   /// Whether this rank has compared its round with all ranks that are its neighbours in some round, since the tensor
   /// was registered or a state was loaded.
   [[nodiscard]] bool& rounds_compared() noexcept { return rounds_compared_; }
+  [[nodiscard]] const std::optional<DataError>& refusal() const noexcept { return refusal_; }
+  /// Counts a call of goss_mix. Nothing if it is a local step; then throws as expect_usable().
+  std::optional<MixStep> count_mix();
   /// Random streams of all-reduce or round number `number`.
   [[nodiscard]] StepContext context(std::uint64_t number) const noexcept;
   /// An all-reduce as part of a call that has begun.
@@ -181,7 +201,6 @@ class Tensor {
   /// Runs a call that has begun and adds it to the totals, however it ends.
   Task counted(Task body);
   [[nodiscard]] Call& call() noexcept { return call_; }
-  [[nodiscard]] const std::optional<DataError>& refusal() const noexcept { return refusal_; }
 
  private:
   std::span<float> host_residual();
@@ -203,6 +222,7 @@ class Tensor {
   Task agree_while_summing(Agreement mine, std::byte* data, double mean, bool& summed);
   Task sum_in_vain(double mean);
   // state.cpp
+  [[nodiscard]] Tensor& mixed();
   [[nodiscard]] SavedState::Origin origin_of(const SavedState& state, const Saved& mine) const;
   void take_progress(const SavedState& state, const SavedState::Origin& from, const Saved& mine);
   void take_codec_memory(const SavedState& state, const SavedState::Origin& from, const Saved& mine);
@@ -232,6 +252,7 @@ class Tensor {
   std::uint64_t collectives_made_ = 0;  // since the registration
   std::uint64_t rounds_made_ = 0;       // gossip rounds since the registration
   bool rounds_compared_ = false;
+  bool flushes_ = false;               // the next mix
   std::optional<Agreement> last_sum_;  // on which all ranks have agreed; between far hosts only
   LoadedStates loaded_;
   CarriedResidual carried_;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -14,6 +15,13 @@
 #include "lib/host/host_mixing.hpp"
 
 namespace gossamer {
+
+class Tensor;
+struct TensorIdentity;
+
+/// Makes a tensor that no rank registers, as the communicator would: for a model's vector or a fragment. Any thread.
+using TensorMaker = std::function<std::unique_ptr<Tensor>(const TensorIdentity& identity, const Shape& shape,
+                                                          CodecChoice codec, std::shared_ptr<HostBoard> board)>;
 
 /// Between whom gossip rounds go.
 struct MixingGraph {
@@ -53,6 +61,7 @@ struct World {
   const std::vector<RankDimension>* all_dimensions = nullptr;  ///< if tensors are summed along some only; else null
   std::shared_ptr<HostBoard> board{};                          ///< of this tensor; null where ranks share no memory
   const HostMixing* host_mixing = nullptr;                     ///< null: gossip rounds are between all ranks
+  TensorMaker make_tensor{};
 
   /// Of data that come with every record by which ranks compare calls, whatever the tensor: so that ranks with
   /// different tensors can read each other's. Empty: as many as the tensor needs.

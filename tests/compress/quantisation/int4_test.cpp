@@ -24,7 +24,7 @@ TEST_CASE("int4 has the bytes that its page says") {
 }
 
 TEST_CASE("int4's kernels have the bits of the scalar loops, with every instruction set") {
-  for_every_target([] {
+  on_every_target([] {
     for (const std::size_t count : {0, 1, 31, 32, 33, 63, 64, 65, 128, 1009}) {
       for (const float magnitude : {1.0F, 1e-44F, 1e-39F, 5e37F}) {
         INFO(count << " values of " << magnitude);

@@ -5,6 +5,7 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <utility>
 
 #include "lib/communicator/connections.hpp"
 #include "lib/engine/call.hpp"
@@ -65,35 +66,29 @@ class SettledRate {
 
   /// Bytes have arrived.
   void add(std::size_t bytes) {
-    constexpr double kGrown = 1.25;
+    constexpr double kGrown = 1.15;
     bytes_ += static_cast<double>(bytes);
     const double seconds = seconds_since(begun_);
-    if (settled() || seconds < interval_seconds_) return;
-    if (bytes_ / seconds > kGrown * best_) {
-      steady_ = {};
-    } else {
-      steady_ = {steady_.intervals + 1, steady_.bytes + bytes_, steady_.seconds + seconds};
-    }
-    best_ = std::max(best_, bytes_ / seconds);
-    bytes_ = 0;
+    if (seconds < interval_seconds_) return;
+    // Of two intervals, since what has waited behind a lost packet in one arrives in the next.
+    const double rate = (last_bytes_ + bytes_) / (last_seconds_ + seconds);
+    steady_ = !settled() && rate > kGrown * best_ ? 0 : steady_ + 1;
+    best_ = std::max(best_, rate);
+    last_bytes_ = std::exchange(bytes_, 0);
+    last_seconds_ = seconds;
     begun_ = Clock::now();
   }
-  [[nodiscard]] bool settled() const noexcept { return steady_.intervals == 3; }
-  [[nodiscard]] double bytes_per_second() const noexcept { return steady_.bytes / steady_.seconds; }
+  [[nodiscard]] bool settled() const noexcept { return steady_ >= 2; }
+  [[nodiscard]] double bytes_per_second() const noexcept { return best_; }
 
  private:
-  /// The intervals since the rate has last grown.
-  struct Steady {
-    int intervals = 0;
-    double bytes = 0;
-    double seconds = 0;
-  };
-
   double interval_seconds_;
   Clock::time_point begun_ = Clock::now();  // the present interval
   double bytes_ = 0;                        // in it
-  double best_ = 0;                         // rate of an interval
-  Steady steady_;
+  double last_bytes_ = 0;                   // of the interval before
+  double last_seconds_ = 0;
+  double best_ = 0;  // bytes a second
+  int steady_ = 0;   // intervals since the rate has last grown
 };
 
 /// Measures the links from this rank to its partners, one after the other. The tag of a message is its sender's rank.
@@ -174,7 +169,8 @@ class Prober {
       const std::size_t bytes = co_await receiving_.done(call_);
       co_await under_way.front().flight.done(call_);
       rate.add(bytes);
-      if (seconds_since(under_way.front().time) < interval) ++window;
+      const bool is_short = static_cast<double>(window * kStreamBytes) < 2 * interval * rate.bytes_per_second();
+      if (is_short || seconds_since(under_way.front().time) < interval) ++window;
       under_way.pop_front();
     }
     link.bytes_per_second = rate.bytes_per_second();

@@ -47,7 +47,7 @@ module gossamer
   public :: goss_tensor_residual, goss_tensor_save, goss_tensor_load
   public :: goss_tensor_set_priority, goss_alloc, goss_free
   public :: goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
-  public :: goss_broadcast, goss_mix, goss_push, goss_pull, goss_last_error, goss_version
+  public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
 
   interface
     integer(c_int) function c_comm_create(bootstrap, config, comm) bind(c, name="goss_comm_create")
@@ -101,6 +101,10 @@ module gossamer
       import
       type(goss_tensor), value :: tensor
       integer(c_int), value :: priority
+    end function
+    integer(c_int) function goss_mix_flush(tensor) bind(c, name="goss_mix_flush")
+      import
+      type(goss_tensor), value :: tensor
     end function
     integer(c_int) function c_tensor_save(tensor, buffer, capacity, bytes) bind(c, name="goss_tensor_save")
       import

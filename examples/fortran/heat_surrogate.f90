@@ -3,6 +3,7 @@
 ! on, which is what the non-blocking all-reduce is for.
 !
 !   mpirun -n 4 ./heat_surrogate           or with another codec than int8: ./heat_surrogate bf16
+!   mpirun -n 4 ./heat_surrogate --outer   for slow networks: ranks step alone, and exchange in every 30th step
 program heat_surrogate
   use, intrinsic :: iso_c_binding, only: c_float
   use mpi_f08
@@ -18,13 +19,18 @@ program heat_surrogate
   real(c_float), asynchronous :: gradient1(hidden, inputs), gradient2(hidden)
   real :: weights1(hidden, inputs), weights2(hidden), moments1(hidden, inputs, 2), moments2(hidden, 2)
   real :: rod(0:cells + 1), before(0:cells + 1), error, unchanged
-  character(100) :: codec
+  character(100) :: codec, config
+  logical :: outer
   integer :: rank, update
 
   call MPI_Init()
   codec = "int8"
   if (command_argument_count() > 0) call get_command_argument(1, codec)
-  call check(goss_comm_create(MPI_COMM_WORLD, "min_compress=0", comm))
+  config = "min_compress=0"
+  outer = codec == "--outer"
+  if (outer) codec = "int4"
+  if (outer) config = "min_compress=0 mixing=mean every=30 outer=nesterov:rate=1,momentum=0.75"
+  call check(goss_comm_create(MPI_COMM_WORLD, config, comm))
   rank = goss_comm_rank(comm)
   call check(goss_tensor_create_all(comm, &
     [goss_tensor_descriptor("first layer", GOSS_FLOAT32, shape(gradient1), codec), &
@@ -46,21 +52,31 @@ program heat_surrogate
   if (rank == 0) print "(a)", " update   error of the surrogate (%; 100: as good as 'nothing changes')"
   do update = 1, updates
     call learn(before, rod)
-    call check(goss_iallreduce(layers(1), gradient1, GOSS_MEAN, requests(1)))
-    call check(goss_iallreduce(layers(2), gradient2, GOSS_MEAN, requests(2)))
+    if (.not. outer) then
+      call check(goss_iallreduce(layers(1), gradient1, GOSS_MEAN, requests(1)))
+      call check(goss_iallreduce(layers(2), gradient2, GOSS_MEAN, requests(2)))
+    end if
     if (mod(update, 20) == 0) call heat(rod)
     before = rod
     call spread_heat(rod) ! while the gradients are under way
-    call check(goss_wait(requests(1)))
-    call check(goss_wait(requests(2)))
+    if (.not. outer) then
+      call check(goss_wait(requests(1)))
+      call check(goss_wait(requests(2)))
+    end if
     call adam(weights1, gradient1, moments1(:, :, 1), moments1(:, :, 2))
     call adam(weights2, gradient2, moments2(:, 1), moments2(:, 2))
+    if (outer) call mix()
     if (mod(update, 500) == 0) then
       if (rank == 0) print "(i7, f10.1)", update, 100 * sqrt(error / unchanged)
       if (update < updates) error = 0
       if (update < updates) unchanged = 0
     end if
   end do
+  if (outer) then ! all ranks end with one model, whatever the number of steps
+    call check(goss_mix_flush(layers(1)))
+    call check(goss_mix_flush(layers(2)))
+    call mix()
+  end if
   if (sqrt(error / unchanged) > 0.3) error stop "the surrogate has not learnt"
 
   call goss_tensor_destroy(layers(1))
@@ -73,6 +89,12 @@ contains
     if (status == GOSS_OK) return
     print "(2a)", "gossamer: ", goss_last_error()
     call MPI_Abort(MPI_COMM_WORLD, 1)
+  end subroutine
+
+  ! Returns at once 29 times of 30.
+  subroutine mix()
+    call check(goss_mix(layers(1), weights1))
+    call check(goss_mix(layers(2), weights2))
   end subroutine
 
   ! Heats the rod here and there, on each rank elsewhere.

@@ -37,7 +37,8 @@ class WaitClock {
 }  // namespace
 
 MethodAndCodec::MethodAndCodec(const std::string& spec) : codec(spec) {
-  for (const auto& [prefix, its_method] : {std::pair("mix+", Method::mix), std::pair("push+", Method::push)}) {
+  for (const auto& [prefix, its_method] :
+       {std::pair("mix+", Method::mix), std::pair("push+", Method::push), std::pair("outer+", Method::outer)}) {
     if (!spec.starts_with(prefix)) continue;
     method = its_method;
     codec = spec.substr(std::string_view(prefix).size());
@@ -72,6 +73,10 @@ void GradientExchange::mix(int layer, Arrays parameters) {
   LayerTensors& on = layers_[static_cast<std::size_t>(layer)];
   check(goss_imix(on.weight.get(), parameters.weight, &on.pending[0]), "mixing of weights");
   check(goss_imix(on.bias.get(), parameters.bias, &on.pending[1]), "mixing of biases");
+}
+
+void GradientExchange::flush_next_mix() {
+  for (goss_tensor* tensor : tensors()) check(goss_mix_flush(tensor), "flush");
 }
 
 void GradientExchange::finish(int layer) {

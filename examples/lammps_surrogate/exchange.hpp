@@ -45,6 +45,7 @@ enum class Method {
   all_reduce,  ///< gradients are averaged over all ranks
   mix,         ///< models are mixed with the neighbours', by the communicator's mixing=
   push,        ///< the same without waiting: a neighbour's model is added when it has arrived
+  outer,       ///< local steps, and now and then the mean of all ranks' changes, by a communicator of its own
 };
 
 /// The two parts of a spec such as "mix+topk:ratio=0.01": method and codec. Without a prefix the method is all_reduce.
@@ -73,6 +74,8 @@ class GradientExchange {
   void start(int layer, Arrays gradient);
   /// Starts mixing a layer in place. The caller must not touch `parameters` until finish(layer).
   void mix(int layer, Arrays parameters);
+  /// The next mix of all layers gives all ranks the same model.
+  void flush_next_mix();
   void finish(int layer);
   /// Sends a layer to the neighbours, and mixes it with the layers that have arrived from them.
   void push_and_pull(int layer, Arrays parameters);

@@ -208,7 +208,8 @@ void Experiment::finish() {
   MPI_Allreduce(MPI_IN_PLACE, lowest.data(), count, MPI_UINT64_T, MPI_MIN, mpi_);
   MPI_Allreduce(MPI_IN_PLACE, highest.data(), count, MPI_UINT64_T, MPI_MAX, mpi_);
   for (std::size_t c = 0; c < hashes.size(); ++c) {
-    if (lowest[c] == highest[c] || replicas_[c]->method() != Method::all_reduce) continue;
+    const Method method = replicas_[c]->method();
+    if (lowest[c] == highest[c] || method == Method::mix || method == Method::push) continue;
     throw std::runtime_error("the ranks ended with different weights under " + replicas_[c]->codec());
   }
   if (ranks_.rank() != 0) return;

@@ -55,8 +55,18 @@ Replica::Replica(Ranks& ranks, const TrainingSettings& settings, const std::stri
       method_(MethodAndCodec(codec).method),
       network_(make_network(settings, settings.seed + static_cast<std::uint64_t>(ranks.rank()),
                             settings.momentum_under(codec))),
-      exchange_(ranks, codec, MethodAndCodec(codec).codec, network_->model()) {
+      outer_ranks_(method_ == Method::outer ? std::make_unique<Ranks>(MPI_COMM_WORLD, settings.outer) : nullptr),
+      exchange_(outer_ranks_ ? *outer_ranks_ : ranks, codec, MethodAndCodec(codec).codec, network_->model()) {
   for (int layer = 0; layer < layers(); ++layer) exchange_.broadcast(layer, network_->parameters(layer));
+  if (method_ != Method::outer) return;
+  flush();
+  earlier_.wait_seconds = -exchange_.traffic().wait_seconds;  // like the broadcast, no part of the training
+}
+
+void Replica::flush() {
+  exchange_.flush_next_mix();
+  for (int layer = 0; layer < layers(); ++layer) exchange_.mix(layer, network_->parameters(layer));
+  for (int layer = 0; layer < layers(); ++layer) exchange_.finish(layer);
 }
 
 void Replica::record(const std::string& path) {
@@ -87,6 +97,7 @@ double Replica::step(const Samples& batch, double weight) {
     if (method_ == Method::all_reduce) exchange_.start(layer, network_->gradient(layer));
   });
   if (method_ != Method::all_reduce) {
+    if (method_ == Method::outer && number + 1 == total_steps()) exchange_.flush_next_mix();
     step_and_gossip();
     return squares;
   }
@@ -101,13 +112,13 @@ double Replica::step(const Samples& batch, double weight) {
 void Replica::step_and_gossip() {
   for (int layer = 0; layer < layers(); ++layer) {
     network_->update(layer);
-    if (method_ == Method::mix) {
-      exchange_.mix(layer, network_->parameters(layer));
-    } else {
+    if (method_ == Method::push) {
       exchange_.push_and_pull(layer, network_->parameters(layer));
+    } else {
+      exchange_.mix(layer, network_->parameters(layer));
     }
   }
-  if (method_ != Method::mix) return;
+  if (method_ == Method::push) return;
   for (int layer = 0; layer < layers(); ++layer) exchange_.finish(layer);
 }
 

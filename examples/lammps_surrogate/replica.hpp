@@ -23,6 +23,7 @@ struct TrainingSettings {
   double momentum = 0.9;        ///< decay of Adam's first moment
   double sparse_momentum = 0;   ///< the same for codecs that send few entries of a gradient
   std::uint64_t seed = 1;
+  std::string outer;    ///< configuration of the communicators of Method::outer
   bool on_gpu = false;  ///< models, gradients and optimisers are in the memory of a GPU
 
   /// Adam's momentum under a codec. The error feedback of a sparse codec holds an entry back until its sum over some
@@ -64,12 +65,14 @@ class Replica {
   double step(const Samples& batch, double weight);
   /// A step by this rank's own gradients, and gossip.
   void step_and_gossip();
+  void flush();
 
   Ranks& ranks_;
   TrainingSettings settings_;
   std::string codec_;
   Method method_;
   std::unique_ptr<Network> network_;
+  std::unique_ptr<Ranks> outer_ranks_;  // null but for Method::outer
   GradientExchange exchange_;
   std::unique_ptr<GradientRecorder> recorder_;  ///< null: records nothing
   Traffic earlier_;                             ///< of the time before a restart

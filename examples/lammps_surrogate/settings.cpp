@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <iostream>
+#include <set>
 #include <sstream>
 
 namespace surrogate {
@@ -79,8 +80,15 @@ void add_exchange_options(CLI::App& app, Settings& s) {
   group
       ->add_option("--codecs", s.codecs,
                    "Gossamer codecs to compare, separated by blanks; mix+CODEC: by gossip, see mixing= in --config; "
-                   "push+CODEC: by gossip without rounds")
+                   "push+CODEC: by gossip without rounds; outer+CODEC: by outer steps")
       ->capture_default_str();
+  group
+      ->add_option("--outer", s.outer,
+                   "also train by outer steps, with outer+int4 unless --codecs has outer+; KEYS: e.g. \"every=60 "
+                   "fragments=3 late=2\"")
+      ->expected(0, 1)
+      ->default_str("every=30")
+      ->type_name("[KEYS]");
   group->add_option("--config", s.config, "Gossamer configuration, e.g. \"topology=torus:2x2 progress=polling\"");
 }
 
@@ -153,7 +161,25 @@ void check_checkpoint(const Settings& s) {
   }
 }
 
+// The keys of --outer, then those of --config and the usual ones, each unless it has been named before.
+void add_outer_steps(Settings& s) {
+  const auto is_outer = [](const std::string& codec) { return MethodAndCodec(codec).method == Method::outer; };
+  if (std::none_of(s.codecs.begin(), s.codecs.end(), is_outer)) {
+    if (s.outer.empty()) return;
+    s.codecs.emplace_back("outer+int4");
+  }
+  if (s.outer.find("codec=") != std::string::npos)
+    throw UsageError("--outer: name the codec in --codecs, as outer+CODEC");
+  std::istringstream words("mixing=mean " + s.outer + " " + s.config +
+                           " every=30 outer=nesterov:rate=1,momentum=0.75 granularity=model min_compress=0");
+  std::set<std::string> named;
+  for (std::string word; words >> word;) {
+    if (named.insert(word.substr(0, word.find('='))).second) s.training.outer.append(" ").append(word);
+  }
+}
+
 void finish(Settings& s) {
+  add_outer_steps(s);
   if (!std::filesystem::exists(s.melt.potential)) {
     throw UsageError("--potential: there is no file " + s.melt.potential +
                      " (Debian's package lammps-data has it; elsewhere look for Cu_u3.eam in LAMMPS' sources)");
@@ -192,6 +218,7 @@ std::string Settings::fingerprint(int ranks) const {
   for (const int width : hidden) text << width << ',';
   text << " codecs=";
   for (const std::string& codec : codecs) text << codec << ' ';
+  text << training.outer;
   return text.str();
 }
 

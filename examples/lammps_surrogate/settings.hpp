@@ -24,6 +24,7 @@ struct Settings {
   std::vector<int> hidden = {512, 448, 64};
   std::vector<std::string> codecs = {"identity", "bf16", "topk:ratio=0.01", "powersgd:rank=4"};
   std::string config;  ///< of the communicator
+  std::string outer;   ///< keys for outer steps, which go before those of `config`
 
   std::string output = "lammps_surrogate";
   std::string checkpoint;

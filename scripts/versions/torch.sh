@@ -12,7 +12,7 @@ tests=(tests.test_torch)
 case ${1:-} in
   quick)
     requirements=(torch)
-    tests=(tests.test_torch.{Parameters,States,Backend}) # without trainings
+    tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend}) # without trainings
     ;;
   "") ;;
   *) sed -n '2,5s/^# //p' "$0"; exit 2 ;;

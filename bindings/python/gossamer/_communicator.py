@@ -322,6 +322,16 @@ class Tensor:
         status = library.goss_imix(self._handle, place.address, ctypes.byref(request._handle))
         return self._comm._posted(request, status)
 
+    def flush_next_mix(self) -> None:
+        """The next mix is no step, but exchanges the whole model at once (docs/outer.md). On all ranks."""
+        self._comm._check(library.goss_mix_flush(self._handle))
+
+    def mix_is_due(self) -> bool:
+        """Whether the next mix needs the model or changes it, rather than only count a local step."""
+        due = ctypes.c_int()
+        self._comm._check(library.goss_mix_due(self._handle, ctypes.byref(due)))
+        return bool(due.value)
+
     def push(self, array: Any) -> None:
         """Sends shares of the model to the neighbours, and waits for nobody (asynchronous gossip)."""
         self._comm._check(library.goss_push(self._handle, self._address(array)))

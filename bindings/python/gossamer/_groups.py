@@ -51,6 +51,11 @@ def of_all_ranks(config: str) -> Any:
     return None if any(_says(config, key) for key in ("bootstrap", "port", "job")) else dist.group.WORLD
 
 
+def with_defaults(config: str, **defaults: str) -> str:
+    """The configuration, with these values for the keys that it does not name."""
+    return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not _says(config, key))])
+
+
 def with_timeout(config: str, group: Any) -> str:
     """The configuration, with the timeout of a process group of PyTorch's if it names none."""
     if _says(config, "timeout"):

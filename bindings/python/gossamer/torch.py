@@ -3,6 +3,8 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
+Or, without DistributedDataParallel, local steps with an exchange now and then: see `Outer`.
+
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
 
@@ -24,6 +26,7 @@ from ._communicator import Comm, Stats, Tensor
 from ._errors import ArgumentError, check, refuse
 from ._finisher import Finisher
 from ._library import library
+from ._outer import Outer as Outer
 
 #: Parameters with fewer elements travel together, uncompressed: biases and norms are many, and have few bytes.
 SMALL = 4096

@@ -17,6 +17,7 @@ PARAMETERS_WORKER = (Path(__file__).parent / "parameters_worker.py").read_text()
 STATE_WORKER = (Path(__file__).parent / "state_worker.py").read_text()
 FEATURES_WORKER = (Path(__file__).parent / "features_worker.py").read_text()
 BACKEND_WORKER = (Path(__file__).parent / "backend_worker.py").read_text()
+OUTER_WORKER = (Path(__file__).parent / "outer_worker.py").read_text()
 CODECS = {"powersgd:rank=2": 7, "int8": 3, "topk:ratio=0.05": 5}  # with the least factor in bytes
 CASES = ["float64", "unused", "accumulate", "fork"]
 
@@ -111,6 +112,13 @@ class Features(unittest.TestCase):
         found = said(ended)
         self.assertGreaterEqual(len(found), 2)
         self.assertEqual([name for name, right in found.items() if not right], [])
+
+
+class OuterSteps(unittest.TestCase):
+    def test_all_that_the_worker_checks_holds_on_all_ranks(self) -> None:
+        for ended in run_processes(2, OUTER_WORKER, []):
+            self.assertEqual(ended.returncode, 0, ended.stderr)
+            self.assertEqual(list(said(ended).values()), [True] * 4, said(ended))
 
 
 class Backend(unittest.TestCase):

@@ -53,6 +53,23 @@ TEST_CASE("a rank that has left in order is named, long before the timeout") {
   }
 }
 
+TEST_CASE("a rank that is killed during a late exchange is named in a later mix") {
+  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+    const CommHandle comm = meet(team, rank, "timeout=600 mixing=mean every=4 late=3 codec=int4 min_compress=0");
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
+    std::vector<float> model(kCount);
+    for (int step = 0; step < 100; ++step) {
+      if (rank == 2 && step == 8) ::raise(SIGKILL);
+      const goss_status status = goss_mix(tensor.get(), model.data());
+      if (status != GOSS_OK) return said(status);
+    }
+    return said(GOSS_OK);
+  });
+  outcomes.pop_back();
+  check_all_said(outcomes, GOSS_ERR_PEER, "");
+  for (const Outcome& each : outcomes) CHECK(each.said.find("rank 2 (host") != std::string::npos);
+}
+
 TEST_CASE("under on_failure=continue, gossip goes on without a rank that has left in order") {
   const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, Team& team) -> std::string {
     const CommHandle comm = meet(team, rank, "timeout=600 topology=complete on_failure=continue log=error");

@@ -1,0 +1,130 @@
+"""Outer steps for a module of PyTorch."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from types import TracebackType
+from typing import Any, NoReturn, Optional
+
+import torch
+
+from ._buckets import real_form
+from ._communicator import Comm, Stats
+from ._errors import NumericError, refuse
+from ._groups import with_defaults
+
+
+class Outer:
+    """Ranks train their own copies of a module, and exchange now and then how far they have moved (docs/outer.md):
+
+        outer = gossamer.torch.Outer(model, "every=30 codec=int4")
+        for batch in batches:
+            ...
+            optimizer.step()
+            outer.step()
+        outer.flush()
+
+    module: not inside DistributedDataParallel. Its parameters that require gradients become rank 0's; others, and
+    buffers, stay each rank's own. config: see docs/configuration.md; unless it says otherwise, with
+    `mixing=mean outer=nesterov:rate=1,momentum=0.75`. group: as for `Comm`. All ranks make it together.
+    """
+
+    def __init__(self, module: torch.nn.Module, config: str = "every=30 codec=int4", group: Any = None) -> None:
+        if isinstance(module, torch.nn.parallel.DistributedDataParallel):
+            refuse("DistributedDataParallel exchanges gradients in every step: give Outer the module without it")
+        by_type: dict[str, list[torch.Tensor]] = {}
+        for parameter in module.parameters():
+            if parameter.requires_grad:
+                by_type.setdefault(real_form(parameter)[0], []).append(parameter)
+        if not by_type:
+            refuse("the module has no parameters that require gradients")
+        self.comm = Comm(with_defaults(config, mixing="mean", outer="nesterov:rate=1,momentum=0.75"), group)
+        self._vectors = [_Vector(self.comm, dtype, parameters) for dtype, parameters in sorted(by_type.items())]
+        for vector in self._vectors:
+            vector.read()
+            vector.tensor.broadcast(vector.values)
+            vector.write()
+        self.flush()
+
+    def step(self) -> None:
+        """After each step of the optimiser, equally often on all ranks. Raises NumericError on all ranks if an exchange
+        has met NaN or Inf; that exchange is then left out, and the training may go on."""
+        due = [vector for vector in self._vectors if vector.tensor.mix_is_due()]
+        for vector in due:
+            vector.read()
+        not_finite = None
+        for request in [vector.tensor.imix(vector.values) for vector in self._vectors]:
+            try:
+                request.wait()
+            except NumericError as error:
+                not_finite = error
+        for vector in due:
+            if not_finite is None or bool(vector.values.isfinite().all()):
+                vector.write()
+        if not_finite is not None:
+            raise not_finite
+
+    def flush(self) -> None:
+        """Gives all ranks the same parameters, their mean: before the model is evaluated, and after the last step."""
+        for vector in self._vectors:
+            vector.tensor.flush_next_mix()
+        self.step()
+
+    def state_dict(self) -> dict[str, bytes]:
+        """The common model, its momentum and this rank's residuals. Each rank saves its own, with its own module."""
+        return {vector.tensor.name: vector.tensor.save() for vector in self._vectors}
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        """Restores what `state_dict` has returned. Load the module's state after this object is made, too."""
+        names = [vector.tensor.name for vector in self._vectors]
+        if sorted(state) != sorted(names):
+            refuse(f"the checkpoint has {', '.join(state) or 'nothing'}, and the module has {', '.join(names)}")
+        for vector in self._vectors:
+            vector.tensor.load(state[vector.tensor.name])
+
+    def stats(self) -> Stats:
+        """Bytes and times so far, on this rank."""
+        return self.comm.stats()
+
+    def close(self) -> None:
+        """After the last step. Does not flush."""
+        self.comm.close()
+
+    def __enter__(self) -> Outer:
+        return self
+
+    def __exit__(
+        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
+    ) -> None:
+        if error is None:
+            self.close()
+
+    def __getstate__(self) -> NoReturn:
+        refuse("an Outer has connections, which cannot be pickled: save its state_dict()")
+
+
+class _Vector:
+    """A copy of all parameters of one type, in host memory."""
+
+    def __init__(self, comm: Comm, dtype: str, parameters: list[torch.Tensor]) -> None:
+        self._parameters = parameters
+        count = sum(_real(each).numel() for each in parameters)
+        self.values = torch.zeros(count, dtype=getattr(torch, dtype), device="cpu")
+        self.tensor = comm.tensor(f"parameters of {dtype}", shape=[count], dtype=dtype)
+
+    def read(self) -> None:
+        for parameter, copy in self._pairs():
+            copy.copy_(parameter)
+
+    def write(self) -> None:
+        for parameter, copy in self._pairs():
+            parameter.copy_(copy)
+
+    def _pairs(self) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
+        reals = [_real(each) for each in self._parameters]
+        for real, copy in zip(reals, self.values.split([each.numel() for each in reals])):
+            yield real, copy.view(real.shape)
+
+
+def _real(parameter: torch.Tensor) -> torch.Tensor:
+    return torch.view_as_real(parameter.detach()) if parameter.is_complex() else parameter.detach()

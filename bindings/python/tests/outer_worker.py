@@ -1,0 +1,105 @@
+"""Outer steps of a module, against the formulas by PyTorch's own all-reduce and SGD. Prints what holds, as JSON."""
+
+import copy
+import json
+
+import torch
+import torch.distributed as dist
+
+import gossamer.torch
+
+dist.init_process_group("gloo")
+RANK = dist.get_rank()
+
+
+def module(odd=False):
+    """Another one on each rank."""
+    torch.manual_seed(RANK)
+    made = torch.nn.Sequential(torch.nn.Linear(40, 50), torch.nn.Tanh(), torch.nn.Linear(50, 1))
+    if odd:
+        made.turned = torch.nn.Parameter(torch.randn(3, 5).t())
+        made.phases = torch.nn.Parameter(torch.randn(4, dtype=torch.complex64))
+        made.narrow = torch.nn.Parameter(torch.randn(2000).bfloat16())
+    return made
+
+
+def values(model):
+    parts = [torch.view_as_real(each) if each.is_complex() else each for each in model.parameters()]
+    return torch.cat([each.detach().float().reshape(-1) for each in parts])
+
+
+def local_step(model, step):
+    inputs = torch.randn(8, 40, generator=torch.Generator().manual_seed(100 * step + RANK))
+    model.zero_grad()
+    (model(inputs) - inputs[:, :1]).square().mean().backward()
+    with torch.no_grad():
+        for each in model.parameters():
+            each -= 0.01 * (RANK + 1) if each.grad is None else 0.05 * each.grad
+
+
+def train(model, outer, steps):
+    for step in steps:
+        local_step(model, step)
+        outer.step()
+
+
+def same_on_all_ranks(model):
+    theirs = values(model)
+    dist.broadcast(theirs, 0)
+    return torch.equal(theirs, values(model))
+
+
+def follows_the_formulas():
+    model = module()
+    with gossamer.torch.Outer(model, "every=3") as outer:
+        by_hand = copy.deepcopy(model)
+        train(model, outer, range(9))
+    common = values(by_hand)
+    nesterov = torch.optim.SGD([common], lr=1, momentum=0.75, nesterov=True)
+    for step in range(9):
+        local_step(by_hand, step)
+        if step % 3 == 2:
+            common.grad = (common - values(by_hand)) / dist.get_world_size()
+            dist.all_reduce(common.grad)
+            nesterov.step()
+            torch.nn.utils.vector_to_parameters(common.clone(), by_hand.parameters())
+    return same_on_all_ranks(model) and torch.allclose(values(model), common, atol=1e-5)
+
+
+def resumes_in_the_middle_of_an_exchange():
+    config = "every=4 fragments=2 late=2 codec=int4"
+    first, second = module(odd=True), module(odd=True)
+    with gossamer.torch.Outer(first, config) as one, gossamer.torch.Outer(second, config) as two:
+        train(first, one, range(7))
+        second.load_state_dict(first.state_dict())
+        two.load_state_dict(one.state_dict())
+        for model, outer in (first, one), (second, two):
+            train(model, outer, range(7, 13))
+            outer.flush()
+    return same_on_all_ranks(first) and torch.equal(values(first), values(second))
+
+
+def nan_spoils_no_other_rank():
+    model = module()
+    with gossamer.torch.Outer(model, "every=1") as outer:
+        if RANK == 1:
+            model[0].weight.data[0, 0] = float("nan")
+        try:
+            outer.step()
+        except gossamer.NumericError:
+            return RANK == 1 or bool(values(model).isfinite().all())
+    return False
+
+
+def refuses_ddp():
+    try:
+        gossamer.torch.Outer(torch.nn.parallel.DistributedDataParallel(module()))
+    except gossamer.ArgumentError as error:
+        return "without it" in str(error)
+    return False
+
+
+CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, nan_spoils_no_other_rank, refuses_ddp
+print(json.dumps({check.__name__: check() for check in CHECKS}))
+dist.barrier()
+dist.destroy_process_group()

@@ -6,6 +6,7 @@
 #include <exception>
 #include <fstream>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/error.hpp"
@@ -28,6 +29,7 @@ struct Arguments {
   int seeds = 0;      ///< 0: one for the test, three for the table
   bool table = false;
   bool markdown = false;
+  std::string half;    ///< of the validation text, "tuning" or "test"; empty: all
   std::string curves;  ///< file; empty: none
 };
 
@@ -135,6 +137,13 @@ void add_options(CLI::App& app, Arguments& arguments) {
       ->check(CLI::PositiveNumber)
       ->needs(codec)
       ->group("Training");
+  app.add_flag("--flush", recipe.flushes, "mix whole models before the first step and in the last")
+      ->needs(codec)
+      ->group("Training");
+  app.add_option("--seed", recipe.first_seed, "the first")->needs(codec)->group("Training");
+  app.add_option("--half", arguments.half, "of the validation text; prints only the loss on it and the bytes of a rank")
+      ->check(CLI::IsMember({"tuning", "test"}))
+      ->needs(codec);
   app.add_flag("--table", arguments.table, "every codec, rate and optimiser: a quarter of an hour on two cores")
       ->excludes(codec);
   app.add_option("--seeds", arguments.seeds, "trainings with different weights and batches, for a mean")
@@ -143,12 +152,25 @@ void add_options(CLI::App& app, Arguments& arguments) {
   app.add_option("--curves", arguments.curves, "for the loss at 20 times of each training")->type_name("FILE");
 }
 
+/// For compare.py. The halves take the pieces of the validation text in turn.
+void run_on_half(const Arguments& arguments, Text text) {
+  const Characters all = std::exchange(text.validation, {});
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if ((i / kPiece % 2 == 1) == (arguments.half == "test")) text.validation.push_back(all[i]);
+  }
+  for (const TextResult& each : run(arguments, text)) {
+    const double bytes = each.outcome.all_bytes / kTextRanks / std::max(arguments.seeds, 1);
+    std::printf("%s %s\n", fixed(each.loss(), 4).c_str(), fixed(bytes, 0).c_str());
+  }
+}
+
 int run(const Arguments& arguments) {
   const auto text = load_text(kTextFolder, kTextRanks);
   if (!text) {
     std::printf("skipped: %s is not as Debian has it\n", kTextFolder);
     return kSkipped;
   }
+  if (!arguments.half.empty()) return run_on_half(arguments, *text), 0;
   const std::vector<TextResult> results = run(arguments, *text);
   arguments.markdown ? print_markdown(results) : print(results);
   if (!arguments.curves.empty()) write_curves(arguments.curves, results);

@@ -31,6 +31,13 @@ class Trainee {
       const std::string name = sentence("seed", seed, ".parameter", tensors_.size());
       tensors_.emplace_back(comm, name, dims, recipe.codec, recipe.optimiser);
     }
+    if (!recipe.flushes) return;
+    flush_next_mix();
+    exchange(model_.parameters(), &SharedTensor::mix);
+    wait();
+  }
+  void flush_next_mix() {
+    for (const SharedTensor& each : tensors_) test::ok(goss_mix_flush(each.handle()), "goss_mix_flush");
   }
 
   /// Computes the gradient of some random text, and starts averaging it.
@@ -93,6 +100,7 @@ TextOutcome run(std::vector<Trainee>& trainees, const TextRecipe& recipe, const 
   TextOutcome outcome;
   for (int step = 0; step < recipe.steps; ++step) {
     const auto rate = static_cast<float>(recipe.rate * (recipe.steps - step) / recipe.steps);
+    if (recipe.flushes && step + 1 == recipe.steps) std::ranges::for_each(trainees, &Trainee::flush_next_mix);
     for (Trainee& each : trainees) each.start();
     for (Trainee& each : trainees) each.step(rate);
     for (Trainee& each : trainees) each.wait();
@@ -111,24 +119,28 @@ TextOutcome train(const TextRecipe& recipe, const Text& text, int seeds) {
   test::ThreadGroup group(kTextRanks, kDeadline);
   std::vector<TextOutcome> ranks(kTextRanks);
   std::string config =  // node=off: bytes as on a host for each rank
-      "transport=inproc node=off topology=ring";
+      "transport=inproc node=off";
   if (recipe.mixing != kAllReduce && recipe.mixing != kAlone) config += " mixing=" + recipe.mixing;
   const auto pieces = static_cast<Eigen::Index>(text.validation.size()) / kPiece;
   const Sequences validation = Eigen::Map<const Sequences>(text.validation.data(), kPiece, pieces);
-  const int models = recipe.mixing == kAllReduce ? 1 : kTextRanks;  // number of different models
+  const int models = recipe.mixing == kAllReduce || recipe.flushes ? 1 : kTextRanks;  // number of different models
   const auto rank_main = [&](int rank) {
     const auto r = static_cast<std::size_t>(rank);
     const test::CommHandle comm = test::make_comm(group, rank, config);
     std::vector<Trainee> trainees;
     trainees.reserve(static_cast<std::size_t>(seeds));
-    for (int seed = 1; seed <= seeds; ++seed) trainees.emplace_back(comm.get(), recipe, text.shards[r], seed);
+    for (int seed = 1; seed <= seeds; ++seed)
+      trainees.emplace_back(comm.get(), recipe, text.shards[r], recipe.first_seed + seed - 1);
+    const std::uint64_t before = test::stats_of(comm.get()).bytes_sent;
     ranks[r] = run(trainees, recipe, rank < models ? &validation : nullptr);
+    ranks[r].all_bytes = static_cast<double>(test::stats_of(comm.get()).bytes_sent - before);
     group.barrier();  // ranks that are done early go on receiving
   };
   test::run_ranks(kTextRanks, rank_main, kDeadline);
   TextOutcome all = ranks[0];
   for (std::size_t r = 1; r < ranks.size(); ++r) {
     all.bytes += ranks[r].bytes;
+    all.all_bytes += ranks[r].all_bytes;
     for (std::size_t at = 0; at < ranks[r].loss.size(); ++at) {
       for (std::size_t seed = 0; seed < all.loss[at].size(); ++seed) all.loss[at][seed] += ranks[r].loss[at][seed];
     }

@@ -23,15 +23,18 @@ struct TextRecipe {
   double rate = 0;  ///< learning rate at the start, from which it falls to 0
   Clip clip = Clip::none;
   int steps = 300;
-  int checkpoints = 1;  ///< evenly over the steps; the last is at the end
+  int first_seed = 1;
+  bool flushes = false;  ///< before the first step and in the last
+  int checkpoints = 1;   ///< evenly over the steps; the last is at the end
 };
 
 struct TextOutcome {
   std::vector<std::vector<double>> loss;  ///< [checkpoint][seed]; NaN if the training has diverged
   double bytes = 0;                       ///< sent by all ranks for tensors that are large enough to be compressed
+  double all_bytes = 0;                   ///< for all tensors, in the steps
 };
 
-/// Trains a language model on kTextRanks ranks, which are threads, for each of the seeds 1, 2, … `seeds`: the same
+/// Trains a language model on kTextRanks ranks, which are threads, for `seeds` seeds in a row: the same
 /// initial weights and batches whatever the recipe. The loss is the mean cross-entropy of a character of the validation
 /// text, in nats, and the mean of all ranks' models. Throws std::runtime_error if a rank fails.
 TextOutcome train(const TextRecipe& recipe, const Text& text, int seeds);

@@ -10,7 +10,7 @@ import torch
 
 from ._buckets import real_form
 from ._communicator import Comm, Stats
-from ._errors import NumericError, refuse
+from ._errors import Error, Status, refuse
 from ._groups import with_defaults
 
 
@@ -47,8 +47,8 @@ class Outer:
         self.flush()
 
     def step(self) -> None:
-        """After each step of the optimiser, equally often on all ranks. Raises NumericError on all ranks if an exchange
-        has met NaN or Inf; that exchange is then left out, and the training may go on."""
+        """After each step of the optimiser, equally often on all ranks. If an exchange meets NaN or Inf, it is left
+        out, and all ranks raise an Error of the status NUMERIC, after which the training may go on."""
         due = [vector for vector in self._vectors if vector.tensor.mix_is_due()]
         for vector in due:
             vector.read()
@@ -56,7 +56,9 @@ class Outer:
         for request in [vector.tensor.imix(vector.values) for vector in self._vectors]:
             try:
                 request.wait()
-            except NumericError as error:
+            except Error as error:
+                if error.status != Status.NUMERIC:
+                    raise
                 not_finite = error
         for vector in due:
             if not_finite is None or bool(vector.values.isfinite().all()):

@@ -86,8 +86,8 @@ def nan_spoils_no_other_rank():
             model[0].weight.data[0, 0] = float("nan")
         try:
             outer.step()
-        except gossamer.NumericError:
-            return RANK == 1 or bool(values(model).isfinite().all())
+        except gossamer.Error as error:
+            return error.status == gossamer.Status.NUMERIC and (RANK == 1 or bool(values(model).isfinite().all()))
     return False
 
 

@@ -4,6 +4,7 @@
 #include <array>
 #include <cmath>
 #include <cstdio>
+#include <optional>
 #include <thread>
 #include <vector>
 
@@ -14,6 +15,7 @@
 #include "lib/api/guard.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/communicator/codec_work.hpp"
+#include "tools/advise_outer.hpp"
 #include "tools/codecs/codecs.hpp"
 #include "tools/json.hpp"
 #include "tools/perf/perf.hpp"
@@ -58,6 +60,32 @@ struct Row {
   double seconds = 0;
   double bytes = 0;  ///< that a rank sends
 };
+
+/// Tensors, of which a model has several sets.
+struct Model {
+  Case tensors;
+  double sets = 1;
+};
+
+/// All that is printed.
+struct Advice {
+  std::vector<Row> rows;
+  Row best;
+  std::optional<OuterAdvice> outer;  ///< if exchanges in every step would hold the training up
+  Row outer_exchange;                ///< of the whole model
+};
+
+/// A number of weights stands for square matrices of up to a million each.
+Model model_of(const std::string& text) {
+  if (text == "resnet50") return {resnet50()};
+  const double weights = parse_number<double>(text).value_or(0);
+  if (!(weights >= 1 && weights <= 1e13)) {
+    fail(Status::argument, "--model ", text,
+         " is not valid; known are resnet50, and numbers of weights from 1 to 1e13");
+  }
+  const auto side = static_cast<std::size_t>(std::min(std::sqrt(weights), 1024.0));
+  return {{TensorShape{"weights", {side, side}}}, weights / static_cast<double>(side * side)};
+}
 
 /// "1gbit", in bytes per second. The units are those of tc.
 double rate_of(const std::string& text) {
@@ -117,16 +145,17 @@ Machine machine_of(const Session& session) {
 }
 
 /// `work`: seconds for each element.
-Row predict(const std::string& codec, double work, const Case& model, const Machine& machine) {
+Row predict(const std::string& codec, double work, const Model& model, const Machine& machine) {
   double ranks = 1;
   for (const Dimension& each : machine.messages) ranks *= static_cast<double>(each.size);
   Row row{codec, machine.costs.latency_seconds, 0};
-  for (const TensorShape& tensor : model) {
+  for (const TensorShape& tensor : model.tensors) {
     const Shape shape{DType::float32, tensor.dims};
     CodecChoice choice = make_common_codec(codec, shape, kMinCompress);
     const bool compressed = choice.spec != "identity";
-    row.bytes += plans_to_take(choice, shape, machine.messages).front().bytes;
-    row.seconds += static_cast<double>(shape.count()) * (compressed ? work : machine.costs.work_seconds.front());
+    row.bytes += model.sets * plans_to_take(choice, shape, machine.messages).front().bytes;
+    row.seconds +=
+        model.sets * static_cast<double>(shape.count()) * (compressed ? work : machine.costs.work_seconds.front());
   }
   // A rank sends 2(n - 1)/n of what the tensor has as a payload.
   if (ranks > 1) row.seconds += machine.costs.seconds_per_byte * row.bytes * ranks / (2 * (ranks - 1));
@@ -144,25 +173,45 @@ double work_of_other(const std::string& codec, const Machine& machine) {
   return here * machine.costs.work_seconds.back() / work_per_element(kCandidates.back().codec);
 }
 
-void print_text(const AdviseOptions& options, const Machine& machine, const std::vector<Row>& rows, const Row& best) {
+void print_outer(const AdviseOptions& options, const Advice& advice) {
+  const double longer = 100 * advice.best.seconds / options.step_seconds;
+  std::string text = sentence("\nsteps of ", options.step_seconds, " s take up to ", fixed(longer, 0),
+                              " % longer with codec=", advice.best.codec);
+  if (advice.outer) {
+    const auto every = static_cast<double>(advice.outer->every);
+    const Row& dense = advice.rows.front();
+    text += sentence("\nso that no step waits, write: ", advice.outer->configuration(),
+                     "\n  bytes: ", general(advice.outer_exchange.bytes * 1e-6, 3), " MB in ", every, " steps, 1/",
+                     fixed(every * dense.bytes / advice.outer_exchange.bytes, 0), " of uncompressed gradients",
+                     "\n  time: ", general(dense.seconds, 3), " s once, for the first exchange, which is uncompressed",
+                     "\n  loss: models learn less from a step; docs/outer.md has how much, by the share of the bytes");
+  } else {
+    text += ": outer steps would gain little";
+  }
+  std::printf("%s\n", text.c_str());
+}
+
+void print_text(const AdviseOptions& options, const Machine& machine, const Advice& advice) {
   std::printf("%s on %d ranks\n", options.model.c_str(), machine.ranks);
   std::printf("links: %s\n", machine.links.empty() ? "none" : machine.links.c_str());
   std::printf("codecs: %s, on the slowest rank\n\n", machine.costs.work_text().c_str());
   std::vector<Cells> table = {{"codec", "step (ms)", "sent (MB)"}};
-  for (const Row& row : rows) table.push_back({row.codec, fixed(row.seconds * 1e3, 1), fixed(row.bytes * 1e-6, 1)});
+  for (const Row& row : advice.rows)
+    table.push_back({row.codec, fixed(row.seconds * 1e3, 1), fixed(row.bytes * 1e-6, 1)});
   print_table(table, 1);
   std::printf(
       "\nstep: predicted for the exchange of all gradients, without the copies that messages within a host are\n"
       "%s, %s: change how a model learns; docs/codecs.md says what that costs\n\n"
       "write: topology=%s codec=%s\n",
-      kOthers[0], kOthers[1], machine.topology.c_str(), best.codec.c_str());
+      kOthers[0], kOthers[1], machine.topology.c_str(), advice.best.codec.c_str());
   std::printf("  topology: %s\n", machine.reason.c_str());
   std::printf(
       "  codec: of identity, bf16 and int8 the least compressed that takes at most 5 %% longer than the fastest\n");
   std::printf("or: topology=auto codec=auto, which measure and choose in this way at the start of each run\n");
+  if (options.step_seconds > 0) print_outer(options, advice);
 }
 
-void print_json(const AdviseOptions& options, const Machine& machine, const std::vector<Row>& rows, const Row& best) {
+void print_json(const AdviseOptions& options, const Machine& machine, const Advice& advice) {
   JsonWriter out;
   out.open_object();
   out.text("model", options.model);
@@ -171,7 +220,7 @@ void print_json(const AdviseOptions& options, const Machine& machine, const std:
   out.number("latency_seconds", machine.costs.latency_seconds);
   out.number("seconds_per_byte", machine.costs.seconds_per_byte);
   out.open_array("codecs");
-  for (const Row& row : rows) {
+  for (const Row& row : advice.rows) {
     out.open_object();
     out.text("codec", row.codec);
     out.number("seconds", row.seconds);
@@ -179,36 +228,48 @@ void print_json(const AdviseOptions& options, const Machine& machine, const std:
     out.close();
   }
   out.close();
-  out.text("configuration", "topology=" + machine.topology + " codec=" + best.codec);
+  out.text("configuration", "topology=" + machine.topology + " codec=" + advice.best.codec);
   out.text("topology_reason", machine.reason);
+  if (advice.outer) {
+    out.text("outer_configuration", advice.outer->configuration());
+    out.number("outer_bytes_sent", advice.outer_exchange.bytes);
+  }
   out.close();
   std::printf("%s\n", out.str().c_str());
 }
 
-void advise(const AdviseOptions& options, const Machine& machine) {
-  const Case model = resnet50();
-  std::vector<Row> rows;
+void advise(const AdviseOptions& options, const Model& model, const Machine& machine) {
+  constexpr double kHidden = 0.5;  // of a step: so long an exchange of gradients hides behind the backward pass
+  Advice advice;
+  std::vector<Row>& rows = advice.rows;
   PredictedSeconds seconds{};
   for (std::size_t i = 0; i < kCandidates.size(); ++i) {
     rows.push_back(predict(std::string(kCandidates[i].codec), machine.costs.work_seconds[i], model, machine));
     seconds[i] = rows.back().seconds;
   }
   for (const std::string codec : kOthers) rows.push_back(predict(codec, work_of_other(codec, machine), model, machine));
-  const Row& best = rows[best_candidate(seconds)];
-  (options.json ? print_json : print_text)(options, machine, rows, best);
+  advice.best = rows[best_candidate(seconds)];
+  const bool has_network = machine.costs.seconds_per_byte > 0;
+  if (has_network && options.step_seconds > 0 && advice.best.seconds > kHidden * options.step_seconds) {
+    const double latency = machine.costs.latency_seconds;
+    advice.outer_exchange = predict(OuterAdvice::kCodec, machine.costs.work_seconds.back(), model, machine);
+    advice.outer = OuterAdvice::of(options.step_seconds, advice.outer_exchange.seconds - latency, latency);
+  }
+  (options.json ? print_json : print_text)(options, machine, advice);
 }
 
 }  // namespace
 
 int run_advise(const AdviseOptions& options) {
+  const Model model = model_of(options.model);
   if (!options.link.empty()) {
-    advise(options, supposed_machine(options));
+    advise(options, model, supposed_machine(options));
     return 0;
   }
   const std::string config = "topology=auto codec=auto";
   const RankMain rank_main = [&](goss_comm* owned) {
     const Session session(owned);
-    if (session.rank() == 0) advise(options, machine_of(session));
+    if (session.rank() == 0) advise(options, model, machine_of(session));
     session.barrier();
     return 0;
   };

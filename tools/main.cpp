@@ -136,9 +136,11 @@ void add_info(CLI::App& app, InfoOptions& options) {
 }
 
 void add_advise(CLI::App& app, AdviseOptions& options) {
-  app.add_option("-m,--model", options.model, "whose gradients the ranks exchange")
-      ->check(CLI::IsMember({"resnet50"}))
+  app.add_option("-m,--model", options.model,
+                 "whose gradients the ranks exchange: resnet50, or a number of weights such as 1.5e9")
       ->required();
+  app.add_option("--step", options.step_seconds, "seconds that a rank computes for a step: adds advice on outer steps")
+      ->check(CLI::Range(1e-6, 1e6));
   auto* ranks = app.add_option("--ranks", options.ranks,
                                "start this many processes here, without mpirun; with --link: suppose this many")
                     ->check(CLI::Range(1, 65536));

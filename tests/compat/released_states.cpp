@@ -98,6 +98,7 @@ std::vector<ReleasedCase> cases_to_release() {
            {"identity", "mixing=moshpit topology=complete"},
            {"identity", "mixing=mean outer=slowmo:beta=0.7 every=2"},
            {"identity", "mixing=mean outer=bmuf"},
+           {"int4", "mixing=mean outer=nesterov every=2 fragments=2 late=1"},
            {"identity", "mixing=mean outer=nesterov"}}) {
     cases.push_back({.call = "mix", .codec = codec, .config = config});
   }

@@ -60,7 +60,8 @@ RankRun run_rank(ThreadGroup& group, int rank, const std::string& codec, const S
   const std::unique_ptr<Endpoint> endpoint = open_inproc(rank, group.size());
   connect_neighbours(*endpoint, topology, group, rank);
   Engine engine(*endpoint, nullptr, {rank, 20, false});
-  tensor = std::make_unique<Tensor>(World{engine, topology, dimensions, rank, group.size(), 1, true},
+  const Shortcuts none;
+  tensor = std::make_unique<Tensor>(World{engine, topology, dimensions, none, rank, group.size(), 1, true},
                                     TensorIdentity{"t"}, shape, make_codec(codec, shape));
   const std::vector<float> input = normal_values(kSeed, rank, 0, shape.count());
   RankRun run{input, input, std::vector<float>(shape.count())};

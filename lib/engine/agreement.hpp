@@ -25,6 +25,8 @@ struct Agreement {
   std::uint32_t step = 0;        ///< calls, or gossip rounds, that the rank's state of the tensor has seen
 
   static constexpr std::uint8_t kByNccl = 2;
+  /// Added to `op` of the all-reduce of a flush, after which ranks make no outer step.
+  static constexpr std::uint8_t kFlush = 16;
   /// Added to `op` of an all-reduce whose `root_or_set` is heir().
   static constexpr std::uint8_t kOtherHeir = 128;
   /// Added to `op` of an all-reduce if the codec's memory in a loaded state was of no use to this rank. All ranks then
@@ -73,7 +75,8 @@ struct Agreement {
     const std::string_view name = kind < std::size(kinds) ? kinds[kind] : "an unknown call";
     if (kind == all_reduce) {
       constexpr std::string_view of[] = {"", " of device memory", " of models, the first", " of models' changes"};
-      return sentence(name, op % 2 == 0 ? " (sum)" : " (mean)", of[op / 2 % std::size(of)], set());
+      return sentence(name, op % 2 == 0 ? " (sum)" : " (mean)", of[op / 2 % std::size(of)], set(),
+                      (op & kFlush) != 0 ? " in a flush" : "");
     }
     if (kind == unregistered) {
       return sentence(name, op % 2 == 0 ? " (sum) of " : " (mean) of ", root_or_set, " ",

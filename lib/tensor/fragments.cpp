@@ -84,7 +84,7 @@ Task Fragments::run(Call& call, std::byte* data) {
 
 Task Fragments::flush(Call& call, std::byte* data) {
   co_await apply(call, data);
-  co_await exchange_now(call, data, fragments_, Step::none);
+  co_await exchange_now(call, data, fragments_, Step::flush);
 }
 
 // ---- An exchange ---------------------------------------------------------------------------------------------------
@@ -111,6 +111,7 @@ Task Fragments::exchange(const Fragment& fragment, Step step) {
   const std::size_t first = fragment.range.offset;
   const bool of_changes = has_common();
   const Op op = of_changes ? Op::mean_of_changes : fragment.tensor->exact() ? Op::mean : Op::mean_of_models;
+  if (step == Step::flush) fragment.tensor->mark_flush();
   co_await fragment.tensor->all_reduce(bytes.data(), op);
   if (of_changes)
     kernels::add_scaled(DType::float32, bytes, std::as_bytes(outer_->start().subspan(first, values.size())), 1);
@@ -135,7 +136,9 @@ Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragme
 void Fragments::begin(Call& call, std::byte* data, std::size_t number) {
   const Fragment& fragment = fragments_[number];
   prepare(call, fragment, part_of(data, fragment));
-  stage_in(tensor_.shape().dtype, part_of(data, fragment), std::span(correction_).first(fragment.range.count));
+  if (!tensor_.refusal()) {
+    stage_in(tensor_.shape().dtype, part_of(data, fragment), std::span(correction_).first(fragment.range.count));
+  }
   uncounted_ = &fragment.tensor->last_call();
   under_way_.emplace(exchange_late(number)).start();
 }
@@ -173,6 +176,7 @@ Task Fragments::apply(Call& call, std::byte* data) {
   co_await arrive(call, under_way_);
   if (uncounted_ != nullptr) call.add(*std::exchange(uncounted_, nullptr));
   if (failure_) std::rethrow_exception(std::exchange(failure_, nullptr));
+  if (tensor_.refusal()) co_return;  // `data` is not the model: a later call applies the correction
   const float arrived = std::exchange(arrived_, 0.0F);
   if (!(arrived >= 1 && arrived <= static_cast<float>(fragments_.size())) || correction_.empty()) co_return;
   const Stopwatch watch(call.time.decode);

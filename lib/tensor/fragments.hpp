@@ -30,7 +30,8 @@ class Fragments final : public ModelExchange {
   /// and not during a call. Due before state(), add_residual() and the destructor.
   void wait();
 
-  /// The outer optimiser's memory comes last.
+  /// Of state(), the last spans are of use among any ranks: a late result, and the outer optimiser's memory.
+  static constexpr std::size_t kPortableSpans = 3;
   [[nodiscard]] std::vector<std::span<float>> state();
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
@@ -47,7 +48,7 @@ class Fragments final : public ModelExchange {
     std::unique_ptr<Tensor> tensor;
   };
   /// What becomes of the mean of the ranks' models.
-  enum class Step { none, outer };
+  enum class Step { flush, outer };
 
   [[nodiscard]] bool has_common() const noexcept { return !outer_->start().empty(); }
   [[nodiscard]] MutableBytes part_of(std::byte* data, const Fragment& fragment) const noexcept;

@@ -116,6 +116,7 @@ Task Gossip::mix(Call& call, std::byte* data) {
   }
   call.tag = has_mixer() ? tensor_.next_round_tag() : tensor_.next_tag();
   if (outer_) recall_start();
+  if (step->flushes) tensor_.mark_flush();
   co_await exchange_->run(call, data);
   if (outer_) step_outer(call, data, step->flushes);
 }

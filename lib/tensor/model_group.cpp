@@ -130,9 +130,10 @@ Task ModelMember::all_reduce(std::byte* data, Op op) {
 void ModelMember::prepare_gossip() {
   const GossipMethod& method = find_gossip_method(world().gossip.mixing);
   expect_rounds(method, world().topology);
-  if (std::holds_alternative<MeanOfAll>(method.kind)) return group_.prepare_gossip();
+  // The vector, of float32, would take the rounding of a 16-bit member for a change, and lose small ones.
+  if (std::holds_alternative<MeanOfAll>(method.kind) && size_of(shape().dtype) > 2) return group_.prepare_gossip();
   fail(Status::unsupported, "'", name(), "' is ", group_.role_of_members(),
-       ", which goss_mix takes under mixing=mean only: leave granularity= out");
+       ", which goss_mix takes only under mixing=mean, as float32 or float64: leave granularity= out");
 }
 
 Task ModelMember::mix(std::byte* data) {

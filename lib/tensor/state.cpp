@@ -39,8 +39,10 @@ Feedback feedback_of(const TensorMemory& memory) noexcept {
   return memory.error_feedback ? Feedback::on : Feedback::off;
 }
 
-/// Hash of the outer optimiser; 0 without one.
+/// Hash of the outer optimiser and the fragments; 0 without both.
 std::uint64_t outer_of(const World& world) noexcept {
+  const GossipChoice& choice = world.gossip;
+  if (choice.in_fragments()) return hash_of(choice.outer) + 2 * choice.fragments + (choice.late > 0 ? 1 : 0);
   return world.gossip.outer.empty() || world.gossip.outer == "none" ? 0 : hash_of(world.gossip.outer);
 }
 
@@ -284,10 +286,11 @@ std::vector<std::span<float>> Tensor::gossip_for(const SavedState& state, const 
   forget_gossip();
   if (from.outer == 0 || from.outer != outer_of(world_)) return {};
   prepare_gossip();
-  const std::span<float> outer = gossip_->state().back();
-  if (outer.size() > state.header().gossip_count)
+  all = gossip_->state();
+  all.erase(all.begin(), all.end() - (fragments() != nullptr ? Fragments::kPortableSpans : 1));
+  if (floats_in(all) > state.header().gossip_count)
     fail(Status::corrupt, "the saved state of '", name(), "' lacks a part of the outer optimiser's memory");
-  return {outer};
+  return all;
 }
 
 void Tensor::reset() {

@@ -81,7 +81,7 @@ void Tensor::follow_agreement(const Agreement& mine) {
 }
 
 Agreement Tensor::record_of(Op op) {
-  return {.op = static_cast<std::uint8_t>(op),
+  return {.op = static_cast<std::uint8_t>(static_cast<int>(op) + (in_flush_ ? Agreement::kFlush : 0)),
           .root_or_set = static_cast<std::int32_t>(members_hash_ >> 1),
           .step = step()};
 }
@@ -212,6 +212,7 @@ Task Tensor::counted(Task body) {
     }
   }
   refusal_.reset();
+  in_flush_ = false;
   device_data_finite_.reset();
   totals_.add(call_, shape_.bytes());
   if (error) std::rethrow_exception(error);

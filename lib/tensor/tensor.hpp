@@ -173,6 +173,8 @@ class Tensor {
   [[nodiscard]] const std::optional<DataError>& refusal() const noexcept { return refusal_; }
   /// Counts a call of goss_mix. Nothing if it is a local step; then throws as expect_usable().
   std::optional<MixStep> count_mix();
+  /// Says that the next all-reduce is that of a flush.
+  void mark_flush() noexcept { in_flush_ = true; }
   /// Random streams of all-reduce or round number `number`.
   [[nodiscard]] StepContext context(std::uint64_t number) const noexcept;
   /// An all-reduce as part of a call that has begun.
@@ -252,6 +254,7 @@ class Tensor {
   std::uint64_t collectives_made_ = 0;  // since the registration
   std::uint64_t rounds_made_ = 0;       // gossip rounds since the registration
   bool rounds_compared_ = false;
+  bool in_flush_ = false;              // the call under way
   bool flushes_ = false;               // the next mix
   std::optional<Agreement> last_sum_;  // on which all ranks have agreed; between far hosts only
   LoadedStates loaded_;

@@ -67,7 +67,8 @@ class Outer:
             raise not_finite
 
     def flush(self) -> None:
-        """Gives all ranks the same parameters, their mean: before the model is evaluated, and after the last step."""
+        """Gives all ranks the same parameters, their mean as far as the codec carries it: before the model is
+        evaluated, and after the last step."""
         for vector in self._vectors:
             vector.tensor.flush_next_mix()
         self.step()

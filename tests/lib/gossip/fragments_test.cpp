@@ -183,8 +183,8 @@ TEST_CASE("a training goes on to the bit from states that were saved in any step
   }
 }
 
-TEST_CASE("on another number of ranks the common model and its momentum go on") {
-  const std::string config = "every=2 fragments=2 outer=slowmo:beta=0.5 codec=int4";
+TEST_CASE("on another number of ranks the common model, its momentum and a late result go on") {
+  const std::string config = "every=2 late=1 outer=slowmo:alpha=2,beta=0.5";
   States saved;
   ThreadGroup two(2);
   run_ranks(2, [&](int rank) {
@@ -199,8 +199,8 @@ TEST_CASE("on another number of ranks the common model and its momentum go on") 
     Model model(three, rank, config, 2);
     load(model.tensors.front().get(), saved.front());
     model.x = {7, 7};
-    for (int step = 0; step < 2; ++step) ok(model.mix(), "goss_mix");
-    expect(model.x == Values{10.5, 10.5}, "the model is at ", model.x[0]);
+    for (int step = 0; step < 3; ++step) ok(model.mix(), "goss_mix");
+    expect(model.x == Values(2, 2 * 7 + 2 * 3.5F), "the model is at ", model.x[0]);
   }));
 }
 
@@ -235,6 +235,22 @@ TEST_CASE("moves of a bfloat16 model add up in the common model, although their 
     }
     expect(x[0] == float_to_bfloat16(1) + 2, "the model is at ", bfloat16_to_float(x[0]));
   }));
+}
+
+TEST_CASE("a rank that flushes while another makes an outer step is a mismatch") {
+  for (const std::string config :
+       {"codec=identity", "codec=int4", "codec=int4 late=1", "codec=int4 granularity=model"}) {
+    CAPTURE(config);
+    ThreadGroup group(2);
+    CHECK_NOTHROW(run_ranks(2, [&](int rank) {
+      Model model(group, rank, "every=1 outer=nesterov " + config, 1000);
+      model.flush();
+      if (rank == 0) ok(goss_mix_flush(model.tensors.front().get()), "goss_mix_flush");
+      goss_status status = model.mix();
+      if (rank == 1 && config.ends_with("late=1")) status = model.mix();
+      fails(status, GOSS_ERR_MISMATCH, {"in a flush"}, config);
+    }));
+  }
 }
 
 TEST_CASE("mistakes about outer steps are told in words") {

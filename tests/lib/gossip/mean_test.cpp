@@ -232,7 +232,7 @@ TEST_CASE(
   });
 }
 
-TEST_CASE("mixing=mean: outer steps are those of an uncompressed tensor; tensors of a model's vector are refused") {
+TEST_CASE("mixing=mean: outer steps are those of an uncompressed tensor; 16-bit parts of a model are refused") {
   ThreadGroup group(3);
   run_ranks(3, [&](int rank) {
     for (const std::string outer : {"nesterov", "slowmo", "bmuf:nesterov=on"}) {
@@ -251,7 +251,7 @@ TEST_CASE("mixing=mean: outer steps are those of an uncompressed tensor; tensors
       }
     }
     const CommHandle comm = make_comm(group, rank, kMean + "granularity=model");
-    const TensorHandle member = make_tensor(comm.get(), "w", {kCount}, "topk");
+    const TensorHandle member = make_tensor(comm.get(), "w", {kCount}, "topk", GOSS_FLOAT16);
     std::vector<float> model = start_of(rank);
     fails(goss_mix(member.get(), model.data()), GOSS_ERR_UNSUPPORTED, {"'w'", "leave granularity= out"}, "a member");
   });

@@ -93,6 +93,7 @@ struct EndpointContext {
   bool shares_memory = true;   ///< ranks of one host may open each other's files
   /// The network devices by which the ranks of this host have reached other hosts. Empty: any.
   std::vector<std::string> devices = {};
+  bool any_wants_ucx = false;  ///< some rank has a Site::reason_for_ucx
 };
 
 /// One line of the registry.

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "lib/engine/schedule.hpp"
 #include "topology/shape.hpp"
 
 namespace gossamer {
@@ -29,8 +28,7 @@ std::vector<std::size_t> sizes_for(std::size_t members, bool far) {
 
 }  // namespace
 
-Shortcuts::Shortcuts(std::span<const int> members, int rank, Clock::duration round_trip)
-    : far_(round_trip > Schedule::kFar) {
+Shortcuts::Shortcuts(std::span<const int> members, int rank, bool far) : far_(far) {
   if (members.empty()) return;
   const auto own = static_cast<std::size_t>(std::ranges::find(members, rank) - members.begin());
   std::size_t stride = members.size();
@@ -45,7 +43,7 @@ Shortcuts::Shortcuts(std::span<const int> members, int rank, Clock::duration rou
 }
 
 std::vector<int> Shortcuts::possible_peers(std::span<const int> members, int rank) {
-  return Shortcuts(members, rank, Clock::duration::max()).peers();
+  return Shortcuts(members, rank, true).peers();
 }
 
 std::vector<int> Shortcuts::peers() const {

@@ -4,7 +4,6 @@
 #include <string>
 #include <vector>
 
-#include "base/deadline.hpp"
 #include "compress/codec.hpp"
 #include "lib/collectives/dimension.hpp"
 
@@ -18,9 +17,9 @@ class Shortcuts {
   /// None: all calls follow the topology.
   Shortcuts() = default;
   /// `members`: one rank of each host, in the order of their records (see own_record()), which shortcuts keep.
-  /// `round_trip`: the same on all of them.
-  Shortcuts(std::span<const int> members, int rank, Clock::duration round_trip);
-  /// The peers that `rank` may have, whatever the round trip.
+  /// `far`: the same on all of them.
+  Shortcuts(std::span<const int> members, int rank, bool far);
+  /// The peers that `rank` may have, near or far.
   static std::vector<int> possible_peers(std::span<const int> members, int rank);
 
   /// The ranks with which this one exchanges messages.

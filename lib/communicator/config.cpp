@@ -17,8 +17,9 @@ constexpr std::array<std::string_view, 2> kCaches = {"auto", "off"};
 
 constexpr std::array kKeys = {
     Key{"topology", "ring", "who exchanges with whom, e.g. torus:4x8"},
-    Key{"shortcuts", "on",
-        "on: small calls between hosts take the fewest steps, whatever the topology; off: only neighbours connect"},
+    Key{"shortcuts", "auto",
+        "of small calls between hosts, whatever the topology: near, a hypercube; far, direct exchanges; auto, by the "
+        "round trip; off: only neighbours connect"},
     Key{"weights", "auto",
         "of the edges in a gossip round: auto, metropolis, uniform, out-uniform, max-degree, laplacian, lazy, given"},
     Key{"codec", "identity", "codec of tensors that name none, e.g. topk:ratio=0.01; auto chooses by links and cores"},
@@ -198,7 +199,8 @@ Config Config::parse(std::string_view text) {
   const Options options("configuration", spec, kKeys);
   Config config;
   config.topology = options.text("topology");
-  config.shortcuts = options.flag("shortcuts");
+  static_cast<void>(options.choice("shortcuts", {"auto", "near", "far", "off"}));
+  config.shortcuts = options.text("shortcuts");
   config.weights = options.text("weights");
   config.codec = options.text("codec");
   config.mixing = options.text("mixing");
@@ -239,21 +241,22 @@ std::string Config::value_of(std::string_view key, std::string_view text) {
 }
 
 std::string Config::common() const {
-  return sentence(
-      "topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
-      " every_from=", every_from, " staleness=", staleness ? std::to_string(*staleness) : "none",
-      " outer=", as_word(outer), " codec=", as_word(codec), " transport=", as_word(transport),
-      " on_failure=", survives ? "continue" : "fail", " seed=", seed, " nonfinite=",
-      spreads_nonfinite    ? "spread"
-      : nonfinite_is_error ? "error"
-                           : "pass",
-      " min_compress=", min_compress, " message_kib=", message_bytes / 1024,
-      " node=", ranks_of_node > 0 ? std::to_string(ranks_of_node) : kNodes[static_cast<std::size_t>(node)], " caches=",
-      !ranks_of_cache        ? "auto"
-      : *ranks_of_cache == 0 ? "off"
-                             : std::to_string(*ranks_of_cache),
-      " granularity=", kGranularities[static_cast<std::size_t>(granularity)], shortcuts ? "" : " shortcuts=off",
-      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
+  return sentence("topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
+                  " every_from=", every_from, " staleness=", staleness ? std::to_string(*staleness) : "none",
+                  " outer=", as_word(outer), " codec=", as_word(codec), " transport=", as_word(transport),
+                  " on_failure=", survives ? "continue" : "fail", " seed=", seed, " nonfinite=",
+                  spreads_nonfinite    ? "spread"
+                  : nonfinite_is_error ? "error"
+                                       : "pass",
+                  " min_compress=", min_compress, " message_kib=", message_bytes / 1024,
+                  " node=", ranks_of_node > 0 ? std::to_string(ranks_of_node) : kNodes[static_cast<std::size_t>(node)],
+                  " caches=",
+                  !ranks_of_cache        ? "auto"
+                  : *ranks_of_cache == 0 ? "off"
+                                         : std::to_string(*ranks_of_cache),
+                  " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
+                  shortcuts == "auto" ? "" : " shortcuts=" + shortcuts,
+                  gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
 }
 
 }  // namespace gossamer

@@ -25,7 +25,7 @@ enum class Node {
 /// environment variable GOSSAMER_<KEY> takes precedence, but not over `key==value`.
 struct Config {
   std::string topology;
-  bool shortcuts = true;
+  std::string shortcuts;  ///< auto, near, far or off
   std::string weights;
   std::string codec;
   std::string mixing;

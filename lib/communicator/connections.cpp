@@ -8,7 +8,9 @@
 
 #include "lib/communicator/greeting.hpp"
 #include "lib/communicator/network_endpoints.hpp"
+#include "lib/engine/schedule.hpp"
 #include "lib/membership/all_or_none.hpp"
+#include "transport/site.hpp"
 
 namespace gossamer {
 namespace {
@@ -76,6 +78,7 @@ void Connector::connect_lifelines(Reception reception) {
     reception.cards = all_or_none<Card>(bootstrap_, [&](Card& mine) { mine = reception.open(bootstrap_, config_); });
   }
   const std::vector<Card>& cards = reception.cards;
+  made_.context.any_wants_ucx = std::ranges::any_of(cards, &Card::wants_ucx);
   made_.lifelines = std::move(reception.lifelines);
   const std::vector<std::vector<std::byte>> told = gather_blobs(bootstrap_, [&] { return tell(explore(cards)); });
   std::vector<Findings> all;
@@ -153,7 +156,8 @@ void Connector::add_shortcuts(const std::vector<Findings>& all) {
   if (const auto without = std::ranges::find(all, false, &Findings::has_shortcuts); without != all.end()) {
     made_.without_shortcut = static_cast<int>(without - all.begin());
   } else {
-    made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), made_.round_trip);
+    const bool far = config_.shortcuts == "auto" ? made_.round_trip > Schedule::kFar : config_.shortcuts == "far";
+    made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far);
   }
   const std::vector<int> more = without_neighbours(made_.shortcuts.peers());
   made_.lifelines->keep_spares(more);
@@ -232,6 +236,7 @@ Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   std::ranges::copy(lifelines->address(), card.lifeline.begin());
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
+  card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
   return card;
 }
 

@@ -36,7 +36,8 @@ struct Peers {
 /// What a rank tells of itself before it connects.
 struct Card {
   std::array<std::byte, Contact::kBlobBytes> lifeline{};
-  OpenFile file;  ///< that ranks see if they may open this rank's files
+  OpenFile file;           ///< that ranks see if they may open this rank's files
+  bool wants_ucx = false;  ///< see Site::reason_for_ucx
 };
 
 /// Where neighbours find this rank until they have connected.

@@ -167,7 +167,7 @@ std::vector<int> Communicator::neighbours() const {
 
 /// The ranks between which small calls take Shortcuts: those that sum by messages, if each has a host of its own.
 std::vector<int> Communicator::shortcut_members() const {
-  if (!config_.shortcuts || (host_ && !host_->group().even())) return {};
+  if (config_.shortcuts == "off" || (host_ && !host_->group().even())) return {};
   std::set<std::uint64_t> hosts;
   for (const Place& place : places_) hosts.insert(place.host);
   std::vector<int> members = host_ ? host_->group().owners : owners_of(*topology_);

@@ -27,8 +27,8 @@ netlab set --rtt 300ms
 takes_at_least 0.3
 netlab set --rtt 50ms
 
-echo "== laws with all codecs"
-netlab run 4 -- "$laws" "$shared"
+echo "== laws with all codecs, by processes that have to raise their limit of open files"
+netlab run 4 -- prlimit --nofile=32: "$laws" "$shared"
 
 echo "== failures"
 GOSSAMER_LAB=$lab "$failures" --test-suite=far

@@ -40,7 +40,7 @@ class LockstepTensor {
       const gossamer::World world{.engine = engine,
                                   .topology = topology_,
                                   .dimensions = dimensions_.emplace_back(dimensions_of(topology_, rank)),
-                                  .shortcuts = shortcuts_.emplace_back(members, rank, network.round_trip),
+                                  .shortcuts = shortcuts_.emplace_back(members, rank, engine.schedule().is_far()),
                                   .rank = rank,
                                   .size = network.ranks};
       tensors.emplace_back(world, TensorIdentity{"w"}, shape, make_codec(codec, shape));

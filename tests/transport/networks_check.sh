@@ -30,6 +30,13 @@ done
 sum
 sum --op mix --config on_failure=continue
 sum --config topology=auto
+sum --transport ucx
+
+echo "== a port for each rank is enough, also where one rank's site has chosen UCX"
+UCX_TCP_PORT_RANGE=30000-30000 sum
+# shellcheck disable=SC2016  # the inner shell expands
+UCX_TCP_PORT_RANGE=30000-30000 netlab run 2 -- sh -c '[ "$RANK" = 0 ] || export UCX_TLS=tcp; exec "$@"' sh \
+  "$gossamer" perf --check -b 64 -e 64 -n 1 -w 0 | grep 'ucx, for another rank'
 
 echo "== a second network swallows packets: it is not taken, and who asks for it learns why nothing comes"
 on 0 link add dark type veth peer name dark netns "gosslab-$lab-h1"
@@ -58,6 +65,7 @@ for host in 0 1; do
   start $host br0
 done
 sum
+sum --transport ucx
 
 echo "== each rank has a cable to each other rank, and no network joins them all"
 netlab down
@@ -77,7 +85,10 @@ on 1 address flush dev eth0
 on 2 address flush dev eth0
 on 1 route add 10.76.0.1 via 10.73.0.1
 on 2 route add 10.76.0.1 via 10.73.1.1
-netlab run 3 -- env MASTER_ADDR=10.76.0.1 "$gossamer" perf --check -b 64 -e 64K -f 1024 -n 1 -w 0 >/dev/null
+for transport in auto ucx; do
+  netlab run 3 -- env MASTER_ADDR=10.76.0.1 "$gossamer" perf --check -b 64 -e 64K -f 1024 -n 1 -w 0 \
+    --transport $transport >/dev/null
+done
 
 echo "== two ranks of a host, each in a user namespace of its own"
 # shellcheck disable=SC2016  # the inner shell expands

@@ -11,7 +11,7 @@ std::unique_ptr<Endpoint> open_by_name(const std::string& name, const EndpointCo
   return entry.open(Options("transport " + name, {}, entry.keys), context);
 }
 
-/// Reaches a peer by UCX if the two share memory, or if both have a reason for UCX; else by tcp.
+/// Reaches a peer by UCX if the two share memory, or if any rank has a reason for UCX; else by tcp.
 class AutoEndpoint final : public RoutedEndpoint {
  public:
   explicit AutoEndpoint(const EndpointContext& context);
@@ -24,12 +24,10 @@ class AutoEndpoint final : public RoutedEndpoint {
   /// Stands before the addresses of UCX and of tcp.
   struct Head {
     std::uint64_t magic = 0;
-    std::uint32_t wants_ucx = 0;
-    std::uint32_t ucx_bytes = 0;
+    std::uint64_t ucx_bytes = 0;
   };
-  [[nodiscard]] bool wants_ucx() const noexcept { return !site_.reason_for_ucx.empty(); }
 
-  Site site_;
+  std::string reason_for_ucx_;     // empty: none
   bool by_memory_;                 // to peers on this host
   std::unique_ptr<Endpoint> ucx_;  // null if no peer can need it
   std::unique_ptr<Endpoint> tcp_;  // the same
@@ -37,18 +35,19 @@ class AutoEndpoint final : public RoutedEndpoint {
 
 AutoEndpoint::AutoEndpoint(const EndpointContext& context)
     : RoutedEndpoint(context.rank),
-      site_(Site::read(context.interface)),
+      reason_for_ucx_(Site::read(context.interface).reason_for_ucx),
       by_memory_(context.shares_memory && !context.survives) {
-  if (wants_ucx() || (context.any_same_host && by_memory_)) {
-    EndpointContext own = context;
-    own.any_other_host &= wants_ucx();
-    ucx_ = open_by_name("ucx", own);
+  if (reason_for_ucx_.empty() && context.any_wants_ucx) reason_for_ucx_ = "another rank";
+  if (!reason_for_ucx_.empty()) {
+    ucx_ = open_by_name("ucx", context);
+    return;
   }
-  if (context.any_other_host || (context.any_same_host && !by_memory_)) {
-    EndpointContext own = context;
-    own.interface = site_.device;  // of several, some of which may be for RDMA
-    tcp_ = open_by_name("tcp", own);
+  if (context.any_same_host && by_memory_) {
+    EndpointContext within_host = context;
+    within_host.any_other_host = false;
+    ucx_ = open_by_name("ucx", within_host);
   }
+  if (context.any_other_host || (context.any_same_host && !by_memory_)) tcp_ = open_by_name("tcp", context);
 }
 
 std::vector<std::byte> AutoEndpoint::address() const {
@@ -56,7 +55,7 @@ std::vector<std::byte> AutoEndpoint::address() const {
   const std::vector<std::byte> tcp = tcp_ ? tcp_->address() : std::vector<std::byte>();
   std::vector<std::byte> bytes(sizeof(Head) + ucx.size() + tcp.size());
   ByteWriter writer(bytes);
-  writer.put(Head{kMagic, wants_ucx() ? 1U : 0U, static_cast<std::uint32_t>(ucx.size())});
+  writer.put(Head{kMagic, ucx.size()});
   writer.put_bytes(ucx);
   writer.put_bytes(tcp);
   return bytes;
@@ -70,7 +69,7 @@ void AutoEndpoint::connect(int peer, Bytes address, bool same_host) {
          " bytes that are no address of it; all ranks must use the same transport");
   }
   const Bytes ucx = reader.take(head.ucx_bytes);
-  const bool by_ucx = (same_host && by_memory_) || (wants_ucx() && head.wants_ucx != 0);
+  const bool by_ucx = (same_host && by_memory_) || !reason_for_ucx_.empty();
   Endpoint* const endpoint = by_ucx ? ucx_.get() : tcp_.get();
   if (endpoint == nullptr) fail(Status::internal, "transport auto was not told of the host of rank ", peer);
   endpoint->connect(peer, by_ucx ? ucx : reader.take(reader.remaining()), same_host);
@@ -78,7 +77,8 @@ void AutoEndpoint::connect(int peer, Bytes address, bool same_host) {
 }
 
 std::string AutoEndpoint::describe() const {
-  const std::string choice = wants_ucx() ? "ucx, for " + site_.reason_for_ucx : "ucx for shared memory, else tcp";
+  const std::string choice =
+      reason_for_ucx_.empty() ? "ucx for shared memory, else tcp" : "ucx, for " + reason_for_ucx_;
   return sentence("transport auto: ", choice, '\n', RoutedEndpoint::describe());
 }
 

@@ -60,7 +60,9 @@ TcpEndpoint::Peer& TcpEndpoint::connected_peer(int rank) {
 // ---- Connections ---------------------------------------------------------------------------------------------------
 
 void TcpEndpoint::connect(int peer, Bytes address, bool same_host) {
-  make_room_for_files(1, "a connection of transport tcp");
+  // All peers so far may be far away, and have their further connections yet to come.
+  const std::size_t peers = connected_ + 1;
+  make_room_for_files(1, "a connection of transport tcp", peers * settings_.connections_for(same_host ? 0 : 1, peers));
   door_.dial(peer, address, same_host);
   {
     const std::lock_guard lock(description_mutex_);

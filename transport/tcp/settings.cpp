@@ -26,7 +26,9 @@ constexpr std::array kKeys = {
     Key{"congestion", "auto",
         "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 5 ms on, "
         "if the system offers it, else the system's"},
-    Key{"buffer_kib", "auto", "send and receive buffer of a connection, 64 to 1048576 KiB; auto: UCX_TCP_SNDBUF and UCX_TCP_RCVBUF if set, else the system's choice"},
+    Key{"buffer_kib", "auto",
+        "send and receive buffer of a connection, 64 to 1048576 KiB; auto: UCX_TCP_SNDBUF and UCX_TCP_RCVBUF if set, "
+        "else the system's choice"},
     Key{"ports", "auto",
         "range for the port on which a rank listens, e.g. 30000-31000; auto: UCX_TCP_PORT_RANGE if "
         "set, else any free port"},
@@ -124,6 +126,11 @@ std::string Settings::text() const {
 }
 
 void Settings::apply(const Fd& socket) const {
+  // Firewalls forget connections that are silent for minutes, as between outer steps.
+  constexpr int kOn = 1;
+  constexpr int kIdleSeconds = 20;
+  setsockopt(socket.get(), SOL_SOCKET, SO_KEEPALIVE, &kOn, sizeof kOn);
+  setsockopt(socket.get(), IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
   for (const auto& [option, bytes] : {std::pair(SO_SNDBUF, send_buffer_bytes), {SO_RCVBUF, receive_buffer_bytes}}) {
     if (bytes > 0) setsockopt(socket.get(), SOL_SOCKET, option, &bytes, sizeof bytes);
   }

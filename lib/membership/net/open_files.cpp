@@ -21,11 +21,12 @@ std::size_t count_open_files() {
 
 }  // namespace
 
-void make_room_for_files(std::size_t more, std::string_view who) {
+void make_room_for_files(std::size_t more, std::string_view who, std::size_t welcome) {
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
   const std::size_t least = count_open_files() + more;
-  const std::size_t enough = least + 2 * more + 64;  // for the transport's connections, and what the program opens
+  const std::size_t enough =
+      least + 2 * more + welcome + 64;  // for the transport's connections, and what the program opens
   if (least > limit.rlim_max) {
     fail(Status::system, who, " needs ", enough, " open files and connections, and this process may have ",
          limit.rlim_max, ": raise the limit (ulimit -n ", enough, ")");

@@ -18,12 +18,12 @@ TEST_CASE("the peers of shortcuts name each other, and are among those that rank
   for (int size = 1; size <= 75; ++size) {
     std::vector<int> members;
     for (int i = size; i > 0; --i) members.push_back(3 * i);
-    for (const Clock::duration trip : {Clock::duration(), Clock::duration(kFarTrip)}) {
+    for (const bool far : {false, true}) {
       for (const int rank : members) {
         const std::vector<int> possible = Shortcuts::possible_peers(members, rank);
-        for (const int peer : Shortcuts(members, rank, trip).peers()) {
+        for (const int peer : Shortcuts(members, rank, far).peers()) {
           REQUIRE(std::ranges::count(possible, peer) == 1);
-          REQUIRE(std::ranges::count(Shortcuts(members, peer, trip).peers(), rank) == 1);
+          REQUIRE(std::ranges::count(Shortcuts(members, peer, far).peers(), rank) == 1);
         }
       }
     }

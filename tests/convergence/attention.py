@@ -1,7 +1,7 @@
 """Trains an attention model of half a million weights on four ranks, and prints its loss and the bytes of a rank.
 
 It predicts the characters of Python's standard library, of which each rank has another quarter. The loss is the mean
-cross-entropy in nats, on pieces of all quarters that no rank trains on.
+cross-entropy in nats, on pieces of all quarters that no rank trains on. Needs PyTorch 2.4.
 """
 
 from __future__ import annotations
@@ -56,6 +56,23 @@ class Model(nn.Module):
         return functional.cross_entropy(self.logits(x).flatten(0, 1), sequences[:, 1:].flatten())
 
 
+class Muon(torch.optim.Optimizer):
+    """Momentum, made orthogonal by Newton-Schulz steps, and as long as a step of Adam. PyTorch's own computes in
+    bfloat16, which takes a processor seven times as long."""
+
+    @torch.no_grad()
+    def step(self) -> None:
+        for matrix in self.param_groups[0]["params"]:
+            momentum = self.state[matrix].setdefault("momentum", torch.zeros_like(matrix)).lerp_(matrix.grad, 0.1)
+            tall = matrix.shape[0] > matrix.shape[1]
+            x = matrix.grad.lerp(momentum, 0.9)
+            x = (x.T if tall else x) / (x.norm() + 1e-7)
+            for _ in range(5):
+                gram = x @ x.T
+                x = 3.4445 * x + (2.0315 * gram @ gram - 4.775 * gram) @ x
+            matrix -= self.param_groups[0]["lr"] * 0.2 * math.sqrt(max(matrix.shape)) * (x.T if tall else x)
+
+
 def pieces_of(folder: Path) -> torch.Tensor:
     """[round, 20, PIECE]; white space is one blank."""
     text = b" ".join(word for file in sorted(folder.glob("*.py")) for word in file.read_bytes().split())
@@ -76,7 +93,7 @@ def optimisers_of(model: Model, options: argparse.Namespace) -> list[torch.optim
     adam = torch.optim.Adam(rest, options.rate, betas=(options.momentum, 0.99), fused=True)
     if not hidden:
         return [adam]
-    return [adam, torch.optim.Muon(hidden, options.rate, weight_decay=0, adjust_lr_fn="match_rms_adamw")]
+    return [adam, Muon(hidden, {"lr": options.rate})]
 
 
 def train(rank: int, pieces: torch.Tensor, options: argparse.Namespace) -> None:
@@ -118,7 +135,7 @@ def main() -> None:
     parser.add_argument("--outer", help='keys of outer steps, e.g. "every=30"')
     parser.add_argument("--rate", type=float, default=4e-3, help="the largest; it falls to 0")
     parser.add_argument("--momentum", type=float, default=0.9, help="Adam's")
-    parser.add_argument("--muon", action="store_true", help="for the matrices of the layers; needs PyTorch 2.9")
+    parser.add_argument("--muon", action="store_true", help="for the matrices of the layers")
     parser.add_argument("--steps", type=int, default=600)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--half", choices=["tuning", "test"], default="tuning", help="of the held-out text")

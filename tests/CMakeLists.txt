@@ -321,10 +321,10 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.advise.json
     COMMAND sh -c "$<TARGET_FILE:gossamer_command> advise -m resnet50 --ranks 4 --link 100mbit --json | python3 -m json.tool")
   set_tests_properties(tools.advise tools.advise.json PROPERTIES LABELS tools TIMEOUT 60)
-  # 10^7 weights of 4.125 bits, 1.5 times over 10 Mbit/s, take 6.2 s: with a quarter more 8 steps of 1.1 s.
-  add_test(NAME tools.advise.outer COMMAND gossamer_command advise -m 1e7 --ranks 4 --link 10mbit --step 1.1)
+  # 10^7 weights of 4.125 bits, 1.5 times over 10 Mbit/s, take 6.2 s: a sixth of that, and a quarter more, 7 steps.
+  add_test(NAME tools.advise.outer COMMAND gossamer_command advise -m 1e7 --ranks 4 --link 10mbit --step 0.2)
   set_tests_properties(tools.advise.outer PROPERTIES LABELS tools TIMEOUT 60
-    PASS_REGULAR_EXPRESSION "codec=int4 every=8 fragments=8 late=1\n  bytes: 7.7. MB in 8 steps, 1/62 ")
+    PASS_REGULAR_EXPRESSION "codec=int4 every=42 fragments=6 late=7\n  bytes: 7.7. MB in 42 steps, 1/32. ")
   add_test(NAME netlab COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_check.sh $<TARGET_FILE:gossamer_command>)
   set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 PROCESSORS 2 SKIP_RETURN_CODE 77)
   add_test(NAME networks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/networks_check.sh $<TARGET_FILE:gossamer_command>)

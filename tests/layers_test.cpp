@@ -79,7 +79,8 @@ const std::vector<Rule>& rules() {
       {"transport/inproc/", {"base/", "transport/transport.hpp", "transport/match_table.hpp", "transport/inproc/"}},
       // The sockets of the lifelines.
       {"transport/tcp/",
-       {"base/", "transport/transport.hpp", "transport/match_table.hpp", "transport/site.hpp", "transport/tcp/", "lib/membership/net/"}},
+       {"base/", "transport/transport.hpp", "transport/match_table.hpp", "transport/site.hpp", "transport/tcp/",
+        "lib/membership/net/"}},
       {"transport/ucx/", {"base/", "transport/transport.hpp", "transport/site.hpp", "transport/ucx/"}},
       {"transport/", {"base/", "transport/transport.hpp", "transport/routed_endpoint.hpp", "transport/site.hpp"}},
       {"lib/membership/net/", {"base/", "lib/membership/net/"}},

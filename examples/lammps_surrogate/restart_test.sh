@@ -13,6 +13,7 @@ cd "$folder"
 
 small=(--cells 4 --hidden "96,64" --epochs 4 --steps 12 --batch 128 --steps-per-snapshot 10 --snapshots 2 --replay 5)
 small+=(--config mixing=choco --codecs identity bf16 topk:ratio=0.01 powersgd:rank=4 mix+topk:ratio=0.1)
+small+=(--outer "every=8 fragments=2 late=3")  # the checkpoint comes in the middle of an exchange
 
 # fail <sentence> <log>…
 fail() {
@@ -35,7 +36,7 @@ train uninterrupted
 train saving --checkpoint half --checkpoint-epoch 2
 train restarted --restart half
 
-[ "$(sort -u uninterrupted.hashes | wc -l)" -eq 5 ] || fail "expected five codecs with a hash each" uninterrupted.out
+[ "$(sort -u uninterrupted.hashes | wc -l)" -eq 6 ] || fail "expected six codecs with a hash each" uninterrupted.out
 for run in saving restarted; do
   cmp -s uninterrupted.hashes "$run.hashes" || fail "the $run run ended with other weights" uninterrupted.out "$run.out"
 done

@@ -85,8 +85,7 @@ void Engine::count_progress(Clock::time_point begun, Clock::time_point now) noex
 
 void Engine::check_timeouts(Clock::time_point now) {
   if (has_failed_.load(std::memory_order_relaxed)) return;
-  const Clock::time_point oldest_allowed =
-      now - timeout();
+  const Clock::time_point oldest_allowed = now - timeout();
   const Wait* overdue = nullptr;
   for (Wait* wait = waiting_; wait != nullptr && timeouts_from_ <= oldest_allowed; wait = wait->next_) {
     if (wait->since_ <= oldest_allowed && !wait->queued_) overdue = wait;
@@ -112,8 +111,7 @@ void Engine::call_roll(const Wait* overdue, Clock::time_point now) {
   }
   if (now - roll_answered_ < interval) return;
   // The rank for which the roll was called may have come since. So only waits of at least half the timeout count.
-  const Clock::time_point young =
-      now - timeout() / 2;
+  const Clock::time_point young = now - timeout() / 2;
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
     const bool long_enough = wait->since_ <= std::min(roll_answered_, young) && !wait->queued_;
     if (long_enough && !lifelines_->roll().contains(wait->transfer_.peer)) return blame_peer(*wait, now);

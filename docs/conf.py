@@ -23,7 +23,10 @@ html_show_copyright = False
 contents = {
     "Start": ["docs/start", "docs/install", "docs/cluster"],
     "Use": ["docs/python", "bindings/python/README", "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu"],
-    "Choose": ["docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/transports", "docs/configuration"],
+    "Choose": [
+        "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/transports",
+        "docs/configuration",
+    ],
     "Run": ["docs/slow_or_stuck", "docs/errors", "docs/threads", "docs/security", "docs/limitations"],
     "Measured": ["docs/performance", "docs/convergence", "examples/lammps_surrogate/README"],
     "Reference": ["include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "CHANGELOG"],

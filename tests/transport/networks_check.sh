@@ -35,7 +35,7 @@ sum --transport ucx
 echo "== a port for each rank is enough, also where one rank's site has chosen UCX"
 UCX_TCP_PORT_RANGE=30000-30000 sum
 # shellcheck disable=SC2016  # the inner shell expands
-UCX_TCP_PORT_RANGE=30000-30000 netlab run 2 -- sh -c '[ "$RANK" = 0 ] || export UCX_TLS=tcp; exec "$@"' sh \
+UCX_TCP_PORT_RANGE=30001-30001 netlab run 2 -- sh -c '[ "$RANK" = 0 ] || export UCX_TLS=tcp; exec "$@"' sh \
   "$gossamer" perf --check -b 64 -e 64 -n 1 -w 0 | grep 'ucx, for another rank'
 
 echo "== a second network swallows packets: it is not taken, and who asks for it learns why nothing comes"

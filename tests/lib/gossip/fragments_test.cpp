@@ -247,7 +247,7 @@ TEST_CASE("a rank that flushes while another makes an outer step is a mismatch")
       model.flush();
       if (rank == 0) ok(goss_mix_flush(model.tensors.front().get()), "goss_mix_flush");
       goss_status status = model.mix();
-      if (rank == 1 && config.ends_with("late=1")) status = model.mix();
+      if (rank == 1 && config.ends_with("late=1")) status = goss_mix(model.tensors.front().get(), model.x.data());
       fails(status, GOSS_ERR_MISMATCH, {"in a flush"}, config);
     }));
   }

@@ -10,7 +10,7 @@ endif()
 if(GOSSAMER_SANITIZE STREQUAL "thread")
   # The thread sanitizer makes the other tests take hours, and those are about arithmetic.
   list(FILTER test_sources INCLUDE REGEX
-    "/(device_streams|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests)_test[.]cpp$")
+    "/(device_streams|fragments|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests)_test[.]cpp$")
 endif()
 add_executable(gossamer_tests support/main.cpp support/matrices.cpp compress/codec_cases.cpp
   compat/released_states.cpp

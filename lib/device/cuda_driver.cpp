@@ -9,7 +9,6 @@
 #include <atomic>
 #include <cerrno>
 #include <cstdint>
-#include <cstring>
 
 #include "base/error.hpp"
 
@@ -36,32 +35,36 @@ void find_function(void* library, const char* name, Function& function) {
   if (function == nullptr) fail(Status::unsupported, "the CUDA driver has no ", name, ": it is too old");
 }
 
+/// Null unless the program has loaded the driver, which then stays.
+void* loaded_driver() noexcept {
+  return dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD);
+}
+
 }  // namespace
 
-// Looks through the loaded libraries again only when there are new ones. dlopen() with RTLD_NOLOAD would search the
-// disk in every call of a program without CUDA.
+// Asks the loader again only when it has loaded new libraries: dlopen() with RTLD_NOLOAD searches the disk for a driver
+// that is not loaded. The libraries' names are not read: the thread sanitizer does not see the loader's lock on them.
 bool CudaDriver::is_loaded() noexcept {
-  struct Search {
-    unsigned long long known_loads;  // of libraries, when the last search found no driver
-    unsigned long long loads;
-    bool found;
+  static std::atomic<bool> found = false;
+  static std::atomic<unsigned long long> known_loads = 0;  // of libraries, when the last search found no driver
+  if (found.load(std::memory_order_relaxed)) return true;
+  unsigned long long loads = 0;
+  const auto count = [](dl_phdr_info* library, std::size_t, void* context) {
+    *static_cast<unsigned long long*>(context) = library->dlpi_adds;
+    return 1;
   };
-  static std::atomic<unsigned long long> known_loads = 0;
-  Search search{known_loads.load(std::memory_order_relaxed), 0, false};
-  const auto visit = [](dl_phdr_info* library, std::size_t, void* context) {
-    Search& now = *static_cast<Search*>(context);
-    now.loads = library->dlpi_adds;
-    if (now.loads == now.known_loads) return 1;
-    now.found = std::strstr(library->dlpi_name, "libcuda.so") != nullptr;
-    return now.found ? 1 : 0;
-  };
-  dl_iterate_phdr(visit, &search);
-  if (!search.found) known_loads.store(search.loads, std::memory_order_relaxed);
-  return search.found;
+  dl_iterate_phdr(count, &loads);
+  if (loads == known_loads.load(std::memory_order_relaxed)) return false;
+  if (loaded_driver() == nullptr) {
+    known_loads.store(loads, std::memory_order_relaxed);
+    return false;
+  }
+  found.store(true, std::memory_order_relaxed);
+  return true;
 }
 
 const CudaDriver& CudaDriver::get() {
-  static const CudaDriver kDriver(dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD));
+  static const CudaDriver kDriver(loaded_driver());
   return kDriver;
 }
 

@@ -11,11 +11,15 @@ export OMPI_MCA_rmaps_base_oversubscribe=1 OMPI_MCA_mpi_yield_when_idle=1 OMPI_M
 if [ "$(id -u)" = 0 ]; then
   export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 fi
-if command -v ccache >/dev/null; then
+
+# use_ccache: lets builds use it, if it is installed.
+use_ccache() {
+  command -v ccache >/dev/null || return 0
   export CMAKE_C_COMPILER_LAUNCHER=ccache CMAKE_CXX_COMPILER_LAUNCHER=ccache
   export CCACHE_BASEDIR=$root CCACHE_NOHASHDIR=1  # objects of one checkout serve for others
   export CCACHE_SLOPPINESS=pch_defines,time_macros  # which ccache needs for precompiled headers
-fi
+}
+use_ccache
 
 # quietly LOG WHAT COMMAND…: runs the command with its output in build/logs/LOG. On failure says that WHAT failed, shows
 # the end of the log, and exits.
@@ -53,6 +57,7 @@ processor() { sed -n '/^model name/{s/^.*: //p;q}' /proc/cpuinfo; }
 # configure PRESET: installs missing packages and configures the preset.
 configure() {
   "$root/scripts/install_deps.sh"
+  use_ccache  # which a fresh machine has only now
   cd "$root"
   quietly "configure-$1.log" "Configuring" cmake --preset "$1"
 }

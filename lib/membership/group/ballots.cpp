@@ -1,0 +1,244 @@
+#include "lib/membership/group/ballots.hpp"
+
+#include <limits>
+
+namespace gossamer::group {
+
+void Ballots::receive(Name from, const Message& message) {
+  if (!is_out_) std::visit([&](const auto& each) { on(from, each); }, message);
+}
+
+void Ballots::send(const Names& to, const Message& message) {
+  for (const Name each : to) {
+    if (each != self_) letters_.push_back({each, message});
+  }
+  if (to.contains(self_)) receive(self_, message);
+}
+
+void Ballots::notice(Name other, Reach reach) {
+  if (reach == Reach::found) return lost_.erase(other);
+  lost_.insert(other);
+  if (reach == Reach::dead) dead_.insert(other);
+  turn_away(other);
+  now_.hurt |= members_.contains(other);
+  count_promises();
+}
+
+// ---- The door ------------------------------------------------------------------------------------------------------
+
+void Ballots::knock(Name newcomer, std::optional<std::uint64_t> holds) {
+  if (view_.number == 0 || members_.contains(newcomer) || lost_.contains(newcomer)) return;
+  door_.insert(newcomer);
+  holds_.erase(newcomer);
+  if (holds) holds_.emplace(newcomer, *holds);
+}
+
+void Ballots::turn_away(Name newcomer) {
+  if (door_.contains(newcomer)) turned_away_.insert(newcomer);
+  door_.erase(newcomer);
+  holds_.erase(newcomer);
+}
+
+bool Ballots::holds(Name newcomer, std::uint64_t step) const {
+  const auto said = holds_.find(newcomer);
+  return said != holds_.end() && said->second == step;
+}
+
+// ---- Steps: nobody applies a sum before all have it ----------------------------------------------------------------
+
+void Ballots::say_summed(const Names& ready) {
+  if (is_out_ || is_ending() || now_.is_summed || !now_.admitted.empty()) return;
+  now_.is_summed = true;
+  send(members_, Summed{view_.number, step_, door_ - std::exchange(turned_away_, {}), ready});
+}
+
+void Ballots::on(Name from, const Summed& summed) {
+  if (is_behind(from, summed.view)) return;
+  Tally& tally = tallies_.try_emplace({summed.view, summed.step}, Tally{{}, summed.door, summed.ready}).first->second;
+  tally = {tally.members | Names({from}), tally.door & summed.door, tally.ready & summed.ready};
+  count_sums();
+}
+
+Names Ballots::unsummed() const {
+  const auto tally = tallies_.find({view_.number, step_});
+  return tally == tallies_.end() ? members_ : members_ - tally->second.members;
+}
+
+void Ballots::count_sums() {
+  if (!now_.is_summed || !unsummed().empty()) return;
+  const Tally tally = tallies_.at({view_.number, step_});
+  finish_step();
+  now_.invited = tally.door;
+  now_.admitted = tally.door & tally.ready;
+}
+
+void Ballots::learn_finished(std::uint64_t view, std::uint64_t steps) {
+  if (view == view_.number && steps > step_ && now_.is_summed) finish_step();
+}
+
+void Ballots::finish_step() {
+  ++step_;
+  now_.is_summed = false;
+  now_.invited.clear();
+  tallies_.erase(tallies_.begin(), tallies_.lower_bound({view_.number, step_}));
+}
+
+// ---- The proposer --------------------------------------------------------------------------------------------------
+
+bool Ballots::wants_change() const {
+  if (view_.number == 0 || is_out_) return false;
+  if (is_ending()) return true;
+  const auto has_state = [this](Name newcomer) { return holds(newcomer, step_); };
+  return !now_.admitted.empty() && std::ranges::all_of((now_.admitted & door_) - turned_away_, has_state);
+}
+
+/// The first member that reaches the others proposes at once, the k-th after k times `patience`. A ballot that is under
+/// way gets some time, of random length, unless its proposer is lost.
+std::optional<double> Ballots::tick(double now, double patience, const Names& elsewhere) {
+  if (now_.due && now >= *now_.due) {
+    now_.due.reset();
+    if (wants_change()) propose(elsewhere);
+  }
+  if (!wants_change()) return now_.due = std::nullopt;
+  const auto before = std::count_if(view_.members.begin(), view_.members.begin() + view_.rank_of(self_),
+                                    [this](Name member) { return !lost_.contains(member); });
+  const bool waits = now_.has_promised() && !is_leaderless();
+  const bool is_urgent = before == 0 && !waits;
+  if (!now_.due || (is_urgent && !now_.is_urgent)) {
+    const double pause = waits ? std::uniform_real_distribution(1.0, 2.0)(random_) : 0;
+    now_.due = now + (static_cast<double>(before) + pause) * patience;
+    now_.is_urgent = is_urgent;
+  }
+  return now_.due;
+}
+
+void Ballots::propose(const Names& elsewhere) {
+  // Only one ballot is let pass: a proposer without a quorum would else keep this member from asking for good.
+  if (now_.yield == Yield::once && !is_leaderless()) {
+    now_.yield = Yield::has_yielded;
+    return;
+  }
+  now_.yield = Yield::no;
+  const Ballot ballot{now_.promised.round + 1, self_};
+  now_.proposal = Proposal{ballot};
+  // By now the group may consist of processes that this one has never known.
+  send(ballot.round > 1 ? members_ | elsewhere : members_, Prepare{view_, ballot});
+}
+
+void Ballots::on(Name from, const Promise& promise) {
+  std::optional<Proposal>& own = now_.proposal;
+  if (promise.view != view_.number || !own || promise.ballot != own->ballot || own->next) return;
+  own->promises.emplace(from, promise);
+  dead_ = dead_ | promise.dead;
+  count_promises();
+}
+
+/// More than half of the members; or half of them, if the others are proven dead. The dead count as members: they may
+/// have voted for a view before they died.
+bool Ballots::is_quorum(const Names& some) const {
+  const Names absent = members_ - some;
+  if (2 * absent.size() == members_.size()) return (absent - dead_).empty();
+  return 2 * absent.size() < members_.size();
+}
+
+void Ballots::count_promises() {
+  if (!now_.proposal || now_.proposal->next) return;
+  Names promised;
+  const Promise* latest = nullptr;  // of those that tell of an accepted view
+  for (const auto& [member, promise] : now_.proposal->promises) {
+    promised.insert(member);
+    if (promise.accepted.number > 0 && (latest == nullptr || latest->accepted_in < promise.accepted_in)) {
+      latest = &promise;
+    }
+  }
+  if (!(members_ - lost_ - promised).empty() || !is_quorum(promised)) return;
+  ask_for_votes(latest != nullptr ? View(latest->accepted) : choose(promised));
+}
+
+View Ballots::choose(const Names& promised) const {
+  View next{.number = view_.number + 1, .members = {}, .step = std::numeric_limits<std::uint64_t>::max()};
+  std::ranges::copy_if(view_.members, std::back_inserter(next.members),
+                       [&](Name member) { return promised.contains(member); });
+  Names newcomers = door_ - dead_;
+  for (const auto& [member, promise] : now_.proposal->promises) {
+    next.step = std::min(next.step, promise.steps);  // a member that has applied a sum knows that all have it
+    newcomers = newcomers & promise.door;
+  }
+  next.batch = view_.first_batch(next.step + 1);  // members may have begun that step with this view's batches
+  // The old members stay the majority, unless there is only one.
+  const std::size_t most = std::min(std::max<std::size_t>(2 * promised.size() - 1, 2), kMostMembers);
+  for (const Name newcomer : newcomers) {
+    if (holds(newcomer, next.step) && next.members.size() < most) next.members.push_back(newcomer);
+  }
+  return next;
+}
+
+void Ballots::ask_for_votes(const View& next) {
+  now_.proposal->next = next;
+  send(Names(members_), Accept{view_, now_.proposal->ballot, next});
+}
+
+void Ballots::on(Name from, const Accepted& accepted) {
+  std::optional<Proposal>& own = now_.proposal;
+  if (accepted.view != view_.number || !own || accepted.ballot != own->ballot || !own->next) return;
+  own->votes.insert(from);
+  if (is_quorum(own->votes)) decide(View(*own->next));
+}
+
+void Ballots::decide(const View& next) {
+  send(members_ | Names(next.members), Decided{next});
+}
+
+// ---- The voters ----------------------------------------------------------------------------------------------------
+
+bool Ballots::is_behind(Name other, std::uint64_t view) {
+  if (view < view_.number) send(other, Decided{view_});
+  return view < view_.number;
+}
+
+/// Whether the sender is in this process's view. If one of the two is behind, it learns the newer view.
+bool Ballots::is_current(Name from, const View& theirs) {
+  if (theirs.number > view_.number) on(from, Decided{theirs});
+  return !is_behind(from, theirs.number) && theirs.number == view_.number && !is_out_;
+}
+
+void Ballots::on(Name from, const Prepare& prepare) {
+  if (!is_current(from, prepare.view) || !(now_.promised < prepare.ballot)) return;
+  now_.promised = prepare.ballot;
+  if (now_.yield == Yield::no && from != self_) now_.yield = Yield::once;
+  const std::uint64_t steps = step_ + (now_.is_summed ? 1 : 0);
+  send(from, Promise{view_.number, prepare.ballot, now_.accepted_in, now_.accepted, steps, dead_ & members_, door_});
+}
+
+void Ballots::on(Name from, const Accept& accept) {
+  if (!is_current(from, accept.view) || accept.ballot < now_.promised) return;
+  now_.promised = now_.accepted_in = accept.ballot;
+  now_.accepted = accept.next;
+  send(from, Accepted{view_.number, accept.ballot});
+}
+
+void Ballots::on(Name /*from*/, const Decided& decided) {
+  const View& next = decided.view;
+  if (next.number <= view_.number) return;
+  if (next.rank_of(self_) < 0) {
+    is_out_ = view_.number > 0;
+  } else if (view_.number > 0 || held_ == next.step) {
+    enter(next);
+  } else {
+    is_out_ = true;  // voted in for a state that it has replaced since
+  }
+}
+
+void Ballots::enter(const View& next) {
+  const Names newcomers = view_.number > 0 ? Names(next.members) - members_ : Names();
+  view_ = next;
+  members_ = Names(next.members);
+  step_ = next.step;
+  now_ = {};
+  now_.hurt = !(lost_ & members_).empty();
+  for (const Name member : members_) turn_away(member);
+  tallies_.erase(tallies_.begin(), tallies_.lower_bound({view_.number, step_}));
+  send(newcomers, Decided{next});  // the proposer may be dead, or out of their reach
+}
+
+}  // namespace gossamer::group

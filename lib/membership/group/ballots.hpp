@@ -1,0 +1,192 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <random>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "lib/membership/group/view.hpp"
+
+namespace gossamer::group {
+
+/// An attempt to decide on the next view. Higher ones take over from lower ones.
+struct Ballot {
+  std::uint64_t round = 0;
+  Name proposer = 0;
+
+  friend bool operator==(const Ballot&, const Ballot&) = default;
+  friend bool operator<(const Ballot& one, const Ballot& other) noexcept {
+    return std::pair(one.round, one.proposer) < std::pair(other.round, other.proposer);
+  }
+};
+
+/// The sender has all sums of a step.
+struct Summed {
+  std::uint64_t view = 0;
+  std::uint64_t step = 0;
+  Names door;   ///< newcomers that wait at the sender's door
+  Names ready;  ///< those for whom the sender would wait before the next step
+};
+/// Begins a ballot among the members of `view`.
+struct Prepare {
+  View view;
+  Ballot ballot;
+};
+/// The sender ends its calls, and takes no part in lower ballots.
+struct Promise {
+  std::uint64_t view = 0;
+  Ballot ballot;
+  Ballot accepted_in;
+  View accepted;            ///< in an earlier ballot; number 0: none
+  std::uint64_t steps = 0;  ///< of which the sender has all sums
+  Names dead;
+  Names door;
+};
+struct Accept {
+  View view;
+  Ballot ballot;
+  View next;
+};
+struct Accepted {
+  std::uint64_t view = 0;
+  Ballot ballot;
+};
+struct Decided {
+  View view;
+};
+using Message = std::variant<Summed, Prepare, Promise, Accept, Accepted, Decided>;
+
+/// What a process knows of its line to another.
+enum class Reach {
+  found,
+  lost,  ///< messages may be missing, even if the line comes back
+  dead   ///< proven: the other will never vote again
+};
+
+/// One process's part in the group's two agreements: that a step has ended, and who makes the next ones. A view is
+/// decided by single-decree Paxos (Lamport, "Paxos made simple", 2001) among the members of the last view.
+///
+/// Messages go in, messages come out; there are no sockets, threads or clocks. Messages may overtake each other, and be
+/// missing if both ends are told Reach::lost.
+class Ballots {
+ public:
+  struct Letter {
+    Name to;
+    Message message;
+  };
+
+  explicit Ballots(Name self) : self_(self), random_(static_cast<std::uint32_t>(self)) {}
+
+  /// For a process that is no member yet: it has the group's state before this step, and can enter a view that begins
+  /// there. Founders hold step 0.
+  void hold(std::optional<std::uint64_t> step) noexcept { held_ = step; }
+  void receive(Name from, const Message& message);
+  /// A newcomer asks to join, and says which step it holds.
+  void knock(Name newcomer, std::optional<std::uint64_t> holds);
+  /// Waits no longer for a newcomer, until it knocks again.
+  void turn_away(Name newcomer);
+  void notice(Name other, Reach reach);
+  /// The members cannot make sums in this view any more.
+  void give_up_view() noexcept { now_.hurt = true; }
+  /// This member has all sums of step(). `ready`: see Summed. Without effect once the view is_ending().
+  void say_summed(const Names& ready);
+  /// Some member of view number `view` has finished `steps` steps, so that all have their sums.
+  void learn_finished(std::uint64_t view, std::uint64_t steps);
+  /// Another process works in view number `view`. If that has ended, the other is told: it may have missed the vote.
+  bool is_behind(Name other, std::uint64_t view);
+  /// Proposes a view if that is due. To be called after every other function, and at the time that it returns. Times
+  /// have any unit. `elsewhere`: other processes, which may know of a newer view.
+  std::optional<double> tick(double now, double patience, const Names& elsewhere);
+  std::vector<Letter> take_letters() noexcept { return std::exchange(letters_, {}); }
+
+  [[nodiscard]] const View& view() const noexcept { return view_; }
+  /// The number of steps whose sums all members have, and may apply.
+  [[nodiscard]] std::uint64_t step() const noexcept { return step_; }
+  /// Whether the group goes on without this process, which takes part in nothing any more.
+  [[nodiscard]] bool is_out() const noexcept { return is_out_; }
+  /// Whether the view makes no further sums.
+  [[nodiscard]] bool is_ending() const noexcept { return now_.hurt || now_.has_promised(); }
+  [[nodiscard]] bool wants_change() const;
+  /// Newcomers that waited at every member's door when the last step ended.
+  [[nodiscard]] const Names& invited() const noexcept { return now_.invited; }
+  /// Those of them for whom all members wait: step() is made in the next view.
+  [[nodiscard]] const Names& admitted() const noexcept { return now_.admitted; }
+  [[nodiscard]] const Names& lost() const noexcept { return lost_; }
+  /// The members that have not said that they have the sums of step().
+  [[nodiscard]] Names unsummed() const;
+
+ private:
+  /// What members have said at the end of a step.
+  struct Tally {
+    Names members;
+    Names door;   // of all of them
+    Names ready;  // likewise
+  };
+  /// This process's own ballot.
+  struct Proposal {
+    Ballot ballot;
+    std::map<Name, Promise> promises{};
+    std::optional<View> next{};
+    Names votes{};
+  };
+  /// How a member treats the ballots of others.
+  enum class Yield { no, once, has_yielded };
+  /// All that ends with a view.
+  struct OfView {
+    bool is_summed = false;  // step_
+    bool hurt = false;
+    Names invited;
+    Names admitted;
+    Ballot promised;
+    Ballot accepted_in;
+    View accepted;
+    std::optional<Proposal> proposal;
+    Yield yield = Yield::no;
+    std::optional<double> due;  // to propose
+    bool is_urgent = false;
+
+    [[nodiscard]] bool has_promised() const noexcept { return promised.round > 0; }
+  };
+
+  void on(Name from, const Summed& summed);
+  void on(Name from, const Prepare& prepare);
+  void on(Name from, const Promise& promise);
+  void on(Name from, const Accept& accept);
+  void on(Name from, const Accepted& accepted);
+  void on(Name from, const Decided& decided);
+  void send(const Names& to, const Message& message);
+  void send(Name to, const Message& message) { send(Names({to}), message); }
+
+  void count_sums();
+  void finish_step();
+  [[nodiscard]] bool holds(Name newcomer, std::uint64_t step) const;
+  [[nodiscard]] bool is_leaderless() const noexcept { return lost_.contains(now_.promised.proposer); }
+  void propose(const Names& elsewhere);
+  bool is_current(Name from, const View& theirs);
+  [[nodiscard]] bool is_quorum(const Names& some) const;
+  void count_promises();
+  [[nodiscard]] View choose(const Names& promised) const;
+  void ask_for_votes(const View& next);
+  void decide(const View& next);
+  void enter(const View& next);
+
+  Name self_;
+  std::minstd_rand random_;
+  std::vector<Letter> letters_;
+  View view_;
+  Names members_;  // of view_
+  std::uint64_t step_ = 0;
+  OfView now_;
+  std::map<std::pair<std::uint64_t, std::uint64_t>, Tally> tallies_;  // by view and step, also later ones
+  std::optional<std::uint64_t> held_;
+  bool is_out_ = false;
+  Names lost_;
+  Names dead_;
+  Names door_;
+  Names turned_away_;                    // since this member last said that it has summed
+  std::map<Name, std::uint64_t> holds_;  // as newcomers at the door have said
+};
+
+}  // namespace gossamer::group

@@ -1,0 +1,97 @@
+#pragma once
+
+#include "lib/membership/group/ballots.hpp"
+#include "lib/membership/group/packing.hpp"
+
+/// What the processes of a group say on their lines.
+namespace gossamer::group {
+
+/// A newcomer's program waits to join.
+struct Knock {
+  std::uint64_t program = 0;          ///< hash of what all members must have alike
+  std::optional<std::uint64_t> step;  ///< before which it has the group's state
+  bool holds = false;                 ///< with that of the tensors: it can be a member in this step
+  bool can_follow = true;             ///< it can take sums from the members while they go on
+};
+/// The answer to a Knock of another program.
+struct Refusal {
+  std::string program;  ///< the members', a line for each fact
+};
+struct Address {
+  Name name = 0;
+  Blob contact;
+};
+/// Where the members listen.
+struct Roster {
+  std::vector<Address> members;
+};
+/// A member's part of an exchange by which a view's communicator is made.
+struct Gathered {
+  std::uint64_t view = 0;
+  std::uint64_t exchange = 0;
+  Blob bytes;
+};
+/// How far a member's program has come.
+struct Position {
+  static constexpr std::uint64_t kAtEnd = ~std::uint64_t{0};  ///< as `calls`: in goss_step_end
+
+  std::uint64_t step = 0;
+  std::uint64_t calls = 0;  ///< in this step
+
+  friend bool operator<(const Position& one, const Position& other) noexcept {
+    return std::pair(one.step, one.calls) < std::pair(other.step, other.calls);
+  }
+};
+/// The sender's program has ended its communicator.
+struct Farewell {
+  std::uint64_t view = 0;
+  Position position;
+};
+/// Tells one hand-over of the state from others.
+struct FeedId {
+  std::uint64_t view = 0;
+  std::uint64_t step = 0;  ///< before which the members have copied their state
+
+  friend bool operator==(const FeedId&, const FeedId&) = default;
+  friend bool operator<(const FeedId& one, const FeedId& other) noexcept {
+    return std::pair(one.view, one.step) < std::pair(other.view, other.step);
+  }
+};
+/// A member's share of what brings a newcomer to the beginning of a step: first of the state, then of each step's sums.
+struct Share {
+  FeedId feed;
+  std::uint64_t step = 0;
+  std::uint32_t rank = 0;
+  std::uint32_t ranks = 0;
+  Blob bytes;
+  /// If the members wait for the newcomer before this step: the states of the tensors that fall to this rank.
+  std::optional<std::vector<Blob>> tensors;
+};
+
+struct Envelope {
+  std::uint64_t group = 0;  ///< at random, from its founders; 0: the sender knows none yet
+  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share> content;
+};
+
+// clang-format off
+inline auto fields(View& m) { return std::tie(m.number, m.members, m.step, m.batch); }
+inline auto fields(Ballot& m) { return std::tie(m.round, m.proposer); }
+inline auto fields(Summed& m) { return std::tie(m.view, m.step, m.door, m.ready); }
+inline auto fields(Prepare& m) { return std::tie(m.view, m.ballot); }
+inline auto fields(Promise& m) { return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.door); }
+inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
+inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
+inline auto fields(Decided& m) { return std::tie(m.view); }
+inline auto fields(Knock& m) { return std::tie(m.program, m.step, m.holds, m.can_follow); }
+inline auto fields(Refusal& m) { return std::tie(m.program); }
+inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
+inline auto fields(Roster& m) { return std::tie(m.members); }
+inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); }
+inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
+inline auto fields(Farewell& m) { return std::tie(m.view, m.position); }
+inline auto fields(FeedId& m) { return std::tie(m.view, m.step); }
+inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, m.bytes, m.tensors); }
+inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
+// clang-format on
+
+}  // namespace gossamer::group

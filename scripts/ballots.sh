@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# scripts/ballots.sh [SCHEDULES]
+# Explores the vote on a group's members, lib/membership/group/ballots.cpp, with so many random schedules [1000000], a
+# thousand in a second. Then breaks each of its rules in a copy, for which the same schedules must find a fault.
+# shellcheck source=scripts/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+
+case ${1:-} in --help|-h) usage; exit ;; esac
+schedules=${1:-1000000}
+[[ $# -le 1 && $schedules =~ ^[0-9]+$ ]] || { usage >&2; exit 2; }
+folder=$root/build/ballots
+ballots=$root/lib/membership/group/ballots.cpp
+compile=(c++ -std=c++20 -O2 -I "$root")
+mkdir -p "$folder"
+"${compile[@]}" -c "$root/tests/lib/membership/group/explore.cpp" -o "$folder/explore.o"
+
+# explore SOURCE: prints the verdict on this version of the ballots.
+explore() {
+  "${compile[@]}" "$1" "$folder/explore.o" -o "$folder/explore" || exit 2
+  "$folder/explore" 0 "$schedules"
+}
+
+# without RULE TEXT FLAW: the schedules must break a law if FLAW stands in place of TEXT.
+without() {
+  local source
+  source=$(<"$ballots")
+  [[ $source == *"$2"* ]] || { echo "ballots.cpp does not have: $2" >&2; exit 2; }
+  echo "${source/"$2"/"$3"}" >"$folder/flawed.cpp"
+  printf 'without "%s": ' "$1"
+  if explore "$folder/flawed.cpp"; then missed=1; fi
+}
+
+explore "$ballots"
+missed=0
+without 'a quorum votes' 'send(Names(members_), Accept{view_, now_.proposal->ballot, next});' 'decide(next);'
+without 'half only with proof of death' 'return (absent - dead_).empty();' 'return true;'
+without 'an accepted view is taken over' 'latest != nullptr ? View(latest->accepted) : choose' 'choose'
+without 'the least step' 'std::min(next.step, promise.steps)' 'std::max(next.step + 1, promise.steps + 1) - 1'
+without 'newcomers confirm their state' '|| held_ == next.step' '|| true'
+without 'a step of batches is left out' 'first_batch(next.step + 1)' 'first_batch(next.step)'
+without 'members pass the view on' 'send(newcomers, Decided{next});' ''
+without 'who is left out asks elsewhere' 'members_ | elsewhere' 'members_'
+without 'who works in an old view is told' 'if (view < view_.number) send(other, Decided{view_});' ''
+without 'only one ballot is let pass' 'now_.yield = Yield::has_yielded;' 'now_.yield = Yield::no;'
+exit $missed

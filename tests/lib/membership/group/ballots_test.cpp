@@ -1,0 +1,67 @@
+// The vote on a group's members. scripts/ballots.sh explores more schedules, and shows that they find broken rules.
+#include <doctest/doctest.h>
+
+#include "lib/membership/group/messages.hpp"
+#include "tests/lib/membership/group/schedule.hpp"
+
+namespace gossamer::group::test {
+namespace {
+
+#ifdef GOSSAMER_SANITIZED
+constexpr std::uint64_t kSchedules = 200;
+#else
+constexpr std::uint64_t kSchedules = 10000;
+#endif
+
+/// Rank 0 of so many members.
+Ballots first_of(std::size_t size) {
+  View view{.number = 1, .members = {}};
+  for (Name name = 1; name <= size; ++name) view.members.push_back(name);
+  Ballots ballots(1);
+  ballots.hold(0);
+  ballots.receive(1, Decided{view});
+  return ballots;
+}
+
+/// Whether rank 0 alone makes a new view when it has noticed this of all others.
+bool goes_on_alone(std::size_t size, Reach others) {
+  Ballots ballots = first_of(size);
+  for (Name name = 2; name <= size; ++name) ballots.notice(name, others);
+  for (int time = 0; time < 100; ++time) ballots.tick(time, 1, {});
+  return ballots.view().number > 1;
+}
+
+TEST_CASE("no random schedule of faults breaks a law of the group") {
+  CHECK(explore(0, kSchedules) > kSchedules * 8 / 10);
+}
+
+TEST_CASE("one of two goes on only if the other is proven dead") {
+  CHECK(goes_on_alone(2, Reach::dead));
+  CHECK_FALSE(goes_on_alone(2, Reach::lost));
+}
+
+// The two others may have left this member out and let a newcomer in, which lives, before they died.
+TEST_CASE("the dead count as members") {
+  CHECK_FALSE(goes_on_alone(3, Reach::dead));
+}
+
+TEST_CASE("a message comes back from its bytes, and damaged bytes are a message or corrupt") {
+  const Promise promise{3, {2, 7}, {1, 9}, {4, {9, 7, 8}, 100, 800}, 101, Names({8}), Names({5, 6})};
+  const Blob bytes = pack(Envelope{42, Message(promise)});
+  CHECK(std::get<Promise>(std::get<Message>(unpack<Envelope>(bytes).content)).accepted == promise.accepted);
+  CHECK(pack(unpack<Envelope>(bytes)) == bytes);
+  for (std::size_t i = 0; i < bytes.size(); ++i) {
+    CHECK_THROWS_AS(unpack<Envelope>(Bytes(bytes).first(i)), Error);
+    Blob damaged = bytes;
+    damaged[i] = std::byte{0xFF};
+    try {
+      const Blob again = pack(unpack<Envelope>(damaged));
+      CHECK(again.size() <= bytes.size());
+    } catch (const Error& error) {
+      CHECK(error.status() == Status::corrupt);
+    }
+  }
+}
+
+}  // namespace
+}  // namespace gossamer::group::test

@@ -14,7 +14,7 @@ library=(
 developers=(
   ccache ucx-utils                                             # build
   clang-format clang-tidy shellcheck                           # format.sh, lint.sh and lint_scripts.sh
-  doctest-dev nlohmann-json3-dev iproute2 locales              # libraries, emulated hosts and locales of the tests
+  doctest-dev nlohmann-json3-dev iproute2 nftables locales     # libraries, emulated hosts and locales of the tests
   graphviz valgrind                                            # graphs: pictures, files to compare; memory, by hand
   mpich libmpich-dev                                           # the other MPI, for tests, examples and bindings
   flang-22 gfortran-11                                         # other Fortran compilers for the modules

@@ -11,6 +11,7 @@
 #                          returns the exit code of the first that failed
 #     mpirun N -- CMD…     the same under mpirun.mpich
 #     openmpi N -- CMD…    the same under mpirun.openmpi
+#     on I -- CMD…         one process on host I, of 0 … N-1, with MASTER_ADDR and MASTER_PORT set
 #     measure              every host sends to the next, all at once: Gbit/s per host
 #     status               hosts, addresses, shaping, processes
 #     down                 end the lab's processes and remove its namespaces
@@ -137,6 +138,12 @@ run() {
   return "$first"
 }
 
+on() {
+  [[ $1 =~ ^(0|[1-9][0-9]?)$ ]] || die "on: I is '$1', should be 0 to 98"
+  require_hosts $(($1 + 1))
+  enter "$@"
+}
+
 # MPICH takes all ranks of one launcher to be on one host, unless MPIR_CVAR_NOLOCAL is set. MPICH 4.0.2 sometimes hangs
 # in MPI_Finalize over UCX's tcp (one rank flushes towards a peer that already waits in its launcher's barrier):
 # programs need a deadline of their own.
@@ -214,7 +221,7 @@ require_tools
 case $command in
   up) [ $# -ge 1 ] || misuse; up "$@" ;;
   set) [ $# -ge 1 ] || misuse; change "$@" ;;
-  run|mpirun|openmpi) if [ $# -lt 3 ] || [ "$2" != -- ]; then misuse; fi; $command "$1" "${@:3}" ;;
+  run|mpirun|openmpi|on) if [ $# -lt 3 ] || [ "$2" != -- ]; then misuse; fi; $command "$1" "${@:3}" ;;
   enter-pmi) [ "${1:-}" = -- ] || misuse; enter "$PMI_RANK" "${@:2}" ;;
   rsh) [ $# -ge 2 ] || misuse; rsh "$@" ;;
   measure) run "$(host_count)" python3 "$here/netlab/measure.py" ;;

@@ -10,7 +10,7 @@ endif()
 if(GOSSAMER_SANITIZE STREQUAL "thread")
   # The thread sanitizer makes the other tests take hours, and those are about arithmetic.
   list(FILTER test_sources INCLUDE REGEX
-    "/(device_streams|fragments|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests)_test[.]cpp$")
+    "/(device_streams|fragments|members|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests)_test[.]cpp$")
 endif()
 add_executable(gossamer_tests support/main.cpp support/matrices.cpp compress/codec_cases.cpp
   compat/released_states.cpp
@@ -133,7 +133,7 @@ endif()
 
 # The Python module, under the system's Python, for which install_deps.sh installs what the tests use.
 if(NOT GOSSAMER_SANITIZE)
-  foreach(name gossamer arrays torch)
+  foreach(name gossamer arrays torch members)
     add_test(NAME python.${name} COMMAND /usr/bin/python3 -B -m unittest tests.test_${name}
       WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/bindings/python)
     set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300 PROCESSORS 2
@@ -144,8 +144,8 @@ if(NOT GOSSAMER_SANITIZE)
     ${CMAKE_CURRENT_BINARY_DIR}/python)
   add_test(NAME python.wheel COMMAND ${PROJECT_SOURCE_DIR}/scripts/wheel.sh)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
-  set_tests_properties(python.torch python.pytorch_own python.wheel PROPERTIES LABELS "python;slow" TIMEOUT 900
-    PROCESSORS 2)
+  set_tests_properties(python.torch python.members python.pytorch_own python.wheel PROPERTIES LABELS "python;slow"
+    TIMEOUT 900 PROCESSORS 2)
 endif()
 
 # Fortran, and unmodified MPI programs.
@@ -435,6 +435,22 @@ if(NOT GOSSAMER_SANITIZE)
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/far_check.sh $<TARGET_FILE:laws_far> $<TARGET_FILE:failure_hosts>)
   set_tests_properties(failure.hosts far
     PROPERTIES LABELS "processes;slow" TIMEOUT 300 PROCESSORS 2 SKIP_RETURN_CODE 77)
+endif()
+
+# Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/churn.sh.
+if(NOT GOSSAMER_SANITIZE)
+  add_executable(members_worker members/worker.cpp)
+  target_include_directories(members_worker PRIVATE ${PROJECT_SOURCE_DIR})
+  target_link_libraries(members_worker PRIVATE gossamer gossamer_warnings)
+  foreach(name processes launchers hosts)
+    add_test(NAME members.${name} COMMAND /usr/bin/python3 -B test_${name}.py
+      WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/members)
+  endforeach()
+  add_test(NAME members.churn COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/churn.py --minutes 1)
+  set_tests_properties(members.processes members.launchers members.hosts members.churn PROPERTIES
+    LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
+    ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
+  set_tests_properties(members.churn PROPERTIES PROCESSORS 2)
 endif()
 
 # The convergence tests train models, which takes minutes without optimisation.

@@ -21,7 +21,7 @@
  * functions that destroy do nothing. The parent is not affected.
  *
  * With on_failure=continue the failure of a rank (GOSS_ERR_PEER) fails only calls that need all ranks. The survivors
- * may go on with goss_mix, goss_push and goss_pull (docs/gossip.md).
+ * may go on with goss_mix, goss_push and goss_pull (docs/gossip.md). With on_failure=shrink steps go on, see below.
  */
 #ifndef GOSSAMER_GOSSAMER_H
 #define GOSSAMER_GOSSAMER_H
@@ -293,6 +293,35 @@ GOSS_API goss_status goss_test(goss_request** request, int* done);
  * result to device memory. Never blocks. ARGUMENT: the request has a `done` already. */
 GOSS_API goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status),
                                          void* context);
+
+/* ---- Members that come and go: on_failure=shrink (docs/members.md) ---- */
+/* goss_comm_create_env first looks for a group at meet=, and joins it as a newcomer; else the ranks found one. All
+ * processes register the same tensors and keep the same memory before their first step. Only one thread at a time may
+ * use the communicator. In a step the only collectives are all-reduces and mixes (mixing=mean) of registered tensors,
+ * one exchange for each. Their results and errors hold only after goss_step_end; until then `data` stays where it is.
+ * Collectives between steps fail when a member does, and a newcomer makes them alone. */
+
+typedef struct goss_step {
+  uint64_t number; /* of steps that the group has made */
+  uint64_t batch;  /* a number that no other rank and no other step gets */
+  int rank, size;  /* as the step begins. Rank -1: this process catches up, and its own data do not count */
+} goss_step;
+
+/* Names memory that all members have alike between steps, such as the model and the optimiser's moments:
+ * goss_step_begin of a newcomer fills it from theirs. It stays the caller's, and valid until the name is kept again;
+ * with 0 bytes the name is forgotten. May be device memory. Local. Errors: ARGUMENT, UNSUPPORTED (no
+ * on_failure=shrink). */
+GOSS_API goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size_t bytes);
+/* Begins a step. Never blocks a member, which only copies its share of the kept memory if a newcomer is due. Blocks a
+ * newcomer, and a member that was left out, until it has that memory. Errors: ARGUMENT (a step or call is under way),
+ * MISMATCH (names what the members have otherwise), TIMEOUT (no group takes this process), PEER (it has ended). */
+GOSS_API goss_status goss_step_begin(goss_comm* comm, goss_step* step);
+/* Blocks until every member has every result of the step, made again without the dead if need be. goss_comm_rank and
+ * goss_comm_size then tell of the members that have made them. The rank is -1 if this process was none: it may apply
+ * the results, but should save nothing. Errors: ARGUMENT (no step, or a request not waited for); NUMERIC, on all
+ * members, whose next step may begin. After other errors of the calls the process has left the group; so it has after
+ * PEER (no majority within `timeout`) and TIMEOUT (a member lives, but does not end the step). */
+GOSS_API goss_status goss_step_end(goss_comm* comm);
 
 /* ---- State that outlives calls: residual, warm start ---- */
 /* Each rank saves its own with a checkpoint. Local; ARGUMENT while a call on the tensor is in flight. */

@@ -2,30 +2,11 @@
 #include <cstring>
 
 #include "lib/api/guard.hpp"
+#include "lib/communicator/steps/steps.hpp"
 
 using namespace gossamer;
 
 namespace {
-
-void create(Bootstrap& bootstrap, std::string_view config, goss_comm** comm) {
-  *comm = reinterpret_cast<goss_comm*>(Communicator::create(bootstrap, config).release());
-}
-
-/// Also works for an invalid configuration: its rank must still meet the others, so that all ranks report the mistake.
-EnvBootstrapOptions bootstrap_options(std::string_view config) {
-  EnvBootstrapOptions options;
-  options.job = Config::value_of("job", config);
-  options.port = Config::value_of("port", config);
-  options.way = Config::value_of("bootstrap", config);
-  try {
-    const Config whole = Config::parse(config);
-    options.timeout_seconds = whole.timeout_seconds;
-    options.log = whole.log;
-  } catch (const Error&) {
-    // Communicator::create() throws it again on all ranks. The defaults do until then.
-  }
-  return options;
-}
 
 void fill(goss_stats& out, const TensorTotals& totals, double residual_norm) {
   goss_stats stats{};
@@ -53,35 +34,15 @@ void check_struct_size(const goss_stats& stats) {
 
 }  // namespace
 
-goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm) {
-  return guard([&] {
-    required(comm, "comm");
-    create(*callback_bootstrap(required(bootstrap, "bootstrap")), text_of(config), comm);
-  });
-}
-
-goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
-  return guard([&] {
-    required(comm, "comm");
-    create(*env_bootstrap(bootstrap_options(text_of(config))), text_of(config), comm);
-    comm_of(*comm).check_launcher(false);
-  });
-}
-
 goss_status goss_comm_check_launcher(const goss_comm* comm) {
   return guard([&] { comm_of(comm).check_launcher(true); });
 }
 
-void goss_comm_destroy(goss_comm* comm) {
-  auto* const communicator = reinterpret_cast<Communicator*>(comm);
-  if (communicator != nullptr && !communicator->is_of_parent()) delete communicator;
-}
-
 int goss_comm_rank(const goss_comm* comm) {
-  return comm == nullptr ? -1 : reinterpret_cast<const Communicator*>(comm)->rank();
+  return comm == nullptr ? -1 : comm->steps ? comm->steps->rank() : comm->communicator->rank();
 }
 int goss_comm_size(const goss_comm* comm) {
-  return comm == nullptr ? -1 : reinterpret_cast<const Communicator*>(comm)->size();
+  return comm == nullptr ? -1 : comm->steps ? comm->steps->size() : comm->communicator->size();
 }
 
 goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity) {
@@ -128,13 +89,17 @@ goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int capacity, in
 }
 
 goss_status goss_barrier(goss_comm* comm) {
-  return guard([&] { comm_of(comm).barrier(); });
+  return guard([&] { comm_between_steps(comm, "goss_barrier").barrier(); });
 }
 
 goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory) {
   return guard([&] {
     Communicator& communicator = comm_of(comm);
     required(memory, "memory");
+    if (comm->steps) {
+      fail(Status::unsupported,
+           "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there");
+    }
     *memory = communicator.allocate(bytes);
   });
 }

@@ -8,6 +8,14 @@
 #include "gossamer/gossamer.h"
 #include "lib/communicator/communicator.hpp"
 
+struct goss_comm {
+  goss_comm();
+  ~goss_comm();
+
+  std::unique_ptr<gossamer::Communicator> communicator;
+  std::unique_ptr<gossamer::Steps> steps;  ///< null unless on_failure=shrink; replaces the communicator with each view
+};
+
 /// The boundary between C callers and the library. No exception passes it: functions return a status instead, and
 /// goss_last_error() the words of the exception.
 namespace gossamer {
@@ -62,8 +70,10 @@ inline Communicator& own(Communicator& comm) {
   return comm;
 }
 inline Communicator& comm_of(const goss_comm* comm) {
-  return own(required(reinterpret_cast<Communicator*>(const_cast<goss_comm*>(comm)), "comm"));
+  return own(*required(comm, "comm").communicator);
 }
+/// For a collective call that cannot be part of a step. `what`: its name.
+Communicator& comm_between_steps(const goss_comm* comm, std::string_view what);
 inline TensorSlot& slot_of(const goss_tensor* tensor) {
   TensorSlot& slot = required(reinterpret_cast<TensorSlot*>(const_cast<goss_tensor*>(tensor)), "tensor");
   own(*slot.comm);

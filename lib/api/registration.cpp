@@ -1,6 +1,7 @@
 #include <cstring>
 
 #include "lib/api/guard.hpp"
+#include "lib/communicator/steps/steps.hpp"
 
 using namespace gossamer;
 
@@ -37,31 +38,44 @@ std::vector<Registration> registrations_of(const goss_tensor_descriptor* descrip
   return all;
 }
 
+Communicator& registering(goss_comm* comm, std::string_view function) {
+  Communicator& communicator = comm_of(comm);
+  if (comm->steps) comm->steps->expect_not_begun(function);
+  return communicator;
+}
+
+goss_tensor* handle_of(TensorSlot& slot, const goss_comm& comm) {
+  slot.steps = comm.steps.get();
+  return reinterpret_cast<goss_tensor*>(&slot);
+}
+
 }  // namespace
 
 goss_status goss_tensor_create(goss_comm* comm, const char* name, goss_dtype dtype, int ndim, const size_t* dims,
                                const char* codec, goss_tensor** tensor) {
   return guard([&] {
-    Communicator& communicator = comm_of(comm);
+    Communicator& communicator = registering(comm, "goss_tensor_create");
     required(tensor, "tensor");
     TensorSlot& slot = communicator.create_tensor(&required(name, "name"), shape_of(dtype, ndim, dims), text_of(codec));
-    *tensor = reinterpret_cast<goss_tensor*>(&slot);
+    *tensor = handle_of(slot, *comm);
   });
 }
 
 goss_status goss_tensor_create_all(goss_comm* comm, int count, const goss_tensor_descriptor* descriptors,
                                    goss_tensor** tensors) {
   return guard([&] {
-    Communicator& communicator = comm_of(comm);
+    Communicator& communicator = registering(comm, "goss_tensor_create_all");
     std::vector<Registration> wanted = registrations_of(descriptors, count);
     if (count > 0) required(tensors, "tensors");
     for (TensorSlot* const slot : communicator.create_tensors(std::move(wanted))) {
-      *tensors++ = reinterpret_cast<goss_tensor*>(slot);
+      *tensors++ = handle_of(*slot, *comm);
     }
   });
 }
 
 void goss_tensor_destroy(goss_tensor* tensor) {
   auto* const slot = reinterpret_cast<TensorSlot*>(tensor);
-  if (slot != nullptr && !slot->comm->is_of_parent()) slot->comm->destroy_tensor(*slot);
+  if (slot == nullptr || slot->comm->is_of_parent()) return;
+  if (slot->steps != nullptr) slot->steps->forget(*slot);
+  slot->comm->destroy_tensor(*slot);
 }

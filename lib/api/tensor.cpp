@@ -1,6 +1,7 @@
 #include <optional>
 
 #include "lib/api/guard.hpp"
+#include "lib/communicator/steps/steps.hpp"
 
 using namespace gossamer;
 
@@ -47,10 +48,18 @@ Task spread_nonfinite(Tensor& tensor, HostView& view, std::byte* values, Task ca
   view.spoil(values, tensor.shape().bytes());
 }
 
-void start_all_reduce(goss_tensor* tensor, void* data, goss_op op, Form form) {
+bool in_step(const TensorSlot& slot) noexcept {
+  return slot.steps != nullptr && slot.steps->in_step();
+}
+
+/// For a call that cannot be part of a step. `what`: its name.
+TensorSlot& slot_between_steps(goss_tensor* tensor, std::string_view what) {
   TensorSlot& slot = slot_of(tensor);
-  std::byte* values = data_of(slot, data);
-  const Op operation = op_of(op);
+  if (slot.steps != nullptr) slot.steps->expect_no_step(what);
+  return slot;
+}
+
+void start_sum(TensorSlot& slot, std::byte* values, Op operation, Form form) {
   const auto stays = [&](const DeviceAllocation& place) { return slot.tensor->take_from_device(values, place); };
   const HostView::Order order = form == Form::on_stream ? HostView::Order::by_stream : HostView::Order::by_host;
   slot.comm->start(slot, "all-reduce", form, [&] {
@@ -62,6 +71,13 @@ void start_all_reduce(goss_tensor* tensor, void* data, goss_op op, Form form) {
   });
 }
 
+void start_all_reduce(goss_tensor* tensor, void* data, goss_op op, Form form) {
+  TensorSlot& slot = slot_of(tensor);
+  std::byte* values = data_of(slot, data);
+  const auto start = [&slot, values, operation = op_of(op)](Form how) { start_sum(slot, values, operation, how); };
+  in_step(slot) ? slot.steps->post({slot, values, false, start}, form) : start(form);
+}
+
 /// The caller's arrays of an all-reduce without a tensor.
 struct Arrays {
   const void* in;
@@ -71,7 +87,7 @@ struct Arrays {
 /// A tensor for an all-reduce without one. Throws before the call gets its number if the arguments are wrong: the
 /// number is what the ranks' calls have in common.
 TensorSlot& slot_for(goss_comm* comm, const Shape& shape, const char* codec, goss_op op, const Arrays& arrays) {
-  Communicator& communicator = comm_of(comm);
+  Communicator& communicator = comm_between_steps(comm, "an all-reduce without a tensor");
   op_of(op);
   if (shape.count() > 0) required(static_cast<std::byte*>(arrays.out), "out");
   return communicator.take_unregistered(shape, text_of(codec));
@@ -98,13 +114,16 @@ goss_tensor* start_unregistered(TensorSlot& slot, const Arrays& arrays, goss_op 
 void start_mix(goss_tensor* tensor, void* data, Form form) {
   TensorSlot& slot = slot_of(tensor);
   std::byte* values = data_of(slot, data);
-  slot.comm->expect_idle(slot);
-  slot.tensor->prepare_gossip();
-  slot.comm->start(slot, "gossip", form, [&] { return slot.tensor->mix(usable(slot, values)); });
+  const auto start = [&slot, values](Form how) {
+    slot.comm->expect_idle(slot);
+    slot.tensor->prepare_gossip();
+    slot.comm->start(slot, "gossip", how, [&] { return slot.tensor->mix(usable(slot, values)); });
+  };
+  in_step(slot) ? slot.steps->post({slot, values, true, start}, form) : start(form);
 }
 
 void start_broadcast(goss_tensor* tensor, void* data, int root) {
-  TensorSlot& slot = slot_of(tensor);
+  TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");
   std::byte* values = data_of(slot, data);
   if (root < 0 || root >= slot.comm->size()) {
     fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->size() - 1);
@@ -115,9 +134,12 @@ void start_broadcast(goss_tensor* tensor, void* data, int root) {
   });
 }
 
+void collect(TensorSlot& slot, ProgramStream* stream = nullptr) {
+  in_step(slot) ? slot.steps->collect(slot, stream) : slot.comm->collect(slot, stream);
+}
+
 void collect(goss_tensor* tensor) {
-  TensorSlot& slot = slot_of(tensor);
-  slot.comm->collect(slot);
+  collect(slot_of(tensor));
 }
 
 // A goss_request points to its tensor, which has one call at a time.
@@ -174,7 +196,7 @@ goss_status goss_comm_iallreduce(goss_comm* comm, const void* in, void* out, siz
 
 goss_status goss_allreduce_on(goss_tensor* tensor, void* data, goss_op op, void* stream) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
+    TensorSlot& slot = slot_between_steps(tensor, "goss_allreduce_on");
     std::byte* values = data_of(slot, data);
     op_of(op);
     slot.comm->expect_working();
@@ -231,7 +253,7 @@ goss_status goss_broadcast(goss_tensor* tensor, void* data, int root) {
 
 goss_status goss_push(goss_tensor* tensor, void* data) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
+    TensorSlot& slot = slot_between_steps(tensor, "goss_push");
     std::byte* model = data_of(slot, data);
     slot.comm->expect_idle(slot);
     slot.tensor->prepare_mailbox();
@@ -242,7 +264,7 @@ goss_status goss_push(goss_tensor* tensor, void* data) {
 
 goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
+    TensorSlot& slot = slot_between_steps(tensor, "goss_pull");
     std::byte* model = data_of(slot, data);
     slot.comm->expect_idle(slot);
     slot.tensor->prepare_mailbox();
@@ -277,7 +299,7 @@ goss_status goss_wait_on(goss_request** request, void* stream) {
     std::optional<ProgramStream> waiting;
     if (slot.data.allocation()) waiting.emplace(stream, slot.data.allocation());
     *request = nullptr;
-    slot.comm->collect(slot, waiting ? &*waiting : nullptr);
+    collect(slot, waiting ? &*waiting : nullptr);
   });
 }
 
@@ -305,13 +327,13 @@ goss_status goss_test(goss_request** request, int* done) {
     *done = slot.comm->poll(slot) ? 1 : 0;
     if (*done == 0) return;
     *request = nullptr;
-    slot.comm->collect(slot);
+    collect(slot);
   });
 }
 
 goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status), void* context) {
   return guard([&] {
-    TensorSlot& slot = slot_of(&required(tensor_of(request), "request"));
+    TensorSlot& slot = slot_between_steps(&required(tensor_of(request), "request"), "goss_request_notify");
     if (done == nullptr) fail(Status::argument, "done is NULL");
     const auto tell = [done, context](Status status) { done(context, static_cast<goss_status>(status)); };
     if (!slot.job.notify(tell)) fail(Status::argument, "the request has a function to call already");

@@ -55,6 +55,7 @@ Bytes BlockReducer::finish(Chunk chunk, bool fresh, MutableBytes slot) {
 }
 
 void BlockReducer::place(Chunk chunk, Bytes payload) {
+  note_finished(chunk, payload);
   if (is_not_finite(payload)) {
     finite_ = false;
     return;

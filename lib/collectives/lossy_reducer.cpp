@@ -9,6 +9,7 @@
 namespace gossamer {
 
 void LossyReducer::place(Chunk chunk, Bytes payload) {
+  note_finished(chunk, payload);
   chunk = in_memory(chunk);
   if (is_not_finite(payload)) {
     finite_ = false;

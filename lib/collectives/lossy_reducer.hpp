@@ -32,6 +32,10 @@ class OperandsReducer : public Reducer {
     return chunk;
   }
 
+  void note_finished(Chunk chunk, Bytes payload) const {
+    if (operands_.finished != nullptr) operands_.finished->push_back({chunk, {payload.begin(), payload.end()}});
+  }
+
   DType dtype_;
   Operands operands_;
   bool finite_ = true;

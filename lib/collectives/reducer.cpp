@@ -96,6 +96,7 @@ class GatherReducer final : public LossyReducer {
     return payload;
   }
   void place(Chunk chunk, Bytes payload) override {
+    note_finished(chunk, payload);
     slab_ = chunk;
     Contribution& theirs = contributions_[chunk.index];
     if (payload.size() > theirs.slot.size()) {

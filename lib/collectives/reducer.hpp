@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/function_ref.hpp"
@@ -25,6 +26,12 @@ struct Entries {
   std::size_t sum = 0;  ///< in the results
 };
 
+/// A payload of which the result of a lossy all-reduce is made, the same on all ranks.
+struct FinishedChunk {
+  Chunk chunk;  ///< without its memory
+  std::vector<std::byte> payload;
+};
+
 /// The arrays and factors of an all-reduce. With a residual, values that encoding drops stay in `data` until the result
 /// of their chunk arrives, and only then move to `residual`. So a call that fails before its all-gather leaves the
 /// residual as it was.
@@ -39,6 +46,7 @@ struct Operands {
   /// Positions of the values that this rank sends as they are, ascending. The codec has these values already, and
   /// `data` is this rank's input until the result arrives: without the residual, which is needed here, and not scaled.
   std::optional<std::span<const std::uint32_t>> sent{};
+  std::vector<FinishedChunk>* finished = nullptr;  ///< gets those that are decoded on the processor, if not null
 };
 
 /// Sent in place of the payload of a sum that is not finite, which codecs cannot encode. Shorter than any codec's

@@ -104,14 +104,20 @@ double Communicator::residual_norm() const {
 // ---- Failures ------------------------------------------------------------------------------------------------------
 
 void Communicator::check_launcher(bool in_mpi) const {
-  if (!config_.survives || rank_ != 0) return;
-  if (const std::string warning = launcher_warning(in_mpi); !warning.empty()) log_.warn(warning);
+  if (!(config_.survives || config_.shrinks) || rank_ != 0) return;
+  const std::string warning = launcher_warning(in_mpi, config_.survives ? "on_failure=continue" : "on_failure=shrink");
+  if (!warning.empty()) log_.warn(warning);
 }
 
 void Communicator::expect_working() const {
   if (const std::optional<Failure> failure = engine_->fatal_failure()) {
     fail(failure->status, "the communicator has failed: ", failure->sentence);
   }
+}
+
+std::optional<Failure> Communicator::failure() const {
+  engine_->poll_failures();
+  return engine_->fatal_failure();
 }
 
 std::vector<int> Communicator::failed_ranks() const {
@@ -157,6 +163,13 @@ void Communicator::begin_call(TensorSlot& slot, const char* operation, Form form
 void Communicator::expect_idle(const TensorSlot& slot) const {
   std::lock_guard lock(mutex_);
   expect_not_busy(slot);
+}
+
+void Communicator::expect_no_calls() const {
+  std::lock_guard lock(mutex_);
+  for (const auto& slot : tensors_) {
+    if (!slot->destroyed) expect_not_busy(*slot);
+  }
 }
 
 bool Communicator::poll(TensorSlot& slot) {

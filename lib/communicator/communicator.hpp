@@ -33,6 +33,7 @@
 namespace gossamer {
 
 class Communicator;
+class Steps;
 struct Reception;
 
 /// A goss_tensor, or the tensor of an all-reduce without one; and the call on it, of which there is at most one at a
@@ -41,6 +42,8 @@ struct TensorSlot {
   TensorSlot(Communicator& owner, bool copies_device_memory) : comm(&owner), data(copies_device_memory) {}
 
   Communicator* comm;
+  Steps* steps = nullptr;  ///< under on_failure=shrink, if the program has registered the tensor
+  std::string codec;       ///< as the program has asked for it
   std::unique_ptr<Tensor> tensor;
   UnregisteredTensor* unregistered = nullptr;  ///< `tensor`, if the program has not registered it
   std::string chosen;                          ///< why the tensor has its codec; empty if the program named one
@@ -73,6 +76,7 @@ class Communicator {
  public:
   /// Collective. If it fails on one rank, all ranks throw, and the sentence names that rank.
   static std::unique_ptr<Communicator> create(Bootstrap& bootstrap, std::string_view config_text);
+  static std::unique_ptr<Communicator> create(Bootstrap& bootstrap, const Config& config);
   ~Communicator();
   Communicator(const Communicator&) = delete;
   Communicator& operator=(const Communicator&) = delete;
@@ -96,6 +100,14 @@ class Communicator {
   void destroy_tensor(TensorSlot& slot);
   /// Restores a state that goss_tensor_save() wrote.
   void load(TensorSlot& slot, Bytes state);
+  /// The tensors that the program has registered, in that order.
+  [[nodiscard]] std::vector<TensorSlot*> registered() const;
+  /// Collective. Registers the tensors of a communicator that has failed, with these states, see Tensor::take_over().
+  /// Their slots then belong to this communicator. If it throws, `old` is as it was.
+  void take_over(Communicator& old, FunctionRef<Bytes(const TensorSlot&)> state_of);
+  /// The failure that has ended the communicator, if one has.
+  [[nodiscard]] std::optional<Failure> failure() const;
+  [[nodiscard]] const Config& config() const noexcept { return config_; }
   /// The links measured at the start, in words; empty if none were.
   [[nodiscard]] const std::string& links_text() const noexcept { return links_text_; }
   /// By what codec=auto chooses; nothing if the configuration names a codec.
@@ -147,6 +159,8 @@ class Communicator {
   bool poll(TensorSlot& slot);
   /// Throws `argument` if the tensor is busy.
   void expect_idle(const TensorSlot& slot) const;
+  /// The same for all tensors.
+  void expect_no_calls() const;
   /// Throws the failure of the communicator if it has failed.
   void expect_working() const;
   /// Whether an all-reduce of data with NaN or Inf gives NaN instead of an error.
@@ -161,6 +175,7 @@ class Communicator {
 
   // create.cpp
   struct Greeting;
+  static std::unique_ptr<Communicator> create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of);
   void introduce(Greeting& mine);
   void compare_configurations(const std::vector<Greeting>& all);
   void make_topology(Bootstrap& bootstrap, const Links* links);

@@ -39,7 +39,16 @@ constexpr std::array kKeys = {
     Key{"timeout", "30", "seconds without an answer from a peer after which a call fails"},
     Key{"on_failure", "fail",
         "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "
-        "others"},
+        "others; shrink: steps (goss_step_begin) go on among the others, and processes may join"},
+    Key{"meet", "",
+        "under on_failure=shrink: where processes look for the group, as node1,node[2-4]:29600, or a file that members "
+        "rewrite; empty: MASTER_ADDR and Slurm's nodes"},
+    Key{"patience", "0.1",
+        "under on_failure=shrink: seconds without a sign of life after which a member is left out, 0.01 to 3600; more "
+        "on busy hosts and bad links"},
+    Key{"secret_file", "",
+        "of mode 0600, with a text without which no process can take a rank's place or join; empty: GOSSAMER_SECRET, "
+        "if that is set"},
     Key{"seed", "0", "of stochastic rounding, random indices, warm starts and random graphs; an integer from 0"},
     Key{"progress", "thread", "thread: calls advance by themselves; polling: only inside goss_ calls"},
     Key{"nonfinite", "error",
@@ -166,6 +175,15 @@ void read_local_steps(const Options& options, Config& config) {
   }
 }
 
+void read_failures(const Options& options, Config& config) {
+  const std::size_t on_failure = options.choice("on_failure", {"fail", "continue", "shrink"});
+  config.survives = on_failure == 1;
+  config.shrinks = on_failure == 2;
+  config.meet = options.text("meet");
+  config.patience_seconds = options.real("patience", 0.01, 3600);
+  config.secret_file = options.text("secret_file");
+}
+
 /// The value of GOSSAMER_<KEY>, or null.
 const char* from_environment(std::string_view key) {
   std::string variable = "GOSSAMER_";
@@ -210,7 +228,7 @@ Config Config::parse(std::string_view text) {
   config.outer = options.text("outer");
   config.transport = options.text("transport");
   config.timeout_seconds = options.real_above("timeout", 0, 1e6);
-  config.survives = options.choice("on_failure", {"fail", "continue"}) == 1;
+  read_failures(options, config);
   config.seed = static_cast<std::uint64_t>(options.integer("seed", 0, INT64_MAX));
   config.progress_thread = options.choice("progress", {"thread", "polling"}) == 0;
   const std::size_t nonfinite = options.choice("nonfinite", {"error", "pass", "spread"});
@@ -241,22 +259,25 @@ std::string Config::value_of(std::string_view key, std::string_view text) {
 }
 
 std::string Config::common() const {
-  return sentence("topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
-                  " every_from=", every_from, " staleness=", staleness ? std::to_string(*staleness) : "none",
-                  " outer=", as_word(outer), " codec=", as_word(codec), " transport=", as_word(transport),
-                  " on_failure=", survives ? "continue" : "fail", " seed=", seed, " nonfinite=",
-                  spreads_nonfinite    ? "spread"
-                  : nonfinite_is_error ? "error"
-                                       : "pass",
-                  " min_compress=", min_compress, " message_kib=", message_bytes / 1024,
-                  " node=", ranks_of_node > 0 ? std::to_string(ranks_of_node) : kNodes[static_cast<std::size_t>(node)],
-                  " caches=",
-                  !ranks_of_cache        ? "auto"
-                  : *ranks_of_cache == 0 ? "off"
-                                         : std::to_string(*ranks_of_cache),
-                  " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
-                  shortcuts == "auto" ? "" : " shortcuts=" + shortcuts,
-                  gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
+  return sentence(
+      "topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
+      " every_from=", every_from, " staleness=", staleness ? std::to_string(*staleness) : "none",
+      " outer=", as_word(outer), " codec=", as_word(codec), " transport=", as_word(transport), " on_failure=",
+      survives  ? "continue"
+      : shrinks ? "shrink"
+                : "fail",
+      " seed=", seed, " nonfinite=",
+      spreads_nonfinite    ? "spread"
+      : nonfinite_is_error ? "error"
+                           : "pass",
+      " min_compress=", min_compress, " message_kib=", message_bytes / 1024,
+      " node=", ranks_of_node > 0 ? std::to_string(ranks_of_node) : kNodes[static_cast<std::size_t>(node)], " caches=",
+      !ranks_of_cache        ? "auto"
+      : *ranks_of_cache == 0 ? "off"
+                             : std::to_string(*ranks_of_cache),
+      " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
+      shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
+      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
 }
 
 }  // namespace gossamer

@@ -38,6 +38,10 @@ struct Config {
   std::string transport;
   double timeout_seconds = 30;
   bool survives = false;  ///< on_failure=continue: gossip goes on without failed ranks
+  bool shrinks = false;   ///< on_failure=shrink: steps go on among the members of a group
+  std::string meet;
+  double patience_seconds = 0.1;
+  std::string secret_file;
   std::uint64_t seed = 0;
   bool progress_thread = true;
   bool nonfinite_is_error = true;  ///< not nonfinite=pass

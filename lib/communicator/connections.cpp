@@ -67,7 +67,7 @@ Connections Connector::connect(Reception reception) {
                    .any_same_host = std::ranges::any_of(neighbours_, near),
                    .any_other_host = !std::ranges::all_of(neighbours_, near),
                    .interface = config_.interface,
-                   .survives = config_.survives};
+                   .survives = config_.survives || config_.shrinks};
   if (!find_transport(Spec::parse(config_.transport).name).same_process) connect_lifelines(std::move(reception));
   connect_endpoints();
   return std::move(made_);
@@ -231,8 +231,8 @@ void Connector::connect_endpoints() {
 Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (find_transport(Spec::parse(config.transport).name).same_process) return card;
-  lifelines =
-      std::make_unique<Lifelines>(bootstrap.rank(), config.interface.empty() ? bootstrap.device() : config.interface);
+  lifelines = std::make_unique<Lifelines>(
+      bootstrap.rank(), config.interface.empty() ? bootstrap.device() : config.interface, bootstrap.alarm);
   std::ranges::copy(lifelines->address(), card.lifeline.begin());
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());

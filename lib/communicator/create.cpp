@@ -8,6 +8,7 @@
 #include "lib/communicator/communicator.hpp"
 #include "lib/communicator/connections.hpp"
 #include "lib/communicator/link_probe.hpp"
+#include "lib/communicator/steps/steps.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
 #include "lib/membership/all_or_none.hpp"
@@ -34,24 +35,32 @@ std::size_t cores_for_each(const Cores& cores, std::size_t ranks) {
   return std::clamp<std::size_t>(cores.count / ranks, 1, kMost);
 }
 
-Config checked_config(std::string_view text) {
-  Config config = Config::parse(text);
+Config checked(Config config) {
   find_transport(Spec::parse(config.transport).name);
   if (!is_automatic(config.codec)) static_cast<void>(make_codec(config.codec, Shape{DType::float32, {0, 0}}));
   const GossipMethod& mixing = find_gossip_method(config.mixing);
   if (config.survives) expect_survival(mixing);
+  if (config.shrinks) Steps::expect_changeable(config);
   make_outer(config.outer, 0, 1);
   return config;
 }
 
 }  // namespace
 
-// Each exchange by the bootstrap takes a round trip, and so does each answer that a rank waits for.
 std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, std::string_view config_text) {
+  return create_by(bootstrap, [&] { return Config::parse(config_text); });
+}
+
+std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const Config& config) {
+  return create_by(bootstrap, [&] { return config; });
+}
+
+// Each exchange by the bootstrap takes a round trip, and so does each answer that a rank waits for.
+std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of) {
   std::unique_ptr<Communicator> comm;
   Reception reception;
   const std::vector<Greeting> all = all_or_none<Greeting>(bootstrap, [&](Greeting& mine) {
-    comm.reset(new Communicator(bootstrap, checked_config(config_text)));
+    comm.reset(new Communicator(bootstrap, checked(config_of())));
     comm->introduce(mine);
     mine.card = reception.open(bootstrap, comm->config_);
   });

@@ -13,14 +13,15 @@ bool is_on(const char* variable) {
 
 }  // namespace
 
-std::string launcher_warning(bool in_mpi) {
+std::string launcher_warning(bool in_mpi, const std::string& setting) {
   // The launcher of Open MPI 4 and older passes its own parameters on to the ranks.
   if (std::getenv("OMPI_MCA_orte_hnp_uri") != nullptr && !is_on("OMPI_MCA_orte_enable_recovery")) {
-    return "mpirun ends all ranks when one dies: start it with --enable-recovery for on_failure=continue to be of use";
+    return "mpirun ends all ranks when one dies: start it with --enable-recovery for " + setting + " to be of use";
   }
   // Without MPI_Init the ranks may run in shells that hide from the launcher how they end.
   if (std::getenv("HYDI_CONTROL_FD") != nullptr && in_mpi) {
-    return "MPICH's mpirun ends all ranks when one dies, and on_failure=continue is of no use: take Open MPI's with "
+    return "MPICH's mpirun ends all ranks when one dies, and " + setting +
+           " is of no use: take Open MPI's with "
            "--enable-recovery, or goss_comm_create_env without MPI_Init";
   }
   return "";

@@ -22,6 +22,37 @@ void Communicator::load(TensorSlot& slot, Bytes bytes) {
   slot.tensor->load(state);
 }
 
+std::vector<TensorSlot*> Communicator::registered() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<TensorSlot*> slots;
+  for (const auto& slot : tensors_) {
+    if (!slot->destroyed && slot->unregistered == nullptr) slots.push_back(slot.get());
+  }
+  return slots;
+}
+
+void Communicator::take_over(Communicator& old, FunctionRef<Bytes(const TensorSlot&)> state_of) {
+  const std::vector<TensorSlot*> slots = old.registered();
+  std::vector<Registration> wanted;
+  for (const TensorSlot* slot : slots) wanted.push_back({slot->tensor->name(), slot->tensor->shape(), slot->codec});
+  const std::vector<TensorSlot*> made = create_tensors(std::move(wanted));
+  for (std::size_t i = 0; i < slots.size(); ++i) {
+    made[i]->tensor->take_over(SavedState(state_of(*slots[i]), slots[i]->tensor->name()));
+    made[i]->tensor->succeed(*slots[i]->tensor);
+  }
+  // The program's handles stay what they are: the new tensors go into the old slots, and these change places.
+  for (std::size_t i = 0; i < slots.size(); ++i) {
+    old.stream_calls_.forget(*slots[i]);
+    std::swap(slots[i]->tensor, made[i]->tensor);
+    std::swap(slots[i]->comm, made[i]->comm);
+    const auto place_of = [](Communicator& owner, const TensorSlot* slot) {
+      return std::ranges::find(owner.tensors_, slot, &std::unique_ptr<TensorSlot>::get);
+    };
+    std::iter_swap(place_of(old, slots[i]), place_of(*this, made[i]));
+  }
+  past_.add(old.past_);
+}
+
 /// Nothing if the tensor takes the state as it is, or not at all.
 std::optional<Communicator::Making> Communicator::making_for(const TensorSlot& slot, const SavedState& state) const {
   Tensor& tensor = *slot.tensor;

@@ -258,6 +258,7 @@ TensorSlot& Communicator::add_tensor(Registration& wanted, std::shared_ptr<HostB
   auto slot = std::make_unique<TensorSlot>(*this, config_.copies_device_memory);
   if (!wanted.reason.empty()) log_.info("codec ", wanted.choice.spec, " for '", wanted.name, "': ", wanted.reason);
   slot->chosen = std::move(wanted.reason);
+  slot->codec = wanted.codec;
   const std::lock_guard lock(mutex_);
   const TensorIdentity identity{wanted.name, generations_[Tensor::id_of(wanted.name)]++};
   slot->tensor = join_group(identity, wanted.shape, wanted.choice.spec, board);

@@ -52,6 +52,7 @@ Engine::~Engine() {
     options_.sleeper->wake();
     progress_.join();
   }
+  if (has_failed_.load()) halt_endpoint();  // which would else wait for peers that are gone
   close(epoll_);
 }
 

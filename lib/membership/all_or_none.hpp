@@ -16,6 +16,12 @@
 /// The steps in which ranks make a communicator.
 namespace gossamer {
 
+/// Another rank has failed, and this one has not.
+class OthersError : public Error {
+ public:
+  using Error::Error;
+};
+
 /// What a rank tells the others of a step: status 0, or its failure.
 struct StepReport {
   std::int32_t status = 0;
@@ -64,7 +70,8 @@ std::vector<Message> all_or_none(Bootstrap& bootstrap, Work&& work) {
   const auto own = static_cast<std::size_t>(bootstrap.rank());
   if (const std::optional<std::size_t> rank = cause_of(reports, own)) {
     if (*rank == own) std::rethrow_exception(own_error);
-    fail(static_cast<Status>(reports[*rank].status), "rank ", *rank, ": ", reports[*rank].sentence.data());
+    const StepReport& cause = reports[*rank];
+    throw OthersError(static_cast<Status>(cause.status), sentence("rank ", *rank, ": ", cause.sentence.data()));
   }
   return messages;
 }

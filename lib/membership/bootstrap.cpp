@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdlib>
@@ -211,6 +212,10 @@ std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback) {
   return std::make_unique<CallbackBootstrap>(callback);
 }
 
+bool has_rank_in_environment() {
+  return std::ranges::any_of(kLaunchers, [](const Launcher& each) { return std::getenv(each.rank) != nullptr; });
+}
+
 std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   constexpr int kMostRanks = 1 << 24;
   const Launcher& launcher = find_launcher();
@@ -233,6 +238,7 @@ std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   rendezvous.rank = rank;
   rendezvous.size = size;
   rendezvous.timeout_seconds = options.timeout_seconds;
+  rendezvous.secret = options.secret;
   return rank == 0 ? root_rendezvous(rendezvous, log) : member_rendezvous(rendezvous, log);
 }
 

@@ -8,6 +8,8 @@
 #include "base/bytes.hpp"
 #include "base/log.hpp"
 #include "gossamer/gossamer.h"
+#include "lib/membership/alarm.hpp"
+#include "lib/membership/secret.hpp"
 
 namespace gossamer {
 
@@ -21,6 +23,9 @@ class Bootstrap {
   virtual std::vector<std::byte> allgather(Bytes mine) = 0;
   /// The network device by which this rank has met others, see local_device(). Empty if it has met them by other means.
   [[nodiscard]] virtual std::string device() const { return {}; }
+
+  /// Ends the communicator that is made by this bootstrap; null: nothing does.
+  std::shared_ptr<Alarm> alarm;
 };
 
 /// Exchanges blobs by the caller's function, which must stay callable as long as the Bootstrap lives.
@@ -35,7 +40,11 @@ struct EnvBootstrapOptions {
   std::string job;   ///< name of the job; empty: as the launcher calls it
   std::string port;  ///< on which rank 0 listens; empty: MASTER_PORT
   std::string way;   ///< the key `bootstrap`: "pmix", "pmi", "tcp"; others: what the environment has
+  Secret secret;     ///< that ranks prove to each other where they meet over TCP
 };
+
+/// Whether the environment has any of the variables of env_bootstrap() that say which rank this is.
+bool has_rank_in_environment();
 
 /// Exchanges blobs by the launcher's store (PMIx or PMI) if the environment has one, but no MASTER_ADDR; otherwise over
 /// TCP, with rank and size from the environment: from the first of these pairs of which both are

@@ -15,11 +15,17 @@ namespace gossamer {
 
 namespace wire = lifeline_wire;
 
-Lifelines::Lifelines(int rank, std::string_view interface)
-    : rank_(rank), listener_(listen_on(0)), epoll_(epoll_create1(EPOLL_CLOEXEC)) {
+constexpr std::uint64_t kAlarm = ~std::uint64_t{0};  // in epoll's events, in place of a neighbour's index
+
+Lifelines::Lifelines(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm)
+    : rank_(rank), listener_(listen_on(0)), epoll_(epoll_create1(EPOLL_CLOEXEC)), alarm_(std::move(alarm)) {
   if (!listener_.valid()) fail(Status::system, "cannot listen for lifelines: ", errno_text(errno));
   if (!epoll_.valid()) fail(Status::system, "cannot create an epoll descriptor: ", errno_text(errno));
   self_ = Contact::of_listener(local_port(listener_), interface);
+  epoll_event event{.events = EPOLLIN | EPOLLONESHOT, .data = {.u64 = kAlarm}};
+  if (alarm_ && epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, alarm_->descriptor(), &event) != 0) {
+    fail(Status::system, "cannot watch an event descriptor: ", errno_text(errno));
+  }
 }
 
 // ---- News ----------------------------------------------------------------------------------------------------------
@@ -27,11 +33,18 @@ Lifelines::Lifelines(int rank, std::string_view interface)
 std::optional<Failure> Lifelines::poll() {
   std::array<epoll_event, 16> events;
   const int count = epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), 0);
-  for (int i = 0; i < count; ++i) serve(neighbours_[events[static_cast<std::size_t>(i)].data.u64]);
+  for (int i = 0; i < count; ++i) {
+    const std::uint64_t index = events[static_cast<std::size_t>(i)].data.u64;
+    index == kAlarm ? take_alarm() : serve(neighbours_[index]);
+  }
   if (news_.empty()) return std::nullopt;
   Failure failure = std::move(news_.front());
   news_.pop_front();
   return failure;
+}
+
+void Lifelines::take_alarm() {
+  news_.push_back({-1, Status::peer, alarm_->reason()});
 }
 
 void Lifelines::serve(Neighbour& neighbour) {

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -13,6 +14,7 @@
 
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
+#include "lib/membership/alarm.hpp"
 #include "lib/membership/net/contact.hpp"
 #include "lib/membership/net/frame_stream.hpp"
 #include "lib/membership/roll_call.hpp"
@@ -40,8 +42,8 @@ class Lifelines {
   static constexpr int kVanishedSeconds = 8;
 
   /// Opens a listening socket on all interfaces. `interface`: the network device whose addresses the neighbours are to
-  /// try first; empty: any. Throws `system`.
-  Lifelines(int rank, std::string_view interface);
+  /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. Throws `system`.
+  Lifelines(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr);
   /// Closes the lifelines. Without a farewell() before, the neighbours report this rank as dead.
   ~Lifelines() = default;
   Lifelines(Lifelines&&) = delete;
@@ -118,6 +120,7 @@ class Lifelines {
   void add_neighbour(Neighbour neighbour);
 
   [[nodiscard]] const Neighbour* find(int rank) const noexcept;
+  void take_alarm();
   void serve(Neighbour& neighbour);
   void read_frames(Neighbour& neighbour);
   void take_failure(const Failure& failure, const Neighbour& from);
@@ -133,6 +136,7 @@ class Lifelines {
   Fd listener_;
   Fd epoll_;
   Contact self_;
+  std::shared_ptr<Alarm> alarm_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
   std::vector<Neighbour> spares_;      // not read until keep_spares()
   std::set<int> reported_;             // ranks of which there has been news

@@ -27,6 +27,7 @@ struct Rendezvous {
   /// The root listens on the first that is free, and members look for it on all. At least one.
   std::vector<std::uint16_t> ports;
   double timeout_seconds = 30;
+  Secret secret{};
 
   /// "node1:29500", or "node1:40123,51000" where the root may listen on several ports.
   [[nodiscard]] std::string place() const;
@@ -44,6 +45,8 @@ std::unique_ptr<Bootstrap> member_rendezvous(const Rendezvous& rendezvous, const
 /// come, then one result for each allgather(). In place of any of these, and as its last frame, the root may send a
 /// failure, which has the same form in all versions.
 ///
+/// With a secret the response is a ProvenResponse, which the root answers by its own proof.
+///
 /// Where the root may listen on several ports, it speaks first, by ready. Behind the other ports may be programs of
 /// anybody, such as UCX, which ends a process that gets bytes it does not expect: members say nothing to them.
 namespace rendezvous_wire {
@@ -56,7 +59,8 @@ enum Kind : std::uint32_t {
   failure = 5,
   challenge = 6,
   response = 7,
-  ready = 8
+  ready = 8,
+  proof = 9
 };
 
 constexpr std::uint32_t kVersion = 2;
@@ -67,6 +71,12 @@ struct Hello {
   std::uint64_t job;
   std::int32_t size;
   std::array<char, 124> job_words;  ///< for messages; cut if longer
+};
+
+struct ProvenResponse {
+  std::uint64_t challenge;
+  std::uint64_t nonce;
+  Secret::Proof proof;  ///< in the role "member", of both numbers and the hello; the root's likewise, as "root"
 };
 
 /// Bytes of a hello in any version.

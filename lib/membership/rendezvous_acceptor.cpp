@@ -44,7 +44,6 @@ void send_failure(FrameStream& stream, Status status, std::string_view why) {
 RendezvousAcceptor::RendezvousAcceptor(const Rendezvous& rendezvous, const Log& log)
     : rendezvous_(rendezvous),
       log_(log),
-      token_(random_token()),
       members_(static_cast<std::size_t>(rendezvous.size)),
       speaks_first_(rendezvous.ports.size() > 1) {
   make_room_for_files(members_.size(), sentence("rank 0 of ", rendezvous.size));
@@ -88,7 +87,8 @@ void RendezvousAcceptor::accept_connections() {
       return;
     }
     std::string address = peer_text(socket);
-    Connection connection{FrameStream(std::move(socket), wire::kLargestHello), std::move(address), std::nullopt};
+    Connection connection{FrameStream(std::move(socket), wire::kLargestHello), std::move(address), std::nullopt,
+                          random_token()};
     if (speaks_first_) connection.stream.send(wire::ready, {});
     if (settled(connection)) continue;
     if (connections_.size() == most_connections) make_room();
@@ -111,8 +111,10 @@ bool RendezvousAcceptor::settled(Connection& connection) {
     while (const std::optional<Frame> frame = connection.stream.next()) {
       if (!connection.hello) {
         connection.hello = checked_hello(connection, *frame);
-        connection.stream.send(wire::challenge, std::as_bytes(std::span(&token_, 1)));
-      } else if (frame->kind == wire::response && ByteReader(frame->payload).get<std::uint64_t>() == token_) {
+        connection.stream.send(wire::challenge, bytes_in(connection.challenge));
+      } else if (frame->kind == wire::response &&
+                 ByteReader(frame->payload).get<std::uint64_t>() == connection.challenge) {
+        check_secret(connection, frame->payload);
         admit(connection);
         return true;
       } else {
@@ -146,6 +148,22 @@ wire::Hello RendezvousAcceptor::checked_hello(const Connection& connection, cons
   }
   if (hello.rank < 1 || hello.rank >= hello.size) fail(Status::corrupt, "there is no rank ", hello.rank);
   return hello;
+}
+
+/// Throws `mismatch` unless the member knows the secret, and then proves to it that the root does.
+void RendezvousAcceptor::check_secret(Connection& connection, Bytes response) const {
+  const Secret& secret = rendezvous_.secret;
+  const auto refuse = [&](std::string_view what) {
+    fail(Status::mismatch, "rank ", connection.hello->rank, " (", connection.address, ") has ", what,
+         ": give all ranks the same secret_file= or GOSSAMER_SECRET");
+  };
+  const bool is_proven = response.size() == sizeof(wire::ProvenResponse);
+  if (is_proven != secret.is_set()) refuse(is_proven ? "a secret, and rank 0 none" : "no secret, and rank 0 has one");
+  if (!is_proven) return;
+  const auto [challenge, nonce, proof] = ByteReader(response).get<wire::ProvenResponse>();
+  const auto said = {bytes_in(challenge), bytes_in(nonce), bytes_in(*connection.hello)};
+  if (!secret.confirms(proof, "member", said)) refuse("another secret than rank 0");
+  connection.stream.send(wire::proof, secret.prove("root", said));
 }
 
 void RendezvousAcceptor::admit(Connection& connection) {

@@ -39,6 +39,7 @@ class RendezvousAcceptor {
     FrameStream stream;
     std::string address;
     std::optional<rendezvous_wire::Hello> hello;  // once it is there, the response to the challenge is due
+    std::uint64_t challenge;                      // so that what has been recorded cannot take a rank's place
   };
 
   void listen();
@@ -46,6 +47,7 @@ class RendezvousAcceptor {
   void make_room();
   bool settled(Connection& connection);
   [[nodiscard]] rendezvous_wire::Hello checked_hello(const Connection& connection, const Frame& frame) const;
+  void check_secret(Connection& connection, Bytes response) const;
   void admit(Connection& connection);
   void turn_away(Connection& connection, const Error& error);
   void remove_departed();
@@ -53,7 +55,6 @@ class RendezvousAcceptor {
 
   Rendezvous rendezvous_;
   Log log_;
-  std::uint64_t token_;                  // the challenge: so a recorded hello cannot be used to take a rank's place
   std::vector<Connection> connections_;  // oldest first
   std::vector<RendezvousMember> members_;
   std::string reported_;  // the first incidents

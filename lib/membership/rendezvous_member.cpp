@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/deadline.hpp"
+#include "base/token.hpp"
 #include "lib/membership/net/device.hpp"
 #include "lib/membership/net/frame_stream.hpp"
 #include "lib/membership/rendezvous.hpp"
@@ -28,6 +29,7 @@ class MemberBootstrap final : public Bootstrap {
   bool joined_at(std::uint16_t port, Deadline& deadline);
   Fd dial(std::uint16_t port, const Deadline& deadline);
   bool welcomed(Deadline& deadline);
+  bool responds(Bytes challenge, const wire::Hello& hello, const Deadline& deadline);
   [[noreturn]] void give_up() const;
   std::optional<std::vector<std::byte>> receive(wire::Kind kind, std::size_t bytes, const Deadline& deadline);
 
@@ -151,8 +153,25 @@ bool MemberBootstrap::welcomed(Deadline& deadline) {
   answered_ = true;
   // The root may only now have begun to wait for the members, which takes up to `timeout_seconds` again.
   if (!std::exchange(met_, true)) deadline = Deadline::in(rendezvous_.timeout_seconds + wire::kGraceSeconds);
-  stream_->send(wire::response, *challenge);
-  return receive(wire::welcome, 0, deadline).has_value();
+  return responds(*challenge, hello, deadline) && receive(wire::welcome, 0, deadline).has_value();
+}
+
+/// Throws `mismatch` if the root does not know the secret. False if the connection ends.
+bool MemberBootstrap::responds(Bytes challenge, const wire::Hello& hello, const Deadline& deadline) {
+  const Secret& secret = rendezvous_.secret;
+  if (!secret.is_set()) {
+    stream_->send(wire::response, challenge);
+    return true;
+  }
+  wire::ProvenResponse response{ByteReader(challenge).get<std::uint64_t>(), random_token(), {}};
+  const auto said = {challenge, bytes_in(response.nonce), bytes_in(hello)};
+  response.proof = secret.prove("member", said);
+  stream_->send(wire::response, bytes_in(response));
+  const std::optional<std::vector<std::byte>> proof = receive(wire::proof, sizeof(Secret::Proof), deadline);
+  if (proof && !secret.confirms(ByteReader(*proof).get<Secret::Proof>(), "root", said)) {
+    fail(Status::mismatch, root_text(), " does not know the secret of rank ", rendezvous_.rank);
+  }
+  return proof.has_value();
 }
 
 std::vector<std::byte> MemberBootstrap::allgather(Bytes mine) {

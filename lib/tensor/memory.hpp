@@ -7,6 +7,8 @@
 
 namespace gossamer {
 
+struct SumTranscript;
+
 /// The calls that a tensor's state has seen. Ranks with different counts must not go on together. A call that a failure
 /// has cut short does not count; on ranks where the same call has succeeded, the state is one step ahead.
 struct Progress {
@@ -45,6 +47,7 @@ struct TensorMemory {
   std::vector<float> residual;  ///< empty without error feedback
   Measured measured;
   Progress progress;
+  SumTranscript* transcript = nullptr;  ///< see Tensor::transcribe()
 
   [[nodiscard]] TensorCodec& codec() const noexcept { return *plans.front().codec; }
   void reset_codec() const {

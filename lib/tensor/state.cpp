@@ -167,6 +167,32 @@ void Tensor::load(const SavedState& state) {
   loaded_.add(state, from, use, totals_.calls);
 }
 
+void Tensor::take_over(const SavedState& state) {
+  const Saved mine = saved();
+  Origin from = origin_of(state, mine);
+  from.rank = world_.rank;
+  from.ranks = world_.size;
+  take_progress(state, from, mine);
+  take_codec_memory(state, from, mine);
+  std::ranges::fill(mine.residual, 0.0F);
+  mine.summed.carried_.forget({mine.first, shape_.count()});
+  take_residual(state, from, mine, false);
+  flushes_ = false;
+  Tensor& owner = mixed();
+  owner.forget_gossip();
+  if (state.header().gossip_count == 0) return;
+  owner.prepare_gossip();
+  const std::vector<std::span<float>> all = owner.gossip_->state();
+  if (!owner.gossip_->has_mixer() && all.size() == 1 && all.front().size() == state.header().gossip_count) {
+    copy_floats(state.gossip(), all.front());
+  }
+}
+
+void Tensor::succeed(const Tensor& old) noexcept {
+  totals_ = old.totals_;
+  set_priority(old.urgency().priority);
+}
+
 /// Throws `mismatch` if the state is not this tensor's.
 Origin Tensor::origin_of(const SavedState& state, const Saved& mine) const {
   StateOwner owner{.name = name(), .shape = shape_, .codec = registered_codec_};

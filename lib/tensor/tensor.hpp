@@ -72,6 +72,7 @@ class Tensor {
   virtual Task mix(std::byte* data);
   /// See goss_mix_flush() and goss_mix_due().
   void flush_next_mix() noexcept { flushes_ = true; }
+  [[nodiscard]] bool next_mix_flushes() const noexcept { return flushes_; }
   [[nodiscard]] bool mix_is_due() const noexcept;
   /// Blocks while an exchange is under way that an earlier mix has left behind, see Fragments::wait(). Due before all
   /// calls but mixes, and before the state is read or changed.
@@ -137,6 +138,13 @@ class Tensor {
   /// Restores a state, whoever has saved it, and wherever the ranks were: see LoadedStates and CarriedResidual. Throws
   /// `mismatch` if it is another tensor's; then nothing has changed.
   void load(const SavedState& state);
+  /// Restores a state that was saved among other ranks, as this rank's own. Of gossip's memory only that of mixing=mean
+  /// is of use there. Throws like load().
+  void take_over(const SavedState& state);
+  /// Goes on with the totals and the priority of a tensor of another communicator.
+  void succeed(const Tensor& old) noexcept;
+  /// The following all-reduces write into `transcript` how their results come about, if their sum can. Null: no more.
+  void transcribe(SumTranscript* transcript) noexcept { memory_.transcript = transcript; }
   /// Hash of which ranks sum together before they compress anything.
   [[nodiscard]] std::uint64_t placement() const noexcept;
   void reset();

@@ -59,6 +59,9 @@ goss_status goss_wait_all(int count, goss_request** requests);
 goss_status goss_wait_on(goss_request** request, void* stream);
 goss_status goss_test(goss_request** request, int* done);
 goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status), void* context);
+goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size_t bytes);
+goss_status goss_step_begin(goss_comm* comm, goss_step* step);
+goss_status goss_step_end(goss_comm* comm);
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
 goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes);
 goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes);
@@ -98,6 +101,12 @@ class TensorDescriptor(ctypes.Structure):
         ("dims", ctypes.POINTER(ctypes.c_size_t)),
         ("codec", ctypes.c_char_p),
     ]
+
+
+class Step(ctypes.Structure):
+    """goss_step"""
+
+    _fields_ = [("number", ctypes.c_uint64), ("batch", ctypes.c_uint64), ("rank", ctypes.c_int), ("size", ctypes.c_int)]
 
 
 class Stats(ctypes.Structure):

@@ -73,6 +73,13 @@ std::optional<Frame> FrameStream::next() {
   }
 }
 
+bool FrameStream::has_frame() const noexcept {
+  Header header;
+  if (in_.size() - read_ < sizeof header) return false;
+  std::memcpy(&header, in_.data() + read_, sizeof header);
+  return in_.size() - read_ - sizeof header >= header.length;
+}
+
 std::optional<Frame> FrameStream::take() {
   const std::size_t have = in_.size() - read_;
   if (have == 0) return std::nullopt;
@@ -100,6 +107,7 @@ std::optional<Frame> FrameStream::take() {
 
 bool FrameStream::fill() {
   constexpr std::size_t kReadBytes = 64 * 1024;
+  in_.erase(in_.begin(), in_.begin() + static_cast<std::ptrdiff_t>(std::exchange(read_, 0)));
   while (!ended_) {
     const std::size_t have = in_.size();
     in_.resize(have + kReadBytes);

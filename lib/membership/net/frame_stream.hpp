@@ -45,6 +45,8 @@ class FrameStream {
 
   /// Reads what has arrived and returns the next whole frame, or nothing.
   std::optional<Frame> next();
+  /// Whether next() would return a frame without reading.
+  [[nodiscard]] bool has_frame() const noexcept;
   /// True once the connection has ended and next() has returned every whole frame.
   [[nodiscard]] bool ended() const noexcept { return ended_; }
   /// The errno with which the connection ended; 0 if the other side closed it.

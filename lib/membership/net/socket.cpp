@@ -145,8 +145,12 @@ int connect_result(const Fd& socket) {
   return reached_itself ? ECONNREFUSED : 0;
 }
 
+SocketAddress peer_address(const Fd& socket) {
+  return name_of(socket, getpeername);
+}
+
 std::string peer_text(const Fd& socket) {
-  return name_of(socket, getpeername).text();
+  return peer_address(socket).text();
 }
 
 void wait_for(std::span<pollfd> descriptors, double seconds) {

@@ -59,7 +59,8 @@ Fd accept_on(const Fd& listener);
 Fd start_connect(const SocketAddress& to);
 /// What start_connect() has come to: 0 connected, EINPROGRESS not yet, else the errno of the failure.
 int connect_result(const Fd& socket);
-/// The address of the other side.
+/// The address of the other side; of length 0 if there is none.
+SocketAddress peer_address(const Fd& socket);
 std::string peer_text(const Fd& socket);
 
 /// Sleeps until a descriptor is ready, which its `revents` say, or until the time is over; less if a signal arrives.

@@ -60,6 +60,19 @@ std::optional<SavedState::Origin> SavedState::origin_for(const StateOwner& owner
   return header_.owner == fingerprint(owner) ? origin_ : std::nullopt;
 }
 
+std::vector<std::byte> SavedState::without_residual() const {
+  std::vector<std::byte> bytes(bytes_for(header_.codec_count + header_.gossip_count));
+  Header header = header_;
+  header.residual_count = 0;
+  ByteWriter writer(bytes);
+  writer.put(header);
+  writer.put(origin_.value());
+  writer.put_bytes(codec_);
+  writer.put_bytes(gossip_);
+  writer.put(checksum_of(writer.written()));
+  return bytes;
+}
+
 void SavedState::write(MutableBytes out, const Header& header, const Origin& origin,
                        std::span<const std::span<const float>> floats) {
   ByteWriter writer(out);

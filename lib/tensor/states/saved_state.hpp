@@ -81,6 +81,9 @@ class SavedState {
   /// Tells the state from others.
   [[nodiscard]] std::uint64_t checksum() const noexcept { return checksum_; }
 
+  /// The same state for a rank that has not dropped anything yet. Not for states without an origin.
+  [[nodiscard]] std::vector<std::byte> without_residual() const;
+
   /// Of a state with so many floats.
   static std::size_t bytes_for(std::size_t floats) noexcept {
     return sizeof(Header) + sizeof(Origin) + floats * sizeof(float) + sizeof(std::uint64_t);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "lib/tensor/sums/sum_transcript.hpp"
+
 namespace gossamer {
 
 LinearSum::LinearSum(const World& world, const Shape& shape, TensorMemory& memory)
@@ -13,6 +15,7 @@ LinearSum::LinearSum(const World& world, const Shape& shape, TensorMemory& memor
 
 Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
   vectors_.begin(call, tensor, products_ ? &*products_ : nullptr);
+  vectors_.transcribe(memory_.transcript != nullptr ? &memory_.transcript->begin(context, mean).vectors : nullptr);
   if (products_) {
     products_->begin(tensor, memory_.residual);
   } else {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "lib/tensor/sums/sum_transcript.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -60,6 +62,7 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, St
   operands.check_finite = true;
   operands.entries = chooses() ? &entries : nullptr;
   context.input_scale = mean;
+  if (memory_.transcript != nullptr) operands.finished = &memory_.transcript->begin(context, mean).chunks;
   {
     const Stopwatch watch(call.time.encode);
     memory_.codec().stepwise()->condition(chunk, context);  // the first plan's codec has the momentum for all plans

@@ -62,6 +62,7 @@ Task VectorExchange::sum(std::size_t index, Fill fill) {
   co_await vector.all_reduce->run(*call_, operands);
   resume(call_->time.decode);
   result_ = vector.values;
+  if (transcript_ != nullptr) transcript_->push_back(vector.values);
   for (std::size_t i = 0; i < std::min(dropped_.size(), result_.size()); ++i) own_[i] -= dropped_[i];
 }
 

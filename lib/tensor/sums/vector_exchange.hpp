@@ -18,6 +18,8 @@ class VectorExchange final : public VectorSums {
   /// Before LinearCodec::run(). `tensor` is for sum_tensor(), `products` for products(). From here until end(), but for
   /// the sums, the codec's time is counted as encoding, and after the first sum as decoding.
   void begin(Call& call, std::span<float> tensor, TensorProducts* products = nullptr) noexcept;
+  /// Appends the sums of vectors to `sums`; null: does not.
+  void transcribe(std::vector<std::vector<float>>* sums) noexcept { transcript_ = sums; }
   void end() noexcept { pause(); }
   /// Whether the call under way has summed the tensor itself.
   [[nodiscard]] bool tensor_summed() const noexcept { return tensor_summed_; }
@@ -54,6 +56,7 @@ class VectorExchange final : public VectorSums {
   Call* call_ = nullptr;
   std::span<float> tensor_;
   TensorProducts* products_ = nullptr;
+  std::vector<std::vector<float>>* transcript_ = nullptr;
   std::span<const float> result_;
   bool tensor_summed_ = false;
   double* spent_ = nullptr;  // the total to which the codec's working time is added

@@ -16,7 +16,7 @@ std::string warning(const std::map<std::string, std::string>& variables, bool in
     ::unsetenv(name);
     if (const auto set = variables.find(name); set != variables.end()) ::setenv(name, set->second.c_str(), 1);
   }
-  return launcher_warning(in_mpi);
+  return launcher_warning(in_mpi, "on_failure=continue");
 }
 
 const std::map<std::string, std::string> kOpenMpi = {{"OMPI_MCA_orte_hnp_uri", "1.0;tcp://10.0.0.1:40000"}};

@@ -1,0 +1,42 @@
+// Steps of a group whose members come and go.
+#include "lib/communicator/steps/steps.hpp"
+#include "lib/api/guard.hpp"
+
+using namespace gossamer;
+
+namespace {
+
+Steps& steps_of(goss_comm* comm, std::string_view function) {
+  comm_of(comm);
+  if (!comm->steps) fail(Status::unsupported, function, " needs a communicator with on_failure=shrink");
+  return *comm->steps;
+}
+
+}  // namespace
+
+Communicator& gossamer::comm_between_steps(const goss_comm* comm, std::string_view what) {
+  Communicator& communicator = comm_of(comm);
+  if (comm->steps) comm->steps->expect_no_step(what);
+  return communicator;
+}
+
+goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size_t bytes) {
+  return guard([&] {
+    Steps& steps = steps_of(comm, "goss_comm_keep");
+    if (bytes > 0) required(static_cast<std::byte*>(memory), "memory");
+    steps.keep(&required(name, "name"), {static_cast<std::byte*>(memory), bytes});
+  });
+}
+
+goss_status goss_step_begin(goss_comm* comm, goss_step* step) {
+  return guard([&] {
+    Steps& steps = steps_of(comm, "goss_step_begin");
+    required(step, "step");
+    const Steps::Step begun = steps.begin();
+    *step = {begun.number, begun.batch, begun.rank, begun.size};
+  });
+}
+
+goss_status goss_step_end(goss_comm* comm) {
+  return guard([&] { steps_of(comm, "goss_step_end").end(); });
+}

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <limits>
+#include <map>
+
+#include "lib/communicator/steps/kept_memory.hpp"
+#include "lib/communicator/steps/step_calls.hpp"
+#include "lib/membership/group/peer_thread.hpp"
+
+namespace gossamer {
+
+/// What the group has agreed on, at one moment.
+struct Standing {
+  explicit Standing(group::Peer& peer);
+
+  group::View view;
+  int rank;
+  std::uint64_t step;
+  bool is_out;
+  bool is_changing;  ///< this step's sums are made in another view
+  group::Names invited;
+  group::Names admitted;
+};
+
+/// A member's part in bringing newcomers up to date. Each member sends its share of the kept memory, and then of the
+/// results of every step, by which the newcomer follows the group. When it has caught up, or will not, the members wait
+/// for it, and add the states of their tensors.
+class Feeds {
+ public:
+  /// Before a step: sends the kept memory to newcomers that are new among the invited.
+  void begin_step(group::PeerThread& peer, const Standing& now, KeptMemory& kept, const Communicator& comm);
+  [[nodiscard]] bool any() const noexcept { return !fed_.empty(); }
+  /// When this member has all sums of a step: the newcomers for whom it would wait. `can_be_followed`: as far as the
+  /// calls are concerned.
+  [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, bool can_be_followed);
+  /// When the step has ended: sends its results to those who are still invited.
+  void end_step(group::PeerThread& peer, const Standing& now, Bytes results, const Communicator& comm);
+
+  /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
+  static group::Blob results_in(std::span<const group::Share> shares);
+  /// Lets the tensors take the states in the members' shares. Throws `corrupt`.
+  static void load_tensors(std::span<const group::Share> shares, const Communicator& comm);
+
+  /// Of the kept memory.
+  std::size_t state_bytes = 0;
+
+ private:
+  struct Fed {
+    group::FeedId feed;
+    std::size_t result_bytes = 0;  // of all members, so far
+    std::uint64_t least_lag = std::numeric_limits<std::uint64_t>::max();
+    std::uint64_t gained_at = 0;  // the step in which the lag has last shrunk
+  };
+
+  void drop_uninvited(const Standing& now);
+  [[nodiscard]] bool is_ready(Fed& fed, const group::Knock& knock, std::uint64_t step) const;
+  void send(group::PeerThread& peer, group::Name to, const Standing& now, group::Blob bytes, const Communicator& comm);
+
+  std::map<group::Name, Fed> fed_;
+};
+
+}  // namespace gossamer

@@ -1,0 +1,32 @@
+#pragma once
+
+#include <map>
+#include <span>
+#include <string>
+
+#include "lib/device/host_view.hpp"
+#include "lib/membership/group/messages.hpp"
+
+namespace gossamer {
+
+/// The program's memory that newcomers get: see goss_comm_keep().
+class KeptMemory {
+ public:
+  /// Replaces the block of that name; an empty one removes it.
+  void keep(const std::string& name, MutableBytes block);
+  [[nodiscard]] std::size_t bytes() const noexcept;
+  /// A line for each block.
+  [[nodiscard]] std::string describe() const;
+
+  /// A copy of one rank's part of each block. Blocks of one length are cut alike: where members differ, as in an
+  /// optimiser's moments between outer steps, a newcomer has all that belongs to one weight from one member.
+  [[nodiscard]] group::Blob share(std::size_t rank, std::size_t ranks);
+  /// Writes the shares of all ranks. Throws `corrupt`.
+  void write(std::span<const group::Share> shares);
+
+ private:
+  std::map<std::string, MutableBytes> blocks_;
+  HostView copier_;
+};
+
+}  // namespace gossamer

@@ -1,0 +1,94 @@
+#pragma once
+
+#include <functional>
+#include <list>
+#include <map>
+#include <optional>
+
+#include "lib/communicator/communicator.hpp"
+#include "lib/membership/group/packing.hpp"
+#include "lib/tensor/sums/sum_transcript.hpp"
+
+namespace gossamer {
+
+/// The all-reduces and mixes of one step, with all that it takes to make them again among other members: their inputs,
+/// and the tensors' states before the first of them.
+class StepCalls {
+ public:
+  struct Wanted {
+    TensorSlot& slot;
+    std::byte* data;
+    bool is_mix;
+    /// Starts the call on the slot's communicator.
+    std::function<void(Communicator::Form)> start;
+  };
+  /// What becomes of a call when it is posted.
+  enum class Fate { made, deferred, followed };
+
+  /// Forgets the last step. `transcribes`: results() will be asked for.
+  void begin(bool transcribes);
+  /// Throws only for mistakes that this rank has made alone; errors of the exchange wait for expect_results().
+  void post(Wanted wanted, Communicator::Form form, Fate fate);
+  /// Waits for the tensor's call, see Communicator::collect().
+  void collect(TensorSlot& slot, ProgramStream* stream);
+  /// Of a tensor that is being destroyed.
+  void forget(const TensorSlot& slot);
+  /// Calls that need other ranks, so far.
+  [[nodiscard]] std::size_t exchanges() const noexcept { return exchanges_; }
+  /// Throws `argument` if the program has not waited for a call.
+  void expect_collected() const;
+  /// Throws what has cut a call short; as `peer` if that is another rank's trouble.
+  void expect_results(const Communicator& comm) const;
+  /// After that: the `numeric` that a call has on all ranks.
+  [[nodiscard]] std::optional<Error> common_error() const;
+
+  /// Moves the tensors into `next`, as they were before this step's exchanges. See Communicator::take_over().
+  void move_tensors(Communicator& old, Communicator& next);
+  /// After that: makes all calls again.
+  void repeat();
+  /// Puts the inputs back.
+  void restore();
+
+  struct Results {
+    group::Blob bytes;         ///< the same on all ranks
+    bool is_inflated = false;  ///< results of a lossy codec stand there uncompressed
+  };
+  [[nodiscard]] Results results();
+  /// For calls that were `followed`: writes the results. Throws `corrupt` if they are those of other calls.
+  void take_results(Bytes results);
+
+ private:
+  struct Posted {
+    Wanted wanted;
+    bool exchanges = false;  // not a local step of every=
+    bool flushes = false;
+    bool has_input = false;
+    bool is_open = false;     // for the program
+    bool is_running = false;  // on the communicator
+    std::optional<Error> error{};
+    SumTranscript transcript{};
+  };
+  /// Memory that is used again in each step.
+  struct Copies {
+    group::Blob input;
+    group::Blob state;
+  };
+
+  Posted* exchange_on(const TensorSlot& slot);
+  void save_states(const Communicator& comm);
+  void start(Posted& call, Communicator::Form form) const;
+  static void finish(Posted& call, ProgramStream* stream);
+  [[nodiscard]] std::vector<Posted*> exchanges_by_name();
+
+  std::list<Posted> calls_;  // since the states were saved
+  std::map<const TensorSlot*, Posted*> exchanging_;
+  std::size_t exchanges_ = 0;
+  std::map<const TensorSlot*, Copies> copies_;
+  bool has_states_ = false;
+  bool transcribes_ = false;
+};
+
+/// All that goss_tensor_save() writes.
+void save_state(Tensor& tensor, group::Blob& state);
+
+}  // namespace gossamer

@@ -1,0 +1,290 @@
+// The steps of a member.
+#include "lib/communicator/steps/steps.hpp"
+
+#include "lib/gossip/registry.hpp"
+#include "lib/membership/all_or_none.hpp"
+
+namespace gossamer {
+
+using group::Peer;
+
+namespace {
+
+/// The errors with which a step has ended in one view after the other.
+class Setbacks {
+ public:
+  explicit Setbacks(double timeout_seconds) noexcept : timeout_seconds_(timeout_seconds) {}
+
+  /// Whether this member should try another view. One whose own trouble lasts leaves, so that the others can go on. A
+  /// single error of the system may come of a peer that dies while the two connect.
+  bool may_pass(const Error& error) {
+    constexpr int kMostOwn = 4;
+    constexpr int kFewestInAll = 10;
+    if (all_++ == 0) first_ = Clock::now();
+    if (all_ > kFewestInAll && seconds_since(first_) > timeout_seconds_) return false;
+    if (error.status() == Status::peer || dynamic_cast<const OthersError*>(&error) != nullptr) return true;
+    return error.status() == Status::system && ++own_ <= kMostOwn;
+  }
+
+ private:
+  double timeout_seconds_;
+  Clock::time_point first_{};
+  int all_ = 0;
+  int own_ = 0;
+};
+
+}  // namespace
+
+Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const std::string& job)
+    : comm_(comm),
+      config_(config),
+      options_{group::Meeting(config.meet, job), Secret::read(config.secret_file), config.interface,
+               config.patience_seconds, config.timeout_seconds},
+      peer_(std::in_place, options_) {}
+
+void Steps::expect_changeable(const Config& config) {
+  const auto refuse = [](const auto&... why) { fail(Status::argument, "on_failure=shrink does not go with ", why...); };
+  if (is_automatic(config.codec)) refuse("codec=auto, by which newcomers would choose otherwise: name a codec");
+  if (config.gossip().in_fragments()) refuse("fragments= and late=: an exchange is one of the whole model, in a step");
+  if (find_transport(Spec::parse(config.transport).name).same_process) refuse("transport=", config.transport);
+  for (const std::size_t ranks : {1, 2, 3, 5}) {
+    std::vector<Place> places(ranks);
+    for (std::size_t i = 0; i < ranks; ++i) places[i].host = i;
+    try {
+      Topology::from_spec(config.topology, places, {config.weights, config.seed});
+    } catch (const Error& error) {
+      refuse("a topology for certain numbers of ranks: ", error.what());
+    }
+  }
+}
+
+void Steps::found(Bootstrap& founders) {
+  if (static_cast<std::size_t>(founders.size()) > group::kMostMembers) {
+    fail(Status::argument, "on_failure=shrink is for at most ", group::kMostMembers, " ranks, not ", founders.size());
+  }
+  peer_->found(founders);
+  entered_ = 1;
+  step_.rank = founders.rank();
+  step_.size = founders.size();
+  if (step_.rank == 0) peer_->publish(Log(0, config_.log));
+}
+
+// ---- The program's calls -------------------------------------------------------------------------------------------
+
+void Steps::expect_no_step(std::string_view what) const {
+  if (!in_step_) return;
+  fail(Status::unsupported, what, " could not be made again after a death: in a step only all-reduces and mixes of ",
+       "registered tensors are; call goss_step_end first");
+}
+
+void Steps::expect_not_begun(std::string_view what) const {
+  if (has_begun_) fail(Status::argument, what, " comes before the first goss_step_begin: newcomers call it alone");
+}
+
+void Steps::keep(const std::string& name, MutableBytes memory) {
+  if (name.empty()) fail(Status::argument, "kept memory needs a name of at least one character");
+  kept_.keep(name, memory);
+  is_described_ = false;
+}
+
+void Steps::forget(const TensorSlot& slot) {
+  calls_.forget(slot);
+  is_described_ = false;
+}
+
+void Steps::describe_program() {
+  if (std::exchange(is_described_, true)) return;
+  std::string text = sentence("gossamer ", goss_version(), "\n");
+  for (const char letter : config_.common()) text += letter == ' ' ? '\n' : letter;
+  text += "\n";
+  for (const TensorSlot* const slot : comm_->registered()) {
+    const Shape& shape = slot->tensor->shape();
+    text += sentence("tensor '", slot->tensor->name(), "' of ", name_of(shape.dtype), ", dims");
+    for (const std::size_t each : shape.dims) text += sentence(" ", each);
+    text += sentence(slot->codec.empty() ? "" : ", codec ", slot->codec, "\n");
+  }
+  feeds_.state_bytes = kept_.bytes();
+  peer_->with([&](Peer& peer) { peer.describe_program(text + kept_.describe()); });
+}
+
+Standing Steps::standing() {
+  return peer_->look([](Peer& peer) { return Standing(peer); });
+}
+
+/// A process whose step fails leaves the group, so that the others need not wait for it.
+template <typename Work>
+auto Steps::or_leave(Work&& work) {
+  if (failure_) fail(failure_->status(), "this process has left the group: ", failure_->what());
+  try {
+    return work();
+  } catch (const Error& error) {
+    failure_ = error;
+  } catch (const std::bad_alloc&) {
+    failure_.emplace(Status::memory, "out of memory");
+  }
+  peer_.reset();
+  step_.rank = -1;
+  throw Error(*failure_);
+}
+
+Steps::Step Steps::begin() {
+  if (in_step_) fail(Status::argument, "step ", step_.number, " has begun: call goss_step_end first");
+  comm_->expect_no_calls();
+  has_begun_ = true;
+  or_leave([this] {
+    for (;;) {
+      describe_program();
+      if (joining_ && !join()) return;
+      const Standing now = standing();
+      if (now.is_out) {
+        begin_anew();
+        continue;
+      }
+      const std::uint64_t batch = now.view.first_batch(now.step) + static_cast<std::uint64_t>(now.rank);
+      step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
+      peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
+      return feeds_.begin_step(*peer_, now, kept_, *comm_);
+    }
+  });
+  calls_.begin(feeds_.any());
+  in_step_ = true;
+  return step_;
+}
+
+void Steps::post(StepCalls::Wanted wanted, Communicator::Form form) {
+  if (wanted.is_mix && !std::holds_alternative<MeanOfAll>(find_gossip_method(config_.mixing).kind)) {
+    fail(Status::unsupported, "in a step goss_mix takes mixing=mean only; mixing=", config_.mixing,
+         " goes on after a death under on_failure=continue");
+  }
+  has_mixed_ |= wanted.is_mix;
+  const bool can_be_made = peer_->look([this](Peer& peer) {
+    const group::Ballots& ballots = peer.ballots();
+    return ballots.view().number == entered_ && !ballots.is_ending() && ballots.admitted().empty();
+  });
+  using Fate = StepCalls::Fate;
+  calls_.post(std::move(wanted), form, joining_ ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
+  if (!joining_) peer_->look([this](Peer& peer) { peer.reach({step_.number, calls_.exchanges()}); });
+}
+
+void Steps::end() {
+  if (!in_step_ && !failure_) fail(Status::argument, "no step has begun: call goss_step_begin first");
+  calls_.expect_collected();
+  in_step_ = false;
+  or_leave([this] {
+    if (joining_) return end_as_follower();
+    try {
+      if (end_as_member()) return;
+    } catch (const Error& error) {
+      // A process that was stopped may meet an error before it hears what has become of the group.
+      constexpr double kNewsSeconds = 1;
+      const bool may_be_out = error.status() == Status::timeout || error.status() == Status::peer;
+      if (!may_be_out || !peer_->wait(kNewsSeconds, [](Peer& peer) { return peer.ballots().is_out(); })) throw;
+    }
+    calls_.restore();
+    begin_anew();
+  });
+  if (const std::optional<Error> error = calls_.common_error()) throw Error(*error);
+}
+
+// ---- The end of a step ---------------------------------------------------------------------------------------------
+
+/// False if this process has been left out.
+bool Steps::end_as_member() {
+  peer_->look([this](Peer& peer) { peer.reach({step_.number, group::Position::kAtEnd}); });
+  Setbacks setbacks(config_.timeout_seconds);
+  Standing now = standing();
+  for (; now.step == step_.number; now = standing()) {
+    if (now.is_out) return false;
+    if (now.is_changing) {
+      await_view(now);
+      continue;
+    }
+    try {
+      make_sums(now);
+    } catch (const Error& error) {
+      if (!setbacks.may_pass(error)) throw;
+      Log(now.rank, config_.log).debug("view ", now.view.number, " makes no sums: ", error.what());
+      peer_->with([&](Peer& peer) {
+        if (peer.ballots().view().number == now.view.number) peer.ballots().give_up_view();
+      });
+      continue;
+    }
+    await_sums(now);
+  }
+  feeds_.end_step(*peer_, now, results_.bytes, *comm_);
+  // Not those of the newest view, which some members may know already and others not.
+  step_.rank = comm_->rank();
+  step_.size = comm_->size();
+  return true;
+}
+
+void Steps::make_sums(const Standing& now) {
+  if (entered_ != now.view.number) {
+    enter(now);
+    calls_.repeat();
+  }
+  calls_.expect_results(*comm_);
+  results_ = feeds_.any() ? calls_.results() : StepCalls::Results();
+}
+
+void Steps::enter(const Standing& now) {
+  const Clock::time_point start = Clock::now();
+  Config config = config_;
+  if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
+  std::unique_ptr<Communicator> next = Communicator::create(*peer_->bootstrap(now.view.number), config);
+  calls_.move_tensors(*comm_, *next);
+  const int size = comm_->size();
+  static_cast<void>(comm_->failure());  // so that its end waits for nobody
+  comm_ = std::move(next);
+  entered_ = now.view.number;
+  const Log log(now.rank, config_.log);
+  log.info("view ", entered_, " has ", comm_->size(), " members from step ", now.step, " on; entered in ",
+           fixed(seconds_since(start), 3), " s");
+  if (now.rank != 0) return;
+  if (comm_->size() < size) log.warn("step ", now.step, " goes on with ", comm_->size(), " of ", size, " members");
+  peer_->publish(log);
+}
+
+/// Says that this member has all sums, and waits until all have, or the view ends.
+void Steps::await_sums(const Standing& now) {
+  const auto is_over = [&](Peer& peer) {
+    const group::Ballots& ballots = peer.ballots();
+    return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_ending() ||
+           ballots.is_out();
+  };
+  peer_->with([&](Peer& peer) {
+    if (!is_over(peer)) peer.ballots().say_summed(feeds_.ready(peer, now.step, !has_mixed_ && !results_.is_inflated));
+  });
+  peer_->wait(config_.timeout_seconds, is_over);
+  peer_->look([&](Peer& peer) {
+    if (is_over(peer)) return;
+    fail(Status::timeout, peer.name_of(*peer.ballots().unsummed().begin()), " lives, but has not ended step ", now.step,
+         " within ", config_.timeout_seconds, " s");
+  });
+}
+
+/// Waits for the vote, and before that for newcomers, as long as their programs say that they wait, too.
+void Steps::await_view(const Standing& now) {
+  constexpr double kTurnSeconds = 1;
+  const auto is_over = [&](Peer& peer) {
+    const group::Ballots& ballots = peer.ballots();
+    return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_out();
+  };
+  const double turn = std::min(kTurnSeconds, config_.timeout_seconds);
+  for (double voting = 0; !peer_->wait(turn, is_over);) {
+    const bool votes = peer_->with([&](Peer& peer) {
+      peer.turn_away_silent(Seconds(config_.timeout_seconds / 2));
+      return peer.ballots().wants_change();
+    });
+    voting = votes ? voting + turn : 0;
+    if (voting >= config_.timeout_seconds) {
+      const std::size_t left =
+          peer_->look([&](Peer& peer) { return (group::Names(now.view.members) - peer.ballots().lost()).size(); });
+      fail(Status::peer, left, " of ", now.view.members.size(), " ranks are left after ", config_.timeout_seconds,
+           " s; it takes more than half of them to go on, or half if the others are known to be dead");
+    }
+    if (votes) peer_->search();  // the group may go on with processes that this one does not know
+  }
+}
+
+}  // namespace gossamer

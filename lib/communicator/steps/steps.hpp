@@ -1,0 +1,102 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "lib/communicator/steps/feeds.hpp"
+
+namespace gossamer {
+
+/// The steps of a program under on_failure=shrink. A Communicator serves one view of the group: when the members
+/// change, the end of the step makes a new one, moves the tensors there, and repeats the step's calls. For one thread
+/// at a time. Functions throw Error.
+class Steps {
+ public:
+  /// A goss_step.
+  struct Step {
+    std::uint64_t number;
+    std::uint64_t batch;
+    int rank;
+    int size;
+  };
+
+  /// Begins to listen for other processes. `comm`: must outlive this object, which puts communicators there. `job`: the
+  /// key of that name.
+  Steps(std::unique_ptr<Communicator>& comm, const Config& config, const std::string& job);
+  /// Throws `argument` for a configuration with which members cannot change.
+  static void expect_changeable(const Config& config);
+
+  // ---- One of these two comes first --------------------------------------------------------------------------------
+
+  /// Founds a group of the ranks for which `founders` has made the communicator, with an alarm. Collective.
+  void found(Bootstrap& founders);
+  /// Looks for a group that is there: once, or until the timeout, which is an error. If it finds one, this process is a
+  /// newcomer, with a communicator of its own until its first step ends.
+  bool finds_group(bool insists);
+
+  // ---- The program's calls -----------------------------------------------------------------------------------------
+
+  void keep(const std::string& name, MutableBytes memory);
+  Step begin();
+  void end();
+  [[nodiscard]] bool in_step() const noexcept { return in_step_; }
+  /// Within a step; see StepCalls.
+  void post(StepCalls::Wanted wanted, Communicator::Form form);
+  void collect(TensorSlot& slot, ProgramStream* stream) { calls_.collect(slot, stream); }
+  /// Of a tensor that is being destroyed.
+  void forget(const TensorSlot& slot);
+  /// Throw `unsupported` within a step, and `argument` from the first one on. `what`: the function.
+  void expect_no_step(std::string_view what) const;
+  void expect_not_begun(std::string_view what) const;
+
+  /// Of this process and of the group; −1 while the process is no member.
+  [[nodiscard]] int rank() const noexcept { return step_.rank; }
+  [[nodiscard]] int size() const noexcept { return step_.size; }
+
+ private:
+  /// Where a process is that is no member.
+  struct Joining {
+    group::Knock knock{};
+    group::FeedId feed{};  // whose state it has
+    bool is_awaited = false;
+  };
+
+  // steps.cpp: members
+  template <typename Work>
+  auto or_leave(Work&& work);
+  [[nodiscard]] Standing standing();
+  void describe_program();
+  bool end_as_member();
+  void make_sums(const Standing& now);
+  void enter(const Standing& now);
+  void await_sums(const Standing& now);
+  void await_view(const Standing& now);
+
+  // joining.cpp: newcomers
+  bool join();
+  bool take_state(group::Peer& peer, std::vector<group::Share>& shares);
+  void end_as_follower();
+  void arrive(std::span<const group::Share> shares);
+  void await_members(FunctionRef<bool(group::Peer&)> is_over);
+  void begin_anew();
+
+  std::unique_ptr<Communicator>& comm_;
+  Config config_;
+  group::PeerThread::Options options_;
+  std::optional<group::PeerThread> peer_;  // none after failure_
+  std::optional<Error> failure_;
+  KeptMemory kept_;
+  StepCalls calls_;
+  Feeds feeds_;
+
+  Step step_{0, 0, 0, 1};
+  bool has_begun_ = false;
+  bool in_step_ = false;
+  bool is_described_ = false;  // the program, to peer_
+  bool has_mixed_ = false;
+  std::uint64_t entered_ = 0;  // the number of the view that comm_ serves
+  std::optional<Joining> joining_;
+  StepCalls::Results results_;  // of this step, while newcomers follow
+};
+
+}  // namespace gossamer

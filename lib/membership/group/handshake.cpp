@@ -1,0 +1,190 @@
+#include "lib/membership/group/handshake.hpp"
+
+#include <cerrno>
+
+#include "base/token.hpp"
+
+namespace gossamer::group {
+namespace {
+
+constexpr std::uint64_t kVersion = 1;  // of all that processes of a group say to each other
+constexpr std::size_t kLongestFrame = 1024;
+constexpr auto kLongestHandshake = std::chrono::seconds(10);
+
+enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, wrong_secret = 104 };
+
+using ContactBlob = std::array<std::byte, Contact::kBlobBytes>;
+
+struct Challenge {
+  std::uint64_t job;  // first in all versions
+  std::uint64_t version;
+  Name name;
+  std::uint64_t nonce;
+};
+struct Hello {
+  Name name;
+  std::uint64_t nonce;
+  ContactBlob contact;
+};
+struct Welcome {
+  ContactBlob contact;
+};
+template <typename Content>
+struct Proven {
+  Content content;
+  Secret::Proof proof;
+};
+
+ContactBlob blob_of(const Contact& contact) {
+  return ByteReader(contact.blob()).get<ContactBlob>();
+}
+
+/// Throws `corrupt` for any other frame.
+template <typename Content>
+Content content_of(const Frame& frame, Kind kind) {
+  if (frame.kind != kind) fail(Status::corrupt, "a message of kind ", frame.kind);
+  return ByteReader(frame.payload).get<Content>();
+}
+
+}  // namespace
+
+void reset_connection(FrameStream& stream) noexcept {
+  const linger at_once{1, 0};
+  setsockopt(stream.fd(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+  stream.disconnect();
+}
+
+// ---- The side that listens -----------------------------------------------------------------------------------------
+
+std::vector<Met> Door::step() {
+  constexpr std::size_t kMostCallers = kMostMembers + 64;  // of more, those go that have said nothing for longest
+  for (std::size_t accepted = 0; accepted < kMostCallers; ++accepted) {
+    Fd socket = accept_on(listener_);
+    if (!socket.valid()) break;
+    if (callers_.size() == kMostCallers) callers_.pop_front();
+    callers_.push_back({FrameStream(std::move(socket), kLongestFrame), random_token(), Clock::now()});
+    Caller& caller = callers_.back();
+    caller.stream.send(challenge, bytes_in(Challenge{self_.job, kVersion, self_.name, caller.nonce}));
+  }
+  std::vector<Met> met;
+  callers_.remove_if([&](Caller& caller) { return is_settled(caller, met); });
+  return met;
+}
+
+bool Door::is_settled(Caller& caller, std::vector<Met>& met) {
+  try {
+    const std::optional<Frame> frame = caller.stream.next();
+    if (!frame) return caller.stream.ended() || Clock::now() - caller.since > kLongestHandshake;
+    const auto [said, proof] = content_of<Proven<Hello>>(*frame, hello);
+    const Challenge asked{self_.job, kVersion, self_.name, caller.nonce};
+    if (!self_.secret.confirms(proof, "caller", {bytes_in(asked), bytes_in(said)})) {
+      caller.stream.send(wrong_secret, {});
+      return true;
+    }
+    const Contact contact = Contact::from_blob(said.contact);
+    Proven<Welcome> reply{{blob_of(self_.contact)}, {}};
+    reply.proof = self_.secret.prove("door", {bytes_in(asked), bytes_in(said), bytes_in(reply.content)});
+    caller.stream.send(welcome, bytes_in(reply));
+    if (said.name != 0 && said.name != self_.name) met.push_back({said.name, contact, std::move(caller.stream)});
+  } catch (const Error&) {
+    // What no process of a group sends.
+  }
+  return true;
+}
+
+void Door::add_to(std::vector<pollfd>& ready) const {
+  ready.push_back({listener_.get(), POLLIN, 0});
+  for (const Caller& caller : callers_) ready.push_back({caller.stream.fd(), POLLIN, 0});
+}
+
+// ---- The side that calls -------------------------------------------------------------------------------------------
+
+Dial::~Dial() {
+  for (Attempt& attempt : attempts_) reset_connection(attempt.stream);
+}
+
+std::optional<Met> Dial::step() {
+  std::optional<Met> met;
+  attempts_.remove_if([&](Attempt& attempt) {
+    const Progress progress = met ? Progress::none : advance(attempt, met);
+    if (progress == Progress::over) {
+      reset_connection(attempt.stream);
+      ++failures_;
+    }
+    return progress != Progress::none;
+  });
+  if (met) return met;
+  // The system would wait a second before it sends a lost first packet again, and then longer.
+  constexpr auto kApart = std::chrono::milliseconds(200);
+  const Clock::time_point now = Clock::now();
+  while (!addresses_.empty() && ((attempts_.empty() && !has_failed()) || now - last_begun_ > kApart)) begin_next(now);
+  return std::nullopt;
+}
+
+void Dial::begin_next(Clock::time_point now) {
+  const std::size_t address = begun_++ % addresses_.size();
+  last_begun_ = now;
+  if (std::ranges::any_of(attempts_, [&](const Attempt& each) { return each.connected && each.address == address; })) {
+    return;
+  }
+  if (Fd socket = start_connect(addresses_[address]); socket.valid()) {
+    attempts_.push_back({FrameStream(std::move(socket), kLongestFrame), address, now});
+  } else {
+    ++failures_;
+  }
+}
+
+Dial::Progress Dial::advance(Attempt& attempt, std::optional<Met>& met) {
+  constexpr auto kLongestConnect = std::chrono::seconds(2);
+  if (Clock::now() - attempt.since > (attempt.connected ? kLongestHandshake : kLongestConnect)) return Progress::over;
+  const int result = attempt.connected ? 0 : connect_result(attempt.stream.socket());
+  if (result != 0) return result == EINPROGRESS ? Progress::none : Progress::over;
+  attempt.connected = true;
+  try {
+    const std::optional<Frame> frame = attempt.stream.next();
+    if (!frame) return attempt.stream.ended() ? Progress::over : Progress::none;
+    if (attempt.said.empty()) return answer(attempt, *frame);
+    if (frame->kind != wrong_secret) {
+      const auto [said, proof] = content_of<Proven<Welcome>>(*frame, welcome);
+      if (self_.secret.confirms(proof, "door", {attempt.said, bytes_in(said)})) {
+        met = Met{wanted_, Contact::from_blob(said.contact), std::move(attempt.stream)};
+        return Progress::welcomed;
+      }
+    }
+    refusal_ = sentence("the process of this job at ", addresses_[attempt.address].text(),
+                        self_.secret.is_set() ? " has another secret, or none" : " has a secret, and this one none",
+                        ": give all the same secret_file= or GOSSAMER_SECRET");
+  } catch (const Error&) {
+    // Another program listens there.
+  }
+  return Progress::over;
+}
+
+Dial::Progress Dial::answer(Attempt& attempt, const Frame& frame) {
+  const auto asked = content_of<Challenge>(frame, challenge);
+  if (asked.job != self_.job) return Progress::over;
+  if (asked.version != kVersion) {
+    refusal_ = sentence("the process of this job at ", addresses_[attempt.address].text(), " runs another Gossamer");
+    return Progress::over;
+  }
+  if (wanted_ == 0 && asked.name != 0 && asked.name != self_.name)
+    seen_.emplace(asked.name, addresses_[attempt.address]);
+  // A second hello would take the place of the first at the door.
+  const bool is_second = std::ranges::any_of(attempts_, [](const Attempt& each) { return !each.said.empty(); });
+  if (wanted_ == 0 || asked.name != wanted_ || is_second) return Progress::over;
+  Proven<Hello> said{{self_.name, random_token(), blob_of(self_.contact)}, {}};
+  said.proof = self_.secret.prove("caller", {bytes_in(asked), bytes_in(said.content)});
+  attempt.stream.send(hello, bytes_in(said));
+  for (const Bytes part : {bytes_in(asked), bytes_in(said.content)}) {
+    attempt.said.insert(attempt.said.end(), part.begin(), part.end());
+  }
+  return Progress::none;
+}
+
+void Dial::add_to(std::vector<pollfd>& ready) const {
+  for (const Attempt& attempt : attempts_) {
+    ready.push_back({attempt.stream.fd(), static_cast<short>(attempt.connected ? POLLIN : POLLOUT), 0});
+  }
+}
+
+}  // namespace gossamer::group

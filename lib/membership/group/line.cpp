@@ -1,0 +1,232 @@
+#include "lib/membership/group/line.hpp"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#include <cerrno>
+#include <string_view>
+
+#include "lib/membership/net/device.hpp"
+#include "lib/membership/net/round_trip.hpp"
+
+namespace gossamer::group {
+namespace {
+
+/// A long frame travels as pieces, and an end that has its kind.
+enum Kind : std::uint32_t { sign_of_life = 1, piece = 2, end_of_pieces = 3 };
+
+struct Life {
+  bool hears = false;
+  bool is_member = false;
+};
+
+auto fields(Life& life) {
+  return std::tie(life.hears, life.is_member);
+}
+
+constexpr std::size_t kPieceBytes = 16 * 1024;
+constexpr std::size_t kPiecesAtOnce = 256;  // before other lines have their turn
+
+void tune(const FrameStream& stream) noexcept {
+  const int unsent = 2 * kPieceBytes;  // short frames wait behind no more
+  setsockopt(stream.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
+  constexpr std::string_view kCongestion = "bbr";  // which loss does not slow down; where it is refused, the system's
+  setsockopt(stream.fd(), IPPROTO_TCP, TCP_CONGESTION, kCongestion.data(), kCongestion.size());
+}
+
+}  // namespace
+
+// ---- Connections ---------------------------------------------------------------------------------------------------
+
+void Line::introduce(const Contact& contact) {
+  if (contact_) return;
+  contact_ = contact;
+  std::ranges::copy(contact.candidates(contact.host == self_.contact.host), std::back_inserter(addresses_));
+}
+
+void Line::prefer(const SocketAddress& address) {
+  if (address.length == 0) return;
+  std::erase_if(addresses_, [&](const SocketAddress& each) { return each.text() == address.text(); });
+  addresses_.insert(addresses_.begin(), address);
+}
+
+void Line::take_incoming(Met met) {
+  if (has_died_) return;
+  introduce(met.contact);
+  prefer(Contact{0, met.contact.port, {}, {peer_address(met.stream.socket())}}.candidates(false).front());
+  if (dial_ && dial_->has_failed()) dial_.reset();  // the way may be open again
+  has_gap_ |= in_.has_value();
+  in_ = std::move(met.stream);
+  in_->accept_up_to(kLongestFrame);
+  has_spoken_ = false;
+  long_in_.clear();
+  heard_ = Clock::now();
+}
+
+void Line::take_outgoing(Met met) {
+  dial_.reset();
+  introduce(met.contact);
+  prefer(peer_address(met.stream.socket()));
+  out_ = std::make_unique<Outgoing>(std::move(met.stream));
+  tune(out_->stream);
+  round_trip_ = round_trip_of(out_->stream.fd());
+  beat();
+  for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
+}
+
+void Line::give_up() noexcept {
+  dial_.reset();
+  long_out_.clear();
+  waiting_.clear();
+  if (!out_) return;
+  out_->guard.reset();
+  reset_connection(out_->stream);
+  out_.reset();
+  has_gap_ = true;
+}
+
+void Line::dial() {
+  if (has_died_ || addresses_.empty()) return;
+  if (!dial_) dial_.emplace(self_, other_, addresses_);
+  if (std::optional<Met> met = dial_->step()) take_outgoing(std::move(*met));
+}
+
+std::string Line::device() const {
+  return out_ ? local_device(out_->stream.fd()) : "";
+}
+
+// ---- Sending -------------------------------------------------------------------------------------------------------
+
+void Line::send(std::uint32_t kind, Bytes payload) {
+  if (out_) return out_->stream.send(kind, payload);
+  if (!reach_) waiting_.push_back({kind, {payload.begin(), payload.end()}});
+}
+
+void Line::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
+  if (out_ || !reach_) long_out_.push_back({kind, std::move(payload)});
+}
+
+void Line::beat() {
+  if (out_ && !out_->stream.wants_write()) send(sign_of_life, pack(Life{hears_, self_.is_member}));
+}
+
+void Line::write() {
+  if (!out_) return dial();
+  out_->stream.flush();
+  write_long();
+  // The other side sends nothing here: whatever can be read is the connection's end.
+  char byte = 0;
+  if (recv(out_->stream.fd(), &byte, 1, MSG_DONTWAIT) >= 0 || (errno != EAGAIN && errno != EINTR)) give_up();
+}
+
+void Line::write_long() {
+  for (std::size_t i = 0; i < kPiecesAtOnce && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
+    LongFrame& frame = long_out_.front();
+    const std::size_t bytes = std::min(kPieceBytes, frame.payload->size() - frame.sent);
+    send(piece, Bytes(*frame.payload).subspan(frame.sent, bytes));
+    frame.sent += bytes;
+    if (frame.sent < frame.payload->size()) continue;
+    send(end_of_pieces, bytes_in(frame.kind));
+    long_out_.pop_front();
+  }
+}
+
+bool Line::is_flushed() const noexcept {
+  if (reach_ && reach_ != Reach::found) return true;
+  return out_ && !out_->stream.wants_write();
+}
+
+// ---- Receiving -----------------------------------------------------------------------------------------------------
+
+std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point now) {
+  if (!in_) return std::nullopt;
+  std::size_t count = 0;
+  bool is_over = false;
+  try {
+    // poll() reports what is left in the system's buffer, but not in the stream's.
+    while (count < kPiecesAtOnce || in_->has_frame()) {
+      std::optional<Frame> frame = in_->next();
+      if (!frame) break;
+      take(std::move(*frame), frames);
+      ++count;
+    }
+    is_over = in_->ended();
+    has_spoken_ |= count > 0;
+    has_died_ = is_over && in_->end_reason() == 0 && has_spoken_;
+  } catch (const Error&) {
+    is_over = true;  // bytes that no process of a group sends
+  }
+  if (is_over) {
+    in_.reset();
+    has_gap_ = true;
+  }
+  return count == 0 ? std::nullopt : std::optional(Seconds(now - std::exchange(heard_, now)));
+}
+
+void Line::take(Frame frame, std::vector<Frame>& frames) {
+  if (frame.kind == sign_of_life) {
+    const auto life = unpack<Life>(frame.payload);
+    is_heard_ = life.hears;
+    says_member_ = life.is_member;
+  } else if (frame.kind == piece) {
+    if (!self_.is_member) long_in_.insert(long_in_.end(), frame.payload.begin(), frame.payload.end());
+    long_bytes_ += frame.payload.size();
+  } else if (frame.kind == end_of_pieces) {
+    const auto kind = ByteReader(frame.payload).get<std::uint32_t>();
+    Blob whole = std::exchange(long_in_, {});
+    if (!self_.is_member) frames.push_back({kind, std::move(whole)});
+  } else {
+    frames.push_back(std::move(frame));
+  }
+}
+
+// ---- Whether the other process is there ----------------------------------------------------------------------------
+
+void Line::excuse(Clock::duration absence) noexcept {
+  heard_ = std::min(heard_ + absence, Clock::now());
+  begun_ += absence;
+}
+
+/// Whether the system has sent the same packet in vain several times. It would wait twice as long each time, also after
+/// the way is open again.
+bool Line::is_stalled() const noexcept {
+  tcp_info info{};
+  socklen_t length = sizeof info;
+  return out_ && getsockopt(out_->stream.fd(), IPPROTO_TCP, TCP_INFO, &info, &length) == 0 &&
+         info.tcpi_retransmits >= 2;
+}
+
+std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
+  constexpr Seconds kFirstConnections{3};
+  if (reach_ == Reach::dead) return {};
+  if (has_died_) {
+    give_up();
+    reach_ = Reach::dead;
+    return {Reach::dead};
+  }
+  if (const bool hears = in_ && silence(now) <= patience; std::exchange(hears_, hears) != hears) beat();
+  if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
+  const bool is_up = out_ && hears_ && is_heard_;
+  const bool is_down = !is_up && (reach_ || now - begun_ > kFirstConnections || (dial_ && dial_->has_failed()));
+  std::vector<Reach> changes;
+  if ((std::exchange(has_gap_, false) || is_down) && reach_ != Reach::lost) {
+    changes.push_back(*(reach_ = Reach::lost));
+  }
+  if (is_up && reach_ != Reach::found) changes.push_back(*(reach_ = Reach::found));
+  return changes;
+}
+
+void Line::add_to(std::vector<pollfd>& ready) const {
+  if (dial_) dial_->add_to(ready);
+  if (in_) ready.push_back({in_->fd(), POLLIN, 0});
+  if (!out_) return;
+  const bool has_more = out_->stream.wants_write() || !long_out_.empty();
+  ready.push_back({out_->stream.fd(), static_cast<short>(has_more ? POLLIN | POLLOUT : POLLIN), 0});
+}
+
+bool Line::is_due(const std::vector<int>& ready) const noexcept {
+  return !out_ || std::ranges::binary_search(ready, out_->stream.fd()) ||
+         (in_ && std::ranges::binary_search(ready, in_->fd()));
+}
+
+}  // namespace gossamer::group

@@ -1,0 +1,121 @@
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "lib/membership/group/ballots.hpp"
+#include "lib/membership/group/handshake.hpp"
+#include "lib/membership/group/packing.hpp"
+
+namespace gossamer::group {
+
+/// What this process has to do with another one: two TCP connections, on each of which only the side that has dialled
+/// sends. When a process ends, its kernel resets connections on which bytes are unread, as a firewall might, and closes
+/// the others in order. So the end of the incoming connection proves a death. No function blocks.
+class Line {
+ public:
+  /// Kinds of frames from this one on are the caller's.
+  static constexpr std::uint32_t kFirstKind = 16;
+  static constexpr std::size_t kLongestFrame = std::size_t{4} << 20;
+
+  /// `self` must outlive the line.
+  Line(const Identity& self, Name other) : self_(self), other_(other) {}
+  /// Unless the line has been given up, the other side takes this process for dead.
+  ~Line() = default;
+  Line(Line&&) = delete;
+
+  /// Says where the other process listens, if that is not known yet.
+  void introduce(const Contact& contact);
+  void take_incoming(Met met);
+  /// The other process listens at this address.
+  void prefer(const SocketAddress& address);
+  /// Ends the outgoing connection in a way that proves nothing.
+  void give_up() noexcept;
+
+  /// Frames wait while the first connection is being made, and are dropped while a lost line has none.
+  void send(std::uint32_t kind, Bytes payload);
+  /// A frame of any length, which other frames overtake. Members take none.
+  void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
+  /// Says that this process lives, whether it hears the other, and whether it is a member.
+  void beat();
+
+  /// Dials, and sends what waits.
+  void write();
+  /// Appends the frames that have come. Returns how long the other had been silent, if anything has come.
+  std::optional<Seconds> read(std::vector<Frame>& frames, Clock::time_point now);
+  /// What has changed since the last call, in order.
+  std::vector<Reach> judge(Seconds patience, Clock::time_point now);
+  /// Does not count so much time, in which this process has not listened, as silence.
+  void excuse(Clock::duration absence) noexcept;
+  /// Appends the descriptors that read() and write() wait for.
+  void add_to(std::vector<pollfd>& ready) const;
+
+  /// Nothing while the first connections are being made.
+  [[nodiscard]] std::optional<Reach> reach() const noexcept { return reach_; }
+  [[nodiscard]] Seconds silence(Clock::time_point now) const noexcept { return now - heard_; }
+  [[nodiscard]] const std::optional<Contact>& contact() const noexcept { return contact_; }
+  /// Whether any of the descriptors is this line's, or the line is being dialled.
+  [[nodiscard]] bool is_due(const std::vector<int>& ready) const noexcept;
+  /// Whether the line works, and the other process says that it is a member.
+  [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::found && says_member_; }
+  /// See Dial::refusal().
+  [[nodiscard]] std::string refusal() const { return dial_ ? dial_->refusal() : ""; }
+  /// Whether the system has all that was to be sent, or the line is lost.
+  [[nodiscard]] bool is_flushed() const noexcept;
+  /// Bytes of long frames that have come so far.
+  [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
+  [[nodiscard]] Seconds round_trip() const noexcept { return round_trip_; }
+  /// See local_device().
+  [[nodiscard]] std::string device() const;
+
+  /// Whether the other process is or was a member.
+  bool of_member = false;
+
+ private:
+  struct Outgoing {
+    explicit Outgoing(FrameStream connection) : stream(std::move(connection)), guard(std::in_place, stream.fd()) {}
+
+    FrameStream stream;
+    std::optional<ClosedInChildren> guard;
+  };
+  struct LongFrame {
+    std::uint32_t kind;
+    std::shared_ptr<const Blob> payload;
+    std::size_t sent = 0;
+  };
+
+  void take_outgoing(Met met);
+  void dial();
+  void write_long();
+  void take(Frame frame, std::vector<Frame>& frames);
+  [[nodiscard]] bool is_stalled() const noexcept;
+
+  const Identity& self_;
+  Name other_;
+  std::optional<Contact> contact_;
+  std::vector<SocketAddress> addresses_;  // that which has worked first
+  std::optional<Dial> dial_;
+  std::unique_ptr<Outgoing> out_;
+  std::optional<FrameStream> in_;
+  // On in_, after the handshake. A reset before may look like an end in order: sending the welcome takes the error.
+  bool has_spoken_ = false;
+  std::vector<Frame> waiting_;  // for out_
+  std::deque<LongFrame> long_out_;
+  Blob long_in_;
+  std::uint64_t long_bytes_ = 0;
+  Seconds round_trip_{0};
+
+  std::optional<Reach> reach_;
+  Clock::time_point begun_ = Clock::now();
+  Clock::time_point heard_ = begun_;
+  bool hears_ = false;     // this process the other
+  bool is_heard_ = false;  // as the other says
+  bool says_member_ = false;
+  bool has_gap_ = false;  // a connection has ended since judge(), perhaps with frames under way
+  bool has_died_ = false;
+};
+
+}  // namespace gossamer::group

@@ -1,0 +1,249 @@
+#include "lib/membership/group/peer.hpp"
+
+#include "base/philox.hpp"
+
+namespace gossamer::group {
+namespace {
+
+constexpr std::uint32_t kEnvelope = Line::kFirstKind;
+
+double in_seconds(Clock::time_point time) noexcept {
+  return Seconds(time.time_since_epoch()).count();
+}
+
+/// The first lines in which two descriptions of a program differ.
+std::string difference(std::string_view theirs, std::string_view mine) {
+  const auto same = static_cast<std::size_t>(std::ranges::mismatch(theirs, mine).in1 - theirs.begin());
+  const std::size_t start = same == 0 ? 0 : theirs.rfind('\n', same - 1) + 1;
+  const auto line_of = [start](std::string_view text) {
+    text.remove_prefix(start);
+    return text.empty() ? "nothing more" : printable(text.substr(0, text.find('\n')));
+  };
+  return sentence("the members have ", line_of(theirs), "; this process has ", line_of(mine));
+}
+
+}  // namespace
+
+void Peer::serve(const std::vector<pollfd>& polled) {
+  for (const Lines::Event& event : lines_.serve(polled)) {
+    if (const Reach* const reach = std::get_if<Reach>(&event.what)) {
+      notice(event.from, *reach);
+    } else if (const auto& frame = std::get<Frame>(event.what); frame.kind == kEnvelope) {
+      receive(event.from, frame.payload);
+    }
+  }
+  settle();
+}
+
+void Peer::receive(Name from, Bytes bytes) {
+  try {
+    auto [group, content] = unpack<Envelope>(bytes);
+    if (group_ == 0 && (std::holds_alternative<Roster>(content) || std::holds_alternative<Refusal>(content))) {
+      group_ = group;
+    }
+    if (group != group_ && (group != 0 || !std::holds_alternative<Knock>(content))) return;
+    std::visit([&](auto& each) { on(from, std::move(each)); }, content);
+  } catch (const Error&) {
+    lines_.to(from).give_up();  // bytes that no process of a group sends
+  }
+}
+
+void Peer::send(Name to, const Envelope& envelope) {
+  lines_.to(to).send(kEnvelope, pack(envelope));
+}
+
+void Peer::notice(Name other, Reach reach) {
+  if (reach != Reach::found) visitors_.erase(other);
+  if (!said_farewell_.contains(other)) ballots_.notice(other, reach);
+}
+
+void Peer::settle() {
+  miss_those_who_left();
+  Names others;
+  for (const auto& [other, line] : lines_.all()) others.insert(other);
+  const double now = in_seconds(Clock::now());
+  do proposal_due_ = ballots_.tick(now, lines_.patience().count(), others);
+  while (proposal_due_ && *proposal_due_ <= now);
+  follow_view();
+  for (Ballots::Letter& letter : ballots_.take_letters()) send(letter.to, {group_, std::move(letter.message)});
+  if (alarm_ && (ballots_.is_ending() || ballots_.is_out())) alarm_->raise(why_ending());
+}
+
+Clock::time_point Peer::due() const noexcept {
+  if (!proposal_due_) return lines_.next_beat();
+  return std::min(lines_.next_beat(), Clock::time_point(std::chrono::ceil<Clock::duration>(Seconds(*proposal_due_))));
+}
+
+void Peer::describe_program(std::string program) {
+  program_hash_ = fnv1a(program.data(), program.size());
+  program_ = std::move(program);
+}
+
+// ---- Views ---------------------------------------------------------------------------------------------------------
+
+void Peer::found(std::uint64_t group, const Roster& founders, std::shared_ptr<Alarm> alarm) {
+  group_ = group;
+  alarm_ = std::move(alarm);
+  on(name(), founders);
+  View first{.number = 1, .members = {}};
+  for (const Address& founder : founders.members) first.members.push_back(founder.name);
+  ballots_.hold(0);
+  ballots_.receive(name(), Decided{first});
+}
+
+void Peer::follow_view() {
+  const View& view = ballots_.view();
+  if (view.number == followed_.number) return;
+  if (view.number > 1) {
+    if (alarm_) alarm_->raise("the members have changed");
+    alarm_ = std::make_shared<Alarm>();
+  }
+  lines_.set_members(Names(view.members));
+  gathered_.erase(gathered_.begin(), gathered_.lower_bound({view.number, 0}));
+  intake_ = {};
+  known_members_ = Names(view.members) - Names({name()});
+  for (const Name member : view.members) {
+    // Newcomers of the same view have yet to hear of each other.
+    if (followed_.number > 0 && followed_.rank_of(member) < 0) send(member, {group_, roster()});
+    visitors_.erase(member);
+  }
+  followed_ = view;
+}
+
+std::string Peer::name_of(Name member) const {
+  const auto line = lines_.all().find(member);
+  const bool is_known = line != lines_.all().end() && line->second.contact();
+  return sentence("rank ", ballots_.view().rank_of(member),
+                  is_known ? sentence(" (host ", printable(line->second.contact()->host), ")") : "");
+}
+
+std::string Peer::why_ending() const {
+  const Names lost = ballots_.lost() & Names(ballots_.view().members);
+  return lost.empty() ? "the members are changing" : name_of(*lost.begin()) + " is lost";
+}
+
+std::vector<Contact> Peer::contacts() {
+  std::vector<Contact> all;
+  for (const Address& member : roster().members) all.push_back(Contact::from_blob(member.contact));
+  return all;
+}
+
+Roster Peer::roster() {
+  Roster all;
+  for (const Name member : ballots_.view().members) {
+    const std::optional<Contact> contact = member == name() ? lines_.self().contact : lines_.to(member).contact();
+    if (contact) all.members.push_back({member, contact->blob()});
+  }
+  return all;
+}
+
+void Peer::on(Name /*from*/, const Roster& roster) {
+  known_members_.clear();
+  for (const Address& member : roster.members) known_members_.insert(member.name);
+  introduce(roster);
+}
+
+void Peer::introduce(const Roster& others) {
+  for (const Address& other : others.members) {
+    if (other.name != name()) lines_.to(other.name).introduce(Contact::from_blob(other.contact));
+  }
+}
+
+Roster Peer::acquaintances() const {
+  Roster all;
+  for (const auto& [other, line] : lines_.all()) {
+    if (line.contact() && line.reach() != Reach::dead) all.members.push_back({other, line.contact()->blob()});
+  }
+  return all;
+}
+
+void Peer::contribute(const Gathered& mine) {
+  const Blob bytes = pack(Envelope{group_, mine});
+  for (const Name member : ballots_.view().members) {
+    if (member != name()) lines_.to(member).send(kEnvelope, bytes);
+  }
+  on(name(), mine);
+}
+
+void Peer::on(Name from, const Gathered& part) {
+  if (!ballots_.is_behind(from, part.view)) gathered(part.view, part.exchange).insert_or_assign(from, part.bytes);
+}
+
+// ---- Farewells -----------------------------------------------------------------------------------------------------
+
+void Peer::reach(const Position& position) {
+  position_ = position;
+  if (!left_.empty()) settle();
+}
+
+void Peer::leave() {
+  // A step that has not ended will not end with this member.
+  const Position made{ballots_.step(), position_.step == ballots_.step() ? position_.calls : 0};
+  const Farewell farewell{ballots_.view().number, {made.step, std::min(made.calls, Position::kAtEnd - 1)}};
+  for (const auto& [other, line] : lines_.all()) send(other, {group_, farewell});
+}
+
+void Peer::on(Name from, const Farewell& farewell) {
+  said_farewell_.insert(from);
+  left_.insert_or_assign(from, farewell.position);
+  ballots_.learn_finished(farewell.view, farewell.position.step);
+}
+
+/// At the end of a training all leave at the same position, one after the other: that must end nobody's last call.
+void Peer::miss_those_who_left() {
+  std::erase_if(left_, [this](const auto& each) {
+    const auto& [other, position] = each;
+    const bool is_missed = position < position_ || ballots_.view().rank_of(other) < 0 || ballots_.wants_change();
+    if (is_missed) ballots_.notice(other, Reach::dead);
+    return is_missed;
+  });
+}
+
+bool Peer::has_group_ended() const noexcept {
+  return !known_members_.empty() && (known_members_ - said_farewell_).empty();
+}
+
+// ---- The door ------------------------------------------------------------------------------------------------------
+
+void Peer::knock(Knock knock) {
+  knock.program = program_hash_;
+  ballots_.hold(knock.holds ? knock.step : std::nullopt);
+  for (const auto& [other, line] : lines_.all()) send(other, {group_, knock});
+}
+
+void Peer::on(Name from, const Knock& knock) {
+  const View& view = ballots_.view();
+  if (!is_member() || program_.empty() || view.rank_of(from) >= 0 || lines_.to(from).reach() != Reach::found) return;
+  if (knock.program != program_hash_) return send(from, {group_, Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
+  Visitor& visitor = visitors_[from];
+  if (visitor.view != view.number) send(from, {group_, roster()});
+  visitor = {knock, Clock::now(), view.number};
+  if (view.members.size() < kMostMembers) ballots_.knock(from, knock.holds ? knock.step : std::nullopt);
+}
+
+void Peer::on(Name /*from*/, const Refusal& refusal) {
+  refusal_ = difference(refusal.program, program_);
+}
+
+void Peer::turn_away_silent(Seconds longest) {
+  for (const Name newcomer : Names(ballots_.admitted())) {
+    const auto visitor = visitors_.find(newcomer);
+    if (visitor == visitors_.end() || Clock::now() - visitor->second.knocked > longest) ballots_.turn_away(newcomer);
+  }
+}
+
+void Peer::feed(Name newcomer, std::shared_ptr<const Blob> envelope) {
+  lines_.to(newcomer).send_long(kEnvelope, std::move(envelope));
+}
+
+void Peer::on(Name /*from*/, Share share) {
+  intake_.add(std::move(share));
+}
+
+std::uint64_t Peer::bytes_taken_in() const noexcept {
+  std::uint64_t bytes = 0;
+  for (const auto& [other, line] : lines_.all()) bytes += line.long_bytes();
+  return bytes;
+}
+
+}  // namespace gossamer::group

@@ -1,0 +1,126 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "lib/membership/alarm.hpp"
+#include "lib/membership/group/intake.hpp"
+#include "lib/membership/group/lines.hpp"
+
+namespace gossamer::group {
+
+/// This process in the group, under one name: as a newcomer, as a member, and until it is left out. Joins its Lines to
+/// its Ballots. For one thread at a time, see PeerThread. No function blocks.
+class Peer {
+ public:
+  /// See Lines.
+  Peer(Identity self, Fd listener, std::string_view interface, double patience_seconds)
+      : lines_(std::move(self), std::move(listener), interface, patience_seconds), ballots_(name()) {}
+
+  [[nodiscard]] Name name() const noexcept { return lines_.self().name; }
+  [[nodiscard]] Lines& lines() noexcept { return lines_; }
+  /// After a change, settle() is due.
+  [[nodiscard]] Ballots& ballots() noexcept { return ballots_; }
+  [[nodiscard]] bool is_member() const noexcept { return ballots_.view().number > 0 && !ballots_.is_out(); }
+
+  /// Does what is due after a sleep on lines().waits_for().
+  void serve(const std::vector<pollfd>& polled);
+  /// Sends what is to be sent, and proposes a view if that is due.
+  void settle();
+  /// When serve() is due at the latest.
+  [[nodiscard]] Clock::time_point due() const noexcept;
+
+  /// What all members must have alike, a line for each fact. A member hears no knocks before it has said so.
+  void describe_program(std::string program);
+  /// Says farewell to all.
+  void leave();
+
+  // ---- Members -----------------------------------------------------------------------------------------------------
+
+  /// Enters the first view. `group`: tells this group from others of the same job.
+  void found(std::uint64_t group, const Roster& founders, std::shared_ptr<Alarm> alarm);
+  /// Raised when the view ends.
+  [[nodiscard]] const std::shared_ptr<Alarm>& alarm() const noexcept { return alarm_; }
+  /// A member that has said farewell is missed only when this one has come further.
+  void reach(const Position& position);
+  /// The members' contacts in rank order, as far as they are known.
+  [[nodiscard]] std::vector<Contact> contacts();
+  /// "rank 3 (host node4)", of the present view.
+  [[nodiscard]] std::string name_of(Name member) const;
+  /// Sends this member's part of an exchange to all of the view.
+  void contribute(const Gathered& mine);
+  /// The parts that have come, by member.
+  [[nodiscard]] std::map<Name, Blob>& gathered(std::uint64_t view, std::uint64_t exchange) {
+    return gathered_[{view, exchange}];
+  }
+
+  struct Visitor {
+    Knock knock;
+    Clock::time_point knocked;
+    std::uint64_t view = 0;  ///< whose roster it has
+  };
+  /// The newcomers that have knocked.
+  [[nodiscard]] const std::map<Name, Visitor>& visitors() const noexcept { return visitors_; }
+  /// Waits no longer for newcomers that have not knocked for so long.
+  void turn_away_silent(Seconds longest);
+  /// `envelope`: with a Share, packed.
+  void feed(Name newcomer, std::shared_ptr<const Blob> envelope);
+  [[nodiscard]] std::uint64_t group() const noexcept { return group_; }
+
+  // ---- Newcomers ---------------------------------------------------------------------------------------------------
+
+  /// The processes that this one knows and that may live.
+  [[nodiscard]] Roster acquaintances() const;
+  void introduce(const Roster& others);
+  /// Asks all processes that this one knows. Sets `knock.program`.
+  void knock(Knock knock);
+  [[nodiscard]] Intake& intake() noexcept { return intake_; }
+  /// Bytes of shares that have come, also of unfinished ones.
+  [[nodiscard]] std::uint64_t bytes_taken_in() const noexcept;
+  /// How this program differs from the members'; empty unless one has said so.
+  [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
+  /// Whether all known_members() have said farewell.
+  [[nodiscard]] bool has_group_ended() const noexcept;
+  /// The other members, by the last roster or view.
+  [[nodiscard]] const Names& known_members() const noexcept { return known_members_; }
+
+ private:
+  void receive(Name from, Bytes bytes);
+  void on(Name from, const Message& message) { ballots_.receive(from, message); }
+  void on(Name from, const Knock& knock);
+  void on(Name from, const Refusal& refusal);
+  void on(Name from, const Roster& roster);
+  void on(Name from, const Gathered& part);
+  void on(Name from, const Farewell& farewell);
+  void on(Name from, Share share);
+  void notice(Name other, Reach reach);
+  void send(Name to, const Envelope& envelope);
+  void miss_those_who_left();
+  void follow_view();
+  [[nodiscard]] Roster roster();
+  [[nodiscard]] std::string why_ending() const;
+
+  Lines lines_;
+  Ballots ballots_;
+  std::uint64_t group_ = 0;
+  std::optional<double> proposal_due_;  // seconds of Clock
+  std::string program_;
+  std::uint64_t program_hash_ = 0;
+
+  View followed_;  // by alarm_ and the lines
+  std::shared_ptr<Alarm> alarm_;
+  Position position_;
+  std::map<Name, Position> left_;  // with a farewell, and not yet missed
+  Names said_farewell_;
+  std::map<std::pair<std::uint64_t, std::uint64_t>, std::map<Name, Blob>> gathered_;  // by view and exchange
+  std::map<Name, Visitor> visitors_;
+
+  Intake intake_;
+  std::string refusal_;
+  Names known_members_;
+};
+
+}  // namespace gossamer::group

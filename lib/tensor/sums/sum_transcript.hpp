@@ -1,0 +1,32 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "lib/collectives/reducer.hpp"
+
+namespace gossamer {
+
+/// What all ranks of a lossy all-reduce have decoded. From this a process that took no part makes the same result, for
+/// as many bytes as the codec has sent.
+struct SumTranscript {
+  RandomStream shared;
+  int ranks = 0;  ///< 0: no sum has written anything
+  float mean = 1;
+  std::vector<FinishedChunk> chunks;        ///< of a Codec
+  std::vector<std::vector<float>> vectors;  ///< the sums of a LinearCodec
+
+  /// Forgets what there is.
+  SumTranscript& begin(const StepContext& context, float mean_of_call) {
+    return *this = {context.shared, context.ranks, mean_of_call, {}, {}};
+  }
+  /// The same bytes on all ranks. Nothing unless replay() makes the bits of `result` of them: some codecs decode with
+  /// memory of earlier calls.
+  [[nodiscard]] std::optional<std::vector<std::byte>> encode(const std::string& codec, const Shape& shape,
+                                                             Bytes result);
+  /// Writes the result. Throws `corrupt`.
+  static void replay(Bytes encoded, const Shape& shape, MutableBytes result);
+};
+
+}  // namespace gossamer

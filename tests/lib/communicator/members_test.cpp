@@ -1,0 +1,190 @@
+// Steps under on_failure=shrink, with ranks that are threads and leave of their own will. tests/members/ kills
+// processes.
+#include <doctest/doctest.h>
+
+#include "base/token.hpp"
+#include "lib/api/guard.hpp"
+#include "lib/tensor/sums/sum_transcript.hpp"
+#include "tests/support/world.hpp"
+
+namespace gossamer::test {
+namespace {
+
+constexpr std::size_t kRows = 96;
+constexpr std::size_t kColumns = 67;
+constexpr std::size_t kCount = kRows * kColumns;
+
+std::string shrinking(const std::string& more) {
+  return sentence("on_failure=shrink patience=20 meet=127.0.0.1 job=", random_token(), " ", more);
+}
+
+std::vector<float> gradient_of(std::uint64_t batch, std::size_t count = kCount) {
+  std::mt19937_64 random(batch);
+  std::vector<float> values(count);
+  for (float& value : values) value = std::normal_distribution<float>()(random);
+  return values;
+}
+
+goss_step begin(goss_comm* comm) {
+  goss_step step{};
+  ok(goss_step_begin(comm, &step), "goss_step_begin");
+  return step;
+}
+
+void expect_refused(goss_status status, goss_status wanted, std::string_view words) {
+  expect(status == wanted && std::string_view(goss_last_error()).find(words) != std::string_view::npos, "not '", words,
+         "' but ", goss_status_string(status), ": ", goss_last_error());
+}
+
+/// What one rank has seen of its steps.
+struct Account {
+  std::vector<double> owed = std::vector<double>(kCount);  ///< its inputs, less its last residual
+  std::vector<std::vector<float>> results;
+
+  void step(goss_comm* comm, goss_tensor* tensor) {
+    std::vector<float> data = gradient_of(begin(comm).batch);
+    for (std::size_t i = 0; i < kCount; ++i) owed[i] += data[i];
+    ok(goss_allreduce(tensor, data.data(), GOSS_SUM), "goss_allreduce");
+    ok(goss_step_end(comm), "goss_step_end");
+    results.push_back(std::move(data));
+  }
+  void close(goss_tensor* tensor) {
+    std::vector<float> residual(kCount);
+    ok(goss_tensor_residual(tensor, residual.data()), "goss_tensor_residual");
+    for (std::size_t i = 0; i < kCount; ++i) owed[i] -= residual[i];
+  }
+};
+
+TEST_CASE("while members leave, the others have the same bits, and keep what their codecs have dropped") {
+  for (const char* keys : {"codec=identity", "codec=int4", "codec=topk:ratio=0.05 granularity=model",
+                           "codec=powersgd topology=complete", "codec=int8 node=on progress=polling"}) {
+    INFO(std::string(keys));
+    constexpr int kRanks = 4;
+    const std::string config = shrinking(keys);
+    ThreadGroup group(kRanks);
+    std::vector<Account> accounts(kRanks);
+    run_ranks(kRanks, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, config);
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {kRows, kColumns}, "");
+      Account& mine = accounts[static_cast<std::size_t>(rank)];
+      for (int step = 0; step < 2 * (rank + 1); ++step) {
+        mine.step(comm.get(), tensor.get());
+        expect(goss_comm_rank(comm.get()) == rank - step / 2 && goss_comm_size(comm.get()) == kRanks - step / 2,
+               "rank ", goss_comm_rank(comm.get()), " of ", goss_comm_size(comm.get()), " after step ", step);
+      }
+      mine.close(tensor.get());
+    });
+    std::vector<double> balance(kCount);
+    for (const Account& each : accounts) {
+      CHECK(std::equal(each.results.begin(), each.results.end(), accounts.back().results.begin()));
+      for (std::size_t i = 0; i < kCount; ++i) balance[i] += each.owed[i];
+    }
+    for (const std::vector<float>& result : accounts.back().results) {
+      for (std::size_t i = 0; i < kCount; ++i) balance[i] -= result[i];
+    }
+    CHECK(std::abs(std::ranges::max(balance, {}, [](double each) { return std::abs(each); })) < 1e-3);
+  }
+}
+
+TEST_CASE("a newcomer gets kept memory of any length, and follows the members") {
+  constexpr std::size_t kLarge = 70001;
+  const std::string config = shrinking("codec=int8 node=off");
+  ThreadGroup founders(2);
+  std::vector<std::vector<float>> models(3, std::vector<float>(kLarge));
+  int followed = 0;
+  run_ranks(3, [&](int rank) {
+    goss_comm* joined = nullptr;
+    if (rank == 2) ok(goss_comm_create_env(config.c_str(), &joined), "goss_comm_create_env");
+    const CommHandle comm = rank == 2 ? CommHandle(joined) : make_comm(founders, rank, config);
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {kLarge}, "");
+    std::vector<float>& model = models[static_cast<std::size_t>(rank)];
+    char together = 0;
+    ok(goss_comm_keep(comm.get(), "model", model.data(), kLarge * sizeof(float)), "goss_comm_keep");
+    ok(goss_comm_keep(comm.get(), "together", &together, 1), "goss_comm_keep");
+    while (together < 3) {
+      const goss_step step = begin(comm.get());
+      std::vector<float> data = gradient_of(step.batch, kLarge);
+      ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "goss_allreduce");
+      ok(goss_step_end(comm.get()), "goss_step_end");
+      std::ranges::transform(model, data, model.begin(), std::plus<>());
+      if (goss_comm_size(comm.get()) == 3) ++together;
+      if (step.rank < 0) ++followed;
+    }
+  });
+  CHECK(followed > 0);
+  CHECK(models[0] == models[1]);
+  CHECK(models[0] == models[2]);
+}
+
+TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives the result") {
+  for (const char* codec :
+       {"int8", "int4", "bf16", "efsign", "qsgd", "topk:ratio=0.05", "powersgd", "topk:ratio=0.05,reduce=allgather"}) {
+    INFO(std::string(codec));
+    ThreadGroup group(3);
+    std::vector<std::vector<std::byte>> transcripts(3);
+    run_ranks(3, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc node=off");
+      const TensorHandle handle = make_tensor(comm.get(), "w", {kRows, kColumns}, codec);
+      Tensor& tensor = *slot_of(handle.get()).tensor;
+      SumTranscript transcript;
+      tensor.transcribe(&transcript);
+      std::vector<float> data;
+      for (int call = 0; call < 3; ++call) {
+        data = gradient_of(static_cast<std::uint64_t>(3 * call + rank));
+        ok(goss_allreduce(handle.get(), data.data(), GOSS_MEAN), "goss_allreduce");
+      }
+      const auto encoded = transcript.encode(tensor.codec_spec(), tensor.shape(), std::as_bytes(std::span(data)));
+      expect(encoded && encoded->size() < 2.1 * kCount, "no short transcript");
+      std::vector<float> replayed(kCount);
+      SumTranscript::replay(*encoded, tensor.shape(), std::as_writable_bytes(std::span(replayed)));
+      expect(replayed == data, "another result");
+      data[0] += 1;
+      expect(!transcript.encode(codec, tensor.shape(), std::as_bytes(std::span(data))), "a transcript of other values");
+      transcripts[static_cast<std::size_t>(rank)] = *encoded;
+    });
+    CHECK(std::ranges::count(transcripts, transcripts.front()) == 3);
+  }
+}
+
+TEST_CASE("calls in the wrong place are refused, and the steps go on") {
+  ThreadGroup group(1);
+  const CommHandle owned = make_comm(group, 0, shrinking(""));
+  goss_comm* const comm = owned.get();
+  const TensorHandle tensor = make_tensor(comm, "w", {1}, "");
+  float value = 3;
+  goss_step step{};
+  goss_request* request = nullptr;
+  void* memory = nullptr;
+  expect_refused(goss_step_end(comm), GOSS_ERR_ARGUMENT, "no step has begun");
+  expect_refused(goss_alloc(comm, 8, &memory), GOSS_ERR_UNSUPPORTED, "on_failure=shrink");
+  expect_refused(goss_comm_keep(comm, "x", nullptr, 8), GOSS_ERR_ARGUMENT, "memory is NULL");
+  ok(goss_iallreduce(tensor.get(), &value, GOSS_SUM, &request), "between steps");
+  expect_refused(goss_step_begin(comm, &step), GOSS_ERR_ARGUMENT, "a call on 'w' is under way");
+  ok(goss_wait(&request), "goss_wait");
+  begin(comm);
+  expect_refused(goss_step_begin(comm, &step), GOSS_ERR_ARGUMENT, "step 0 has begun");
+  expect_refused(goss_barrier(comm), GOSS_ERR_UNSUPPORTED, "goss_barrier could not be made again");
+  expect_refused(goss_broadcast(tensor.get(), &value, 0), GOSS_ERR_UNSUPPORTED, "goss_broadcast");
+  expect_refused(goss_mix(tensor.get(), &value), GOSS_ERR_UNSUPPORTED, "mixing=mean only");
+  goss_tensor* late = nullptr;
+  expect_refused(goss_tensor_create(comm, "v", GOSS_FLOAT32, 0, nullptr, "", &late), GOSS_ERR_ARGUMENT, "comes before");
+  ok(goss_iallreduce(tensor.get(), &value, GOSS_SUM, &request), "in a step");
+  expect_refused(goss_step_end(comm), GOSS_ERR_ARGUMENT, "wait for it first");
+  ok(goss_wait(&request), "goss_wait");
+  expect_refused(goss_allreduce(tensor.get(), &value, GOSS_SUM), GOSS_ERR_ARGUMENT, "has been exchanged in this step");
+  ok(goss_step_end(comm), "goss_step_end");
+  ok(goss_barrier(comm), "between steps");
+  CHECK(begin(comm).number == 1);
+  CHECK(value == 3);
+}
+
+TEST_CASE("a configuration with which members cannot change is refused") {
+  for (const char* keys : {"codec=auto", "topology=torus:1x1", "mixing=mean every=2 late=1", "transport=inproc"}) {
+    ThreadGroup group(1);
+    CHECK(try_comm(group, 0, shrinking(keys)) == GOSS_ERR_ARGUMENT);
+    CHECK(std::string(goss_last_error()).starts_with("on_failure=shrink does not go with"));
+  }
+}
+
+}  // namespace
+}  // namespace gossamer::test

@@ -1,0 +1,121 @@
+"""Eight hosts train a million weights under int8, with 50 ms of sleep for computing, while something happens to them
+every four seconds. Fails if they hang, differ in a bit, or train a batch twice; prints what the events have cost."""
+
+import argparse
+import bisect
+import itertools
+import random
+import signal
+import statistics
+import time
+from collections import Counter, defaultdict
+
+from fleet import Fleet, Lab
+
+HOSTS = 8
+WEIGHTS = 10**6
+BYTES_PER_SECOND = 100e6 / 8
+EVENTS = ["kill", "stop", "return", "cut", "kill", "split", "newcomer"]
+
+
+class Churn:
+    def __init__(self, fleet, seed):
+        self.fleet = fleet
+        self.chance = random.Random(seed)
+        self.on = dict(enumerate(fleet.found(HOSTS)))  # by host
+        self.victims = itertools.cycle(range(HOSTS))
+        self.events = []
+
+    def happen(self, kind):
+        living = sorted(self.on)
+        empty = [host for host in range(HOSTS) if host not in self.on]
+        if kind in ("return", "newcomer"):
+            self.note(kind)
+            self.on[empty[0]] = self.fleet.start(empty[0] if kind == "return" else None, empty[0])
+        elif kind == "kill":
+            # With a majority gone, the group would be right to end.
+            self.fleet.until(lambda: self.members() > HOSTS // 2, "most hosts stay outside")
+            victim = self.on.pop(next(self.victims))
+            self.note(kind)
+            victim.kill()
+        elif kind == "stop":
+            sleeper = self.on[self.chance.choice(living)]
+            self.note(kind)
+            sleeper.send(signal.SIGSTOP)
+            time.sleep(self.chance.uniform(1, 2))
+            sleeper.send(signal.SIGCONT)
+        else:
+            some = self.chance.sample(living, 1 if kind == "cut" else 3)
+            self.note(kind)
+            self.fleet.lab.cut(some, [host for host in range(HOSTS) if host not in some])
+            time.sleep(self.chance.uniform(1, 2))
+            self.fleet.lab.mend()
+
+    def note(self, kind):
+        self.events.append((time.monotonic(), kind))
+
+    def members(self):
+        return max(ended for each in self.on.values() for ended in each.ended[-20:] if ended.rank >= 0).size
+
+    def run(self, seconds):
+        start = time.monotonic()
+        for number, kind in zip(range(int(seconds / 4)), itertools.cycle(EVENTS)):
+            time.sleep(max(0, start + 4 * number - time.monotonic()))
+            self.happen(kind)
+            for each in self.on.values():
+                assert each.lives, f"a process has ended: {each.said}"
+            if number % 75 == 74:
+                print(f"{(number + 1) // 15} minutes, step {max(self.fleet.results())}", flush=True)
+        time.sleep(max(0, start + seconds - time.monotonic()))
+        self.fleet.works(list(self.on.values()))
+
+
+def report(fleet, events):
+    """A step could have taken as long as steps of so many members usually do."""
+    ends = [each[0] for each in fleet.results().values()]
+    steps = [(after, after.time - before.time) for before, after in itertools.pairwise(ends)]
+    by_count = defaultdict(list)
+    for ended, seconds in steps:
+        by_count[ended.count].append(seconds)
+    usual = {count: statistics.median(each) for count, each in by_count.items()}
+    times = [each.time for each, _ in steps]
+
+    def lost(start, end):
+        return sum(s - usual[each.count] for each, s in steps[bisect.bisect(times, start) : bisect.bisect(times, end)])
+
+    print(", ".join(f"{count} x {kind}" for kind, count in Counter(kind for _, kind in events).items()))
+    print(f"{len(ends)} steps: no hang, no differing bit, no batch twice; one of all takes {usual[HOSTS]:.3f} s")
+    share = 1 - lost(times[0], times[-1]) / (times[-1] - times[0])
+    print(f"{100 * share:.1f} % of the steps that the members could have made")
+    for kind in dict.fromkeys(EVENTS):
+        seconds = [lost(when, when + 4) for when, each in events if each == kind]
+        print(f"{kind}: costs {statistics.median(seconds):.2f} s (median)")
+    waits = []
+    for when in (when for when, kind in events if kind == "kill"):
+        later = [each for each, _ in steps[bisect.bisect(times, when) - 1 :][:20]]
+        waits += [each.time - when for each in later if each.count < later[0].count][:1]
+    print(f"the next sum ends {statistics.median(waits):.2f} s after a kill (median), {max(waits):.2f} s at most")
+    began = {each.step + 1: each.time for each in ends}
+    arrivals = [each.begun[0] for each in fleet.processes[HOSTS:] if each.begun]
+    rate = 4 * WEIGHTS / statistics.median(each.time - began[each.step] for each in arrivals)
+    print(f"a newcomer's state comes at {100 * rate / BYTES_PER_SECOND:.0f} % of its link's rate (median)")
+    entries = [float(line.split()[-2]) for each in fleet.processes for line in each.words if "entered in" in line]
+    print(f"a member enters a view in {statistics.median(entries):.3f} s (median)")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--minutes", type=float, default=60, help="half a minute at least")
+    parser.add_argument("--seed", type=int, default=1, help="of who is hit, and for how long")
+    options = parser.parse_args()
+    if not options.minutes >= 0.5:
+        parser.error(f"--minutes is {options.minutes}: it takes 0.5 for every kind of event to happen")
+    with Lab(HOSTS, "100mbit", "--rtt", "10ms") as lab:
+        with Fleet("codec=int8 patience=0.1 log=info", lab, weights=WEIGHTS, sleep=0.05) as fleet:
+            churn = Churn(fleet, options.seed)
+            churn.run(60 * options.minutes)
+    report(fleet, churn.events)
+
+
+if __name__ == "__main__":
+    main()

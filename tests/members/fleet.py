@@ -1,0 +1,223 @@
+"""Processes of worker.cpp, on this host or on those of scripts/netlab.sh, and the laws of what they say."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+import uuid
+from collections import defaultdict
+from pathlib import Path
+from typing import NamedTuple
+
+NETLAB = Path(__file__).resolve().parents[2] / "scripts/netlab.sh"
+WORKER = os.environ.get("MEMBERS_WORKER", str(NETLAB.parents[1] / "build/release/tests/members_worker"))
+HANG_SECONDS = 90
+
+
+class Begun(NamedTuple):
+    time: float
+    step: int
+    batch: int
+    rank: int
+    size: int
+
+
+class Ended(NamedTuple):
+    time: float
+    step: int
+    rank: int
+    size: int
+    bits: int
+    count: int
+    batches: int
+    fate: str
+
+
+class Process:
+    def __init__(self, command, environment, host=None):
+        self.host = host
+        self.begun, self.ended, self.words = [], [], []
+        output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        self.popen = subprocess.Popen(command, env=environment, start_new_session=True, **output)
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _read(self):
+        with self.popen.stdout as lines:
+            for line in lines:
+                when, kind, *rest = line.split() if " " in line.strip() else ("", "")
+                if kind == "begin":
+                    self.begun.append(Begun(float(when), *map(int, rest)))
+                elif kind == "end":
+                    self.ended.append(Ended(float(when), *map(int, rest[:-1]), rest[-1]))
+                else:
+                    self.words.append(line)
+
+    @property
+    def said(self):
+        return "".join(self.words)
+
+    @property
+    def lives(self):
+        return self.popen.poll() is None
+
+    def send(self, number):
+        """To the worker itself, which on an emulated host is a descendant."""
+        pid = self.popen.pid
+        while self.host is not None and (children := Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+            pid = int(children[0])
+        os.kill(pid, number)
+
+    def kill(self):
+        self.send(signal.SIGKILL)
+        self.wait()
+
+    def wait(self):
+        code = self.popen.wait(HANG_SECONDS)
+        self._reader.join(HANG_SECONDS)
+        return code
+
+    def end_all(self):
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.popen.pid, signal.SIGKILL)
+        self.wait()
+
+
+def free_port():
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return listener.getsockname()[1]
+
+
+class Lab:
+    """Emulated hosts. Exits with 77 where there can be none."""
+
+    def __init__(self, hosts, *links):
+        self.hosts = hosts
+        self.name = f"members{os.getpid()}"
+        self.netlab = [str(NETLAB), "-l", self.name]
+        code = subprocess.run([*self.netlab, "up", str(hosts), *links]).returncode
+        if code != 0:
+            sys.exit(code)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        subprocess.run([*self.netlab, "down"], check=True)
+
+    @staticmethod
+    def address(host):
+        return f"10.77.0.{host + 1}"
+
+    def _firewall(self, host, strangers=(), how="drop"):
+        script = ["flush ruleset", "add table ip lab"]
+        if strangers:
+            script.append("add chain ip lab input { type filter hook input priority 0; }")
+            script.append(f"add rule ip lab input ip saddr {{ {', '.join(map(self.address, strangers))} }} {how}")
+        command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "nft", "-f", "-"]
+        subprocess.run(command, input="\n".join(script), text=True, check=True)
+
+    def cut(self, some, others, how="drop"):
+        """Until mend(), no packet gets from one side to the other."""
+        for host in some:
+            self._firewall(host, others, how)
+        for host in others:
+            self._firewall(host, some, how)
+
+    def mend(self):
+        for host in range(self.hosts):
+            self._firewall(host)
+
+
+class Fleet:
+    """One job."""
+
+    def __init__(self, config="", lab=None, **arguments):
+        self.lab = lab
+        self.processes = []
+        self.arguments = arguments
+        meet = ",".join(map(lab.address, range(lab.hosts))) if lab else "127.0.0.1"
+        self.defaults = {"job": uuid.uuid4().hex, "meet": meet, "patience": "2", "timeout": "60"}
+        self.config = config
+        self.port = free_port()
+        self.founders = 0
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, *_):
+        for process in self.processes:
+            process.end_all()
+        if kind is None:
+            self.check_laws()
+        else:
+            for number, process in enumerate(self.processes):
+                print(f"process {number}: {process.ended[-1:]}\n{process.said[-2000:]}", file=sys.stderr)
+
+    def start(self, rank=None, host=None, config="", environment=(), **arguments):
+        """With a rank: as a founder is started."""
+        keys = {**self.defaults, **dict(each.split("=", 1) for each in f"{self.config} {config}".split())}
+        arguments = {"config": " ".join(map("=".join, keys.items())), **self.arguments, **arguments}
+        command = [WORKER, *(f"{key}={value}" for key, value in arguments.items())]
+        if self.lab:
+            command = [*self.lab.netlab, "on", str(host), "--", *command]
+        variables = {**os.environ, "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(self.port), **dict(environment)}
+        if rank is not None:
+            variables.update(RANK=str(rank), WORLD_SIZE=str(self.founders))
+        self.processes.append(Process(command, variables, host if self.lab else None))
+        return self.processes[-1]
+
+    def found(self, size):
+        self.founders = size
+        founders = [self.start(rank, rank) for rank in range(size)]
+        self.works(founders)
+        return founders
+
+    def until(self, condition, what):
+        deadline = time.monotonic() + HANG_SECONDS
+        while not condition():
+            assert time.monotonic() < deadline, f"a hang: {what}"
+            time.sleep(0.005)
+
+    def works(self, members, steps=3):
+        """Waits until just these processes have made some more steps together."""
+        known = [len(each.ended) for each in members]
+
+        def has_worked(process, start):
+            assert process.lives, f"a member has ended: {process.said}"
+            last = process.ended[start:][-steps:]
+            return len(last) == steps and all(each.rank >= 0 and each.count == len(members) for each in last)
+
+        self.until(lambda: all(map(has_worked, members, known)), f"{len(members)} members make no steps")
+
+    def results(self):
+        """By step: what the members have said at its end, the first of them first."""
+        steps = defaultdict(list)
+        for ended in sorted(itertools.chain.from_iterable(each.ended for each in self.processes)):
+            if ended.rank >= 0:
+                steps[ended.step].append(ended)
+        return dict(sorted(steps.items()))
+
+    def check_laws(self):
+        """The same bits after every step, which two groups would not have. No batch is given out twice, and a sum has
+        those of its own step only: of all who end the step, and perhaps of some who did not live to say so."""
+        given = [each for process in self.processes for each in process.begun if each.rank >= 0]
+        assert len({each.batch for each in given}) == len(given), "a batch was given out twice"
+        sure, possible = defaultdict(list), defaultdict(list)
+        for process in self.processes:
+            for begun, ended in itertools.zip_longest(process.begun, process.ended):
+                if begun.rank >= 0:
+                    (sure if ended and ended.rank >= 0 else possible)[begun.step].append(begun.batch)
+        for step, ends in self.results().items():
+            assert len({each[4:] for each in ends}) == 1, f"members differ after step {step}: {ends}"
+            count, batches = ends[0].count - len(sure[step]), ends[0].batches - sum(sure[step])
+            assert count >= 0, f"step {step} lacks a member's data"
+            assert batches in map(sum, itertools.combinations(possible[step], count)), f"step {step} has other batches"

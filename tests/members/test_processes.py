@@ -1,0 +1,164 @@
+"""Members on one host that are killed, stopped and started. Fleet checks the laws of all steps after each test."""
+
+import os
+import random
+import signal
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from fleet import Fleet
+
+LARGE = 1 << 18  # weights, for which newcomers follow
+SECRET = "a text of more than sixteen letters"
+
+
+class Deaths(unittest.TestCase):
+    def test_all_founders_die_in_turn_and_newcomers_carry_on(self):
+        with Fleet("codec=int8") as fleet:
+            members = fleet.found(3)
+            for rank in range(3):
+                members.pop(0).kill()
+                fleet.works(members)
+                members.append(fleet.start(rank if rank % 2 else None))
+                fleet.works(members)
+
+    def test_deaths_at_any_moment_of_sums_votes_new_views_and_hand_overs(self):
+        """The second death comes while the group deals with the first, or with a newcomer."""
+        chance = random.Random(1)
+        cases = [
+            ("codec=int8", "sum"),
+            ("codec=powersgd node=off", "parts"),
+            ("codec=topk:ratio=0.05 granularity=model", "parts"),
+            ("codec=int4 node=2 mixing=mean every=3 outer=nesterov", "mix"),
+        ]
+        for config, mode in cases:
+            with self.subTest(config), Fleet(config, mode=mode, weights=LARGE, sleep=0) as fleet:
+                members = fleet.found(5)
+                for turn in range(int(os.environ.get("GOSSAMER_TRIALS", 4))):
+                    members.pop(0).send(signal.SIGKILL)  # rank 0, and then the proposer or another
+                    time.sleep(chance.uniform(0, 0.03))
+                    members.pop(0 if turn % 2 else chance.randrange(4)).kill()
+                    fleet.works(members)
+                    newcomers = [fleet.start() for _ in range(3)]
+                    fleet.until(lambda: any(each.begun for each in newcomers), "no newcomer gets the state")
+                    time.sleep(chance.uniform(0, 0.03))
+                    (newcomers if turn % 2 else members).pop().kill()
+                    members += newcomers
+                    fleet.works(members)
+                    members.sort(key=lambda each: each.ended[-1].rank)
+
+    def test_one_of_two_goes_on_though_a_child_of_the_other_lives(self):
+        with Fleet(fork=1) as fleet:
+            first, second = fleet.found(2)
+            first.kill()
+            fleet.works([second])
+            fleet.works([second, fleet.start(0)])
+
+    def test_without_a_majority_the_rest_says_so(self):
+        with Fleet("timeout=6") as fleet:
+            *dead, last = fleet.found(3)
+            for number in signal.SIGSTOP, signal.SIGKILL:
+                for each in dead:
+                    each.send(number)
+            self.assertEqual(last.wait(), 3)
+            self.assertIn("error 5 1 of 3 ranks are left", last.said)
+
+    def test_a_sleeper_is_left_out_and_returns_as_a_newcomer(self):
+        with Fleet("codec=int8 patience=1", weights=LARGE) as fleet:
+            members = fleet.found(3)
+            for sleeper in members[:2]:
+                sleeper.send(signal.SIGSTOP)
+                fleet.works([each for each in members if each is not sleeper])
+                sleeper.send(signal.SIGCONT)
+                fleet.works(members)
+                self.assertIn("the others go on without this rank", sleeper.said)
+
+    def test_nan_on_one_rank_skips_the_step_on_all(self):
+        with Fleet("codec=int8", steps=20) as fleet:
+            fleet.founders = 3
+            members = [fleet.start(rank, nan=7 if rank == 1 else -1) for rank in range(3)]
+            self.assertEqual([each.wait() for each in members], [0, 0, 0])
+            self.assertEqual([step for step, ends in fleet.results().items() if ends[0].fate == "skipped"], [7])
+
+    def test_members_leave_when_they_are_done_and_nobody_is_taken_for_dead(self):
+        with Fleet("codec=int8 log=info") as fleet:
+            fleet.founders = 4
+            members = [fleet.start(rank, steps=10 if rank == 0 else 20) for rank in range(4)]
+            self.assertEqual([each.wait() for each in members], [0] * 4)
+            self.assertEqual([ends[0].count for ends in fleet.results().values()], [4] * 10 + [3] * 10)
+            self.assertEqual([each.said.count("entered in") for each in members], [0, 1, 1, 1])
+
+
+class Newcomers(unittest.TestCase):
+    def test_a_newcomer_follows_with_the_bits_of_the_members(self):
+        for codec in "identity", "int8", "powersgd", "topk:ratio=0.05":
+            with self.subTest(codec), Fleet(f"codec={codec}", weights=LARGE, mode="parts") as fleet:
+                members = fleet.found(3)
+                newcomer = fleet.start()
+                fleet.works([*members, newcomer])
+                followed = [each for each in newcomer.ended if each.rank < 0]
+                self.assertTrue(followed)
+                for ended in followed:
+                    self.assertEqual(ended[4:], fleet.results()[ended.step][0][4:])
+
+    def test_a_process_alone_founds_nothing(self):
+        with Fleet("timeout=1") as fleet:
+            alone = fleet.start()
+            self.assertEqual((alone.wait(), alone.begun), (3, []))
+            self.assertIn("no member of this job has answered within 1 s at meet=127.0.0.1", alone.said)
+
+    def test_another_program_is_told_what_differs_and_disturbs_nobody(self):
+        with Fleet("codec=int8 log=info") as fleet:
+            members = fleet.found(2)
+            for other, words in [
+                ({"weights": 8192}, "the members have tensor 'part0' of float32, dims 64 64; this process has tensor"),
+                ({"config": "codec=int4"}, "the members have codec=int8; this process has codec=int4"),
+            ]:
+                stranger = fleet.start(**other)
+                self.assertEqual(stranger.wait(), 3)
+                self.assertIn(words, stranger.said)
+            fleet.works(members)
+            self.assertNotIn("entered in", members[0].said)
+
+    def test_members_keep_a_file_at_which_newcomers_find_them(self):
+        with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
+            members = fleet.found(2)
+            for _ in range(2):
+                members.append(fleet.start())
+                fleet.works(members)
+                members.pop(0).kill()
+                fleet.works(members)
+            self.assertEqual([each.name for each in Path(folder).iterdir()], ["members"])
+            self.assertEqual(len(Path(folder, "members").read_text().splitlines()), 2)
+
+
+class Secrets(unittest.TestCase):
+    def test_only_who_knows_the_secret_joins(self):
+        with tempfile.NamedTemporaryFile("w") as file, Fleet("log=debug") as fleet:
+            print(SECRET, file=file, flush=True)
+            fleet.founders = 2
+            members = [fleet.start(0, config=f"secret_file={file.name}")]
+            members.append(fleet.start(1, environment={"GOSSAMER_SECRET": SECRET}))
+            fleet.works(members)
+            for environment, words in ({}, "has a secret"), ({"GOSSAMER_SECRET": SECRET + "!"}, "has another secret"):
+                stranger = fleet.start(1, environment=environment)
+                self.assertEqual((stranger.wait(), stranger.begun), (3, []))
+                self.assertIn(words, stranger.said)
+            fleet.works([*members, fleet.start(environment={"GOSSAMER_SECRET": SECRET})])
+            self.assertFalse([each.said for each in fleet.processes if SECRET in each.said])
+
+    def test_only_who_knows_the_secret_takes_the_place_of_a_founder(self):
+        with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
+            fleet.founders = 2
+            root = fleet.start(0, environment={"GOSSAMER_SECRET": SECRET})
+            for environment, words in ({}, "no secret, and rank 0"), ({"GOSSAMER_SECRET": SECRET + "!"}, "another"):
+                stranger = fleet.start(1, environment=environment)
+                self.assertEqual((stranger.wait(), stranger.begun), (3, []))
+                self.assertIn(f"has {words}", stranger.said)
+            fleet.works([root, fleet.start(1, environment={"GOSSAMER_SECRET": SECRET})])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -8,11 +8,11 @@ source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 folder=$root/build/versions
 requirements=(torch==2.0.1 torch==2.9.1 torch)  # the last one is the newest
-tests=(tests.test_torch)
+tests=(tests.test_torch tests.test_members)
 case ${1:-} in
   quick)
     requirements=(torch)
-    tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend}) # without trainings
+    tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend,Reconfigure}) # without trainings
     ;;
   "") ;;
   *) sed -n '2,5s/^# //p' "$0"; exit 2 ;;

@@ -57,6 +57,23 @@ def view(array: Any, *, written: bool = True) -> View:
     return _of_buffer(buffer)
 
 
+def memory_of(array: Any) -> tuple[int, int]:
+    """Address and bytes of an array of any type, whose elements lie together in any order."""
+    torch = sys.modules.get("torch")
+    if torch is not None and isinstance(array, torch.Tensor):
+        is_plain = not hasattr(array, "to_local") and str(array.layout) == "torch.strided"
+        if not is_plain or not array.permute(sorted(range(array.dim()), key=array.stride)[::-1]).is_contiguous():
+            refuse("the tensor is spread over ranks, or has gaps between its elements: it cannot be kept")
+        return array.data_ptr(), array.numel() * array.element_size()
+    try:
+        buffer = memoryview(array)
+    except (TypeError, ValueError):
+        place = view(array)
+        return place.address, place.elements * int(place.dtype[-2:]) // 8
+    _expect("float32", contiguous=buffer.c_contiguous, writable=not buffer.readonly)
+    return ctypes.addressof(ctypes.c_char.from_buffer(buffer)) if buffer.nbytes else 0, buffer.nbytes
+
+
 def _expect(dtype: str, *, contiguous: bool, writable: bool = True) -> None:
     if dtype not in DTYPES:
         refuse(f"an array of {dtype} cannot be reduced; one of {', '.join(DTYPES)} can")

@@ -8,11 +8,11 @@ import math
 import sys
 import weakref
 from collections.abc import Mapping, Sequence
-from types import TracebackType
 from typing import Any, NamedTuple, Optional
 
 from . import _library
-from ._arrays import DTYPES, View, expect_like, view
+from ._arrays import DTYPES, View, expect_like, memory_of, view
+from ._closing import Closing
 from ._errors import Error, check, refuse
 from ._groups import Group, Rendezvous, of_all_ranks, with_timeout
 from ._library import library
@@ -36,6 +36,15 @@ class Stats(NamedTuple):
     wait_seconds: float
     residual_norm: float
     device_seconds: float
+
+
+class Step(NamedTuple):
+    """Of a group whose members come and go."""
+
+    number: int
+    batch: int  # that no other rank and no other step gets
+    rank: int  # -1: this process catches up, and its own data do not count
+    size: int
 
 
 def _stats(function: Any, handle: ctypes.c_void_p) -> Stats:
@@ -64,7 +73,7 @@ def _dims(form: View) -> Any:
     return (ctypes.c_size_t * len(form.shape))(*form.shape)
 
 
-class Comm:
+class Comm(Closing):
     """Ranks that average arrays.
 
     config: settings as text, "codec=int8 topology=ring"; see docs/configuration.md. GOSSAMER_<KEY> in the environment
@@ -80,6 +89,8 @@ class Comm:
         self._handle = ctypes.c_void_p()
         self._requests: set[Request] = set()  # under way: they keep their arrays alive
         self._tensors: weakref.WeakSet[Tensor] = weakref.WeakSet()
+        self._kept: dict[str, Any] = {}
+        self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
         if group is None:
             group = of_all_ranks(config)
         if group is None:
@@ -204,6 +215,29 @@ class Comm:
         if self._handle:  # otherwise the memory stays until the process ends
             library.goss_free(self._handle, memory)
 
+    def keep(self, name: str, array: Any) -> None:
+        """Under on_failure=shrink (docs/members.md): an array of any type that all members have alike between steps.
+        A newcomer's is filled from theirs."""
+        check(library.goss_comm_keep(self._handle, name.encode(), *memory_of(array)))
+        self._kept[name] = array
+
+    def step_begin(self) -> Step:
+        """Blocks a newcomer until it has all that is kept."""
+        step = _library.Step()
+        self._check(library.goss_step_begin(self._handle, ctypes.byref(step)))
+        self._in_step = []
+        self.rank, self.size = step.rank, step.size
+        return Step(step.number, step.batch, step.rank, step.size)
+
+    def step_end(self) -> None:
+        """Blocks until all members have the results of the step's calls, which may be used only then. `rank` and `size`
+        tell of those who have made them; the rank is -1 if this process was not among them."""
+        self._end_requests()
+        status = library.goss_step_end(self._handle)
+        self._in_step = None
+        self.rank, self.size = library.goss_comm_rank(self._handle), library.goss_comm_size(self._handle)
+        check(status)
+
     def barrier(self) -> None:
         """Returns when all ranks have called."""
         self._check(library.goss_barrier(self._handle))
@@ -236,16 +270,6 @@ class Comm:
         self._handle = ctypes.c_void_p()
         _open_communicators.discard(self)
 
-    def __enter__(self) -> Comm:
-        return self
-
-    def __exit__(
-        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
-    ) -> None:
-        if error is None:
-            self.close()
-        # With an exception this rank ends, and the others are to hear of it at once: so no farewell.
-
     def _pair(self, array: Any, out: Any) -> tuple[View, View]:
         result = view(out)
         if array is out:
@@ -276,7 +300,7 @@ class Comm:
             check(status, self.failed)
 
 
-class Tensor:
+class Tensor(Closing):
     """A named array that all ranks have, with its codec and what that remembers between calls: see `Comm.tensor`.
 
     All calls work in place and return the array. One call at a time.
@@ -387,16 +411,9 @@ class Tensor:
             library.goss_tensor_destroy(self._handle)
             self._handle = ctypes.c_void_p()
 
-    def __enter__(self) -> Tensor:
-        return self
-
-    def __exit__(
-        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
-    ) -> None:
-        if error is None:
-            self.close()
-
     def _address(self, array: Any) -> int:
+        if self._comm._in_step is not None:
+            return self._place(array).address
         # NumPy's own arrays by themselves: a call takes microseconds.
         description = getattr(array, "__array_interface__", None) if type(array).__name__ == "ndarray" else None
         if (
@@ -414,6 +431,8 @@ class Tensor:
         place = view(array)
         if place.dtype != self.dtype or place.shape != self.shape:
             expect_like(self.name, self._form, place)
+        if self._comm._in_step is not None:
+            self._comm._in_step.append((array, place))
         return place
 
 

@@ -39,7 +39,8 @@ def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
     )
 
 
-def _says(config: str, key: str) -> bool:
+def says(config: str, key: str) -> bool:
+    """Whether the configuration or the environment names the key."""
     return f"GOSSAMER_{key.upper()}" in os.environ or re.search(rf"(^|\s){key}=", config) is not None
 
 
@@ -48,17 +49,17 @@ def of_all_ranks(config: str) -> Any:
     dist = sys.modules.get("torch.distributed")
     if dist is None or not dist.is_available() or not dist.is_initialized():
         return None
-    return None if any(_says(config, key) for key in ("bootstrap", "port", "job")) else dist.group.WORLD
+    return None if any(says(config, key) for key in ("bootstrap", "port", "job")) else dist.group.WORLD
 
 
 def with_defaults(config: str, **defaults: str) -> str:
     """The configuration, with these values for the keys that it does not name."""
-    return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not _says(config, key))])
+    return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
 
 
 def with_timeout(config: str, group: Any) -> str:
     """The configuration, with the timeout of a process group of PyTorch's if it names none."""
-    if _says(config, "timeout"):
+    if says(config, "timeout"):
         return config
     for backend in _backends(group):
         options: Any = getattr(getattr(backend, "wrapped_pg", backend), "options", None)

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from types import TracebackType
-from typing import Any, NoReturn, Optional
+from collections.abc import Mapping
+from typing import Any, NoReturn
 
 import torch
 
-from ._buckets import real_form
+from ._closing import Closing
 from ._communicator import Comm, Stats
 from ._errors import Error, Status, refuse
 from ._groups import with_defaults
+from ._vectors import trained_parameters, vectors_of
+
+DEFAULTS = {"mixing": "mean", "outer": "nesterov:rate=1,momentum=0.75"}
 
 
-class Outer:
+class Outer(Closing):
     """Ranks train their own copies of a module, and exchange now and then how far they have moved (docs/outer.md):
 
         outer = gossamer.torch.Outer(model, "every=30 codec=int4")
@@ -30,20 +32,11 @@ class Outer:
     """
 
     def __init__(self, module: torch.nn.Module, config: str = "every=30 codec=int4", group: Any = None) -> None:
-        if isinstance(module, torch.nn.parallel.DistributedDataParallel):
-            refuse("DistributedDataParallel exchanges gradients in every step: give Outer the module without it")
-        by_type: dict[str, list[torch.Tensor]] = {}
-        for parameter in module.parameters():
-            if parameter.requires_grad:
-                by_type.setdefault(real_form(parameter)[0], []).append(parameter)
-        if not by_type:
-            refuse("the module has no parameters that require gradients")
-        self.comm = Comm(with_defaults(config, mixing="mean", outer="nesterov:rate=1,momentum=0.75"), group)
-        self._vectors = [_Vector(self.comm, dtype, parameters) for dtype, parameters in sorted(by_type.items())]
+        parameters = list(trained_parameters(module, "Outer").values())
+        self.comm = Comm(with_defaults(config, **DEFAULTS), group)
+        self._vectors = vectors_of(self.comm, "parameters", parameters)
         for vector in self._vectors:
-            vector.read()
-            vector.tensor.broadcast(vector.values)
-            vector.write()
+            vector.broadcast()
         self.flush()
 
     def step(self) -> None:
@@ -93,41 +86,5 @@ class Outer:
         """After the last step. Does not flush."""
         self.comm.close()
 
-    def __enter__(self) -> Outer:
-        return self
-
-    def __exit__(
-        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
-    ) -> None:
-        if error is None:
-            self.close()
-
     def __getstate__(self) -> NoReturn:
         refuse("an Outer has connections, which cannot be pickled: save its state_dict()")
-
-
-class _Vector:
-    """A copy of all parameters of one type, in host memory."""
-
-    def __init__(self, comm: Comm, dtype: str, parameters: list[torch.Tensor]) -> None:
-        self._parameters = parameters
-        count = sum(_real(each).numel() for each in parameters)
-        self.values = torch.zeros(count, dtype=getattr(torch, dtype), device="cpu")
-        self.tensor = comm.tensor(f"parameters of {dtype}", shape=[count], dtype=dtype)
-
-    def read(self) -> None:
-        for parameter, copy in self._pairs():
-            copy.copy_(parameter)
-
-    def write(self) -> None:
-        for parameter, copy in self._pairs():
-            parameter.copy_(copy)
-
-    def _pairs(self) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
-        reals = [_real(each) for each in self._parameters]
-        for real, copy in zip(reals, self.values.split([each.numel() for each in reals])):
-            yield real, copy.view(real.shape)
-
-
-def _real(parameter: torch.Tensor) -> torch.Tensor:
-    return torch.view_as_real(parameter.detach()) if parameter.is_complex() else parameter.detach()

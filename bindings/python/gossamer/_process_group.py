@@ -10,8 +10,9 @@ from typing import Any
 import torch
 
 from ._communicator import Comm
-from ._errors import Status, TimeoutError
+from ._errors import Status, TimeoutError, refuse
 from ._finisher import Finisher
+from ._groups import Group
 
 c10d: Any = torch._C._distributed_c10d  # its names differ between versions
 
@@ -84,29 +85,18 @@ class _Work(c10d.Work):  # type: ignore[misc]
         return ended.wait(seconds)
 
 
-class ProcessGroup(_Base):  # type: ignore[misc]
+class _Sums:
     """Sums and means of floats in host memory go by a communicator, exact unless GOSSAMER_CODEC names a codec."""
 
-    def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
-        super().__init__(rank, size)
-        self._gloo = c10d.ProcessGroupGloo(c10d.PrefixStore("gloo", store), rank, size, timeout=timeout)
-        if _GROUP_OF_GLOO:
-            self._register_backend(torch.device("cpu"), c10d.ProcessGroup.BackendType.GLOO, self._gloo)
-        blobs = c10d.PrefixStore("gossamer", store)
-        rounds = iter(range(1 << 30))
+    _gloo: Any
+    taken = 0  #: all-reduces that this library made
+    left = 0  #: all-reduces that Gloo made
 
-        def allgather(mine: bytes) -> list[bytes]:
-            number = next(rounds)
-            blobs.set(f"{number}.{rank}", mine.hex())
-            return [bytes.fromhex(blobs.get(f"{number}.{other}").decode()) for other in range(size)]
-
-        seconds = min(timeout.total_seconds(), 1e6)
-        self._comm = Comm(f"timeout={seconds} nonfinite=pass", (rank, size, allgather))
+    def _connect(self, group: Group, timeout: timedelta) -> None:
+        self._comm = Comm(f"timeout={min(timeout.total_seconds(), 1e6)} nonfinite=pass", group)
         self._codec = os.environ.get("GOSSAMER_CODEC", "identity")
         self._finisher = Finisher()
         self._works: set[_Work] = set()
-        self.taken = 0  #: all-reduces that this library made
-        self.left = 0  #: all-reduces that Gloo made
 
     def allreduce(self, tensors: Any, options: Any = None) -> Any:
         if not isinstance(tensors, (list, tuple)):
@@ -160,6 +150,64 @@ class ProcessGroup(_Base):  # type: ignore[misc]
     @property
     def supports_splitting(self) -> bool:
         return False
+
+
+class ProcessGroup(_Sums, _Base):  # type: ignore[misc]
+    """Of ranks that stay."""
+
+    def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
+        _Base.__init__(self, rank, size)
+        self._gloo = c10d.ProcessGroupGloo(c10d.PrefixStore("gloo", store), rank, size, timeout=timeout)
+        if _GROUP_OF_GLOO:
+            self._register_backend(torch.device("cpu"), c10d.ProcessGroup.BackendType.GLOO, self._gloo)
+        blobs = c10d.PrefixStore("gossamer", store)
+        rounds = iter(range(1 << 30))
+
+        def allgather(mine: bytes) -> list[bytes]:
+            number = next(rounds)
+            blobs.set(f"{number}.{rank}", mine.hex())
+            return [bytes.fromhex(blobs.get(f"{number}.{other}").decode()) for other in range(size)]
+
+        self._connect((rank, size, allgather), timeout)
+
+
+class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
+    """For enable_reconfigure=True: the program says who takes part, by torch.distributed._reconfigure. A group and no
+    backend, since only a group that is made in Python can change its rank."""
+
+    def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
+        c10d.ProcessGroup.__init__(self, rank, size)
+        self._gloo = c10d.ProcessGroupGloo(store, rank, size, timeout=timeout, enable_reconfigure=True)
+        self._set_default_backend(c10d.ProcessGroup.BackendType.GLOO)
+        self._register_backend(torch.device("cpu"), c10d.ProcessGroup.BackendType.GLOO, self._gloo)
+        self._timeout = timeout
+        self._is_connected = False
+
+    def reconfigure(self, options: Any) -> Any:
+        """Blocks until the new members have met."""
+        self.shutdown()
+        work = self._gloo.reconfigure(options)
+        work.wait()
+
+        def allgather(mine: bytes) -> list[bytes]:
+            blob = torch.tensor(list(mine), dtype=torch.uint8, device="cpu")
+            blobs = [torch.empty_like(blob) for _ in range(self._gloo.size())]
+            self._gloo.allgather([blobs], [blob]).wait()
+            return [bytes(each.tolist()) for each in blobs]
+
+        self._connect((self._gloo.rank(), self._gloo.size(), allgather), self._timeout)
+        self._is_connected = True
+        return work
+
+    def allreduce(self, tensors: Any, options: Any = None) -> Any:
+        if not self._is_connected:
+            refuse("the group has no members before torch.distributed._reconfigure has succeeded")
+        return super().allreduce(tensors, options)
+
+    def shutdown(self) -> None:
+        if self._is_connected:
+            self._is_connected = False
+            super().shutdown()
 
 
 def _is_ours(tensor: torch.Tensor) -> bool:

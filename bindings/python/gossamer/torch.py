@@ -3,7 +3,8 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
-Or, without DistributedDataParallel, local steps with an exchange now and then: see `Outer`.
+Or, without DistributedDataParallel, local steps with an exchange now and then: see `Outer`. With ranks that die and
+join: see `Group`.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
@@ -12,7 +13,6 @@ Importing this module also makes torch.distributed.init_process_group("gossamer"
 import ctypes
 import fnmatch
 from collections.abc import Mapping, Sequence
-from types import TracebackType
 from typing import Any, NoReturn, Optional
 
 import torch
@@ -21,18 +21,17 @@ import torch.distributed as dist
 import gossamer_torch
 
 from ._arrays import View
-from ._buckets import BackwardErrors, gradients, real_form
+from ._buckets import SMALL, BackwardErrors, gradients, real_form
+from ._closing import Closing
 from ._communicator import Comm, Stats, Tensor
 from ._errors import ArgumentError, check, refuse
 from ._finisher import Finisher
 from ._library import library
+from ._members import Group as Group
 from ._outer import Outer as Outer
 
-#: Parameters with fewer elements travel together, uncompressed: biases and norms are many, and have few bytes.
-SMALL = 4096
 
-
-class State:
+class State(Closing):
     """What `hook` needs: a communicator, and a tensor for each parameter, named as in the module.
 
     module: the one inside DistributedDataParallel. config: see docs/configuration.md. group: a process group; None: all
@@ -83,15 +82,6 @@ class State:
         """After the last step."""
         self._finisher.close()
         self.comm.close()
-
-    def __enter__(self) -> "State":
-        return self
-
-    def __exit__(
-        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
-    ) -> None:
-        if error is None:
-            self.close()
 
     def __getstate__(self) -> NoReturn:
         refuse("a State has connections, which cannot be pickled: save its state_dict()")

@@ -15,12 +15,13 @@ def register() -> None:
         return
     add: Any = dist.Backend.register_backend
     try:
-        add("gossamer", _create, devices=["cpu"])
+        add("gossamer", _create, extended_api=True, devices=["cpu"])
     except TypeError:  # PyTorch 1.13 and 2.0 have no `devices`
-        add("gossamer", _create)
+        add("gossamer", _create, extended_api=True)
 
 
-def _create(*arguments: Any) -> Any:
-    from gossamer._process_group import ProcessGroup
+def _create(options: Any, _backend_options: Any) -> Any:
+    from gossamer._process_group import ProcessGroup, ReconfigurableGroup
 
-    return ProcessGroup(*arguments)
+    kind = ReconfigurableGroup if getattr(options, "enable_reconfigure", False) else ProcessGroup
+    return kind(options.store, options.group_rank, options.group_size, options.timeout)

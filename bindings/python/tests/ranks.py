@@ -31,7 +31,9 @@ class _Group:
         return rank, len(self.blobs), allgather
 
 
-def run_threads(size: int, body: Callable[[gossamer.Comm], object], config: str = "") -> list[object]:
+def run_threads(
+    size: int, body: Callable[[gossamer.Comm], object], config: str = "", transport: str = "inproc"
+) -> list[object]:
     """Runs body(comm) on `size` threads, each a rank, and returns what they return. Raises their first error."""
     group = _Group(size)
     results: list[object] = [None] * size
@@ -39,7 +41,7 @@ def run_threads(size: int, body: Callable[[gossamer.Comm], object], config: str 
 
     def run(rank: int) -> None:
         try:
-            with gossamer.Comm(f"transport=inproc min_compress=0 {config}", group.member(rank)) as comm:
+            with gossamer.Comm(f"transport={transport} min_compress=0 {config}", group.member(rank)) as comm:
                 results[rank] = body(comm)
         except BaseException as error:
             errors.append(error)

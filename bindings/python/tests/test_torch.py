@@ -6,6 +6,7 @@ import json
 import os
 import statistics
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
@@ -119,6 +120,20 @@ class OuterSteps(unittest.TestCase):
         for ended in run_processes(2, OUTER_WORKER, []):
             self.assertEqual(ended.returncode, 0, ended.stderr)
             self.assertEqual(list(said(ended).values()), [True] * 4, said(ended))
+
+
+class Reconfigure(unittest.TestCase):
+    def test_survivors_go_on_with_the_ranks_that_the_program_gives_them(self) -> None:
+        import torch.distributed
+
+        if not hasattr(torch.distributed, "_reconfigure"):
+            self.skipTest(f"PyTorch {torch.__version__} has no _reconfigure: scripts/versions.sh tries the newest")
+        with tempfile.TemporaryDirectory() as folder:
+            ended = run_processes(3, (Path(__file__).parent / "reconfigure_worker.py").read_text(), [folder])
+        for rank in 1, 2:
+            self.assertEqual(ended[rank].returncode, 0, ended[rank].stderr)
+            right = {"before": [rank, 3, 6, 6], "after": [2 - rank, 2, 5, 5]}
+            self.assertEqual(said(ended[rank]), {"supported": True, "error": True, "taken": 3, **right})
 
 
 class Backend(unittest.TestCase):

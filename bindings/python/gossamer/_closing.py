@@ -1,0 +1,26 @@
+"""What a `with` statement does for all objects that have connections."""
+
+from __future__ import annotations
+
+import abc
+from types import TracebackType
+from typing import Optional, TypeVar
+
+_Self = TypeVar("_Self")
+
+
+class Closing(abc.ABC):
+    """Is closed at the end of a `with` statement, unless an exception ends that: then this rank ends, and the others
+    are to hear of it at once, without a farewell."""
+
+    @abc.abstractmethod
+    def close(self) -> None: ...
+
+    def __enter__(self: _Self) -> _Self:
+        return self
+
+    def __exit__(
+        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
+    ) -> None:
+        if error is None:
+            self.close()

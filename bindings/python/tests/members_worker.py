@@ -1,0 +1,53 @@
+"""A rank of gossamer.torch.Group. Arguments: config, optimiser, steps. Prints a line after every step: number, batch,
+rank, size, a hash of parameters and learning rate as the step began, the loss."""
+
+import hashlib
+import os
+import sys
+import time
+
+import torch
+
+import gossamer.torch
+
+torch.set_num_threads(1)
+torch.manual_seed(os.getpid())
+model = torch.nn.Sequential(
+    torch.nn.Unflatten(1, (16, 2, 2)),
+    torch.nn.Conv2d(16, 300, 2),
+    torch.nn.BatchNorm2d(300),
+    torch.nn.Flatten(),
+    torch.nn.Linear(300, 300),
+    torch.nn.Tanh(),
+    torch.nn.Linear(300, 1),
+).to(memory_format=torch.channels_last)
+model.unused = torch.nn.Parameter(torch.randn(3, dtype=torch.float64))
+optimizer = {"adam": torch.optim.AdamW, "sgd": lambda *a, **k: torch.optim.SGD(*a, **k, momentum=0.9)}[sys.argv[2]](
+    model.parameters(), lr=0.002
+)
+scheduler = torch.optim.lr_scheduler.LambdaLR(optimizer, lambda step: 1 / (1 + step / 50))
+
+
+def bits() -> str:
+    values = b"".join(each.detach().numpy().tobytes() for each in model.parameters())
+    return hashlib.sha1(values + repr(optimizer.param_groups[0]["lr"]).encode()).hexdigest()
+
+
+def train(steps) -> None:
+    for step in steps:
+        before = bits()
+        x = torch.randn(16, 64, generator=torch.Generator().manual_seed(step.batch))
+        loss = (model(x) - x[:, :1]).square().mean()
+        loss.backward()
+        group.average()
+        optimizer.step()
+        scheduler.step()
+        optimizer.zero_grad()
+        print(step.number, step.batch, step.rank, step.size, before, float(loss.detach()), flush=True)
+        time.sleep(0.01)
+
+
+print("ready", flush=True)
+with gossamer.torch.Group(model, optimizer, sys.argv[1], keep=[scheduler]) as group:
+    train(group.steps(int(sys.argv[3])))
+    print("end", bits(), flush=True)

@@ -1,0 +1,106 @@
+"""Members that come and go, with arrays and with PyTorch."""
+
+from __future__ import annotations
+
+import os
+import statistics
+import subprocess
+import sys
+import threading
+import time
+import unittest
+import uuid
+from collections import defaultdict
+from pathlib import Path
+
+import numpy
+
+import gossamer
+from tests.ranks import HANG_SECONDS, free_port, run_threads
+
+WORKER = (Path(__file__).parent / "members_worker.py").read_text()
+
+
+class Rank:
+    def __init__(self, arguments: list[str], **environment: str) -> None:
+        variables = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **environment}
+        self.process = subprocess.Popen(
+            [sys.executable, "-c", WORKER, *arguments], env=variables, stdout=subprocess.PIPE
+        )
+        self.lines: list[list[str]] = []
+        self.reader = threading.Thread(target=self.read)
+        self.reader.start()
+
+    def read(self) -> None:
+        for line in self.process.stdout:
+            self.lines.append(line.decode().split())
+
+    def wait_for(self, condition) -> None:
+        deadline = time.monotonic() + HANG_SECONDS
+        while not any(map(condition, self.lines)):
+            assert time.monotonic() < deadline and self.reader.is_alive(), f"a rank has come to {self.lines[-1:]}"
+            time.sleep(0.01)
+
+    def end(self) -> None:
+        self.process.kill()
+        self.reader.join()
+        self.process.communicate()
+
+
+class Groups(unittest.TestCase):
+    def train(self, config: str, optimiser: str, every: int) -> None:
+        """Two founders, of which rank 0 is killed; a third process has been waiting to join then."""
+        arguments = [f"{config} job={uuid.uuid4().hex} meet=127.0.0.1 patience=5 timeout=120", optimiser, "403"]
+        place = {"WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(free_port())}
+        newcomer = Rank(arguments)
+        self.addCleanup(newcomer.end)
+        newcomer.wait_for(lambda line: line == ["ready"])
+        first, second = (Rank(arguments, RANK=str(rank), **place) for rank in range(2))
+        for founder in first, second:
+            self.addCleanup(founder.end)
+        newcomer.wait_for(lambda line: line[2:4] == ["2", "3"])
+        first.process.kill()
+        for rank in second, newcomer:
+            self.assertEqual(rank.process.wait(HANG_SECONDS), 0)
+            rank.reader.join()
+        self.assertEqual(second.lines[-1], newcomer.lines[-1])
+        self.assertEqual([int(line[0]) for line in second.lines[1:-1]], list(range(403)))
+        self.assertEqual(second.lines[-2][2:4], ["0", "2"])
+        steps = [line for rank in (first, second, newcomer) for line in rank.lines if len(line) == 6]
+        batches = [line[1] for line in steps if line[2] != "-1"]
+        self.assertEqual(len(set(batches)), len(batches))
+        models = defaultdict(set)
+        for line in steps:
+            models[int(line[0])].add(line[4])
+        self.assertEqual([step for step, each in models.items() if step % every == 0 and len(each) > 1], [])
+        losses = [float(line[5]) for line in second.lines[1:-1]]
+        self.assertLess(statistics.mean(losses[-20:]), 0.5 * statistics.mean(losses[:3]))
+
+    def test_a_newcomer_has_the_model_the_moments_and_the_schedule(self) -> None:
+        self.train("codec=powersgd:rank=4", "adam", 1)
+
+    def test_outer_steps(self) -> None:
+        self.train("every=5 codec=int4", "sgd", 5)
+
+
+class Arrays(unittest.TestCase):
+    def test_a_sum_is_made_again_in_an_array_that_the_program_has_dropped(self) -> None:
+        def body(comm: gossamer.Comm) -> object:
+            tensor = comm.tensor("x", shape=[1 << 20])
+            comm.keep("counter", numpy.zeros(3, numpy.int8))
+            if comm.rank == 0:
+                return None
+            step = comm.step_begin()
+            tensor.allreduce(numpy.ones(1 << 20, numpy.float32))
+            comm.step_end()
+            comm.step_begin()
+            sums = tensor.allreduce(numpy.ones(1 << 20, numpy.float32))
+            comm.step_end()
+            return step.number, comm.rank, comm.size, set(sums)
+
+        results = run_threads(3, body, f"on_failure=shrink job={uuid.uuid4().hex} patience=5", transport="tcp")
+        self.assertEqual(results, [None, (0, 0, 2, {2}), (0, 1, 2, {2})])
+
+    def test_steps_need_their_configuration(self) -> None:
+        with self.assertRaisesRegex(gossamer.Error, "needs a communicator with on_failure=shrink"):
+            run_threads(1, gossamer.Comm.step_begin)

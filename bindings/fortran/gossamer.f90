@@ -239,6 +239,7 @@ module gossamer
       integer(c_int), value :: choice
     end function
   end interface
+  include 'gossamer_steps.inc'
 contains
   integer(c_int) function create_over_bootstrap(bootstrap, config, comm) result(status)
     type(goss_bootstrap), intent(in) :: bootstrap
@@ -251,23 +252,6 @@ contains
     character(*), intent(in) :: config
     type(goss_comm), intent(out) :: comm
     status = c_comm_create_env(c_text(config), comm)
-  end function
-
-  ! The state, for a checkpoint; of each rank its own.
-  integer(c_int) function goss_tensor_save(tensor, state) result(status)
-    type(goss_tensor), intent(in) :: tensor
-    integer(c_int8_t), allocatable, intent(out), target :: state(:)
-    integer(c_size_t) :: bytes, written
-    status = c_tensor_save(tensor, c_null_ptr, 0_c_size_t, bytes)
-    if (status /= GOSS_OK) return
-    allocate (state(bytes))
-    status = c_tensor_save(tensor, c_loc(state), bytes, written)
-  end function
-
-  integer(c_int) function goss_tensor_load(tensor, state) result(status)
-    type(goss_tensor), intent(in) :: tensor
-    integer(c_int8_t), intent(in) :: state(:)
-    status = c_tensor_load(tensor, state, size(state, kind=c_size_t))
   end function
 
   integer(c_int) function goss_tensor_residual(tensor, out) result(status)
@@ -285,6 +269,7 @@ contains
     integer(c_int), intent(in) :: op
     type(section) :: holes
     status = expect(tensor, c_tensor_dtype(tensor), data)
+    if (status == GOSS_OK) status = expect_lasting(tensor, data)
     if (status == GOSS_OK) status = c_allreduce(tensor, values_of(data, holes), op)
     call move(holes, back=.true.)
   end function
@@ -315,6 +300,7 @@ contains
     type(*), intent(inout), target :: data(..)
     type(section) :: holes
     status = expect(tensor, c_tensor_dtype(tensor), data)
+    if (status == GOSS_OK) status = expect_lasting(tensor, data)
     if (status == GOSS_OK) status = c_mix(tensor, values_of(data, holes))
     call move(holes, back=.true.)
   end function
@@ -363,6 +349,7 @@ contains
   end function
 
   include 'gossamer_registration.inc'
+  include 'gossamer_state.inc'
   include 'gossamer_arrays.inc'
 
   ! What the last failure on this thread was, and what to do.

@@ -28,6 +28,17 @@
     if (words /= "") status = c_refuse(c_text(words))
   end function
 
+  ! Refuses a section with holes within a step, whose end may write to the data again. A broadcast from no rank changes
+  ! nothing, and its refusal tells whether a step has begun.
+  integer(c_int) function expect_lasting(tensor, data) result(status)
+    type(goss_tensor), intent(in) :: tensor
+    type(*), intent(in) :: data(..)
+    status = GOSS_OK
+    if (is_contiguous(data)) return
+    if (c_broadcast(tensor, c_null_ptr, -1_c_int) == GOSS_ERR_UNSUPPORTED) status = c_refuse(c_text("the array is " // &
+      "a section with holes, of which goss_step_end cannot use a copy: pass a contiguous array"))
+  end function
+
   ! "" for types that no tensor is mistaken for: bytes, or the caller's own.
   function type_of(array) result(name)
     type(descriptor), intent(in) :: array

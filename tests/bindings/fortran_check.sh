@@ -52,6 +52,11 @@ for compiler in gfortran gfortran-11 flang-22; do
     compile "$compiler-$test" "$compiler" -O2 "$modules/gossamer.f90" "$sources/tests/bindings/fortran_$test.f90"
     try "$compiler, $test" "$compiler-$test/program"
   done
+  compile "$compiler-steps" "$compiler" -O2 "$modules/gossamer.f90" "$sources/tests/bindings/fortran_steps.f90"
+  timeout 60 env -u RANK -u WORLD_SIZE "$compiler-steps/program" >newcomer 2>&1 &
+  try "$compiler, steps" "$compiler-steps/program"
+  wait $! || { cat newcomer; exit 1; }
+  diff out newcomer
 done
 compile traps gfortran -O2 -ffpe-trap=invalid,zero,overflow "$modules/gossamer.f90" \
   "$sources/tests/bindings/fortran_traps.f90"

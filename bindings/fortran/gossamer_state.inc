@@ -1,0 +1,32 @@
+  ! State that outlives calls, for checkpoints and for newcomers. Part of the module `gossamer`, which includes this file.
+
+  ! The state, for a checkpoint; of each rank its own.
+  integer(c_int) function goss_tensor_save(tensor, state) result(status)
+    type(goss_tensor), intent(in) :: tensor
+    integer(c_int8_t), allocatable, intent(out), target :: state(:)
+    integer(c_size_t) :: bytes, written
+    status = c_tensor_save(tensor, c_null_ptr, 0_c_size_t, bytes)
+    if (status /= GOSS_OK) return
+    allocate (state(bytes))
+    status = c_tensor_save(tensor, c_loc(state), bytes, written)
+  end function
+
+  integer(c_int) function goss_tensor_load(tensor, state) result(status)
+    type(goss_tensor), intent(in) :: tensor
+    integer(c_int8_t), intent(in) :: state(:)
+    status = c_tensor_load(tensor, state, size(state, kind=c_size_t))
+  end function
+
+  ! The array has any type, and the attribute `target`: goss_step_begin writes to it.
+  integer(c_int) function goss_comm_keep(comm, name, array) result(status)
+    type(goss_comm), intent(in) :: comm
+    character(*), intent(in) :: name
+    type(*), target :: array(..)
+    type(descriptor) :: form
+    if (.not. is_contiguous(array) .or. any(shape(array) < 0)) then
+      status = c_refuse(c_text("goss_comm_keep takes no section with holes, and no array(*)"))
+      return
+    end if
+    form = describe(array)
+    status = c_comm_keep(comm, c_text(name), c_loc(array), size(array, kind=c_size_t) * form%element_bytes)
+  end function

@@ -40,6 +40,9 @@ endif()
 add_executable(lammps_surrogate main.cpp experiment.cpp settings.cpp)
 target_link_libraries(lammps_surrogate PRIVATE surrogate_parts CLI11::CLI11)
 
+add_executable(lammps_members members.cpp)
+target_link_libraries(lammps_members PRIVATE surrogate_parts)
+
 if(GOSSAMER_BUILD_TESTS)
   add_executable(surrogate_test surrogate_test.cpp)
   target_include_directories(surrogate_test SYSTEM PRIVATE ${DOCTEST_INCLUDE_DIR})
@@ -47,7 +50,9 @@ if(GOSSAMER_BUILD_TESTS)
   add_mpi_test(surrogate openmpi 1 $<TARGET_FILE:surrogate_test>)
   add_test(NAME surrogate_restart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/restart_test.sh
     $<TARGET_FILE:lammps_surrogate> ${MPIRUN_openmpi} --oversubscribe -n 4)
-  set(surrogate_tests surrogate_restart)
+  add_test(NAME surrogate_members COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/members.sh $<TARGET_FILE:lammps_members>
+    ${CMAKE_CURRENT_BINARY_DIR}/members.svg)
+  set(surrogate_tests surrogate_restart surrogate_members)
   if(TARGET gossamer_command)
     add_test(NAME surrogate_record COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/record_test.sh
       $<TARGET_FILE:lammps_surrogate> $<TARGET_FILE:gossamer_command> ${MPIRUN_openmpi} --oversubscribe -n 2)

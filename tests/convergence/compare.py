@@ -151,7 +151,7 @@ def draw(models: list[Comparison]) -> None:
         set multiplot layout 1,3 margins 0.075,0.975,0.19,0.86 spacing 0.065
         set border 3 linecolor "#666666"; set tics nomirror; set logscale x; set xrange [0.7:2000]
         set xtics (1, "1/10" 10, "1/100" 100, "1/1000" 1000); set xlabel "share of the bytes"
-        set offsets 0, 0, graph 0.06, graph 0.06; set key left center Left reverse samplen 1.5
+        set offsets 0, 0, graph 0.06, graph 0.06; set key left top Left reverse samplen 1.5
         set ylabel "held-out loss, mean of {len(SEEDS)} seeds"
     """
     for model in models:

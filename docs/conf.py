@@ -24,7 +24,7 @@ contents = {
     "Start": ["docs/start", "docs/install", "docs/cluster"],
     "Use": ["docs/python", "bindings/python/README", "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu"],
     "Choose": [
-        "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/transports",
+        "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/members", "docs/transports",
         "docs/configuration",
     ],
     "Run": ["docs/slow_or_stuck", "docs/errors", "docs/threads", "docs/security", "docs/limitations"],

@@ -48,7 +48,7 @@ for line in sys.stdin:
     if not config:
         continue
     if "transport=" not in config:
-        config += " transport=inproc"
+        config += " transport=tcp" if "on_failure=shrink" in config else " transport=inproc"
     for size in SIZES:
         error = error_of(config, size)
         if error is None:

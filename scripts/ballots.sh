@@ -20,13 +20,16 @@ explore() {
   "$folder/explore" 0 "$schedules"
 }
 
-# without RULE TEXT FLAW: the schedules must break a law if FLAW stands in place of TEXT.
+# without RULE TEXT FLAW…: the schedules must break a law if each FLAW stands in place of its TEXT.
 without() {
-  local source
+  local rule=$1 source
   source=$(<"$ballots")
-  [[ $source == *"$2"* ]] || { echo "ballots.cpp does not have: $2" >&2; exit 2; }
-  echo "${source/"$2"/"$3"}" >"$folder/flawed.cpp"
-  printf 'without "%s": ' "$1"
+  for ((i = 2; i < $#; i += 2)); do
+    [[ $source == *"${!i}"* ]] || { echo "ballots.cpp does not have: ${!i}" >&2; exit 2; }
+    source=${source/"${!i}"/"${*:i+1:1}"}
+  done
+  echo "$source" >"$folder/flawed.cpp"
+  printf 'without "%s": ' "$rule"
   if explore "$folder/flawed.cpp"; then missed=1; fi
 }
 
@@ -36,7 +39,7 @@ without 'a quorum votes' 'send(Names(members_), Accept{view_, now_.proposal->bal
 without 'half only with proof of death' 'return (absent - dead_).empty();' 'return true;'
 without 'an accepted view is taken over' 'latest != nullptr ? View(latest->accepted) : choose' 'choose'
 without 'the least step' 'std::min(next.step, promise.steps)' 'std::max(next.step + 1, promise.steps + 1) - 1'
-without 'newcomers confirm their state' '|| held_ == next.step' '|| true'
+without 'newcomers confirm their state' '|| held_ == next.step' '|| true' 'holds(newcomer, next.step)' 'true'
 without 'a step of batches is left out' 'first_batch(next.step + 1)' 'first_batch(next.step)'
 without 'members pass the view on' 'send(newcomers, Decided{next});' ''
 without 'who is left out asks elsewhere' 'members_ | elsewhere' 'members_'

@@ -7,11 +7,12 @@ program=$1 picture=$2 steps=2000
 work=$(mktemp -d)
 pids=()
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
-export OMPI_MCA_ess_singleton_isolated=1 OMPI_MCA_btl=self OMPI_MCA_pml=ob1 OMP_NUM_THREADS=1 # each has an MPI of its own
-export TMPDIR=$work WORLD_SIZE=4 MASTER_ADDR=127.0.0.1 MASTER_PORT=${MASTER_PORT:-29810} GOSSAMER_JOB=melt$$
+export OMPI_MCA_ess_singleton_isolated=1 OMPI_MCA_btl=self OMPI_MCA_pml=ob1 # each has an MPI of its own
+export WORLD_SIZE=4 MASTER_ADDR=127.0.0.1 MASTER_PORT=${MASTER_PORT:-29810} GOSSAMER_JOB=melt$$
 
 start() {
-  RANK=$1 "$program" "codec=int8 node=off patience=2 timeout=60 log=error" $steps >>"$work/rank$1" &
+  TMPDIR=$(mktemp -d -p "$work") RANK=$1 "$program" "codec=int8 node=off patience=2 timeout=60 log=error" $steps \
+    >>"$work/rank$1" &
   pids[$1]=$!
 }
 end() {

@@ -12,7 +12,8 @@ tests=(tests.test_torch tests.test_members)
 case ${1:-} in
   quick)
     requirements=(torch)
-    tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend,Reconfigure}) # without trainings
+    tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend,Reconfigure} # with one training only
+      tests.test_members.Groups.test_a_newcomer_has_the_model_the_moments_and_the_schedule)
     ;;
   "") ;;
   *) sed -n '2,5s/^# //p' "$0"; exit 2 ;;

@@ -117,24 +117,27 @@ class Lab:
     def address(host):
         return f"10.77.0.{host + 1}"
 
-    def _firewall(self, host, strangers=(), how="drop"):
-        script = ["flush ruleset", "add table ip lab"]
-        if strangers:
-            script.append("add chain ip lab input { type filter hook input priority 0; }")
-            script.append(f"add rule ip lab input ip saddr {{ {', '.join(map(self.address, strangers))} }} {how}")
-        command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "nft", "-f", "-"]
-        subprocess.run(command, input="\n".join(script), text=True, check=True)
+    def _set_firewalls(self, strangers, how="drop"):
+        """By host: whose packets it refuses. The programs wait for the end of their input, and so act together."""
+        programs = []
+        for host, others in strangers.items():
+            script = ["flush ruleset", "add table ip lab"]
+            if others:
+                script.append("add chain ip lab input { type filter hook input priority 0; }")
+                script.append(f"add rule ip lab input ip saddr {{ {', '.join(map(self.address, others))} }} {how}")
+            command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "nft", "-f", "-"]
+            programs.append(subprocess.Popen(command, stdin=subprocess.PIPE, text=True))
+            programs[-1].stdin.write("\n".join(script))
+        for program in programs:
+            program.stdin.close()
+        assert [program.wait() for program in programs] == [0] * len(programs)
 
     def cut(self, some, others, how="drop"):
         """Until mend(), no packet gets from one side to the other."""
-        for host in some:
-            self._firewall(host, others, how)
-        for host in others:
-            self._firewall(host, some, how)
+        self._set_firewalls({**dict.fromkeys(some, others), **dict.fromkeys(others, some)}, how)
 
     def mend(self):
-        for host in range(self.hosts):
-            self._firewall(host)
+        self._set_firewalls(dict.fromkeys(range(self.hosts)))
 
 
 class Fleet:

@@ -5,7 +5,7 @@ import unittest
 
 from fleet import Fleet, Lab
 
-PATIENCE = 1
+PATIENCE = 2
 RESET = "meta l4proto tcp tcp flags & rst == 0 reject with tcp reset"
 
 
@@ -18,7 +18,7 @@ class Cuts(unittest.TestCase):
     def halves_wait(self, how):
         lab.cut([0, 1], [2, 3], how)
         last = max(self.fleet.results())
-        time.sleep(4 * PATIENCE)
+        time.sleep(3 * PATIENCE)
         self.assertLessEqual(max(self.fleet.results()), last + 2)  # under way, and not yet read
         lab.mend()
         self.fleet.works(self.members)
@@ -37,8 +37,9 @@ class Cuts(unittest.TestCase):
 
     def test_one_end_of_a_broken_link_stays_out_until_it_is_mended(self):
         lab.cut([1], [3])
-        self.fleet.until(lambda: self.members[0].ended[-1].count == 3, "nobody is left out")
-        out = min(self.members[1], self.members[3], key=lambda each: max(e.step for e in each.ended if e.rank >= 0))
+        ends = self.members[1], self.members[3]
+        self.fleet.until(lambda: any(each.ended[-1][2:4] in ((1, 3), (2, 3)) for each in ends), "nobody is left out")
+        out = ends[ends[0].ended[-1][2:4] == (1, 3)]
         self.fleet.works([each for each in self.members if each is not out], steps=20)
         lab.mend()
         self.fleet.works(self.members)

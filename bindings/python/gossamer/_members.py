@@ -46,6 +46,9 @@ class Group(Closing):
         keep: Sequence[Any] = (),
     ) -> None:
         parameters = trained_parameters(module, "Group")
+        known = set(map(id, parameters.values()))
+        if any(x.requires_grad and id(x) not in known for each in optimizer.param_groups for x in each["params"]):
+            refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         self._is_outer = says(config, "every")
         defaults = OUTER_DEFAULTS if self._is_outer else {"nonfinite": "spread"}
         self.comm = Comm(with_defaults(config, on_failure="shrink", **defaults), group)
@@ -64,13 +67,19 @@ class Group(Closing):
         return self.comm.rank
 
     def steps(self, stop: int, start: int = 0) -> Iterator[Step]:
-        """The group's steps before number `stop`; a newcomer's begin where the others are. start: of the founders, who
-        have loaded a checkpoint. After the last step all members have the same parameters."""
-        self._state.steps = max(self._state.steps, start)
+        """All steps of the training, those before number `stop`; a newcomer's begin where the others are. start: of
+        founders who have loaded a checkpoint. After the last step all members have the same parameters."""
+        if self._state.stop is not None:
+            refuse("steps() is for the whole training, since a newcomer begins at any step: find epochs by step.number")
+        self._state.steps, self._state.stop = start, stop
         while True:
             self._state.offer()
+            was_outside = self.comm.rank < 0
             step = self.comm.step_begin()
-            self._state.take()
+            self._state.take(was_outside)
+            if self._state.stop != stop:
+                self.close()
+                refuse(f"the members train until step {self._state.stop}, this process until {stop}")
             if self._state.steps >= stop:
                 return self.comm.step_end()
             if self._is_outer:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import warnings
 from collections.abc import Mapping, Sequence
-from typing import Any, Callable
+from numbers import Integral, Real
+from typing import Any, Callable, Optional
 
 import torch
 
@@ -31,11 +33,13 @@ class TrainingState:
         self, comm: Comm, module: torch.nn.Module, optimizer: torch.optim.Optimizer, others: Sequence[Any]
     ) -> None:
         self.steps = 0  #: made so far
+        self.stop: Optional[int] = None  #: steps in all
         self._comm = comm
         self._module = module
         self._optimizer = optimizer
         self._others = others
         self._parameters = [each for group in optimizer.param_groups for each in group["params"]]
+        self._trained = self._trained_now()
         self._lasting = set(module.state_dict())  # without buffers that are only caches
         self._spare = self._first_moments()
         self._places: dict[str, tuple[int, int]] = {}
@@ -45,13 +49,17 @@ class TrainingState:
 
     def offer(self) -> None:
         """Before a step begins."""
-        numbers: dict[str, Any] = {"steps": self.steps, "moments": []}
+        if self._trained_now() != self._trained:
+            refuse("parameters have been added, frozen or unfrozen since the Group was made: they would drift apart")
+        numbers: dict[str, Any] = {"steps": self.steps, "stop": self.stop, "moments": []}
 
         def note(path: str, leaf: Any) -> None:
             if isinstance(leaf, torch.Tensor):
                 self._keep(path, leaf)
-            elif isinstance(leaf, (int, float)):
+            elif isinstance(leaf, (int, float, str)):
                 numbers[path] = leaf
+            elif isinstance(leaf, Real):  # of NumPy
+                numbers[path] = int(leaf) if isinstance(leaf, Integral) else float(leaf)
 
         for name, tensor in [*self._module.named_parameters(), *self._module.named_buffers()]:
             if tensor.requires_grad or (name in self._lasting and not isinstance(tensor, torch.nn.Parameter)):
@@ -67,19 +75,35 @@ class TrainingState:
             refuse(f"the optimiser and what is kept have {len(numbers)} plain numbers: too many; put them in tensors")
         self._text[:] = self._written
 
-    def take(self) -> None:
+    def take(self, was_outside: bool) -> None:
         """After a step has begun: a newcomer's numbers go where they belong."""
-        if self._text == self._written:
+        if self._text == self._written and not was_outside:
             return
         numbers = json.loads(self._text)
-        self.steps = numbers["steps"]
-        trees = {path: _mapped(tree, numbers.get, path) for path, tree in self._trees().items()}
-        for index in numbers["moments"]:
-            self._optimizer.state[self._parameters[index]] = trees[f"optimizer.state.{index}"]
+        self.steps, self.stop, moments = numbers.pop("steps"), numbers.pop("stop"), set(numbers.pop("moments"))
+
+        def theirs(path: str, leaf: Any) -> Any:
+            kind = type(leaf)
+            is_of_numpy = path in numbers and kind.__module__ == "numpy"
+            return kind(numbers.pop(path)) if is_of_numpy else numbers.pop(path, leaf)
+
+        trees = {path: _mapped(tree, theirs, path) for path, tree in self._trees().items()}
+        if numbers:
+            warnings.warn(f"this newcomer has no place for the members' {', '.join(numbers)}", stacklevel=3)
+        for index, parameter in enumerate(self._parameters):
+            self._optimizer.state.pop(parameter, None)
+            if index in moments:
+                self._optimizer.state[parameter] = trees[f"optimizer.state.{index}"]
+            else:
+                self._spare[index] = trees[f"optimizer.state.{index}"]
         for index, group in enumerate(self._optimizer.param_groups):
             group.update(trees[f"optimizer.param_groups.{index}"])
         for index, other in enumerate(self._others):
             other.load_state_dict(trees[f"keep.{index}"])
+
+    def _trained_now(self) -> tuple[list[int], int]:
+        trained = [id(each) for each in self._module.parameters() if each.requires_grad]
+        return trained, len(self._optimizer.param_groups)
 
     def _trees(self) -> dict[str, Any]:
         trees = {f"keep.{index}": other.state_dict() for index, other in enumerate(self._others)}

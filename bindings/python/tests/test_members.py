@@ -10,6 +10,7 @@ import threading
 import time
 import unittest
 import uuid
+import weakref
 from collections import defaultdict
 from pathlib import Path
 
@@ -82,6 +83,24 @@ class Groups(unittest.TestCase):
     def test_outer_steps(self) -> None:
         self.train("every=5 codec=int4", "sgd", 5)
 
+    def test_what_would_let_ranks_drift_apart_is_refused(self) -> None:
+        import torch
+
+        import gossamer.torch
+
+        model = torch.nn.Linear(2, 2)
+        config, alone = f"job={uuid.uuid4().hex}", (0, 1, lambda blob: [blob])
+        foreign = torch.optim.SGD([*model.parameters(), torch.nn.Parameter(torch.ones(1))], lr=0.1)
+        with self.assertRaisesRegex(gossamer.ArgumentError, "parameters that the module has not"):
+            gossamer.torch.Group(model, foreign, config, alone)
+        with gossamer.torch.Group(model, torch.optim.SGD(model.parameters(), lr=0.1), config, alone) as group:
+            with self.assertRaisesRegex(gossamer.ArgumentError, "frozen or unfrozen"):
+                for _ in group.steps(2):
+                    group.average()
+                    model.bias.requires_grad_(False)
+            with self.assertRaisesRegex(gossamer.ArgumentError, "for the whole training"):
+                next(group.steps(4))
+
 
 class Arrays(unittest.TestCase):
     def test_a_sum_is_made_again_in_an_array_that_the_program_has_dropped(self) -> None:
@@ -91,8 +110,10 @@ class Arrays(unittest.TestCase):
             if comm.rank == 0:
                 return None
             step = comm.step_begin()
-            tensor.allreduce(numpy.ones(1 << 20, numpy.float32))
+            dropped = weakref.ref(tensor.allreduce(numpy.ones(1 << 20, numpy.float32)))
+            self.assertIsNotNone(dropped())
             comm.step_end()
+            self.assertIsNone(dropped())
             comm.step_begin()
             sums = tensor.allreduce(numpy.ones(1 << 20, numpy.float32))
             comm.step_end()

@@ -117,7 +117,8 @@ void Lines::forget_lost(Clock::time_point now) {
 void Lines::serve(Name other, Line& line, bool is_due, std::vector<Event>& events) {
   const Clock::time_point now = served_;
   const bool among_members = self_.is_member && line.of_member;
-  const Seconds patience = std::max(patience_.at(now, line.round_trip()), among_members ? Seconds(0) : kWithNewcomers);
+  const Seconds patience =
+      std::max(patience_.at(now, line.round_trip()), among_members && in_steps_ ? Seconds(0) : kWithNewcomers);
   if (is_due || line.silence(now) > patience) {
     std::vector<Frame> frames;
     const std::optional<Seconds> silence = line.read(frames, now);

@@ -29,6 +29,8 @@ class Lines {
   [[nodiscard]] const std::map<Name, Line>& all() const noexcept { return lines_; }
   /// This process is now one of these members. Lines to others end when they have been lost for a while.
   void set_members(const Names& members);
+  /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
+  void begin_steps() noexcept { in_steps_ = true; }
   /// Calls at each of the places once, and makes lines to the processes of this job that answer.
   void search(const std::vector<std::vector<SocketAddress>>& places);
   /// Whether calls of a search, or first calls of lines, are under way.
@@ -63,6 +65,7 @@ class Lines {
   Patience patience_;
   std::map<Name, Line> lines_;
   Names members_;
+  bool in_steps_ = false;
   std::list<Search> searches_;
   std::string refusal_;  // of a search
   Clock::time_point served_ = Clock::now();

@@ -77,6 +77,7 @@ Clock::time_point Peer::due() const noexcept {
 void Peer::describe_program(std::string program) {
   program_hash_ = fnv1a(program.data(), program.size());
   program_ = std::move(program);
+  lines_.begin_steps();
 }
 
 // ---- Views ---------------------------------------------------------------------------------------------------------

@@ -33,7 +33,7 @@ class Peer {
   /// When serve() is due at the latest.
   [[nodiscard]] Clock::time_point due() const noexcept;
 
-  /// What all members must have alike, a line for each fact. A member hears no knocks before it has said so.
+  /// What all members must have alike, a line for each fact. Due when the steps begin: before, knocks are not heard.
   void describe_program(std::string program);
   /// Says farewell to all.
   void leave();

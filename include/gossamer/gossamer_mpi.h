@@ -23,7 +23,7 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
   if (yes && needs_init) return "MPI_Finalize has been called";
   MPI_Comm_test_inter(comm, &yes);
   if (yes) return "mpi_comm is an intercommunicator: make one group of its two by MPI_Intercomm_merge";
-  return NULL;
+  return NULL; /* NOLINT(modernize-use-nullptr): also C */
 }
 
 /* Makes a communicator over the ranks of `mpi_comm`, which is used during the call only. Collective and blocking. Calls
@@ -34,7 +34,7 @@ static inline goss_status goss_comm_create_mpi(MPI_Comm mpi_comm, const char* co
   const char* mistake = goss_mpi_mistake_(mpi_comm);
   goss_status status;
   goss_bootstrap bootstrap;
-  if (mistake != NULL) return goss_refuse(mistake);
+  if (mistake) return goss_refuse(mistake);
   bootstrap.allgather = goss_mpi_allgather_;
   bootstrap.context = &mpi_comm;
   MPI_Comm_rank(mpi_comm, &bootstrap.rank);

@@ -45,7 +45,7 @@ bool Steps::finds_group(bool insists) {
     std::this_thread::sleep_for(Seconds(kPauseSeconds));
   }
   comm_ = communicator_of_one(config_);
-  joining_.emplace();
+  joining_ = Joining();
   return true;
 }
 

@@ -90,7 +90,8 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   Names called;  // their streams may have read more than the hello
   for (Met& met : door_.step()) {
     called.insert(met.name);
-    to(met.name).take_incoming(std::move(met));
+    Line& line = to(met.name);
+    line.take_incoming(std::move(met));
   }
   go_on_searching(now);
   const bool beats = now >= next_beat_;

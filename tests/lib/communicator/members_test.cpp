@@ -129,8 +129,8 @@ TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives th
       SumTranscript transcript;
       tensor.transcribe(&transcript);
       std::vector<float> data;
-      for (int call = 0; call < 3; ++call) {
-        data = gradient_of(static_cast<std::uint64_t>(3 * call + rank));
+      for (std::uint64_t call = 0; call < 3; ++call) {
+        data = gradient_of(3 * call + static_cast<std::uint64_t>(rank));
         ok(goss_allreduce(handle.get(), data.data(), GOSS_MEAN), "goss_allreduce");
       }
       const auto encoded = transcript.encode(tensor.codec_spec(), tensor.shape(), std::as_bytes(std::span(data)));

@@ -90,10 +90,7 @@ def report(fleet, events):
     for kind in dict.fromkeys(EVENTS):
         seconds = [lost(when, when + 4) for when, each in events if each == kind]
         print(f"{kind}: costs {statistics.median(seconds):.2f} s (median)")
-    waits = []
-    for when in (when for when, kind in events if kind == "kill"):
-        later = [each for each, _ in steps[bisect.bisect(times, when) - 1 :][:20]]
-        waits += [each.time - when for each in later if each.count < later[0].count][:1]
+    waits = [times[bisect.bisect(times, when)] - when for when, kind in events if kind == "kill"]
     print(f"the next sum ends {statistics.median(waits):.2f} s after a kill (median), {max(waits):.2f} s at most")
     began = {each.step + 1: each.time for each in ends}
     arrivals = [each.begun[0] for each in fleet.processes[HOSTS:] if each.begun]

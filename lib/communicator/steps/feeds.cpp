@@ -3,7 +3,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kSmallState = 256 * 1024;  // to wait for it takes no longer than to let a newcomer follow
+constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer is fed
 constexpr std::uint64_t kStepsToGain = 4;
 
 std::uint64_t hash_of(Bytes bytes) noexcept {

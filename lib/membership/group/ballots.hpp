@@ -85,7 +85,7 @@ class Ballots {
   void receive(Name from, const Message& message);
   /// A newcomer asks to join, and says which step it holds.
   void knock(Name newcomer, std::optional<std::uint64_t> holds);
-  /// Waits no longer for a newcomer, until it knocks again.
+  /// Stops waiting for `newcomer`, until its next knock.
   void turn_away(Name newcomer);
   void notice(Name other, Reach reach);
   /// The members cannot make sums in this view any more.

@@ -64,7 +64,7 @@ class Peer {
   };
   /// The newcomers that have knocked.
   [[nodiscard]] const std::map<Name, Visitor>& visitors() const noexcept { return visitors_; }
-  /// Waits no longer for newcomers that have not knocked for so long.
+  /// Turns away the newcomers whose last knock is older than `longest`.
   void turn_away_silent(Seconds longest);
   /// `envelope`: with a Share, packed.
   void feed(Name newcomer, std::shared_ptr<const Blob> envelope);
@@ -113,7 +113,7 @@ class Peer {
   View followed_;  // by alarm_ and the lines
   std::shared_ptr<Alarm> alarm_;
   Position position_;
-  std::map<Name, Position> left_;  // with a farewell, and not yet missed
+  std::map<Name, Position> left_;  // where members said farewell, until they count as missing
   Names said_farewell_;
   std::map<std::pair<std::uint64_t, std::uint64_t>, std::map<Name, Blob>> gathered_;  // by view and exchange
   std::map<Name, Visitor> visitors_;

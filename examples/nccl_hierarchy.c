@@ -79,20 +79,44 @@ static double error_of(const float* sum, const float* gradient, int count) {
   return bits[0] == ~bits[1] ? sqrt(difference / length) : INFINITY;
 }
 
+/* Gives the stream the three calls of a step, and waits for none of them. */
+static void sum_gradient(float* gradient, float* share, goss_tensor* tensor, ncclComm_t nccl, cudaStream_t stream) {
+  check_nccl(ncclReduceScatter(gradient, share, SHARE, ncclFloat, ncclSum, nccl, stream));
+  check(goss_allreduce_on(tensor, share, GOSS_SUM, stream));
+  check_nccl(ncclAllGather(share, gradient, SHARE, ncclFloat, nccl, stream));
+}
+
+static void choose_gpu(int gpu) {
+  int devices;
+  check_cuda(cudaGetDeviceCount(&devices));
+  check_cuda(cudaSetDevice(gpu % devices));
+}
+
+static float* on_gpu(size_t bytes) {
+  void* memory;
+  check_cuda(cudaMalloc(&memory, bytes));
+  return memory;
+}
+
+static double megabytes_sent(const goss_tensor* tensor) {
+  goss_stats stats = {.struct_size = sizeof stats};
+  check(goss_tensor_stats(tensor, &stats));
+  return 1e-6 * (double)stats.bytes_sent;
+}
+
 int main(int argc, char** argv) {
   if (argc > 3 || (argc > 1 && argv[1][0] == '-')) {
     fputs(usage, argc > 3 ? stderr : stdout);
     return argc > 3;
   }
   MPI_Init(&argc, &argv);
-  int rank, gpu, gpus, devices;
+  int rank, gpu, gpus;
   MPI_Comm_rank(MPI_COMM_WORLD, &rank);
   MPI_Comm host = ranks_of_host(argc > 2 ? atoi(argv[2]) : 0), alike;
   MPI_Comm_rank(host, &gpu);
   MPI_Comm_size(host, &gpus);
   MPI_Comm_split(MPI_COMM_WORLD, gpu, rank, &alike); /* the GPUs of the same number, one in each host */
-  check_cuda(cudaGetDeviceCount(&devices));
-  check_cuda(cudaSetDevice(gpu % devices));
+  choose_gpu(gpu);
   ncclComm_t nccl = connect_gpus(host, gpu, gpus);
 
   goss_comm* comm;
@@ -103,20 +127,17 @@ int main(int argc, char** argv) {
 
   const int count = gpus * SHARE;
   const size_t bytes = (size_t)count * sizeof(float);
-  float *gradient = malloc(bytes), *sum = malloc(bytes), *on_device, *share;
+  float *gradient = malloc(bytes), *sum = malloc(bytes), *on_device = on_gpu(bytes);
+  float* share = on_gpu(SHARE * sizeof(float));
   cudaStream_t stream;
   if (gradient == NULL || sum == NULL) stop("nccl_hierarchy", "out of memory");
-  check_cuda(cudaMalloc((void**)&on_device, bytes));
-  check_cuda(cudaMalloc((void**)&share, SHARE * sizeof(float)));
   check_cuda(cudaStreamCreateWithFlags(&stream, cudaStreamNonBlocking));
   for (int i = 0; i < count; ++i) gradient[i] = sinf((float)(i % 1000 + 1) * (float)(rank + 1));
 
   const double start = MPI_Wtime();
   for (int step = 0; step < STEPS; ++step) {
     check_cuda(cudaMemcpyAsync(on_device, gradient, bytes, cudaMemcpyHostToDevice, stream)); /* or a backward pass */
-    check_nccl(ncclReduceScatter(on_device, share, SHARE, ncclFloat, ncclSum, nccl, stream));
-    check(goss_allreduce_on(tensor, share, GOSS_SUM, stream));
-    check_nccl(ncclAllGather(share, on_device, SHARE, ncclFloat, nccl, stream));
+    sum_gradient(on_device, share, tensor, nccl, stream);
   }
   const double given = MPI_Wtime() - start;
   check_cuda(cudaMemcpyAsync(sum, on_device, bytes, cudaMemcpyDeviceToHost, stream));
@@ -124,16 +145,14 @@ int main(int argc, char** argv) {
   check(goss_tensor_wait(tensor));
   const double ended = MPI_Wtime() - start;
 
-  goss_stats stats = {.struct_size = sizeof stats};
-  check(goss_tensor_stats(tensor, &stats));
   const double error = error_of(sum, gradient, count);
   const int right = isfinite(error) && (argc > 1 || error < 0.02); /* other codecs may lose more in the first steps */
   if (rank == 0)
     printf(
         "%d hosts x %d GPUs, %d steps of %.1f MB: given to the GPU in %.2f ms, ended after %.2f ms; each GPU sent "
         "%.2f MB; relative error of the sum %.4f%s\n",
-        goss_comm_size(comm), gpus, STEPS, 1e-6 * (double)bytes, 1e3 * given, 1e3 * ended,
-        1e-6 * (double)stats.bytes_sent, error, right ? "" : ": WRONG");
+        goss_comm_size(comm), gpus, STEPS, 1e-6 * (double)bytes, 1e3 * given, 1e3 * ended, megabytes_sent(tensor),
+        error, right ? "" : ": WRONG");
 
   goss_tensor_destroy(tensor);
   goss_comm_destroy(comm);

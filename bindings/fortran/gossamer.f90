@@ -44,7 +44,8 @@ module gossamer
 
   public :: goss_comm_create, goss_comm_create_env, goss_comm_destroy, goss_comm_rank, goss_comm_size, goss_barrier
   public :: goss_tensor_create, goss_tensor_create_all, goss_tensor_destroy
-  public :: goss_tensor_residual, goss_tensor_save, goss_tensor_load
+  public :: goss_tensor_residual, goss_tensor_set_residual, goss_tensor_save, goss_tensor_load
+  public :: goss_comm_broadcast, goss_comm_allgather
   public :: goss_tensor_set_priority, goss_alloc, goss_free
   public :: goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
@@ -350,6 +351,7 @@ contains
 
   include 'gossamer_registration.inc'
   include 'gossamer_state.inc'
+  include 'gossamer_bytes.inc'
   include 'gossamer_arrays.inc'
 
   ! What the last failure on this thread was, and what to do.

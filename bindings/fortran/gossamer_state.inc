@@ -17,16 +17,29 @@
     status = c_tensor_load(tensor, state, size(state, kind=c_size_t))
   end function
 
+  integer(c_int) function goss_tensor_set_residual(tensor, residual) result(status)
+    type(goss_tensor), intent(in) :: tensor
+    real(c_float), intent(in), target :: residual(..)
+    type(section) :: holes
+    interface
+      integer(c_int) function c_tensor_set_residual(tensor, residual) bind(c, name="goss_tensor_set_residual")
+        import
+        type(goss_tensor), value :: tensor
+        type(c_ptr), value :: residual
+      end function
+    end interface
+    status = expect(tensor, GOSS_FLOAT32, residual)
+    if (status == GOSS_OK) status = c_tensor_set_residual(tensor, values_of(residual, holes))
+  end function
+
   ! The array has any type, and the attribute `target`: goss_step_begin writes to it.
   integer(c_int) function goss_comm_keep(comm, name, array) result(status)
     type(goss_comm), intent(in) :: comm
     character(*), intent(in) :: name
     type(*), target :: array(..)
-    type(descriptor) :: form
     if (.not. is_contiguous(array) .or. any(shape(array) < 0)) then
       status = c_refuse(c_text("goss_comm_keep takes no section with holes, and no array(*)"))
       return
     end if
-    form = describe(array)
-    status = c_comm_keep(comm, c_text(name), c_loc(array), size(array, kind=c_size_t) * form%element_bytes)
+    status = c_comm_keep(comm, c_text(name), c_loc(array), bytes_of(array))
   end function

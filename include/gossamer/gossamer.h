@@ -260,6 +260,15 @@ GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 GOSS_API goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);
 /* Copies `data` of rank `root` to all ranks, uncompressed and exact; e.g. the initial model. Allows NaN and Inf. */
 GOSS_API goss_status goss_broadcast(goss_tensor* tensor, void* data, int root);
+/* The same without a tensor, for `bytes` bytes of any type. All ranks make these calls, goss_comm_allgather,
+ * goss_alloc and goss_barrier in the same order. ARGUMENT, and MISMATCH (another call, size or root), come on all
+ * ranks, change nothing, and leave the communicator working. */
+GOSS_API goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root);
+/* all <- the bytes of rank 0, those of rank 1 right behind them, and so on. Each rank gives its own number of `bytes`,
+ * also 0. `sizes` (may be NULL) gets these numbers, one for each rank; with `all` NULL on all ranks only they travel.
+ * `mine` may lie in `all`. Order and errors as of goss_comm_broadcast; ARGUMENT if a `capacity` is too small. */
+GOSS_API goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
+                                         size_t* sizes);
 /* Returns when all ranks have called. */
 GOSS_API goss_status goss_barrier(goss_comm* comm);
 /* Makes memory of `bytes` bytes, all 0, at an address that is a multiple of 4096. Ranks of a host can reach each
@@ -328,6 +337,9 @@ GOSS_API goss_status goss_step_end(goss_comm* comm);
 
 /* Copies the residual to `out`: count floats, zeros if the codec keeps none. */
 GOSS_API goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
+/* Replaces the residual by count floats: for checkpoints that the program cuts anew for other ranks. A codec that
+ * keeps none adds them to the next all-reduce. Errors: ARGUMENT (not finite), UNSUPPORTED (mixing in fragments). */
+GOSS_API goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual);
 /* Writes the state into `buffer` and its size to *bytes; with buffer NULL only the size. ARGUMENT if capacity is too
  * small. */
 GOSS_API goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes);

@@ -92,6 +92,19 @@ goss_status goss_barrier(goss_comm* comm) {
   return guard([&] { comm_between_steps(comm, "goss_barrier").barrier(); });
 }
 
+goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root) {
+  return guard([&] { comm_between_steps(comm, "goss_comm_broadcast").broadcast(data, bytes, root); });
+}
+
+goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
+                                size_t* sizes) {
+  return guard([&] {
+    const std::vector<std::size_t> given =
+        comm_between_steps(comm, "goss_comm_allgather").all_gather(mine, bytes, all, capacity);
+    if (sizes != nullptr) std::ranges::copy(given, sizes);
+  });
+}
+
 goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory) {
   return guard([&] {
     Communicator& communicator = comm_of(comm);

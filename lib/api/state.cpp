@@ -30,6 +30,17 @@ goss_status goss_tensor_residual(goss_tensor* tensor, float* out) {
   });
 }
 
+goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual) {
+  return guard([&] {
+    TensorSlot& slot = slot_of(tensor);
+    slot.comm->expect_idle(slot);
+    const std::size_t count = slot.tensor->shape().count();
+    if (count == 0) return;
+    HostView view;
+    slot.tensor->set_residual({floats_at(view, &required(residual, "residual"), count), count});
+  });
+}
+
 goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);

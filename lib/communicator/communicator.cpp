@@ -206,7 +206,7 @@ void Communicator::barrier() {
   const std::lock_guard one_at_a_time(nameless_mutex_);
   expect_working();
   Call call(*engine_, "");
-  call.begin("barrier", Tag::of_call(Tensor::id_of(""), barriers_++));
+  call.begin("barrier", Tag::of_call(Tensor::id_of(""), nameless_calls_++));
   std::vector<std::byte> records(static_cast<std::size_t>(size_));
   gather(call, records);
   std::lock_guard lock(mutex_);

@@ -115,6 +115,10 @@ class Communicator {
   /// The ranks with which this one sums in shared memory; null if there are none.
   [[nodiscard]] const HostGroup* host_group() const noexcept { return host_ ? &host_->group() : nullptr; }
   void barrier();
+  /// Collective, in the order of barrier(). `data`: in any memory; null only without bytes.
+  void broadcast(void* data, std::size_t bytes, int root);
+  /// The same, see goss_comm_allgather(). Returns the ranks' sizes.
+  std::vector<std::size_t> all_gather(const void* mine, std::size_t bytes, void* all, std::size_t capacity);
   /// This rank's row and column of the mixing matrix of a round of goss_mix.
   [[nodiscard]] Neighbourhood mixing(std::uint64_t round) const {
     return host_mixing_ ? host_mixing_->at(round) : topology_->at(rank_, round);
@@ -198,6 +202,12 @@ class Communicator {
   void measure_codecs(Bootstrap& bootstrap, const Links& links);
   std::string_view choose_codec(std::string_view spec, const Shape& shape, std::string* reason = nullptr) const;
 
+  // bytes.cpp
+  struct Intent;
+  std::vector<Intent> agree_on_bytes(Call& call, Intent mine, FunctionRef<void()> prepare);
+  void spread(Call& call, MutableBytes data, int root);
+  void gather_padded(Call& call, MutableBytes all, std::span<const std::size_t> sizes);
+
   // load.cpp
   struct Making;
   [[nodiscard]] std::optional<Making> making_for(const TensorSlot& slot, const SavedState& state) const;
@@ -228,12 +238,12 @@ class Communicator {
 
   [[nodiscard]] bool on_this_host(int rank) const noexcept;
   void begin_call(TensorSlot& slot, const char* operation, Form form);
-  /// All-gathers one record per rank; this rank's is at own_record().
+  /// All-gathers `each` records per rank; this rank's are those of number own_record().
   template <typename Record>
-  void gather(Call& call, std::vector<Record>& records) {
+  void gather(Call& call, std::vector<Record>& records, std::size_t each = 1) {
     try {
       engine_->run(call, gather_records(call, shortcuts_.for_records(dimensions_), Phase::agree,
-                                        {std::as_writable_bytes(std::span(records)), sizeof(Record)}));
+                                        {std::as_writable_bytes(std::span(records)), each * sizeof(Record)}));
       call.all_joined();
     } catch (...) {
       const std::lock_guard lock(mutex_);
@@ -283,7 +293,7 @@ class Communicator {
   TensorTotals past_;                             // of destroyed tensors and of barriers
   std::size_t logged_failures_ = 0;
   std::mutex nameless_mutex_;  // of the collective calls whose messages belong to no tensor
-  std::uint64_t barriers_ = 0;
+  std::uint64_t nameless_calls_ = 0;
   StreamCalls stream_calls_{*this};
 
   // Last, because members are destroyed in reverse order: the endpoint may write to the tensors' memory until it ends,

@@ -61,6 +61,27 @@ void Tensor::copy_residual(std::span<float> out) {
   add_carried(out);
 }
 
+void Tensor::set_residual(std::span<const float> values) {
+  wait_for_exchange();
+  if (fragments() != nullptr) {
+    fail(Status::unsupported, "'", name(), "' is mixed in fragments, which have residuals of their own: save and load ",
+         "its state instead");
+  }
+  const auto wrong = std::ranges::find_if_not(values, [](float value) { return std::isfinite(value); });
+  if (wrong != values.end()) {
+    fail(Status::argument, "element ", wrong - values.begin(), " of the residual for '", name(), "' is ", *wrong);
+  }
+  const Saved mine = saved();
+  forget_residual(mine);
+  place_residual(std::as_bytes(values), {0, values.size()}, mine, false);
+}
+
+void Tensor::forget_residual(const Saved& mine) {
+  std::ranges::fill(mine.residual, 0.0F);
+  mine.summed.carried_.forget({mine.first, shape_.count()});
+  mine.summed.heir_.reset();
+}
+
 void Tensor::add_carried(std::span<float> out, std::size_t first) const {
   if (carried_.empty()) return;
   const std::span<const float> carried = carried_.values().subspan(first, out.size());
@@ -158,9 +179,7 @@ void Tensor::load(const SavedState& state) {
       copy_floats(saved_gossip, each);
       saved_gossip = saved_gossip.subspan(each.size_bytes());
     }
-    std::ranges::fill(mine.residual, 0.0F);
-    mine.summed.carried_.forget({mine.first, shape_.count()});
-    mine.summed.heir_.reset();
+    forget_residual(mine);
   }
   if (use != LoadedStates::Use::without_residual)
     take_residual(state, from, mine, use == LoadedStates::Use::residual_too);
@@ -254,11 +273,18 @@ void Tensor::take_codec_memory(const SavedState& state, const Origin& from, cons
   mine.summed.begins_anew_ = !fits;
 }
 
-/// The residual goes where this rank's codec keeps its own, as far as it can; the rest into the next contribution.
 void Tensor::take_residual(const SavedState& state, const Origin& from, const Saved& mine, bool add) {
   const Bytes floats = state.residual();
   const std::uint64_t count = floats.size() / sizeof(float);
-  const ElementRange saved = count == from.share.count ? from.share : ElementRange{0, count};
+  place_residual(floats, count == from.share.count ? from.share : ElementRange{0, count}, mine, add);
+  const int heir = loaded_.heir_of(from);
+  const bool counts = std::ranges::any_of(floats, [](std::byte each) { return each != std::byte{0}; });
+  if (counts && heir != world_.rank) mine.summed.heir_ = heir;
+}
+
+/// The residual of the elements `saved` goes where this rank's codec keeps its own, as far as it can; the rest into the
+/// next contribution.
+void Tensor::place_residual(Bytes floats, ElementRange saved, const Saved& mine, bool add) {
   const ElementRange kept =
       mine.residual.empty() ? ElementRange{saved.offset, 0} : mine.share.value_or(ElementRange{0, shape_.count()});
   const std::uint64_t first = std::clamp(kept.offset, saved.offset, saved.end());
@@ -279,9 +305,6 @@ void Tensor::take_residual(const SavedState& state, const Origin& from, const Sa
   carried.add(all, mine.first + saved.offset, part(saved.offset, first));
   carried.add(all, mine.first + last, part(last, saved.end()));
   if (!carried.empty()) mine.summed.prepare_to_carry(carried);
-  const int heir = loaded_.heir_of(from);
-  const bool counts = std::ranges::any_of(floats, [](std::byte each) { return each != std::byte{0}; });
-  if (counts && heir != world_.rank) mine.summed.heir_ = heir;
 }
 
 /// The memory into which the end of the saved gossip state is to be loaded: all of it or, if the neighbours are others
@@ -322,9 +345,7 @@ std::vector<std::span<float>> Tensor::gossip_for(const SavedState& state, const 
 void Tensor::reset() {
   wait_for_exchange();
   const Saved mine = saved();
-  std::ranges::fill(mine.residual, 0.0F);
-  mine.summed.carried_.forget({mine.first, shape_.count()});
-  mine.summed.heir_.reset();
+  forget_residual(mine);
   loaded_.forget();
   rounds_compared_ = rounds_compared_ && progress().rounds == 0;
   mine.memory.progress = {};

@@ -130,6 +130,8 @@ class Tensor {
   // ---- State that outlives calls; not while a call is under way -----------------------------------------------------
 
   virtual void copy_residual(std::span<float> out);
+  /// `values`: one for each element. Those for which this rank has no place go into its next contribution.
+  void set_residual(std::span<const float> values);
   /// Adds to `out` what the next call takes of a loaded residual, of this tensor's elements from `first` on.
   void add_carried(std::span<float> out, std::size_t first = 0) const;
   [[nodiscard]] virtual double residual_norm();
@@ -237,6 +239,8 @@ class Tensor {
   void take_progress(const SavedState& state, const SavedState::Origin& from, const Saved& mine);
   void take_codec_memory(const SavedState& state, const SavedState::Origin& from, const Saved& mine);
   void take_residual(const SavedState& state, const SavedState::Origin& from, const Saved& mine, bool add);
+  void place_residual(Bytes floats, ElementRange saved, const Saved& mine, bool add);
+  void forget_residual(const Saved& mine);
   std::vector<std::span<float>> gossip_for(const SavedState& state, const SavedState::Origin& from);
   [[nodiscard]] std::string describe_failed(int rank) const;
 

@@ -35,7 +35,9 @@ program fortran_calls
   real(c_float) :: big(128, 64), noise(64, 48), first(64, 48)
   integer(c_int8_t), allocatable :: state(:)
   integer(c_int) :: done
-  integer :: rank, ranks, total, i, error
+  integer :: rank, ranks, total, i, j, error, numbers(40)
+  integer(c_size_t), allocatable :: counts(:)
+  character(9) :: word
 #ifndef NO_MPI
   COMM_TYPE :: half, halves
 #endif
@@ -106,6 +108,17 @@ program fortran_calls
   call check(goss_broadcast(vector, v, 0))
   call expect(all(v == 7), "a broadcast")
 
+  word = merge("from last", "         ", rank == ranks - 1)
+  call check(goss_comm_broadcast(comm, word, ranks - 1))
+  call expect(word == "from last", "a broadcast of text")
+  call check(goss_comm_allgather(comm, [(rank, i=0, rank)], counts=counts))
+  call expect(all(counts == [(i, i=1, ranks)]), "the counts of an all-gather")
+  numbers = -1
+  call check(goss_comm_allgather(comm, [(rank, i=0, rank)], numbers(::2)))
+  call expect(all(numbers(:2 * total:2) == [((j, i=0, j), j=0, ranks - 1)]) .and. all(numbers(2::2) == -1), &
+              "an all-gather into a section with holes")
+  call refuse(goss_comm_allgather(comm, [rank, rank], numbers(:1)), "capacity")
+
   ! A matrix codec sees the matrix; a restored tensor goes on as the saved one.
   call check(goss_tensor_create(comm, "c", GOSS_FLOAT32, shape(noise), compressed, codec="topk:ratio=0.05"))
   do i = 1, 3
@@ -121,6 +134,9 @@ program fortran_calls
     if (i == 2) first = noise
   end do
   call expect(all(noise == first), "a restored tensor")
+  call check(goss_tensor_set_residual(compressed, big(1:64, 1:48)))
+  call check(goss_tensor_residual(compressed, noise))
+  call expect(all(noise == big(1:64, 1:48)), "a residual that was set")
 
   call check(goss_barrier(comm))
   call goss_tensor_destroy(matrix)

@@ -1,4 +1,4 @@
-"""Where the elements of an array are: NumPy, PyTorch, CuPy, DLPack and the buffer protocol. Nothing is ever copied."""
+"""Where the elements of an array are: NumPy, PyTorch, CuPy, DLPack and the buffer protocol."""
 
 from __future__ import annotations
 
@@ -38,6 +38,9 @@ def view(array: Any, *, written: bool = True) -> View:
     if torch is not None and isinstance(array, torch.Tensor):
         return _of_torch(array)
     constant = _CONSTANT.get(type(array).__module__.partition(".")[0])
+    if constant and not written:
+        readable = sys.modules["numpy"].asarray(array)
+        return view(readable, written=False)._replace(export=readable)
     if constant:
         refuse(f"arrays of {constant} cannot be changed, and the result goes into the array: pass numpy.array(…)")
     if not hasattr(array, "__setitem__") and not hasattr(array, "__dlpack__"):
@@ -54,22 +57,32 @@ def view(array: Any, *, written: bool = True) -> View:
         buffer = memoryview(array)
     except TypeError:
         refuse(f"{type(array).__name__} is no array: pass one of NumPy, PyTorch, CuPy, DLPack or the buffer protocol")
-    return _of_buffer(buffer)
+    return _of_buffer(buffer if written or not buffer.readonly else _writable(buffer))
+
+
+def _writable(buffer: memoryview) -> memoryview:
+    """A copy, since ctypes does not tell the address of a read-only buffer."""
+    copy: Any = memoryview(bytearray(buffer))
+    return copy.cast(buffer.format.lstrip("@=<"), buffer.shape) if buffer.nbytes else copy.cast(buffer.format[-1])
 
 
 def memory_of(array: Any) -> tuple[int, int]:
-    """Address and bytes of an array of any type, whose elements lie together in any order."""
+    """Address and bytes of an array of any type, whose elements lie together in any order. Waits like `view`."""
     torch = sys.modules.get("torch")
     if torch is not None and isinstance(array, torch.Tensor):
         is_plain = not hasattr(array, "to_local") and str(array.layout) == "torch.strided"
         if not is_plain or not array.permute(sorted(range(array.dim()), key=array.stride)[::-1]).is_contiguous():
-            refuse("the tensor is spread over ranks, or has gaps between its elements: it cannot be kept")
+            refuse("the tensor is spread over ranks, or has gaps between its elements: pass a contiguous one")
+        if array.is_cuda:
+            torch.cuda.current_stream(array.device).synchronize()
         return array.data_ptr(), array.numel() * array.element_size()
     try:
         buffer = memoryview(array)
     except (TypeError, ValueError):
         place = view(array)
         return place.address, place.elements * int(place.dtype[-2:]) // 8
+    if buffer.format == "O":
+        refuse("the array holds Python objects, whose addresses mean nothing to another process")
     _expect("float32", contiguous=buffer.c_contiguous, writable=not buffer.readonly)
     return ctypes.addressof(ctypes.c_char.from_buffer(buffer)) if buffer.nbytes else 0, buffer.nbytes
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import atexit
 import ctypes
+import itertools
 import math
 import sys
 import weakref
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple, Optional
+from typing import Any, Callable, NamedTuple, Optional
 
 from . import _library
 from ._arrays import DTYPES, View, expect_like, memory_of, view
@@ -19,7 +20,8 @@ from ._library import library
 from ._requests import Request
 
 _OPS = {"sum": 0, "mean": 1}  # goss_op
-_open_communicators: set[Comm] = set()  # one that nobody has closed may have requests under way
+# One that nobody has closed may have requests under way. In the order in which all ranks have made them.
+_open_communicators: dict[Comm, None] = {}
 
 
 class Stats(NamedTuple):
@@ -90,6 +92,7 @@ class Comm(Closing):
         self._requests: set[Request] = set()  # under way: they keep their arrays alive
         self._tensors: weakref.WeakSet[Tensor] = weakref.WeakSet()
         self._kept: dict[str, Any] = {}
+        self._before_close: list[Callable[[], object]] = []  # end what uses the communicator on other threads
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
         if group is None:
             group = of_all_ranks(config)
@@ -104,7 +107,7 @@ class Comm(Closing):
             check(status)
         self.rank: int = library.goss_comm_rank(self._handle)
         self.size: int = library.goss_comm_size(self._handle)
-        _open_communicators.add(self)
+        _open_communicators[self] = None
 
     def tensor(
         self,
@@ -194,6 +197,24 @@ class Comm(Closing):
         )
         return self._posted(request, status)
 
+    def broadcast(self, array: Any, root: int = 0) -> Any:
+        """The array of rank `root`, of any type, in the array itself on all ranks. Returns it.
+
+        All ranks make these calls, `allgather` and `barrier` in the same order.
+        """
+        self._check(library.goss_comm_broadcast(self._handle, *memory_of(array), root))
+        return array
+
+    def allgather(self, data: Any) -> list[bytes]:
+        """The bytes of all ranks, by rank. data: bytes, or another buffer; each rank's has its own size."""
+        mine = memoryview(data).tobytes()
+        sizes = (ctypes.c_size_t * self.size)()
+        self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, 0, sizes))
+        gathered = ctypes.create_string_buffer(sum(sizes))
+        self._check(library.goss_comm_allgather(self._handle, mine, len(mine), gathered, len(gathered), None))
+        ends = itertools.accumulate(sizes)
+        return [memoryview(gathered)[end - size : end].tobytes() for size, end in zip(sizes, ends)]
+
     def zeros(self, shape: int | Sequence[int], dtype: str = "float32") -> Any:
         """A NumPy array in memory that the ranks of a host share: they all-reduce it without copies.
 
@@ -263,12 +284,14 @@ class Comm(Closing):
         """Waits for requests, ends the tensors, and leaves the other ranks in order."""
         if not self._handle:
             return
+        while self._before_close:
+            self._before_close.pop()()
         self._end_requests()
         for tensor in list(self._tensors):
             tensor.close()
         library.goss_comm_destroy(self._handle)
         self._handle = ctypes.c_void_p()
-        _open_communicators.discard(self)
+        _open_communicators.pop(self, None)
 
     def _pair(self, array: Any, out: Any) -> tuple[View, View]:
         result = view(out)
@@ -314,6 +337,11 @@ class Tensor(Closing):
         self._form = form
         self._typestr = {"float32": "<f4", "float64": "<f8", "float16": "<f2"}.get(form.dtype)
         self._handle = ctypes.c_void_p()
+
+    @property
+    def handle(self) -> Optional[int]:
+        """The goss_tensor*, for code in C; None after `close`."""
+        return self._handle.value
 
     def allreduce(self, array: Any, op: str = "sum") -> Any:
         """The sum or mean over all ranks, compressed by the tensor's codec."""
@@ -379,6 +407,12 @@ class Tensor(Closing):
         self._comm._check(library.goss_tensor_residual(self._handle, place.address))
         return out
 
+    def set_residual(self, residual: Any) -> None:
+        """Replaces what error feedback has kept back by a float32 array."""
+        place = view(residual, written=False)
+        expect_like(self.name, View(0, "float32", self.shape), place)
+        self._comm._check(library.goss_tensor_set_residual(self._handle, place.address))
+
     def save(self) -> bytes:
         """What the codec remembers, for a checkpoint. Each rank has its own."""
         size = ctypes.c_size_t()
@@ -440,5 +474,5 @@ class Tensor(Closing):
 def _close_all() -> None:
     # A program that ends by an exception must not say farewell: the other ranks are to hear that it has failed.
     if getattr(sys, "last_type", None) is None:
-        for comm in list(_open_communicators):
+        for comm in reversed(list(_open_communicators)):
             comm.close()

@@ -51,6 +51,9 @@ goss_status goss_push(goss_tensor* tensor, void* data);
 goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);
 goss_status goss_broadcast(goss_tensor* tensor, void* data, int root);
+goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root);
+goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
+                                size_t* sizes);
 goss_status goss_barrier(goss_comm* comm);
 goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory);
 goss_status goss_free(goss_comm* comm, void* memory);
@@ -63,6 +66,7 @@ goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size
 goss_status goss_step_begin(goss_comm* comm, goss_step* step);
 goss_status goss_step_end(goss_comm* comm);
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
+goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual);
 goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes);
 goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes);
 size_t goss_tensor_count(const goss_tensor* tensor);

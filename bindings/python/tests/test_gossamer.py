@@ -43,6 +43,34 @@ class OnlyDLPack:
         return self.whole.__dlpack__()
 
 
+class Bytes(unittest.TestCase):
+    def test_allgather_takes_buffers_of_any_size(self) -> None:
+        given = [b"", numpy.arange(3, dtype="int16"), bytearray(b"x" * 100003)]
+        wanted = [b"", b"\0\0\1\0\2\0", b"x" * 100003]
+        self.assertEqual(run_threads(3, lambda comm: comm.allgather(given[comm.rank])), [wanted] * 3)
+        self.assertEqual(run_threads(2, lambda comm: comm.allgather(b"")), [[b"", b""]] * 2)
+
+    def test_broadcast_takes_arrays_of_any_type(self) -> None:
+        def body(comm: gossamer.Comm) -> object:
+            with self.assertRaisesRegex(gossamer.ArgumentError, "Python objects"):
+                comm.broadcast(numpy.array([comm]))
+            with self.assertRaisesRegex(gossamer.Error, "4 bytes"):
+                comm.broadcast(bytearray(4 + comm.rank))
+            arrays = [numpy.array(comm.rank), torch.full((2,), comm.rank == 1), bytearray([comm.rank]), numpy.zeros(0)]
+            return [numpy.asarray(comm.broadcast(each, 1)).tolist() for each in arrays]
+
+        self.assertEqual(run_threads(2, body), [[1, [True, True], [1], []]] * 2)
+
+    def test_a_read_only_residual_goes_into_the_next_sum(self) -> None:
+        def body(comm: gossamer.Comm) -> object:
+            tensor = comm.tensor("w", shape=[2, 3], codec="identity")
+            tensor.set_residual(memoryview(values(comm.rank, (6,)).tobytes()).cast("f"))
+            self.assertEqual(_library.library.goss_tensor_count(tensor.handle), 6)
+            return tensor.allreduce(numpy.zeros((2, 3), "float32")).tolist()
+
+        self.assertEqual(run_threads(2, body), [total(2, (2, 3)).tolist()] * 2)
+
+
 class Declarations(unittest.TestCase):
     def test_are_those_of_the_header(self) -> None:
         header = Path(__file__).parents[3] / "include/gossamer/gossamer.h"

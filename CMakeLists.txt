@@ -90,6 +90,7 @@ target_link_options(gossamer PRIVATE
   LINKER:--version-script=${PROJECT_BINARY_DIR}/exports.map LINKER:--as-needed)
 
 include(cuda_kernels)
+include(xla_call)
 include(install_rules)
 
 if(GOSSAMER_BUILD_BINDINGS)

@@ -15,6 +15,7 @@ raw=$root/build/raw-wheel
 [ ! -t 1 ] || echo "Building …"
 quietly wheel-tools.log "Making a virtual environment" "$python" -m venv "$tools"
 quietly wheel-tools.log "Installing auditwheel" "$tools/bin/pip" install auditwheel build patchelf wheel
+quietly wheel-tools.log "Installing XLA's headers" "$tools/bin/pip" install --no-deps jaxlib==0.10.2
 rm -rf "$raw"
 mkdir -p "$raw/source" "$folder"
 quietly wheel-source.log "Packing the sources" "$tools/bin/python" -m build --sdist -o "$folder" "$root/bindings/python"
@@ -22,7 +23,7 @@ source=$(ls -t "$folder"/gossamer-*.tar.gz | head -n 1)
 tar -xzf "$source" -C "$raw/source" --strip-components 1
 # The compiler and its options are those of the release build, whose objects ccache may have.
 quietly wheel-build.log "Building" env CC=cc CXX=c++ CCACHE_BASEDIR="$raw/source" "$tools/bin/pip" wheel --no-deps \
-  -w "$raw" --config-settings=cmake.define.GOSSAMER_WERROR=ON "$raw/source"
+  -w "$raw" --config-settings=cmake.define.GOSSAMER_WERROR=ON --config-settings=cmake.define.GOSSAMER_XLA=ON "$raw/source"
 
 # Two copies of UCX in one process hang: the system's, or the one of the wheel libucx-cu12, serves everybody.
 quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --exclude 'libuc*' --exclude 'libcud*' \
@@ -53,7 +54,8 @@ ranks=()
 for rank in 0 1; do
   env -u PYTHONPATH -u GOSSAMER_LIBRARY RANK=$rank WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 MASTER_PORT=29790 \
     "$clean/bin/python" -c '
-import array, gossamer
+import array, gossamer, gossamer._xla
+assert gossamer._xla.custom_call() is not None
 with gossamer.Comm("timeout=20") as comm:
     assert comm.allreduce(array.array("f", [comm.rank + 1.0]))[0] == 3
 ' &

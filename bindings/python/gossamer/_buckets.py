@@ -10,9 +10,6 @@ import torch.distributed as dist
 
 from ._errors import refuse
 
-#: Parameters with fewer elements travel together, uncompressed: biases and norms are many, and have few bytes.
-SMALL = 4096
-
 
 def real_form(parameter: torch.Tensor) -> tuple[str, tuple[int, ...]]:
     """Type and shape of a parameter's gradient in real numbers: complex ones are pairs, in a last dimension."""

@@ -18,6 +18,8 @@ from ._library import AllGather, Bootstrap
 #: program has made it, otherwise by the environment that torchrun, mpirun or srun sets.
 Group = Union[None, Any, Tuple[int, int, Callable[[bytes], "list[bytes]"]]]
 
+OUTER_DEFAULTS = {"mixing": "mean", "outer": "nesterov:rate=1,momentum=0.75"}
+
 
 def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
     if isinstance(group, tuple) and len(group) == 3 and callable(group[2]):

@@ -10,12 +10,12 @@ from typing import Any, NoReturn
 import torch
 
 from ._arrays import View
-from ._buckets import SMALL, real_form
+from ._buckets import real_form
 from ._closing import Closing
 from ._communicator import Comm, Stats, Step
 from ._errors import refuse
-from ._groups import says, with_defaults
-from ._outer import DEFAULTS as OUTER_DEFAULTS
+from ._groups import OUTER_DEFAULTS, says, with_defaults
+from ._tensors import SMALL
 from ._training_state import TrainingState
 from ._vectors import real, trained_parameters, vectors_of
 

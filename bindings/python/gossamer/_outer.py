@@ -10,10 +10,8 @@ import torch
 from ._closing import Closing
 from ._communicator import Comm, Stats
 from ._errors import Error, Status, refuse
-from ._groups import with_defaults
+from ._groups import OUTER_DEFAULTS, with_defaults
 from ._vectors import trained_parameters, vectors_of
-
-DEFAULTS = {"mixing": "mean", "outer": "nesterov:rate=1,momentum=0.75"}
 
 
 class Outer(Closing):
@@ -33,7 +31,7 @@ class Outer(Closing):
 
     def __init__(self, module: torch.nn.Module, config: str = "every=30 codec=int4", group: Any = None) -> None:
         parameters = list(trained_parameters(module, "Outer").values())
-        self.comm = Comm(with_defaults(config, **DEFAULTS), group)
+        self.comm = Comm(with_defaults(config, **OUTER_DEFAULTS), group)
         self._vectors = vectors_of(self.comm, "parameters", parameters)
         for vector in self._vectors:
             vector.broadcast()

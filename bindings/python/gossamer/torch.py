@@ -4,15 +4,13 @@
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
 Or, without DistributedDataParallel, local steps with an exchange now and then: see `Outer`. With ranks that die and
-join: see `Group`.
+join: see `Group`. For models that `fully_shard` has sharded: see `ShardedState`.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
 
 # No annotations from __future__: DistributedDataParallel reads those of `hook`.
-import ctypes
-import fnmatch
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, NoReturn, Optional
 
 import torch
@@ -21,14 +19,15 @@ import torch.distributed as dist
 import gossamer_torch
 
 from ._arrays import View
-from ._buckets import SMALL, BackwardErrors, gradients, real_form
+from ._buckets import BackwardErrors, gradients, real_form
 from ._closing import Closing
-from ._communicator import Comm, Stats, Tensor
-from ._errors import ArgumentError, check, refuse
+from ._communicator import Comm, Stats
+from ._errors import refuse
 from ._finisher import Finisher
-from ._library import library
 from ._members import Group as Group
 from ._outer import Outer as Outer
+from ._sharded import ShardedState as ShardedState
+from ._tensors import SMALL, codecs_by_name, register
 
 
 class State(Closing):
@@ -53,11 +52,11 @@ class State(Closing):
             config += " nonfinite=spread"
         # Kept, since buckets say by the parameters' ids which gradients they hold.
         self._parameters = {name: each for name, each in module.named_parameters() if each.requires_grad}
-        codec_of = _codecs_by_name(list(self._parameters), codecs or {})
+        codec_of = codecs_by_name(list(self._parameters), codecs or {})
         self.comm = Comm(config, dist.group.WORLD if group is None else group)
         large = [name for name, parameter in self._parameters.items() if parameter.numel() >= SMALL]
         forms = {name: (View(0, *real_form(self._parameters[name])), codec_of.get(name)) for name in large}
-        made = _register(self.comm, forms)
+        made = register(self.comm, forms)
         self._tensors = {id(self._parameters[name]): tensor for name, tensor in made.items()}
         self._finisher = Finisher()
         self._errors = BackwardErrors()
@@ -120,46 +119,26 @@ class State(Closing):
         return self._errors.watch(self._finisher.future(end, stream), bucket)
 
 
-def _register(comm: Comm, forms: Mapping[str, tuple[View, Optional[str]]]) -> dict[str, Tensor]:
-    """Uncompressed if the codec does not take the parameter. Halves find out which ones, and all ranks the same."""
-    try:
-        return comm._register(forms)
-    except ArgumentError:
-        if all(codec is None for _, codec in forms.values()):
-            raise
-    if len(forms) == 1:
-        return comm._register({name: (form, "identity") for name, (form, _) in forms.items()})
-    items = list(forms.items())
-    middle = len(items) // 2
-    return {**_register(comm, dict(items[:middle])), **_register(comm, dict(items[middle:]))}
-
-
-def _check_codec(spec: str) -> None:
-    """Raises what is wrong with a codec whatever the parameter."""
-    one = ctypes.c_float()
-    dims = (ctypes.c_size_t * 1)(1)
-    size = ctypes.c_size_t()
-    place = ctypes.byref(one)
-    check(library.goss_codec_apply(spec.encode(), place, place, 1, dims, 0, ctypes.byref(size)))
-
-
-def _codecs_by_name(names: Sequence[str], codecs: Mapping[str, str]) -> dict[str, str]:
-    """For each name the codec of the first pattern that fits it."""
-    found: dict[str, str] = {}
-    for pattern, codec in codecs.items():
-        _check_codec(codec)
-        fitting = fnmatch.filter(names, pattern)
-        if not fitting:
-            some = ", ".join(names[:20]) + (", …" if len(names) > 20 else "")
-            refuse(f"codecs has '{pattern}', which fits no parameter of the module: it has {some or 'none'}")
-        for name in fitting:
-            found.setdefault(name, codec)
-    return found
-
-
 def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
     """For DistributedDataParallel.register_comm_hook: the mean of the gradients over all ranks."""
     return state._start(bucket)
+
+
+def ddp_class(config: str = "", *, codecs: Optional[Mapping[str, str]] = None) -> type:
+    """A DistributedDataParallel that has the hook, and its State as `gossamer`: for programs that wrap their model
+    themselves (docs/recipes.md). For a model in host memory it ignores device_ids and output_device."""
+
+    class DistributedDataParallel(torch.nn.parallel.DistributedDataParallel):
+        def __init__(
+            self, module: torch.nn.Module, device_ids: Any = None, output_device: Any = None, *rest: Any, **named: Any
+        ) -> None:
+            if all(parameter.device.type == "cpu" for parameter in module.parameters()):
+                device_ids = output_device = None
+            super().__init__(module, device_ids, output_device, *rest, **named)
+            self.gossamer = State(module, config, self.process_group, codecs=codecs)
+            self.register_comm_hook(self.gossamer, hook)
+
+    return DistributedDataParallel
 
 
 gossamer_torch.register()

@@ -65,7 +65,9 @@ def free_port() -> int:
         return listener.getsockname()[1]
 
 
-def run_processes(size: int, program: str, arguments: Sequence[str] = ()) -> list[subprocess.CompletedProcess[str]]:
+def run_processes(
+    size: int, program: str, arguments: Sequence[str] = (), seconds: float = HANG_SECONDS
+) -> list[subprocess.CompletedProcess[str]]:
     """Runs a Python program as `size` ranks that meet by the environment."""
     port = str(free_port())
     processes = []
@@ -85,7 +87,7 @@ def run_processes(size: int, program: str, arguments: Sequence[str] = ()) -> lis
     ended = []
     for process in processes:
         try:
-            out, error = process.communicate(timeout=HANG_SECONDS)
+            out, error = process.communicate(timeout=seconds)
         except subprocess.TimeoutExpired:
             for each in processes:
                 each.kill()

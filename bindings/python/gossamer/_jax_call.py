@@ -1,0 +1,40 @@
+"""`Means` in a program of JAX's."""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Sequence
+from typing import Any
+
+import jax
+import numpy
+from jax.experimental import io_callback
+
+from . import _xla
+from ._errors import refuse
+from ._means import Means
+
+
+@functools.cache
+def _register(call: Any) -> None:
+    jax.ffi.register_ffi_target(_xla.TARGET, jax.ffi.pycapsule(call.goss_xla_average), platform="cpu")
+
+
+def call(means: Means, arrays: Sequence[Any]) -> list[Any]:
+    """Is made even if its results are not used, since the other ranks wait for it."""
+    if jax.effects_barrier not in means.comm._before_close:
+        means.comm._before_close.append(jax.effects_barrier)  # the last step may be under way
+    forms = [jax.ShapeDtypeStruct(array.shape, array.dtype) for array in arrays]
+    if jax.default_backend() == "cpu":
+        if _xla.custom_call() is not None:
+            _register(_xla.custom_call())
+            in_place = {i: i for i in range(len(arrays))}
+            custom = jax.ffi.ffi_call(_xla.TARGET, forms, has_side_effect=True, input_output_aliases=in_place)
+            return list(custom(*arrays, group=numpy.int64(means.xla_group)))
+        if len(os.sched_getaffinity(0)) == 1:
+            refuse(
+                "this rank is bound to one core, where JAX's callbacks into Python can hang: give it two "
+                f"(mpirun --bind-to none, srun -c 2), or {_xla.HOW_TO_GET}"
+            )
+    return list(io_callback(means.of_copies, forms, *arrays, ordered=True))

@@ -1,0 +1,240 @@
+"""Hybrid sharding (FSDP2) whose sum between hosts is compressed."""
+
+from __future__ import annotations
+
+import functools
+import warnings
+from collections.abc import Mapping
+from typing import Any, NamedTuple, Optional
+
+import torch
+import torch.distributed as dist
+
+from ._arrays import View
+from ._communicator import Comm, Tensor
+from ._errors import refuse
+from ._groups import with_defaults
+from ._same import bytes_of, ranks_that_differ
+from ._small import reduce_together
+from ._tensors import SMALL, Tensors, codecs_by_name
+
+_ONE_DIMENSION = (
+    'shard over the ranks of a host, fully_shard(…, mesh=mesh["gpus"]), and pass the group of the hosts, '
+    'ShardedState(model, config, mesh["hosts"].get_group())'
+)
+
+
+class _Shard(NamedTuple):
+    """This rank's part of a parameter."""
+
+    name: str
+    sharded: Any  # FSDP's record of the parameter
+
+    @property
+    def parameter(self) -> Any:
+        return self.sharded.sharded_param
+
+    @property
+    def shape(self) -> torch.Size:
+        """In FSDP's buffer: padded to the same size on all ranks."""
+        return self.sharded.padded_sharded_param_size
+
+    @property
+    def is_large(self) -> bool:
+        return self.parameter.numel() >= SMALL
+
+    def without_padding(self, padded: torch.Tensor) -> torch.Tensor:
+        return padded[tuple(slice(length) for length in self.parameter.to_local().shape)]
+
+
+class ShardedState(Tensors):
+    """Makes the sum between hosts of a model that `fully_shard` has sharded (docs/sharded.md).
+
+    module: the outermost one. config, codecs: as for `State`. group: None if the mesh is (hosts, ranks of a host),
+    which needs PyTorch 2.16; if the mesh has the ranks of a host only, the process group of the ranks that have the
+    same shard. All ranks make the state together.
+    """
+
+    def __init__(
+        self,
+        module: torch.nn.Module,
+        config: str = "",
+        group: Any = None,
+        *,
+        codecs: Optional[Mapping[str, str]] = None,
+    ) -> None:
+        units = _units_of(module)
+        hosts = _hosts_of(units, group)
+        for owner in units.values():
+            owner.reshard()  # after a forward pass a module has other parameters, which are whole
+        names = {id(parameter): name for name, parameter in module.named_parameters()}
+        self._shards = {
+            sharded: _Shard(names[id(sharded.sharded_param)], sharded) for unit in units for sharded in unit.fsdp_params
+        }
+        self._codecs = codecs_by_name([shard.name for shard in self._shards.values()], codecs or {})
+        self._residuals: dict[str, torch.Tensor] = {}  # loaded, for tensors that are not registered
+        self._has_compared = False
+        self._key = f"rank {dist.get_rank()} of {dist.get_world_size()}"
+        super().__init__(Comm(with_defaults(config, nonfinite="spread"), hosts))
+        if group is not None:
+            self._expect_same_shards(units)
+        for unit, owner in units.items():
+            if group is None:
+                owner.set_custom_all_reduce(functools.partial(self._all_reduce, unit))
+            else:
+                owner.set_all_reduce_hook(functools.partial(self._reduce, unit, "mean"))
+
+    def state_dict(self) -> dict[str, Any]:
+        """What the codecs remember, by which the same ranks go on to the bit. Its only key names this rank, so that
+        torch.distributed.checkpoint keeps the states of all."""
+        if self._residuals:
+            refuse("load_residuals() takes effect in the next step, and only then state_dict() has these residuals")
+        saved = super().state_dict()
+        return {self._key: {shard.name: saved.get(shard.name, b"") for shard in self._large_shards()}}
+
+    def load_state_dict(self, state: Mapping[str, Any]) -> None:
+        """Restores what `state_dict` has returned on this rank."""
+        if self._key not in state:
+            refuse(
+                f"this is {self._key}, and the checkpoint is that of {', '.join(state) or 'nobody'}: on other ranks "
+                "save residuals(), and give them to load_residuals()"
+            )
+        self._expect_names(state[self._key])
+        super().load_state_dict({name: saved for name, saved in state[self._key].items() if saved})
+
+    def residuals(self) -> dict[str, Any]:
+        """What error feedback has kept back, as the mean over the hosts: DTensors that are sharded like the parameters,
+        and so load on any number of ranks. Collective: sends them uncompressed."""
+        from torch.distributed.tensor import DTensor
+
+        if self._loaded:
+            refuse("load_state_dict() takes effect in the next step, and only then residuals() has what it has loaded")
+        found = {}
+        for shard in self._large_shards():
+            padded = self._residuals.get(
+                shard.name, torch.zeros(shard.shape, dtype=torch.float32, device="cpu")
+            ).clone()
+            if shard.name in self._tensors:
+                self.comm.allreduce(self._tensors[shard.name].residual(padded), "mean", codec="identity")
+            like = shard.parameter
+            local = shard.without_padding(padded).to(like.device).contiguous()
+            found[shard.name] = DTensor.from_local(
+                local, like.device_mesh, like.placements, shape=like.shape, stride=like.stride()
+            )
+        return found
+
+    def load_residuals(self, residuals: Mapping[str, Any]) -> None:
+        """Restores what `residuals` has returned, after torch.distributed.checkpoint has loaded it for this mesh."""
+        self._expect_names(residuals)
+        for shard in self._large_shards():
+            padded = torch.zeros(shard.shape, dtype=torch.float32, device="cpu")
+            place, local = shard.without_padding(padded), residuals[shard.name].to_local()
+            if local.shape != place.shape:
+                refuse(f"this rank has {list(place.shape)} of '{shard.name}', but {list(local.shape)} of its residual")
+            place.copy_(local)
+            if shard.name in self._tensors:
+                self._tensors[shard.name].set_residual(padded)
+            else:
+                self._residuals[shard.name] = padded
+
+    def _large_shards(self) -> list[_Shard]:
+        return [shard for shard in self._shards.values() if shard.is_large and shard.parameter.requires_grad]
+
+    def _expect_names(self, saved: Mapping[str, Any]) -> None:
+        for shard in self._large_shards():
+            if shard.name not in saved:
+                refuse(f"the checkpoint has nothing for '{shard.name}', but for {', '.join(saved) or 'no parameter'}")
+
+    def _expect_same_shards(self, units: Mapping[Any, Any]) -> None:
+        meshes = [unit.mesh_info.mesh for unit in units]
+        places = self.comm.allgather(", ".join({f"{m.get_local_rank()} of {m.size()}": 0 for m in meshes}).encode())
+        if len(set(places)) > 1:
+            self.close()
+            refuse(f"the group's ranks have different shards ({b'; '.join(places).decode()}): {_ONE_DIMENSION}")
+
+    def _expect_same_weights(self) -> None:
+        """In the first backward pass, since the weights may be set after the state is made."""
+        self._has_compared = True
+        trained = (shard.parameter for shard in self._shards.values() if shard.parameter.requires_grad)
+        others = ranks_that_differ(self.comm, (bytes_of(parameter.to_local()) for parameter in trained))
+        if others:
+            refuse(f"hosts {others} have other weights than host 0: give all the same seed, or the same checkpoint")
+
+    def _all_reduce(self, unit: Any, tensor: torch.Tensor, group: Any, op: Any, async_op: bool = False) -> None:
+        """As set_custom_all_reduce calls it."""
+        self._reduce(unit, "mean" if op == dist.ReduceOp.AVG else "sum", tensor)
+
+    def _reduce(self, unit: Any, op: str, buffer: torch.Tensor) -> None:
+        if not self._has_compared:
+            self._expect_same_weights()
+        order = getattr(unit, "_reduce_scatter_param_indices", range(len(unit.fsdp_params)))
+        shards = [self._shards[unit.fsdp_params[i]] for i in order]
+        shards = [shard for shard in shards if shard.parameter.requires_grad]
+        lengths = [shard.shape.numel() for shard in shards]
+        if sum(lengths) != buffer.numel():
+            warnings.warn(
+                f"some parameters that are sharded with '{shards[0].name}' have no gradient, and FSDP does not say "
+                "which: all of them travel uncompressed. Shard the unused ones by themselves, or call "
+                "set_reduce_scatter_unused_params(True)",
+                stacklevel=1,
+            )
+            self.comm.allreduce(buffer, op, codec="identity")
+            return
+        parts = list(zip(shards, buffer.split(lengths)))
+        large = [(shard, part) for shard, part in parts if shard.is_large]
+        tensors = self._tensors_of([shard for shard, _ in large], str(buffer.dtype).removeprefix("torch."))
+        requests = [tensor.iallreduce(part, op) for tensor, (_, part) in zip(tensors, large)]
+        try:
+            reduce_together(self.comm, [part for shard, part in parts if not shard.is_large], op)
+        finally:
+            for request in requests:
+                request.wait()
+
+    def _tensors_of(self, shards: list[_Shard], dtype: str) -> list[Tensor]:
+        """Only the first call tells the type in which FSDP reduces."""
+        tensors = self._tensors_for(
+            {shard.name: (View(0, dtype, tuple(shard.shape)), self._codecs.get(shard.name)) for shard in shards}
+        )
+        for tensor in tensors:
+            if tensor.name in self._residuals:
+                tensor.set_residual(self._residuals.pop(tensor.name))
+        return tensors
+
+
+def _units_of(module: torch.nn.Module) -> dict[Any, Any]:
+    """FSDP's groups of parameters that share a buffer, each with one of its modules. Only they know its layout."""
+    if tuple(map(int, torch.__version__.split(".")[:2])) < (2, 8):
+        refuse(f"ShardedState needs PyTorch 2.8 or later, and this is {torch.__version__}")
+    from torch.distributed.fsdp import FSDPModule
+
+    if not isinstance(getattr(module, "_orig_mod", module), FSDPModule):
+        refuse(f"the {type(module).__name__} is not sharded: call fully_shard on its blocks, then on itself")
+    owners = [part for part in module.modules() if isinstance(part, FSDPModule)]
+    units = {owner._get_fsdp_state()._fsdp_param_group: owner for owner in owners}
+    units.pop(None, None)
+    if not units:
+        refuse("the module has no sharded parameters")
+    for unit in units:
+        if unit._all_reduce_hook is not None or isinstance(getattr(unit, "_all_reduce_comm", None), functools.partial):
+            refuse("the module has a ShardedState or an all-reduce hook already, and would be averaged twice")
+    return units
+
+
+def _hosts_of(units: Mapping[Any, Any], group: Any) -> Any:
+    """The process group of the ranks that have the same shard."""
+    meshes = [unit.mesh_info.mesh for unit in units]
+    if group is not None:
+        if any(mesh.ndim != 1 for mesh in meshes):
+            refuse(f"over two dimensions FSDP sums between hosts by itself, before the hook: {_ONE_DIMENSION}")
+        return group
+    if any(mesh.ndim != 2 for mesh in meshes):
+        refuse(
+            "the mesh has one dimension, so it does not tell which ranks have the same shard. Shard over a mesh "
+            f"(hosts, ranks of a host) with PyTorch 2.16 or later; or {_ONE_DIMENSION}"
+        )
+    if not all(hasattr(owner, "set_custom_all_reduce") for owner in units.values()):
+        refuse(f"PyTorch {torch.__version__} keeps the sum over a mesh of two dimensions to itself: {_ONE_DIMENSION}")
+    groups = [mesh.get_group(0) for mesh in meshes]
+    if len({tuple(dist.get_process_group_ranks(each)) for each in groups}) > 1:
+        refuse("parts of the module are replicated over different ranks: shard all of them over one mesh")
+    return groups[0]

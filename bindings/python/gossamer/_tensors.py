@@ -1,0 +1,106 @@
+"""The tensors of a model's parameters, under any framework."""
+
+from __future__ import annotations
+
+import ctypes
+import fnmatch
+from collections.abc import Mapping, Sequence
+from typing import NoReturn, Optional
+
+from ._arrays import View
+from ._closing import Closing
+from ._communicator import Comm, Stats, Tensor
+from ._errors import ArgumentError, check, refuse
+from ._library import library
+
+#: Parameters with fewer elements travel uncompressed: biases and norms are many, and have few bytes.
+SMALL = 4096
+
+#: Type and shape of tensors by name, each with its codec; None: the communicator's.
+Forms = Mapping[str, tuple[View, Optional[str]]]
+
+
+class Tensors(Closing):
+    """A communicator whose tensors are registered when they are first needed, and may get their states before."""
+
+    def __init__(self, comm: Comm) -> None:
+        self.comm = comm
+        self._tensors: dict[str, Tensor] = {}
+        self._loaded: dict[str, list[bytes]] = {}  # for tensors that are not registered
+
+    def state_dict(self) -> dict[str, bytes]:
+        """What the codecs remember on this rank, for a checkpoint: each rank saves its own."""
+        waiting = {name: states[0] for name, states in self._loaded.items()}
+        return {**waiting, **{name: tensor.save() for name, tensor in self._tensors.items()}}
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        """Restores what `state_dict` has returned, for the same model and config."""
+        for name, saved in state.items():
+            if name in self._tensors:
+                self._tensors[name].load(saved)
+            else:
+                self._loaded.setdefault(name, []).append(saved)
+
+    def stats(self) -> Stats:
+        """Bytes and times so far, on this rank."""
+        return self.comm.stats()
+
+    def close(self) -> None:
+        """After the last step."""
+        self.comm.close()
+
+    def __getstate__(self) -> NoReturn:
+        refuse(f"a {type(self).__name__} has connections, which cannot be pickled: save its state_dict()")
+
+    def _expect_all_loaded(self) -> None:
+        """When all tensors are registered."""
+        unknown, self._loaded = self._loaded, {}
+        if unknown:
+            refuse(f"the checkpoint has '{next(iter(unknown))}', and the model {', '.join(self._tensors) or 'nothing'}")
+
+    def _tensors_for(self, forms: Forms) -> list[Tensor]:
+        """Collective if some of them are new."""
+        new = {name: form for name, form in forms.items() if name not in self._tensors}
+        if new:
+            self._tensors.update(register(self.comm, new))
+        for name in new:
+            for saved in self._loaded.pop(name, []):
+                self._tensors[name].load(saved)
+        return [self._tensors[name] for name in forms]
+
+
+def register(comm: Comm, forms: Forms) -> dict[str, Tensor]:
+    """Uncompressed if the codec does not take the parameter. Halves find out which ones, and all ranks the same."""
+    try:
+        return comm._register(forms)
+    except ArgumentError:
+        if all(codec is None for _, codec in forms.values()):
+            raise
+    if len(forms) == 1:
+        return comm._register({name: (form, "identity") for name, (form, _) in forms.items()})
+    items = list(forms.items())
+    middle = len(items) // 2
+    return {**register(comm, dict(items[:middle])), **register(comm, dict(items[middle:]))}
+
+
+def _check_codec(spec: str) -> None:
+    """Raises what is wrong with a codec whatever the parameter."""
+    one = ctypes.c_float()
+    dims = (ctypes.c_size_t * 1)(1)
+    size = ctypes.c_size_t()
+    place = ctypes.byref(one)
+    check(library.goss_codec_apply(spec.encode(), place, place, 1, dims, 0, ctypes.byref(size)))
+
+
+def codecs_by_name(names: Sequence[str], codecs: Mapping[str, str]) -> dict[str, str]:
+    """For each name the codec of the first pattern that fits it."""
+    found: dict[str, str] = {}
+    for pattern, codec in codecs.items():
+        _check_codec(codec)
+        fitting = fnmatch.filter(names, pattern)
+        if not fitting:
+            some = ", ".join(names[:20]) + (", …" if len(names) > 20 else "")
+            refuse(f"codecs has '{pattern}', which fits no parameter of the module: it has {some or 'none'}")
+        for name in fitting:
+            found.setdefault(name, codec)
+    return found

@@ -1,0 +1,117 @@
+"""Calls that ranks may make in any order: a thread matches them by their names, as Horovod does."""
+
+from __future__ import annotations
+
+import collections
+import json
+import threading
+from typing import Any, Callable, Optional
+
+from .._communicator import Comm
+from .._errors import Error, Status, refuse
+
+_PAUSE_SECONDS = 0.002  # before ranks that have no call in common compare again
+
+
+class Call:
+    """form: all ranks must have the same. make(comm): the collectives; returns the result."""
+
+    def __init__(self, form: str, make: Callable[[Comm], Any]) -> None:
+        self.form = form
+        self.make = make
+        self.is_awaited = False
+        self._ended = threading.Event()
+        self._result: Any = None
+        self._error: Optional[BaseException] = None
+
+    def done(self) -> bool:
+        return self._ended.is_set()
+
+    def wait(self) -> Any:
+        self.is_awaited = True
+        self._ended.wait()
+        if self._error is not None:
+            raise self._error
+        return self._result
+
+    def end(self, result: Any = None, error: Optional[BaseException] = None) -> None:
+        self._result, self._error = result, error
+        self._ended.set()
+
+
+class Calls:
+    """Only its thread uses the communicator, until that is closed."""
+
+    def __init__(self, comm: Comm) -> None:
+        self.comm = comm
+        self._pending: dict[str, Call] = {}
+        self._unnamed: collections.Counter[str] = collections.Counter()
+        self._is_closing = False
+        self._changed = threading.Condition()
+        self._thread = threading.Thread(target=self._run, name="gossamer", daemon=True)
+        self._thread.start()
+        comm._before_close.append(self._stop)
+
+    def post(self, kind: str, name: Optional[str], form: str, make: Callable[[Comm], Any]) -> Call:
+        """Calls of a kind that have no name are matched in their order."""
+        with self._changed:
+            if self._is_closing:
+                refuse("the process set is closed")
+            if name is None:
+                self._unnamed[kind] += 1
+            title = f"{kind} number {self._unnamed[kind]}" if name is None else f"{kind} '{name}'"
+            if title in self._pending:
+                refuse(f"{title} is under way already: synchronize it first, or take another name")
+            call = self._pending[title] = Call(form, make)
+            self._changed.notify()
+        return call
+
+    def _stop(self) -> None:
+        with self._changed:
+            self._is_closing = True
+            self._changed.notify()
+        self._thread.join()
+
+    def _run(self) -> None:
+        while True:
+            with self._changed:
+                self._changed.wait_for(lambda: self._pending or self._is_closing)
+                mine = dict(self._pending)
+                awaited = [title for title, call in mine.items() if call.is_awaited or self._is_closing]
+            if not mine:
+                return
+            try:
+                self._match(mine, awaited)
+            except Error as error:
+                for title in mine.keys() & self._pending.keys():
+                    self._take(title).end(error=error)
+
+    def _match(self, mine: dict[str, Call], awaited: list[str]) -> None:
+        said = json.dumps([{title: call.form for title, call in mine.items()}, awaited])
+        forms, awaits = zip(*map(json.loads, self.comm.allgather(said.encode())))
+        common = [title for title in forms[0] if all(title in theirs for theirs in forms)]
+        for title in common:
+            self._make(title, [theirs[title] for theirs in forms])
+        if common:
+            return
+        if all(awaits):
+            waits = "; ".join(f"rank {rank} for {titles[0]}" for rank, titles in enumerate(awaits))
+            for title in awaited:
+                self._take(title).end(error=Error(Status.MISMATCH, f"all ranks wait, for different calls: {waits}"))
+        with self._changed:
+            self._changed.wait(_PAUSE_SECONDS)
+
+    def _make(self, title: str, forms: list[str]) -> None:
+        try:
+            for rank, form in enumerate(forms):
+                if form != forms[0]:
+                    raise Error(Status.MISMATCH, f"{title} is {form} on rank {rank}, and {forms[0]} on rank 0")
+            result = self._pending[title].make(self.comm)
+        except Exception as error:
+            self._take(title).end(error=error)
+        else:
+            self._take(title).end(result)
+
+    def _take(self, title: str) -> Call:
+        with self._changed:
+            return self._pending.pop(title)

@@ -1,0 +1,262 @@
+"""What Horovod offers under every framework: the job, sets of its processes, and collectives of objects."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import socket
+import sys
+from collections.abc import Iterable, Sequence
+from typing import Any, Callable, NoReturn, Optional, Union
+
+from .._communicator import Comm
+from .._errors import Error, refuse
+from .._groups import Group
+from ._calls import Call, Calls
+
+__all__ = [
+    "Average", "Compression", "HorovodInternalError", "Max", "Min", "ProcessSet", "Product", "Sum", "add_process_set",
+    "allgather_object", "barrier", "broadcast_object", "ccl_built", "cross_rank", "cross_size", "cuda_built",
+    "ddl_built", "global_process_set", "gloo_built", "gloo_enabled", "init", "is_homogeneous", "is_initialized",
+    "local_rank", "local_size", "mpi_built", "mpi_enabled", "mpi_threads_supported", "nccl_built", "rank",
+    "remove_process_set", "rocm_built", "shutdown", "size",
+]  # fmt: skip
+
+Average, Sum, Min, Max, Product = "mean", "sum", "min", "max", "product"
+HorovodInternalError = Error
+
+TIMEOUT = "timeout=600"  # ranks validate and save in their own time
+_RANK_VARIABLES = ("RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID")
+
+
+class ProcessSet:
+    """Some ranks, which make collectives among themselves after `add_process_set`."""
+
+    def __init__(self, ranks: Iterable[int] = ()) -> None:
+        self.ranks = sorted(set(ranks))
+        self.process_set_id: Optional[int] = None
+        self._calls: Optional[Calls] = None  # None on other ranks
+        self._comms: list[Comm] = []
+
+    def size(self) -> Optional[int]:
+        return None if self.process_set_id is None else len(self.ranks)
+
+    def rank(self) -> Optional[int]:
+        """This process's place in the set; -1 if it has none."""
+        if self.process_set_id is None:
+            return None
+        return -1 if self._calls is None else self._calls.comm.rank
+
+    def included(self) -> Optional[bool]:
+        return None if self.process_set_id is None else self._calls is not None
+
+    def post(self, kind: str, name: Optional[str], form: str, make: Callable[[Comm], Any]) -> Call:
+        """See Calls.post."""
+        return self._own_calls().post(kind, name, form, make)
+
+    def _own_calls(self) -> Calls:
+        me = rank()
+        if self.process_set_id is None:
+            refuse(f"the process set of the ranks {self.ranks} has not been added: call hvd.add_process_set")
+        if self._calls is None:
+            refuse(f"rank {me} is not in the process set of the ranks {self.ranks}")
+        return self._calls
+
+    def group(self) -> Group:
+        """By which the set's ranks make a communicator of their own."""
+
+        def allgather(mine: bytes) -> list[bytes]:
+            return self.post("meeting", None, "", lambda comm: comm.allgather(mine)).wait()
+
+        self._own_calls()
+        return self.rank(), self.size(), allgather
+
+    def place_of(self, root_rank: int) -> int:
+        """Horovod names roots by their ranks in the job."""
+        self._own_calls()
+        if root_rank not in self.ranks:
+            refuse(f"root_rank is {root_rank}, and the ranks are {self.ranks}")
+        return self.ranks.index(root_rank)
+
+    def _open(self, comm: Optional[Comm]) -> None:
+        self.process_set_id = max(_sets, default=-1) + 1
+        _sets[self.process_set_id] = self
+        if comm is not None:
+            self._calls = Calls(comm)
+            self._comms = [comm]
+
+    def _close(self) -> None:
+        while self._comms:
+            self._comms.pop().close()
+        del _sets[self.process_set_id]
+        self.process_set_id = self._calls = None
+
+
+global_process_set = ProcessSet()
+_sets: dict[Any, ProcessSet] = {}  # by id
+_hosts: list[str] = []  # by rank
+
+
+def init(comm: Any = None, process_sets: Union[Sequence[ProcessSet], str, None] = None) -> None:
+    """The ranks meet as torchrun, mpirun or srun has started them, or by an mpi4py communicator. Without a launcher
+    this process is the only rank."""
+    if is_initialized():
+        return
+    if isinstance(comm, (list, tuple)):
+        refuse("init takes no list of ranks: pass an mpi4py communicator, or process_sets=[hvd.ProcessSet(ranks)]")
+    if comm is None and not _has_launcher():
+        comm = 0, 1, lambda mine: [mine]
+    world = Comm(f"{TIMEOUT} nonfinite=pass", comm)
+    global_process_set.ranks = list(range(world.size))
+    _hosts[:] = [name.decode() for name in world.allgather(socket.gethostname().encode())]
+    global_process_set._open(world)
+    for each in () if process_sets is None or isinstance(process_sets, str) else process_sets:  # or "dynamic"
+        if each is not global_process_set:
+            add_process_set(each)
+
+
+def _has_launcher() -> bool:
+    dist = sys.modules.get("torch.distributed")
+    if any(name in os.environ for name in _RANK_VARIABLES) or (dist and dist.is_available() and dist.is_initialized()):
+        return True
+    if "HOROVOD_RANK" in os.environ:
+        refuse("horovodrun does not tell the ranks where to meet: start the script by torchrun, mpirun or srun")
+    return False
+
+
+def shutdown() -> None:
+    for each in reversed(list(_sets.values())):
+        each._close()
+
+
+def is_initialized() -> bool:
+    return bool(_sets)
+
+
+def rank() -> int:
+    if global_process_set._calls is None:
+        refuse("call hvd.init() first")
+    return global_process_set._calls.comm.rank
+
+
+def size() -> int:
+    rank()
+    return len(_hosts)
+
+
+def local_rank() -> int:
+    return _hosts[: rank()].count(_hosts[rank()])
+
+
+def local_size() -> int:
+    me = rank()
+    return _hosts.count(_hosts[me])
+
+
+def _peers_across_hosts() -> list[str]:
+    """The hosts that have a rank of this local rank."""
+    return [host for host in dict.fromkeys(_hosts) if _hosts.count(host) > local_rank()]
+
+
+def cross_rank() -> int:
+    me = rank()
+    return _peers_across_hosts().index(_hosts[me])
+
+
+def cross_size() -> int:
+    rank()
+    return len(_peers_across_hosts())
+
+
+def is_homogeneous() -> bool:
+    return all(_hosts.count(host) == local_size() for host in _hosts)
+
+
+def nccl_built() -> bool:
+    """Scripts ask in order to choose Adasum's rates, or to use mpi4py."""
+    return False
+
+
+mpi_built = mpi_enabled = mpi_threads_supported = gloo_built = gloo_enabled = nccl_built
+cuda_built = rocm_built = ccl_built = ddl_built = nccl_built
+
+
+def add_process_set(process_set: Union[ProcessSet, Iterable[int]]) -> ProcessSet:
+    """On all ranks of the job, also those outside of the set."""
+    new = process_set if isinstance(process_set, ProcessSet) else ProcessSet(process_set)
+    if not new.ranks or not set(new.ranks) <= set(range(size())):
+        refuse(f"the process set has the ranks {new.ranks}, and the job those from 0 to {size() - 1}")
+    if new.process_set_id is not None:
+        refuse(f"the process set of the ranks {new.ranks} has been added already")
+
+    def meet(world: Comm) -> Optional[Comm]:
+        """The other ranks take part in the set's all-gathers, with nothing, until one is empty."""
+        if world.rank not in new.ranks:
+            while any(world.allgather(b"")):
+                pass
+            return None
+
+        def allgather(mine: bytes) -> list[bytes]:
+            return [blob for each, blob in enumerate(world.allgather(mine)) if each in new.ranks]
+
+        try:
+            return Comm(f"{TIMEOUT} nonfinite=pass", (new.ranks.index(world.rank), len(new.ranks), allgather))
+        finally:
+            world.allgather(b"")
+
+    new._open(global_process_set.post("add_process_set", None, f"for the ranks {new.ranks}", meet).wait())
+    return new
+
+
+def remove_process_set(process_set: ProcessSet) -> bool:
+    if process_set is global_process_set or process_set.process_set_id is None:
+        return False
+    process_set._close()
+    return True
+
+
+def barrier(process_set: ProcessSet = global_process_set) -> None:
+    process_set.post("barrier", None, "", lambda comm: None).wait()
+
+
+def allgather_object(obj: Any, name: Optional[str] = None, process_set: ProcessSet = global_process_set) -> list[Any]:
+    mine = pickle.dumps(obj)
+    blobs = process_set.post("allgather_object", name, "", lambda comm: comm.allgather(mine)).wait()
+    return [pickle.loads(blob) for blob in blobs]
+
+
+def broadcast_object(
+    obj: Any, root_rank: int = 0, name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> Any:
+    root = process_set.place_of(root_rank)
+    mine = pickle.dumps(obj) if rank() == root_rank else b""
+    blobs = process_set.post(
+        "broadcast_object", name, f"from rank {root_rank}", lambda comm: comm.allgather(mine)
+    ).wait()
+    return obj if rank() == root_rank else pickle.loads(blobs[root])
+
+
+def op_of(average: Optional[bool], op: Optional[str]) -> str:
+    if average is not None and op is not None:
+        refuse("pass op or average, not both")
+    chosen = op or (Sum if average is False else Average)
+    if chosen not in (Average, Sum, Min, Max, Product):
+        refuse(f"op is {op!r}: hvd.Average, Sum, Min, Max and Product are known")
+    return chosen
+
+
+class Compression:
+    """Where Horovod takes one of these, a codec may stand, too: "int8"."""
+
+    none = None
+    fp16 = "fp16"
+
+
+def codec_of(compression: Any) -> Optional[str]:
+    if compression is not None and not isinstance(compression, str):
+        refuse(f'compression is {compression!r}: pass hvd.Compression.none, hvd.Compression.fp16, or a codec: "int8"')
+    return compression
+
+
+def lacks(module: str, name: str) -> NoReturn:
+    raise AttributeError(f"{module} has no '{name}': docs/horovod.md lists what it offers of Horovod")

@@ -1,0 +1,250 @@
+"""Horovod's collectives of PyTorch's tensors."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Sequence
+from typing import Any, Callable, Optional
+
+import torch
+
+from .._communicator import Comm
+from .._errors import refuse
+from .._same import bytes_of
+from ._calls import Call
+from ._job import Average, Max, Min, ProcessSet, Product, Sum, codec_of, global_process_set, op_of, rank
+
+__all__ = [
+    "allgather", "allgather_async", "allreduce", "allreduce_", "allreduce_async", "allreduce_async_", "broadcast",
+    "broadcast_", "broadcast_async", "broadcast_async_", "grouped_allgather", "grouped_allgather_async",
+    "grouped_allreduce", "grouped_allreduce_", "grouped_allreduce_async", "grouped_allreduce_async_", "poll",
+    "synchronize",
+]  # fmt: skip
+
+_COMBINE = {Sum: torch.add, Average: torch.add, Min: torch.minimum, Max: torch.maximum, Product: torch.mul}
+
+
+class Handle:
+    """Calls under way. end(results): on the thread that synchronizes."""
+
+    def __init__(self, calls: Sequence[Call], end: Callable[[list[Any]], Any]) -> None:
+        self.calls = calls
+        self.end = end
+
+
+def poll(handle: Handle) -> bool:
+    return all(call.done() for call in handle.calls)
+
+
+def synchronize(handle: Handle) -> Any:
+    results = [call.wait() for call in handle.calls]
+    with torch.no_grad():
+        return handle.end(results)
+
+
+def _grouped(start: Callable[..., Handle], tensors: Sequence[torch.Tensor], name: Optional[str]) -> Handle:
+    handles = [start(tensor, name=name and f"{name}.{i}") for i, tensor in enumerate(tensors)]
+    return Handle([each.calls[0] for each in handles], lambda _: [synchronize(each) for each in handles])
+
+
+def _into(tensor: torch.Tensor, handle: Handle) -> Handle:
+    def end(results: list[Any]) -> torch.Tensor:
+        tensor.detach().copy_(handle.end(results))
+        return tensor
+
+    return Handle(handle.calls, end)
+
+
+def _on_host(tensor: torch.Tensor) -> torch.Tensor:
+    """A copy: the program may go on with its tensor."""
+    if tensor.layout is not torch.strided:
+        refuse(f"the tensor is {tensor.layout}: pass tensor.to_dense()")
+    return tensor.detach().to("cpu", copy=True, memory_format=torch.contiguous_format)
+
+
+def _from_bytes(blob: bytes, dtype: torch.dtype) -> torch.Tensor:
+    return torch.frombuffer(bytearray(blob), dtype=dtype) if blob else torch.empty(0, dtype=dtype, device="cpu")
+
+
+def _scaled(tensor: torch.Tensor, factor: float) -> torch.Tensor:
+    if factor == 1:
+        return tensor
+    wide = torch.promote_types(tensor.dtype, torch.float32 if tensor.is_floating_point() else torch.float64)
+    return (tensor.to(wide) * factor).to(tensor.dtype)
+
+
+class _Differentiable(torch.autograd.Function):
+    @staticmethod
+    def forward(ctx: Any, tensor: torch.Tensor, start: Callable[[], Handle], back: Callable[..., Any]) -> Any:
+        ctx.back = back
+        return synchronize(start())
+
+    @staticmethod
+    def backward(ctx: Any, gradient: torch.Tensor) -> Any:
+        return ctx.back(gradient), None, None
+
+
+# ---- All-reduce ----
+
+
+def allreduce_async(
+    tensor: torch.Tensor,
+    average: Optional[bool] = None,
+    name: Optional[str] = None,
+    op: Optional[str] = None,
+    prescale_factor: float = 1.0,
+    postscale_factor: float = 1.0,
+    process_set: ProcessSet = global_process_set,
+    *,
+    compression: Optional[str] = None,
+) -> Handle:
+    op, codec = op_of(average, op), codec_of(compression) or "identity"
+    values = _scaled(_on_host(tensor), prescale_factor)
+
+    def make(comm: Comm) -> torch.Tensor:
+        if values.is_floating_point() and op in (Sum, Average):
+            return comm.allreduce(values, op, codec=codec)
+        everybodys = [_from_bytes(blob, values.dtype) for blob in comm.allgather(bytes_of(values))]
+        if op != Average:
+            return functools.reduce(_COMBINE[op], everybodys).view(values.shape)
+        total = torch.stack(everybodys).sum(0)  # of integers in 64 bits
+        mean = total.div(comm.size, rounding_mode=None if total.is_complex() else "trunc")
+        return mean.to(values.dtype).view(values.shape)
+
+    form = f"the {op} of {list(values.shape)} {values.dtype} by {codec}"
+    call = process_set.post("allreduce", name, form, make)
+    return Handle([call], lambda results: _scaled(results[0], postscale_factor).to(tensor.device))
+
+
+def allreduce_async_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> Handle:
+    return _into(tensor, allreduce_async(tensor, *arguments, **named))
+
+
+def allreduce_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> torch.Tensor:
+    return synchronize(allreduce_async_(tensor, *arguments, **named))
+
+
+def allreduce(
+    tensor: torch.Tensor,
+    average: Optional[bool] = None,
+    name: Optional[str] = None,
+    compression: Optional[str] = None,
+    op: Optional[str] = None,
+    *arguments: Any,
+    **named: Any,
+) -> torch.Tensor:
+    """Further arguments: those of `allreduce_async` behind `op`."""
+
+    def start() -> Handle:
+        return allreduce_async(tensor, average, name, op, *arguments, compression=compression, **named)
+
+    def back(gradient: torch.Tensor) -> torch.Tensor:
+        return allreduce(gradient, average, None, compression, op, *arguments, **named)
+
+    return _Differentiable.apply(tensor, start, back)
+
+
+def grouped_allreduce_async(
+    tensors: Sequence[torch.Tensor],
+    average: Optional[bool] = None,
+    name: Optional[str] = None,
+    *rest: Any,
+    **named: Any,
+) -> Handle:
+    return _grouped(lambda tensor, name: allreduce_async(tensor, average, name, *rest, **named), tensors, name)
+
+
+def grouped_allreduce_async_(
+    tensors: Sequence[torch.Tensor],
+    average: Optional[bool] = None,
+    name: Optional[str] = None,
+    *rest: Any,
+    **named: Any,
+) -> Handle:
+    return _grouped(lambda tensor, name: allreduce_async_(tensor, average, name, *rest, **named), tensors, name)
+
+
+def grouped_allreduce_(tensors: Sequence[torch.Tensor], *arguments: Any, **named: Any) -> list[torch.Tensor]:
+    return synchronize(grouped_allreduce_async_(tensors, *arguments, **named))
+
+
+def grouped_allreduce(
+    tensors: Sequence[torch.Tensor],
+    average: Optional[bool] = None,
+    name: Optional[str] = None,
+    *rest: Any,
+    **named: Any,
+) -> list[torch.Tensor]:
+    return [allreduce(tensor, average, name and f"{name}.{i}", *rest, **named) for i, tensor in enumerate(tensors)]
+
+
+# ---- All-gather ----
+
+
+def allgather_async(
+    tensor: torch.Tensor, name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> Handle:
+    """The ranks' tensors one below the other. They may have different numbers of rows."""
+    values = torch.atleast_1d(_on_host(tensor))
+
+    def make(comm: Comm) -> list[torch.Tensor]:
+        blobs = comm.allgather(len(values).to_bytes(8, "little") + bytes_of(values))
+        rows = [int.from_bytes(blob[:8], "little") for blob in blobs]
+        return [_from_bytes(blob[8:], values.dtype).view(n, *values.shape[1:]) for n, blob in zip(rows, blobs)]
+
+    call = process_set.post("allgather", name, f"of rows of {list(values.shape[1:])} {values.dtype}", make)
+    return Handle([call], lambda results: torch.cat(results[0]).to(tensor.device))
+
+
+def allgather(
+    tensor: torch.Tensor, name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> torch.Tensor:
+    handle = allgather_async(tensor, name, process_set)
+
+    def back(gradient: torch.Tensor) -> torch.Tensor:
+        rows = [len(part) for part in handle.calls[0].wait()]
+        return allreduce(gradient, process_set=process_set).split(rows)[process_set.rank()].reshape(tensor.shape)
+
+    return _Differentiable.apply(tensor, lambda: handle, back)
+
+
+def grouped_allgather_async(
+    tensors: Sequence[torch.Tensor], name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> Handle:
+    return _grouped(functools.partial(allgather_async, process_set=process_set), tensors, name)
+
+
+def grouped_allgather(
+    tensors: Sequence[torch.Tensor], name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> list[torch.Tensor]:
+    return [allgather(tensor, name and f"{name}.{i}", process_set) for i, tensor in enumerate(tensors)]
+
+
+# ---- Broadcast ----
+
+
+def broadcast_async(
+    tensor: torch.Tensor, root_rank: int, name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> Handle:
+    root, values = process_set.place_of(root_rank), _on_host(tensor)
+    form = f"of {list(values.shape)} {values.dtype} from rank {root_rank}"
+    call = process_set.post("broadcast", name, form, lambda comm: comm.broadcast(values, root))
+    return Handle([call], lambda results: results[0].to(tensor.device))
+
+
+def broadcast_async_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> Handle:
+    return _into(tensor, broadcast_async(tensor, *arguments, **named))
+
+
+def broadcast_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> torch.Tensor:
+    return synchronize(broadcast_async_(tensor, *arguments, **named))
+
+
+def broadcast(
+    tensor: torch.Tensor, root_rank: int, name: Optional[str] = None, process_set: ProcessSet = global_process_set
+) -> torch.Tensor:
+    def back(gradient: torch.Tensor) -> torch.Tensor:
+        mean = allreduce(gradient, process_set=process_set)
+        return mean if rank() == root_rank else torch.zeros_like(mean)
+
+    return _Differentiable.apply(tensor, lambda: broadcast_async(tensor, root_rank, name, process_set), back)

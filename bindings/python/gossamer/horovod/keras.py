@@ -1,0 +1,119 @@
+"""Horovod's calls for Keras 3, under any backend (docs/horovod.md): import gossamer.horovod.keras as hvd"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any, NoReturn, Optional
+
+import keras
+import numpy
+
+from .._communicator import Comm
+from .._errors import refuse
+from ..keras import _callbacks, _optimizer
+from . import _job
+from . import _keras_callbacks as callbacks  # noqa: F401
+from ._job import *  # noqa: F403
+
+
+def DistributedOptimizer(
+    optimizer: Any,
+    name: Optional[str] = None,
+    device_dense: str = "",
+    device_sparse: str = "",
+    compression: Optional[str] = None,
+    sparse_as_dense: bool = False,
+    gradient_predivide_factor: float = 1.0,
+    op: str = _job.Average,
+    backward_passes_per_step: int = 1,
+    process_set: _job.ProcessSet = _job.global_process_set,
+    **unused: Any,
+) -> Any:
+    """`gossamer.keras.average`. compression: Horovod's, or a codec: "int8". Names, devices and groups do nothing."""
+    unknown = unused.keys() - {"average_aggregated_gradients", "num_groups", "groups", "scale_local_gradients"}
+    if unknown:
+        refuse(f"DistributedOptimizer has no argument {', '.join(sorted(unknown))}")
+    if op != _job.Average:
+        refuse(f"op is {op!r}: an optimiser of Keras takes hvd.Average; multiply the learning rate for a sum")
+    if backward_passes_per_step != 1:
+        refuse(
+            f"give the optimiser gradient_accumulation_steps={backward_passes_per_step}, not backward_passes_per_step"
+        )
+    codec = _job.codec_of(compression)
+    averaged = _optimizer.average(optimizer, f"codec={codec}" if codec else "", process_set.group())
+    process_set._comms.append(_optimizer.state_of(averaged).comm)
+    return averaged
+
+
+def load_model(
+    filepath: Any,
+    custom_optimizers: Optional[Sequence[type]] = None,
+    custom_objects: Optional[dict[str, Any]] = None,
+    compression: Optional[str] = None,
+) -> Any:
+    """A saved model whose optimiser averages. On all ranks."""
+    objects = {**{kind.__name__: kind for kind in custom_optimizers or ()}, **(custom_objects or {})}
+    model = keras.saving.load_model(filepath, custom_objects=objects)
+    if getattr(model, "optimizer", None) is not None:
+        model.optimizer = DistributedOptimizer(model.optimizer, compression=compression)
+    return model
+
+
+def _array_of(value: Any) -> Any:
+    """A copy."""
+    return numpy.array(keras.ops.convert_to_numpy(value) if keras.ops.is_tensor(value) else value, order="C")
+
+
+def _gathered(comm: Comm, array: Any) -> list[Any]:
+    shapes = map(json.loads, comm.allgather(json.dumps(array.shape).encode()))
+    blobs = comm.allgather(array.tobytes())
+    return [numpy.frombuffer(blob, array.dtype).reshape(shape) for blob, shape in zip(blobs, shapes)]
+
+
+def allreduce(
+    value: Any,
+    name: Optional[str] = None,
+    average: Optional[bool] = None,
+    prescale_factor: float = 1.0,
+    postscale_factor: float = 1.0,
+    op: Optional[str] = None,
+    compression: Optional[str] = None,
+) -> Any:
+    """Of a number or an array, outside of compiled functions. Returns one of NumPy's, as the next two do."""
+    op, codec = _job.op_of(average, op), _job.codec_of(compression) or "identity"
+    array = _array_of(value)
+    array = _array_of(array * prescale_factor) if prescale_factor != 1 else array
+
+    def make(comm: Comm) -> Any:
+        if array.dtype.kind == "f" and op in (_job.Sum, _job.Average):
+            return comm.allreduce(array, op, codec=codec)
+        return getattr(numpy, "prod" if op == _job.Product else op)(_gathered(comm, array), axis=0)
+
+    result = _job.global_process_set.post("allreduce", name, f"the {op} of {array.shape} {array.dtype}", make).wait()
+    return numpy.asarray(result * postscale_factor if postscale_factor != 1 else result)[()]
+
+
+def allgather(value: Any, name: Optional[str] = None) -> Any:
+    array = numpy.atleast_1d(_array_of(value))
+    form = f"of rows of {array.shape[1:]} {array.dtype}"
+    return numpy.concatenate(
+        _job.global_process_set.post("allgather", name, form, lambda c: _gathered(c, array)).wait()
+    )
+
+
+def broadcast(value: Any, root_rank: int, name: Optional[str] = None) -> Any:
+    root, array = _job.global_process_set.place_of(root_rank), _array_of(value)
+    form = f"of {array.shape} {array.dtype} from rank {root_rank}"
+    return _job.global_process_set.post("broadcast", name, form, lambda comm: comm.broadcast(array, root)).wait()[()]
+
+
+def broadcast_variables(variables: Sequence[Any], root_rank: int) -> None:
+    root, listed = _job.global_process_set.place_of(root_rank), list(variables)
+    _job.global_process_set.post(
+        "broadcast_variables", None, f"from rank {root_rank}", lambda c: _callbacks.broadcast_variables(c, listed, root)
+    ).wait()
+
+
+def __getattr__(name: str) -> NoReturn:
+    _job.lacks(__name__, name)

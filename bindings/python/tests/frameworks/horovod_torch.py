@@ -1,0 +1,283 @@
+"""gossamer.horovod.torch on two or more ranks. What the calls mean is from Horovod's documentation."""
+
+import copy
+import itertools
+import math
+import unittest
+import warnings
+
+import torch
+from torch import nn
+
+import gossamer.horovod.torch as hvd
+
+hvd.init()
+RANK, SIZE = hvd.rank(), hvd.size()
+NUMBERS = [
+    torch.uint8,
+    torch.int8,
+    torch.int32,
+    torch.int64,
+    torch.float16,
+    torch.bfloat16,
+    torch.float32,
+    torch.float64,
+]
+SHAPES = [(), (0,), (1,), (17, 5), (3, 0, 2)]
+
+
+def values(rank, shape=(17, 5), dtype=torch.float32):
+    return torch.randint(1, 4, shape, generator=torch.Generator().manual_seed(rank)).to(dtype)
+
+
+def same_on_all(tensors):
+    return len({str(each) for each in hvd.allgather_object([tensor.tolist() for tensor in tensors])}) == 1
+
+
+class Collectives(unittest.TestCase):
+    def expect(self, got, wanted):
+        torch.testing.assert_close(got, wanted, rtol=0, atol=0)
+
+    def test_places(self):
+        self.assertEqual((hvd.local_rank(), hvd.local_size(), hvd.cross_rank(), hvd.cross_size()), (RANK, SIZE, 0, 1))
+
+    def test_allreduce_of_every_type_and_op(self):
+        ops = {hvd.Sum: torch.sum, hvd.Min: torch.amin, hvd.Max: torch.amax, hvd.Product: torch.prod}
+        for dtype, shape, op in itertools.product(NUMBERS, SHAPES, ops):
+            stacked, mine = torch.stack([values(rank, shape) for rank in range(SIZE)]), values(RANK, shape, dtype)
+            self.expect(hvd.allreduce(mine, op=op), ops[op](stacked, 0).to(dtype))
+            self.expect(mine, values(RANK, shape, dtype))
+        for dtype in NUMBERS:
+            self.expect(
+                hvd.allreduce(torch.tensor([32 + 2 * RANK], dtype=dtype)), torch.tensor([31 + SIZE], dtype=dtype)
+            )
+
+    def test_in_place_scaled_compressed_and_grouped(self):
+        total, mine = sum(values(rank) for rank in range(SIZE)), values(RANK).t()
+        self.assertIs(hvd.allreduce_(mine, average=False, prescale_factor=0.5, postscale_factor=8), mine)
+        self.expect(mine, 4 * total.t())
+        self.expect(hvd.allreduce(values(RANK), op=hvd.Sum, compression=hvd.Compression.fp16), total)
+        for grouped in hvd.grouped_allreduce, hvd.grouped_allreduce_:
+            self.expect(grouped([values(RANK), values(RANK).long()], op=hvd.Sum, name="both"), [total, total.long()])
+
+    def test_allgather_of_unequal_rows_and_broadcast(self):
+        for dtype in [*NUMBERS, torch.bool, torch.int16]:
+            parts = [values(rank, (rank, 3), dtype) for rank in range(SIZE)]
+            self.expect(hvd.allgather(parts[RANK]), torch.cat(parts))
+            self.expect(hvd.synchronize(hvd.grouped_allgather_async([parts[RANK]] * 2)), [torch.cat(parts)] * 2)
+            for shape, root in itertools.product(SHAPES, range(SIZE)):
+                mine = values(RANK, shape, dtype)
+                self.expect(hvd.broadcast(mine, root), values(root, shape, dtype))
+                self.expect(mine, values(RANK, shape, dtype))
+                self.expect(hvd.broadcast_(mine, root), values(root, shape, dtype))
+
+    def test_objects(self):
+        self.assertEqual(hvd.broadcast_object({"epoch": RANK}, SIZE - 1), {"epoch": SIZE - 1})
+        self.assertEqual(hvd.allgather_object("x" * RANK), ["x" * rank for rank in range(SIZE)])
+
+    def test_gradients_of_collectives(self):
+        def gradient(call, weight):
+            mine = torch.ones(RANK + 1 if call is hvd.allgather else 2, requires_grad=True)
+            (call(mine) * weight).sum().backward()
+            return set(mine.grad.tolist())
+
+        self.assertEqual(gradient(lambda x: hvd.allreduce(x, op=hvd.Sum), 1), {SIZE})
+        self.assertEqual(gradient(hvd.allreduce, 2 * RANK), {SIZE - 1})
+        rows = torch.arange(SIZE).repeat_interleave(torch.arange(SIZE) + 1)
+        self.assertEqual(gradient(hvd.allgather, rows), {RANK})
+        self.assertEqual(gradient(lambda x: hvd.broadcast(x, 1), 3), {3 if RANK == 1 else 0})
+
+    def test_names_match_calls_in_any_order(self):
+        def start():
+            return hvd.allreduce_async(torch.ones(3), name="late", op=hvd.Sum)
+
+        if RANK == 0:
+            handle = start()
+            self.assertFalse(hvd.poll(handle))
+            with self.assertRaisesRegex(ValueError, "'late' is under way"):
+                start()
+        hvd.barrier()
+        self.expect(hvd.synchronize(handle if RANK == 0 else start()), torch.full((3,), float(SIZE)))
+        order = list(range(20))[:: -1 if RANK == 1 else 1]
+        handles = {i: hvd.broadcast_async(torch.tensor(i + RANK), 0, name=str(i)) for i in order}
+        self.assertEqual([int(hvd.synchronize(handles[i])) for i in range(20)], list(range(20)))
+
+    def test_ranks_that_disagree_all_hear_of_it_and_go_on(self):
+        odd = RANK == 1
+        for words, call in {
+            r"\[3\].* on rank 1, .*\[2\]": lambda: hvd.allreduce(torch.ones(2 + odd)),
+            "int32.* on rank 1": lambda: hvd.allreduce(torch.ones(2).int() if odd else torch.ones(2)),
+            r"rows of \[3\]": lambda: hvd.allgather(torch.ones(2, 2 + odd)),
+            "from rank 1 on rank 1": lambda: hvd.broadcast(torch.ones(2), int(odd)),
+            "rank 0 for allreduce 'a'; rank 1 for allreduce 'b'": lambda: hvd.allreduce(torch.ones(1), name="ab"[odd]),
+        }.items():
+            with self.assertRaisesRegex(hvd.HorovodInternalError, words):
+                call()
+        with self.assertRaisesRegex(ValueError, "root_rank is 9"):
+            hvd.broadcast(torch.ones(2), 9)
+        with self.assertRaisesRegex(AttributeError, "no 'alltoall'"):
+            hvd.alltoall(torch.ones(2))
+
+    def test_process_sets(self):
+        sets = [hvd.add_process_set(range(first, SIZE, 2)) for first in (0, 1)]
+        mine, other = sets[RANK % 2], sets[1 - RANK % 2]
+        self.assertEqual((mine.rank(), mine.included(), other.included()), (RANK // 2, True, False))
+        self.assertEqual(hvd.allgather(torch.tensor(RANK), process_set=mine).tolist(), mine.ranks)
+        self.assertEqual(int(hvd.broadcast(torch.tensor(RANK), mine.ranks[-1], process_set=mine)), mine.ranks[-1])
+        with self.assertRaisesRegex(ValueError, "not in the process set"):
+            hvd.allreduce(torch.ones(1), process_set=other)
+        self.assertEqual([hvd.remove_process_set(each) for each in [*sets, mine]], [True, True, False])
+
+
+def network(seed=0, sparse=False):
+    torch.manual_seed(seed)
+    return nn.Sequential(nn.Embedding(100, 50, sparse=sparse), nn.Linear(50, 101), nn.Tanh(), nn.Linear(101, 1))
+
+
+def loss_of(model, step, ranks=(RANK,)):
+    x = torch.cat([torch.randint(100, (8,), generator=torch.Generator().manual_seed(10 * step + r)) for r in ranks])
+    return (model(x)[:, 0] - x.sin()).square().mean()
+
+
+class Optimizer(unittest.TestCase):
+    def make(self, model, **options):
+        sgd = torch.optim.SGD(model.parameters(), lr=0.1, momentum=0.5)
+        return hvd.DistributedOptimizer(sgd, model.named_parameters(), **options)
+
+    def expect_as_one_process(self, step, model=None, **options):
+        """step(model, optimizer, loss): `loss()` gives that of the next batch."""
+        model = model or network()
+        alone = copy.deepcopy(model)
+        plain = torch.optim.SGD(alone.parameters(), lr=0.1, momentum=0.5)
+        for each, optimizer, ranks in (model, self.make(model, **options), [RANK]), (alone, plain, range(SIZE)):
+            batches = itertools.count()
+            for _ in range(3):
+                optimizer.zero_grad()
+                step(each, optimizer, lambda: loss_of(each, next(batches), ranks))
+        torch.testing.assert_close(list(model.parameters()), list(alone.parameters()))
+        self.assertTrue(same_on_all(model.parameters()))
+
+    def test_plain_sparse_accumulated_and_with_a_closure(self):
+        def plain(model, optimizer, loss):
+            loss().backward()
+            optimizer.step()
+
+        self.expect_as_one_process(plain)
+        self.expect_as_one_process(plain, network(sparse=True))
+        self.expect_as_one_process(
+            lambda model, optimizer, loss: (loss().backward(), plain(model, optimizer, loss)),
+            backward_passes_per_step=2,
+        )
+        self.expect_as_one_process(lambda model, optimizer, loss: optimizer.step(lambda: loss().backward()))
+
+    def test_clipping(self):
+        def step(model, optimizer, loss):
+            loss().backward()
+            getattr(optimizer, "synchronize", lambda: None)()
+            nn.utils.clip_grad_norm_(model.parameters(), 0.01)
+            with getattr(optimizer, "skip_synchronize", warnings.catch_warnings)():
+                optimizer.step()
+
+        self.expect_as_one_process(step)
+
+    def test_parameters_that_thaw_later(self):
+        def step(model, optimizer, loss):
+            loss().backward()
+            optimizer.step()
+            model.requires_grad_(True)
+
+        model = network()
+        model[1].requires_grad_(False)
+        self.expect_as_one_process(step, model)
+
+    def test_a_layer_that_one_rank_does_not_use(self):
+        model = network()
+        optimizer = self.make(model, op=hvd.Sum)
+        (model[1].weight.sum() if RANK == 0 else model[0].weight.sum()).backward()
+        optimizer.synchronize()
+        self.assertEqual([float(each.grad.mean()) for each in model.parameters()], [SIZE - 1, 1, 0, 0, 0])
+
+    def test_the_usual_script_with_a_codec_and_a_checkpoint_on_one_rank(self):
+        model = network(RANK)
+        optimizer = torch.optim.Adam(model.parameters(), lr=0.01 if RANK == 0 else 7)
+        if RANK == 0:
+            loss_of(model, 0).backward()
+            optimizer.step()
+        optimizer = hvd.DistributedOptimizer(optimizer, model.named_parameters(), compression="int8")
+        scheduler = torch.optim.lr_scheduler.StepLR(optimizer, 50)
+        hvd.broadcast_parameters(model.state_dict(), root_rank=0)
+        hvd.broadcast_optimizer_state(optimizer, root_rank=0)
+        first = loss_of(model, 0, range(20)).item()
+        with warnings.catch_warnings():
+            warnings.filterwarnings("error", "ranks")
+            for step in range(60):
+                optimizer.zero_grad()
+                loss_of(model, step).backward()
+                optimizer.step()
+                scheduler.step()
+        self.assertLess(loss_of(model, 0, range(20)).item(), first / 4)
+        self.assertTrue(same_on_all(model.parameters()))
+        self.assertLess(3 * optimizer.gossamer.stats().bytes_sent, optimizer.gossamer.stats().dense_bytes * (SIZE - 1))
+
+    def test_an_overflow_on_one_rank_is_skipped_by_all(self):
+        model, scaler = network(), torch.amp.GradScaler("cpu", init_scale=4)
+        optimizer = self.make(model, compression="int8")
+        scaler.scale(loss_of(model, 0) * (math.inf if RANK == 1 else 1)).backward()
+        optimizer.synchronize()
+        with optimizer.skip_synchronize():
+            scaler.step(optimizer)
+        scaler.update()
+        self.assertEqual(scaler.get_scale(), 2)
+
+    def test_a_subclass_that_calls_the_step_of_its_base_sums_once(self):
+        class Own(torch.optim.SGD):
+            def step(self):
+                super().step()
+
+        weight = nn.Parameter(torch.zeros(3))
+        torch.optim.SGD([weight], lr=1)
+        optimizer = hvd.DistributedOptimizer(Own([weight], lr=1), op=hvd.Sum)
+        weight.sum().backward()
+        with self.assertRaisesRegex(ValueError, "has not been called"), optimizer.skip_synchronize():
+            optimizer.step()
+        optimizer.step()
+        self.assertEqual(weight.tolist(), [-SIZE] * 3)
+
+    def test_two_optimisers_of_one_model(self):
+        model = network()
+        for optimizer in [self.make(model), self.make(model)] * 2:
+            optimizer.zero_grad()
+            loss_of(model, 0).backward()
+            optimizer.step()
+        self.assertTrue(same_on_all(model.parameters()))
+
+    def test_mistakes(self):
+        model = network(RANK)
+        optimizer = self.make(model)
+        with self.assertRaisesRegex(ValueError, "twice"):
+            hvd.DistributedOptimizer(optimizer)
+        with self.assertRaisesRegex(ValueError, "lacks 3"):
+            hvd.DistributedOptimizer(torch.optim.SGD(model.parameters(), lr=1), model[1].named_parameters())
+        loss_of(model, 0).backward()
+        with self.assertWarnsRegex(UserWarning, "other weights.*broadcast_parameters"):
+            optimizer.step()
+        loss_of(model, 0).backward()
+        nn.utils.clip_grad_norm_(model.parameters(), 0.01)
+        with self.assertRaisesRegex(ValueError, "changed while it was averaged"):
+            optimizer.step()
+        optimizer.synchronize()
+        with self.assertWarnsRegex(UserWarning, "averaged twice"):
+            optimizer.step()
+        loss_of(model, 0).backward()
+        with self.assertRaisesRegex(AssertionError, "backward_passes_per_step=1"):
+            loss_of(model, 0).backward()
+
+    def test_a_rank_that_skips_a_step_is_named(self):
+        model = network()
+        optimizer = self.make(model)
+        if RANK == 1:
+            optimizer.gossamer.close()
+        else:
+            with self.assertRaisesRegex(hvd.HorovodInternalError, "rank 1"):
+                loss_of(model, 0).backward()
+                optimizer.step()

@@ -1,0 +1,230 @@
+"""gossamer.keras on two ranks, under the backend that KERAS_BACKEND names."""
+
+import os
+import tempfile
+import unittest
+
+import keras
+import numpy
+
+import gossamer
+import gossamer.keras
+from gossamer.keras import MeanMetrics, Outer, SameStart, average, state_of
+
+WORLD = gossamer.Comm()
+RANK = WORLD.rank
+BACKEND = keras.backend.backend()
+# Under PyTorch compiling takes minutes, and a C++ compiler.
+COMPILES = (False, True) if BACKEND != "torch" or os.environ.get("GOSSAMER_FULL") else (False,)
+
+
+def samples(rank, count=64):
+    x = numpy.random.default_rng(rank).integers(50, size=(count, 4))
+    return x, numpy.sin(x[:, :2]).astype("float32")
+
+
+def network(seed=RANK, has_input=True):
+    keras.utils.set_random_seed(seed)
+    layers = [keras.layers.Embedding(50, 24), keras.layers.Flatten(), keras.layers.Dense(128, "tanh")]
+    return keras.Sequential([keras.Input((4,), dtype="int32")] * has_input + layers + [keras.layers.Dense(2)])
+
+
+def flat(model):
+    return numpy.concatenate([numpy.ravel(each) for each in model.get_weights()])
+
+
+def fit(model, callbacks=None, count=64, **options):
+    """Unless told otherwise in four steps."""
+    callbacks = [SameStart(), MeanMetrics()] if callbacks is None else callbacks
+    options = {"batch_size": 16, "shuffle": False, "verbose": 0, **options}
+    return model.fit(*samples(RANK, count), callbacks=callbacks, **options).history
+
+
+class Case(unittest.TestCase):
+    def averaged(self, optimizer=None, config="codec=int8", model=None, jit_compile=False, **options):
+        model = model or network()
+        optimizer = average(optimizer or keras.optimizers.Adam(1e-2), config)
+        self.addCleanup(state_of(optimizer).close)
+        model.compile(optimizer, "mse", jit_compile=jit_compile, **options)
+        return model
+
+    def expect_same(self, model):
+        self.assertEqual(len(set(WORLD.allgather(flat(model)))), 1)
+        self.assertTrue(numpy.isfinite(flat(model)).all())
+
+
+class Gradients(Case):
+    def test_ranks_train_as_one_process_on_the_batches_of_both(self):
+        def sgd(passes):
+            return keras.optimizers.SGD(0.1, 0.9, global_clipnorm=0.5, gradient_accumulation_steps=passes)
+
+        both = [numpy.concatenate([samples(rank)[i].reshape(4, 16, -1) for rank in (0, 1)], 1) for i in (0, 1)]
+        for passes in None, 2:
+            alone = network(0)
+            alone.compile(sgd(passes), "mse", jit_compile=False)
+            alone.fit(*(each.reshape(128, -1) for each in both), batch_size=32, shuffle=False, verbose=0)
+            self.assertGreater(abs(flat(alone) - flat(network(0))).max(), 1e-3)
+            for compiles in COMPILES:
+                model = self.averaged(sgd(passes), "codec=identity", jit_compile=compiles)
+                fit(model)
+                self.assertEqual(model.jit_compile, compiles)
+                self.expect_same(model)
+                numpy.testing.assert_allclose(flat(model), flat(alone), atol=1e-6)
+                self.assertEqual(state_of(model.optimizer).stats().dense_bytes, 4 * 4 * (flat(model).size + 5))
+
+    def test_int8_learns_with_few_bytes_and_the_ranks_see_the_same_metrics(self):
+        model = self.averaged(jit_compile=COMPILES[-1], steps_per_execution=2)
+        losses = fit(model, epochs=6)["loss"]
+        self.assertLess(losses[-1], losses[0] / 2)
+        self.assertEqual(len(set(WORLD.allgather(numpy.array(losses)))), 1)
+        self.expect_same(model)
+        stats = state_of(model.optimizer).stats()
+        self.assertLess(2.5 * stats.bytes_sent, stats.dense_bytes)
+
+    def test_a_model_that_the_first_batch_builds(self):
+        model = self.averaged(model=network(has_input=False))
+        fit(model)
+        self.expect_same(model)
+
+    def test_an_overflow_on_one_rank_is_skipped_by_all(self):
+        keras.config.set_dtype_policy("mixed_float16")
+        self.addCleanup(keras.config.set_dtype_policy, "float32")
+        for compiles in COMPILES:
+            model = self.averaged(jit_compile=compiles)
+            model.optimizer.initial_scale = 64.0
+            weights = numpy.ones(64, "float32")
+            weights[20] = 1e30 if RANK == 1 else 1
+            fit(model, sample_weight=weights)
+            self.expect_same(model)
+            self.assertEqual([int(model.optimizer.iterations), float(model.optimizer.dynamic_scale)], [3, 32])
+
+    def test_a_saved_model_is_plain_and_resumes_to_the_bit(self):
+        model = self.averaged(config="codec=topk:ratio=0.05")
+        fit(model)
+        with tempfile.TemporaryDirectory() as folder:
+            model.save(f"{folder}/model.keras")
+            loaded = keras.saving.load_model(f"{folder}/model.keras")
+        self.assertIs(type(loaded.optimizer), keras.optimizers.Adam)
+        with self.assertRaisesRegex(ValueError, "averages nothing"):
+            fit(loaded)
+        with state_of(average(loaded.optimizer, "codec=topk:ratio=0.05")) as state:
+            state.load_state_dict(state_of(model.optimizer).state_dict())
+            for each in model, loaded:
+                fit(each)
+        numpy.testing.assert_array_equal(flat(loaded), flat(model))
+
+    def test_one_rank_has_loaded_a_checkpoint(self):
+        model = self.averaged()
+        if RANK == 0:
+            model.optimizer.build(model.trainable_variables)
+            model.optimizer.iterations.assign(100)
+        fit(model)
+        self.assertEqual(int(model.optimizer.iterations), 104)
+
+    def test_ranks_that_have_gradients_for_other_variables(self):
+        variables = [keras.Variable(numpy.zeros(3, "float32")) for _ in range(2)]
+        optimizer = average(keras.optimizers.SGD(1.0))
+        with state_of(optimizer):
+            optimizer.apply([keras.ops.ones(3) * 2 * (i + 1) if i == RANK else None for i in range(2)], variables)
+        self.assertEqual([float(variable.numpy()[0]) for variable in variables], [-1, -2])
+
+
+class Traps(Case):
+    def test_different_models(self):
+        for compiles in COMPILES:
+            with self.assertRaisesRegex(Exception, "different weights"):
+                fit(self.averaged(jit_compile=compiles), [], count=16)
+
+    def test_different_layers(self):
+        model = keras.Sequential([keras.Input((4,)), keras.layers.Dense(5 + RANK), keras.layers.Dense(2)])
+        with self.assertRaisesRegex(ValueError, r"kernel' has \(4, 6\) of float32 on rank 1"):
+            fit(self.averaged(model=model))
+
+    def test_shards_of_unequal_length(self):
+        with self.assertRaisesRegex(ValueError, r"\[4, 5\] steps"):
+            fit(self.averaged(), count=64 + RANK)
+        with self.assertRaisesRegex(ValueError, r"epochs \[0, 1\]"):
+            fit(self.averaged(), epochs=2, initial_epoch=RANK)
+
+    def test_a_rank_that_stops_early_is_named(self):
+        model = self.averaged(model=network(0))
+        fit(model, [])
+        if RANK == 0:
+            with self.assertRaisesRegex(Exception, "rank 1"):
+                fit(model, [], count=16)
+        state_of(model.optimizer).close()
+
+    def test_early_stopping_goes_by_the_mean(self):
+        class Local(keras.callbacks.Callback):
+            def on_epoch_end(self, epoch, logs=None):
+                logs["score"] = [[5, 4, 3, 2, 1], [5, 5.5, 6, 8, 9]][RANK][epoch]
+
+        stop = keras.callbacks.EarlyStopping("score", mode="min", patience=1)
+        history = fit(self.averaged(), [SameStart(), Local(), MeanMetrics(), stop], epochs=5)
+        self.assertEqual(history["score"], [5, 4.75, 4.5, 5])
+
+    def test_averaged_twice(self):
+        optimizer = self.averaged().optimizer
+        for again in optimizer, keras.optimizers.LossScaleOptimizer(optimizer):
+            with self.assertRaisesRegex(ValueError, "twice"):
+                average(again)
+
+    def test_averaged_behind_the_check_for_overflow(self):
+        model = network(0)
+        model.compile(keras.optimizers.LossScaleOptimizer(self.averaged().optimizer), "mse", jit_compile=False)
+        for callbacks in [SameStart()], []:
+            with self.assertRaisesRegex(ValueError, "inside a LossScaleOptimizer"):
+                fit(model, callbacks)
+
+    def test_a_step_that_was_traced_before(self):
+        model = network(0)
+        model.compile("sgd", "mse")
+        fit(model, [])
+        with state_of(average(model.optimizer)) as state:
+            try:
+                fit(model)
+            except ValueError as error:
+                self.assertIn("compile it again", str(error))
+            else:
+                self.assertGreater(state.stats().calls, 0)
+                self.expect_same(model)
+
+    if BACKEND == "torch":
+
+        def test_averaged_by_distributed_data_parallel_too(self):
+            import torch.distributed as dist
+
+            model = self.averaged(model=network(0))
+            dist.init_process_group("gloo")
+            self.addCleanup(dist.destroy_process_group)
+            with self.assertRaisesRegex(ValueError, "travel twice"):
+                fit(model, [])
+
+
+class OuterSteps(Case):
+    def plain(self, config, **options):
+        model, outer = network(**options), Outer(config)
+        self.addCleanup(outer.state.close)
+        model.compile(keras.optimizers.SGD(0.1), "mse", jit_compile=COMPILES[-1])
+        return model, outer
+
+    def test_without_codec_and_outer_optimiser_an_exchange_is_the_mean(self):
+        alone = network(0)
+        alone.compile(keras.optimizers.SGD(0.1), "mse")
+        for _ in range(2):
+            fit(alone, [])
+            alone.set_weights([WORLD.allreduce(numpy.array(each), "mean") for each in alone.get_weights()])
+        model, outer = self.plain("every=4 codec=identity outer=none")
+        fit(model, [outer], epochs=2)
+        self.expect_same(model)
+        numpy.testing.assert_allclose(flat(model), flat(alone), atol=1e-6)
+
+    def test_int4_learns_and_ends_with_the_same_model(self):
+        model, outer = self.plain("every=5 codec=int4", has_input=False)
+        losses = fit(model, [outer, MeanMetrics(outer.state.comm)], epochs=8)["loss"]
+        self.assertLess(losses[-1], 0.8 * losses[0])
+        self.expect_same(model)
+
+    def test_an_optimiser_that_averages_too_is_refused(self):
+        with self.assertRaisesRegex(ValueError, "plain one"):
+            fit(self.averaged(), [self.plain("every=4")[1]])

@@ -63,7 +63,7 @@ void Tensor::copy_residual(std::span<float> out) {
 
 void Tensor::set_residual(std::span<const float> values) {
   wait_for_exchange();
-  if (fragments() != nullptr) {
+  if (world_.gossip.in_fragments()) {
     fail(Status::unsupported, "'", name(), "' is mixed in fragments, which have residuals of their own: save and load ",
          "its state instead");
   }

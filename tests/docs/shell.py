@@ -11,6 +11,7 @@ import subprocess
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 BUILD = pathlib.Path(os.environ.get("GOSSAMER_BUILD", SOURCES / "build/release")).resolve()
+PYTHON = os.environ.get("GOSSAMER_PYTHON", "/usr/bin/python3")  # Debian's has PyTorch
 PROGRAMS = {
     ".c": "mpicc -std=c99 program.c $(pkg-config --cflags --libs gossamer) -ldl -lm -o program && "
     "mpirun -n 2 ./program",
@@ -64,7 +65,7 @@ class Shell:
         own = {name: value for name, value in os.environ.items() if not name.startswith("GOSSAMER_")}
         self.environment = own | {
             "HOME": str(folder),
-            "PATH": f"{HERE / 'bin'}:{prefix / 'bin'}:/usr/bin:{os.environ['PATH']}",  # Debian's Python has PyTorch
+            "PATH": f"{HERE / 'bin'}:{prefix / 'bin'}:{os.path.dirname(PYTHON)}:/usr/bin:{os.environ['PATH']}",
             "PKG_CONFIG_PATH": str(package.parent),
             "CMAKE_PREFIX_PATH": str(prefix),
             "LD_LIBRARY_PATH": f"{libraries}:{BUILD / 'tests/fake_cuda'}",
@@ -74,6 +75,7 @@ class Shell:
             "GOSSAMER_LIBRARY": str(libraries / "libgossamer.so"),
             "GOSSAMER_BUILD": str(BUILD),
             "OMP_NUM_THREADS": "1",  # about which torchrun warns otherwise
+            "TF_CPP_MIN_LOG_LEVEL": "2",
             "OMPI_ALLOW_RUN_AS_ROOT": "1",
             "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
             "OMPI_MCA_rmaps_base_oversubscribe": "1",

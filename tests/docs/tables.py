@@ -1,10 +1,13 @@
-"""Tables whose cells are checked, too."""
+"""Tables whose cells are checked, too. As a program: the rows of docs/start.md that need GOSSAMER_PYTHON."""
 
 import json
+import pathlib
 import re
+import sys
+import tempfile
 import typing
 
-from pages import SOURCES, Page
+from pages import SOURCES, Page, read_page
 from shell import Failed, Shell
 
 
@@ -23,14 +26,16 @@ def configuration(page: Page, shell: Shell) -> None:
             page.fail(1, f"the default of `{key}` is {written.get(key)} here, and {known.get(key)} in gossamer info")
 
 
-def start(page: Page, shell: Shell) -> None:
-    """Puts the code of each row into the program in rows/ that is named after its first words, and runs that."""
+def start(page: Page, shell: Shell, folder: str = "rows") -> None:
+    """Puts the code of each row into the program in the folder that is named after its first words, and runs that."""
     table = rows(page.text.partition("## You have, you write")[2])
     codes = {re.sub(r"\W", "_", re.split("[:,]", have)[0].lower()): (have, write) for have, write in table}
-    programs = {program.stem: program for program in (SOURCES / "tests/docs/rows").iterdir()}
+    programs = {program.stem: program for program in SOURCES.glob("tests/docs/*rows/*")}
     for name in sorted(codes.keys() | programs.keys()):
         if name not in programs or name not in codes:
             page.fail(1, f"{name} is " + ("a row without a program" if name in codes else "a program without a row"))
+            continue
+        if programs[name].parent.name != folder:
             continue
         text = programs[name].read_text()
         for place, cell in zip(("YOU_HAVE", "YOU_WRITE"), codes[name], strict=True):
@@ -56,3 +61,9 @@ CHECKS: dict[str, typing.Callable[[Page, Shell], None]] = {
     "docs/configuration.md": configuration,
     "docs/start.md": start,
 }
+
+if __name__ == "__main__":
+    start_page = read_page(SOURCES / "docs/start.md")
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as place:
+        start(start_page, Shell(pathlib.Path(place)), "framework_rows")
+    sys.exit("\n\n".join(start_page.failures) or 0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 from collections.abc import Sequence
@@ -21,10 +22,16 @@ def _register(call: Any) -> None:
     jax.ffi.register_ffi_target(_xla.TARGET, jax.ffi.pycapsule(call.goss_xla_average), platform="cpu")
 
 
+def _end_steps() -> None:
+    """JAX returns before a step has ended. The error of one that has failed comes when its results are used."""
+    with contextlib.suppress(jax.errors.JaxRuntimeError):
+        jax.effects_barrier()
+
+
 def call(means: Means, arrays: Sequence[Any]) -> list[Any]:
     """Is made even if its results are not used, since the other ranks wait for it."""
-    if jax.effects_barrier not in means.comm._before_close:
-        means.comm._before_close.append(jax.effects_barrier)  # the last step may be under way
+    if _end_steps not in means.comm._before_close:
+        means.comm._before_close.append(_end_steps)
     forms = [jax.ShapeDtypeStruct(array.shape, array.dtype) for array in arrays]
     if jax.default_backend() == "cpu":
         if _xla.custom_call() is not None:

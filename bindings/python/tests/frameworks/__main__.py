@@ -5,7 +5,7 @@ import sys
 
 from tests.ranks import run_processes
 
-os.environ.update(GOSSAMER_TIMEOUT="120", OMP_NUM_THREADS="1", TF_CPP_MIN_LOG_LEVEL="2")
+os.environ.update(GOSSAMER_TIMEOUT="60", OMP_NUM_THREADS="1", TF_CPP_MIN_LOG_LEVEL="2")
 names = [f"tests.frameworks.{name}" for name in sys.argv[2:]]
 program = "import unittest; unittest.main(None, failfast=True, verbosity=2)"
 ended = run_processes(int(sys.argv[1]), program, names, seconds=1200)

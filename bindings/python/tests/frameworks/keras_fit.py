@@ -78,8 +78,10 @@ class Gradients(Case):
         self.assertLess(losses[-1], losses[0] / 2)
         self.assertEqual(len(set(WORLD.allgather(numpy.array(losses)))), 1)
         self.expect_same(model)
-        stats = state_of(model.optimizer).stats()
-        self.assertLess(2.5 * stats.bytes_sent, stats.dense_bytes)
+        before = state_of(model.optimizer).stats()  # with the weights that rank 0 has sent at the start
+        fit(model, [])
+        after = state_of(model.optimizer).stats()
+        self.assertLess(2.5 * (after.bytes_sent - before.bytes_sent), after.dense_bytes - before.dense_bytes)
 
     def test_a_model_that_the_first_batch_builds(self):
         model = self.averaged(model=network(has_input=False))
@@ -104,7 +106,7 @@ class Gradients(Case):
         with tempfile.TemporaryDirectory() as folder:
             model.save(f"{folder}/model.keras")
             loaded = keras.saving.load_model(f"{folder}/model.keras")
-        self.assertIs(type(loaded.optimizer), keras.optimizers.Adam)
+        self.assertIs(type(loaded.optimizer), type(keras.optimizers.Adam()))
         with self.assertRaisesRegex(ValueError, "averages nothing"):
             fit(loaded)
         with state_of(average(loaded.optimizer, "codec=topk:ratio=0.05")) as state:
@@ -132,8 +134,10 @@ class Gradients(Case):
 class Traps(Case):
     def test_different_models(self):
         for compiles in COMPILES:
+            model = self.averaged(jit_compile=compiles)
             with self.assertRaisesRegex(Exception, "different weights"):
-                fit(self.averaged(jit_compile=compiles), [], count=16)
+                fit(model, [], count=16)
+                flat(model)  # JAX tells of an error when a result is used
 
     def test_different_layers(self):
         model = keras.Sequential([keras.Input((4,)), keras.layers.Dense(5 + RANK), keras.layers.Dense(2)])
@@ -152,6 +156,7 @@ class Traps(Case):
         if RANK == 0:
             with self.assertRaisesRegex(Exception, "rank 1"):
                 fit(model, [], count=16)
+                flat(model)
         state_of(model.optimizer).close()
 
     def test_early_stopping_goes_by_the_mean(self):
@@ -195,7 +200,9 @@ class Traps(Case):
             import torch.distributed as dist
 
             model = self.averaged(model=network(0))
-            dist.init_process_group("gloo")
+            store = dist.TCPStore("127.0.0.1", 0, 2, True, wait_for_workers=False) if RANK == 0 else None
+            port = int(WORLD.allgather(str(store and store.port).encode())[0])
+            dist.init_process_group("gloo", store=store or dist.TCPStore("127.0.0.1", port), rank=RANK, world_size=2)
             self.addCleanup(dist.destroy_process_group)
             with self.assertRaisesRegex(ValueError, "travel twice"):
                 fit(model, [])

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# scripts/test.sh [quick|rest|full|release|debug|asan|tsan] [ctest arguments…]
+# scripts/test.sh [quick|rest|long|full|release|debug|asan|tsan] [ctest arguments…]
 # Installs missing packages, builds, and runs tests:
 #   release     all tests of the optimised build (the default)
 #   quick       the same without those that are slow, run under MPI, need much memory or train: half a minute
-#   rest        those that quick leaves out
+#   rest        those that quick leaves out, but for the long ones
+#   long        those that take minutes or train, which .ci/run leaves out
 #   full        the same with every codec under every topology and size, in half an hour
 #   debug       all tests of the unoptimised build
 #   asan, tsan  tests within one process, under the address and undefined-behaviour, or the thread sanitizer
@@ -17,7 +18,8 @@ preset=$what
 selection=()
 case $what in
   quick) preset=release selection=(-LE 'slow|mpi|large|convergence') ;;
-  rest) preset=release selection=(-L 'slow|mpi|large|convergence') ;;
+  rest) preset=release selection=(-L 'slow|mpi|large' -LE 'long|convergence') ;;
+  long) preset=release selection=(-L 'long|convergence') ;;
   full) preset=release ;;
   release|debug|asan|tsan) ;;
   --help|-h) usage; exit ;;

@@ -346,6 +346,7 @@ if(GOSSAMER_BUILD_TOOLS AND GOSSAMER_BUILD_BINDINGS AND NOT GOSSAMER_SANITIZE)
   set(check_pages /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/check_pages.py)
   add_test(NAME docs.mistakes COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
   file(GLOB_RECURSE pages RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
+  list(FILTER pages EXCLUDE REGEX "docs/(sharded|keras|horovod)[.]md")  # for scripts/versions/frameworks.sh
   add_test(NAME docs COMMAND ${check_pages})
   set_tests_properties(docs docs.mistakes PROPERTIES LABELS docs TIMEOUT 60)
   foreach(page README.md CHANGELOG.md examples/lammps_surrogate/README.md bindings/python/README.md ${pages})
@@ -452,6 +453,13 @@ if(NOT GOSSAMER_SANITIZE)
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
   set_tests_properties(members.churn PROPERTIES PROCESSORS 2)
 endif()
+
+# For scripts/test.sh long.
+foreach(name fetch_content python.pytorch_own laws_mpi.openmpi.n8)
+  if(TEST ${name})
+    set_property(TEST ${name} APPEND PROPERTY LABELS long)
+  endif()
+endforeach()
 
 # The convergence tests train models, which takes minutes without optimisation.
 if(NOT GOSSAMER_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL Debug)

@@ -22,7 +22,10 @@ html_show_copyright = False
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
     "Start": ["docs/start", "docs/install", "docs/cluster"],
-    "Use": ["docs/python", "bindings/python/README", "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu"],
+    "Use": [
+        "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/recipes", "bindings/python/README",
+        "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu",
+    ],
     "Choose": [
         "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/members", "docs/transports",
         "docs/configuration",

@@ -118,7 +118,8 @@ class State(Tensors):
         forms = {f"{name} of call {len(self._means)}": form_of(array) for name, array in zip(names, arrays)}
         forms[list(forms)[-1]] = form_of(arrays[-1], "identity")
         means = Means(self.comm, self._tensors_for(forms), self._tolerance)
-        if not any(name.endswith(f"call {len(self._means) + 1}") for name in self._loaded):
+        has_later_calls = any(name.endswith(f"call {len(self._means) + 1}") for name in self._loaded)
+        if not has_later_calls:  # then the rest of a checkpoint belongs to another model
             self._expect_all_loaded()
         return means
 

@@ -28,7 +28,8 @@
     type(section) :: holes(2)
     type(descriptor) :: form
     type(c_ptr) :: place
-    integer(c_size_t) :: capacity, sizes(max(goss_comm_size(comm), 0))
+    integer(c_size_t) :: capacity
+    integer(c_size_t), allocatable :: sizes(:)
     integer(c_int8_t), target :: nothing
     interface
       integer(c_int) function c_comm_allgather(comm, mine, bytes, all, capacity, sizes) bind(c, name="goss_comm_allgather")
@@ -39,6 +40,7 @@
         integer(c_size_t), intent(out) :: sizes(*)
       end function
     end interface
+    allocate (sizes(max(goss_comm_size(comm), 0)))
     status = expect_size(mine)
     place = c_null_ptr
     capacity = 0

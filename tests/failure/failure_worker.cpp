@@ -50,7 +50,7 @@ class Worker {
     }
     for (;;) {
       if (rank_ == plan.late_rank && report_.calls.load() == plan.late_call) stay_away();
-      if (const goss_status status = call_all(); status != GOSS_OK) throw status;
+      if (const goss_status status = call_all(); status != GOSS_OK) throw goss_status{status};
       report_.calls.fetch_add(1);
       report_.stage.store(static_cast<int>(Stage::running));
     }

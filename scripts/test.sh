@@ -2,10 +2,10 @@
 # scripts/test.sh [quick|rest|long|full|release|debug|asan|tsan] [ctest arguments…]
 # Installs missing packages, builds, and runs tests:
 #   release     all tests of the optimised build (the default)
-#   quick       the same without those that are slow, run under MPI, need much memory or train: half a minute
+#   quick       the same without those that are slow, run under MPI, need much memory or train: four minutes
 #   rest        those that quick leaves out, but for the long ones
 #   long        those that take minutes or train, which .ci/run leaves out
-#   full        the same with every codec under every topology and size, in half an hour
+#   full        the same with every codec under every topology and size
 #   debug       all tests of the unoptimised build
 #   asan, tsan  tests within one process, under the address and undefined-behaviour, or the thread sanitizer
 # Prints a summary, and for failed tests their output and how to run them again.

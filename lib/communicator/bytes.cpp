@@ -63,7 +63,7 @@ std::vector<Communicator::Intent> Communicator::agree_on_bytes(Call& call, Inten
   return by_rank;
 }
 
-void Communicator::spread(Call& call, MutableBytes data, int root) {
+void Communicator::broadcast_from(Call& call, MutableBytes data, int root) {
   if (data.empty()) return;
   std::vector<std::size_t> digits;
   for (const Dimension& dimension : topology_->dimensions()) digits.push_back(topology_->digit(root, dimension));
@@ -87,7 +87,7 @@ void Communicator::broadcast(void* data, std::size_t bytes, int root) {
     fail(Status::mismatch, "rank ", rank, " calls goss_comm_broadcast for ", theirs.bytes, " bytes of rank ",
          theirs.root, ", rank ", rank_, " for ", bytes, " bytes of rank ", root);
   }
-  spread(call, place, root);
+  broadcast_from(call, place, root);
   view.write_back();
   const std::lock_guard lock(mutex_);
   past_.traffic += call.traffic;
@@ -142,7 +142,7 @@ std::vector<std::size_t> Communicator::all_gather(const void* mine, std::size_t 
     gather_padded(call, {place, total}, sizes);
   } else {
     for (int root = 0; const std::size_t size : sizes) {
-      spread(call, {place, size}, root++);
+      broadcast_from(call, {place, size}, root++);
       place += size;
     }
   }

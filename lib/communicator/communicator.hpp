@@ -205,7 +205,7 @@ class Communicator {
   // bytes.cpp
   struct Intent;
   std::vector<Intent> agree_on_bytes(Call& call, Intent mine, FunctionRef<void()> prepare);
-  void spread(Call& call, MutableBytes data, int root);
+  void broadcast_from(Call& call, MutableBytes data, int root);
   void gather_padded(Call& call, MutableBytes all, std::span<const std::size_t> sizes);
 
   // load.cpp

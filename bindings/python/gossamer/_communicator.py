@@ -20,7 +20,7 @@ from ._library import library
 from ._requests import Request
 
 _OPS = {"sum": 0, "mean": 1}  # goss_op
-# One that nobody has closed may have requests under way. In the order in which all ranks have made them.
+# A communicator that nobody has closed may have requests under way. In the order of creation, the same on all ranks.
 _open_communicators: dict[Comm, None] = {}
 
 
@@ -92,7 +92,7 @@ class Comm(Closing):
         self._requests: set[Request] = set()  # under way: they keep their arrays alive
         self._tensors: weakref.WeakSet[Tensor] = weakref.WeakSet()
         self._kept: dict[str, Any] = {}
-        self._before_close: list[Callable[[], object]] = []  # end what uses the communicator on other threads
+        self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
         if group is None:
             group = of_all_ranks(config)

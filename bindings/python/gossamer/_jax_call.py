@@ -29,7 +29,7 @@ def _end_steps() -> None:
 
 
 def call(means: Means, arrays: Sequence[Any]) -> list[Any]:
-    """Is made even if its results are not used, since the other ranks wait for it."""
+    """The means of the arrays. JAX keeps the call even if no result is used, since the other ranks wait for it."""
     if _end_steps not in means.comm._before_close:
         means.comm._before_close.append(_end_steps)
     forms = [jax.ShapeDtypeStruct(array.shape, array.dtype) for array in arrays]

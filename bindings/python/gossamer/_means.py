@@ -29,8 +29,8 @@ def form_of(array: Any, codec: Optional[str] = None) -> tuple[View, Optional[str
 
 
 class Means:
-    """tolerance: None, or the last tensor is a sample of the weights, which may differ from its mean by so much,
-    relative to its largest element."""
+    """All-reduces a list of tensors. With a `tolerance` the last tensor is a sample of the weights, and ranks fail if
+    their sample differs from the mean sample by more than that share of the mean's largest element."""
 
     def __init__(self, comm: Comm, tensors: Sequence[Tensor], tolerance: Optional[ctypes.c_float] = None) -> None:
         self.comm = comm

@@ -10,7 +10,7 @@ from ._communicator import Comm
 
 
 def ranks_that_differ(comm: Comm, buffers: Iterable[Any]) -> list[int]:
-    """Collective. Those whose buffers have other bytes than the buffers of rank 0."""
+    """Collective. The ranks whose buffers have other bytes than those of rank 0."""
     digest = hashlib.sha256()
     for buffer in buffers:
         digest.update(buffer)

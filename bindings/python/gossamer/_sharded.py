@@ -43,6 +43,10 @@ class _Shard(NamedTuple):
     def is_large(self) -> bool:
         return self.parameter.numel() >= SMALL
 
+    def zeros(self) -> torch.Tensor:
+        """Room for the shard's residual."""
+        return torch.zeros(self.shape, dtype=torch.float32, device="cpu")
+
     def without_padding(self, padded: torch.Tensor) -> torch.Tensor:
         return padded[tuple(slice(length) for length in self.parameter.to_local().shape)]
 
@@ -85,8 +89,8 @@ class ShardedState(Tensors):
                 owner.set_all_reduce_hook(functools.partial(self._reduce, unit, "mean"))
 
     def state_dict(self) -> dict[str, Any]:
-        """What the codecs remember, by which the same ranks go on to the bit. Its only key names this rank, so that
-        torch.distributed.checkpoint keeps the states of all."""
+        """The codecs' states, with which the same ranks resume to the bit. The only key names this rank, so that
+        torch.distributed.checkpoint keeps the states of all ranks."""
         if self._residuals:
             refuse("load_residuals() takes effect in the next step, and only then state_dict() has these residuals")
         saved = super().state_dict()
@@ -103,17 +107,15 @@ class ShardedState(Tensors):
         super().load_state_dict({name: saved for name, saved in state[self._key].items() if saved})
 
     def residuals(self) -> dict[str, Any]:
-        """What error feedback has kept back, as the mean over the hosts: DTensors that are sharded like the parameters,
-        and so load on any number of ranks. Collective: sends them uncompressed."""
+        """The mean of the hosts' residuals, as DTensors that are sharded like the parameters, and so load on any number
+        of ranks. Collective: all-reduces the residuals uncompressed."""
         from torch.distributed.tensor import DTensor
 
         if self._loaded:
             refuse("load_state_dict() takes effect in the next step, and only then residuals() has what it has loaded")
         found = {}
         for shard in self._large_shards():
-            padded = self._residuals.get(
-                shard.name, torch.zeros(shard.shape, dtype=torch.float32, device="cpu")
-            ).clone()
+            padded = self._residuals[shard.name].clone() if shard.name in self._residuals else shard.zeros()
             if shard.name in self._tensors:
                 self.comm.allreduce(self._tensors[shard.name].residual(padded), "mean", codec="identity")
             like = shard.parameter
@@ -127,15 +129,17 @@ class ShardedState(Tensors):
         """Restores what `residuals` has returned, after torch.distributed.checkpoint has loaded it for this mesh."""
         self._expect_names(residuals)
         for shard in self._large_shards():
-            padded = torch.zeros(shard.shape, dtype=torch.float32, device="cpu")
+            padded = shard.zeros()
             place, local = shard.without_padding(padded), residuals[shard.name].to_local()
             if local.shape != place.shape:
                 refuse(f"this rank has {list(place.shape)} of '{shard.name}', but {list(local.shape)} of its residual")
             place.copy_(local)
             if shard.name in self._tensors:
                 self._tensors[shard.name].set_residual(padded)
-            else:
+            elif padded.any():
                 self._residuals[shard.name] = padded
+            else:  # a shard that always travels uncompressed gets no tensor, so its zeros would wait for ever
+                self._residuals.pop(shard.name, None)
 
     def _large_shards(self) -> list[_Shard]:
         return [shard for shard in self._shards.values() if shard.is_large and shard.parameter.requires_grad]
@@ -202,7 +206,7 @@ class ShardedState(Tensors):
 
 
 def _units_of(module: torch.nn.Module) -> dict[Any, Any]:
-    """FSDP's groups of parameters that share a buffer, each with one of its modules. Only they know its layout."""
+    """FSDP's groups of parameters that share a buffer, each with a module that owns it."""
     if tuple(map(int, torch.__version__.split(".")[:2])) < (2, 8):
         refuse(f"ShardedState needs PyTorch 2.8 or later, and this is {torch.__version__}")
     from torch.distributed.fsdp import FSDPModule

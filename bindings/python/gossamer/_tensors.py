@@ -53,13 +53,13 @@ class Tensors(Closing):
         refuse(f"a {type(self).__name__} has connections, which cannot be pickled: save its state_dict()")
 
     def _expect_all_loaded(self) -> None:
-        """When all tensors are registered."""
+        """Refuses loaded states that no tensor has taken. To be called when all tensors are registered."""
         unknown, self._loaded = self._loaded, {}
         if unknown:
             refuse(f"the checkpoint has '{next(iter(unknown))}', and the model {', '.join(self._tensors) or 'nothing'}")
 
     def _tensors_for(self, forms: Forms) -> list[Tensor]:
-        """Collective if some of them are new."""
+        """The tensors of these names. Registers the new ones, which is collective."""
         new = {name: form for name, form in forms.items() if name not in self._tensors}
         if new:
             self._tensors.update(register(self.comm, new))

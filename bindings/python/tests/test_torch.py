@@ -41,6 +41,23 @@ def learnt(result: dict) -> float:
     return statistics.mean(result["losses"][:3]) - statistics.mean(result["losses"][-10:])
 
 
+class DdpClass(unittest.TestCase):
+    def test_averages_compressed_and_ignores_the_devices_of_a_model_in_host_memory(self) -> None:
+        program = """
+import json, torch, gossamer.torch
+torch.distributed.init_process_group("gloo")
+model = gossamer.torch.ddp_class("codec=int8")(torch.nn.Linear(100, 100, bias=False), device_ids=[0], output_device=0)
+model(torch.full((1, 100), 2.0 * torch.distributed.get_rank())).sum().backward()
+stats = model.gossamer.stats()
+print(json.dumps([float((model.module.weight.grad - 1).abs().max()), stats.bytes_sent / stats.dense_bytes]))
+"""
+        for ended in run_processes(2, program):
+            self.assertEqual(ended.returncode, 0, ended.stderr)
+            error, share = said(ended)
+            self.assertLess(error, 0.01)
+            self.assertLess(share, 0.3)
+
+
 class Hook(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:

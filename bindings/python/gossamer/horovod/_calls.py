@@ -14,7 +14,7 @@ _PAUSE_SECONDS = 0.002  # before ranks that have no call in common compare again
 
 
 class Call:
-    """form: all ranks must have the same. make(comm): the collectives; returns the result."""
+    """form: describes the arguments, and must be equal on all ranks. make(comm): runs the call, returns the result."""
 
     def __init__(self, form: str, make: Callable[[Comm], Any]) -> None:
         self.form = form
@@ -40,7 +40,7 @@ class Call:
 
 
 class Calls:
-    """Only its thread uses the communicator, until that is closed."""
+    """The pending calls of a process set. Only this object's thread uses the communicator."""
 
     def __init__(self, comm: Comm) -> None:
         self.comm = comm

@@ -24,7 +24,7 @@ from .._tensors import SMALL, Tensors
 from .._vectors import real
 from ._job import TIMEOUT, Average, ProcessSet, Sum, codec_of, global_process_set
 
-_living: weakref.WeakSet[_Gradients] = weakref.WeakSet()
+_instances: weakref.WeakSet[_Gradients] = weakref.WeakSet()
 
 
 class _Sent(NamedTuple):
@@ -44,24 +44,24 @@ class _Gradients(Tensors):
         self._passes = passes
         self._op = op
         self._large: dict[Any, Tensor] = {}
-        self._made: collections.Counter[Any] = collections.Counter()  # backward passes, by parameter
+        self._passes_made: collections.Counter[Any] = collections.Counter()  # by parameter
         self._sent: dict[Any, _Sent] = {}
         self._is_synchronized = False
         self._skips = False
         self._has_compared = False
-        self._adopt_parameters()
-        _living.add(self)
+        self._register_parameters()
+        _instances.add(self)
 
     def synchronize(self) -> None:
         """A parameter without a gradient counts as zeros, since other ranks may have one."""
-        parameters = self._adopt_parameters()
+        parameters = self._register_parameters()
         for parameter in parameters:
             if parameter.grad is None and parameter not in self._sent:
                 parameter.grad = torch.zeros_like(parameter)
             if parameter in self._large and parameter not in self._sent:
                 self._send(parameter)
         sent, self._sent = self._sent, {}
-        self._made.clear()
+        self._passes_made.clear()
         small = {parameter: _dense(parameter.grad) for parameter in parameters if parameter not in self._large}
         reduce_together(self.comm, [real(dense) for dense in small.values()], self._op)
         for each in sent.values():
@@ -73,7 +73,7 @@ class _Gradients(Tensors):
                     "call optimizer.synchronize(), before you clip, unscale or zero gradients"
                 )
         for parameter, dense in (*small.items(), *((parameter, each.dense) for parameter, each in sent.items())):
-            self._put(parameter, dense)
+            self._store_result(parameter, dense)
         self._is_synchronized = True
 
     @contextlib.contextmanager
@@ -115,7 +115,7 @@ class _Gradients(Tensors):
         self._is_synchronized = False
         if not self._has_compared:
             self._has_compared = True
-            others = ranks_that_differ(self.comm, map(bytes_of, self._adopt_parameters()))
+            others = ranks_that_differ(self.comm, map(bytes_of, self._register_parameters()))
             if others:
                 warnings.warn(
                     f"ranks {others} have other weights than rank 0, and averaged gradients never bring them together: "
@@ -123,8 +123,8 @@ class _Gradients(Tensors):
                     stacklevel=1,
                 )
 
-    def _adopt_parameters(self) -> list[Any]:
-        """Those that are trained now: a script may add and thaw some at any time."""
+    def _register_parameters(self) -> list[Any]:
+        """Returns the trained parameters, and gives new ones tensors: a script may add or unfreeze some at any time."""
         held = [parameter for group in self._optimizer.param_groups for parameter in group["params"]]
         for parameter in held:
             self._names.setdefault(parameter, f"parameter {len(self._names)}")
@@ -138,15 +138,15 @@ class _Gradients(Tensors):
         return trained
 
     def _on_gradient(self, parameter: Any) -> None:
-        if any(parameter in other._large for other in _living if other is not self):
-            return  # two optimisers would write to it at once: each sends it before its own step
+        if any(parameter in other._large for other in _instances if other is not self):
+            return  # two optimisers would write to the gradient at once: each sends it before its own step
         if parameter in self._sent:
             raise AssertionError(
                 f"'{self._names[parameter]}' has got more than backward_passes_per_step={self._passes} gradients "
                 "before step(): raise that number, or call optimizer.synchronize() between the passes"
             )
-        self._made[parameter] += 1
-        if self._made[parameter] == self._passes:
+        self._passes_made[parameter] += 1
+        if self._passes_made[parameter] == self._passes:
             self._send(parameter)
 
     def _send(self, parameter: Any) -> None:
@@ -154,7 +154,7 @@ class _Gradients(Tensors):
         request = self._large[parameter].iallreduce(real(dense), self._op)
         self._sent[parameter] = _Sent(request, dense, parameter.grad, parameter.grad._version)
 
-    def _put(self, parameter: Any, dense: torch.Tensor) -> None:
+    def _store_result(self, parameter: Any, dense: torch.Tensor) -> None:
         if parameter.grad.is_sparse:
             parameter.grad = dense.to_sparse(parameter.grad.sparse_dim())
         elif parameter.grad.data_ptr() != dense.data_ptr():
@@ -173,8 +173,14 @@ def _dense(gradient: torch.Tensor) -> torch.Tensor:
 
 
 def _weakly(method: Any) -> Any:
+    """A hook that does not keep the method's object alive."""
     weak = weakref.WeakMethod(method)
-    return lambda parameter: (weak() or (lambda _: None))(parameter)
+
+    def hook(parameter: Any) -> None:
+        if (alive := weak()) is not None:
+            alive(parameter)
+
+    return hook
 
 
 def _names_of(optimizer: Any, named_parameters: Optional[Iterable[tuple[str, Any]]]) -> dict[Any, str]:

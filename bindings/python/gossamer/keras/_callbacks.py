@@ -16,14 +16,14 @@ from .._errors import refuse
 from ._optimizer import TOLERANCE, states_of
 
 
-def gather(comm: Comm, value: Any) -> list[Any]:
+def allgather_json(comm: Comm, value: Any) -> list[Any]:
     return [json.loads(each) for each in comm.allgather(json.dumps(value).encode())]
 
 
 def broadcast_variables(comm: Comm, variables: Sequence[Any], root: int) -> None:
-    """All in one call, if the ranks have the same shapes."""
+    """In one broadcast. Refuses variables whose shapes or types differ between the ranks."""
     values = [numpy.asarray(keras.ops.convert_to_numpy(variable)) for variable in variables]
-    forms = gather(comm, [f"{value.shape} of {value.dtype}" for value in values])
+    forms = allgather_json(comm, [f"{value.shape} of {value.dtype}" for value in values])
     for rank, theirs in enumerate(forms):
         if len(theirs) != len(forms[0]):
             refuse(f"the model has {len(theirs)} variables on rank {rank}, and {len(forms[0])} on rank 0")
@@ -40,7 +40,7 @@ def broadcast_variables(comm: Comm, variables: Sequence[Any], root: int) -> None
 def expect_same_steps(comm: Comm, params: Mapping[str, Any]) -> None:
     """params: of a callback. Keras does not know the steps of all kinds of data."""
     for key, words in (("steps", "steps in an epoch"), ("epochs", "epochs")):
-        counts = gather(comm, params.get(key))
+        counts = allgather_json(comm, params.get(key))
         if len(set(counts) - {None}) > 1:
             refuse(
                 f"the ranks would make {counts} {words}, and wait for each other: give them equally many samples, or "
@@ -62,14 +62,14 @@ class SameStart(keras.callbacks.Callback):
         self._is_first_batch = True
         expect_same_steps(self._comm, self.params)
         # Under TensorFlow the first batch builds a model that has no Input.
-        self._is_late = any(gather(self._comm, not self.model.built or not self.model.weights))
-        if self._is_late:
+        self._is_unbuilt = any(allgather_json(self._comm, not self.model.built or not self.model.weights))
+        if self._is_unbuilt:
             self._tolerate(math.inf)
         else:
             self._broadcast()
 
     def on_epoch_begin(self, epoch: int, logs: Any = None) -> None:
-        if self._is_first_batch and len(set(epochs := gather(self._comm, epoch))) > 1:
+        if self._is_first_batch and len(set(epochs := allgather_json(self._comm, epoch))) > 1:
             refuse(f"the ranks begin with the epochs {epochs}: give all the same initial_epoch")
 
     def on_train_batch_end(self, batch: int, logs: Any = None) -> None:
@@ -81,7 +81,7 @@ class SameStart(keras.callbacks.Callback):
                 "the step has averaged nothing. If the model was trained before average() was called, compile it "
                 "again; a train_step of your own must call the optimiser's apply or stateless_apply"
             )
-        if self._is_late:
+        if self._is_unbuilt:
             self._broadcast()
             self._tolerate(TOLERANCE)
 
@@ -93,7 +93,7 @@ class SameStart(keras.callbacks.Callback):
         model = self.model
         variables = list(model.weights)
         for optimizer in (state._optimizer for state in self._states):
-            is_built_somewhere = any(gather(self._comm, optimizer.built))  # by a checkpoint
+            is_built_somewhere = any(allgather_json(self._comm, optimizer.built))  # by a checkpoint
             if is_built_somewhere and not optimizer.built and optimizer is model.optimizer:
                 optimizer.build(model.trainable_variables)
             variables += optimizer.variables
@@ -111,7 +111,7 @@ class MeanMetrics(keras.callbacks.Callback):
     def on_epoch_end(self, epoch: int, logs: Optional[dict[str, Any]] = None) -> None:
         logs = {} if logs is None else logs
         mine = {name: float(value) for name, value in logs.items() if isinstance(value, numbers.Real)}
-        everybodys = gather(self._comm or states_of(self.model)[0].comm, mine)
+        everybodys = allgather_json(self._comm or states_of(self.model)[0].comm, mine)
         for name in dict.fromkeys(name for each in everybodys for name in each):
             values = [each[name] for each in everybodys if name in each]
             logs[name] = sum(values) / len(values)

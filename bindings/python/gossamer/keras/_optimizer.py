@@ -23,7 +23,7 @@ TOLERANCE = 1e-3
 
 def average(optimizer: Any, config: str = "", group: Group = None) -> Any:
     """The same optimiser, which averages the gradients over all ranks before it checks, clips and applies them. Under
-    the policy mixed_float16 a new one comes in a LossScaleOptimizer, as `compile` would put it.
+    the policy mixed_float16 an optimiser that is not built is wrapped in a LossScaleOptimizer, as by `compile`.
 
     config, group: as for `gossamer.Comm`. All ranks call this together. Saved models have the plain optimiser: after
     `load_model` call `average(model.optimizer)`.
@@ -108,7 +108,7 @@ class State(Tensors):
         return gradients
 
     def _register(self, arrays: Sequence[Any]) -> Means:
-        """By numbers, since Keras names variables by how many layers a process has made."""
+        """Tensors are named by number, since the paths of variables count the layers that a process has made."""
         for caller in _callers():
             if getattr(caller, "inner_optimizer", None) is self._optimizer:
                 _refuse_inner()
@@ -132,7 +132,7 @@ def _dense(gradient: Any, variable: Any) -> Any:
 
 
 def _sample_of(variables: Sequence[Any]) -> Any:
-    """The first element of each."""
+    """The first element of each variable: ranks compare these to notice different models."""
     firsts = [keras.ops.convert_to_tensor(variable)[(0,) * len(variable.shape)] for variable in variables]
     return keras.ops.stack([keras.ops.cast(first, "float32") for first in firsts])
 
@@ -153,7 +153,7 @@ def _call(means: Means, arrays: Sequence[Any]) -> list[Any]:
 
 
 def _callers() -> Iterator[Any]:
-    """The objects in whose methods this call is. An optimiser cannot see otherwise what Keras has put around it."""
+    """The `self` of every method on the stack. An optimiser has no other way to its model or LossScaleOptimizer."""
     frame = inspect.currentframe()
     while frame is not None:
         if "self" in frame.f_code.co_varnames + frame.f_code.co_cellvars:

@@ -98,6 +98,11 @@ class Steps(unittest.TestCase):
         result = jax.jit(lambda x: (average(x), x)[RANK])(jnp.full(4, 2.0 * RANK))
         self.assertEqual(float(result[0]), 1 + RANK)
 
+    def test_arrays_of_jax_serve_where_they_are_only_read(self):
+        comm, mine = self.comm(), jnp.full((2, 3), RANK + 1.0)
+        self.assertEqual(comm.tensor("w", like=mine).shape, (2, 3))
+        self.assertEqual(comm.allreduce(mine, out=numpy.zeros((2, 3), "float32")).tolist(), [[3] * 3] * 2)
+
     def test_a_checkpoint_resumes_to_the_bit(self):
         first, second = (Average(self.comm("codec=topk:ratio=0.05"), weights_of(0)) for _ in range(2))
         weights = jax.jit(stepper(first))(weights_of(0), samples(RANK))

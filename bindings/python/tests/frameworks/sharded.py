@@ -218,6 +218,14 @@ class Cases:
             self.assertGreater(later[name].norm(), whole[name].norm() / 4, name)
             torch.testing.assert_close(sent[name] + later[name] + kept[name].full_tensor(), whole[name])
 
+    def test_residuals_of_shards_that_never_get_a_tensor_do_not_block_checkpoints(self):
+        training = self.training("codec=int8", net=Net(spare=True))
+        training.state.load_residuals(training.state.residuals())
+        with self.assertWarnsRegex(UserWarning, "no gradient"):
+            training.backward(0)
+        (saved,) = training.state.state_dict().values()
+        self.assertEqual([name for name, state in saved.items() if state], ["b.weight"])
+
     def test_hosts_with_different_models_are_told(self):
         training = self.training("codec=int8", net=Net(seed=RANK // 2))
         with self.assertRaisesRegex(gossamer.ArgumentError, r"hosts \[1\] have other weights"):

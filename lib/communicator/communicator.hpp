@@ -77,6 +77,8 @@ class Communicator {
   /// Collective. If it fails on one rank, all ranks throw, and the sentence names that rank.
   static std::unique_ptr<Communicator> create(Bootstrap& bootstrap, std::string_view config_text);
   static std::unique_ptr<Communicator> create(Bootstrap& bootstrap, const Config& config);
+  /// The same for a process that has found out where it is when it made `before`.
+  static std::unique_ptr<Communicator> create(Bootstrap& bootstrap, const Config& config, const Communicator& before);
   ~Communicator();
   Communicator(const Communicator&) = delete;
   Communicator& operator=(const Communicator&) = delete;
@@ -104,7 +106,7 @@ class Communicator {
   [[nodiscard]] std::vector<TensorSlot*> registered() const;
   /// Collective. Registers the tensors of a communicator that has failed, with these states, see Tensor::take_over().
   /// Their slots then belong to this communicator. If it throws, `old` is as it was.
-  void take_over(Communicator& old, FunctionRef<Bytes(const TensorSlot&)> state_of);
+  void take_over(Communicator& old, FunctionRef<SavedState(const TensorSlot&)> state_of);
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> failure() const;
   [[nodiscard]] const Config& config() const noexcept { return config_; }
@@ -179,8 +181,9 @@ class Communicator {
 
   // create.cpp
   struct Greeting;
-  static std::unique_ptr<Communicator> create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of);
-  void introduce(Greeting& mine);
+  static std::unique_ptr<Communicator> create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of,
+                                                 std::optional<Place> place = std::nullopt);
+  void introduce(Greeting& mine, const Place& place);
   void compare_configurations(const std::vector<Greeting>& all);
   void make_topology(Bootstrap& bootstrap, const Links* links);
   Links choose_topology(Bootstrap& bootstrap);
@@ -224,7 +227,8 @@ class Communicator {
   void agree_on_tensors(Call& call, const std::vector<Registration>& wanted);
   [[nodiscard]] HostBoard::Layout board_layout(const Registration& wanted) const;
   TensorSlot& add_tensor(Registration& wanted, std::shared_ptr<HostBoard> board);
-  std::vector<TensorSlot*> register_tensors(Call& call, std::vector<Registration> wanted);
+  /// `are_alike`: the ranks know that they register the same, and do not compare it.
+  std::vector<TensorSlot*> register_tensors(Call& call, std::vector<Registration> wanted, bool are_alike = false);
   [[nodiscard]] World world() const noexcept;
   [[nodiscard]] SummedBy summed_by() const noexcept;
   [[nodiscard]] bool compresses_sums(const std::string& codec) const;

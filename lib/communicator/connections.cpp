@@ -37,24 +37,32 @@ class Connector {
   Connections connect(Reception reception);
 
  private:
-  void connect_lifelines(Reception reception);
+  void exchange_findings(Reception reception);
+  void connect_lifelines(std::span<const int> spares);
   std::vector<std::byte> tell(const Findings& findings);
-  Findings explore(const std::vector<Card>& cards);
+  Findings explore();
   void learn(const std::vector<Findings>& all);
   void add_shortcuts(const std::vector<Findings>& all);
   [[nodiscard]] std::vector<int> without_neighbours(std::vector<int> ranks) const;
   void connect_endpoints();
+  void reach_neighbours();
   std::unique_ptr<Endpoint> open_endpoints();
 
   [[nodiscard]] std::uint64_t host_of(int rank) const { return places_[static_cast<std::size_t>(rank)].host; }
   [[nodiscard]] bool is_near(int rank) const { return host_of(rank) == host_of(bootstrap_.rank()); }
   [[nodiscard]] bool shares_no_host() const;
+  [[nodiscard]] std::string device_to(int rank) const;
+  [[nodiscard]] Clock::duration round_trip() const;
+  /// Then lifelines have nothing to find out, and connect beside the transport, which saves two round trips.
+  [[nodiscard]] bool knows_ways() const noexcept { return !ways_.empty(); }
 
   Bootstrap& bootstrap_;
   const Config& config_;
   std::span<const Place> places_;
   std::span<const int> members_;
   std::vector<int> neighbours_;  // with the peers of shortcuts, once the ranks know that they have them
+  std::vector<Card> cards_;
+  std::vector<Way> ways_;  // see Bootstrap::ways()
   Connections made_;
   std::vector<std::vector<std::byte>> addresses_;  // of the ranks' endpoints, once all have told them
   bool several_networks_ = false;                  // some hosts have several that lead to other hosts
@@ -68,19 +76,20 @@ Connections Connector::connect(Reception reception) {
                    .any_other_host = !std::ranges::all_of(neighbours_, near),
                    .interface = config_.interface,
                    .survives = config_.survives || config_.shrinks};
-  if (!find_transport(Spec::parse(config_.transport).name).same_process) connect_lifelines(std::move(reception));
+  if (!find_transport(Spec::parse(config_.transport).name).same_process) exchange_findings(std::move(reception));
   connect_endpoints();
   return std::move(made_);
 }
 
-void Connector::connect_lifelines(Reception reception) {
+void Connector::exchange_findings(Reception reception) {
   if (reception.cards.empty()) {
     reception.cards = all_or_none<Card>(bootstrap_, [&](Card& mine) { mine = reception.open(bootstrap_, config_); });
   }
-  const std::vector<Card>& cards = reception.cards;
-  made_.context.any_wants_ucx = std::ranges::any_of(cards, &Card::wants_ucx);
+  cards_ = std::move(reception.cards);
+  ways_ = bootstrap_.ways();
+  made_.context.any_wants_ucx = std::ranges::any_of(cards_, &Card::wants_ucx);
   made_.lifelines = std::move(reception.lifelines);
-  const std::vector<std::vector<std::byte>> told = gather_blobs(bootstrap_, [&] { return tell(explore(cards)); });
+  const std::vector<std::vector<std::byte>> told = gather_blobs(bootstrap_, [&] { return tell(explore()); });
   std::vector<Findings> all;
   for (const std::vector<std::byte>& blob : told) {
     all.push_back(ByteReader(blob).get<Findings>());
@@ -114,17 +123,32 @@ bool Connector::shares_no_host() const {
   return std::ranges::all_of(places_, [&](const Place& place) { return hosts.insert(place.host).second; });
 }
 
-Findings Connector::explore(const std::vector<Card>& cards) {
+void Connector::connect_lifelines(std::span<const int> spares) {
   std::vector<std::vector<std::byte>> addresses;
   std::vector<char> same_host;
-  for (std::size_t rank = 0; rank < cards.size(); ++rank) {
-    addresses.emplace_back(cards[rank].lifeline.begin(), cards[rank].lifeline.end());
+  for (std::size_t rank = 0; rank < cards_.size(); ++rank) {
+    addresses.emplace_back(cards_[rank].lifeline.begin(), cards_[rank].lifeline.end());
     same_host.push_back(is_near(static_cast<int>(rank)) ? 1 : 0);
   }
-  const std::vector<int> spares = without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank()));
   made_.lifelines->connect(neighbours_, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
+}
 
-  Findings findings{.round_trip = made_.lifelines->round_trip()};
+std::string Connector::device_to(int rank) const {
+  return knows_ways() ? ways_[static_cast<std::size_t>(rank)].device : made_.lifelines->device_to(rank);
+}
+
+Clock::duration Connector::round_trip() const {
+  if (!knows_ways()) return made_.lifelines->round_trip();
+  Clock::duration longest{};
+  for (const int rank : neighbours_) longest = std::max(longest, ways_[static_cast<std::size_t>(rank)].round_trip);
+  return longest;
+}
+
+Findings Connector::explore() {
+  const std::vector<int> spares = without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank()));
+  if (!knows_ways()) connect_lifelines(spares);
+
+  Findings findings{.round_trip = round_trip()};
   const auto is_known = [&](const std::string& device) {
     return device.empty() ||
            std::ranges::any_of(findings.devices, [&](const auto& name) { return device == name.data(); });
@@ -132,16 +156,16 @@ Findings Connector::explore(const std::vector<Card>& cards) {
   std::size_t found = 0;
   for (const int neighbour : neighbours_) {
     if (is_near(neighbour)) {
-      findings.sees_files &= cards[static_cast<std::size_t>(neighbour)].file.is_visible();
+      findings.sees_files &= cards_[static_cast<std::size_t>(neighbour)].file.is_visible();
       continue;
     }
-    const std::string device = made_.lifelines->device_to(neighbour);
+    const std::string device = device_to(neighbour);
     if (found == findings.devices.size() || is_known(device)) continue;
     device.copy(findings.devices[found++].data(), Findings::kNameBytes - 1);
   }
   // Another device may belong to a slow network for administration.
   findings.has_shortcuts = std::ranges::all_of(spares, [&](int spare) {
-    return made_.lifelines->has_reached(spare) && is_known(made_.lifelines->device_to(spare));
+    return (knows_ways() || made_.lifelines->has_reached(spare)) && is_known(device_to(spare));
   });
   return findings;
 }
@@ -190,7 +214,7 @@ std::unique_ptr<Endpoint> Connector::open_endpoints() {
   Routes routes;
   const std::vector<std::string>& devices = made_.context.devices;
   for (const int neighbour : neighbours_) {
-    const auto device = std::ranges::find(devices, made_.lifelines->device_to(neighbour));
+    const auto device = std::ranges::find(devices, device_to(neighbour));
     routes[neighbour] = device == devices.end() ? 0 : static_cast<std::size_t>(device - devices.begin());
   }
   std::vector<std::unique_ptr<Endpoint>> endpoints;
@@ -212,18 +236,28 @@ void Connector::connect_endpoints() {
       return made_.endpoint->address();
     });
   }
-  all_or_none(bootstrap_, [&] {
-    try {
-      for (const int neighbour : neighbours_) {
-        made_.endpoint->connect(neighbour, addresses_[static_cast<std::size_t>(neighbour)], is_near(neighbour));
-      }
-      greet(made_, neighbours_, kConnectingShare * config_.timeout_seconds);
-    } catch (const Error& error) {
-      // Neighbours that wait for this rank's greeting need not wait until their timeout.
-      if (made_.lifelines) made_.lifelines->announce({-1, error.status(), error.what()});
-      throw;
+  if (knows_ways()) return reach_neighbours();
+  all_or_none(bootstrap_, [this] { reach_neighbours(); });
+}
+
+void Connector::reach_neighbours() {
+  Endpoint& endpoint = *made_.endpoint;
+  try {
+    for (const int neighbour : neighbours_) {
+      endpoint.connect(neighbour, addresses_[static_cast<std::size_t>(neighbour)], is_near(neighbour));
     }
-  });
+    if (knows_ways()) {
+      made_.lifelines->while_connecting(endpoint.event_fd(), [&endpoint] {
+        while (endpoint.progress() || !endpoint.arm()) continue;
+      });
+      connect_lifelines({});
+    }
+    greet(made_, neighbours_, kConnectingShare * config_.timeout_seconds);
+  } catch (const Error& error) {
+    // Neighbours that wait for this rank's greeting need not wait until their timeout.
+    if (made_.lifelines) made_.lifelines->announce({-1, error.status(), error.what()});
+    throw;
+  }
 }
 
 }  // namespace

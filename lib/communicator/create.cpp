@@ -55,13 +55,18 @@ std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const C
   return create_by(bootstrap, [&] { return config; });
 }
 
+std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const Config& config,
+                                                   const Communicator& before) {
+  return create_by(bootstrap, [&] { return config; }, before.places_[static_cast<std::size_t>(before.rank_)]);
+}
+
 // Each exchange by the bootstrap takes a round trip, and so does each answer that a rank waits for.
-std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of) {
+std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of, std::optional<Place> place) {
   std::unique_ptr<Communicator> comm;
   Reception reception;
   const std::vector<Greeting> all = all_or_none<Greeting>(bootstrap, [&](Greeting& mine) {
     comm.reset(new Communicator(bootstrap, checked(config_of())));
-    comm->introduce(mine);
+    comm->introduce(mine, place ? *place : this_place());
     mine.card = reception.open(bootstrap, comm->config_);
   });
   comm->compare_configurations(all);
@@ -86,12 +91,12 @@ std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, Func
 Communicator::Communicator(Bootstrap& bootstrap, const Config& config)
     : config_(config), rank_(bootstrap.rank()), size_(bootstrap.size()), log_(rank_, config.log) {}
 
-void Communicator::introduce(Greeting& mine) {
+void Communicator::introduce(Greeting& mine, const Place& place) {
   const std::string common = config_.common();
   std::string_view(goss_version()).copy(mine.version.data(), mine.version.size() - 1);
   mine.config = fnv1a(common.data(), common.size());
   common.copy(mine.config_text.data(), mine.config_text.size() - 1);
-  mine.place = this_place();
+  mine.place = place;
   mine.cores = cores_.pool;
   mine.tag_salt = random_token();
   if (!config_.trace.empty()) trace_ = std::make_unique<Trace>(config_.trace, rank_);

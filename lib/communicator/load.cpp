@@ -31,13 +31,16 @@ std::vector<TensorSlot*> Communicator::registered() const {
   return slots;
 }
 
-void Communicator::take_over(Communicator& old, FunctionRef<Bytes(const TensorSlot&)> state_of) {
+void Communicator::take_over(Communicator& old, FunctionRef<SavedState(const TensorSlot&)> state_of) {
   const std::vector<TensorSlot*> slots = old.registered();
   std::vector<Registration> wanted;
   for (const TensorSlot* slot : slots) wanted.push_back({slot->tensor->name(), slot->tensor->shape(), slot->codec});
-  const std::vector<TensorSlot*> made = create_tensors(std::move(wanted));
+  Call call(*engine_, "");
+  call.begin("registration of tensors", Tag::of_call(Tensor::id_of(""), 63));
+  // A rank may have destroyed a tensor earlier than the others, which matters only for the memory that a host shares.
+  const std::vector<TensorSlot*> made = register_tensors(call, std::move(wanted), host_ == nullptr);
   for (std::size_t i = 0; i < slots.size(); ++i) {
-    made[i]->tensor->take_over(SavedState(state_of(*slots[i]), slots[i]->tensor->name()));
+    made[i]->tensor->take_over(state_of(*slots[i]));
     made[i]->tensor->succeed(*slots[i]->tensor);
   }
   // The program's handles stay what they are: the new tensors go into the old slots, and these change places.

@@ -269,11 +269,13 @@ TensorSlot& Communicator::add_tensor(Registration& wanted, std::shared_ptr<HostB
 }
 
 /// Registers all tensors or, if it throws, none.
-std::vector<TensorSlot*> Communicator::register_tensors(Call& call, std::vector<Registration> wanted) {
+std::vector<TensorSlot*> Communicator::register_tensors(Call& call, std::vector<Registration> wanted, bool are_alike) {
   std::vector<TensorSlot*> made;
   try {
     for (Registration& each : wanted) prepare(each);
-    if (call.name().empty()) {
+    if (are_alike) {
+      std::ranges::for_each(wanted, expect_registered);
+    } else if (call.name().empty()) {
       agree_on_tensors(call, wanted);
     } else {
       agree_on_tensor(call, &wanted.front());

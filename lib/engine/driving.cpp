@@ -14,7 +14,7 @@ namespace {
 // Turns without work before the driving thread begins to yield its core, and before it sleeps. Spinning is ruinous
 // where ranks share cores, so it is short; a yield costs a third of a microsecond when no other thread wants the core.
 // A network is slower than waking up, and polling it takes time from the kernel's work on the packets: where all
-// neighbours are on other hosts, the thread sleeps early.
+// neighbours are on other hosts, the thread sleeps early, and at once where they are far.
 constexpr unsigned kSpinTurns = 16;
 constexpr unsigned kSpinTurnsOnSharedCore = 2;
 constexpr unsigned kYieldTurns = 4000;
@@ -69,6 +69,11 @@ void Engine::drive(Predicate&& finished) {
 }
 
 void Engine::idle(Idleness& idleness) {
+  if (!options_.shares_host && schedule_.is_far()) {
+    check_peers(Clock::now());
+    if (ready_first_ == nullptr) sleep();
+    return;
+  }
   const unsigned spins = options_.has_core ? kSpinTurns : kSpinTurnsOnSharedCore;
   if (++idleness.turns < spins) return;
   const Clock::time_point now = Clock::now();

@@ -6,12 +6,19 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/deadline.hpp"
 #include "base/log.hpp"
 #include "gossamer/gossamer.h"
 #include "lib/membership/alarm.hpp"
 #include "lib/membership/secret.hpp"
 
 namespace gossamer {
+
+/// How this rank has reached another.
+struct Way {
+  std::string device;  ///< see local_device()
+  Clock::duration round_trip{};
+};
 
 /// Lets ranks exchange small blobs while they make a communicator. Not used afterwards. For one thread at a time.
 class Bootstrap {
@@ -23,6 +30,8 @@ class Bootstrap {
   virtual std::vector<std::byte> allgather(Bytes mine) = 0;
   /// The network device by which this rank has met others, see local_device(). Empty if it has met them by other means.
   [[nodiscard]] virtual std::string device() const { return {}; }
+  /// By rank, if the ranks are in touch with all others already and tell each other when one fails; else empty.
+  [[nodiscard]] virtual std::vector<Way> ways() const { return {}; }
 
   /// Ends the communicator that is made by this bootstrap; null: nothing does.
   std::shared_ptr<Alarm> alarm;

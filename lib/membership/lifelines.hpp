@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -57,6 +58,8 @@ class Lifelines {
   /// one as a spare, too. That one is not reached, seconds after the last neighbour, is no failure.
   void connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
                std::span<const char> same_host, double timeout_seconds, std::span<const int> spares = {});
+  /// connect() also calls `work` on each turn, and when `descriptor` is readable. It must not block.
+  void while_connecting(int descriptor, std::function<void()> work) { meanwhile_ = {descriptor, std::move(work)}; }
   /// Makes neighbours of the spares among `ranks`, and closes the connections to the other spares. Both ends decide
   /// alike.
   void keep_spares(std::span<const int> ranks);
@@ -111,6 +114,11 @@ class Lifelines {
     [[nodiscard]] std::string name() const { return sentence("rank ", rank, " (host ", host, ")"); }
   };
 
+  struct Meanwhile {
+    int descriptor = -1;
+    std::function<void()> work;
+  };
+
   // lifelines_connect.cpp
   struct Connecting;
   void connect_all(Connecting& connecting);
@@ -137,6 +145,7 @@ class Lifelines {
   Fd epoll_;
   Contact self_;
   std::shared_ptr<Alarm> alarm_;
+  Meanwhile meanwhile_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
   std::vector<Neighbour> spares_;      // not read until keep_spares()
   std::set<int> reported_;             // ranks of which there has been news

@@ -81,12 +81,14 @@ void Lifelines::connect(std::span<const int> neighbours, std::span<const std::ve
     throw;
   }
   listener_.reset();
+  meanwhile_ = {};
 }
 
 void Lifelines::connect_all(Connecting& connecting) {
   while (!connecting.missing.empty()) {
     accept_neighbours(connecting);
     dial_neighbours(connecting);
+    if (meanwhile_.work) meanwhile_.work();
     if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
     if (connecting.give_up_after && (connecting.missing.empty() || connecting.give_up_after->expired())) {
       fail(Status::system, connecting.no_route);
@@ -98,7 +100,7 @@ void Lifelines::connect_all(Connecting& connecting) {
       fail(Status::timeout, connecting.name_of(rank), " did not answer rank ", rank_, "'s lifeline within ",
            connecting.timeout_seconds, " s", dialer == connecting.dialers.end() ? "" : ": " + dialer->second.report());
     }
-    std::vector<pollfd> ready = {{listener_.get(), POLLIN, 0}, {epoll_.get(), POLLIN, 0}};
+    std::vector<pollfd> ready = {{listener_.get(), POLLIN, 0}, {epoll_.get(), POLLIN, 0}, {meanwhile_.descriptor, POLLIN, 0}};
     for (const FrameStream& stranger : connecting.strangers) ready.push_back({stranger.fd(), POLLIN, 0});
     for (const auto& [rank, dialer] : connecting.dialers) dialer.add_to(ready);
     constexpr double kDialersTurnSeconds = 0.05;

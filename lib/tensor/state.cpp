@@ -124,7 +124,7 @@ std::size_t Tensor::saved_bytes() {
   return SavedState::bytes_for(residual + mine.codec.size() + floats_in(state_of(mixed().gossip_)));
 }
 
-void Tensor::save(MutableBytes out) {
+void Tensor::save(MutableBytes out, SavedState::Checksum checksum) {
   wait_for_exchange();
   const Saved mine = saved();
   const Progress& progress = mine.memory.progress;
@@ -158,7 +158,7 @@ void Tensor::save(MutableBytes out) {
                       .grouped = mine.share ? 1U : 0U,
                       .feedback = feedback_of(mine.memory),
                       .outer = mixed().gossip_ ? outer_of(world_) : 0};
-  SavedState::write(out, header, origin, floats);
+  SavedState::write(out, header, origin, floats, checksum);
 }
 
 // ---- Loading -------------------------------------------------------------------------------------------------------

@@ -136,7 +136,7 @@ class Tensor {
   void add_carried(std::span<float> out, std::size_t first = 0) const;
   [[nodiscard]] virtual double residual_norm();
   [[nodiscard]] std::size_t saved_bytes();
-  void save(MutableBytes out);
+  void save(MutableBytes out, SavedState::Checksum checksum = SavedState::Checksum::with);
   /// Restores a state, whoever has saved it, and wherever the ranks were: see LoadedStates and CarriedResidual. Throws
   /// `mismatch` if it is another tensor's; then nothing has changed.
   void load(const SavedState& state);

@@ -19,8 +19,9 @@ EVENTS = ["kill", "stop", "return", "cut", "kill", "split", "newcomer"]
 
 
 class Churn:
-    def __init__(self, fleet, seed):
+    def __init__(self, fleet, seed, second):
         self.fleet = fleet
+        self.second = second
         self.chance = random.Random(seed)
         self.on = dict(enumerate(fleet.found(HOSTS)))  # by host
         self.victims = itertools.cycle(range(HOSTS))
@@ -42,13 +43,13 @@ class Churn:
             sleeper = self.on[self.chance.choice(living)]
             self.note(kind)
             sleeper.send(signal.SIGSTOP)
-            time.sleep(self.chance.uniform(1, 2))
+            time.sleep(self.second * self.chance.uniform(1, 2))
             sleeper.send(signal.SIGCONT)
         else:
             some = self.chance.sample(living, 1 if kind == "cut" else 3)
             self.note(kind)
             self.fleet.lab.cut(some, [host for host in range(HOSTS) if host not in some])
-            time.sleep(self.chance.uniform(1, 2))
+            time.sleep(self.second * self.chance.uniform(1, 2))
             self.fleet.lab.mend()
 
     def note(self, kind):
@@ -60,19 +61,20 @@ class Churn:
     def run(self, seconds):
         start = time.monotonic()
         for number, kind in zip(range(int(seconds / 4)), itertools.cycle(EVENTS)):
-            time.sleep(max(0, start + 4 * number - time.monotonic()))
+            time.sleep(max(0, start + 4 * number * self.second - time.monotonic()))
             self.happen(kind)
             for each in self.on.values():
                 assert each.lives, f"a process has ended: {each.said}"
             if number % 75 == 74:
                 print(f"{(number + 1) // 15} minutes, step {max(self.fleet.results())}", flush=True)
-        time.sleep(max(0, start + seconds - time.monotonic()))
+        time.sleep(max(0, start + seconds * self.second - time.monotonic()))
         self.fleet.works(list(self.on.values()))
 
 
-def report(fleet, events):
+def report(fleet, events, second):
     """A step could have taken as long as steps of so many members usually do."""
-    ends = [each[0] for each in fleet.results().values()]
+    events = [(when / second, kind) for when, kind in events]
+    ends = [each[0]._replace(time=each[0].time / second) for each in fleet.results().values()]
     steps = [(after, after.time - before.time) for before, after in itertools.pairwise(ends)]
     by_count = defaultdict(list)
     for ended, seconds in steps:
@@ -94,24 +96,29 @@ def report(fleet, events):
     print(f"the next sum ends {statistics.median(waits):.2f} s after a kill (median), {max(waits):.2f} s at most")
     began = {each.step + 1: each.time for each in ends}
     arrivals = [each.begun[0] for each in fleet.processes[HOSTS:] if each.begun]
-    rate = 4 * WEIGHTS / statistics.median(each.time - began[each.step] for each in arrivals)
+    rate = 4 * WEIGHTS / statistics.median(each.time / second - began[each.step] for each in arrivals)
     print(f"a newcomer's state comes at {100 * rate / BYTES_PER_SECOND:.0f} % of its link's rate (median)")
     entries = [float(line.split()[-2]) for each in fleet.processes for line in each.words if "entered in" in line]
-    print(f"a member enters a view in {statistics.median(entries):.3f} s (median)")
+    print(f"a member enters a view in {statistics.median(entries) / second:.3f} s (median)")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=60, help="half a minute at least")
     parser.add_argument("--seed", type=int, default=1, help="of who is hit, and for how long")
+    parser.add_argument("--slower", type=float, default=1, help="links, sleep and events; figures are scaled back")
     options = parser.parse_args()
+    second = options.slower
+    if not 1 <= second <= 20:
+        parser.error(f"--slower is {second}, should be 1 to 20")
     if not options.minutes >= 0.5:
         parser.error(f"--minutes is {options.minutes}: it takes 0.5 for every kind of event to happen")
-    with Lab(HOSTS, "100mbit", "--rtt", "10ms") as lab:
-        with Fleet("codec=int8 patience=0.1 log=info", lab, weights=WEIGHTS, sleep=0.05) as fleet:
-            churn = Churn(fleet, options.seed)
+    links = f"{100 / second:.3f}mbit --rtt {10 * second}ms --queue {50 * second}ms"
+    with Lab(HOSTS, *links.split()) as lab:
+        with Fleet(f"codec=int8 patience={0.1 * second} log=info", lab, weights=WEIGHTS, sleep=0.05 * second) as fleet:
+            churn = Churn(fleet, options.seed, second)
             churn.run(60 * options.minutes)
-    report(fleet, churn.events)
+    report(fleet, churn.events, second)
 
 
 if __name__ == "__main__":

@@ -6,10 +6,6 @@ namespace {
 constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer is fed
 constexpr std::uint64_t kStepsToGain = 4;
 
-std::uint64_t hash_of(Bytes bytes) noexcept {
-  return fnv1a(reinterpret_cast<const char*>(bytes.data()), bytes.size());
-}
-
 /// Each tensor's state comes from one member.
 std::vector<group::Blob> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm) {
   const std::vector<TensorSlot*> slots = comm.registered();
@@ -17,7 +13,7 @@ std::vector<group::Blob> states_from(std::size_t rank, std::size_t ranks, const 
   group::Blob own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     save_state(*slots[i]->tensor, own);
-    states.push_back(SavedState(own, slots[i]->tensor->name()).without_residual());
+    states.push_back(state_in(own, *slots[i]->tensor).without_residual());
   }
   return states;
 }
@@ -66,7 +62,7 @@ void Feeds::end_step(group::PeerThread& peer, const Standing& now, Bytes results
   const auto border = [&](int rank) {
     return results.size() * static_cast<std::size_t>(rank) / now.view.members.size();
   };
-  group::Blob share = group::pack(hash_of(results));
+  group::Blob share = group::pack(checksum_of(results));
   const Bytes part = results.subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
   for (auto& [newcomer, fed] : fed_) {
@@ -107,7 +103,7 @@ group::Blob Feeds::results_in(std::span<const group::Share> shares) {
     const Bytes part = reader.take(reader.remaining());
     all.insert(all.end(), part.begin(), part.end());
   }
-  if (std::ranges::count(hashes, hash_of(all)) != std::ssize(hashes)) {
+  if (std::ranges::count(hashes, checksum_of(all)) != std::ssize(hashes)) {
     fail(Status::corrupt, "the members write their results in different ways");
   }
   return all;

@@ -11,17 +11,29 @@ struct CallResult {
   bool is_finite = true;
   bool is_transcript = false;  // or the values
   group::Blob bytes;
+  std::uint64_t checksum = 0;  // of the values, with a transcript
 };
 
 auto fields(CallResult& result) {
-  return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes);
+  return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes, result.checksum);
+}
+
+/// Returns `values`.
+Bytes replay(const CallResult& result, const Shape& shape, MutableBytes values) {
+  SumTranscript::replay(result.bytes, shape, values);
+  if (checksum_of(values) != result.checksum) fail(Status::corrupt, "'", result.tensor, "' comes out with other bits");
+  return values;
 }
 
 }  // namespace
 
 void save_state(Tensor& tensor, group::Blob& state) {
   state.resize(tensor.saved_bytes());
-  tensor.save(state);
+  tensor.save(state, SavedState::Checksum::without);
+}
+
+SavedState state_in(const group::Blob& state, const Tensor& tensor) {
+  return {state, tensor.name(), SavedState::Checksum::without};
 }
 
 void StepCalls::begin(bool transcribes) {
@@ -138,7 +150,7 @@ std::optional<Error> StepCalls::common_error() const {
 
 void StepCalls::move_tensors(Communicator& old, Communicator& next) {
   save_states(old);
-  next.take_over(old, [this](const TensorSlot& slot) { return Bytes(copies_.at(&slot).state); });
+  next.take_over(old, [this](const TensorSlot& slot) { return state_in(copies_.at(&slot).state, *slot.tensor); });
 }
 
 void StepCalls::restore() {
@@ -174,6 +186,21 @@ std::vector<StepCalls::Posted*> StepCalls::exchanges_by_name() {
   return all;
 }
 
+MutableBytes StepCalls::room_for(const Shape& shape) {
+  values_.resize(std::max(values_.size(), shape.bytes()));
+  return MutableBytes(values_).first(shape.bytes());
+}
+
+/// Nothing if a newcomer could not replay it, which a member tries once for each tensor.
+std::optional<group::Blob> StepCalls::transcript_of(Posted& call, Bytes result) {
+  const Tensor& tensor = *call.wanted.slot.tensor;
+  if (call.transcript.is_empty()) return std::nullopt;
+  group::Blob encoded = call.transcript.encode(tensor.codec_spec());
+  bool& replays = copies_.at(&call.wanted.slot).replays;
+  replays = replays || SumTranscript::gives(encoded, tensor.shape(), result);
+  return replays ? std::optional(std::move(encoded)) : std::nullopt;
+}
+
 StepCalls::Results StepCalls::results() {
   Results results;
   std::vector<CallResult> all;
@@ -182,12 +209,14 @@ StepCalls::Results StepCalls::results() {
     const Tensor& tensor = *slot.tensor;
     CallResult& result = all.emplace_back(CallResult{tensor.name(), !call->error, false, {}});
     if (call->error) continue;
-    result.bytes.resize(tensor.shape().bytes());
-    slot.data.copy(result.bytes.data(), call->wanted.data, result.bytes.size());
-    std::optional<group::Blob> shorter = call->transcript.encode(tensor.codec_spec(), tensor.shape(), result.bytes);
-    result.is_transcript = shorter.has_value();
-    if (shorter) result.bytes = std::move(*shorter);
-    results.is_inflated |= !shorter && !tensor.exact();
+    const MutableBytes values = room_for(tensor.shape());
+    slot.data.copy(values.data(), call->wanted.data, values.size());
+    if (std::optional<group::Blob> shorter = transcript_of(*call, values)) {
+      result = {tensor.name(), true, true, std::move(*shorter), checksum_of(values)};
+    } else {
+      result.bytes.assign(values.begin(), values.end());
+      results.is_inflated |= !tensor.exact();
+    }
   }
   results.bytes = group::pack(all);
   return results;
@@ -206,9 +235,9 @@ void StepCalls::take_results(Bytes results) {
       calls[i]->error.emplace(Status::numeric, sentence("the members have met NaN or Inf in '", all[i].tensor, "'"));
       continue;
     }
-    group::Blob values(slot.tensor->shape().bytes());
-    if (all[i].is_transcript) SumTranscript::replay(all[i].bytes, slot.tensor->shape(), values);
-    const Bytes result = all[i].is_transcript ? values : ByteReader(all[i].bytes).take(values.size());
+    const Shape& shape = slot.tensor->shape();
+    const Bytes result = all[i].is_transcript ? replay(all[i], shape, room_for(shape))
+                                              : ByteReader(all[i].bytes).take(shape.bytes());
     slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
   }
 }

@@ -54,7 +54,8 @@ class StepCalls {
     bool is_inflated = false;  ///< results of a lossy codec stand there uncompressed
   };
   [[nodiscard]] Results results();
-  /// For calls that were `followed`: writes the results. Throws `corrupt` if they are those of other calls.
+  /// For calls that were `followed`: writes the results. Throws `corrupt` if they are those of other calls, or
+  /// come out with other bits than the members have.
   void take_results(Bytes results);
 
  private:
@@ -72,6 +73,7 @@ class StepCalls {
   struct Copies {
     group::Blob input;
     group::Blob state;
+    bool replays = false;  // a transcript of this tensor has given its result
   };
 
   Posted* exchange_on(const TensorSlot& slot);
@@ -79,16 +81,21 @@ class StepCalls {
   void start(Posted& call, Communicator::Form form) const;
   static void finish(Posted& call, ProgramStream* stream);
   [[nodiscard]] std::vector<Posted*> exchanges_by_name();
+  [[nodiscard]] std::optional<group::Blob> transcript_of(Posted& call, Bytes result);
+  [[nodiscard]] MutableBytes room_for(const Shape& shape);
 
   std::list<Posted> calls_;  // since the states were saved
   std::map<const TensorSlot*, Posted*> exchanging_;
   std::size_t exchanges_ = 0;
   std::map<const TensorSlot*, Copies> copies_;
+  group::Blob values_;  // of one result at a time, in host memory
   bool has_states_ = false;
   bool transcribes_ = false;
 };
 
-/// All that goss_tensor_save() writes.
+/// All that goss_tensor_save() writes, but for the checksum.
 void save_state(Tensor& tensor, group::Blob& state);
+/// Reads what save_state() has written.
+SavedState state_in(const group::Blob& state, const Tensor& tensor);
 
 }  // namespace gossamer

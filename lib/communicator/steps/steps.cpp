@@ -231,7 +231,7 @@ void Steps::enter(const Standing& now) {
   const Clock::time_point start = Clock::now();
   Config config = config_;
   if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
-  std::unique_ptr<Communicator> next = Communicator::create(*peer_->bootstrap(now.view.number), config);
+  std::unique_ptr<Communicator> next = Communicator::create(*peer_->bootstrap(now.view.number), config, *comm_);
   calls_.move_tensors(*comm_, *next);
   const int size = comm_->size();
   static_cast<void>(comm_->failure());  // so that its end waits for nobody

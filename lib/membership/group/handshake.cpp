@@ -7,7 +7,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 1;  // of all that processes of a group say to each other
+constexpr std::uint64_t kVersion = 2;  // of all that processes of a group say to each other
 constexpr std::size_t kLongestFrame = 1024;
 constexpr auto kLongestHandshake = std::chrono::seconds(10);
 
@@ -56,9 +56,10 @@ void reset_connection(FrameStream& stream) noexcept {
 
 // ---- The side that listens -----------------------------------------------------------------------------------------
 
-std::vector<Met> Door::step() {
+std::vector<Met> Door::step(const std::vector<int>& ready) {
   constexpr std::size_t kMostCallers = kMostMembers + 64;  // of more, those go that have said nothing for longest
-  for (std::size_t accepted = 0; accepted < kMostCallers; ++accepted) {
+  const bool is_called = std::ranges::binary_search(ready, listener_.get());
+  for (std::size_t accepted = 0; is_called && accepted < kMostCallers; ++accepted) {
     Fd socket = accept_on(listener_);
     if (!socket.valid()) break;
     if (callers_.size() == kMostCallers) callers_.pop_front();

@@ -42,8 +42,8 @@ class Door {
   Door(const Identity& self, Fd listener) : self_(self), listener_(std::move(listener)), guard_(listener_.get()) {}
 
   [[nodiscard]] std::uint16_t port() const { return local_port(listener_); }
-  /// Goes on with all callers; returns those that are through.
-  std::vector<Met> step();
+  /// Goes on with all callers; returns those that are through. `ready`: see Line::write().
+  std::vector<Met> step(const std::vector<int>& ready);
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const;
 

@@ -70,6 +70,7 @@ void Line::take_outgoing(Met met) {
   out_ = std::make_unique<Outgoing>(std::move(met.stream));
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
+  device_ = local_device(out_->stream.fd());
   beat();
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
 }
@@ -91,8 +92,8 @@ void Line::dial() {
   if (std::optional<Met> met = dial_->step()) take_outgoing(std::move(*met));
 }
 
-std::string Line::device() const {
-  return out_ ? local_device(out_->stream.fd()) : "";
+Way Line::way() const {
+  return {device_, out_ ? round_trip_of(out_->stream.fd()) : Clock::duration()};
 }
 
 // ---- Sending -------------------------------------------------------------------------------------------------------
@@ -110,10 +111,11 @@ void Line::beat() {
   if (out_ && !out_->stream.wants_write()) send(sign_of_life, pack(Life{hears_, self_.is_member}));
 }
 
-void Line::write() {
+void Line::write(const std::vector<int>& ready) {
   if (!out_) return dial();
   out_->stream.flush();
   write_long();
+  if (!std::ranges::binary_search(ready, out_->stream.fd())) return;
   // The other side sends nothing here: whatever can be read is the connection's end.
   char byte = 0;
   if (recv(out_->stream.fd(), &byte, 1, MSG_DONTWAIT) >= 0 || (errno != EAGAIN && errno != EINTR)) give_up();

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "lib/membership/bootstrap.hpp"
 #include "lib/membership/group/ballots.hpp"
 #include "lib/membership/group/handshake.hpp"
 #include "lib/membership/group/packing.hpp"
@@ -42,8 +43,8 @@ class Line {
   /// Says that this process lives, whether it hears the other, and whether it is a member.
   void beat();
 
-  /// Dials, and sends what waits.
-  void write();
+  /// Dials, and sends what waits. `ready`: the descriptors that have something to report, ascending.
+  void write(const std::vector<int>& ready);
   /// Appends the frames that have come. Returns how long the other had been silent, if anything has come.
   std::optional<Seconds> read(std::vector<Frame>& frames, Clock::time_point now);
   /// What has changed since the last call, in order.
@@ -68,8 +69,8 @@ class Line {
   /// Bytes of long frames that have come so far.
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
   [[nodiscard]] Seconds round_trip() const noexcept { return round_trip_; }
-  /// See local_device().
-  [[nodiscard]] std::string device() const;
+  /// Of the last outgoing connection.
+  [[nodiscard]] Way way() const;
 
   /// Whether the other process is or was a member.
   bool of_member = false;
@@ -107,6 +108,7 @@ class Line {
   Blob long_in_;
   std::uint64_t long_bytes_ = 0;
   Seconds round_trip_{0};
+  std::string device_;
 
   std::optional<Reach> reach_;
   Clock::time_point begun_ = Clock::now();

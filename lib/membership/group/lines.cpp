@@ -88,7 +88,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::ranges::sort(ready);
   Names called;  // their streams may have read more than the hello
-  for (Met& met : door_.step()) {
+  for (Met& met : door_.step(ready)) {
     called.insert(met.name);
     Line& line = to(met.name);
     line.take_incoming(std::move(met));
@@ -99,7 +99,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   std::vector<Event> events;
   for (auto& [other, line] : lines_) {
     if (beats) line.beat();
-    serve(other, line, line.is_due(ready) || called.contains(other), events);
+    serve(other, line, ready, called.contains(other), events);
   }
   forget_lost(now);
   return events;
@@ -115,17 +115,17 @@ void Lines::forget_lost(Clock::time_point now) {
   }
 }
 
-void Lines::serve(Name other, Line& line, bool is_due, std::vector<Event>& events) {
+void Lines::serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events) {
   const Clock::time_point now = served_;
   const bool among_members = self_.is_member && line.of_member;
   const Seconds patience =
       std::max(patience_.at(now, line.round_trip()), among_members && in_steps_ ? Seconds(0) : kWithNewcomers);
-  if (is_due || line.silence(now) > patience) {
+  if (has_called || line.is_due(ready) || line.silence(now) > patience) {
     std::vector<Frame> frames;
     const std::optional<Seconds> silence = line.read(frames, now);
     if (silence && among_members) patience_.observe(*silence, now, line.round_trip());
     for (Frame& frame : frames) events.push_back({other, std::move(frame)});
-    line.write();
+    line.write(ready);
   }
   for (const Reach reach : line.judge(patience, now)) events.push_back({other, reach});
 }

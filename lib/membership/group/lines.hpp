@@ -58,7 +58,7 @@ class Lines {
   void go_on_searching(Clock::time_point now);
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
-  void serve(Name other, Line& line, bool is_due, std::vector<Event>& events);
+  void serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events);
 
   Identity self_;
   Door door_;

@@ -15,12 +15,19 @@ class ViewBootstrap final : public Bootstrap {
       : thread_(thread), view_(peer.ballots().view()), rank_(view_.rank_of(peer.name())), seconds_(timeout_seconds) {
     alarm = peer.alarm();
     for (const Name member : view_.members) {
-      if (device_.empty() && member != peer.name()) device_ = peer.lines().to(member).device();
+      if (device_.empty() && member != peer.name()) device_ = peer.lines().to(member).way().device;
     }
   }
   [[nodiscard]] int rank() const noexcept override { return rank_; }
   [[nodiscard]] int size() const noexcept override { return static_cast<int>(view_.members.size()); }
   [[nodiscard]] std::string device() const override { return device_; }
+  [[nodiscard]] std::vector<Way> ways() const override {
+    return thread_.look([this](Peer& peer) {
+      std::vector<Way> all;
+      for (const Name member : view_.members) all.push_back(member == peer.name() ? Way() : peer.lines().to(member).way());
+      return all;
+    });
+  }
 
   std::vector<std::byte> allgather(Bytes mine) override {
     const Gathered part{view_.number, exchanges_++, {mine.begin(), mine.end()}};

@@ -106,15 +106,15 @@ std::optional<Frame> FrameStream::take() {
 }
 
 bool FrameStream::fill() {
-  constexpr std::size_t kReadBytes = 64 * 1024;
+  std::array<std::byte, 16 * 1024> read;  // not the end of in_, which would be zeroed for each sign of life
   in_.erase(in_.begin(), in_.begin() + static_cast<std::ptrdiff_t>(std::exchange(read_, 0)));
   while (!ended_) {
-    const std::size_t have = in_.size();
-    in_.resize(have + kReadBytes);
-    const ssize_t count = recv(socket_.get(), in_.data() + have, kReadBytes, MSG_DONTWAIT);
+    const ssize_t count = recv(socket_.get(), read.data(), read.size(), MSG_DONTWAIT);
     const int error = errno;
-    in_.resize(have + static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
-    if (count > 0) return true;
+    if (count > 0) {
+      in_.insert(in_.end(), read.begin(), read.begin() + count);
+      return true;
+    }
     if (count < 0 && (error == EAGAIN || error == EWOULDBLOCK)) return false;
     if (count < 0 && error == EINTR) continue;
     ended_ = true;

@@ -11,7 +11,8 @@ std::uint64_t hash_of(Bytes bytes, std::uint64_t start) noexcept {
   return fnv1a(reinterpret_cast<const char*>(bytes.data()), bytes.size(), start);
 }
 
-/// FNV-1a over words of 8 bytes: fast enough for a residual, and good enough to detect a file that was cut short.
+}  // namespace
+
 std::uint64_t checksum_of(Bytes bytes) noexcept {
   constexpr std::uint64_t kStart = 0xcbf29ce484222325ULL;
   std::uint64_t hash = kStart;
@@ -25,9 +26,7 @@ std::uint64_t checksum_of(Bytes bytes) noexcept {
   return hash ^ hash_of(bytes.subspan(i), kStart);
 }
 
-}  // namespace
-
-SavedState::SavedState(Bytes bytes, std::string_view tensor) {
+SavedState::SavedState(Bytes bytes, std::string_view tensor, Checksum checksum) {
   const auto expect_whole = [&](bool whole) {
     if (!whole) fail(Status::corrupt, "the saved state of '", tensor, "', ", bytes.size(), " bytes, is not whole");
   };
@@ -38,7 +37,7 @@ SavedState::SavedState(Bytes bytes, std::string_view tensor) {
   }
   const Bytes summed = bytes.first(bytes.size() - sizeof checksum_);
   checksum_ = ByteReader(bytes.subspan(summed.size())).get<std::uint64_t>();
-  expect_whole(checksum_ == checksum_of(summed));
+  expect_whole(checksum == Checksum::without || checksum_ == checksum_of(summed));
   ByteReader reader(summed);
   header_ = reader.get<Header>();
   if (magic == Header::kMagic) {
@@ -74,12 +73,12 @@ std::vector<std::byte> SavedState::without_residual() const {
 }
 
 void SavedState::write(MutableBytes out, const Header& header, const Origin& origin,
-                       std::span<const std::span<const float>> floats) {
+                       std::span<const std::span<const float>> floats, Checksum checksum) {
   ByteWriter writer(out);
   writer.put(header);
   writer.put(origin);
   for (const std::span<const float> each : floats) writer.put_bytes(std::as_bytes(each));
-  writer.put(checksum_of(writer.written()));
+  writer.put(checksum == Checksum::with ? checksum_of(writer.written()) : 0);
 }
 
 std::uint64_t SavedState::fingerprint(const StateOwner& owner) {

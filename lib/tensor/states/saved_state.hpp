@@ -66,9 +66,12 @@ class SavedState {
   };
   static_assert(sizeof(Origin) == 56, "states are saved without padding");
 
+  /// A state that never leaves the library's memory needs no checksum, which takes longer than the copy.
+  enum class Checksum { with, without };
+
   /// Reads a state, which must outlive this object. `tensor`: its name, for the error: throws `corrupt` if the bytes
   /// are not a whole state.
-  SavedState(Bytes bytes, std::string_view tensor);
+  SavedState(Bytes bytes, std::string_view tensor, Checksum checksum = Checksum::with);
 
   /// Where the state comes from; nothing if it is not one of this tensor.
   [[nodiscard]] std::optional<Origin> origin_for(const StateOwner& owner) const;
@@ -90,7 +93,7 @@ class SavedState {
   }
   /// Writes a state. `floats`: the residual, the codec's memory, gossip's.
   static void write(MutableBytes out, const Header& header, const Origin& origin,
-                    std::span<const std::span<const float>> floats);
+                    std::span<const std::span<const float>> floats, Checksum checksum);
   static std::uint64_t fingerprint(const StateOwner& owner);
 
  private:
@@ -101,6 +104,9 @@ class SavedState {
   Bytes gossip_;
   std::uint64_t checksum_ = 0;
 };
+
+/// FNV-1a over words of 8 bytes: fast enough for a residual, and good enough to detect a file that was cut short.
+std::uint64_t checksum_of(Bytes bytes) noexcept;
 
 /// A codec's spec without ef= and dense_calls=. These do not change what a state means: the state itself tells whether
 /// it has a residual, and how many calls went uncompressed.

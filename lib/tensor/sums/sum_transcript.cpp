@@ -1,6 +1,7 @@
 #include "lib/tensor/sums/sum_transcript.hpp"
 
 #include <algorithm>
+#include <cstring>
 
 #include "compress/linear_codec.hpp"
 #include "lib/tensor/staging.hpp"
@@ -23,13 +24,9 @@ struct Piece {
   std::uint64_t bytes;
 };
 
-void append(std::vector<std::byte>& all, Bytes more) {
-  all.insert(all.end(), more.begin(), more.end());
-}
-
-void append(std::vector<std::byte>& all, const Piece& piece, Bytes bytes) {
-  append(all, std::as_bytes(std::span(&piece, 1)));
-  append(all, bytes);
+void put_piece(ByteWriter& writer, const Piece& piece, Bytes bytes) {
+  writer.put(piece);
+  writer.put_bytes(bytes);
 }
 
 /// Gives a LinearCodec the sums that it has got on the ranks.
@@ -71,24 +68,29 @@ void replay_chunks(Codec& codec, ByteReader& pieces, Chunk tensor, const StepCon
 
 }  // namespace
 
-std::optional<std::vector<std::byte>> SumTranscript::encode(const std::string& codec, const Shape& shape,
-                                                            Bytes result) {
-  if (ranks == 0) return std::nullopt;
-  const Head head{shared, ranks, mean, codec.size()};
-  std::vector<std::byte> all;
-  append(all, std::as_bytes(std::span(&head, 1)));
-  append(all, std::as_bytes(std::span(codec)));
+std::vector<std::byte> SumTranscript::encode(const std::string& codec) {
+  std::size_t bytes = sizeof(Head) + codec.size();
+  for (const FinishedChunk& each : chunks) bytes += sizeof(Piece) + each.payload.size();
+  for (const std::span<const float> sum : vectors) bytes += sizeof(Piece) + sum.size_bytes();
+  std::vector<std::byte> all(bytes);
+  ByteWriter writer(all);
+  writer.put(Head{shared, ranks, mean, codec.size()});
+  writer.put_bytes(std::as_bytes(std::span(codec)));
   std::ranges::sort(chunks, {},
                     [](const FinishedChunk& each) { return std::pair(each.chunk.offset, each.chunk.index); });
-  for (const auto& [chunk, payload] : chunks) append(all, {chunk.offset, chunk.count, payload.size()}, payload);
-  for (const std::span<const float> sum : vectors) append(all, {0, sum.size(), sum.size_bytes()}, std::as_bytes(sum));
+  for (const auto& [chunk, payload] : chunks) put_piece(writer, {chunk.offset, chunk.count, payload.size()}, payload);
+  for (const std::span<const float> sum : vectors) put_piece(writer, {0, sum.size(), sum.size_bytes()}, std::as_bytes(sum));
+  return all;
+}
+
+bool SumTranscript::gives(Bytes encoded, const Shape& shape, Bytes result) {
   std::vector<std::byte> replayed(result.size());
   try {
-    replay(all, shape, replayed);
+    replay(encoded, shape, replayed);
   } catch (const Error&) {
-    return std::nullopt;
+    return false;
   }
-  return std::ranges::equal(replayed, result) ? std::optional(std::move(all)) : std::nullopt;
+  return result.empty() || std::memcmp(replayed.data(), result.data(), result.size()) == 0;
 }
 
 void SumTranscript::replay(Bytes encoded, const Shape& shape, MutableBytes result) {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -21,10 +20,11 @@ struct SumTranscript {
   SumTranscript& begin(const StepContext& context, float mean_of_call) {
     return *this = {context.shared, context.ranks, mean_of_call, {}, {}};
   }
-  /// The same bytes on all ranks. Nothing unless replay() makes the bits of `result` of them: some codecs decode with
-  /// memory of earlier calls.
-  [[nodiscard]] std::optional<std::vector<std::byte>> encode(const std::string& codec, const Shape& shape,
-                                                             Bytes result);
+  [[nodiscard]] bool is_empty() const noexcept { return ranks == 0; }
+  /// The same bytes on all ranks.
+  [[nodiscard]] std::vector<std::byte> encode(const std::string& codec);
+  /// Whether replay() makes the bits of `result`: some codecs decode with memory of earlier calls.
+  [[nodiscard]] static bool gives(Bytes encoded, const Shape& shape, Bytes result);
   /// Writes the result. Throws `corrupt`.
   static void replay(Bytes encoded, const Shape& shape, MutableBytes result);
 };

@@ -133,14 +133,16 @@ TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives th
         data = gradient_of(3 * call + static_cast<std::uint64_t>(rank));
         ok(goss_allreduce(handle.get(), data.data(), GOSS_MEAN), "goss_allreduce");
       }
-      const auto encoded = transcript.encode(tensor.codec_spec(), tensor.shape(), std::as_bytes(std::span(data)));
-      expect(encoded && encoded->size() < 2.1 * kCount, "no short transcript");
+      const auto encoded = transcript.encode(tensor.codec_spec());
+      expect(encoded.size() < 2.1 * kCount, "no short transcript");
       std::vector<float> replayed(kCount);
-      SumTranscript::replay(*encoded, tensor.shape(), std::as_writable_bytes(std::span(replayed)));
+      SumTranscript::replay(encoded, tensor.shape(), std::as_writable_bytes(std::span(replayed)));
       expect(replayed == data, "another result");
+      const Bytes result = std::as_bytes(std::span(data));
+      expect(SumTranscript::gives(encoded, tensor.shape(), result), "the result is not known again");
       data[0] += 1;
-      expect(!transcript.encode(codec, tensor.shape(), std::as_bytes(std::span(data))), "a transcript of other values");
-      transcripts[static_cast<std::size_t>(rank)] = *encoded;
+      expect(!SumTranscript::gives(encoded, tensor.shape(), result), "a transcript of other values");
+      transcripts[static_cast<std::size_t>(rank)] = encoded;
     });
     CHECK(std::ranges::count(transcripts, transcripts.front()) == 3);
   }

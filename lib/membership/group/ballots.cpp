@@ -88,8 +88,10 @@ void Ballots::finish_step() {
 bool Ballots::wants_change() const {
   if (view_.number == 0 || is_out_) return false;
   if (is_ending()) return true;
-  const auto has_state = [this](Name newcomer) { return holds(newcomer, step_); };
-  return !now_.admitted.empty() && std::ranges::all_of((now_.admitted & door_) - turned_away_, has_state);
+  if (now_.admitted.empty()) return false;
+  // With one newcomer lost, the others are not waited for: they may be lost to a member that waits for this one.
+  if (!(now_.admitted - (door_ - turned_away_)).empty()) return true;
+  return std::ranges::all_of(now_.admitted, [this](Name newcomer) { return holds(newcomer, step_); });
 }
 
 /// The first member that reaches the others proposes at once, the k-th after k times `patience`. A ballot that is under

@@ -45,6 +45,19 @@ TEST_CASE("the dead count as members") {
   CHECK_FALSE(goes_on_alone(3, Reach::dead));
 }
 
+// The second may lack the share of another member, which in turn waits for the first.
+TEST_CASE("a member that loses one of two admitted newcomers does not wait for the other") {
+  Ballots ballots = first_of(1);
+  const Names newcomers({2, 3});
+  for (const Name each : newcomers) ballots.knock(each, std::nullopt);
+  ballots.say_summed(newcomers);
+  REQUIRE(ballots.admitted().size() == 2);
+  CHECK_FALSE(ballots.wants_change());
+  ballots.notice(2, Reach::lost);
+  CHECK(ballots.wants_change());
+  CHECK_NOTHROW(explore(383523, 1));
+}
+
 TEST_CASE("a message comes back from its bytes, and damaged bytes are a message or corrupt") {
   const Promise promise{3, {2, 7}, {1, 9}, {4, {9, 7, 8}, 100, 800}, 101, Names({8}), Names({5, 6})};
   const Blob bytes = pack(Envelope{42, Message(promise)});

@@ -49,7 +49,7 @@ void create(goss_comm& comm, Bootstrap& bootstrap, std::string_view config) {
 /// the other founders do not come.
 void join_or_found(goss_comm& comm, std::string_view config) {
   add_steps(comm, config);
-  if (comm.steps->finds_group(!has_rank_in_environment())) return;
+  if (comm.steps->finds_group(!is_founder_by_environment())) return;
   std::unique_ptr<Bootstrap> founders;
   try {
     founders = env_bootstrap(bootstrap_options(config));

@@ -57,7 +57,8 @@ constexpr double kConnectingShare = 0.8;
 /// Connects this rank to its peers. First by lifelines: they tell the transport
 /// over which network devices the ranks reach each other, and whether those of a host may share memory. Then by the
 /// configured transport, until a message has come from every neighbour. Collective and blocking. If it fails on one
-/// rank, all ranks throw, unless the bootstrap has ways() and tells them later. `reception`: without cards the ranks open and exchange them here.
+/// rank, all ranks throw, unless the bootstrap has ways() and tells them later. `reception`: without cards the ranks
+/// open and exchange them here.
 Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
                           Reception reception = {});
 

@@ -57,11 +57,13 @@ std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const C
 
 std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const Config& config,
                                                    const Communicator& before) {
-  return create_by(bootstrap, [&] { return config; }, before.places_[static_cast<std::size_t>(before.rank_)]);
+  return create_by(
+      bootstrap, [&] { return config; }, before.places_[static_cast<std::size_t>(before.rank_)]);
 }
 
 // Each exchange by the bootstrap takes a round trip, and so does each answer that a rank waits for.
-std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of, std::optional<Place> place) {
+std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of,
+                                                      std::optional<Place> place) {
   std::unique_ptr<Communicator> comm;
   Reception reception;
   const std::vector<Greeting> all = all_or_none<Greeting>(bootstrap, [&](Greeting& mine) {

@@ -18,6 +18,9 @@ std::string launcher_warning(bool in_mpi, const std::string& setting) {
   if (std::getenv("OMPI_MCA_orte_hnp_uri") != nullptr && !is_on("OMPI_MCA_orte_enable_recovery")) {
     return "mpirun ends all ranks when one dies: start it with --enable-recovery for " + setting + " to be of use";
   }
+  if (std::getenv("SLURM_PMIXP_ABORT_AGENT_PORT") != nullptr && (in_mpi || std::getenv("MASTER_ADDR") == nullptr)) {
+    return "under PMIx srun ends all ranks when one dies: start it with --mpi=pmi2 for " + setting + " to be of use";
+  }
   // Without MPI_Init the ranks may run in shells that hide from the launcher how they end.
   if (std::getenv("HYDI_CONTROL_FD") != nullptr && in_mpi) {
     return "MPICH's mpirun ends all ranks when one dies, and " + setting +

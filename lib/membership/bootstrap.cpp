@@ -212,8 +212,10 @@ std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback) {
   return std::make_unique<CallbackBootstrap>(callback);
 }
 
-bool has_rank_in_environment() {
-  return std::ranges::any_of(kLaunchers, [](const Launcher& each) { return std::getenv(each.rank) != nullptr; });
+bool is_founder_by_environment() {
+  const auto* const launcher =
+      std::ranges::find_if(kLaunchers, [](const Launcher& each) { return std::getenv(each.rank) != nullptr; });
+  return launcher != kLaunchers.end() && (launcher == kLaunchers.begin() || value_of(launcher->size) != "1");
 }
 
 std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {

@@ -52,8 +52,9 @@ struct EnvBootstrapOptions {
   Secret secret;     ///< that ranks prove to each other where they meet over TCP
 };
 
-/// Whether the environment has any of the variables of env_bootstrap() that say which rank this is.
-bool has_rank_in_environment();
+/// Whether the environment says which rank this is, see env_bootstrap(). A single rank counts only if RANK says so:
+/// srun and mpirun give one to every process that they add to a job.
+bool is_founder_by_environment();
 
 /// Exchanges blobs by the launcher's store (PMIx or PMI) if the environment has one, but no MASTER_ADDR; otherwise over
 /// TCP, with rank and size from the environment: from the first of these pairs of which both are

@@ -100,7 +100,8 @@ void Lifelines::connect_all(Connecting& connecting) {
       fail(Status::timeout, connecting.name_of(rank), " did not answer rank ", rank_, "'s lifeline within ",
            connecting.timeout_seconds, " s", dialer == connecting.dialers.end() ? "" : ": " + dialer->second.report());
     }
-    std::vector<pollfd> ready = {{listener_.get(), POLLIN, 0}, {epoll_.get(), POLLIN, 0}, {meanwhile_.descriptor, POLLIN, 0}};
+    std::vector<pollfd> ready = {
+        {listener_.get(), POLLIN, 0}, {epoll_.get(), POLLIN, 0}, {meanwhile_.descriptor, POLLIN, 0}};
     for (const FrameStream& stranger : connecting.strangers) ready.push_back({stranger.fd(), POLLIN, 0});
     for (const auto& [rank, dialer] : connecting.dialers) dialer.add_to(ready);
     constexpr double kDialersTurnSeconds = 0.05;

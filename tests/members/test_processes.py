@@ -105,9 +105,12 @@ class Newcomers(unittest.TestCase):
 
     def test_a_process_alone_founds_nothing(self):
         with Fleet("timeout=1") as fleet:
-            alone = fleet.start()
-            self.assertEqual((alone.wait(), alone.begun), (3, []))
-            self.assertIn("no member of this job has answered within 1 s at meet=127.0.0.1", alone.said)
+            for environment in {}, {"SLURM_PROCID": "0", "SLURM_NTASKS": "1"}, {"PMI_RANK": "0", "PMI_SIZE": "1"}:
+                alone = fleet.start(environment=environment, steps=1)
+                self.assertEqual((alone.wait(), alone.begun), (3, []))
+                self.assertIn("no member of this job has answered within 1 s at meet=127.0.0.1", alone.said)
+            fleet.founders = 1
+            self.assertEqual(fleet.start(0, steps=1).wait(), 0)
 
     def test_another_program_is_told_what_differs_and_disturbs_nobody(self):
         with Fleet("codec=int8 log=info") as fleet:

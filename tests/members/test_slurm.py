@@ -42,7 +42,6 @@ PartitionName=all Nodes=node1 Default=YES
 """
 
 TASK = ["sh", "-c", 'echo "task $SLURM_PROCID is $$"; exec "$@"', "sh"]
-WITHOUT_RANK = ["--mpi=none", "env", "-u", "SLURM_PROCID", "-u", "SLURM_NTASKS"]
 
 until = Fleet().until
 
@@ -132,6 +131,7 @@ class Srun(unittest.TestCase):
         step = self.lose_one_of_three([each for each in RECIPE if each != option])  # they have no last step
         step.wait()
         self.assertIn(words, step.said)
+        return step
 
     def has_joined(self, newcomer, founders, size):
         self.works(newcomer, size)
@@ -153,7 +153,8 @@ class Srun(unittest.TestCase):
         self.all_end_without("--wait=0", "First task exited")
 
     def test_pmix_ends_all_when_it_loses_one(self):
-        self.all_end_without("--mpi=pmi2", "Error handler invoked")
+        step = self.all_end_without("--mpi=pmi2", "Error handler invoked")
+        self.assertIn("start it with --mpi=pmi2", step.said)
 
     def test_a_second_srun_joins_without_meet_and_job(self):
         founders = self.lose_one_of_three(RECIPE)
@@ -161,8 +162,8 @@ class Srun(unittest.TestCase):
         newcomer = self.srun(1, ["--overlap", *RECIPE])  # the first step holds the processor of its dead task, too
         self.has_joined(newcomer, founders, 3)
 
-    def test_a_newcomer_without_a_rank_waits_for_the_founders(self):
-        newcomer = self.srun(1, ["--overlap", *WITHOUT_RANK])
+    def test_a_single_task_waits_for_the_founders(self):
+        newcomer = self.srun(1, ["--overlap", *RECIPE])
         until(lambda: "task" in newcomer.said, "the newcomer does not start")
         self.has_joined(newcomer, self.srun(3, ["--overlap", *RECIPE]), 4)
 

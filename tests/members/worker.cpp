@@ -2,6 +2,7 @@
 //   TIME begin STEP BATCH RANK SIZE      TIME end STEP RANK SIZE HASH COUNT SUM FATE      TIME error STATUS WORDS
 // HASH is of all that is kept. COUNT and SUM are the all-reduced ones and batches: the truth about whose data count.
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
+//   die=PLAN [after=STEPS]: see plan_death()
 #include <unistd.h>
 
 #include <array>
@@ -16,6 +17,7 @@
 #include "base/deadline.hpp"
 #include "base/error.hpp"
 #include "gossamer/gossamer.h"
+#include "tests/members/sudden_death.hpp"
 
 namespace {
 
@@ -147,6 +149,7 @@ void fork_child() {
 
 int main(int count, char** words) {
   Arguments arguments(count, words);
+  if (arguments.text("after").empty()) test::plan_death(arguments.text("die"));
   Training training(arguments);
   for (bool is_first = true;; is_first = false) {
     const goss_step step = training.begin();
@@ -154,6 +157,7 @@ int main(int count, char** words) {
     if (number >= arguments.number("steps", 1e18)) return 0;
     std::this_thread::sleep_for(Seconds(arguments.number("sleep", 0.005)));
     training.make(step, number == arguments.number("nan", -1));
+    if (number + 1 == arguments.number("after", 0)) test::plan_death(arguments.text("die"));
     if (is_first && !arguments.text("fork").empty()) fork_child();
   }
 }

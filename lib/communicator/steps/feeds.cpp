@@ -5,6 +5,7 @@ namespace {
 
 constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer is fed
 constexpr std::uint64_t kStepsToGain = 4;
+constexpr std::uint64_t kMostPutOff = 8;  // steps
 
 /// Each tensor's state comes from one member.
 std::vector<group::Blob> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm) {
@@ -86,12 +87,18 @@ bool Feeds::is_ready(Fed& fed, const group::Knock& knock, std::uint64_t step) co
 
 group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, bool can_be_followed) {
   group::Names ready;
+  bool any_behind = false;
   for (const auto& [newcomer, visitor] : peer.visitors()) {
     const auto fed = fed_.find(newcomer);
     const bool follows = can_be_followed && visitor.knock.can_follow && state_bytes > kSmallState;
-    if (!follows || (fed != fed_.end() && is_ready(fed->second, visitor.knock, step))) ready.insert(newcomer);
+    if (!follows || (fed != fed_.end() && is_ready(fed->second, visitor.knock, step))) {
+      ready.insert(newcomer);
+    } else {
+      any_behind |= fed != fed_.end();
+    }
   }
-  return ready;
+  put_off_ = any_behind && !ready.empty() ? put_off_ + 1 : 0;
+  return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }
 
 group::Blob Feeds::results_in(std::span<const group::Share> shares) {

@@ -30,8 +30,8 @@ class Feeds {
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
   void begin_step(group::PeerThread& peer, const Standing& now, KeptMemory& kept, const Communicator& comm);
   [[nodiscard]] bool any() const noexcept { return !fed_.empty(); }
-  /// When this member has all sums of a step: the newcomers for whom it would wait. `can_be_followed`: as far as the
-  /// calls are concerned.
+  /// When this member has all sums of a step: the newcomers for whom it would wait. A new view voids all hand-overs, so
+  /// those who are ready wait some steps for the others. `can_be_followed`: as far as the calls are concerned.
   [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, bool can_be_followed);
   /// When the step has ended: sends its results to those who are still invited.
   void end_step(group::PeerThread& peer, const Standing& now, Bytes results, const Communicator& comm);
@@ -57,6 +57,7 @@ class Feeds {
   void send(group::PeerThread& peer, group::Name to, const Standing& now, group::Blob bytes, const Communicator& comm);
 
   std::map<group::Name, Fed> fed_;
+  std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not
 };
 
 }  // namespace gossamer

@@ -236,8 +236,8 @@ void StepCalls::take_results(Bytes results) {
       continue;
     }
     const Shape& shape = slot.tensor->shape();
-    const Bytes result = all[i].is_transcript ? replay(all[i], shape, room_for(shape))
-                                              : ByteReader(all[i].bytes).take(shape.bytes());
+    const Bytes result =
+        all[i].is_transcript ? replay(all[i], shape, room_for(shape)) : ByteReader(all[i].bytes).take(shape.bytes());
     slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
   }
 }

@@ -24,7 +24,8 @@ class ViewBootstrap final : public Bootstrap {
   [[nodiscard]] std::vector<Way> ways() const override {
     return thread_.look([this](Peer& peer) {
       std::vector<Way> all;
-      for (const Name member : view_.members) all.push_back(member == peer.name() ? Way() : peer.lines().to(member).way());
+      for (const Name member : view_.members)
+        all.push_back(member == peer.name() ? Way() : peer.lines().to(member).way());
       return all;
     });
   }

@@ -79,7 +79,8 @@ std::vector<std::byte> SumTranscript::encode(const std::string& codec) {
   std::ranges::sort(chunks, {},
                     [](const FinishedChunk& each) { return std::pair(each.chunk.offset, each.chunk.index); });
   for (const auto& [chunk, payload] : chunks) put_piece(writer, {chunk.offset, chunk.count, payload.size()}, payload);
-  for (const std::span<const float> sum : vectors) put_piece(writer, {0, sum.size(), sum.size_bytes()}, std::as_bytes(sum));
+  for (const std::span<const float> sum : vectors)
+    put_piece(writer, {0, sum.size(), sum.size_bytes()}, std::as_bytes(sum));
   return all;
 }
 

@@ -92,7 +92,10 @@ def report(fleet, events, second):
     for kind in dict.fromkeys(EVENTS):
         seconds = [lost(when, when + 4) for when, each in events if each == kind]
         print(f"{kind}: costs {statistics.median(seconds):.2f} s (median)")
-    waits = [times[bisect.bisect(times, when)] - when for when, kind in events if kind == "kill"]
+    # A step may still end with the data of the dead.
+    changes = [after.time for before, after in itertools.pairwise(ends) if after.count != before.count]
+    later = [(when, bisect.bisect(changes, when)) for when, kind in events if kind == "kill"]
+    waits = [changes[index] - when for when, index in later if index < len(changes)]
     print(f"the next sum ends {statistics.median(waits):.2f} s after a kill (median), {max(waits):.2f} s at most")
     began = {each.step + 1: each.time for each in ends}
     arrivals = [each.begun[0] for each in fleet.processes[HOSTS:] if each.begun]

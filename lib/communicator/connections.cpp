@@ -37,7 +37,8 @@ class Connector {
   Connections connect(Reception reception);
 
  private:
-  void exchange_findings(Reception reception);
+  void find_ways(Reception reception);
+  std::vector<Findings> exchange_findings();
   void connect_lifelines(std::span<const int> spares);
   std::vector<std::byte> tell(const Findings& findings);
   Findings explore();
@@ -76,30 +77,41 @@ Connections Connector::connect(Reception reception) {
                    .any_other_host = !std::ranges::all_of(neighbours_, near),
                    .interface = config_.interface,
                    .survives = config_.survives || config_.shrinks};
-  if (!find_transport(Spec::parse(config_.transport).name).same_process) exchange_findings(std::move(reception));
+  if (!find_transport(Spec::parse(config_.transport).name).same_process) find_ways(std::move(reception));
   connect_endpoints();
   return std::move(made_);
 }
 
-void Connector::exchange_findings(Reception reception) {
+void Connector::find_ways(Reception reception) {
   if (reception.cards.empty()) {
     reception.cards = all_or_none<Card>(bootstrap_, [&](Card& mine) { mine = reception.open(bootstrap_, config_); });
   }
   cards_ = std::move(reception.cards);
-  ways_ = bootstrap_.ways();
+  ways_ = std::move(reception.ways);
   made_.context.any_wants_ucx = std::ranges::any_of(cards_, &Card::wants_ucx);
   made_.lifelines = std::move(reception.lifelines);
+  std::vector<Findings> all = exchange_findings();
+  if (knows_ways() && several_networks_) {
+    ways_.clear();  // two ranks might know different ones: a lifeline shows both of them the same
+    made_.endpoint.reset();
+    all = exchange_findings();
+  }
+  add_shortcuts(all);
+  if (shares_no_host() && !several_networks_) return;
+  made_.endpoint.reset();
+  addresses_.clear();
+}
+
+std::vector<Findings> Connector::exchange_findings() {
   const std::vector<std::vector<std::byte>> told = gather_blobs(bootstrap_, [&] { return tell(explore()); });
   std::vector<Findings> all;
+  addresses_.clear();
   for (const std::vector<std::byte>& blob : told) {
     all.push_back(ByteReader(blob).get<Findings>());
     addresses_.emplace_back(blob.begin() + sizeof(Findings), blob.end());
   }
   learn(all);
-  add_shortcuts(all);
-  if (shares_no_host() && !several_networks_) return;
-  made_.endpoint.reset();
-  addresses_.clear();
+  return all;
 }
 
 /// The findings. Then, to spare the ranks a round trip, the endpoint's address, if the other ranks' findings make no
@@ -154,14 +166,17 @@ Findings Connector::explore() {
            std::ranges::any_of(findings.devices, [&](const auto& name) { return device == name.data(); });
   };
   std::size_t found = 0;
+  const auto note = [&](const std::string& device) {
+    if (found == findings.devices.size() || is_known(device)) return;
+    device.copy(findings.devices[found++].data(), Findings::kNameBytes - 1);
+  };
   for (const int neighbour : neighbours_) {
     if (is_near(neighbour)) {
       findings.sees_files &= cards_[static_cast<std::size_t>(neighbour)].file.is_visible();
       continue;
     }
-    const std::string device = device_to(neighbour);
-    if (found == findings.devices.size() || is_known(device)) continue;
-    device.copy(findings.devices[found++].data(), Findings::kNameBytes - 1);
+    note(device_to(neighbour));
+    if (knows_ways()) note(ways_[static_cast<std::size_t>(neighbour)].device_back);
   }
   // Another device may belong to a slow network for administration.
   findings.has_shortcuts = std::ranges::all_of(spares, [&](int spare) {
@@ -214,7 +229,7 @@ std::unique_ptr<Endpoint> Connector::open_endpoints() {
   Routes routes;
   const std::vector<std::string>& devices = made_.context.devices;
   for (const int neighbour : neighbours_) {
-    const auto device = std::ranges::find(devices, device_to(neighbour));
+    const auto device = std::ranges::find(devices, made_.lifelines->device_to(neighbour));
     routes[neighbour] = device == devices.end() ? 0 : static_cast<std::size_t>(device - devices.begin());
   }
   std::vector<std::unique_ptr<Endpoint>> endpoints;
@@ -254,8 +269,9 @@ void Connector::reach_neighbours() {
     }
     greet(made_, neighbours_, kConnectingShare * config_.timeout_seconds);
   } catch (const Error& error) {
-    // Neighbours that wait for this rank's greeting need not wait until their timeout.
-    if (made_.lifelines) made_.lifelines->announce({-1, error.status(), error.what()});
+    // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
+    // calls already must not take the failure for their own.
+    if (made_.lifelines) made_.lifelines->announce({-1, knows_ways() ? Status::peer : error.status(), error.what()});
     throw;
   }
 }

@@ -48,17 +48,19 @@ struct Reception {
   std::unique_ptr<Lifelines> lifelines;
   Fd witness;               ///< the card's file
   std::vector<Card> cards;  ///< of all ranks, once they have exchanged them
+  std::vector<Way> ways;    ///< see Bootstrap::ways()
 };
 
 /// The part of the timeout within which ranks must connect. A rank that fails to connect can then still say why before
 /// the ranks that wait for it in the bootstrap run into the timeout.
 constexpr double kConnectingShare = 0.8;
 
-/// Connects this rank to its peers. First by lifelines: they tell the transport
-/// over which network devices the ranks reach each other, and whether those of a host may share memory. Then by the
-/// configured transport, until a message has come from every neighbour. Collective and blocking. If it fails on one
-/// rank, all ranks throw, unless the bootstrap has ways() and tells them later. `reception`: without cards the ranks
-/// open and exchange them here.
+/// Connects this rank to its peers. First by lifelines: they tell the transport over which network devices the ranks
+/// reach each other, and whether those of a host may share memory. Then by the configured transport, until a message
+/// has come from every neighbour. Collective and blocking. If it fails on one rank, all ranks throw.
+///
+/// `reception`: without cards the ranks open and exchange them here. With ways, both kinds connect at once, and a rank
+/// may return before another fails, which its lifelines then report.
 Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
                           Reception reception = {});
 

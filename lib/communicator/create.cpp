@@ -1,4 +1,4 @@
-// How a communicator is made, in steps that succeed on all ranks or on none.
+// How a communicator is made, in steps that succeed on all ranks or on none; but see connect_ranks().
 #include <algorithm>
 #include <array>
 #include <iterator>
@@ -73,6 +73,7 @@ std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, Func
   });
   comm->compare_configurations(all);
   for (const Greeting& each : all) reception.cards.push_back(each.card);
+  reception.ways = bootstrap.ways();
   const Config& config = comm->config_;
   const Links links = comm->choose_topology(bootstrap);
   comm->share_memory(bootstrap, links);

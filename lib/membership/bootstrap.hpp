@@ -16,7 +16,8 @@ namespace gossamer {
 
 /// How this rank has reached another.
 struct Way {
-  std::string device;  ///< see local_device()
+  std::string device;       ///< see local_device()
+  std::string device_back;  ///< by which the other has reached this one
   Clock::duration round_trip{};
 };
 
@@ -31,6 +32,7 @@ class Bootstrap {
   /// The network device by which this rank has met others, see local_device(). Empty if it has met them by other means.
   [[nodiscard]] virtual std::string device() const { return {}; }
   /// By rank, if the ranks are in touch with all others already and tell each other when one fails; else empty.
+  /// May block and throw as allgather() does.
   [[nodiscard]] virtual std::vector<Way> ways() const { return {}; }
 
   /// Ends the communicator that is made by this bootstrap; null: nothing does.

@@ -58,7 +58,8 @@ class Lifelines {
   /// one as a spare, too. That one is not reached, seconds after the last neighbour, is no failure.
   void connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
                std::span<const char> same_host, double timeout_seconds, std::span<const int> spares = {});
-  /// connect() also calls `work` on each turn, and when `descriptor` is readable. It must not block.
+  /// connect() also calls `work` on each turn, and when `descriptor` is readable. It must not block. To
+  /// announce a failure of either is then left to the caller.
   void while_connecting(int descriptor, std::function<void()> work) { meanwhile_ = {descriptor, std::move(work)}; }
   /// Makes neighbours of the spares among `ranks`, and closes the connections to the other spares. Both ends decide
   /// alike.

@@ -77,7 +77,7 @@ void Lifelines::connect(std::span<const int> neighbours, std::span<const std::ve
     connect_all(connecting);
   } catch (const Error& error) {
     // poll() has passed on a failure that a neighbour reported. A failure of this rank is still to be told.
-    if (reported_.empty()) announce({-1, error.status(), error.what()});
+    if (reported_.empty() && !meanwhile_.work) announce({-1, error.status(), error.what()});
     throw;
   }
   listener_.reset();

@@ -45,6 +45,18 @@ class Cuts(unittest.TestCase):
         self.fleet.works(self.members)
 
 
+class Firewalls(unittest.TestCase):
+    def test_a_newcomer_that_the_transport_of_one_member_does_not_reach_ends_nobody_else(self):
+        self.addCleanup(lab.mend)
+        with Fleet("transport=tcp:ports=30000-30009", lab) as fleet:
+            members = fleet.found(3)
+            lab.cut([2], [3], "tcp dport 30000-30009 drop")
+            newcomer = fleet.start(None, 3, "timeout=5")
+            self.assertEqual(newcomer.wait(), 3)
+            self.assertIn("rank 2 and rank 3 have met over eth0, but no message came", newcomer.said)
+            fleet.works(members)
+
+
 if __name__ == "__main__":
     with Lab(4, "1gbit") as lab:
         unittest.main()

@@ -88,16 +88,18 @@ bool Feeds::is_ready(Fed& fed, const group::Knock& knock, std::uint64_t step) co
 group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, bool can_be_followed) {
   group::Names ready;
   bool any_behind = false;
+  bool all_follow = true;
   for (const auto& [newcomer, visitor] : peer.visitors()) {
     const auto fed = fed_.find(newcomer);
     const bool follows = can_be_followed && visitor.knock.can_follow && state_bytes > kSmallState;
+    all_follow &= follows;
     if (!follows || (fed != fed_.end() && is_ready(fed->second, visitor.knock, step))) {
       ready.insert(newcomer);
     } else {
       any_behind |= fed != fed_.end();
     }
   }
-  put_off_ = any_behind && !ready.empty() ? put_off_ + 1 : 0;
+  put_off_ = any_behind && all_follow && !ready.empty() ? put_off_ + 1 : 0;
   return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }
 

@@ -58,6 +58,7 @@ void Line::take_incoming(Met met) {
   has_gap_ |= in_.has_value();
   in_ = std::move(met.stream);
   in_->accept_up_to(kLongestFrame);
+  device_in_ = local_device(in_->fd());
   has_spoken_ = false;
   long_in_.clear();
   heard_ = Clock::now();
@@ -70,7 +71,7 @@ void Line::take_outgoing(Met met) {
   out_ = std::make_unique<Outgoing>(std::move(met.stream));
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
-  device_ = local_device(out_->stream.fd());
+  device_out_ = local_device(out_->stream.fd());
   beat();
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
 }
@@ -93,7 +94,7 @@ void Line::dial() {
 }
 
 Way Line::way() const {
-  return {device_, out_ ? round_trip_of(out_->stream.fd()) : Clock::duration()};
+  return {device_out_, device_in_, out_ ? round_trip_of(out_->stream.fd()) : Clock::duration()};
 }
 
 // ---- Sending -------------------------------------------------------------------------------------------------------

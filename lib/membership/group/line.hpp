@@ -64,12 +64,13 @@ class Line {
   [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::found && says_member_; }
   /// See Dial::refusal().
   [[nodiscard]] std::string refusal() const { return dial_ ? dial_->refusal() : ""; }
+  [[nodiscard]] bool can_send() const noexcept { return out_ != nullptr; }
   /// Whether the system has all that was to be sent, or the line is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
   /// Bytes of long frames that have come so far.
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
   [[nodiscard]] Seconds round_trip() const noexcept { return round_trip_; }
-  /// Of the last outgoing connection.
+  /// Of the last connections.
   [[nodiscard]] Way way() const;
 
   /// Whether the other process is or was a member.
@@ -108,7 +109,8 @@ class Line {
   Blob long_in_;
   std::uint64_t long_bytes_ = 0;
   Seconds round_trip_{0};
-  std::string device_;
+  std::string device_out_;
+  std::string device_in_;
 
   std::optional<Reach> reach_;
   Clock::time_point begun_ = Clock::now();

@@ -22,6 +22,12 @@ class ViewBootstrap final : public Bootstrap {
   [[nodiscard]] int size() const noexcept override { return static_cast<int>(view_.members.size()); }
   [[nodiscard]] std::string device() const override { return device_; }
   [[nodiscard]] std::vector<Way> ways() const override {
+    // Newcomers of one view may still be dialling each other.
+    thread_.wait(seconds_, [this](Peer& peer) {
+      expect_view();
+      const auto is_dialled = [&](Name member) { return member == peer.name() || peer.lines().to(member).can_send(); };
+      return std::ranges::all_of(view_.members, is_dialled);
+    });
     return thread_.look([this](Peer& peer) {
       std::vector<Way> all;
       for (const Name member : view_.members)

@@ -2,13 +2,14 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/deadline.hpp"
 #include "base/token.hpp"
 #include "tests/support/device_cases.hpp"
 
 namespace gossamer::test {
 namespace {
 
-constexpr std::size_t kCount = 70001;  // for which a newcomer tries to follow
+constexpr std::size_t kCount = 70001;  // too many for the members simply to wait
 
 /// One rank. The model is the sum of all results.
 struct Trainer {
@@ -22,7 +23,8 @@ struct Trainer {
     char together = 0;
     ok(goss_comm_keep(comm, "model", kept.data(), kCount * sizeof(float)), "goss_comm_keep");
     ok(goss_comm_keep(comm, "together", &together, 1), "goss_comm_keep");
-    while (together < steps) {
+    for (const Deadline hang = Deadline::in(120); together < steps;) {
+      expect(!hang.expired(), "the newcomer does not get in");
       step(comm, tensor.get(), kept);
       if (together > 0 || goss_comm_size(comm) == 4) ++together;
     }

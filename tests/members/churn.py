@@ -93,7 +93,9 @@ def report(fleet, events, second):
         seconds = [lost(when, when + 4) for when, each in events if each == kind]
         print(f"{kind}: costs {statistics.median(seconds):.2f} s (median)")
     # A step may still end with the data of the dead.
-    changes = [after.time for before, after in itertools.pairwise(ends) if after.count != before.count]
+    views = [line.split() for each in fleet.processes for line in each.words if "entered in" in line]
+    first_steps = {int(words[words.index("step") + 1]) for words in views}
+    changes = [each.time for each in ends if each.step in first_steps]
     later = [(when, bisect.bisect(changes, when)) for when, kind in events if kind == "kill"]
     waits = [changes[index] - when for when, index in later if index < len(changes)]
     print(f"the next sum ends {statistics.median(waits):.2f} s after a kill (median), {max(waits):.2f} s at most")
@@ -101,7 +103,7 @@ def report(fleet, events, second):
     arrivals = [each.begun[0] for each in fleet.processes[HOSTS:] if each.begun]
     rate = 4 * WEIGHTS / statistics.median(each.time / second - began[each.step] for each in arrivals)
     print(f"a newcomer's state comes at {100 * rate / BYTES_PER_SECOND:.0f} % of its link's rate (median)")
-    entries = [float(line.split()[-2]) for each in fleet.processes for line in each.words if "entered in" in line]
+    entries = [float(words[-2]) for words in views]
     print(f"a member enters a view in {statistics.median(entries) / second:.3f} s (median)")
 
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # scripts/ballots.sh [SCHEDULES]
 # Explores the vote on a group's members, lib/membership/group/ballots.cpp, with so many random schedules [1000000], a
-# thousand in a second. Then breaks each of its rules in a copy, for which the same schedules must find a fault.
+# thousand in a second. Then breaks its rules in a copy, for which the same schedules must find a fault. Rules for
+# which they find none have tests of their own in ballots_test.cpp.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
@@ -41,7 +42,6 @@ without 'an accepted view is taken over' 'latest != nullptr ? View(latest->accep
 without 'the least step' 'std::min(next.step, promise.steps)' 'std::max(next.step + 1, promise.steps + 1) - 1'
 without 'newcomers confirm their state' '|| held_ == next.step' '|| true' 'holds(newcomer, next.step)' 'true'
 without 'a step of batches is left out' 'first_batch(next.step + 1)' 'first_batch(next.step)'
-without 'members pass the view on' 'send(newcomers, Decided{next});' ''
 without 'who is left out asks elsewhere' 'members_ | elsewhere' 'members_'
 without 'who works in an old view is told' 'if (view < view_.number) send(other, Decided{view_});' ''
 without 'a lost newcomer ends the wait' '.empty()) return true;

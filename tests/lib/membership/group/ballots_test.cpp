@@ -45,6 +45,17 @@ TEST_CASE("the dead count as members") {
   CHECK_FALSE(goes_on_alone(3, Reach::dead));
 }
 
+// Else a newcomer that the proposer does not reach would learn of its view only from the next ballot.
+TEST_CASE("members pass a view on to its newcomers") {
+  Ballots ballots = first_of(2);
+  const View next{.number = 2, .members = {1, 2, 3}};
+  ballots.receive(2, Decided{next});
+  const std::vector<Ballots::Letter> letters = ballots.take_letters();
+  REQUIRE(letters.size() == 1);
+  CHECK(letters.front().to == 3);
+  CHECK(std::get<Decided>(letters.front().message).view == next);
+}
+
 // The second may lack the share of another member, which in turn waits for the first.
 TEST_CASE("a member that loses one of two admitted newcomers does not wait for the other") {
   Ballots ballots = first_of(1);

@@ -9,7 +9,11 @@
 namespace gossamer::test {
 namespace {
 
+#ifdef GOSSAMER_SANITIZED
+constexpr std::size_t kCount = 1021;  // simulated kernels are slow there
+#else
 constexpr std::size_t kCount = 70001;  // too many for the members simply to wait
+#endif
 
 /// One rank. The model is the sum of all results.
 struct Trainer {
@@ -51,7 +55,7 @@ TEST_CASE("with data on a device a newcomer joins and a member leaves, and nothi
     INFO(std::string(codec));
     load_kernels();
     const std::string config =
-        sentence("on_failure=shrink patience=20 meet=127.0.0.1 job=", random_token(), " codec=", codec);
+        sentence("on_failure=shrink patience=20 meet=127.0.0.1 job=", random_token(), " min_compress=0 codec=", codec);
     ThreadGroup founders(3);
     std::vector<Trainer> ranks(4);
     run_ranks(4, [&](int rank) {

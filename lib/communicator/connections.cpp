@@ -54,7 +54,7 @@ class Connector {
   [[nodiscard]] bool shares_no_host() const;
   [[nodiscard]] std::string device_to(int rank) const;
   [[nodiscard]] Clock::duration round_trip() const;
-  /// Then lifelines have nothing to find out, and connect beside the transport, which saves two round trips.
+  /// With devices and round trips known, lifelines connect beside the transport, which saves two round trips.
   [[nodiscard]] bool knows_ways() const noexcept { return !ways_.empty(); }
 
   Bootstrap& bootstrap_;
@@ -92,7 +92,7 @@ void Connector::find_ways(Reception reception) {
   made_.lifelines = std::move(reception.lifelines);
   std::vector<Findings> all = exchange_findings();
   if (knows_ways() && several_networks_) {
-    ways_.clear();  // two ranks might know different ones: a lifeline shows both of them the same
+    ways_.clear();  // the two ends of a link might choose different networks; one lifeline gives both the same
     made_.endpoint.reset();
     all = exchange_findings();
   }
@@ -270,7 +270,7 @@ void Connector::reach_neighbours() {
     greet(made_, neighbours_, kConnectingShare * config_.timeout_seconds);
   } catch (const Error& error) {
     // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
-    // calls already must not take the failure for their own.
+    // calls already must not take this rank's timeout for their own.
     if (made_.lifelines) made_.lifelines->announce({-1, knows_ways() ? Status::peer : error.status(), error.what()});
     throw;
   }

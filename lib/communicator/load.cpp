@@ -37,7 +37,7 @@ void Communicator::take_over(Communicator& old, FunctionRef<SavedState(const Ten
   for (const TensorSlot* slot : slots) wanted.push_back({slot->tensor->name(), slot->tensor->shape(), slot->codec});
   Call call(*engine_, "");
   call.begin("registration of tensors", Tag::of_call(Tensor::id_of(""), 63));
-  // A rank may have destroyed a tensor earlier than the others. Calls would notice that, but shared memory would not.
+  // A rank may have destroyed a tensor earlier than the others. Calls compare tensors; shared memory does not.
   const std::vector<TensorSlot*> made = register_tensors(call, std::move(wanted), host_ == nullptr);
   for (std::size_t i = 0; i < slots.size(); ++i) {
     made[i]->tensor->take_over(state_of(*slots[i]));

@@ -150,7 +150,7 @@ std::optional<Error> StepCalls::common_error() const {
 
 void StepCalls::move_tensors(Communicator& old, Communicator& next) {
   save_states(old);
-  for (auto& [slot, copies] : copies_) copies.replays = false;  // as new members have it
+  for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
   next.take_over(old, [this](const TensorSlot& slot) { return state_in(copies_.at(&slot).state, *slot.tensor); });
 }
 
@@ -192,7 +192,7 @@ MutableBytes StepCalls::room_for(const Shape& shape) {
   return MutableBytes(values_).first(shape.bytes());
 }
 
-/// Nothing if a newcomer could not replay it, which a member tries until it has worked once.
+/// Nothing if a newcomer could not replay the transcript. A member checks that until one replay has given the result.
 std::optional<group::Blob> StepCalls::transcript_of(Posted& call, Bytes result) {
   const Tensor& tensor = *call.wanted.slot.tensor;
   if (call.transcript.is_empty()) return std::nullopt;

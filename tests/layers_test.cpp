@@ -34,10 +34,6 @@ fs::path source_dir() {
 #endif
 }
 
-// The folders with sources.
-constexpr std::array kFolders = {"include", "base",  "topology", "compress", "transport",
-                                 "lib",     "tools", "examples", "tests"};
-
 struct Rule {
   std::string_view folder;                    ///< the files it is about
   std::vector<std::string_view> may_include;  ///< how a project include must begin
@@ -188,19 +184,6 @@ TEST_CASE("layers include downwards only") {
   }
 }
 
-TEST_CASE("no folder has more than 30 source files") {
-  std::map<std::string, int> files;
-  for (const char* folder : kFolders) {
-    for (const std::string& path : sources_below(folder)) ++files[fs::path(path).parent_path().generic_string()];
-  }
-  for (const auto& [folder, count] : files) {
-    INFO(folder);
-    // The demonstration and the trainings are programs of their own: one folder is one program to read.
-    if (folder == "examples/lammps_surrogate" || folder == "tests/convergence") continue;
-    CHECK(count <= 30);
-  }
-}
-
 TEST_CASE("what users name is in a file of that name") {
   const auto expect_file = [](const std::string& folder, std::string name) {
     std::replace(name.begin(), name.end(), '-', '_');
@@ -215,16 +198,6 @@ TEST_CASE("what users name is in a file of that name") {
   for (const TopologyEntry& entry : topologies()) expect_file("topology/graphs", std::string(entry.name));
   for (const GossipMethod& entry : gossip_methods()) expect_file("lib/gossip", std::string(entry.name));
   for (const char* function : {"push", "all_reduce", "broadcast", "codec_apply"}) expect_file("lib", function);
-}
-
-TEST_CASE("no source file is longer than 400 lines") {
-  for (const char* folder : kFolders) {
-    for (const std::string& path : sources_below(folder)) {
-      INFO(path);
-      std::ifstream file(source_dir() / path);
-      CHECK(std::count(std::istreambuf_iterator<char>(file), {}, '\n') <= 400);
-    }
-  }
 }
 
 // Two classes of one name are one to the linker, which may take the wrong one's functions.

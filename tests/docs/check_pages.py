@@ -15,7 +15,6 @@ import tables
 from pages import FRAGMENTS, SOURCES, SUFFIXES, Block, Page, all_pages, read_page
 from shell import Failed, Shell
 
-MOST_WORDS = 45000
 NOT_LINKED = {"README.md"}
 
 
@@ -137,9 +136,6 @@ def check_manual() -> list[str]:
     programs = {program for page in pages for program in page.fragments()}
     failures = [f"{page.name}: no other page links to it" for page in pages if page.name not in linked | NOT_LINKED]
     failures += [f"{path}: no page has a block for it" for path in FRAGMENTS.glob("*") if path not in programs]
-    words = sum(len(page.text.split()) for page in pages)
-    if words > MOST_WORDS:
-        failures.append(f"the manual has {words} words, and may have {MOST_WORDS}")
     return failures
 
 

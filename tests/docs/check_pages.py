@@ -10,22 +10,24 @@ import re
 import sys
 import tempfile
 import textwrap
+import typing
 
 import tables
-from pages import FRAGMENTS, SOURCES, SUFFIXES, Block, Page, all_pages, read_page
+from pages import FRAGMENTS, NUMBER, SOURCES, SUFFIXES, Block, Page, all_pages, read_page
 from shell import Failed, Shell
 
 NOT_LINKED = {"README.md"}
 
 
-def same(expected: str, printed: str) -> bool:
-    """Whether the texts are equal but for numbers and blanks. A … in the first stands for anything."""
+def same(expected: str, printed: str, varying: typing.Container[str]) -> bool:
+    """Whether the texts are equal but for blanks. In `expected` a … stands for anything, and each number that is in
+    `varying` for any number."""
 
-    def plain(text: str) -> str:
-        return " ".join(re.sub(r"[-+]?\d[\d.]*(e[-+]?\d+)?", "N", text).split())
+    def pattern(part: str) -> str:
+        pieces = NUMBER.split(" ".join(part.split()))
+        return "".join(NUMBER.pattern if piece in varying else re.escape(piece) for piece in pieces)
 
-    pattern = ".*".join(re.escape(plain(part)) for part in expected.split("…"))
-    return re.fullmatch(pattern, plain(printed)) is not None
+    return re.fullmatch(".*".join(map(pattern, expected.split("…"))), " ".join(printed.split())) is not None
 
 
 class Run:
@@ -77,7 +79,15 @@ class Run:
             return
         if before is None or before.language != "sh":
             self.page.fail(block.line, "`text` is what the `sh` block just above prints, and there is none")
-        elif printed is not None and before.not_run is None and not same(block.text, printed):
+        elif printed is None or before.not_run is not None or same(block.text, printed, block.varying):
+            return
+        elif same(block.text, printed, NUMBER.findall(block.text)):
+            self.page.fail(
+                block.line,
+                "the commands above print other numbers. Correct the page, or name the numbers that differ from run "
+                f"to run in the line above the block: <!-- varies: 21.8 0.35 -->\n{printed}",
+            )
+        else:
             self.page.fail(block.line, f"the commands above print something else:\n{printed}")
 
     def _run_fragments(self, path: pathlib.Path, blocks: list[Block]) -> None:

@@ -12,6 +12,8 @@ FRAGMENTS = SOURCES / "tests/docs/fragments"
 SUFFIXES = {"c": ".c", "cpp": ".cpp", "fortran": ".f90", "python": ".py"}
 FILE_NAME = re.compile(r"(?:/\*|//|#|!|<!--)\s*([\w-]+(?:\.\w+)*\.[a-zA-Z]\w*)\s*(?:\*/|-->)?\s*")
 NOT_RUN = re.compile(r"\s*<!--\s*not run\b:?(.*?)-->\s*")
+VARIES = re.compile(r"\s*<!--\s*varies\b:?(.*?)-->\s*")
+NUMBER = re.compile(r"((?<![\w.])[-+]?\d+(?:\.\d+)*(?:e[-+]?\d+)?)")  # not the 8 of int8; a version is one number
 LONGEST_LINE = 120
 
 
@@ -23,6 +25,7 @@ class Block(typing.NamedTuple):
     language: str
     text: str
     not_run: str | None  # the reason, if the page gives one
+    varying: frozenset[str]  # the numbers of an output that differ from run to run, as the block has them
 
     @property
     def file(self) -> str | None:
@@ -58,7 +61,7 @@ class Page:
         return {os.path.normpath(os.path.join(folder, link)) for link in links} - {self.name}
 
     def _read(self) -> typing.Iterator[Block]:
-        heading, reason = "", None
+        heading, reason, varying = "", None, None
         lines = enumerate(self.text.splitlines(), 1)
         for number, line in lines:
             fence = re.fullmatch(r"\s*(```+)\s*(\S*).*", line)
@@ -68,11 +71,20 @@ class Page:
                     if inside.strip() == fence[1]:
                         break
                     text.append(inside + "\n")
-                yield Block(number, heading, fence[2], textwrap.dedent("".join(text)), reason)
-                reason = None
+                block = Block(
+                    number, heading, fence[2], textwrap.dedent("".join(text)), reason, frozenset(varying or ())
+                )
+                for word in sorted(block.varying - set(NUMBER.findall(block.text))):
+                    self.fail(number - 1, f"“varies” names {word}, which is no number of the block below")
+                yield block
+                reason = varying = None
                 continue
             if reason is not None:
                 self.fail(number - 1, "“not run” is for a block that begins in the next line")
+            if varying is not None:
+                self.fail(number - 1, "“varies” is for a block that begins in the next line")
+            mark = VARIES.fullmatch(line)
+            varying = mark and mark[1].split()
             mark = NOT_RUN.fullmatch(line)
             reason = mark and mark[1].strip()
             if reason == "":

@@ -30,11 +30,26 @@ class Mistakes(unittest.TestCase):
             self.assertIn(expected, failure)
 
     def test_commands(self) -> None:
-        self.expect("```sh\necho 1 ms\n```\n\n```text\necho 2.5e-3  ms\n```\n")
+        self.expect("```sh\necho 1 ms\n```\n\n```text\necho 1  ms\n```\n")
         self.expect("```sh\na\nb\nc\n```\n```text\na\n…\nc\n```\n")
         self.expect("```sh\necho 1 ms\n```\n\n```text\necho 1 s\n```\n", "5: the commands above print something else")
         self.expect("```sh\nfalse\n```\n```text\nwhatever\n```\n", "1: false failed")
         self.expect("```text\nno command\n```\n", "1: `text` is what the `sh` block just above prints")
+
+    def test_numbers(self) -> None:
+        def page(printed: str, mark: str, expected: str) -> str:
+            return f"```sh\n{printed}\n```\n{mark}\n```text\n{expected}\n```\n"
+
+        other = "5: the commands above print other numbers"
+        self.expect(page("3.90 MB", "", "23.44 MB"), other)
+        self.expect(page("3.90 MB in -2.5e-3 s", "<!-- varies: 7 -->", "3.90 MB in 7 s"))
+        self.expect(page("3.91 MB in 8 s", "<!-- varies: 7 -->", "3.90 MB in 7 s"), other)
+        self.expect(page("17 MB in 8 s", "<!-- varies: 7 -->", "27 MB in 7 s"), other)
+        self.expect(page("UCX 1.20.0, TLS", "<!-- varies: 1.13.1 -->", "UCX 1.13.1, TLS"))
+        self.expect(page("int4 in 9 s", "<!-- varies: 8 -->", "int8 in 8 s"), "5: the commands above print something")
+        self.expect(page("in nan s", "<!-- varies: 8 -->", "in 8 s"), "5: the commands above print something else")
+        self.expect(page("in 8 s", "<!-- varies: 9 -->", "in 8 s"), "4: “varies” names 9, which is no number")
+        self.expect(page("in 8 s", "<!-- varies: 8 -->\n", "in 8 s"), "4: “varies” is for a block")
 
     def test_marks(self) -> None:
         self.expect("<!-- not run: needs root -->\n```sh\nfalse\n```\n```text\nwhatever\n```\n")

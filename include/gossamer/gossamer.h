@@ -1,28 +1,35 @@
 /* Gossamer: compressed averaging of gradients and models between ranks, without a master.
  *
  * Conventions:
- * 1. Every function that can fail returns a `goss_status`; GOSS_OK is 0. Outputs are set only on success.
- * 2. goss_last_error() describes the calling thread's last failure: rank, tensor, hop, and what to do.
- * 3. Handles are opaque. *_create makes them, *_destroy(handle) ends them; destroying NULL does nothing.
- * 4. Topology, codec and transport are chosen by text specs. GOSSAMER_<KEY> in the environment overrides the same key
- *    in a config string, so that an experiment needs no recompile, but not where that says key==value. Numbers have a
- *    decimal point under every locale.
- * 5. `count` is a number of elements, `bytes` a number of bytes; times are seconds (double).
- * 6. All ranks must make the same collective calls on a tensor; calls on different tensors may come in any order.
- *    Several threads may use one communicator, but only one thread at a time may use one tensor.
+ * 1. Every function that can fail returns a `goss_status`, and GOSS_OK is 0. Outputs are set only on success. The
+ *    comments below name statuses without the prefix GOSS_ERR_.
+ * 2. goss_last_error() describes the calling thread's last failure: the rank, the tensor, the step, and what to do.
+ * 3. Handles are opaque. A *_create function makes a handle and a *_destroy function ends it. Destroying NULL does
+ *    nothing.
+ * 4. A topology, a codec or a transport is chosen by a spec, which is a name with options: "topk:ratio=0.01". Numbers
+ *    in specs and configurations have a decimal point under every locale.
+ * 5. The environment variable GOSSAMER_<KEY> overrides that key of a configuration, so that an experiment needs no
+ *    recompilation. Write key==value to prevent that.
+ * 6. `count` is a number of elements and `bytes` a number of bytes. Times are in seconds.
+ * 7. All ranks must call a collective function. A local function involves no other rank.
+ * 8. All ranks must make the same calls on a tensor in the same order. Calls on different tensors may come in any
+ *    order.
+ * 9. Several threads may share a communicator, but only one thread at a time may use a tensor. Under on_failure=shrink
+ *    only one thread at a time may use the communicator.
  *
- * After GOSS_ERR_PEER, GOSS_ERR_TIMEOUT, GOSS_ERR_CORRUPT, GOSS_ERR_SYSTEM or a GOSS_ERR_MISMATCH about a call, the
- * communicator has failed: every pending and later call on it returns that status at once, on every rank.
+ * PEER, TIMEOUT and SYSTEM mean that the communicator has failed. So do CORRUPT for a damaged message, and MISMATCH
+ * when ranks make different calls on a tensor. Every pending and later call on a failed communicator returns the same
+ * status at once, on every rank (docs/errors.md).
  *
- * Once a call has returned, or its request has ended, the library neither reads nor writes its buffers, also if it has
- * failed.
+ * Two settings give fault tolerance. Under on_failure=continue the death of a rank fails only the calls that need all
+ * ranks: the survivors can go on with goss_mix, goss_push and goss_pull (docs/gossip.md). Under on_failure=shrink the
+ * survivors go on with all-reduces, and new ranks can join (docs/members.md).
  *
- * A process that is forked while a communicator exists cannot use it: its calls return GOSS_ERR_ARGUMENT, and the
- * functions that destroy do nothing. The parent is not affected.
+ * The library neither reads nor writes a call's buffers once the call has returned or its request has ended. That also
+ * holds for a call that has failed.
  *
- * With on_failure=continue the failure of a rank (GOSS_ERR_PEER) fails only calls that need all ranks. The survivors
- * may go on with goss_mix, goss_push and goss_pull (docs/gossip.md). With on_failure=shrink steps go on, see below.
- */
+ * A forked child cannot use its parent's communicators. The child's calls on them return ARGUMENT, and destroying them
+ * does nothing. The parent is not affected. */
 #ifndef GOSSAMER_GOSSAMER_H
 #define GOSSAMER_GOSSAMER_H
 
@@ -45,15 +52,15 @@ extern "C" {
 
 typedef enum goss_status {
   GOSS_OK = 0,
-  GOSS_ERR_ARGUMENT = 1,    /* a mistake of the caller's: NULL, unknown spec or key, value out of range */
+  GOSS_ERR_ARGUMENT = 1,    /* the caller's mistake: NULL, an unknown spec or key, a value out of range */
   GOSS_ERR_MISMATCH = 2,    /* ranks disagree about a tensor's shape, dtype or codec, or about the call */
   GOSS_ERR_MEMORY = 3,      /* out of memory */
   GOSS_ERR_TIMEOUT = 4,     /* a peer did not answer within `timeout` */
   GOSS_ERR_PEER = 5,        /* a peer died or cut its connection */
-  GOSS_ERR_CORRUPT = 6,     /* received bytes that the codec cannot have made */
+  GOSS_ERR_CORRUPT = 6,     /* a message or a saved state is damaged */
   GOSS_ERR_NUMERIC = 7,     /* NaN or Inf in the input, under nonfinite=error (the default) */
   GOSS_ERR_UNSUPPORTED = 8, /* a call that the tensor's codec or the configuration does not allow */
-  GOSS_ERR_SYSTEM = 9,      /* UCX, socket or operating system */
+  GOSS_ERR_SYSTEM = 9,      /* a failure of UCX, of a socket or of the operating system */
   GOSS_ERR_INTERNAL = 10    /* a bug in the library */
 } goss_status;
 
@@ -64,87 +71,119 @@ typedef struct goss_comm goss_comm;
 typedef struct goss_tensor goss_tensor;
 typedef struct goss_request goss_request;
 
-/* ---- Words and registries: no communicator needed, thread-safe, never block ---- */
+/* ---- Names and messages: these functions need no communicator, are thread-safe, and never block ---- */
 
-/* The library's version, "0.1.0"; static storage. */
+/* Returns the library's version, such as "0.1.0", in static storage. */
 GOSS_API const char* goss_version(void);
-/* The status in a few words, e.g. "a peer died or cut its connection"; static storage; any value is allowed. */
+
+/* Returns the meaning of a status in static storage, such as "a peer died or cut its connection". Accepts any value. */
 GOSS_API const char* goss_status_string(goss_status status);
-/* Describes the calling thread's last failure; "" before the first. Valid until the thread's next failing call. */
+
+/* Returns a description of the calling thread's last failure, or "" if there was none. The text stays valid until the
+ * thread's next failing call. */
 GOSS_API const char* goss_last_error(void);
-/* For adapters to other languages, which refuse what the library cannot see: `words` become the calling thread's last
- * failure. Returns GOSS_ERR_ARGUMENT. */
+
+/* Makes `words` the calling thread's last failure, and returns ARGUMENT. Bindings for other languages use this to
+ * report mistakes that the library cannot see. */
 GOSS_API goss_status goss_refuse(const char* words);
-/* The names in the registries, from index 0 on; NULL past the end or below 0. Static storage. */
+
+/* Return the name of the codec, topology or transport with this index, in static storage. Indices start at 0. The
+ * result is NULL for an index that does not exist. */
 GOSS_API const char* goss_codec_name(int index);
 GOSS_API const char* goss_topology_name(int index);
 GOSS_API const char* goss_transport_name(int index);
 
 /* ---- Communicator ---- */
 
-/* How ranks find each other: an all-gather of blobs of equal size. `allgather` puts the blob of rank r at
- * all + r * bytes on every rank, and returns 0 on success. goss_comm_create calls `allgather` a few times, on the
- * calling thread; nothing else does. */
+/* How ranks find each other: by an all-gather that the caller provides. On every rank, `allgather` must put the `bytes`
+ * bytes of rank r at all + r * bytes, and return 0 on success. Only goss_comm_create calls `allgather`, a few times and
+ * on the calling thread. */
 typedef struct goss_bootstrap {
   int rank, size;
   int (*allgather)(void* context, const void* mine, void* all, size_t bytes);
   void* context;
 } goss_bootstrap;
 
-/* Makes a communicator, which the caller owns. Collective and blocking; fails after `timeout` seconds without an
- * answer. If creation fails on one rank, it fails on all.
- * config: "key=value key=value …", see `gossamer info`; NULL or "": all defaults. `bootstrap` is not kept.
- * Errors: ARGUMENT (names the key and the known ones), MISMATCH (ranks' configs differ), SYSTEM, TIMEOUT, MEMORY. */
+/* Makes a communicator, which the caller owns. `config` has the form "key=value key=value …" (docs/configuration.md);
+ * NULL and "" take all defaults. The library does not keep `bootstrap`.
+ *
+ * Collective and blocking. Fails after `timeout` seconds without an answer. If creation fails on one rank, it fails on
+ * all ranks.
+ *
+ * Errors: ARGUMENT (the message names the wrong key and the known keys), MISMATCH (the ranks' configurations differ),
+ * SYSTEM, TIMEOUT, MEMORY. */
 GOSS_API goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm);
-/* Makes a communicator without MPI, from RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT as torchrun sets them (rank and
- * size also from PMI_*, OMPI_COMM_WORLD_*, SLURM_*). Without RANK and MASTER_ADDR the ranks meet by the launcher, if
- * that is Open MPI's, MPICH's or Slurm's with PMIx or PMI; what follows is about MASTER_ADDR.
- * Rank 0 listens until all ranks have called: on GOSSAMER_PORT if that is set, else on MASTER_PORT. Under torchrun,
- * which listens there itself, it takes a port derived from MASTER_PORT. Ranks of other jobs are turned away.
- * docs/security.md tells what identifies a job; where neither torchrun, Slurm nor mpirun does, set GOSSAMER_JOB to a
- * different word for each job, or two jobs of one user on one port cannot be told apart.
- * Errors besides those of goss_comm_create: ARGUMENT (a variable is missing or no number, or two processes have the
- * same rank), MISMATCH (the port belongs to another job, or WORLD_SIZE differs), SYSTEM (the port is taken). A process
- * that is turned away returns at once, or after `timeout` if the port is derived. The others wait for the missing rank
- * until `timeout`; their error then also names the processes that were turned away. */
+
+/* Makes a communicator without MPI, from the variables that torchrun sets: RANK, WORLD_SIZE, MASTER_ADDR and
+ * MASTER_PORT. Rank and size may also come from PMI_*, OMPI_COMM_WORLD_* or SLURM_*. If neither RANK nor MASTER_ADDR is
+ * set, the ranks meet through their launcher: Open MPI's, MPICH's, or Slurm's with PMIx or PMI.
+ *
+ * With MASTER_ADDR, rank 0 listens until all ranks have called. Its port is GOSSAMER_PORT if that is set, and otherwise
+ * MASTER_PORT. torchrun itself listens on MASTER_PORT, so under torchrun rank 0 derives another port from that number.
+ *
+ * Rank 0 turns away processes of other jobs (docs/security.md). torchrun, Slurm and mpirun identify a job. Without
+ * them, set GOSSAMER_JOB to a different word for each job, or two jobs of one user on one port cannot be told apart. A
+ * process that is turned away returns at once, or after `timeout` if the port is derived. The other processes wait for
+ * the missing rank until `timeout`, and their error names the processes that were turned away.
+ *
+ * Errors: those of goss_comm_create, and ARGUMENT (a variable is missing or not a number, or two processes have the
+ * same rank), MISMATCH (the port belongs to another job, or WORLD_SIZE differs), SYSTEM (the port is taken). */
 GOSS_API goss_status goss_comm_create_env(const char* config, goss_comm** comm);
-/* Logs a warning, on rank 0 only, if on_failure=continue is set but the launcher of this MPI program is known to end
- * all ranks when one dies (docs/errors.md#what-the-launcher-does). To be called after MPI_Init; goss_comm_create_mpi
- * does so. Local. */
+
+/* Logs a warning on rank 0 if on_failure=continue is set, but this MPI program's launcher is known to end all ranks
+ * when one rank dies (docs/errors.md#what-the-launcher-does). Call this after MPI_Init. goss_comm_create_mpi calls it
+ * for you. Local. */
 GOSS_API goss_status goss_comm_check_launcher(const goss_comm* comm);
-/* Ends a communicator; wait for all requests and destroy all tensors before. Blocks until the neighbours have received
- * what was sent to them, but no longer than `timeout` and 5 seconds. Returns at once if the communicator has failed. */
+
+/* Ends a communicator. First wait for all requests and destroy all tensors.
+ *
+ * Blocks until the neighbours have received what was sent to them, but for no more than 5 seconds, or `timeout` if that
+ * is shorter. Returns at once if the communicator has failed. */
 GOSS_API void goss_comm_destroy(goss_comm* comm);
-/* This rank, and the number of ranks; -1 for NULL. Never block. */
+
+/* Return this rank's number and the number of ranks, or -1 for NULL. They never block. */
 GOSS_API int goss_comm_rank(const goss_comm* comm);
 GOSS_API int goss_comm_size(const goss_comm* comm);
-/* Writes the configuration and the choices in use into `text`, in several lines: at most `capacity` bytes with the
- * final NUL, cut if longer. Local. */
+
+/* Writes several lines into `text` that describe the configuration in force and what the library has chosen. The text
+ * is cut to `capacity` bytes, including the final NUL. Local. */
 GOSS_API goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity);
-/* This rank's in-neighbours in round `round` of goss_mix with their weights, and this rank's own weight, as if no rank
- * had failed. Where gossip goes between hosts, these are all ranks of this host and of the neighbouring ones. The
- * weights sum to 1, unless only the columns of the mixing matrix do (weights=out-uniform). Writes at most `capacity`
- * ranks and weights; *count is the number of in-neighbours. ranks, weights and self_weight may be NULL. Local. */
+
+/* Tells whose models this rank averages in round `round` of goss_mix, as if no rank had failed. *count gets the number
+ * of these in-neighbours, `ranks` and `weights` get at most `capacity` of them, and *self_weight gets the weight of
+ * this rank's own model. `ranks`, `weights` and `self_weight` may be NULL. Local.
+ *
+ * The weights sum to 1, except under weights=out-uniform, where only the columns of the mixing matrix do. Where whole
+ * hosts gossip with each other, the in-neighbours are all ranks of this host and of the neighbouring hosts. */
 GOSS_API goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ranks, double* weights,
                                           int capacity, int* count, double* self_weight);
-/* 1 - |second eigenvalue| of the mixing matrix: how fast goss_mix removes differences between ranks. Local. */
+
+/* Sets *gap to 1 - |second eigenvalue| of the mixing matrix. The larger the gap, the faster goss_mix removes the
+ * differences between ranks. Local. */
 GOSS_API goss_status goss_comm_spectral_gap(const goss_comm* comm, double* gap);
-/* The ranks that are known to have failed. Writes at most `capacity` of them; *count is their number. First comes the
- * rank whose failure ended the communicator, if there is one, then the others in the order in which this rank heard of
- * them. Of ranks that fail at the same moment this rank may hear one after the other: ask again after a second. A rank
- * that has left by goss_comm_destroy has not failed. Local; never blocks. */
+
+/* Lists the ranks that are known to have failed. *count gets their number, and `ranks` gets at most `capacity` of them.
+ * If a rank's failure has ended the communicator, that rank comes first. The others follow in the order in which this
+ * rank heard of them. A rank that has left by goss_comm_destroy has not failed.
+ *
+ * When several ranks fail together, the news may arrive rank by rank: ask again after a second. Local; never blocks. */
 GOSS_API goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int capacity, int* count);
 
 /* ---- Tensors ---- */
 
-/* Registers a tensor by its name (unique in the communicator), type, row-major dims, and codec spec (NULL: the
- * communicator's codec). The caller owns the handle. Collective and blocking; ranks may create tensors in different
- * orders only from different threads. Allocates no data: calls take the caller's buffer of product(dims) elements.
- * Errors: ARGUMENT (spec, dims, name in use), MISMATCH (names a rank that disagrees, and on what), PEER, TIMEOUT,
- * MEMORY. */
+/* Registers a tensor, whose handle the caller owns. `name` must be unique in the communicator. `dims` are in row-major
+ * order. `codec` is a spec, or NULL for the communicator's codec. A tensor holds no data: each call takes the caller's
+ * buffer of product(dims) elements.
+ *
+ * Collective and blocking. All ranks must register their tensors in the same order, unless different threads register
+ * them.
+ *
+ * Errors: ARGUMENT (a wrong spec, wrong dims, a name in use), MISMATCH (the message names a rank that disagrees, and
+ * about what), PEER, TIMEOUT, MEMORY. */
 GOSS_API goss_status goss_tensor_create(goss_comm* comm, const char* name, goss_dtype dtype, int ndim,
                                         const size_t* dims, const char* codec, goss_tensor** tensor);
-/* The arguments of goss_tensor_create. */
+
+/* The arguments of goss_tensor_create, for goss_tensor_create_all. */
 typedef struct goss_tensor_descriptor {
   size_t struct_size; /* the caller sets it to sizeof(goss_tensor_descriptor): later versions only append */
   const char* name;
@@ -153,235 +192,364 @@ typedef struct goss_tensor_descriptor {
   const size_t* dims;
   const char* codec;
 } goss_tensor_descriptor;
-/* Registers `count` tensors in one agreement, where goss_tensor_create takes one for each: between distant hosts that
- * saves a round trip for each tensor. Sets tensors[0 … count - 1]. `descriptors` is not kept. All ranks name the same
- * tensors in the same order, and the order of all goss_tensor_create_all, goss_alloc and goss_barrier is the same, too.
- * If it fails, it fails on all ranks, and no tensor is registered. Errors as of goss_tensor_create, but MISMATCH also
- * comes on all other ranks if one returns ARGUMENT. */
+
+/* Registers `count` tensors at once, and sets tensors[0 … count - 1]. That takes the time of one goss_tensor_create,
+ * which between distant hosts is a round trip. The library does not keep `descriptors`.
+ *
+ * Collective and blocking. All ranks must list the same tensors in the same order. They must also call
+ * goss_tensor_create_all, goss_alloc and goss_barrier in the same order.
+ *
+ * Errors: those of goss_tensor_create. The call fails on all ranks together, and then registers no tensor. If one rank
+ * gets ARGUMENT, the other ranks get MISMATCH. */
 GOSS_API goss_status goss_tensor_create_all(goss_comm* comm, int count, const goss_tensor_descriptor* descriptors,
                                             goss_tensor** tensors);
-/* Ends a tensor. Local; waits for the tensor's call in flight, if any, and for all calls of goss_allreduce_on. */
+
+/* Ends a tensor. First waits for the tensor's call in flight, and for all its calls of goss_allreduce_on. Local. */
 GOSS_API void goss_tensor_destroy(goss_tensor* tensor);
-/* The type and the number of elements with which a tensor was created; -1 and 0 for NULL. Never block. */
+
+/* Return the tensor's type and its number of elements, or -1 and 0 for NULL. They never block. */
 GOSS_API int goss_tensor_dtype(const goss_tensor* tensor);
 GOSS_API size_t goss_tensor_count(const goss_tensor* tensor);
-/* Of the all-reduces in flight, those of the largest priority send first, and of equal ones the tensor that was
- * registered first. 0 after registration. For gradients, which a backward pass makes from the last layer to the first,
- * while the next forward pass needs the first layer first. Only speed depends on priorities: ranks may have different
- * ones, and calls different ones than before. Without effect on tensors that travel as one (granularity). Local.
- * ARGUMENT while a call on the tensor is in flight. */
+
+/* Sets which all-reduce sends first when several are in flight: the tensor with the largest priority does. Every tensor
+ * starts with 0, and among equal priorities the tensor that was registered first wins. A backward pass computes the
+ * first layer's gradient last, but the next forward pass needs that layer first.
+ *
+ * Priorities affect only speed, so they may differ between ranks and may change between calls. They have no effect
+ * among tensors that travel together (granularity=). Local.
+ *
+ * Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_tensor_set_priority(goss_tensor* tensor, int priority);
 
 /* ---- Collectives ---- */
-/* All work in place. Blocking functions return when `data` holds the result. Functions with an i (goss_iallreduce,
- * goss_imix) return at once; until goss_wait the caller must not touch `data`. After an all-reduce or a broadcast all
- * ranks have the same bits. Only one call at a time per tensor, but any number of tensors at a time.
- * Errors of all: ARGUMENT, MISMATCH, NUMERIC, TIMEOUT, PEER, CORRUPT, SYSTEM. NUMERIC comes on every rank. For NaN or
- * Inf in an input it leaves residual and data as they were, unless the tensor goes uncompressed: then `data` holds the
- * non-finite sum. A sum of finite inputs that overflows leaves part of both changed. With nonfinite=spread an
- * all-reduce returns GOSS_OK instead, and all of `data` is NaN on all ranks. `data` may be in device memory (CUDA) with
- * which the caller has synchronised: then the result is there, too (see docs/gpu.md). If the data of one rank cannot be
- * used, all ranks return the same status, and nothing has changed: ARGUMENT for memory that is freed or too short,
- * UNSUPPORTED for a driver that is too old. */
+/* Calls on a tensor work in place. A blocking function returns when `data` holds the result. A function with an i in
+ * its name (goss_iallreduce, goss_imix) returns a request at once, and the caller must not touch `data` until the
+ * request has ended. Each tensor can have one call in flight, and any number of tensors can have calls at the same
+ * time. After an all-reduce or a broadcast all ranks have the same bits.
+ *
+ * Every collective can return ARGUMENT, MISMATCH, NUMERIC, TIMEOUT, PEER, CORRUPT and SYSTEM.
+ *
+ * If an input of an all-reduce has NaN or Inf, every rank gets NUMERIC. A compressed tensor's data and residual are
+ * then unchanged. An uncompressed tensor's `data` holds the non-finite sum. If finite inputs overflow in the sum, every
+ * rank gets NUMERIC too, but data and residual are partly changed. Under nonfinite=spread the all-reduce returns
+ * GOSS_OK instead, and all of `data` is NaN on all ranks.
+ *
+ * `data` may be in CUDA device memory, and then the result is there too (docs/gpu.md). Synchronise with the device
+ * before the call. If one rank's memory cannot be used, all ranks get the same status and nothing has changed: ARGUMENT
+ * for memory that is freed or too short, and UNSUPPORTED for a driver that is too old. */
 
-/* data <- sum or mean over all ranks, compressed by the tensor's codec. With dense_calls=N in the codec's spec the
- * first N calls are not compressed. */
+/* Replace `data` by the sum or the mean over all ranks, compressed by the tensor's codec. With dense_calls=N in the
+ * codec's spec, the first N calls are not compressed. The keys for local steps, such as every=, do not apply to
+ * all-reduces: every call exchanges. */
 GOSS_API goss_status goss_allreduce(goss_tensor* tensor, void* data, goss_op op);
 GOSS_API goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op, goss_request** request);
-/* The same on a CUDA stream, as NCCL's calls: the all-reduce begins when the stream has come to it, and what follows on
- * the stream finds the result. `stream` is a cudaStream_t, NULL for the default stream; `data` may be in any memory.
- * Returns at once, also if earlier calls on the tensor's streams have not ended: they are made in order. Only the first
- * call on a tensor waits for all earlier ones, of other tensors, too, since it allocates memory. The other ranks may
- * call goss_allreduce as well. An all-reduce that fails after the return sets all bytes of `data` to 0xFF, which is
- * NaN, so that no rank goes on with its own gradient; goss_tensor_wait says why. Errors of this function, which leave
- * `data` as they were: ARGUMENT (the stream is of another device than `data`) and UNSUPPORTED (the program has not
- * loaded CUDA, the driver is older than 11.7, or the program records a CUDA graph on the stream), where the call has
- * then failed on the other ranks, too; UNSUPPORTED on this rank alone for a tensor of a model (granularity=model); and
- * the status of the communicator if it has failed. */
+
+/* Makes an all-reduce on a CUDA stream, as NCCL does. The all-reduce begins when the stream reaches it, and later work
+ * on the stream sees the result. `stream` is a cudaStream_t, or NULL for the default stream. `data` may be in any
+ * memory. The other ranks may call goss_allreduce instead.
+ *
+ * Returns at once, even if earlier calls on the tensor have not ended: the calls are made in order. The exception is a
+ * tensor's first call, which allocates memory and therefore waits for the earlier calls on all tensors.
+ *
+ * If the all-reduce fails after this function has returned, all bytes of `data` become 0xFF. That is NaN, so no rank
+ * goes on with its own gradient by mistake. goss_tensor_wait returns the reason.
+ *
+ * Errors of this function leave `data` unchanged:
+ * - ARGUMENT: the stream belongs to another device than `data`. The call fails on the other ranks too.
+ * - UNSUPPORTED: the program has not loaded CUDA, the driver is older than 11.7, or the stream is recording a CUDA
+ *   graph. The call fails on the other ranks too.
+ * - UNSUPPORTED, on this rank alone: the tensor is part of a model (granularity=model).
+ * - The communicator's status, if the communicator has failed. */
 GOSS_API goss_status goss_allreduce_on(goss_tensor* tensor, void* data, goss_op op, void* stream);
-/* out <- sum or mean of `in` over all ranks, without a tensor: for programs whose data have no names or lasting sizes.
- * `in` may be `out`. All ranks must make these calls in the same order, of which any number may be under way. Each call
- * is as the first one on a new one-dimensional tensor, without error feedback and dense_calls: lossy codecs lose more
- * than with a tensor, and those for matrices leave the data uncompressed. `codec` NULL: the communicator's. The library
- * keeps the memory of the last calls for later ones of the same size.
- * Errors besides those of goss_allreduce: MISMATCH (count, dtype, op or codec differ), MEMORY. ARGUMENT for a codec,
- * dtype or op that does not exist, or `out` NULL, comes at once, and the other ranks hear nothing of the call. A call
- * that fails may have copied `in` to `out`. */
+
+/* Set `out` to the sum or the mean of `in` over all ranks, without a tensor. This is for data that have no name or no
+ * lasting size. `in` and `out` may be the same. `codec` is a spec, or NULL for the communicator's codec. All ranks must
+ * make these calls in the same order. Any number of them may be in flight.
+ *
+ * Each call behaves like the first call on a new one-dimensional tensor, without error feedback and without
+ * dense_calls=. So lossy codecs lose more than with a tensor, and codecs for matrices compress nothing. The library
+ * keeps the memory of recent calls for later calls of the same size.
+ *
+ * Errors: those of goss_allreduce, and MISMATCH (count, dtype, op or codec differ) and MEMORY. An unknown codec, dtype
+ * or op, or NULL as `out`, gives ARGUMENT at once, and the other ranks hear nothing of the call. A call that fails may
+ * have copied `in` to `out`. */
 GOSS_API goss_status goss_comm_allreduce(goss_comm* comm, const void* in, void* out, size_t count, goss_dtype dtype,
                                          goss_op op, const char* codec);
 GOSS_API goss_status goss_comm_iallreduce(goss_comm* comm, const void* in, void* out, size_t count, goss_dtype dtype,
                                           goss_op op, const char* codec, goss_request** request);
+
 /* Blocks until all calls of goss_allreduce_on on the tensor have ended. Returns the first failure among them since the
  * last goss_tensor_wait. */
 GOSS_API goss_status goss_tensor_wait(goss_tensor* tensor);
-/* One gossip round with the neighbours, by the communicator's method (mixing=, see docs/gossip.md). With `average`:
- * data <- w_ii data + sum over in-neighbours j of w_ij data_j (D-PSGD, Lian et al., NeurIPS 2017).
- * Where several hosts have several ranks each, the ranks of a host first take their mean in shared memory, and the
- * graph is that of the hosts; not with node=off (docs/topologies/hosts.md). Those ranks wait for each other and compare
- * their calls (MISMATCH).
- * Otherwise waits only for the neighbours' messages of the same round, so that two ranks may be as many rounds apart as
- * there are hops between them, and does not compare calls: if a neighbour makes another call on the tensor, this one
- * waits for the neighbour's message until TIMEOUT.
- * With on_failure=continue a neighbour that fails is left out, and this rank takes over its weight.
- * NUMERIC: a rank with NaN or Inf in its input, and its neighbours, get this status and keep their models. A rank whose
- * round results in NaN or Inf also gets it, and has lost its model, except between hosts. ARGUMENT: the method or its
- * step size does not work with on_failure=continue. UNSUPPORTED: the tensor has a lossy codec, but the method does not
- * compress; it has dense_calls=, but the method makes no all-reduces; or it is part of a model (granularity=model),
- * and the method is not `mean`.
- * With mixing=mean, fragments= and late= (docs/outer.md) an exchange goes on after the call has returned, in memory of
- * the library. The call that applies its result returns its error; other functions on the tensor, but for
- * goss_tensor_stats, first wait until it has ended. */
+
+/* Make one round of gossip: average the model in `data` with the neighbours' models, by the method that mixing= names
+ * (docs/gossip.md). The default method, `average`, computes data <- w_ii data + sum over in-neighbours j of w_ij data_j
+ * (D-PSGD, Lian et al., NeurIPS 2017). Under every=N only each Nth call exchanges (docs/outer.md).
+ *
+ * A rank waits only for its neighbours' messages of the same round. So two ranks may be as many rounds apart as there
+ * are hops between them. Neighbours do not compare their calls: if a neighbour makes another call on the tensor, this
+ * call ends with TIMEOUT. Under on_failure=continue a failed neighbour is left out, and this rank takes over its
+ * weight.
+ *
+ * If several hosts have several ranks each, the ranks of a host first take their mean in shared memory, and the graph
+ * connects hosts (docs/topologies/hosts.md). The ranks of a host then wait for each other, and get MISMATCH if their
+ * calls differ. node=off turns this off.
+ *
+ * Under mixing=mean with fragments= or late=, an exchange continues in the library's memory after the call has
+ * returned. If that exchange fails, the error comes from the call that would apply its result. Other functions on the
+ * tensor first wait until the exchange has ended; goss_tensor_stats does not wait.
+ *
+ * Errors:
+ * - NUMERIC: this rank or a neighbour has NaN or Inf in its input. The model is unchanged.
+ * - NUMERIC: the round itself has produced NaN or Inf. This rank has lost its model, unless the graph connects hosts.
+ * - ARGUMENT: the method or its step size does not work under on_failure=continue.
+ * - UNSUPPORTED: the tensor has a lossy codec, but the method does not compress.
+ * - UNSUPPORTED: the codec has dense_calls=, but the method makes no all-reduces.
+ * - UNSUPPORTED: the tensor is part of a model (granularity=model), but the method is not `mean`. */
 GOSS_API goss_status goss_mix(goss_tensor* tensor, void* data);
 GOSS_API goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request);
-/* Makes the next goss_mix or goss_imix of the tensor a flush. That is no step of every= and none of outer=: it ends an
- * exchange that is under way and mixes the whole model, so that under mixing=mean all ranks then have the same bits.
- * For the start and the end of a training. Local, but all ranks must flush in the same call. Errors: ARGUMENT (a call
- * is under way). */
+
+/* Turns the tensor's next goss_mix or goss_imix into a flush. A flush completes any exchange that is under way and then
+ * mixes the whole model. Under mixing=mean all ranks have the same bits afterwards, so flush at the start and at the
+ * end of a training. A flush does not count as a step for every= or outer=.
+ *
+ * Local, but all ranks must flush in the same call. Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
-/* *due is 1 if the next goss_mix needs the model in `data` or changes it, 0 if it only counts a local step: then a
- * program that copies its weights into `data` can spare the copy. Local. Errors: ARGUMENT (a call is under way). */
+
+/* Sets *due to 1 if the next goss_mix will read or change `data`, and to 0 if that call will only count a local step. A
+ * program that copies its weights into `data` can skip the copy when *due is 0. Local.
+ *
+ * Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_due(const goss_tensor* tensor, int* due);
-/* Asynchronous gossip (push-sum), on graphs whose columns sum to 1. goss_push sends shares of this rank's mass to the
- * out-neighbours, and never waits for a peer. `data` stays as it is; this rank's weight shrinks. A neighbour that has
- * not taken its last share yet gets no new one: this rank keeps the new share. NUMERIC (on this rank only): NaN or Inf
- * in `data`.
- * With mixing=pairwise (AD-PSGD), on graphs whose edges go both ways, goss_push instead publishes `data` and asks one
- * random neighbour to average with this rank, unless this rank is still waiting for the answer of another one; the
- * weight stays 1. */
+
+/* Sends this rank's model to its neighbours without waiting for them: asynchronous gossip
+ * (docs/gossip/asynchronous.md). `data` is not changed.
+ *
+ * The default method is push-sum, which needs a mixing matrix whose columns sum to 1. Each out-neighbour gets a share
+ * of this rank's model and of its weight, so this rank's weight shrinks. If a neighbour has not yet taken its last
+ * share, this rank keeps the new share.
+ *
+ * Under mixing=pairwise (AD-PSGD), which needs a graph whose edges go both ways, goss_push publishes `data` and asks
+ * one random neighbour to average with this rank. While an earlier question is still unanswered, goss_push asks nobody.
+ * The weight stays 1.
+ *
+ * Errors: NUMERIC (`data` has NaN or Inf; on this rank only), UNSUPPORTED (the tensor has a lossy codec). */
 GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
-/* Adds the shares that have arrived to `data`, which is always the de-biased estimate x/w. *messages (may be NULL) is
- * the number of shares, or of exchanges with mixing=pairwise; it may be 0. Never waits for a peer, except with
- * staleness=S: then until every in-neighbour has pushed at least as often as this rank less S, or until TIMEOUT.
- * goss_push and goss_pull: UNSUPPORTED for a tensor with a lossy codec. A rank can receive only after its first push or
- * pull; from then on it holds a copy of the tensor for each in-neighbour and each out-neighbour. */
+
+/* Mixes into `data` what has arrived from the neighbours' goss_push. Under push-sum `data` is always the de-biased
+ * estimate x/w. *messages gets the number of shares that have arrived, or of exchanges under mixing=pairwise; that may
+ * be 0. `messages` may be NULL.
+ *
+ * By default goss_pull never waits for another rank. Under staleness=S it waits until no in-neighbour is more than S
+ * pushes behind this rank.
+ *
+ * A rank can receive only after its first push or pull. From then on it holds a copy of the tensor for each
+ * in-neighbour and each out-neighbour.
+ *
+ * Errors: TIMEOUT (under staleness=), UNSUPPORTED (the tensor has a lossy codec). */
 GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
-/* This rank's push-sum weight w; 1 under methods without weights. The weights of all ranks, with those in flight and
- * those lost with failed ranks, sum to the number of ranks. Local. */
+
+/* Sets *weight to this rank's push-sum weight w, or to 1 under a method without weights. All weights sum to the number
+ * of ranks, if the weights in flight and the weights lost with failed ranks are counted. Local. */
 GOSS_API goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);
-/* Copies `data` of rank `root` to all ranks, uncompressed and exact; e.g. the initial model. Allows NaN and Inf. */
+
+/* Copies `data` from rank `root` to all ranks, uncompressed and exactly, for example to start from one model. NaN and
+ * Inf are allowed. */
 GOSS_API goss_status goss_broadcast(goss_tensor* tensor, void* data, int root);
-/* The same without a tensor, for `bytes` bytes of any type. All ranks make these calls, goss_comm_allgather,
- * goss_alloc and goss_barrier in the same order. ARGUMENT, and MISMATCH (another call, size or root), come on all
- * ranks, change nothing, and leave the communicator working. */
+
+/* Copies `bytes` bytes of any type from rank `root` to all ranks, without a tensor. All ranks must call
+ * goss_comm_broadcast, goss_comm_allgather, goss_alloc and goss_barrier in the same order.
+ *
+ * Errors: ARGUMENT, MISMATCH (a rank has another call, size or root). Both come on all ranks, change nothing, and leave
+ * the communicator working. */
 GOSS_API goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root);
-/* all <- the bytes of rank 0, those of rank 1 right behind them, and so on. Each rank gives its own number of `bytes`,
- * also 0. `sizes` (may be NULL) gets these numbers, one for each rank; with `all` NULL on all ranks only they travel.
- * `mine` may lie in `all`. Order and errors as of goss_comm_broadcast; ARGUMENT if a `capacity` is too small. */
+
+/* Fills `all` with the bytes of rank 0, directly followed by the bytes of rank 1, and so on. Each rank gives its own
+ * number of `bytes`, which may be 0. `sizes` gets these numbers, one for each rank, unless `sizes` is NULL. To learn
+ * only the sizes, pass NULL as `all` on all ranks. `mine` may point into `all`.
+ *
+ * The rule for the order of calls and the errors are those of goss_comm_broadcast. A `capacity` that is too small is
+ * ARGUMENT. */
 GOSS_API goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
                                          size_t* sizes);
-/* Returns when all ranks have called. */
+
+/* Returns when all ranks have called goss_barrier. */
 GOSS_API goss_status goss_barrier(goss_comm* comm);
-/* Makes memory of `bytes` bytes, all 0, at an address that is a multiple of 4096. Ranks of a host can reach each
- * other's and all-reduce data in it without copies. It may hold several arrays, in each rank at another place, and
- * serves as any other memory, too, except that a forked child shares it. Where ranks share none, it is just memory.
- * After a call that has failed, other ranks may write into its data until they, too, have noticed. Collective and
- * blocking; `bytes` is the same on all ranks, and so is the order of all goss_alloc and goss_barrier. Errors: MEMORY,
- * MISMATCH (another size on another rank), PEER, TIMEOUT. */
+
+/* Allocates `bytes` bytes that the ranks of a host can all-reduce without copying, because each rank can reach the
+ * others' allocations. The memory is zeroed, and its address is a multiple of 4096. It may hold several arrays, at
+ * different offsets on each rank. It behaves like any other memory, except that a forked child shares it. Where ranks
+ * share no memory, the result is ordinary memory.
+ *
+ * After a call has failed, other ranks may still write into that call's data until they have noticed the failure too.
+ *
+ * Collective and blocking. `bytes` must be the same on all ranks, and all ranks must call goss_alloc and goss_barrier
+ * in the same order.
+ *
+ * Errors: MEMORY, MISMATCH (a rank asks for another size), PEER, TIMEOUT. */
 GOSS_API goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory);
-/* Frees memory from goss_alloc when no call uses it any more; NULL is allowed. All ranks free theirs, but do not wait
- * for each other. What is not free before goss_comm_destroy stays until the process ends. ARGUMENT for other
- * pointers. */
+
+/* Frees memory from goss_alloc, which no call may be using any more. NULL is allowed. Every rank frees its own memory,
+ * without waiting for the other ranks. Memory that is not freed before goss_comm_destroy stays until the process ends.
+ *
+ * Errors: ARGUMENT (the pointer is not from goss_alloc). */
 GOSS_API goss_status goss_free(goss_comm* comm, void* memory);
 
-/* Blocks until the call is done, and returns its status. Frees the request and sets it to NULL; NULL is allowed. */
+/* Blocks until the request's call has ended, and returns the call's status. Frees the request and sets *request to
+ * NULL. Waiting for a NULL request is allowed. */
 GOSS_API goss_status goss_wait(goss_request** request);
-/* goss_wait for several requests; returns the first failure, and frees all. */
+
+/* Calls goss_wait for `count` requests. Frees all of them, and returns the first failure. */
 GOSS_API goss_status goss_wait_all(int count, goss_request** requests);
-/* goss_wait for data in device memory whose result is needed on a CUDA stream only: what follows on `stream` (see
- * goss_allreduce_on) finds the result, which may still be on its way to the device on return. Errors besides the
- * call's: ARGUMENT (the stream is of another device) and UNSUPPORTED (the program records a CUDA graph on it); the
- * request is then as before. */
+
+/* Like goss_wait, for data in device memory whose result only a CUDA stream needs. Later work on `stream` sees the
+ * result, which may still be on its way to the device when this function returns. `stream` is as in goss_allreduce_on.
+ *
+ * Errors: those of the call, and ARGUMENT (the stream belongs to another device) and UNSUPPORTED (the stream is
+ * recording a CUDA graph). After these two errors the request is unchanged. */
 GOSS_API goss_status goss_wait_on(goss_request** request, void* stream);
-/* Never blocks. While the call goes on, *done is 0. Once it has ended, *done is 1, the request is freed, and the call's
- * status is returned. */
+
+/* Tells whether the request's call has ended, and never blocks. While the call is in flight, *done is 0. Once the call
+ * has ended, *done is 1, the request is freed, and the call's status is returned. */
 GOSS_API goss_status goss_test(goss_request** request, int* done);
 
-/* Calls done(context, status) once when the call has ended: on the thread that moves the messages, or at once, on this
- * one, if it has ended already. `done` must return soon and must not call the library: other calls wait for it. It
- * should wake somebody up who calls goss_wait, which is still needed, returns after `done`, and only then brings a
- * result to device memory. Never blocks. ARGUMENT: the request has a `done` already. */
+/* Arranges that done(context, status) is called once when the request's call has ended. `done` runs on the thread that
+ * moves the messages. If the call has already ended, `done` runs at once on the calling thread. Never blocks.
+ *
+ * Other calls wait while `done` runs, so it must return soon and must not call the library. It should wake a thread
+ * that calls goss_wait. goss_wait is still needed: it returns after `done`, and it is what brings a result to device
+ * memory.
+ *
+ * Errors: ARGUMENT (the request already has a `done`). */
 GOSS_API goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status),
                                          void* context);
 
-/* ---- Members that come and go: on_failure=shrink (docs/members.md) ---- */
-/* goss_comm_create_env first looks for a group at meet=, and joins it as a newcomer; else the ranks found one. All
- * processes register the same tensors and keep the same memory before their first step. Only one thread at a time may
- * use the communicator. In a step the only collectives are all-reduces and mixes (mixing=mean) of registered tensors,
- * one exchange for each. Their results and errors hold only after goss_step_end; until then `data` stays where it is.
- * Collectives between steps fail when a member does, and a newcomer makes them alone. */
+/* ---- Fault tolerance: members that come and go (docs/members.md) ---- */
+/* Under on_failure=shrink the ranks of a communicator are the members of a group, which goes on when members die or
+ * join. goss_comm_create_env first looks for a running group at meet=, and joins it as a newcomer. If there is no
+ * group, the ranks found one. Before its first step every process must register the same tensors and keep the same
+ * memory (goss_comm_keep). Only one thread at a time may use the communicator.
+ *
+ * A step lasts from goss_step_begin to goss_step_end. The only collectives allowed in a step are all-reduces and mixes
+ * (mixing=mean) of registered tensors, with one exchange for each tensor. Their results and errors are final only after
+ * goss_step_end, and until then `data` must stay valid at the same address.
+ *
+ * Collectives between steps are not fault-tolerant: they fail when a member fails. A newcomer makes such calls
+ * alone. */
 
 typedef struct goss_step {
-  uint64_t number; /* of steps that the group has made */
-  uint64_t batch;  /* a number that no other rank and no other step gets */
-  int rank, size;  /* as the step begins. Rank -1: this process catches up, and its own data do not count */
+  uint64_t number; /* how many steps the group has made before this step */
+  uint64_t batch;  /* a number that no other rank and no other step gets: choose the training data by it */
+  int rank, size;  /* at the start of the step; rank -1: this process is catching up, and its data do not count */
 } goss_step;
 
-/* Names memory that all members have alike between steps, such as the model and the optimiser's moments:
- * goss_step_begin of a newcomer fills it from theirs. It stays the caller's, and valid until the name is kept again;
- * with 0 bytes the name is forgotten. May be device memory. Local. Errors: ARGUMENT, UNSUPPORTED (no
- * on_failure=shrink). */
+/* Names memory that is the same on all members between steps, such as the model and the optimiser's moments. A
+ * newcomer's goss_step_begin fills this memory from the members' copies. The memory stays the caller's, and may be
+ * device memory. It must stay valid until the same name is kept again. Keeping 0 bytes forgets the name. Local.
+ *
+ * Errors: ARGUMENT, UNSUPPORTED (the configuration lacks on_failure=shrink). */
 GOSS_API goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size_t bytes);
-/* Begins a step. Never blocks a member, which only copies its share of the kept memory if a newcomer is due. Blocks a
- * newcomer, and a member that was left out, until it has that memory. Errors: ARGUMENT (a step or call is under way),
- * MISMATCH (names what the members have otherwise), TIMEOUT (no group takes this process), PEER (it has ended). */
+
+/* Begins a step, and describes it in *step. A member never blocks here; if a newcomer is due, the member copies its
+ * share of the kept memory. A newcomer blocks until it has received the kept memory, and so does a member that the
+ * group had left out.
+ *
+ * Errors: ARGUMENT (a step or a call is under way), MISMATCH (the message names what differs from the members), TIMEOUT
+ * (no group takes this process), PEER (the group has ended). */
 GOSS_API goss_status goss_step_begin(goss_comm* comm, goss_step* step);
-/* Blocks until every member has every result of the step, made again without the dead if need be. goss_comm_rank and
- * goss_comm_size then tell of the members that have made them. The rank is -1 if this process was none: it may apply
- * the results, but should save nothing. Errors: ARGUMENT (no step, or a request not waited for); NUMERIC, on all
- * members, whose next step may begin. After other errors of the calls the process has left the group; so it has after
- * PEER (no majority within `timeout`) and TIMEOUT (a member lives, but does not end the step). */
+
+/* Ends a step. Blocks until every member has every result of the step. If members have died, the survivors repeat the
+ * step's calls without them.
+ *
+ * Afterwards goss_comm_rank and goss_comm_size describe the members whose data are in the results. The rank is -1 if
+ * this process was not among them. Such a process may apply the results, but should not save a checkpoint.
+ *
+ * Errors:
+ * - ARGUMENT: no step is under way, or a request was not waited for.
+ * - NUMERIC: comes on all members, and the next step may begin.
+ * - PEER: there was no majority within `timeout`. This process has left the group.
+ * - TIMEOUT: a member is alive, but does not end the step. This process has left the group.
+ * - Any other error of the step's calls. This process has left the group. */
 GOSS_API goss_status goss_step_end(goss_comm* comm);
 
 /* ---- State that outlives calls: residual, warm start ---- */
-/* Each rank saves its own with a checkpoint. Local; ARGUMENT while a call on the tensor is in flight. */
+/* A tensor remembers things from call to call. The residual is what compression has dropped so far, and error feedback
+ * adds it to the next input. This state differs between ranks, so each rank saves its own state with a checkpoint. The
+ * functions of this section are local. They return ARGUMENT while a call on the tensor is in flight. */
 
-/* Copies the residual to `out`: count floats, zeros if the codec keeps none. */
+/* Copies the residual to `out`, which has room for one float for each element of the tensor. Writes zeros if the codec
+ * keeps no residual. */
 GOSS_API goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
-/* Replaces the residual by count floats: for checkpoints that the program cuts anew for other ranks. A codec that
- * keeps none adds them to the next all-reduce. Errors: ARGUMENT (not finite), UNSUPPORTED (mixing in fragments). */
+
+/* Replaces the residual by `residual`, which has one float for each element of the tensor. This is for programs that
+ * redistribute a checkpoint to other ranks themselves. If the codec keeps no residual, the values are added to the next
+ * all-reduce.
+ *
+ * Errors: ARGUMENT (a value is not finite), UNSUPPORTED (the tensor is mixed in fragments). */
 GOSS_API goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual);
-/* Writes the state into `buffer` and its size to *bytes; with buffer NULL only the size. ARGUMENT if capacity is too
- * small. */
+
+/* Writes the tensor's state into `buffer`, and its size to *bytes. To learn only the size, pass NULL as `buffer`.
+ *
+ * Errors: ARGUMENT (`capacity` is too small). */
 GOSS_API goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes);
-/* Restores a state that goss_tensor_save wrote for the same name, dtype, dims and codec; the next call then gives the
- * same bits as after saving. CORRUPT if the bytes are incomplete or altered, MISMATCH if they belong to another tensor;
- * the state is then as before. All ranks must load states of the same step, or the next call is MISMATCH, naming two
- * ranks and their steps (not goss_push and goss_pull, which have no common steps). Before its first call, a tensor
- * whose codec codec=auto has chosen also takes the state of another that it might have chosen, and goes on with that
- * codec. On fewer ranks load several states, one after the other: their residuals add up (docs/c_api.md). */
+
+/* Restores a state that goss_tensor_save wrote for the same name, dtype, dims and codec. The next call then gives the
+ * same bits as it would have given after saving. To resume on fewer ranks, load several states one after the other:
+ * their residuals add up (docs/c_api.md#save-and-restore).
+ *
+ * All ranks must load states of the same step. Otherwise the next call returns MISMATCH, and names two ranks and their
+ * steps. goss_push and goss_pull have no common steps, and are exempt.
+ *
+ * codec=auto may choose another codec than in the run that saved. Before its first call such a tensor accepts a state
+ * of any codec that `auto` can choose, and goes on with that codec.
+ *
+ * Errors: CORRUPT (the bytes are incomplete or altered), MISMATCH (the bytes belong to another tensor). The tensor's
+ * state is then unchanged. */
 GOSS_API goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes);
-/* Restores the state that the tensor had when it was created. To be called on all ranks. */
+
+/* Restores the state that the tensor had when it was created. Call this on all ranks. */
 GOSS_API goss_status goss_tensor_reset(goss_tensor* tensor);
-/* For codecs that weigh a gradient by how much its samples agree (`variance`): tells them the second moments of the
- * gradient that the tensor's next all-reduce gets. `moments` has count floats: for each element the sum, over the B
- * samples, of (the sample's gradient / B) squared. The caller owns `moments` again on return. Optional: without second
- * moments the rank's gradient counts as one sample. Never blocks.
- * Errors: ARGUMENT (negative or not finite), UNSUPPORTED (the tensor's codec takes none, or the tensor is part of a
- * model under granularity=model). */
+
+/* Gives the codec `variance` the second moments of the gradient that goes into the tensor's next all-reduce. The codec
+ * uses them to judge how much the samples agree. `moments` has one float for each element: the sum, over the B samples,
+ * of (the sample's gradient / B) squared. The library does not keep the pointer. Never blocks.
+ *
+ * The call is optional. Without second moments the rank's gradient counts as one sample.
+ *
+ * Errors: ARGUMENT (a value is negative or not finite), UNSUPPORTED (the tensor's codec takes no second moments, or the
+ * tensor is part of a model under granularity=model). */
 GOSS_API goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments);
 
 /* ---- Statistics ---- */
 
-/* Of this rank, since the tensor or the communicator was created. */
+/* What this rank has done since the tensor or the communicator was created. `seconds` is the time from the start of
+ * each call to its end. The times for encoding, reducing, decoding and the device are parts of `seconds`. The rest is
+ * `wait_seconds`, spent waiting for messages and for other calls. */
 typedef struct goss_stats {
   size_t struct_size; /* the caller sets it to sizeof(goss_stats): later versions only append */
   uint64_t calls;
   uint64_t dense_bytes; /* size of the inputs: calls x count x sizeof(dtype) */
-  uint64_t bytes_sent,
-      bytes_received; /* headers included; also what ranks of a host exchange in memory, uncompressed */
+  /* These include headers, and what the ranks of a host exchange uncompressed in shared memory. */
+  uint64_t bytes_sent, bytes_received;
   double seconds, encode_seconds, reduce_seconds, decode_seconds, wait_seconds;
   double residual_norm;  /* L2 norm of the residual after the last call */
-  double device_seconds; /* in which a GPU worked on data in its memory */
+  double device_seconds; /* time in which a GPU worked on data in its memory */
 } goss_stats;
-/* Of one tensor's calls. Local; ARGUMENT if struct_size is not set, or while a call on the tensor is in flight. */
+
+/* Fills *stats for the calls on one tensor. Local.
+ *
+ * Errors: ARGUMENT (struct_size is not set, or a call on the tensor is in flight). */
 GOSS_API goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* stats);
-/* Summed over the communicator's tensors, past and present, and its barriers. residual_norm is the root of the sum of
- * squares. */
+
+/* Fills *stats with the sums over the communicator's barriers and all its tensors, including destroyed tensors.
+ * residual_norm is the square root of the sum of the squared norms. */
 GOSS_API goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats);
 
-/* Applies a codec without communication: out = decode(encode(in)); *payload_bytes is the encoded size. For choosing a
- * codec and for tests. Without error feedback and dense_calls. `in` and `out` are product(dims) floats and may be the
- * same. Local; thread-safe. Errors: ARGUMENT, NUMERIC, MEMORY. */
+/* Applies a codec without communication, for choosing a codec and for tests: out = decode(encode(in)). *payload_bytes
+ * gets the encoded size. There is no error feedback, and dense_calls= has no effect. `in` and `out` have product(dims)
+ * floats each, and may be the same. Local and thread-safe.
+ *
+ * Errors: ARGUMENT, NUMERIC, MEMORY. */
 GOSS_API goss_status goss_codec_apply(const char* codec, const float* in, float* out, int ndim, const size_t* dims,
                                       uint64_t seed, size_t* payload_bytes);
 

@@ -1,5 +1,5 @@
-/* Gossamer for MPI programs. The one function here is compiled with the caller's MPI; the library itself links no MPI,
- * so that one build of it serves all. Include this header after or instead of <mpi.h>. */
+/* Gossamer for MPI programs. The library itself links no MPI, so one build serves every MPI. The function in this
+ * header is compiled with the caller's MPI. Include this header after <mpi.h> or instead of it. */
 #ifndef GOSSAMER_GOSSAMER_MPI_H
 #define GOSSAMER_GOSSAMER_MPI_H
 
@@ -11,7 +11,7 @@ static inline int goss_mpi_allgather_(void* context, const void* mine, void* all
   return MPI_Allgather(mine, (int)bytes, MPI_BYTE, all, (int)bytes, MPI_BYTE, *(MPI_Comm*)context);
 }
 
-/* Why the ranks of `comm` cannot have a communicator of Gossamer's; NULL if they can. */
+/* Returns the reason why no Gossamer communicator can be made over `comm`, or NULL if there is no obstacle. */
 static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
   /* Since MPI 4 another communicator may belong to a session, which needs neither MPI_Init nor MPI_Finalize. */
   const int needs_init = MPI_VERSION < 4 || comm == MPI_COMM_WORLD || comm == MPI_COMM_SELF;
@@ -26,10 +26,13 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
   return NULL; /* NOLINT(modernize-use-nullptr): also C */
 }
 
-/* Makes a communicator over the ranks of `mpi_comm`, which is used during the call only. Collective and blocking. Calls
- * goss_comm_check_launcher, so that rank 0 warns of launchers that do not go with on_failure=continue.
- * Errors: those of goss_comm_create; ARGUMENT if mpi_comm is MPI_COMM_NULL or an intercommunicator, and before MPI_Init
- * and after MPI_Finalize. */
+/* Makes a communicator over the ranks of `mpi_comm`. That may be any intracommunicator, such as a subset of the ranks
+ * from MPI_Comm_split. The library uses `mpi_comm` only during this call. Collective and blocking.
+ *
+ * Calls goss_comm_check_launcher, so rank 0 warns if the launcher defeats on_failure=continue.
+ *
+ * Errors: those of goss_comm_create, and ARGUMENT (`mpi_comm` is MPI_COMM_NULL or an intercommunicator, or the call
+ * comes before MPI_Init or after MPI_Finalize). */
 static inline goss_status goss_comm_create_mpi(MPI_Comm mpi_comm, const char* config, goss_comm** comm) {
   const char* mistake = goss_mpi_mistake_(mpi_comm);
   goss_status status;

@@ -1,11 +1,10 @@
 /* The mean of the ranks' gradients 0 and 1 is 0.5, but for what int8 rounds. */
 #include <gossamer/gossamer_mpi.h>
+#include <stdio.h>
 
 enum { SIZE = 512 * 448 };
 
-static void check(goss_status status) {
-  if (status != GOSS_OK) MPI_Abort(MPI_COMM_WORLD, 1);
-}
+static void check(goss_status status);
 
 int main(int argc, char** argv) {
   static float gradient[SIZE];
@@ -20,3 +19,5 @@ int main(int argc, char** argv) {
   MPI_Finalize();
   return wrong > 0;
 }
+
+EXAMPLE

@@ -11,8 +11,7 @@ SOURCES = pathlib.Path(__file__).resolve().parent.parent.parent
 FRAGMENTS = SOURCES / "tests/docs/fragments"
 SUFFIXES = {"c": ".c", "cpp": ".cpp", "fortran": ".f90", "python": ".py"}
 FILE_NAME = re.compile(r"(?:/\*|//|#|!|<!--)\s*([\w-]+(?:\.\w+)*\.[a-zA-Z]\w*)\s*(?:\*/|-->)?\s*")
-NOT_RUN = re.compile(r"\s*<!--\s*not run\b:?(.*?)-->\s*")
-VARIES = re.compile(r"\s*<!--\s*varies\b:?(.*?)-->\s*")
+MARK = re.compile(r"\s*<!--\s*(not run|varies|from)\b:?(.*?)-->\s*")  # about the block in the next line
 NUMBER = re.compile(r"((?<![\w.])[-+]?\d+(?:\.\d+)*(?:e[-+]?\d+)?)")  # not the 8 of int8; a version is one number
 LONGEST_LINE = 120
 
@@ -24,8 +23,8 @@ class Block(typing.NamedTuple):
     heading: str  # the nearest above it
     language: str
     text: str
-    not_run: str | None  # the reason, if the page gives one
-    varying: frozenset[str]  # the numbers of an output that differ from run to run, as the block has them
+    not_run: str | None = None  # the reason, if the page gives one
+    varying: frozenset[str] = frozenset()  # the numbers of an output that differ from run to run
 
     @property
     def file(self) -> str | None:
@@ -61,7 +60,7 @@ class Page:
         return {os.path.normpath(os.path.join(folder, link)) for link in links} - {self.name}
 
     def _read(self) -> typing.Iterator[Block]:
-        heading, reason, varying = "", None, None
+        heading, mark = "", None
         lines = enumerate(self.text.splitlines(), 1)
         for number, line in lines:
             fence = re.fullmatch(r"\s*(```+)\s*(\S*).*", line)
@@ -71,28 +70,41 @@ class Page:
                     if inside.strip() == fence[1]:
                         break
                     text.append(inside + "\n")
-                block = Block(
-                    number, heading, fence[2], textwrap.dedent("".join(text)), reason, frozenset(varying or ())
-                )
-                for word in sorted(block.varying - set(NUMBER.findall(block.text))):
-                    self.fail(number - 1, f"“varies” names {word}, which is no number of the block below")
-                yield block
-                reason = varying = None
+                block = Block(number, heading, fence[2], textwrap.dedent("".join(text)))
+                yield self._marked(block, mark[1], mark[2].strip()) if mark else block
+                mark = None
                 continue
-            if reason is not None:
-                self.fail(number - 1, "“not run” is for a block that begins in the next line")
-            if varying is not None:
-                self.fail(number - 1, "“varies” is for a block that begins in the next line")
-            mark = VARIES.fullmatch(line)
-            varying = mark and mark[1].split()
-            mark = NOT_RUN.fullmatch(line)
-            reason = mark and mark[1].strip()
-            if reason == "":
-                self.fail(number, "say why this is not run: <!-- not run: needs root -->")
+            if mark:
+                self.fail(number - 1, f"“{mark[1]}” is for a block that begins in the next line")
+            mark = MARK.fullmatch(line)
             if line.startswith("#"):
                 heading = line.strip("# ")
             if len(line) > LONGEST_LINE and not line.startswith("|"):
                 self.fail(number, f"fill lines to {LONGEST_LINE} characters")
+
+    def _marked(self, block: Block, kind: str, words: str) -> Block:
+        """The block with what the comment in the line above says about it."""
+        line = block.line - 1
+        if kind == "varies":
+            for word in sorted(set(words.split()) - set(NUMBER.findall(block.text))):
+                self.fail(line, f"“varies” names {word}, which is no number of the block below")
+            return block._replace(varying=frozenset(words.split()))
+        if kind == "from":
+            if not (SOURCES / words).is_file():
+                self.fail(line, f"there is no file “{words}”: give its path from the top of the repository")
+            elif not is_excerpt(block.text, (SOURCES / words).read_text()):
+                self.fail(line, f"{words} does not have the lines of the block below: copy them again")
+            return block._replace(not_run=f"is a part of {words}")
+        if not words:
+            self.fail(line, "say why this is not run: <!-- not run: needs root -->")
+        return block._replace(not_run=words)
+
+
+def is_excerpt(excerpt: str, whole: str) -> bool:
+    """Whether `whole` has these lines in this order, but for their indentation. A line … stands for any lines."""
+    lines = (line.strip() for line in excerpt.splitlines())
+    pattern = "".join(r"(?:.*\n)*?" if line == "…" else rf" *{re.escape(line)}\n" for line in lines)
+    return re.search("^" + pattern, whole, re.M) is not None
 
 
 def read_page(path: pathlib.Path) -> Page:

@@ -56,6 +56,17 @@ class Mistakes(unittest.TestCase):
         self.expect("<!-- not run: -->\n```sh\nfalse\n```\n", "1: say why")
         self.expect("<!-- not run: needs root -->\n\n```sh\necho\n```\n", "1: “not run” is for a block")
 
+    def test_excerpts(self) -> None:
+        def page(text: str, path: str = "tests/docs/pages_test.py") -> str:
+            return f"<!-- from: {path} -->\n```python\n{text}\n```\n"
+
+        self.expect(page("import check_pages\nimport pages"))
+        self.expect(page("import check_pages\n…\nunittest.main()"))
+        self.expect(page("import check_pages\nimport shell"), "1: tests/docs/pages_test.py does not have the lines")
+        self.expect(page("import pages\n…\nimport check_pages"), "does not have the lines")
+        self.expect(page("import page"), "does not have the lines")
+        self.expect(page("import pages", "nowhere.py"), "1: there is no file “nowhere.py”")
+
     def test_languages(self) -> None:
         self.expect("```\nwhat is this?\n```\n", "1: “” is none of the languages that are run")
         self.expect("```yaml\nkind: Job\n```\n", "1: “yaml” is none")

@@ -13,6 +13,7 @@ include_patterns += ["include/gossamer/*.h"]
 exclude_patterns = [".git", "build", "out"]
 myst_heading_anchors = 4  # links to headings work as on a git host
 suppress_warnings = ["misc.highlighting_failure"]  # "…" in an example is no C
+smartquotes = False  # readers copy quotes and dashes into their programs
 add_function_parentheses = False
 highlight_language = "none"  # of blocks that name no language
 html_theme = "furo"
@@ -22,6 +23,7 @@ html_show_copyright = False
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
     "Start": ["docs/start", "docs/install", "docs/cluster"],
+    "Tutorials": ["docs/tutorials/simulation"],
     "Use": [
         "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/recipes", "bindings/python/README",
         "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu",
@@ -32,7 +34,7 @@ contents = {
     ],
     "Run": ["docs/slow_or_stuck", "docs/errors", "docs/threads", "docs/security", "docs/limitations"],
     "Measured": ["docs/performance", "docs/convergence", "examples/lammps_surrogate/README"],
-    "Reference": ["include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "CHANGELOG"],
+    "Reference": ["docs/reference", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "CHANGELOG"],
     "Develop": ["docs/algorithms", "docs/contributing"],
 }
 
@@ -43,12 +45,10 @@ def toctree(pages, *options):
 
 def prose(comment):
     """The text of a C comment as Markdown."""
-    # Comments are filled to 120 columns: a line that is much shorter ends a paragraph.
-    lines = [line.rstrip() for line in f"/*{comment}".splitlines()]
-    text = "".join(line[3:] + ("\n" if len(line) > 100 else "\n\n") for line in lines)
+    text = "".join(line[3:].rstrip() + "\n" for line in f"/*{comment}".splitlines()) + "\n"
     text = re.sub(r"([*<|])", r"\\\1", text)
     text = re.sub(r"`?\b(goss_\w*[a-z])\b(\(\))?`?", r"{c:func}`\1`", text)
-    return re.sub(r"docs/\w+\.md(#[\w-]+)?", r"[\g<0>](../../\g<0>)", text)
+    return re.sub(r"docs/[\w/]+\.md(#[\w-]+)?", r"[\g<0>](../../\g<0>)", text)
 
 
 def reference(name, header):

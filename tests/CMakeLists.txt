@@ -348,7 +348,9 @@ if(GOSSAMER_BUILD_TOOLS AND GOSSAMER_BUILD_BINDINGS AND NOT GOSSAMER_SANITIZE)
   file(GLOB_RECURSE pages RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
   list(FILTER pages EXCLUDE REGEX "docs/(sharded|keras|horovod)[.]md")  # for scripts/versions/frameworks.sh
   add_test(NAME docs COMMAND ${check_pages})
-  set_tests_properties(docs docs.mistakes PROPERTIES LABELS docs TIMEOUT 60)
+  add_test(NAME docs.generated COMMAND /usr/bin/python3 -B ${PROJECT_SOURCE_DIR}/tools/reference/write.py --check)
+  set_tests_properties(docs docs.mistakes docs.generated PROPERTIES LABELS docs TIMEOUT 60
+    ENVIRONMENT GOSSAMER_BUILD=${PROJECT_BINARY_DIR})
   foreach(page README.md CHANGELOG.md examples/lammps_surrogate/README.md bindings/python/README.md ${pages})
     string(REGEX REPLACE "^docs/|[.]md$" "" name ${page})
     string(REPLACE / . name ${name})

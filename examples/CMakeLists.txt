@@ -34,3 +34,4 @@ if(TARGET CUDA::cudart AND NCCL_INCLUDE_DIR AND NCCL_LIBRARY)
 endif()
 
 add_subdirectory(lammps_surrogate)
+add_subdirectory(surrogate)

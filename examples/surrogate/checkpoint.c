@@ -1,0 +1,103 @@
+#include "checkpoint.h"
+
+#include <errno.h>
+#include <mpi.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum { LONGEST_PATH = 4096 };
+
+typedef struct Latest {
+  int step, ranks;
+} Latest;
+
+static void stop(const char* what, const char* why) {
+  fprintf(stderr, "surrogate: %s: %s\n", what, why);
+  MPI_Abort(MPI_COMM_WORLD, 1);
+  abort();
+}
+
+static int world_rank(void) {
+  int rank;
+  MPI_Comm_rank(MPI_COMM_WORLD, &rank);
+  return rank;
+}
+
+static int world_size(void) {
+  int ranks;
+  MPI_Comm_size(MPI_COMM_WORLD, &ranks);
+  return ranks;
+}
+
+static void path_of_step(char path[LONGEST_PATH], const char* folder, int step) {
+  snprintf(path, LONGEST_PATH, "%s/%d.%d", folder, step, world_rank());
+}
+
+static FILE* open_or_stop(const char* path, const char* mode) {
+  FILE* file = fopen(path, mode);
+  if (file == NULL) stop(path, strerror(errno));
+  return file;
+}
+
+static Latest read_latest(const char* folder) {
+  Latest latest = {0, world_size()};
+  char path[LONGEST_PATH];
+  snprintf(path, sizeof path, "%s/latest", folder);
+  FILE* file = fopen(path, "rb");
+  if (file == NULL && errno == ENOENT) return latest;
+  if (file == NULL) stop(path, strerror(errno));
+  checkpoint_read(file, &latest, sizeof latest);
+  fclose(file);
+  return latest;
+}
+
+int checkpoint_latest(const char* folder) {
+  Latest latest = {0, 0};
+  if (world_rank() == 0) {
+    if (mkdir(folder, 0777) != 0 && errno != EEXIST) stop(folder, strerror(errno));
+    latest = read_latest(folder);
+    if (latest.ranks != world_size()) {
+      char why[100];
+      snprintf(why, sizeof why, "the checkpoint is of %d ranks: start as many, or name another folder", latest.ranks);
+      stop(folder, why);
+    }
+  }
+  MPI_Bcast(&latest.step, 1, MPI_INT, 0, MPI_COMM_WORLD);
+  return latest.step;
+}
+
+FILE* checkpoint_open(const char* folder, int step, const char* mode) {
+  char path[LONGEST_PATH];
+  path_of_step(path, folder, step);
+  return open_or_stop(path, mode);
+}
+
+void checkpoint_write(FILE* file, const void* data, size_t bytes) {
+  if (fwrite(data, 1, bytes, file) != bytes) stop("cannot write the checkpoint", strerror(errno));
+}
+
+void checkpoint_read(FILE* file, void* data, size_t bytes) {
+  if (fread(data, 1, bytes, file) != bytes) stop("cannot read the checkpoint", "a file is too short");
+}
+
+void checkpoint_publish(const char* folder, const char* name, const void* data, size_t bytes) {
+  char draft[LONGEST_PATH], path[LONGEST_PATH];
+  snprintf(draft, sizeof draft, "%s/%s.new", folder, name);
+  snprintf(path, sizeof path, "%s/%s", folder, name);
+  FILE* file = open_or_stop(draft, "wb");
+  checkpoint_write(file, data, bytes);
+  if (fclose(file) != 0 || rename(draft, path) != 0) stop(path, strerror(errno));
+}
+
+void checkpoint_commit(FILE* file, const char* folder, int step) {
+  if (fclose(file) != 0) stop("cannot write the checkpoint", strerror(errno));
+  const int before = checkpoint_latest(folder);
+  MPI_Barrier(MPI_COMM_WORLD); /* All files are whole. */
+  const Latest latest = {step, world_size()};
+  if (world_rank() == 0) checkpoint_publish(folder, "latest", &latest, sizeof latest);
+  MPI_Barrier(MPI_COMM_WORLD); /* No job will ask for the checkpoint before. */
+  char path[LONGEST_PATH];
+  path_of_step(path, folder, before);
+  if (before > 0) remove(path);
+}

@@ -1,0 +1,74 @@
+#include "network.h"
+
+#include <math.h>
+#include <string.h>
+
+#include "random.h"
+
+const Layer layers[LAYERS] = {
+    {"input", {INPUTS, WIDTH}, 0},
+    {"hidden", {WIDTH, WIDTH}, (size_t)INPUTS* WIDTH},
+    {"output", {WIDTH, 1}, (size_t)(INPUTS + WIDTH) * WIDTH},
+};
+
+void network_start(Network* network) {
+  memset(network, 0, sizeof *network);
+  for (const Layer* layer = layers; layer < layers + LAYERS; ++layer) {
+    for (size_t i = layer->offset; i < layer->offset + layer->dims[0] * layer->dims[1]; ++i) {
+      network->weights[i] = (2 * uniform((uint32_t)i) - 1) / sqrtf((float)layer->dims[0]);
+    }
+  }
+}
+
+/* values[k] is the input of layer k, and values[LAYERS][0] becomes the prediction. ReLU follows all but the last. */
+static void forward(const Network* network, float values[LAYERS + 1][WIDTH]) {
+  for (int k = 0; k < LAYERS; ++k) {
+    const size_t inputs = layers[k].dims[0], outputs = layers[k].dims[1];
+    const float* weights = network->weights + layers[k].offset;
+    float sums[WIDTH] = {0};
+    for (size_t i = 0; i < inputs; ++i) {
+      for (size_t j = 0; j < outputs; ++j) sums[j] += values[k][i] * weights[i * outputs + j];
+    }
+    for (size_t j = 0; j < outputs; ++j) values[k + 1][j] = k == LAYERS - 1 || sums[j] > 0 ? sums[j] : 0;
+  }
+}
+
+/* Adds one sample's gradient. `slope` is the derivative of the loss by the prediction. */
+static void backward(Network* network, float values[LAYERS + 1][WIDTH], float slope) {
+  float slopes[LAYERS + 1][WIDTH] = {{0}};
+  slopes[LAYERS][0] = slope;
+  for (int k = LAYERS - 1; k >= 0; --k) {
+    const size_t inputs = layers[k].dims[0], outputs = layers[k].dims[1];
+    const float* weights = network->weights + layers[k].offset;
+    float* gradient = network->gradient + layers[k].offset;
+    for (size_t i = 0; i < inputs; ++i) {
+      for (size_t j = 0; j < outputs; ++j) gradient[i * outputs + j] += values[k][i] * slopes[k + 1][j];
+      if (k == 0 || values[k][i] <= 0) continue;
+      for (size_t j = 0; j < outputs; ++j) slopes[k][i] += weights[i * outputs + j] * slopes[k + 1][j];
+    }
+  }
+}
+
+void network_gradient(Network* network, const Rod* rod) {
+  memset(network->gradient, 0, sizeof network->gradient);
+  for (int cell = REACH; cell < REACH + CELLS; ++cell) {
+    float values[LAYERS + 1][WIDTH] = {{0}};
+    for (int i = 0; i < INPUTS; ++i) values[0][i] = rod->before[cell - REACH + i] - rod->before[cell];
+    forward(network, values);
+    const float change = rod->after[cell] - rod->before[cell], error = values[LAYERS][0] - change;
+    backward(network, values, error / CELLS);
+    network->missed += (double)(error * error);
+    network->changed += (double)(change * change);
+  }
+}
+
+void network_update(Network* network, int step) {
+  const float rate = 2e-3F / (1 + (float)step / 100);
+  const float mean_share = 1 - powf(0.9F, (float)step), square_share = 1 - powf(0.999F, (float)step);
+  for (int i = 0; i < WEIGHTS; ++i) {
+    const float gradient = network->gradient[i];
+    network->mean[i] = 0.9F * network->mean[i] + 0.1F * gradient;
+    network->square[i] = 0.999F * network->square[i] + 0.001F * gradient * gradient;
+    network->weights[i] -= rate * network->mean[i] / mean_share / (sqrtf(network->square[i] / square_share) + 1e-8F);
+  }
+}

@@ -12,7 +12,7 @@ def escaped(text: str) -> str:
     """Text of the sources as Markdown. What stands in backticks stays, and the path of a page becomes a link."""
 
     def outside_backticks(part: str) -> str:
-        part = re.sub(r"[*<\[]|\b_|_\b", r"\\\g<0>", part)
+        part = re.sub(r"[*<\[]|(?<![^\W_])_|_(?![^\W_])", r"\\\g<0>", part)
         return re.sub(r"\bdocs/([\w/]+\.md(?:#[\w-]+)?)", r"[\g<0>](../\1)", part)
 
     parts = re.split(r"(`[^`]*`)", " ".join(text.split()))

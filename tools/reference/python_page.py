@@ -3,9 +3,9 @@
 import ast
 import pathlib
 import re
-import textwrap
 from collections.abc import Iterator
 
+import docstrings
 import markup
 from python_sources import Definition, Function, Package
 
@@ -50,46 +50,9 @@ def signature(name: str, function: Function) -> str:
     return line if len(line) <= LONGEST_SIGNATURE else "\n".join([f"{name}(", *(f"    {x}," for x in listed), end])
 
 
-def is_code(part: str) -> bool:
-    """Formatters remove the indentation of an example that ends a docstring, so Python's parser decides."""
-    try:
-        ast.parse(part)
-    except SyntaxError:
-        return part.startswith("    ")
-    return "(" in part or "import " in part
-
-
-def prose(part: str, names: list[str]) -> Iterator[str]:
-    """A paragraph. A sentence that begins with parameters and a colon, as "root: …", begins an item of a list."""
-    name = "(?:" + "|".join(names) + ")" if names else "(?!)"
-    first, *rest = re.split(rf"(?:^|(?<=\. )|^- |(?<= )- )({name}(?:, {name})*): ", " ".join(part.split()))
-    if first.strip():
-        yield markup.paragraph(markup.escaped(first))
-    items = [
-        markup.paragraph(re.sub(r"\w+", r"`\g<0>`", these) + ": " + markup.escaped(text), "- ")
-        for these, text in zip(rest[::2], rest[1::2], strict=True)
-    ]
-    if items:
-        yield "\n".join(items)
-
-
-def docstring(text: str | None, function: Function | None = None) -> Iterator[str]:
-    """`function` has the parameters that the text may explain."""
-    names = [each.arg for each in ast.walk(function.args) if isinstance(each, ast.arg)] if function else []
-    example: list[str] = []
-    for index, part in enumerate([*(text or "").split("\n\n"), ""]):
-        if index > 0 and is_code(part):
-            example.append(part)
-            continue
-        if example:
-            yield markup.code(textwrap.dedent("\n\n".join(example)), "python", "a part of a program")
-            example = []
-        yield from prose(part, names)
-
-
 def function_parts(name: str, function: Function) -> Iterator[str]:
     yield markup.code(signature(name, function), "python", "a signature")
-    yield from docstring(ast.get_docstring(function), function)
+    yield from docstrings.parts(function, function)
 
 
 def fields(definition: Definition) -> Iterator[str]:
@@ -111,7 +74,7 @@ def class_parts(name: str, definition: Definition, package: Package) -> Iterator
     constructor = methods.get("__init__")
     if constructor:
         yield markup.code(signature(name, constructor), "python", "a signature")
-    yield from docstring(ast.get_docstring(definition.node), constructor)
+    yield from docstrings.parts(definition.node, constructor)
     bases = package.public_bases(definition)
     if bases:
         yield markup.paragraph(f"A subclass of {' and '.join(f'`{base}`' for base in bases)}.")
@@ -126,7 +89,7 @@ def class_parts(name: str, definition: Definition, package: Package) -> Iterator
 
 def module_parts(module: str, package: Package) -> Iterator[str]:
     yield f"## {module}"
-    yield from docstring(ast.get_docstring(package.module(module).tree))
+    yield from docstrings.parts(package.module(module).tree)
     public = package.public(module)
     if module in STAND_INS:
         yield markup.paragraph(f"The module has these of Horovod's names: {', '.join(f'`{x}`' for x in public)}.")
@@ -135,11 +98,9 @@ def module_parts(module: str, package: Package) -> Iterator[str]:
     yield markup.paragraph(f"The module has {', '.join(links)}.")
     for name, definition in public.items():
         yield f"### {module}.{markup.escaped(name)}"
-        if definition is None:
-            yield "A constant."
-        elif isinstance(definition.node, ast.ClassDef):
+        if definition and isinstance(definition.node, ast.ClassDef):
             yield from class_parts(name, definition, package)
-        else:
+        elif definition and isinstance(definition.node, Function):
             yield from function_parts(name, definition.node)
 
 

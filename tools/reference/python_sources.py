@@ -43,7 +43,7 @@ class Package:
         return self._modules[name]
 
     def public(self, name: str) -> dict[str, Definition | None]:
-        """A module's public names in alphabetical order, classes first. None stands for a constant."""
+        """A module's public names in alphabetical order, classes first. None stands for a constant or a module."""
         module = self.module(name)
         return {each: self._find(module, each) for each in sorted(self._public_names(module))}
 
@@ -84,6 +84,7 @@ class Package:
         for source, alias in module.imports():
             if alias.name == "*" and name in self._public_names(self.module(source)):
                 return self._find(self.module(source), name)
-            if (alias.asname or alias.name) == name:
+            is_submodule = self.module(source) is module  # as by `from . import x` in a package's __init__.py
+            if (alias.asname or alias.name) == name and not is_submodule:
                 return self._find(self.module(source), alias.name)
         return None

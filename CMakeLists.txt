@@ -36,41 +36,8 @@ if(GOSSAMER_BUILD_TESTS OR GOSSAMER_BUILD_TOOLS OR GOSSAMER_BUILD_EXAMPLES OR GO
   include(mpi_flavours)  # the library itself needs no MPI
 endif()
 
-# All of the library: compiled once, packed twice.
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS
-  base/*.cpp base/*.hpp topology/*.cpp topology/*.hpp compress/*.cpp compress/*.hpp transport/*.cpp transport/*.hpp
-  lib/*.cpp lib/*.hpp)
-add_library(gossamer_objects OBJECT ${sources})
-# Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
-set_property(SOURCE compress/kernels/sums.cpp APPEND PROPERTY COMPILE_OPTIONS -ffp-contract=off)
-target_include_directories(gossamer_objects PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
-target_link_libraries(gossamer_objects
-  PUBLIC PkgConfig::UCX PkgConfig::HWLOC PkgConfig::HWY Threads::Threads
-  PRIVATE Boost::headers Eigen3::Eigen gossamer_warnings)
-if(PMIX_FOUND)
-  list(TRANSFORM PMIX_INCLUDE_DIRS PREPEND -isystem OUTPUT_VARIABLE pmix_headers)
-  set_source_files_properties(lib/membership/pmix_store.cpp PROPERTIES COMPILE_DEFINITIONS GOSSAMER_PMIX
-    COMPILE_OPTIONS "${pmix_headers}")
-endif()
-gossamer_build_facts(gossamer_objects)
-# Parsing these headers would take a third of the time that the library takes to compile. -fpch-preprocess is for ccache.
-target_precompile_headers(gossamer_objects PRIVATE <algorithm> <array> <atomic> <cmath> <cstring> <deque> <functional>
-  <map> <memory> <mutex> <numeric> <optional> <span> <string> <vector>)
-target_compile_options(gossamer_objects PRIVATE "$<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>")
-# sums.cpp has options of its own. In the others GCC 12 then warns wrongly about strings that are joined.
-set_property(SOURCE compress/kernels/sums.cpp lib/communicator/communicator.cpp lib/host/host_group.cpp
-  lib/membership/rendezvous_root.cpp topology/graphs/auto.cpp topology/graphviz.cpp transport/ucx/own_settings.cpp
-  PROPERTY SKIP_PRECOMPILE_HEADERS ON)
-if(GOSSAMER_SANITIZE)
-  # Two instruction sets instead of five: the kernels take most of the time to compile. The tests of the optimised build
-  # run all five.
-  target_compile_definitions(gossamer_objects PUBLIC
-    "HWY_DISABLED_TARGETS=(HWY_SSSE3|HWY_SSE4|HWY_AVX3|HWY_AVX3_DL)")
-endif()
-
-# With its internals reachable: what the tests and the gossamer command link. Never installed.
-add_library(gossamer_core STATIC)
-target_link_libraries(gossamer_core PUBLIC gossamer_objects)
+include(units)
+include(library)
 
 # What users link: nothing but goss_* visible, and no dependency in its interface.
 add_library(gossamer SHARED)
@@ -85,7 +52,7 @@ if(SKBUILD)
 endif()
 target_include_directories(gossamer INTERFACE
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
-target_link_libraries(gossamer PRIVATE gossamer_objects)
+target_link_libraries(gossamer PRIVATE ${gossamer_parts} gossamer_internals)
 target_link_options(gossamer PRIVATE
   LINKER:--version-script=${PROJECT_BINARY_DIR}/exports.map LINKER:--as-needed)
 

@@ -17,7 +17,7 @@ endif()
 
 # Compile definitions with the version, the compiler and the build type.
 function(gossamer_build_facts target)
-  target_compile_definitions(${target} PUBLIC
+  target_compile_definitions(${target} PRIVATE
     GOSSAMER_VERSION="${PROJECT_VERSION}"
     GOSSAMER_COMPILER="${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}"
     GOSSAMER_BUILD_TYPE="$<CONFIG>"

@@ -1,6 +1,20 @@
+# Optimising the tests themselves takes longer than they then save.
+add_compile_options("$<$<CONFIG:Release>:-O1>")
+
+# What all programs with test cases have. doctest's own code needs no speed.
+add_library(test_main OBJECT support/main.cpp support/paths.cpp)
+target_include_directories(test_main SYSTEM PUBLIC ${DOCTEST_INCLUDE_DIR})
+target_include_directories(test_main PUBLIC ${PROJECT_SOURCE_DIR})
+target_link_libraries(test_main PUBLIC gossamer_warnings)
+target_compile_options(test_main PRIVATE -O0)
+# An exception inside an assertion then ends the test case. Catching it in every assertion takes long to compile.
+target_compile_definitions(test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS
+  $<$<BOOL:${GOSSAMER_SANITIZE}>:GOSSAMER_SANITIZED>)
+set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
+  GOSSAMER_SOURCE_DIR="${PROJECT_SOURCE_DIR}" GOSSAMER_BINARY_DIR="${PROJECT_BINARY_DIR}")
+
 # Unit and conformance tests: every *_test.cpp goes into one executable; ctest runs it once per file.
 file(GLOB_RECURSE test_sources CONFIGURE_DEPENDS *_test.cpp)
-file(GLOB_RECURSE test_headers CONFIGURE_DEPENDS *.hpp)
 # Tests over UCX or with processes of their own cannot run under the sanitizers (UCX is not instrumented), and
 # layers_test reads the sources and expects every test in the executable. The tests with traps are about optimised code.
 set(across_processes "(ucx|process|kill|failure)")
@@ -12,41 +26,23 @@ if(GOSSAMER_SANITIZE STREQUAL "thread")
   list(FILTER test_sources INCLUDE REGEX
     "/(device_streams|fragments|members|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests)_test[.]cpp$")
 endif()
-add_executable(gossamer_tests support/main.cpp support/matrices.cpp compress/codec_cases.cpp
-  compat/released_states.cpp
-  convergence/language_model.cpp ${test_sources} ${test_headers})
-target_include_directories(gossamer_tests SYSTEM PRIVATE ${DOCTEST_INCLUDE_DIR})
-target_link_libraries(gossamer_tests PRIVATE gossamer_core Eigen3::Eigen gossamer_warnings)
-# Parsing these headers would take a fifth of the time that the tests take to compile.
-target_precompile_headers(gossamer_tests PRIVATE <doctest/doctest.h>
-  <algorithm> <atomic> <cmath> <cstring> <functional> <limits> <map> <memory> <mutex> <numeric> <random> <set> <span>
-  <string> <thread> <vector>)
-# -fpch-preprocess is for ccache. With precompiled headers GCC 12 warns wrongly about strings that are joined.
-target_compile_options(gossamer_tests PRIVATE "$<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess;-Wno-stringop-overflow>")
-# Optimising the tests themselves takes longer than they then save.
-target_compile_options(gossamer_tests PRIVATE "$<$<CONFIG:Release>:-O1>")
-# support/main.cpp implements doctest. For the other files GCC 12 warns wrongly about strings out of bounds.
-set_property(SOURCE support/main.cpp failure/gossip_failure_test.cpp lib/tensor/requests_test.cpp
-  topology/topology_test.cpp PROPERTY SKIP_PRECOMPILE_HEADERS ON)
-# Only for the files that use them: paths in every command line would keep checkouts from sharing compiled objects.
-set_property(SOURCE layers_test.cpp APPEND PROPERTY COMPILE_DEFINITIONS
-  GOSSAMER_SOURCE_DIR="${PROJECT_SOURCE_DIR}" GOSSAMER_BINARY_DIR="${PROJECT_BINARY_DIR}")
-set_property(SOURCE compat/released_test.cpp compress/golden_test.cpp lib/tensor/state_test.cpp
-  topology/graph_formats_test.cpp APPEND PROPERTY COMPILE_DEFINITIONS
-  GOSSAMER_TEST_DATA="${CMAKE_CURRENT_SOURCE_DIR}")
+# memory_test.cpp replaces operator new, which the compiler must not see in other tests.
+set(alone ${test_sources})
+list(FILTER alone INCLUDE REGEX "/memory_test[.]cpp$")
+set(together ${test_sources} support/matrices.cpp compress/codec_cases.cpp compat/released_states.cpp
+  convergence/language_model.cpp)
+list(FILTER together EXCLUDE REGEX "/memory_test[.]cpp$")
+add_executable(gossamer_tests ${alone})
+gossamer_sources(gossamer_tests SOURCES ${together} FILES 12 PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} filesystem fstream
+  limits random set sstream thread doctest/doctest.h compress/codec.hpp topology/topology.hpp)
+target_link_libraries(gossamer_tests PRIVATE test_main gossamer_core Eigen3::Eigen)
 if(GOSSAMER_SANITIZE)
-  target_compile_definitions(gossamer_tests PRIVATE GOSSAMER_SANITIZED)
   # In the tests themselves only the address or the thread sanitizer: half the time to compile.
   target_compile_options(gossamer_tests PRIVATE -fno-sanitize=undefined)
 endif()
 # CUDA for machines without a GPU.
 add_subdirectory(simt)
 add_dependencies(gossamer_tests fake_cuda fake_cuda_kernels fake_nccl)
-file(GLOB device_tests CONFIGURE_DEPENDS lib/device/*_test.cpp compress/cuda/*_test.cpp)
-set_property(SOURCE ${device_tests} APPEND PROPERTY COMPILE_DEFINITIONS
-  GOSSAMER_FAKE_CUDA="${CMAKE_CURRENT_BINARY_DIR}/fake_cuda/libcuda.so.1"
-  GOSSAMER_FAKE_NCCL="${CMAKE_CURRENT_BINARY_DIR}/fake_cuda/libnccl.so.2"
-  GOSSAMER_FAKE_CUDA_KERNELS="${CMAKE_CURRENT_BINARY_DIR}/fake_cuda/libgossamer_cuda.so")
 # The locales of tests/support/foreign_locale.hpp, beside the executable: few machines have any but their user's.
 foreach(locale de_DE.UTF-8 tr_TR.UTF-8)
   set(folder ${CMAKE_CURRENT_BINARY_DIR}/locales/${locale})
@@ -361,9 +357,9 @@ if(GOSSAMER_BUILD_TOOLS AND GOSSAMER_BUILD_BINDINGS AND NOT GOSSAMER_SANITIZE)
 endif()
 
 # The laws of every call between processes: compiled once, over each MPI and over the environment.
-add_library(laws STATIC mpi/laws.cpp mpi/calls.cpp mpi/run_all.cpp mpi/team.hpp)
-target_include_directories(laws PUBLIC ${PROJECT_SOURCE_DIR})
-target_link_libraries(laws PUBLIC gossamer PRIVATE gossamer_warnings)
+add_library(laws STATIC)
+gossamer_sources(laws SOURCES mpi/laws.cpp mpi/calls.cpp mpi/run_all.cpp)
+target_link_libraries(laws PUBLIC gossamer gossamer_errors PRIVATE gossamer_warnings)
 if(NOT GOSSAMER_SANITIZE)
   foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_mpi_program(laws_mpi mpi/laws_mpi.cpp ${flavour})
@@ -415,23 +411,15 @@ endif()
 # Workers for the tests of failures: processes that may be killed.
 foreach(kind failure gossip)
   add_executable(${kind}_worker failure/${kind}_worker.cpp failure/board.hpp)
-  target_include_directories(${kind}_worker PRIVATE ${PROJECT_SOURCE_DIR})
-  target_link_libraries(${kind}_worker PRIVATE gossamer gossamer_warnings)
+  target_link_libraries(${kind}_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
   add_dependencies(gossamer_tests ${kind}_worker)
 endforeach()
-set_property(SOURCE failure/failure_test.cpp APPEND PROPERTY COMPILE_DEFINITIONS
-  GOSSAMER_FAILURE_WORKER="$<TARGET_FILE:failure_worker>")
-set_property(SOURCE failure/gossip_failure_test.cpp APPEND PROPERTY COMPILE_DEFINITIONS
-  GOSSAMER_GOSSIP_WORKER="$<TARGET_FILE:gossip_worker>")
 if(NOT GOSSAMER_SANITIZE)
-  add_executable(failure_hosts failure/hosts.cpp failure/far_hosts.cpp support/main.cpp)
-  target_include_directories(failure_hosts SYSTEM PRIVATE ${DOCTEST_INCLUDE_DIR})
-  target_include_directories(failure_hosts PRIVATE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
-  target_link_libraries(failure_hosts PRIVATE Threads::Threads gossamer_warnings)
-  target_compile_definitions(failure_hosts PRIVATE
-    GOSSAMER_FAILURE_WORKER="$<TARGET_FILE:failure_worker>"
-    GOSSAMER_NETLAB="${PROJECT_SOURCE_DIR}/scripts/netlab.sh"
-    GOSSAMER_LAB_SUBNET="10.79.0")
+  add_executable(failure_hosts)
+  gossamer_sources(failure_hosts SOURCES failure/hosts.cpp failure/far_hosts.cpp)
+  target_include_directories(failure_hosts PRIVATE ${PROJECT_SOURCE_DIR}/include)
+  target_link_libraries(failure_hosts PRIVATE test_main gossamer_errors Threads::Threads)
+  target_compile_definitions(failure_hosts PRIVATE GOSSAMER_LAB_SUBNET="10.79.0")
   add_test(NAME failure.hosts
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_failure.sh $<TARGET_FILE:failure_hosts> --test-suite-exclude=far)
   add_test(NAME far
@@ -443,8 +431,7 @@ endif()
 # Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/churn.sh.
 if(NOT GOSSAMER_SANITIZE)
   add_executable(members_worker members/worker.cpp members/sudden_death.cpp)
-  target_include_directories(members_worker PRIVATE ${PROJECT_SOURCE_DIR})
-  target_link_libraries(members_worker PRIVATE gossamer gossamer_warnings)
+  target_link_libraries(members_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
   foreach(name processes phases launchers hosts)
     add_test(NAME members.${name} COMMAND /usr/bin/python3 -B test_${name}.py
       WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/members)

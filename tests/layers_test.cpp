@@ -18,20 +18,16 @@
 
 #include "compress/codec.hpp"
 #include "lib/gossip/registry.hpp"
+#include "tests/support/paths.hpp"
 #include "topology/topology.hpp"
 
-using namespace gossamer;
-
+namespace gossamer::layers_test {
 namespace {
 
 namespace fs = std::filesystem;
 
 fs::path source_dir() {
-#ifdef GOSSAMER_SOURCE_DIR
-  return GOSSAMER_SOURCE_DIR;
-#else
-  return fs::absolute(__FILE__).parent_path().parent_path();
-#endif
+  return test::source_path("");
 }
 
 struct Rule {
@@ -275,9 +271,8 @@ TEST_CASE("every test file on disk has test cases in this executable") {
   }
 }
 
-#ifdef GOSSAMER_BINARY_DIR
 TEST_CASE("every test file on disk is run by ctest") {
-  std::ifstream file(fs::path(GOSSAMER_BINARY_DIR) / "tests" / "CTestTestfile.cmake");
+  std::ifstream file(test::built_path("CTestTestfile.cmake"));
   REQUIRE(file.good());
   std::ostringstream registered;
   registered << file.rdbuf();
@@ -286,4 +281,5 @@ TEST_CASE("every test file on disk is run by ctest") {
     CHECK(contains(registered.str(), "\"--source-file=*/" + name + "\""));
   }
 }
-#endif
+
+}  // namespace gossamer::layers_test

@@ -36,7 +36,7 @@ bool all_both_ways(const std::map<std::pair<int, int>, std::string>& rounds) {
   });
 }
 
-constexpr double kRounding = 1e-12;
+constexpr double kWeightRounding = 1e-12;
 
 // A cluster for each host. The ranks of a host have adjacent positions.
 std::string hosts_text(const Topology& topology, std::span<const Place> places) {
@@ -66,7 +66,7 @@ std::map<std::pair<int, int>, double> own_weights(const Topology& topology, bool
   }
   set_weights(edges, "auto", topology.spec());
   const bool as_read = std::ranges::all_of(edges.rounds[0].arcs, [&](const Arc& arc) {
-    return std::abs(arc.weight - weights.at({static_cast<int>(arc.from), static_cast<int>(arc.to)})) < kRounding;
+    return std::abs(arc.weight - weights.at({static_cast<int>(arc.from), static_cast<int>(arc.to)})) < kWeightRounding;
   });
   return as_read ? std::map<std::pair<int, int>, double>() : weights;
 }
@@ -78,7 +78,7 @@ std::string own_weights_text(const Topology& topology, std::string_view arrow) {
     const Neighbourhood row = topology.at(rank, 0);
     double sum = row.self_weight;
     for (const Edge& edge : row.in) sum += edge.weight;
-    if (std::abs(sum - 1) < kRounding) continue;
+    if (std::abs(sum - 1) < kWeightRounding) continue;
     text += sentence("  ", rank, arrow, rank, " [weight=", general(row.self_weight, 17), "];\n");
   }
   return text;

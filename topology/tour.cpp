@@ -9,7 +9,8 @@
 namespace gossamer {
 namespace {
 
-constexpr double kRounding = 1e-12;  // the least share of a tour's cost that a reversal saves, so that two_opt() ends
+constexpr double kLeastSaving =
+    1e-12;  // the least share of a tour's cost that a reversal saves, so that two_opt() ends
 
 }  // namespace
 
@@ -36,7 +37,7 @@ Tour spanning_tree_tour(const Costs& costs) {
 
 void two_opt(Tour& tour, const Costs& costs) {
   const std::size_t size = tour.size();
-  const double least_saving = kRounding * cost_of(tour, costs);
+  const double least_saving = kLeastSaving * cost_of(tour, costs);
   for (bool improved = true; improved;) {
     improved = false;
     for (std::size_t first = 1; first + 1 < size; ++first) {

@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kLpcKeys = {
     Key{"bits", "4", "bits of a code, -2^(bits-1) to 2^(bits-1) - 1, 2 to 8"},
     Key{"clip", "0.5", "share of the largest |x| that the codes reach to, above 0 to 1; 1 clips nothing"},
 };
@@ -30,7 +30,7 @@ CodecEntry lpc_entry() noexcept {
           .summary = "a low-precision lattice whose range is clipped to part of the largest value",
           .error_feedback = false,
           .error = 2.5,  // two bits, unclipped: variance |x|(max - |x|) < 6 x^2
-          .keys = kKeys,
+          .keys = kLpcKeys,
           .make = make_lpc};
 }
 

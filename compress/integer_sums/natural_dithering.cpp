@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kNaturalDitheringKeys = {
     Key{"levels", "4", "levels of each sign: 2^(1-levels), … 1/2, 1 of the norm, 1 to 7"},
     Key{"bucket", "512", "values that share a norm, 1 to 1048576; 0: the whole tensor"},
     Key{"norm", "max", "what scales a bucket: max, the largest |x|, or l2"},
@@ -34,7 +34,7 @@ CodecEntry natural_dithering_entry() noexcept {
           .summary = "powers of two of each bucket's shared norm, rounded without bias; sums are exact integers",
           .error_feedback = false,
           .error = 5,  // one level, one bucket: variance below max|x| ||x||_1, max|x| < 6 deviations
-          .keys = kKeys,
+          .keys = kNaturalDitheringKeys,
           .make = make_natural_dithering};
 }
 

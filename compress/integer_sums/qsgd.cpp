@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kQsgdKeys = {
     Key{"bits", "4", "bits of a code: 2^(bits-1) - 1 levels of each sign, 2 to 8"},
     Key{"bucket", "512", "values that share a norm, 1 to 1048576; 0: the whole tensor"},
     Key{"norm", "max", "what scales a bucket: max, the largest |x|, or l2, as in the paper's analysis"},
@@ -37,7 +37,7 @@ CodecEntry qsgd_entry() noexcept {
           .summary = "a few levels of each bucket's shared norm, rounded without bias; sums are exact integers",
           .error_feedback = false,
           .error = 5,  // two bits, one bucket: variance below max|x| ||x||_1, max|x| < 6 deviations
-          .keys = kKeys,
+          .keys = kQsgdKeys,
           .make = make_qsgd};
 }
 

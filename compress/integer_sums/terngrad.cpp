@@ -56,7 +56,7 @@ class TernGrad final : public SharedScaleSum {
   float bound_ = std::numeric_limits<float>::infinity();
 };
 
-constexpr std::array kKeys = {
+constexpr std::array kTerngradKeys = {
     Key{"clip", "2.5", "values are clipped to this many standard deviations, 0 to 1000; 0 clips nothing"},
 };
 
@@ -67,7 +67,7 @@ CodecEntry terngrad_entry() noexcept {
           .summary = "-1, 0 or 1 times one scale that all ranks share; sums are exact integers",
           .error_feedback = false,
           .error = 2.5,  // variance |x|(max - |x|) < 6 x^2
-          .keys = kKeys,
+          .keys = kTerngradKeys,
           .make = [](const Options& options, const Shape& shape) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<TernGrad>(options.real("clip", 0.0, 1000.0), shape.count());
           }};

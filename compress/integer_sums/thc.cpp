@@ -132,7 +132,7 @@ class Thc final : public SharedScaleSum {
   RandomStream shared_;
 };
 
-constexpr std::array kKeys = {
+constexpr std::array kThcKeys = {
     Key{"bits", "4", "2^bits values that a code can take, 2 to 4; sums are of integers up to 2 (2^bits - 1)"},
 };
 
@@ -143,7 +143,7 @@ CodecEntry thc_entry() noexcept {
           .summary = "randomly rotated blocks, clipped and rounded to a table whose values add",
           .error_feedback = true,
           .error = 0.7,  // two bits: variance 0.34 x^2 of rounding, 0.02 x^2 of clipping
-          .keys = kKeys,
+          .keys = kThcKeys,
           .make = [](const Options& options, const Shape& shape) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<Thc>(static_cast<unsigned>(options.integer("bits", 2, 4)), shape.count());
           }};

@@ -200,7 +200,7 @@ void SpectralAtomo::accumulate(Bytes payload, float scale, Chunk out) const {
   low_rank::add_values(bytes, scale, rest);
 }
 
-constexpr std::array kKeys = {
+constexpr std::array kAtomoKeys = {
     Key{"budget", "0.05", "share of the atoms that is sent on average, in (0, 1]; at least one of a chunk (a block)"},
     Key{"basis", "entry", "what atoms are: entry, single values, or svd, singular triplets of blocks of 32 rows"},
 };
@@ -220,7 +220,7 @@ CodecEntry atomo_entry() noexcept {
           .summary = "few values or singular triplets, drawn without bias at least variance (ATOMO)",
           .error_feedback = false,
           .error = 10,  // about 0.8 / sqrt(budget), and more for sums of such payloads
-          .keys = kKeys,
+          .keys = kAtomoKeys,
           .make = make_atomo};
 }
 

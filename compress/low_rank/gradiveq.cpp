@@ -114,7 +114,7 @@ void GradiVeq::renew_basis(std::span<const float> sum, const StepContext& contex
   memory_.back() = static_cast<float>(settings_.refresh - 1);
 }
 
-constexpr std::array kKeys = {
+constexpr std::array kGradiveqKeys = {
     Key{"slice", "64", "values in a slice, 2 to 4096"},
     Key{"dims", "8", "values that are sent for a slice, 1 to `slice`"},
     Key{"refresh", "100", "every so many calls exchange the tensor as it is and renew the basis, 1 to 1048576"},
@@ -138,7 +138,7 @@ CodecEntry gradiveq_entry() noexcept {
           // The residual outside the basis would grow from refresh to refresh, and arrive all at once with the next.
           .error_feedback = false,
           .error = 1,
-          .keys = kKeys,
+          .keys = kGradiveqKeys,
           .make = make_gradiveq};
 }
 

@@ -109,7 +109,7 @@ Task GradZip::run(VectorSums& ranks, Chunk tensor, StepContext context) {
   solver_.solve_rows(own, own_);
 }
 
-constexpr std::array kKeys = {
+constexpr std::array kGradzipKeys = {
     low_rank::kRankKey,
     kWireKey,
     Key{"lambda", "1e-4",
@@ -130,7 +130,7 @@ CodecEntry gradzip_entry() noexcept {
           .error_feedback = true,
           .needs_matrix = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kGradzipKeys,
           .make = make_gradzip};
 }
 

@@ -119,7 +119,7 @@ void LowRank::accumulate(Bytes payload, float scale, Chunk out) const {
   low_rank::add_values(bytes, scale, rest);
 }
 
-constexpr std::array kKeys = {
+constexpr std::array kLowrankKeys = {
     Key{"rank", "4", "rank of each chunk's approximation, at least 1; chunks that it would not shorten go as they are"},
     low_rank::kStartKey,
 };
@@ -139,7 +139,7 @@ CodecEntry lowrank_entry() noexcept {
           .error_feedback = true,
           .needs_matrix = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kLowrankKeys,
           .make = make_lowrank};
 }
 

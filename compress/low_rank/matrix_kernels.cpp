@@ -1,5 +1,6 @@
 // The register blocks below are arrays of vectors, for which the compiler has to know the vectors' size. The x86 sets
 // between SSE2, AVX2 and AVX-512 bring nothing for multiply-add.
+#undef HWY_DISABLED_TARGETS
 #define HWY_DISABLED_TARGETS \
   (HWY_SVE | HWY_SVE2 | HWY_SVE_256 | HWY_SVE2_128 | HWY_RVV | HWY_SSSE3 | HWY_SSE4 | HWY_AVX3_DL)
 #undef HWY_TARGET_INCLUDE

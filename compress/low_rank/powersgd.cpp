@@ -120,7 +120,7 @@ void PowerSgd::take_subspace(std::span<const float> sum, const StepContext& cont
   marks_[kCountdown] = static_cast<float>(options_.plus - 1);
 }
 
-constexpr std::array kKeys = {
+constexpr std::array kPowersgdKeys = {
     low_rank::kRankKey,
     kWireKey,
     low_rank::kStartKey,
@@ -157,7 +157,7 @@ CodecEntry powersgd_entry() noexcept {
           .error_feedback = true,
           .needs_matrix = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kPowersgdKeys,
           .make = make_powersgd};
 }
 

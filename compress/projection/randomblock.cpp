@@ -5,7 +5,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kRandomblockKeys = {
     Key{"ratio", "0.01", "share of the elements in the block, in (0, 1]"},
     kWireKey,
 };
@@ -25,7 +25,7 @@ CodecEntry randomblock_entry() noexcept {
           .summary = "one run of neighbouring values at a random place, the same on all ranks",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kRandomblockKeys,
           .make = make_randomblock};
 }
 

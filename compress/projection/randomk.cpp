@@ -5,7 +5,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kRandomkKeys = {
     Key{"ratio", "0.01", "share of the elements that is chosen, in (0, 1]"},
     Key{"scaled", "off", "on: values times elements / chosen elements, for an unbiased sum; needs ef=on or ef=off"},
     kWireKey,
@@ -32,7 +32,7 @@ CodecEntry randomk_entry() noexcept {
           .summary = "values at random positions, the same on all ranks; positions need not travel",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kRandomkKeys,
           .make = make_randomk};
 }
 

@@ -101,7 +101,7 @@ Task Sketch::run(VectorSums& ranks, Chunk tensor, StepContext context) {
 
 constexpr std::int64_t kMost = std::numeric_limits<std::int32_t>::max();
 
-constexpr std::array kKeys = {
+constexpr std::array kSketchKeys = {
     Key{"k", "0", "elements that are kept; 0: one in a thousand"},
     Key{"rows", "5", "rows of the sketch, 1, 3, 5 … 15: estimates are medians of them"},
     Key{"columns", "0", "columns of the sketch; 0: ten for each element that is kept"},
@@ -132,7 +132,7 @@ CodecEntry sketch_entry() noexcept {
           .summary = "count-sketches are summed, then the exact values of the largest estimates (SketchedSGD)",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kSketchKeys,
           .make = make_sketch};
 }
 

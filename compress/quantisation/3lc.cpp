@@ -13,7 +13,7 @@ namespace {
 
 using ternary::kGroup;
 
-constexpr std::array kKeys = {
+constexpr std::array kThreeLcKeys = {
     Key{"sparsity", "1.0", "the scale is this many times the largest magnitude, 1 to 1.99: more become zero"},
 };
 
@@ -115,7 +115,7 @@ CodecEntry three_lc_entry() noexcept {
           .summary = "-1, 0 or 1 times the largest value, five to a byte, runs of zeros shortened",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kThreeLcKeys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<ThreeLc>(options.real("sparsity", 1.0, kMostSparse));
           }};

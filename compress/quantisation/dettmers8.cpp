@@ -9,7 +9,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kDettmers8Keys = {
     Key{"block", "2048", "values that share one scale, 1 to 1048576"},
 };
 
@@ -51,7 +51,7 @@ CodecEntry dettmers8_entry() noexcept {
           .summary = "8-bit codes that are dense near zero: a decimal exponent, then a fraction in the other bits",
           .error_feedback = true,
           .error = 6 * 0.00703125,  // half a step of 0.9/64 of the largest, which is below 6 deviations
-          .keys = kKeys,
+          .keys = kDettmers8Keys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             const auto block = static_cast<std::size_t>(options.integer("block", 1, BlockCodec::kLargestBlock));
             return std::make_unique<Dettmers8>(block);

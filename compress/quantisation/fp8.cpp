@@ -10,7 +10,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kFp8Keys = {
     Key{"format", "e4m3", "e4m3 (finer) or e5m2 (wider)"},
 };
 
@@ -77,7 +77,7 @@ CodecEntry fp8_entry() noexcept {
           .summary = "8-bit floats under a scale that all ranks share",
           .error_feedback = true,
           .error = 0x1p-3,
-          .keys = kKeys,
+          .keys = kFp8Keys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             const bool fine = options.choice("format", {"e4m3", "e5m2"}) == 0;
             return std::make_unique<Fp8>(fine ? fp8::kE4M3 : fp8::kE5M2);

@@ -8,7 +8,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kInceptionnKeys = {
     Key{"bound", "10", "magnitudes below 2^-bound become zero, others are off by at most half of that; 2 to 12"},
 };
 
@@ -57,7 +57,7 @@ CodecEntry inceptionn_entry() noexcept {
           .summary = "no, one, two or four bytes for a value, by its exponent; the error has a fixed bound",
           .error_feedback = false,
           .error = 0.25,  // with the coarsest bound, values below a quarter become zero
-          .keys = kKeys,
+          .keys = kInceptionnKeys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<Inceptionn>(static_cast<int>(options.integer("bound", 2, 12)));
           }};

@@ -8,7 +8,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kInt4Keys = {
     Key{"block", "256", "values that share one scale, a multiple of 64 up to 1048576"},
 };
 
@@ -50,7 +50,7 @@ CodecEntry int4_entry() noexcept {
           .summary = "4-bit linear codes with one scale per block",
           .error_feedback = true,
           .error = 3.0 / 7,  // half a step of max|x|/7, where max|x| < 6 deviations
-          .keys = kKeys,
+          .keys = kInt4Keys,
           .make = make_int4};
 }
 

@@ -10,7 +10,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kInt8Keys = {
     Key{"block", "256", "values that share one scale, 1 to 1048576"},
     Key{"rounding", "nearest", "nearest or stochastic (unbiased)"},
     Key{"reduce", "steps",
@@ -78,7 +78,7 @@ CodecEntry int8_entry() noexcept {
           .summary = "8-bit linear codes with one scale per block",
           .error_feedback = true,
           .error = 6.0 / 127,  // a step of max|x|/127, where max|x| < 6 deviations
-          .keys = kKeys,
+          .keys = kInt8Keys,
           .alternatives = kAlternatives,
           .make = make_int8};
 }

@@ -11,7 +11,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kNaturalKeys = {
     Key{"bits", "9", "9 (every power of two) or 8 (the upper 127 of a chunk)"},
 };
 
@@ -80,7 +80,7 @@ CodecEntry natural_entry() noexcept {
           .summary = "powers of two, rounded to at random: sign and exponent of each value",
           .error_feedback = false,
           .error = 1,  // variance at most x^2 / 8 on average, and at most x^2 for any one value
-          .keys = kKeys,
+          .keys = kNaturalKeys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<Natural>(static_cast<unsigned>(options.integer("bits", 8, 9)));
           }};

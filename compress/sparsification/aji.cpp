@@ -4,7 +4,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kLeastSample = 1024;
+constexpr std::size_t kAjiLeastSample = 1024;
 
 /// Aji & Heafield, "Sparse communication for distributed gradient descent", EMNLP 2017: the values that reach a
 /// quantile of |x|, which a sample estimates.
@@ -16,7 +16,7 @@ class SampledQuantileSelection final : public Selection {
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext&) override {
     const auto wanted = static_cast<std::size_t>(sample_share_ * static_cast<double>(values.count));
-    sample_.take(values.floats(), std::min(std::max(wanted, kLeastSample), values.count));
+    sample_.take(values.floats(), std::min(std::max(wanted, kAjiLeastSample), values.count));
     // Values equal to the quantile are kept too, or a constant tensor would never be sent. Zeros are not.
     const std::uint32_t quantile = sample_.upper_quantile(ratio_);
     above_ = quantile == 0 ? 0 : quantile - 1;
@@ -31,7 +31,7 @@ class SampledQuantileSelection final : public Selection {
   MagnitudeSample sample_;
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kAjiKeys[] = {
     kRatioKey,
     {"sample", "0.01", "share of the elements that the threshold is estimated from, in (0, 1]; at least 1024 elements"},
     kValuesKey,
@@ -39,7 +39,7 @@ constexpr Key kKeys[] = {
     merge_key("union"),
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_aji(const Options& options, const Shape&) {
   const double ratio = options.real_above("ratio", 0, 1);
   const double sample = options.real_above("sample", 0, 1);
   return make_sparse({.name = "aji.1",
@@ -55,9 +55,9 @@ CodecEntry aji_entry() noexcept {
           .summary = "the values beyond a quantile of the magnitudes, estimated from a sample, with their positions",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kAjiKeys,
           .alternatives = kMergeAlternatives,
-          .make = make};
+          .make = make_aji};
 }
 
 }  // namespace gossamer

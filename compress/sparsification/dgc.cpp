@@ -8,7 +8,7 @@ namespace {
 
 constexpr double kFirstDensity = 0.25;
 constexpr double kSampleShare = 0.01;
-constexpr std::size_t kLeastSample = 1024;
+constexpr std::size_t kDgcLeastSample = 1024;
 constexpr double kTooMany = 1.3;  // times the wanted number: the largest of them are chosen exactly
 constexpr double kTooFew = 0.8;   // times the wanted number: the threshold falls by this factor
 constexpr int kAdjustments = 10;
@@ -46,7 +46,7 @@ class DgcSelection final : public Selection {
   }
   bool find_threshold(std::span<const float> values, double density, double wanted) {
     const auto taken =
-        std::max(kLeastSample, static_cast<std::size_t>(kSampleShare * static_cast<double>(values.size())));
+        std::max(kDgcLeastSample, static_cast<std::size_t>(kSampleShare * static_cast<double>(values.size())));
     if (taken >= values.size()) return false;
     sample_.take(values, taken);
     least_ = sample_.upper_quantile(density);
@@ -72,7 +72,7 @@ class DgcSelection final : public Selection {
   std::vector<std::uint32_t> room_ = std::vector<std::uint32_t>(8192);  ///< which count_bracket() asks for
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kDgcKeys[] = {
     {"ratio", "0.001", "share of the elements that is kept, in (0, 1]; 1 is momentum SGD, uncompressed"},
     {"momentum", "0.9", "momentum factor, 0 to 0.9999"},
     {"clip", "0",
@@ -84,7 +84,7 @@ constexpr Key kKeys[] = {
     kIndicesKey,
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape& shape) {
+std::unique_ptr<TensorCodec> make_dgc(const Options& options, const Shape& shape) {
   MomentumRule rule;
   rule.momentum = static_cast<float>(options.real("momentum", 0, 0.9999));
   rule.clip = options.real("clip", 0, 1e38);
@@ -105,8 +105,8 @@ CodecEntry dgc_entry() noexcept {
           .error_feedback = true,
           .for_each_rank = true,
           .error = 1,
-          .keys = kKeys,
-          .make = make};
+          .keys = kDgcKeys,
+          .make = make_dgc};
 }
 
 }  // namespace gossamer

@@ -12,14 +12,14 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kBlock = 4096;
+constexpr std::size_t kDrydenBlock = 4096;
 // Classes of magnitude: the upper bits of a float without its sign, 64 classes to a power of two.
 constexpr unsigned kClassShift = 17;
 constexpr std::size_t kClasses = std::size_t{1} << (31 - kClassShift);
 // Classes are counted from the magnitude that about kCountedShares · ratio of the values exceed: one sign may have more
 // of the large values than the other.
 constexpr double kCountedShares = 2;
-constexpr std::size_t kSmallTensor = 16384;  // up to this size, all classes are counted
+constexpr std::size_t kDrydenSmallTensor = 16384;  // up to this size, all classes are counted
 
 struct MagnitudeClass {
   std::size_t size = 0;
@@ -136,8 +136,8 @@ class Dryden final : public MergeableCodec {
   }
   /// A key below which probably nothing is sent, at the end of a class.
   std::uint32_t likely_low(std::span<const float> values) {
-    if (values.size() <= kSmallTensor) return 0;
-    sample_.take(values, kSmallTensor / 4);
+    if (values.size() <= kDrydenSmallTensor) return 0;
+    sample_.take(values, kDrydenSmallTensor / 4);
     const std::uint32_t cls = sample_.upper_quantile(std::min(1.0, kCountedShares * ratio_)) >> kClassShift;
     return cls == 0 ? 0 : (cls << kClassShift) - 1;
   }
@@ -145,8 +145,8 @@ class Dryden final : public MergeableCodec {
   bool find_cutoffs(std::span<const float> values, std::uint32_t low) {
     std::fill(classes_.begin(), classes_.end(), MagnitudeClass{});
     std::array<std::size_t, 2> sizes{};
-    for (std::size_t at = 0; at < values.size(); at += kBlock) {
-      const std::span<const float> block = values.subspan(at, std::min(kBlock, values.size() - at));
+    for (std::size_t at = 0; at < values.size(); at += kDrydenBlock) {
+      const std::span<const float> block = values.subspan(at, std::min(kDrydenBlock, values.size() - at));
       sizes[0] += count_above_zero<false>(block);
       sizes[1] += count_above_zero<true>(block);
       chosen_.clear();
@@ -185,7 +185,7 @@ class Dryden final : public MergeableCodec {
   mutable std::vector<std::byte> right_;
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kDrydenKeys[] = {
     {"ratio", "0.01", "share of the positive values that is sent, and of the negative ones, in (0, 0.5]"},
     kIndicesKey,
 };
@@ -197,7 +197,7 @@ CodecEntry dryden_entry() noexcept {
           .summary = "the largest positive values as their mean, the largest negative ones as theirs, with positions",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kDrydenKeys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<Dryden>(options.real_above("ratio", 0, 0.5), read_indices(options));
           }};

@@ -4,12 +4,12 @@
 namespace gossamer {
 namespace {
 
-constexpr Key kKeys[] = {kRatioKey, kValuesKey, kIndicesKey};
+constexpr Key kGtopkKeys[] = {kRatioKey, kValuesKey, kIndicesKey};
 
 /// Global top-k (Shi, Wang, Zhao, Tang, Wang, Tang, Chu, "A distributed synchronous SGD algorithm with global top-k
 /// sparsification for low bandwidth networks", ICDCS 2019): every hop keeps only the largest values of its partial sum.
 /// The rank that drops a value keeps it as residual, so that nothing is lost on the way.
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_gtopk(const Options& options, const Shape&) {
   const double ratio = options.real_above("ratio", 0, 1);
   return make_topk("gtopk.1", {read_values(options), read_indices(options)}, ratio, true);
 }
@@ -21,8 +21,8 @@ CodecEntry gtopk_entry() noexcept {
           .summary = "the largest values of every partial sum with their positions: as many at the end as at the start",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
-          .make = make};
+          .keys = kGtopkKeys,
+          .make = make_gtopk};
 }
 
 }  // namespace gossamer

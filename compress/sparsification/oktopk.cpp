@@ -207,14 +207,14 @@ class OkTopK final : public SparseUnion, public Balanced {
   SparseVector kept_;
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kOktopkKeys[] = {
     kRatioKey,
     {"period", "32", "calls that use a threshold before it is found anew, 1 to 1000000"},
     kValuesKey,
     kIndicesKey,
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_oktopk(const Options& options, const Shape&) {
   const double ratio = options.real_above("ratio", 0, 1);
   const auto period = static_cast<std::size_t>(options.integer("period", 1, 1000000));
   auto state = std::make_unique<std::vector<float>>(OkTopK::kFloats);
@@ -232,8 +232,8 @@ CodecEntry oktopk_entry() noexcept {
           .summary = "the values beyond a reused threshold, then the largest of their sums, in balanced chunks",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
-          .make = make};
+          .keys = kOktopkKeys,
+          .make = make_oktopk};
 }
 
 }  // namespace gossamer

@@ -47,7 +47,7 @@ Split split_at(std::span<const float> values, float bound) {
   return {std::accumulate(sums, sums + kSums, 0.0), values.size() - below};
 }
 
-constexpr unsigned kLowerBits = 24;
+constexpr unsigned kLowerChanceBits = 24;
 
 /// Which values of a vector are kept: bit j is value i + j of the batch.
 HWY_INLINE std::uint64_t kept_mask(const RoundingBatch& batch, std::size_t i, hn::Vec<Floats> size, float bound) {
@@ -60,7 +60,7 @@ HWY_INLINE std::uint64_t kept_mask(const RoundingBatch& batch, std::size_t i, hn
   std::uint64_t kept = mask_bits(d, perhaps);
   for (std::uint64_t open = mask_bits(d, hn::AndNot(surely, perhaps)); open != 0; open &= open - 1) {
     const std::size_t at = i + static_cast<std::size_t>(std::countr_zero(open));
-    const std::uint32_t bits = std::uint32_t{batch.upper[at]} << kLowerBits | batch.lower(at, kLowerBits);
+    const std::uint32_t bits = std::uint32_t{batch.upper[at]} << kLowerChanceBits | batch.lower(at, kLowerChanceBits);
     if (!is_kept(std::abs(batch.values()[at]), bound, bits)) kept &= ~(open & (~open + 1));
   }
   return kept;

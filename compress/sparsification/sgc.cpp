@@ -7,14 +7,14 @@ namespace {
 /// Sparse gradient compression: Sun et al., "Sparse gradient compression for distributed SGD", DASFAA 2019. One buffer
 /// holds both the momentum and the values not sent yet. It decays by the momentum factor, and elements that are sent
 /// become 0 in it.
-constexpr Key kKeys[] = {
+constexpr Key kSgcKeys[] = {
     kRatioKey,
     {"momentum", "0.9", "factor by which what is not sent decays in each call, 0 to 0.9999"},
     kValuesKey,
     kIndicesKey,
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape& shape) {
+std::unique_ptr<TensorCodec> make_sgc(const Options& options, const Shape& shape) {
   MomentumRule rule;
   rule.momentum = static_cast<float>(options.real("momentum", 0, 0.9999));
   const double ratio = options.real_above("ratio", 0, 1);
@@ -32,8 +32,8 @@ CodecEntry sgc_entry() noexcept {
           .error_feedback = false,
           .for_each_rank = true,
           .error = 1,
-          .keys = kKeys,
-          .make = make};
+          .keys = kSgcKeys,
+          .make = make_sgc};
 }
 
 }  // namespace gossamer

@@ -19,7 +19,7 @@ constexpr std::uint8_t kAsFloats = 0;
 constexpr std::uint8_t kSketched = 1;
 constexpr std::size_t kGroupHeader = sizeof(std::uint32_t) + 1 + sizeof(std::uint32_t);
 
-constexpr std::array kKeys = {
+constexpr std::array kSketchmlKeys = {
     kRatioKey,
     Key{"buckets", "256", "magnitudes that a value may take, 8 to 1024, a multiple of 8"},
 };
@@ -218,7 +218,7 @@ CodecEntry sketchml_entry() noexcept {
           .summary = "the largest values of every partial sum, rounded down to quantiles whose numbers a sketch keeps",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kSketchmlKeys,
           .make = make_sketchml};
 }
 

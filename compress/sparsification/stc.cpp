@@ -6,16 +6,16 @@ namespace {
 
 /// Sparse ternary compression: Sattler et al., "Robust and communication-efficient federated learning from non-i.i.d.
 /// data", TNNLS 2019. The paper compresses what clients and the server send; here every partial sum is compressed.
-constexpr Key kKeys[] = {
+constexpr Key kStcKeys[] = {
     {"ratio", "0.0025", "share of the elements that is kept, in (0, 1]"},
     {"indices", "golomb", kIndicesKey.meaning},
     merge_key("reselect"),
 };
 
 /// The default first: of equally good settings, reduce=auto takes the first.
-constexpr Alternative kAlternatives[] = {kMergeAlternatives[1], kMergeAlternatives[0]};
+constexpr Alternative kStcAlternatives[] = {kMergeAlternatives[1], kMergeAlternatives[0]};
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_stc(const Options& options, const Shape&) {
   const double ratio = options.real_above("ratio", 0, 1);
   return make_topk("stc.1", {ValueCoder::sign, read_indices(options)}, ratio, read_reselect(options));
 }
@@ -27,9 +27,9 @@ CodecEntry stc_entry() noexcept {
           .summary = "the positions and signs of the largest values, and their mean magnitude",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
-          .alternatives = kAlternatives,
-          .make = make};
+          .keys = kStcKeys,
+          .alternatives = kStcAlternatives,
+          .make = make_stc};
 }
 
 }  // namespace gossamer

@@ -10,7 +10,7 @@ namespace gossamer {
 namespace {
 
 /// A guess: the share of elements beyond the threshold depends on the data.
-constexpr double kTypicalShare = 0.01;
+constexpr double kStromTypicalShare = 0.01;
 
 /// Strom, "Scalable distributed DNN training using commodity GPU cloud computing", Interspeech 2015: every value beyond
 /// tau is sent as ±tau, and the rest of it stays in the residual. Partial sums count multiples of tau, so that hops add
@@ -24,8 +24,8 @@ class Strom final : public MergeableCodec {
   void reset() override {}
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override { return max_counts_payload(count); }
   [[nodiscard]] std::size_t typical_sum(std::size_t count, int contributions) const noexcept override {
-    const double density = 1 - std::pow(1 - kTypicalShare, contributions);
-    const double bits = 2 + std::log2(1 / kTypicalShare) + 1 + std::log2(contributions);
+    const double density = 1 - std::pow(1 - kStromTypicalShare, contributions);
+    const double bits = 2 + std::log2(1 / kStromTypicalShare) + 1 + std::log2(contributions);
     const auto bytes = static_cast<std::size_t>(density * static_cast<double>(count) * bits / 8);
     return std::min(kCountsHeaderBytes + bytes, max_payload(count));
   }
@@ -75,7 +75,7 @@ class Strom final : public MergeableCodec {
   mutable MergeScratch scratch_;
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kStromKeys[] = {
     {"tau", "0.01", "values beyond it are sent as plus or minus tau, in the units of the input; 1e-30 to 1e30"},
     kIndicesKey,
 };
@@ -87,7 +87,7 @@ CodecEntry strom_entry() noexcept {
           .summary = "plus or minus tau for values beyond tau, with their positions; sums are exact integers",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kStromKeys,
           .make = [](const Options& options, const Shape&) -> std::unique_ptr<TensorCodec> {
             return std::make_unique<Strom>(options.real("tau", 1e-30, 1e30), read_indices(options));
           }};

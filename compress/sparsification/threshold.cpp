@@ -5,14 +5,14 @@ namespace gossamer {
 namespace {
 
 /// A guess: the share that is kept depends on the data.
-constexpr double kTypicalShare = 0.01;
+constexpr double kThresholdTypicalShare = 0.01;
 
 /// |x| > v, in the units of the caller's input.
 class ThresholdSelection final : public Selection {
  public:
   explicit ThresholdSelection(double threshold) noexcept : threshold_(threshold) {}
 
-  [[nodiscard]] double share() const noexcept override { return kTypicalShare; }
+  [[nodiscard]] double share() const noexcept override { return kThresholdTypicalShare; }
   [[nodiscard]] bool surveys() const noexcept override { return false; }
   void survey(Chunk, const StepContext& context) override {
     bound_ = key_of(static_cast<float>(threshold_ * static_cast<double>(context.input_scale)));
@@ -25,7 +25,7 @@ class ThresholdSelection final : public Selection {
   std::uint32_t bound_ = 0;
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kThresholdKeys[] = {
     {"v", "0.01", "values of larger magnitude are kept, in the units of the input; 0 to 1e38, 0 keeps all but zeros"},
     kValuesKey,
     kIndicesKey,
@@ -33,9 +33,9 @@ constexpr Key kKeys[] = {
 };
 
 /// Without merge=reselect, which sends no less: few sums of values beyond the threshold lie below it.
-constexpr Alternative kAlternatives[] = {kMergeAlternatives[0]};
+constexpr Alternative kThresholdAlternatives[] = {kMergeAlternatives[0]};
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_threshold(const Options& options, const Shape&) {
   return make_sparse({.name = "threshold.1",
                       .coders = {read_values(options), read_indices(options)},
                       .selection = std::make_unique<ThresholdSelection>(options.real("v", 0, 1e38))},
@@ -49,9 +49,9 @@ CodecEntry threshold_entry() noexcept {
           .summary = "the values beyond a fixed magnitude with their positions; what is kept back stays below it",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
-          .alternatives = kAlternatives,
-          .make = make};
+          .keys = kThresholdKeys,
+          .alternatives = kThresholdAlternatives,
+          .make = make_threshold};
 }
 
 }  // namespace gossamer

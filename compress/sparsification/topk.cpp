@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr Key kKeys[] = {kRatioKey, kValuesKey, kIndicesKey, merge_key("union")};
+constexpr Key kTopkKeys[] = {kRatioKey, kValuesKey, kIndicesKey, merge_key("union")};
 
 /// The largest values, chosen here or by others.
 class LargestValues final : public TopKSelection {
@@ -58,7 +58,7 @@ class TopK final : public SparseUnion, public SendsLargest {
   [[nodiscard]] LargestValues& selection() const noexcept { return static_cast<LargestValues&>(*method().selection); }
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_topk(const Options& options, const Shape&) {
   const double ratio = options.real_above("ratio", 0, 1);
   const SparseCoders coders{read_values(options), read_indices(options)};
   const bool reselects = read_reselect(options);
@@ -73,9 +73,9 @@ CodecEntry topk_entry() noexcept {
           .summary = "the largest values of the tensor with their positions; unions of ranks' choices, or chosen anew",
           .error_feedback = true,
           .error = 1,
-          .keys = kKeys,
+          .keys = kTopkKeys,
           .alternatives = kMergeAlternatives,
-          .make = make};
+          .make = make_topk};
 }
 
 }  // namespace gossamer

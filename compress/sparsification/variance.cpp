@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr double kTypicalShare = 0.01;  // a guess: it depends on the data
+constexpr double kVarianceTypicalShare = 0.01;  // a guess: it depends on the data
 
 struct VarianceRule {
   double alpha = 1;
@@ -20,7 +20,7 @@ class VarianceSelection final : public Selection {
   VarianceSelection(const VarianceRule& rule, std::size_t count) : rule_(rule), moments_(count) {}
 
   [[nodiscard]] std::span<float> moments() noexcept { return moments_; }
-  [[nodiscard]] double share() const noexcept override { return kTypicalShare; }
+  [[nodiscard]] double share() const noexcept override { return kVarianceTypicalShare; }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext& context) override {
     const auto scale = static_cast<double>(context.input_scale);
@@ -76,14 +76,14 @@ class Variance final : public SparseUnion, public TakesSecondMoments {
   bool given_ = false;        ///< second_moments() has been called for the next all-reduce
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kVarianceKeys[] = {
     {"alpha", "1", "a value is sent once its square exceeds this many times its variance, 0 to 1000000"},
     {"zeta", "0.999", "factor by which the variance of what is not sent decays in each call, 0 to 1"},
     kValuesKey,
     kIndicesKey,
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape& shape) {
+std::unique_ptr<TensorCodec> make_variance(const Options& options, const Shape& shape) {
   const VarianceRule rule{options.real("alpha", 0, 1e6), static_cast<float>(options.real("zeta", 0, 1))};
   auto selection = std::make_unique<VarianceSelection>(rule, shape.count());
   const std::span<float> moments = selection->moments();
@@ -100,8 +100,8 @@ CodecEntry variance_entry() noexcept {
           .error_feedback = true,
           .for_each_rank = true,
           .error = 1,
-          .keys = kKeys,
-          .make = make};
+          .keys = kVarianceKeys,
+          .make = make_variance};
 }
 
 }  // namespace gossamer

@@ -41,14 +41,14 @@ class ProportionalSelection final : public Selection {
   RandomStream own_;
 };
 
-constexpr Key kKeys[] = {
+constexpr Key kWangniKeys[] = {
     {"ratio", "0.01", "expected share of the elements that is kept, in (0, 1]"},
     {"values", "fp32", "how values are written: fp32, fp16 or bf16; sums of merge=union: fp32"},
     kIndicesKey,
     {"merge", "union", "partial sums: union (every rank's choice, exact) or reselect (each sum at random anew)"},
 };
 
-std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_wangni(const Options& options, const Shape&) {
   const auto values = static_cast<ValueCoder>(options.choice("values", {"fp32", "fp16", "bf16"}));
   const double ratio = options.real_above("ratio", 0, 1);
   return make_sparse({.name = "wangni.2",
@@ -64,9 +64,9 @@ CodecEntry wangni_entry() noexcept {
           .summary = "values kept at random in proportion to their magnitude, and enlarged to be right on average",
           .error_feedback = false,
           .error = 9,  // at a share of 1 %: sqrt(2 / (pi 0.01))
-          .keys = kKeys,
+          .keys = kWangniKeys,
           .alternatives = kMergeAlternatives,
-          .make = make};
+          .make = make_wangni};
 }
 
 }  // namespace gossamer

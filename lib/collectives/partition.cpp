@@ -9,9 +9,9 @@ namespace {
 constexpr std::size_t kLongestChunk = 1 << 20;  // elements, with messages of kMessageBytes
 // Elements. Shorter chunks make more slabs, which cost more than their overlap saves.
 constexpr std::size_t kShortestChunk = 4096;
-constexpr std::size_t kPipelines = 2;             // one slab is transferred while the processor works on another
-constexpr std::size_t kFewPipelines = 1;          // if messages would be shorter than kShortMessage otherwise
-constexpr std::size_t kShortMessage = 64 * 1024;  // bytes
+constexpr std::size_t kPipelines = 2;           // one slab is transferred while the processor works on another
+constexpr std::size_t kFewPipelines = 1;        // if messages would be shorter than kShortChunk otherwise
+constexpr std::size_t kShortChunk = 64 * 1024;  // bytes
 
 std::size_t divide_up(std::size_t a, std::size_t b) noexcept {
   return (a + b - 1) / b;
@@ -92,7 +92,7 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   };
   std::size_t pipelines = kPipelines;
   const bool in_place = needs.kind == ReducerKind::in_place;
-  if (in_place && static_cast<double>(affordable(pipelines)) * payload_bytes < kShortMessage) pipelines = kFewPipelines;
+  if (in_place && static_cast<double>(affordable(pipelines)) * payload_bytes < kShortChunk) pipelines = kFewPipelines;
   const auto message_bytes = static_cast<double>(needs.message_bytes);
   const auto wanted = static_cast<std::size_t>(message_bytes / std::max(payload_bytes, 1e-3));
   const auto longest = static_cast<std::size_t>(kLongestChunk * (message_bytes / kMessageBytes));

@@ -239,9 +239,9 @@ Link median_link(const std::vector<Link>& links) {
 }
 
 /// Tells links apart: by the two NUMA nodes that they join within a host, or by the two hosts.
-using Kind = std::pair<std::pair<std::uint64_t, int>, std::pair<std::uint64_t, int>>;
+using LinkKind = std::pair<std::pair<std::uint64_t, int>, std::pair<std::uint64_t, int>>;
 
-Kind kind_of(const Place& a, const Place& b) {
+LinkKind kind_of(const Place& a, const Place& b) {
   const bool near = a.host == b.host;
   return std::minmax(std::pair(a.host, near ? a.numa : 0), std::pair(b.host, near ? b.numa : 0));
 }
@@ -258,7 +258,7 @@ Link best_link(const std::vector<Link>& links) {
 /// Each link counts as the best one measured of its kind, since disturbances can only make a measurement worse.
 Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured) {
   const auto place = [&](int rank) -> const Place& { return places[static_cast<std::size_t>(rank)]; };
-  std::map<Kind, std::vector<Link>> kinds;
+  std::map<LinkKind, std::vector<Link>> kinds;
   std::vector<Link> within;
   std::vector<Link> between;
   for (const Measurement& each : measured) {
@@ -267,7 +267,7 @@ Links links_of(std::span<const Place> places, const std::vector<Measurement>& me
     kinds[kind_of(a, b)].push_back(each.link);
     (a.host == b.host ? within : between).push_back(each.link);
   }
-  std::map<Kind, Link> best;
+  std::map<LinkKind, Link> best;
   for (const auto& [kind, links] : kinds) best.emplace(kind, best_link(links));
   Links links(places, within.empty() ? kAssumedWithinHost : median_link(within),
               between.empty() ? kAssumedBetweenHosts : median_link(between));

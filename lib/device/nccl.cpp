@@ -11,13 +11,13 @@ namespace {
 
 constexpr int kSuccess = 0;
 constexpr int kInProgress = 7;
-constexpr int kOldestVersion = 21400;
+constexpr int kOldestNccl = 21400;
 
 /// The beginning of an ncclConfig_t, as NCCL 2.14 has it; later versions take their defaults for the rest.
-struct Config {
-  std::size_t size = offsetof(Config, blocking) + sizeof blocking;
+struct NcclConfig {
+  std::size_t size = offsetof(NcclConfig, blocking) + sizeof blocking;
   unsigned magic = 0xcafebeef;
-  unsigned version = kOldestVersion;
+  unsigned version = kOldestNccl;
   int blocking = 0;  // calls that wait for other ranks return at once
 };
 
@@ -33,7 +33,7 @@ struct Nccl::Functions {
   using Result = int;
   Result (*get_version)(int*);
   Result (*get_unique_id)(Id*);
-  Result (*init)(Comm*, int, Id, int, Config*);
+  Result (*init)(Comm*, int, Id, int, NcclConfig*);
   Result (*get_state)(Comm, Result*);
   const char* (*get_error)(Result);
   const char* (*get_last_error)(Comm);
@@ -89,7 +89,7 @@ Nccl::Id Nccl::new_id() {
 
 Nccl::Nccl(const Id& id, const Member& member, double seconds)
     : member_(member), seconds_(seconds), stream_(DeviceStream::alone(member.gpu)) {
-  Config config;
+  NcclConfig config;
   const CudaDriver::InContext context(CudaDriver::get(), member.gpu);
   expect_done(functions().init(&comm_, member.ranks, id, member.rank, &config), "ncclCommInitRankConfig");
   try_out();

@@ -10,7 +10,7 @@
 namespace gossamer {
 namespace {
 
-const CudaDriver& loaded_driver() {
+const CudaDriver& driver_of_streams() {
   if (!CudaDriver::is_loaded()) fail(Status::unsupported, "there are no streams: the program has not loaded CUDA");
   return CudaDriver::get();
 }
@@ -18,7 +18,7 @@ const CudaDriver& loaded_driver() {
 }  // namespace
 
 ProgramStream::ProgramStream(void* stream, const std::optional<DeviceAllocation>& data)
-    : driver_(loaded_driver()), stream_(stream) {
+    : driver_(driver_of_streams()), stream_(stream) {
   {
     // The default stream is that of the current context.
     std::optional<CudaDriver::InContext> context;

@@ -13,7 +13,7 @@
 
 namespace gossamer {
 
-namespace wire = lifeline_wire;
+namespace lifeline = lifeline_wire;
 
 constexpr std::uint64_t kAlarm = ~std::uint64_t{0};  // in epoll's events, in place of a neighbour's index
 
@@ -74,13 +74,13 @@ void Lifelines::serve(Neighbour& neighbour) {
 
 void Lifelines::read_frames(Neighbour& neighbour) {
   while (const std::optional<Frame> frame = neighbour.stream.next()) {
-    if (frame->kind == wire::news) {
-      take_failure(wire::decode_failure(frame->payload, size_), neighbour);
-    } else if (frame->kind == wire::farewell) {
+    if (frame->kind == lifeline::news) {
+      take_failure(lifeline::decode_failure(frame->payload, size_), neighbour);
+    } else if (frame->kind == lifeline::farewell) {
       neighbour.farewell = Clock::now();
-    } else if (frame->kind == wire::answer) {
+    } else if (frame->kind == lifeline::answer) {
       take_answer(frame->payload, neighbour);
-    } else if (frame->kind == wire::progress) {
+    } else if (frame->kind == lifeline::progress) {
       take_report(frame->payload, neighbour);
     } else {
       fail(Status::corrupt, "a message of kind ", frame->kind);
@@ -92,28 +92,28 @@ void Lifelines::read_frames(Neighbour& neighbour) {
 void Lifelines::take_failure(const Failure& failure, const Neighbour& from) {
   if (!reported_.insert(failure.rank).second) return;
   news_.push_back(failure);
-  send_to_all(wire::news, wire::encode(failure), &from);
+  send_to_all(lifeline::news, lifeline::encode(failure), &from);
 }
 
 void Lifelines::announce(const Failure& failure) {
   if (!reported_.insert(failure.rank).second) return;
-  send_to_all(wire::news, wire::encode(failure), nullptr);
+  send_to_all(lifeline::news, lifeline::encode(failure), nullptr);
 }
 
 void Lifelines::report_progress(Clock::time_point begun) {
   const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun);
-  const wire::ProgressReport report{++reports_, static_cast<std::uint32_t>(age.count())};
-  send_to_all(wire::progress, wire::bytes_of(report), nullptr);
+  const lifeline::ProgressReport report{++reports_, static_cast<std::uint32_t>(age.count())};
+  send_to_all(lifeline::progress, lifeline::bytes_of(report), nullptr);
 }
 
 /// Reports that ranks make at the same time have the same number: each rank passes on one of them.
 void Lifelines::take_report(Bytes payload, const Neighbour& from) {
-  const auto report = ByteReader(payload).get<wire::ProgressReport>();
+  const auto report = ByteReader(payload).get<lifeline::ProgressReport>();
   if (report.number <= reports_) return;
   reports_ = report.number;
   const Clock::time_point begun = Clock::now() - std::chrono::milliseconds(report.age_milliseconds);
   progress_ = std::min(progress_.value_or(begun), begun);
-  send_to_all(wire::progress, payload, &from);
+  send_to_all(lifeline::progress, payload, &from);
 }
 
 void Lifelines::call_roll() {
@@ -122,16 +122,17 @@ void Lifelines::call_roll() {
 }
 
 void Lifelines::answer_roll(std::string_view call) {
-  const auto [own, is_first] = roll_.emplace(rank_, wire::one_line(call));
-  if (is_first) send_to_all(wire::answer, wire::encode(wire::Answer{roll_calls_, rank_, own->second}), nullptr);
+  const auto [own, is_first] = roll_.emplace(rank_, lifeline::one_line(call));
+  if (is_first)
+    send_to_all(lifeline::answer, lifeline::encode(lifeline::Answer{roll_calls_, rank_, own->second}), nullptr);
 }
 
 void Lifelines::take_answer(Bytes payload, const Neighbour& from) {
-  const wire::Answer answer = wire::decode_answer(payload, size_);
+  const lifeline::Answer answer = lifeline::decode_answer(payload, size_);
   if (answer.roll_call < roll_calls_) return;
   if (answer.roll_call > roll_calls_) roll_.clear();
   roll_calls_ = answer.roll_call;
-  if (roll_.emplace(answer.rank, answer.call).second) send_to_all(wire::answer, payload, &from);
+  if (roll_.emplace(answer.rank, answer.call).second) send_to_all(lifeline::answer, payload, &from);
 }
 
 void Lifelines::send_to_all(std::uint32_t kind, Bytes payload, const Neighbour* except) {
@@ -186,7 +187,7 @@ Clock::duration Lifelines::round_trip() const noexcept {
 void Lifelines::farewell() {
   for (Neighbour& neighbour : neighbours_) {
     if (neighbour.closed) continue;
-    neighbour.stream.send(wire::farewell, {});
+    neighbour.stream.send(lifeline::farewell, {});
     watch(neighbour);
   }
 }

@@ -16,7 +16,7 @@
 namespace gossamer {
 namespace {
 
-namespace wire = lifeline_wire;
+namespace lifeline = lifeline_wire;
 
 void notice_vanished_host(int fd) {
   const auto set = [fd](int level, int option, int value) { setsockopt(fd, level, option, &value, sizeof value); };
@@ -69,9 +69,10 @@ void Lifelines::connect(std::span<const int> neighbours, std::span<const std::ve
     const auto index = static_cast<std::size_t>(rank);
     const Contact& contact = connecting.missing.emplace(rank, Contact::from_blob(addresses[index])).first->second;
     if (rank > rank_) continue;
-    connecting.dialers.emplace(rank, Dialer(contact.candidates(same_host[index] != 0),
-                                            Frame{wire::hello, wire::bytes_of(wire::Hello{contact.token, rank_, 0})},
-                                            Frame{wire::welcome, wire::bytes_of(self_.token)}));
+    connecting.dialers.emplace(
+        rank, Dialer(contact.candidates(same_host[index] != 0),
+                     Frame{lifeline::hello, lifeline::bytes_of(lifeline::Hello{contact.token, rank_, 0})},
+                     Frame{lifeline::welcome, lifeline::bytes_of(self_.token)}));
   }
   try {
     connect_all(connecting);
@@ -114,7 +115,7 @@ void Lifelines::accept_neighbours(Connecting& connecting) {
   constexpr std::size_t kMostStrangers = 1024;  // more than neighbours that come at once: an attack
   for (Fd socket = accept_on(listener_); socket.valid(); socket = accept_on(listener_)) {
     if (strangers.size() == kMostStrangers) strangers.erase(strangers.begin());
-    strangers.emplace_back(std::move(socket), sizeof(wire::Hello));
+    strangers.emplace_back(std::move(socket), sizeof(lifeline::Hello));
   }
   for (std::size_t i = 0; i < strangers.size();) {
     std::optional<Frame> frame;
@@ -131,11 +132,11 @@ void Lifelines::accept_neighbours(Connecting& connecting) {
     }
     FrameStream stranger = std::move(strangers[i]);
     strangers.erase(strangers.begin() + static_cast<std::ptrdiff_t>(i));
-    if (!frame || frame->kind != wire::hello || frame->payload.size() != sizeof(wire::Hello)) continue;
-    const auto hello = ByteReader(frame->payload).get<wire::Hello>();
+    if (!frame || frame->kind != lifeline::hello || frame->payload.size() != sizeof(lifeline::Hello)) continue;
+    const auto hello = ByteReader(frame->payload).get<lifeline::Hello>();
     const auto contact = connecting.missing.find(hello.rank);
     if (hello.token != self_.token || hello.rank <= rank_ || contact == connecting.missing.end()) continue;
-    stranger.send(wire::welcome, wire::bytes_of(contact->second.token));
+    stranger.send(lifeline::welcome, lifeline::bytes_of(contact->second.token));
     take_connection(connecting, hello.rank, std::move(stranger));
   }
 }
@@ -180,7 +181,7 @@ void Lifelines::keep_spares(std::span<const int> ranks) {
 
 void Lifelines::add_neighbour(Neighbour neighbour) {
   FrameStream& stream = neighbour.stream;
-  stream.accept_up_to(wire::kLargestNews);
+  stream.accept_up_to(lifeline::kLargestNews);
   notice_vanished_host(stream.fd());
   epoll_event event{};
   event.events = EPOLLIN;

@@ -12,7 +12,7 @@
 #include <thread>
 #include <vector>
 
-namespace gossamer {
+namespace gossamer::cores_test {
 namespace {
 
 using Files = std::map<std::string, std::string>;
@@ -110,4 +110,4 @@ TEST_CASE("without a quota the affinity counts, and ranks with the same cores ar
   }
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::cores_test

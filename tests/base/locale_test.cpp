@@ -13,9 +13,7 @@
 #include "tests/support/library_cases.hpp"
 #include "topology/topology.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::locale_test {
 namespace {
 
 class ScratchFile {
@@ -116,3 +114,5 @@ TEST_CASE("graphs are read and drawn alike under every locale") {
     CHECK(drawn_alike);
   });
 }
+
+}  // namespace gossamer::test::locale_test

@@ -8,7 +8,7 @@
 #include <thread>
 #include <vector>
 
-namespace gossamer {
+namespace gossamer::log_test {
 namespace {
 
 /// A pipe into which a test logs; its lines must fit into the pipe's buffer.
@@ -78,4 +78,4 @@ TEST_CASE("lines of several threads stay whole") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::log_test

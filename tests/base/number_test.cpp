@@ -8,8 +8,7 @@
 
 #include "base/error.hpp"
 
-using namespace gossamer;
-
+namespace gossamer::number_test {
 namespace {
 
 std::string printed(const char* format, int precision, double value) {
@@ -71,3 +70,5 @@ TEST_CASE("a sentence joins texts and numbers") {
                  true) == "a word b 7 8 0.1 1e-09 1");
   CHECK(sentence() == "");
 }
+
+}  // namespace gossamer::number_test

@@ -7,7 +7,7 @@
 #include "base/error.hpp"
 #include "base/spec.hpp"
 
-using namespace gossamer;
+namespace gossamer::quotes_test {
 
 TEST_CASE("quotes keep text together as in a shell") {
   CHECK(unquoted("'/a b/tr'") == "/a b/tr");
@@ -31,7 +31,7 @@ TEST_CASE("marks in quotes are no marks") {
 TEST_CASE("what is put into quotes comes out again") {
   for (const std::string text : {"", "a", "a b", "a, b", "it's", "'a'", "\"", "\\", "a\\\"b", "'", "x=\"a b\""}) {
     INFO(text);
-    CHECK(unquoted(quoted(text)) == text);
+    CHECK(unquoted(gossamer::quoted(text)) == text);
     const std::string word = as_word(text);
     CHECK(find_unquoted(word, " ") == word.size());
     CHECK((is_quoted(word) ? unquoted(word) : word) == text);
@@ -49,3 +49,5 @@ TEST_CASE("specs have items and values in quotes, and write them so that they ar
   CHECK(Spec::parse("file:it's.txt").items[0] == "it's.txt");
   CHECK_THROWS_WITH_AS(static_cast<void>(Spec::parse("file:'a")), "a quote is not closed in 'a", Error);
 }
+
+}  // namespace gossamer::quotes_test

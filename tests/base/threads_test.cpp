@@ -14,7 +14,7 @@
 #include <thread>
 #include <vector>
 
-namespace gossamer::test {
+namespace gossamer::test::threads_test {
 namespace {
 
 /// How often each of `count` pieces has been done.
@@ -109,4 +109,4 @@ TEST_CASE("a forked process does its work alone") {
   CHECK(status == 0);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::threads_test

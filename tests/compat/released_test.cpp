@@ -7,16 +7,17 @@
 
 #include "base/number.hpp"
 #include "tests/compat/released_states.hpp"
+#include "tests/support/paths.hpp"
 #include "tests/support/thread_host.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::released_test {
 namespace {
 
 namespace fs = std::filesystem;
 
 std::vector<fs::path> released_versions() {
   std::vector<fs::path> folders;
-  for (const fs::directory_entry& each : fs::directory_iterator(fs::path(GOSSAMER_TEST_DATA) / "compat")) {
+  for (const fs::directory_entry& each : fs::directory_iterator(test::source_path("tests/compat"))) {
     if (each.is_directory()) folders.push_back(each.path());
   }
   std::ranges::sort(folders);
@@ -165,4 +166,4 @@ TEST_CASE("this version's states can be written for later ones") {
   if (given == nullptr) fs::remove_all(folder);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::released_test

@@ -8,7 +8,7 @@
 #include "tests/compress/codec_probes.hpp"
 
 /// The laws of every Codec, for every line of codec_cases(): see compress/codec.hpp.
-namespace gossamer {
+namespace gossamer::codec_conformance_test {
 namespace {
 
 template <typename Law>
@@ -279,4 +279,4 @@ TEST_CASE("codec: threads that help change no bit") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::codec_conformance_test

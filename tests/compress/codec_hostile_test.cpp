@@ -7,7 +7,7 @@
 
 /// Payloads that no encoder wrote: every decoder, for every line of codec_cases(), decodes them or throws `corrupt`,
 /// and writes nowhere but into its output. Run under the address sanitizer, these tests also check the reads.
-namespace gossamer {
+namespace gossamer::codec_hostile_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -142,4 +142,4 @@ TEST_CASE("hostile payloads: random bytes decode or are corrupt") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::codec_hostile_test

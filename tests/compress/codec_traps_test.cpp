@@ -10,7 +10,7 @@
 #include "tests/support/traps.hpp"
 #include "tests/support/vector_sums.hpp"
 
-namespace gossamer {
+namespace gossamer::codec_traps_test {
 namespace {
 
 /// What an all-reduce of three ranks does with a Codec, and what error feedback does.
@@ -89,4 +89,4 @@ TEST_CASE("no linear codec raises a floating-point exception") {
   });
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::codec_traps_test

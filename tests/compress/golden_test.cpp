@@ -7,18 +7,15 @@
 #include <iterator>
 
 #include "tests/compress/codec_cases.hpp"
+#include "tests/support/paths.hpp"
 #include "tests/support/vector_sums.hpp"
-
-#ifndef GOSSAMER_TEST_DATA
-#define GOSSAMER_TEST_DATA std::filesystem::path(__FILE__).parent_path().parent_path().string()
-#endif
 
 /// Payload bytes that must never change without a new layout version in the codec's name: tests/golden/<codec>.bin, one
 /// per registry entry. GOSSAMER_WRITE_GOLDEN=1 in the environment writes them anew instead of comparing.
 ///
 /// A file holds records of a u32 size and its bytes: for a codec the payload of one rank and, if payloads merge, that
 /// of three ranks; for a linear codec each vector of one rank, as floats.
-namespace gossamer {
+namespace gossamer::golden_test {
 namespace {
 
 using Record = std::vector<std::byte>;
@@ -27,7 +24,7 @@ constexpr std::size_t kRows = 37;
 constexpr std::size_t kColumns = 27;
 
 std::filesystem::path golden_path(std::string_view codec) {
-  return std::filesystem::path(GOSSAMER_TEST_DATA) / "golden" / sentence(codec, ".bin");
+  return test::source_path(sentence("tests/golden/", codec, ".bin"));
 }
 
 /// Multiples of 2^-12 below 8 in size, from integers alone: the same on every machine, and their sums and squares are
@@ -162,4 +159,4 @@ TEST_CASE("golden payloads: the stored bytes still decode within the codec's bou
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::golden_test

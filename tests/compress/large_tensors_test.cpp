@@ -4,7 +4,7 @@
 #include "tests/compress/codec_cases.hpp"
 
 // Every codec on more than 2^24 elements, where a float can no longer count (B6), in a single chunk.
-namespace gossamer {
+namespace gossamer::large_tensors_test {
 namespace {
 
 constexpr std::size_t kTurn = std::size_t{1} << 24;
@@ -70,4 +70,4 @@ TEST_CASE("linear codec: more than 2^24 elements obey the codec's error bound, e
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::large_tensors_test

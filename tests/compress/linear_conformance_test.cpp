@@ -4,7 +4,7 @@
 #include "tests/support/vector_sums.hpp"
 
 /// The laws of every LinearCodec, for every line of linear_cases().
-namespace gossamer {
+namespace gossamer::linear_conformance_test {
 namespace {
 
 using Dims = std::vector<std::size_t>;
@@ -205,4 +205,4 @@ TEST_CASE("linear codec: saved state continues as the original does, reset start
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::linear_conformance_test

@@ -4,7 +4,7 @@
 
 #include <random>
 
-namespace gossamer::convergence {
+namespace gossamer::convergence::language_model_test {
 namespace {
 
 // The gradient by one parameter, by finite differences of the loss.
@@ -42,4 +42,4 @@ TEST_CASE("the language model's gradient is what its loss rises by") {
   }
 }
 
-}  // namespace gossamer::convergence
+}  // namespace gossamer::convergence::language_model_test

@@ -8,8 +8,9 @@
 #include <set>
 
 #include "tests/failure/checks.hpp"
+#include "tests/support/paths.hpp"
 
-namespace gossamer::failure {
+namespace gossamer::failure::failure_test {
 namespace {
 
 const std::string kShared = "transport=ucx";
@@ -37,7 +38,7 @@ void measure(const Fleet& fleet, int victim, double killed_at, Timing& worst) {
 void kill_one(const Trial& trial, std::uint64_t seed, Timing& worst) {
   std::mt19937_64 random(seed);
   INFO("seed " << seed << ": " << text_of(trial));
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   fleet.start_all();
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
   std::this_thread::sleep_for(std::chrono::microseconds(random() % 200'000));
@@ -116,7 +117,7 @@ TEST_CASE("when several ranks are killed at once, every survivor lists all, firs
     INFO("seed " << seed << ": " << text_of(trial));
     Plan plan = plan_of(trial);
     plan.killed = killed;
-    Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan);
+    Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan);
     fleet.start_all();
     REQUIRE(fleet.reach(Stage::running, kHangSeconds));
     std::vector<int> ranks(static_cast<std::size_t>(trial.ranks));
@@ -143,7 +144,7 @@ TEST_CASE("a stopped rank is a timeout for all others, within timeout + 2 s") {
     for (const int ranks : {4, 8}) {
       Trial trial{transport + kShortTimeout, ranks};
       INFO(text_of(trial));
-      Fleet fleet(GOSSAMER_FAILURE_WORKER, ranks, plan_of(trial));
+      Fleet fleet(test::built_path("failure_worker"), ranks, plan_of(trial));
       fleet.start_all();
       REQUIRE(fleet.reach(Stage::running, kHangSeconds));
       const int stopped = ranks / 2;
@@ -171,7 +172,7 @@ TEST_CASE("a rank that stays away from a call is named by all others") {
       Plan plan = plan_of(trials.back());
       plan.late_rank = kLate;
       plan.late_call = 20;
-      fleets.emplace_back(GOSSAMER_FAILURE_WORKER, 4, plan).start_all();
+      fleets.emplace_back(test::built_path("failure_worker"), 4, plan).start_all();
     }
   }
   for (std::size_t i = 0; i < trials.size(); ++i) {
@@ -188,7 +189,7 @@ TEST_CASE("a rank that never starts is named by all others") {
   const Trial trial{kShared + " timeout=1", 4};
   for (const int absent : {0, 2}) {
     INFO("absent: rank " << absent);
-    Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+    Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
     const int port = LoopbackPort().release();
     for (int rank = 0; rank < trial.ranks; ++rank) {
       if (rank != absent) fleet.start(rank, "127.0.0.1", port);
@@ -208,7 +209,7 @@ TEST_CASE("a rank that never starts is named by all others") {
 TEST_CASE("a port that is taken is a system error that names it") {
   const Trial trial{kShared + " timeout=1", 2};
   const LoopbackPort taken;
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   fleet.start(0, "127.0.0.1", taken.number());
   fleet.start(1, "127.0.0.1", taken.number());
   CHECK(fleet.reach(Stage::gone, kHangSeconds));
@@ -219,4 +220,4 @@ TEST_CASE("a port that is taken is a system error that names it") {
   CHECK(fleet.report(1).status == GOSS_ERR_TIMEOUT);  // the socket that has the port does not answer
 }
 
-}  // namespace gossamer::failure
+}  // namespace gossamer::failure::failure_test

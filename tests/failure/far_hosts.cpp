@@ -1,6 +1,7 @@
 // Failures between far hosts (scripts/netlab.sh up 4 --rtt …), whose packets take long or are lost even when nothing
 // has failed.
 #include "tests/failure/hosts.hpp"
+#include "tests/support/paths.hpp"
 
 namespace gossamer::failure {
 namespace {
@@ -8,7 +9,7 @@ namespace {
 constexpr int kVictim = 2;
 
 void link_of_victim(const std::string& options) {
-  const std::string line = sentence(GOSSAMER_NETLAB, " -l ", lab(), " set --host ", kVictim, " ", options);
+  const std::string line = sentence(test::source_path("scripts/netlab.sh"), " -l ", lab(), " set --host ", kVictim, " ", options);
   if (std::system(line.c_str()) != 0) fail(Status::system, "'", line, "' failed");
 }
 
@@ -17,7 +18,7 @@ void link_of_victim(const std::string& options) {
 template <typename Ruin>
 void check_loss_of_a_rank(int tensors, const Ruin& ruin) {
   const Trial trial{"topology=ring", 4, Style::wait_all, tensors, 1000};
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   start_one_on_each(fleet);
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
   ruin(fleet);

@@ -7,8 +7,9 @@
 
 #include "lib/gossip/survivors.hpp"
 #include "tests/failure/checks.hpp"
+#include "tests/support/paths.hpp"
 
-namespace gossamer::failure {
+namespace gossamer::failure::gossip_failure_test {
 namespace {
 
 constexpr int kRanks = 8;
@@ -45,7 +46,7 @@ class GossipJob {
       : scenario_(scenario),
         random_(seed),
         topology_(Topology::from_spec(scenario.topology, std::vector<Place>(kRanks))),
-        fleet_(GOSSAMER_GOSSIP_WORKER, kRanks, plan_of(scenario, seed)) {}
+        fleet_(test::built_path("gossip_worker"), kRanks, plan_of(scenario, seed)) {}
 
   void run() {
     fleet_.board().allowed = scenario_.calls;
@@ -280,7 +281,7 @@ TEST_CASE("under on_failure=continue shared memory is refused") {
   copy_text(plan.config, sizeof plan.config, "on_failure=continue transport=ucx:tls=posix+self");
   copy_text(plan.codec, sizeof plan.codec, "identity");
   plan.elements = 1000;
-  Fleet fleet(GOSSAMER_GOSSIP_WORKER, 2, plan);
+  Fleet fleet(test::built_path("gossip_worker"), 2, plan);
   fleet.start_all();
   REQUIRE(fleet.reach(Stage::gone, kHangSeconds));
   for (const int rank : {0, 1}) {
@@ -295,7 +296,7 @@ TEST_CASE("a stopped rank is a timeout for all others, also under on_failure=con
   copy_text(plan.config, sizeof plan.config, "on_failure=continue topology=complete timeout=2");
   copy_text(plan.codec, sizeof plan.codec, "identity");
   plan.elements = 1000;
-  Fleet fleet(GOSSAMER_GOSSIP_WORKER, 4, plan);
+  Fleet fleet(test::built_path("gossip_worker"), 4, plan);
   fleet.board().allowed = UINT64_MAX;
   fleet.start_all();
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
@@ -311,4 +312,4 @@ TEST_CASE("a stopped rank is a timeout for all others, also under on_failure=con
   CHECK(fleet.report(2).status != GOSS_OK);
 }
 
-}  // namespace gossamer::failure
+}  // namespace gossamer::failure::gossip_failure_test

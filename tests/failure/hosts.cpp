@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tests/failure/hosts.hpp"
+#include "tests/support/paths.hpp"
 
 namespace gossamer::failure {
 namespace {
@@ -30,7 +31,7 @@ TEST_CASE("kill -9 on another host: every survivor names the dead rank within 2 
       const Trial trial{seed % 3 == 0 ? "transport=ucx" : "transport=auto", 4, style, 3, 500'000};
       INFO("seed " << seed << ", killed: rank " << victim << ", " << text_of(trial));
       std::mt19937_64 random(seed++);
-      Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+      Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
       start_one_on_each(fleet);
       REQUIRE(fleet.reach(Stage::running, kHangSeconds));
       std::this_thread::sleep_for(std::chrono::microseconds(random() % 300'000));
@@ -53,7 +54,7 @@ TEST_CASE("no route to a peer is a system error that names it") {
   const Trial trial{sentence("timeout=", kTimeoutSeconds), 4};
   const std::string route = "unreachable " + address_of(2) + "/32";
   in_lab(name_of_host(3), "ip route add " + route);
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   start_one_on_each(fleet);
   CHECK(fleet.reach(Stage::gone, kHangSeconds));
   in_lab(name_of_host(3), "ip route del " + route);
@@ -89,7 +90,7 @@ class SlowLinks {
 TEST_CASE("calls queue behind slow links for longer than the timeout, and nobody is taken for dead") {
   // Each host sends 6 MB: 10 s at least.
   const Trial trial{"transport=ucx timeout=2", 4, Style::wait_all, 16, 60'000};
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   const SlowLinks slow(trial.ranks, "5mbit");
   start_one_on_each(fleet);
   CHECK(fleet.reach(Stage::running, 4 * kHangSeconds));
@@ -102,7 +103,7 @@ TEST_CASE("calls queue behind slow links for longer than the timeout, and nobody
 TEST_CASE("a message takes several timeouts, and neither its receiver nor those who wait for that rank give up") {
   // Messages of 4 MiB take 8 s to and from host 0.
   const Trial trial{"timeout=3 message_kib=4096", 4, Style::blocking, 1, 17'000'000};
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   start_one_on_each(fleet);
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
   const SlowLinks slow(1, "4mbit", "70kb");
@@ -119,7 +120,7 @@ TEST_CASE("hosts that reach their neighbours only do without shortcuts") {
   for (const auto& [from, to] : {std::pair(3, 1), {1, 3}}) {
     const std::string route = "blackhole " + address_of(to) + "/32";
     in_lab(name_of_host(from), "ip route add " + route);
-    Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+    Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
     start_one_on_each(fleet);
     CHECK(fleet.reach(Stage::running, kHangSeconds));
     for (int rank = 0; rank < trial.ranks; ++rank) CHECK(fleet.report(rank).at() == Stage::running);
@@ -137,7 +138,7 @@ TEST_CASE("a rank dies while messages queue behind slow links: none lands in mem
   }
   const Trial trial{config, 4, Style::wait_all, 4, 1'000'000};
   const int victim = 1;
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   start_one_on_each(fleet);
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
   const SlowLinks slow(trial.ranks, "20mbit");
@@ -154,7 +155,7 @@ void check_crossings(const std::string& node, double tensors, std::size_t neighb
   // Ranks 0 and 2 are on one host, 1 and 3 on the other: a ring in the order of ranks would cross four times.
   const Trial trial{node, 4, Style::blocking, 1, 1'000'000};
   const int n = trial.ranks;
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, n, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), n, plan_of(trial));
   fleet.board().plan.gather = n;
   for (int host = 0; host < 2; ++host) {
     const std::string two = sentence("RANK=", host, " \"$@\" & RANK=", host + 2, " \"$@\"; wait");
@@ -194,7 +195,7 @@ TEST_CASE("hosts whose ranks sum in shared memory send no more than if they had 
 TEST_CASE("a host that goes silent is a dead peer within 10 s") {
   const Trial trial{"transport=auto", 4, Style::blocking, 1, 500'000};
   const int silent = 2;
-  Fleet fleet(GOSSAMER_FAILURE_WORKER, trial.ranks, plan_of(trial));
+  Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
   start_one_on_each(fleet);
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
   const std::string link = sentence("ip link set port", silent, " ");

@@ -10,6 +10,7 @@
 #include "tests/support/fake_cuda.hpp"
 #include "tests/support/kernels_library.hpp"
 #include "tests/support/library_cases.hpp"
+#include "tests/support/paths.hpp"
 
 /// Arrays in the memory of a simulated device, and the comparison of calls on them with calls on host memory.
 namespace gossamer::test {
@@ -17,7 +18,7 @@ namespace gossamer::test {
 /// The functions that control the simulated device. Looking them up loads the simulated CUDA driver into the program.
 struct FakeCuda {
   FakeCuda() {
-    void* library = dlopen(GOSSAMER_FAKE_CUDA, RTLD_NOW | RTLD_GLOBAL);
+    void* library = dlopen(test::built_path("fake_cuda/libcuda.so.1").c_str(), RTLD_NOW | RTLD_GLOBAL);
     expect(library != nullptr, "the fake driver cannot be loaded");
     const auto find = [library]<typename Function>(const char* name, Function& function) {
       function = reinterpret_cast<Function>(dlsym(library, name));

@@ -9,9 +9,7 @@
 #include "tests/topology/graphs_cases.hpp"
 #include "topology/diagnostics.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::diagnostics_test {
 namespace {
 
 const GossipJob kJob{.payload_bytes = 1000, .links = Links::uniform({1e-3, 1e6})};
@@ -91,3 +89,5 @@ TEST_CASE("the rounds that the gap predicts reduce disagreement a thousandfold o
     CHECK(std::sqrt(squares) <= std::sqrt(23.0 / 24) / 1000 * (1 + 1e-9));
   }
 }
+
+}  // namespace gossamer::test::diagnostics_test

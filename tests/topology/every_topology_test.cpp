@@ -13,7 +13,7 @@
 #include "tests/support/whole_product.hpp"
 #include "tests/topology/graphs_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::every_topology_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 424;
@@ -201,4 +201,4 @@ TEST_CASE("push-sum, up to 64 ranks: the mean, as fast as the powers of the matr
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::every_topology_test

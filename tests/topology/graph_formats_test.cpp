@@ -12,13 +12,12 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/paths.hpp"
 #include "tests/topology/graphs_cases.hpp"
 #include "tests/topology/temporary_graph.hpp"
 #include "topology/graphs/readers/graph_file.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::graph_formats_test {
 namespace {
 
 /// "0-1 2>0*0.25": an edge both ways, and one from rank 2 to rank 0 with its weight; in alphabetical order.
@@ -103,8 +102,7 @@ TEST_CASE("what other programs write by themselves is one graph, whatever they c
   const Matrix directed = {{0.75, 0, 0.25, 0}, {0.25, 0.75, 0, 0}, {0, 0, 0.75, 0.25}, {0, 0.125, 0, 0.875}};
   std::size_t files = 0;
   for (const auto& [folder, expected] : {std::pair("undirected", undirected), std::pair("directed", directed)}) {
-    for (const auto& file :
-         std::filesystem::directory_iterator(std::string(GOSSAMER_TEST_DATA "/topology/graph_files/") + folder)) {
+    for (const auto& file : std::filesystem::directory_iterator(source_path("tests/topology/graph_files/") + folder)) {
       INFO(file.path().string());
       const Topology topology = graph("file:" + file.path().string(), 4);
       CHECK(mixing_matrix(topology) == expected);
@@ -341,3 +339,5 @@ TEST_CASE("a path with blanks, commas and more, in quotes or without") {
   CHECK(graph("file:'" + file.path() + "',directed=off", 3).size() == 3);
   CHECK(graph("file:" + file.path(), 3).size() == 3);
 }
+
+}  // namespace gossamer::test::graph_formats_test

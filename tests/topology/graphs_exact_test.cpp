@@ -6,8 +6,7 @@
 
 #include "tests/topology/graphs_cases.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
+namespace gossamer::test::graphs_exact_test {
 
 TEST_CASE(
     "base: everybody has the mean after a period of at most 2 log n / log(k+1) + 2 rounds, with k peers a round") {
@@ -166,3 +165,5 @@ TEST_CASE("above 512 ranks the gap is estimated") {
   const double expected = 1 - (1 + 2 * std::sqrt(3)) / 5;
   CHECK(std::abs(graph("random-regular:degree=4", 1100).spectral_gap() - expected) <= 0.01);
 }
+
+}  // namespace gossamer::test::graphs_exact_test

@@ -8,9 +8,7 @@
 #include "tests/topology/graphs_cases.hpp"
 #include "tests/topology/temporary_graph.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::graphs_file_test {
 namespace {
 
 /// The error message for a file, with the file's path replaced by FILE.
@@ -190,3 +188,5 @@ TEST_CASE("what to_dot writes can be read again") {
     }
   }
 }
+
+}  // namespace gossamer::test::graphs_file_test

@@ -9,9 +9,7 @@
 #include "tests/topology/graphs_cases.hpp"
 #include "topology/random.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::graphs_random_test {
 namespace {
 
 std::vector<Matrix> all_matrices(const Topology& topology) {
@@ -174,3 +172,5 @@ TEST_CASE("draws below a bound are even, and differ by name and seed") {
   CHECK(Random(1, "x")() != Random(1, "y")());
   CHECK(Random(1, "x")() != Random(2, "x")());
 }
+
+}  // namespace gossamer::test::graphs_random_test

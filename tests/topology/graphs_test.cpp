@@ -11,9 +11,7 @@
 
 #include "tests/topology/graphs_cases.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::graphs_test {
 namespace {
 
 struct Sums {
@@ -245,3 +243,5 @@ TEST_CASE("a graph of several rounds keeps its weights; a directed one takes no 
   CHECK(graph_refusal("exponential:8", 8) ==
         "topology exponential takes no parameters; 'exponential:8' is written exponential");
 }
+
+}  // namespace gossamer::test::graphs_test

@@ -16,9 +16,7 @@
 #include "topology/prediction.hpp"
 #include "topology/tour.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::links_test {
 namespace {
 
 std::vector<Place> one_rank_per_host(std::size_t size) {
@@ -394,3 +392,5 @@ TEST_CASE("only auto and ring:order=measured want measured links, and the latter
   CHECK_THROWS_WITH_AS(Topology::from_spec("ring:order=measured", std::vector<Place>(2049)),
                        "topology ring:order=measured is for up to 2048 ranks, but there are 2049", Error);
 }
+
+}  // namespace gossamer::test::links_test

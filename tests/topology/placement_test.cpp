@@ -11,9 +11,7 @@
 #include "tests/topology/topology_cases.hpp"
 #include "topology/topology.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::placement_test {
 namespace {
 
 const Place& place_at(const Topology& topology, const std::vector<Place>& places, std::size_t position) {
@@ -161,3 +159,5 @@ TEST_CASE("this_place is the same each time, and names a NUMA node") {
   CHECK(first.host != 0);
   CHECK(first.numa >= 0);
 }
+
+}  // namespace gossamer::test::placement_test

@@ -12,9 +12,7 @@
 #include "tests/topology/topology_cases.hpp"
 #include "topology/topology.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::topology_test {
 namespace {
 
 std::vector<Place> one_host(std::size_t size) {
@@ -292,3 +290,5 @@ TEST_CASE("refused specs get a sentence with the value and the valid ones") {
     CHECK(said.find("write torus:AxB") != std::string::npos);
   }
 }
+
+}  // namespace gossamer::test::topology_test

@@ -8,7 +8,7 @@
 #include "tests/support/world.hpp"
 #include "transport/transport.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::forgery_ucx_test {
 namespace {
 
 constexpr std::size_t kCount = 2048;
@@ -89,4 +89,4 @@ TEST_CASE("a message with the tag that a call would have without its communicato
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::forgery_ucx_test

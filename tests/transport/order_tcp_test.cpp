@@ -8,7 +8,7 @@
 #include "transport/tcp/inbox.hpp"
 #include "transport/tcp/outbox.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::order_tcp_test {
 namespace {
 
 using conformance::Incoming;
@@ -86,4 +86,4 @@ TEST_CASE("tcp: heads that no rank sends are corrupt") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::order_tcp_test

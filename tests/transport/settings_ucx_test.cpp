@@ -12,7 +12,7 @@
 /// Of UCX: prints the settings of the whole process.
 extern "C" void ucs_global_opts_print(std::FILE* stream, int flags);
 
-namespace gossamer::test {
+namespace gossamer::test::settings_ucx_test {
 namespace {
 
 std::string settings_of_process() {
@@ -75,4 +75,4 @@ TEST_CASE("what values of UCX_TLS select") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::settings_ucx_test

@@ -6,7 +6,7 @@
 #include "tests/support/inproc.hpp"
 #include "tests/transport/transport_world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::transport_inproc_test {
 namespace {
 
 std::unique_ptr<Endpoint> open_rank(int rank) {
@@ -116,4 +116,4 @@ TEST_CASE("inproc: endpoints come and go while peers copy") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::transport_inproc_test

@@ -7,7 +7,7 @@
 #include "tests/transport/transport_failures.hpp"
 #include "tests/transport/transport_processes.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::transport_tcp_test {
 namespace {
 
 std::unique_ptr<Endpoint> open_tcp(std::string_view text, int rank = 0, const std::string& interface = "") {
@@ -246,4 +246,4 @@ TEST_CASE("tcp says how ranks are connected") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::transport_tcp_test

@@ -3,7 +3,7 @@
 #include "tests/transport/transport_conformance.hpp"
 #include "tests/transport/transport_processes.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::transport_test {
 namespace {
 
 TEST_CASE("transport conformance, ranks as threads") {
@@ -65,4 +65,4 @@ TEST_CASE("using a rank that is not connected is an internal error") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::transport_test

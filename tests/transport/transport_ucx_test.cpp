@@ -15,7 +15,7 @@
 /// Of UCX.
 extern "C" const char* ucp_get_version_string();
 
-namespace gossamer::test {
+namespace gossamer::test::transport_ucx_test {
 namespace {
 
 /// UCX 1.13.1 itself aborts about one survivor in a hundred whose peer dies while the two connect
@@ -240,4 +240,4 @@ TEST_CASE("ucx reads its own settings with decimals under a locale that writes c
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::transport_ucx_test

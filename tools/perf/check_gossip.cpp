@@ -11,7 +11,7 @@
 namespace gossamer::tools {
 namespace {
 
-constexpr std::size_t kSamples = 1024;
+constexpr std::size_t kGossipSamples = 1024;
 constexpr int kPushes = 20;
 
 /// Some elements of all ranks' models, one rank after another, and their push-sum weights.
@@ -41,7 +41,7 @@ class GossipLaws {
         exact_(is_exact(method_)),
         // Methods that are not `exact_` compute in floats, whatever the tensor's type.
         unit_(exact_ ? unit_roundoff(dtype_) : std::max(unit_roundoff(GOSS_FLOAT32), unit_roundoff(dtype_))),
-        step_(std::max<std::size_t>(1, tensors.count() / kSamples)),
+        step_(std::max<std::size_t>(1, tensors.count() / kGossipSamples)),
         samples_((tensors.count() + step_ - 1) / step_) {
     if (config_.every != 1 || Spec::parse(config_.outer).name != "none") {
       fail(Status::unsupported,

@@ -13,7 +13,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kAutoKeys = {
     Key{"bytes", "1048576", "of the all-reduces to choose for, as their payloads are sent; an integer from 1"},
 };
 
@@ -135,7 +135,7 @@ TopologyEntry automatic_entry() noexcept {
   return {.name = "auto",
           .summary = "the product with the least predicted time of an all-reduce, by links measured at the start",
           .form = "auto[:bytes=N]",
-          .keys = kKeys,
+          .keys = kAutoKeys,
           .make = automatic,
           .wants_links = always};
 }

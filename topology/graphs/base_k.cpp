@@ -19,7 +19,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kBaseKKeys = {
     Key{"k", "1", "peers per round, at most: an integer from 1; more peers, fewer rounds"},
 };
 
@@ -167,7 +167,7 @@ TopologyEntry base_k_entry() noexcept {
   return {.name = "base",
           .summary = "gossip with at most k peers a round: exact after 2 log n / log(k+1) + 2 rounds or less, any n",
           .form = "base[:k=K]",
-          .keys = kKeys,
+          .keys = kBaseKKeys,
           .make = base_k_graph};
 }
 

@@ -7,18 +7,18 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kCompleteKeys = {
     Key{"chunks", "equal",
         "equal; measured: links are measured first, and ranks own chunks in proportion to their rates"},
 };
 
-bool is_measured(const Options& options) {
+bool has_measured_chunks(const Options& options) {
   return options.choice("chunks", {"equal", "measured"}) == 1;
 }
 
 ProductGraph complete(const Options& options, const Layout& layout) {
   Dimension all{.size = layout.size, .direct = true};
-  if (!is_measured(options)) return {.dimensions = {all}};
+  if (!has_measured_chunks(options)) return {.dimensions = {all}};
   all.shares = shares_by_rates(layout);
   return {.dimensions = {all}, .reason = shares_text(all.shares)};
 }
@@ -29,9 +29,9 @@ TopologyEntry complete_entry() noexcept {
   return {.name = "complete",
           .summary = "everybody exchanges with everybody in two steps",
           .form = "complete",
-          .keys = kKeys,
+          .keys = kCompleteKeys,
           .make = complete,
-          .wants_links = is_measured};
+          .wants_links = has_measured_chunks};
 }
 
 }  // namespace gossamer

@@ -10,7 +10,7 @@ namespace {
 // The paper bounds the shifts that leave a difference of ε with probability 1 − p by (8/3) ln(2n/p) / ε². Its analysis
 // has eta = 1/2; its program has 1, which hardly averages, as a round then gives the other rank (n − 1)/n. Its one-peer
 // graphs never repeat; here they do, which bounds the connections.
-constexpr std::array kKeys = {
+constexpr std::array kEquitopoKeys = {
     Key{"variant", "D",
         "D (directed, all shifts at once), U (undirected, all at once), OD (directed, one shift a round), OU "
         "(undirected, one peer a round)"},
@@ -102,7 +102,7 @@ TopologyEntry equitopo_entry() noexcept {
   return {.name = "equitopo",
           .summary = "gossip: random shifts of all ranks; the gap does not shrink as ranks are added",
           .form = "equitopo[:variant=D|U|OD|OU,...]",
-          .keys = kKeys,
+          .keys = kEquitopoKeys,
           .make = equitopo};
 }
 

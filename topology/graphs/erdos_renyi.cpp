@@ -10,7 +10,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kErdosRenyiKeys = {
     Key{"p", "0", "probability of each edge, a number from 0 to 1; 0: 2 ln n / n, twice what connects a large graph"},
 };
 
@@ -43,7 +43,7 @@ TopologyEntry erdos_renyi_entry() noexcept {
   return {.name = "erdos-renyi",
           .summary = "gossip: each edge exists with probability p; drawn again until connected",
           .form = "erdos-renyi[:p=P]",
-          .keys = kKeys,
+          .keys = kErdosRenyiKeys,
           .make = erdos_renyi};
 }
 

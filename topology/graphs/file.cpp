@@ -16,7 +16,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kFileKeys = {
     Key{"directed", "off",
         "on: an edge 'i j' lets rank i send to rank j only; off: both ways, unless the file says that it is directed"},
 };
@@ -166,7 +166,7 @@ TopologyEntry file_entry() noexcept {
               "gossip: your own graph of ranks, as Graphviz, NetworkX, igraph, Gephi, yEd and Cytoscape write it, or "
               "lines 'rank rank [weight]'",
           .form = "file:PATH",
-          .keys = kKeys,
+          .keys = kFileKeys,
           .takes_items = true,
           .make = from_file};
 }

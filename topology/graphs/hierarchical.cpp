@@ -8,18 +8,18 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kHierarchicalKeys = {
     Key{"local", "0", "ranks of a group, an integer from 1 that divides n; 0: those of a host, the same on all hosts"},
     Key{"inside", "ring", "how the ranks of a group sum: ring, or nccl for data on GPUs"},
 };
 
 [[noreturn]] void refuse_uneven(const Layout& layout) {
-  constexpr std::size_t kShown = 8;
+  constexpr std::size_t kShownHosts = 8;
   std::string counts;
-  for (std::size_t host = 0; host < std::min(layout.ranks_per_host.size(), kShown); ++host) {
+  for (std::size_t host = 0; host < std::min(layout.ranks_per_host.size(), kShownHosts); ++host) {
     counts += sentence(host == 0 ? "" : ", ", layout.ranks_per_host[host]);
   }
-  if (layout.ranks_per_host.size() > kShown) counts += ", ...";
+  if (layout.ranks_per_host.size() > kShownHosts) counts += ", ...";
   fail(Status::argument, "topology ", layout.spec, " needs as many ranks on each host, but the ",
        layout.ranks_per_host.size(), " hosts have ", counts, "; hierarchical:local=K makes groups of K ranks, where K ",
        "divides ", layout.size);
@@ -46,7 +46,7 @@ TopologyEntry hierarchical_entry() noexcept {
   return {.name = "hierarchical",
           .summary = "a ring within each host, and rings across hosts: a torus that takes its shape from the hosts",
           .form = "hierarchical[:local=K,inside=nccl]",
-          .keys = kKeys,
+          .keys = kHierarchicalKeys,
           .make = hierarchical};
 }
 

@@ -7,7 +7,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kMatchingKeys = {
     Key{"rounds", "0", "matchings until they repeat, an integer from 1; 0: twice log2 n, rounded up"},
 };
 
@@ -34,7 +34,7 @@ TopologyEntry matching_entry() noexcept {
   return {.name = "matching",
           .summary = "gossip: in each round everybody averages with one other, drawn at random",
           .form = "matching[:rounds=R]",
-          .keys = kKeys,
+          .keys = kMatchingKeys,
           .make = matching};
 }
 

@@ -12,7 +12,7 @@ namespace {
 
 // As ranks are added, the gap stays near 1 − (1 + 2√(D−1)) / (1 + D): Friedman, "A proof of Alon's second eigenvalue
 // conjecture", Memoirs of the AMS 195, 2008.
-constexpr std::array kKeys = {
+constexpr std::array kRandomRegularKeys = {
     Key{"degree", "4", "neighbours of every rank: an integer from 1, below n, and even if n is odd"},
 };
 
@@ -75,7 +75,7 @@ TopologyEntry random_regular_entry() noexcept {
   return {.name = "random-regular",
           .summary = "gossip: a random graph in which everybody has as many neighbours",
           .form = "random-regular[:degree=D]",
-          .keys = kKeys,
+          .keys = kRandomRegularKeys,
           .make = random_regular};
 }
 

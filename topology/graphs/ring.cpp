@@ -9,7 +9,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kRingKeys = {
     Key{"order", "hosts",
         "hosts: by host, NUMA node and rank; measured: links are measured first, and costly ones avoided; to 2048 "
         "ranks"},
@@ -39,7 +39,7 @@ TopologyEntry ring_entry() noexcept {
   return {.name = "ring",
           .summary = "one ring of all ranks: two neighbours, least memory, most steps",
           .form = "ring[:order=measured]",
-          .keys = kKeys,
+          .keys = kRingKeys,
           .make = ring,
           .wants_links = is_measured};
 }

@@ -10,7 +10,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kSmallWorldKeys = {
     Key{"k", "4", "neighbours on the ring before edges move: an even integer from 2, below n"},
     Key{"p", "0.1", "probability that an edge moves its far end to a random rank: a number from 0 to 1"},
 };
@@ -44,7 +44,7 @@ TopologyEntry small_world_entry() noexcept {
   return {.name = "small-world",
           .summary = "gossip: a ring of k neighbours, some edges of which lead far away",
           .form = "small-world[:k=K,p=P]",
-          .keys = kKeys,
+          .keys = kSmallWorldKeys,
           .make = small_world};
 }
 

@@ -84,8 +84,8 @@ class Configuration {
   /// False if UCX refuses.
   bool suggest(std::string_view key, const std::string& value) {
     // Up to UCX 1.16 ucp_config_modify() takes the settings of TCP without the prefix that their variables have.
-    constexpr std::string_view kPrefix = "TCP_";
-    if (key.starts_with(kPrefix) && !is_at_least(1, 17)) key.remove_prefix(kPrefix.size());
+    constexpr std::string_view kNamePrefix = "TCP_";
+    if (key.starts_with(kNamePrefix) && !is_at_least(1, 17)) key.remove_prefix(kNamePrefix.size());
     return ucp_config_modify(config_, std::string(key).c_str(), value.c_str()) == UCS_OK;
   }
   [[nodiscard]] bool chosen_by_user(const Setting& setting) const {

@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kChocoKeys = {
     Key{"gamma", "auto", "consensus step size in (0, 1], or auto: measured in the first round, halved on divergence"},
 };
 
@@ -17,7 +17,7 @@ std::unique_ptr<Mixer> make_choco(const Options& options, const MixerSetup& setu
 }  // namespace
 
 std::span<const Key> Choco::keys() noexcept {
-  return kKeys;
+  return kChocoKeys;
 }
 
 Choco::Choco(const Options& options, const MixerSetup& setup)

@@ -7,7 +7,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kDeepsqueezeKeys = {
     Key{"eta", "auto", "consensus step size in (0, 1], or auto: measured in the first round, halved on divergence"},
 };
 
@@ -77,7 +77,7 @@ std::unique_ptr<Mixer> make_deepsqueeze(const Options& options, const MixerSetup
 GossipMethod deepsqueeze_method() noexcept {
   return {.name = "deepsqueeze",
           .summary = "compressed models with error feedback: one vector of memory (DeepSqueeze)",
-          .keys = kKeys,
+          .keys = kDeepsqueezeKeys,
           .graph = {.sums = Stochastic::both},
           .kind = NeighbourRounds{.make = make_deepsqueeze, .compresses = true, .survives = true}};
 }

@@ -9,7 +9,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kMoniquaKeys = {
     Key{"theta", "1", "no value differs by more between neighbours, 1e-30 to 1e30; beyond it the result is wrong"},
     Key{"bits", "8", "for each value, 1 to 16"},
 };
@@ -116,7 +116,7 @@ std::unique_ptr<Mixer> make_moniqua(const Options& options, const MixerSetup& se
 GossipMethod moniqua_method() noexcept {
   return {.name = "moniqua",
           .summary = "values modulo what neighbours differ by, a few bits each; no codec, no memory (Moniqua)",
-          .keys = kKeys,
+          .keys = kMoniquaKeys,
           .graph = {.sums = Stochastic::both},
           .kind = NeighbourRounds{.make = make_moniqua, .survives = true}};
 }

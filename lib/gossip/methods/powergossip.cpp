@@ -12,7 +12,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kPowergossipKeys = {
     Key{"rank", "1", "of what two neighbours learn of their difference in an iteration, from 1"},
     Key{"iterations", "1", "of a round, 1 to 64; each is a message, which waits for the neighbours' before it"},
 };
@@ -175,7 +175,7 @@ std::unique_ptr<Mixer> make_powergossip(const Options& options, const MixerSetup
 GossipMethod powergossip_method() noexcept {
   return {.name = "powergossip",
           .summary = "low-rank parts of neighbours' differences, by power iteration; no codec, no step size",
-          .keys = kKeys,
+          .keys = kPowergossipKeys,
           .graph = {.sums = Stochastic::both, .constant = true, .symmetric = true},
           .kind = NeighbourRounds{.make = make_powergossip}};
 }

@@ -13,7 +13,7 @@ namespace gossamer::group {
 namespace {
 
 /// A long frame travels as pieces, and an end that has its kind.
-enum Kind : std::uint32_t { sign_of_life = 1, piece = 2, end_of_pieces = 3 };
+enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, end_of_pieces = 3 };
 
 struct Life {
   bool hears = false;

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::size_t kMostSharing = 1024;  // ranks of a host
 
-std::uint64_t hash_of(Bytes bytes, std::uint64_t start) noexcept {
+std::uint64_t continued_hash(Bytes bytes, std::uint64_t start) noexcept {
   return fnv1a(reinterpret_cast<const char*>(bytes.data()), bytes.size(), start);
 }
 
@@ -22,11 +22,11 @@ std::uint64_t begin_hash(const StateOwner& owner, std::string_view codec, std::s
   std::uint64_t hash = fnv1a(owner.name.data(), owner.name.size());
   hash = fnv1a(codec.data(), codec.size(), hash);
   hash = fnv1a(layout.data(), layout.size(), hash);
-  return hash_of(std::as_bytes(std::span(&owner.shape.dtype, 1)), hash);
+  return continued_hash(std::as_bytes(std::span(&owner.shape.dtype, 1)), hash);
 }
 
 std::uint64_t end_hash(const StateOwner& owner, std::uint64_t begun) {
-  return hash_of(std::as_bytes(std::span(owner.shape.dims)), begun);
+  return continued_hash(std::as_bytes(std::span(owner.shape.dims)), begun);
 }
 
 /// The part of a rank's share that lies in the tensor.
@@ -45,7 +45,7 @@ std::optional<ElementRange> find_share(const SavedState::Header& header, const S
       const ElementRange share = share_in_tensor(owner, shares, place);
       if (header.residual_count > 0 && header.residual_count != share.count) continue;
       const std::array<std::uint64_t, 2> hashed = {share.offset, share.count};
-      if (end_hash(owner, hash_of(std::as_bytes(std::span(hashed)), begun)) == header.owner) return share;
+      if (end_hash(owner, continued_hash(std::as_bytes(std::span(hashed)), begun)) == header.owner) return share;
     }
     if (GroupSum::range_of(owner.summed(), shares, 0).count == 0)
       break;  // the last rank has all, as among more of them

@@ -14,6 +14,7 @@
 #include "compress/cuda/kernels.hpp"
 #include "tests/support/fake_cuda.hpp"
 #include "tests/support/kernels_library.hpp"
+#include "tests/support/paths.hpp"
 
 /// The GPU's kernels on a simulated device.
 namespace gossamer::kernel_test {
@@ -21,7 +22,7 @@ namespace gossamer::kernel_test {
 /// The simulated driver, a stream, and the kernels.
 struct Device {
   Device() {
-    void* const driver = dlopen(GOSSAMER_FAKE_CUDA, RTLD_NOW | RTLD_GLOBAL);
+    void* const driver = dlopen(test::built_path("fake_cuda/libcuda.so.1").c_str(), RTLD_NOW | RTLD_GLOBAL);
     void* const library = load_kernels_library();
     REQUIRE(driver != nullptr);
     REQUIRE(library != nullptr);

@@ -5,7 +5,7 @@
 #include "compress/kernels/levels.hpp"
 #include "tests/compress/cuda/device.hpp"
 
-namespace gossamer::kernel_test {
+namespace gossamer::kernel_test::device_digits_test {
 namespace {
 
 using Kind = cuda::Rounding::Kind;
@@ -93,4 +93,4 @@ TEST_CASE("device kernels: a survey has the sums and the largest magnitude of ea
   }
 }
 
-}  // namespace gossamer::kernel_test
+}  // namespace gossamer::kernel_test::device_digits_test

@@ -17,7 +17,7 @@
 
 /// The kernels for GPUs against the codecs of the processor, bit for bit. They are compiled for the processor too, and
 /// run on a simulated device.
-namespace gossamer::kernel_test {
+namespace gossamer::kernel_test::device_kernels_test {
 namespace {
 
 using cuda::Format;
@@ -229,4 +229,4 @@ TEST_CASE("device kernels: a value that is not finite survives a hop, and is see
 }
 
 }  // namespace
-}  // namespace gossamer::kernel_test
+}  // namespace gossamer::kernel_test::device_kernels_test

@@ -5,7 +5,7 @@
 
 #include "tests/compress/cuda/device.hpp"
 
-namespace gossamer::kernel_test {
+namespace gossamer::kernel_test::device_largest_test {
 namespace {
 
 struct Entries {
@@ -112,4 +112,4 @@ TEST_CASE("device kernels: sums replace a chunk's values, whose rest becomes the
   }
 }
 
-}  // namespace gossamer::kernel_test
+}  // namespace gossamer::kernel_test::device_largest_test

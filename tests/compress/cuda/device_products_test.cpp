@@ -3,7 +3,7 @@
 #include "compress/low_rank/matrix_kernels.hpp"
 #include "tests/compress/cuda/device.hpp"
 
-namespace gossamer::kernel_test {
+namespace gossamer::kernel_test::device_products_test {
 namespace {
 
 /// Whole numbers from −3 to 3, of which no sum here is rounded.
@@ -97,4 +97,4 @@ TEST_CASE("device kernels: a product of factors is placed with the bits of the p
   }
 }
 
-}  // namespace gossamer::kernel_test
+}  // namespace gossamer::kernel_test::device_products_test

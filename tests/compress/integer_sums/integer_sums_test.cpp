@@ -10,7 +10,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/every_target.hpp"
 
-namespace gossamer {
+namespace gossamer::integer_sums_test {
 namespace {
 
 constexpr std::size_t kWords = 7;
@@ -199,4 +199,4 @@ TEST_CASE("levels: the sign of both zeros is +") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::integer_sums_test

@@ -9,7 +9,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/compress/codec_probes.hpp"
 
-namespace gossamer {
+namespace gossamer::linear_levels_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -277,4 +277,4 @@ TEST_CASE("levels: options out of range are refused with the key and the range")
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::linear_levels_test

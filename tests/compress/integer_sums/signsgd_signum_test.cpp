@@ -6,7 +6,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer {
+namespace gossamer::signsgd_signum_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -187,4 +187,4 @@ TEST_CASE("signum: the vote is on the running mean, which is saved and can be fo
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::signsgd_signum_test

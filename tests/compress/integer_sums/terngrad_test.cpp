@@ -5,7 +5,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/compress/codec_probes.hpp"
 
-namespace gossamer {
+namespace gossamer::terngrad_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -174,4 +174,4 @@ TEST_CASE("terngrad: impossible headers and codes are corrupt") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::terngrad_test

@@ -11,7 +11,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/compress/codec_probes.hpp"
 
-namespace gossamer {
+namespace gossamer::thc_test {
 namespace {
 
 double density(double x) {
@@ -192,4 +192,4 @@ TEST_CASE("thc: payloads under different signs do not add") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::thc_test

@@ -13,7 +13,7 @@
 #include "tests/support/every_target.hpp"
 
 /// Every kernel against its scalar reference, on every instruction set this machine has.
-namespace gossamer {
+namespace gossamer::kernels_test {
 namespace {
 
 constexpr DType kTypes[] = {DType::float32, DType::float64, DType::float16, DType::bfloat16};
@@ -325,4 +325,4 @@ TEST_CASE("kernels: add_and_scale equals the reference bit for bit") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::kernels_test

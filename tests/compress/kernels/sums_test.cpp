@@ -9,7 +9,7 @@
 #include "compress/kernels/kernels.hpp"
 #include "tests/support/every_target.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::sums_test {
 namespace {
 
 template <typename T>
@@ -124,4 +124,4 @@ TEST_CASE("kernels: copies have the same bytes") {
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::sums_test

@@ -11,7 +11,7 @@
 #include "tests/compress/low_rank/low_rank_ranks.hpp"
 
 // atomo: unbiased, of the variance that its probabilities promise, and free of the defects of earlier implementations.
-namespace gossamer {
+namespace gossamer::atomo_test {
 namespace {
 
 using test::all_finite;
@@ -213,4 +213,4 @@ TEST_CASE("atomo: options out of range are refused with words; a vector has rows
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::atomo_test

@@ -7,9 +7,7 @@
 #include "tests/compress/low_rank/low_rank_ranks.hpp"
 
 // gradiveq: slices in a basis of their own, against principal components in float64.
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::gradiveq_test {
 namespace {
 
 constexpr std::size_t kSlices = 150;
@@ -92,3 +90,5 @@ TEST_CASE("gradiveq: options out of range are refused with words") {
                  "gradiveq:wire=fp8"},
                 vector_shape(1000));
 }
+
+}  // namespace gossamer::test::gradiveq_test

@@ -7,9 +7,7 @@
 #include "tests/compress/low_rank/low_rank_ranks.hpp"
 
 // gradzip: alternating least squares, against float64 and against PowerSGD.
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::gradzip_test {
 namespace {
 
 constexpr std::size_t kRows = 40;
@@ -105,3 +103,5 @@ TEST_CASE("gradzip: options out of range are refused with words") {
                  "gradzip:rank=41", "gradzip:wire=fp8"},
                 matrix_shape(kRows, kCols));
 }
+
+}  // namespace gossamer::test::gradzip_test

@@ -13,7 +13,7 @@
 
 // Which is better: a low-rank approximation of the sum (powersgd), or of every hop's partial sum (lowrank)? Prints the
 // table that the verdict of docs/codecs/low_rank.md rests on, when asked for with --no-skip: it takes a minute.
-namespace gossamer::test {
+namespace gossamer::test::low_rank_verdict_test {
 namespace {
 
 constexpr Eigen::Index kDirections = 24;
@@ -131,4 +131,4 @@ TEST_CASE("verdict: low rank of the sum or of partial sums" * doctest::skip()) {
   for (const int ranks : {2, 8}) print_rows(8192, 32, ranks);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::low_rank_verdict_test

@@ -8,9 +8,7 @@
 
 // Properties of lowrank that the conformance suite does not check, with one object of one rank, whose chunks are whole
 // rows.
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::lowrank_test {
 namespace {
 
 constexpr std::size_t kRows = 60;
@@ -162,3 +160,5 @@ TEST_CASE("lowrank: as long as the Frobenius norm is a float, nothing overflows"
     CHECK(std::abs(decoded[17] / largest - 1) <= 1e-5);
   }
 }
+
+}  // namespace gossamer::test::lowrank_test

@@ -13,8 +13,7 @@
 #include "tests/support/every_target.hpp"
 #include "tests/support/matrices.hpp"
 
-using namespace gossamer;
-
+namespace gossamer::matrix_kernels_test {
 namespace {
 
 using test::random_values;
@@ -271,3 +270,5 @@ TEST_CASE("shared random vectors have mean 0 and variance 1") {
   CHECK(std::abs(sum / count) <= 5 / std::sqrt(count));
   CHECK(std::abs(squares / count - 1) <= 5 * std::sqrt(2 / count));
 }
+
+}  // namespace gossamer::matrix_kernels_test

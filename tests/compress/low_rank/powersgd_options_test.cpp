@@ -8,9 +8,7 @@
 #include "base/error.hpp"
 #include "tests/compress/low_rank/low_rank_ranks.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::powersgd_options_test {
 namespace {
 
 std::vector<std::size_t> vectors_of(const std::string& spec, const Shape& shape) {
@@ -104,3 +102,5 @@ TEST_CASE("an empty matrix has empty vectors") {
     CHECK(ranks.result(0).empty());
   }
 }
+
+}  // namespace gossamer::test::powersgd_options_test

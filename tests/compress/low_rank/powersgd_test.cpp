@@ -11,8 +11,7 @@
 
 #include "tests/compress/low_rank/low_rank_ranks.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
+namespace gossamer::test::powersgd_test {
 
 TEST_CASE("the sum is what one rank holding the whole sum would approximate, in float64") {
   for (const int ranks : {1, 2, 3, 8}) {
@@ -195,3 +194,5 @@ TEST_CASE("a saved state continues bit for bit; reset is the state of a new code
   original.continue_after(Ranks(2, spec, shape));
   CHECK(same_bits(original.sum(inputs(1)), first));
 }
+
+}  // namespace gossamer::test::powersgd_test

@@ -7,9 +7,7 @@
 #include "tests/compress/low_rank/low_rank_ranks.hpp"
 
 // PowerSGD with more iterations per call, with half of one, and with a dense exchange now and then.
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::powersgd_variants_test {
 namespace {
 
 constexpr std::size_t kRows = 48;
@@ -210,3 +208,5 @@ TEST_CASE("options that contradict each other are refused with words") {
   CHECK(sentence_of("powersgd:half=on,start=fresh").find("start=fresh") != std::string::npos);
   CHECK(sentence_of("powersgd:plus=2,start=fresh").find("start=fresh") != std::string::npos);
 }
+
+}  // namespace gossamer::test::powersgd_variants_test

@@ -9,7 +9,7 @@
 
 #include "tests/compress/codec_probes.hpp"
 
-namespace gossamer {
+namespace gossamer::elias_test {
 namespace {
 
 using Integers = std::vector<std::int32_t>;
@@ -226,4 +226,4 @@ TEST_CASE("qsgd: impossible forms and codes are corrupt") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::elias_test

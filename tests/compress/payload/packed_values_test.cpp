@@ -10,7 +10,7 @@
 #include "tests/compress/codec_probes.hpp"
 
 /// Values in a few bits, and the methods that send them: stc, qsparse.
-namespace gossamer {
+namespace gossamer::packed_values_test {
 namespace {
 
 SparseVector entries_of(std::span<const float> values) {
@@ -170,4 +170,4 @@ TEST_CASE("stc and qsparse refuse options out of range") {
   }
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::packed_values_test

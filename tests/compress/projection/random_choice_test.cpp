@@ -11,7 +11,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::random_choice_test {
 namespace {
 
 RandomStream shared_stream(std::uint32_t call) {
@@ -244,4 +244,4 @@ TEST_CASE("shared choices refuse what they do not know") {
   CHECK(make_codec("randomk", shape).error_feedback);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::random_choice_test

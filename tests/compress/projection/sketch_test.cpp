@@ -11,7 +11,7 @@
 #include "tests/support/library_cases.hpp"
 #include "tests/support/vector_sums.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::sketch_test {
 namespace {
 
 RandomStream shared_stream(std::uint32_t call) {
@@ -306,4 +306,4 @@ TEST_CASE("sketch refuses what it does not know") {
   CHECK_THROWS_WITH_AS(make("sketch:rows=4", 1000), doctest::Contains("median"), Error);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::sketch_test

@@ -3,7 +3,7 @@
 #include "compress/payload/zero_runs.hpp"
 #include "tests/compress/codec_probes.hpp"
 
-namespace gossamer {
+namespace gossamer::three_lc_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -136,4 +136,4 @@ TEST_CASE("3lc: multipliers out of range are refused by name") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::three_lc_test

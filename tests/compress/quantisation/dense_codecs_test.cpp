@@ -5,7 +5,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/compress/codec_probes.hpp"
 
-namespace gossamer {
+namespace gossamer::dense_codecs_test {
 namespace {
 
 TEST_CASE("int8: stochastic rounding is unbiased, with at most a quarter step squared of variance") {
@@ -110,4 +110,4 @@ TEST_CASE("casts: finite values never become infinite") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::dense_codecs_test

@@ -7,7 +7,7 @@
 #include "tests/support/every_target.hpp"
 
 /// The dynamic tree of 8-bit codes, against its definition.
-namespace gossamer {
+namespace gossamer::dettmers8_test {
 namespace {
 
 /// All magnitudes, ascending, from the definition: 10^-e times 2^(6-e) equal steps from 0.1 (left out) to 1.
@@ -104,4 +104,4 @@ TEST_CASE("dettmers8 kernels: codes and what they stand for equal the scalar twi
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::dettmers8_test

@@ -7,7 +7,7 @@
 #include "tests/compress/codec_probes.hpp"
 #include "tests/support/every_target.hpp"
 
-namespace gossamer {
+namespace gossamer::efsign_onebit_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -164,4 +164,4 @@ TEST_CASE("sign kernels: bits, sums and decoding equal the reference") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::efsign_onebit_test

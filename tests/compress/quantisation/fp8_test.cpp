@@ -5,7 +5,7 @@
 #include "tests/compress/codec_probes.hpp"
 #include "tests/support/every_target.hpp"
 
-namespace gossamer {
+namespace gossamer::fp8_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -194,4 +194,4 @@ TEST_CASE("fp8: formats it does not have are refused by name") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::fp8_test

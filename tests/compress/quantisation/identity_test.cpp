@@ -9,7 +9,7 @@
 #include "compress/codec.hpp"
 #include "compress/kernels/half.hpp"
 
-namespace gossamer {
+namespace gossamer::identity_test {
 namespace {
 
 constexpr DType kTypes[] = {DType::float32, DType::float64, DType::float16, DType::bfloat16};
@@ -122,4 +122,4 @@ TEST_CASE("identity: a payload of another size is corrupt and changes nothing") 
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::identity_test

@@ -5,7 +5,7 @@
 #include "tests/support/every_target.hpp"
 
 /// The error and the size of inceptionn's codes, for each exponent.
-namespace gossamer {
+namespace gossamer::inceptionn_test {
 namespace {
 
 float through(float value, const std::string& spec = "inceptionn") {
@@ -124,4 +124,4 @@ TEST_CASE("inceptionn kernels: one value that is not finite is seen wherever it 
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::inceptionn_test

@@ -5,7 +5,7 @@
 #include "tests/support/every_target.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::int4_test {
 
 TEST_CASE("int4 has the bytes that its page says") {
   std::vector<float> values(34);
@@ -52,4 +52,4 @@ TEST_CASE("int4 refuses blocks that are no multiples of 64") {
                        Error);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::int4_test

@@ -5,7 +5,7 @@
 #include "tests/compress/codec_probes.hpp"
 #include "tests/support/every_target.hpp"
 
-namespace gossamer {
+namespace gossamer::natural_test {
 namespace {
 
 using Payload = std::vector<std::byte>;
@@ -222,4 +222,4 @@ TEST_CASE("natural kernels: fields, codes and their decoding equal the reference
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::natural_test

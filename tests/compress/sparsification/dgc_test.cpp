@@ -11,7 +11,7 @@
 #include "tests/support/library_cases.hpp"
 
 /// Momentum before a selection: against float64, and in cases where the method becomes a simpler one.
-namespace gossamer::test {
+namespace gossamer::test::dgc_test {
 namespace {
 
 using Doubles = std::vector<double>;
@@ -172,4 +172,4 @@ TEST_CASE("dgc refuses options out of range") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::dgc_test

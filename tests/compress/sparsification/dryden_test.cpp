@@ -5,7 +5,7 @@
 
 #include "tests/compress/codec_cases.hpp"
 
-namespace gossamer {
+namespace gossamer::dryden_test {
 namespace {
 
 struct Sent {
@@ -94,4 +94,4 @@ TEST_CASE("dryden refuses what it does not know") {
   CHECK(make_codec("dryden", Shape{DType::float32, {100}}).error_feedback);
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::dryden_test

@@ -8,7 +8,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::gtopk_oktopk_test {
 namespace {
 
 struct Outcome {
@@ -325,4 +325,4 @@ TEST_CASE("gtopk and oktopk refuse what they do not know") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::gtopk_oktopk_test

@@ -5,7 +5,7 @@
 #include "tests/compress/codec_probes.hpp"
 
 /// SketchML: quantile buckets and a sketch of their numbers. Values only shrink.
-namespace gossamer {
+namespace gossamer::sketchml_test {
 namespace {
 
 TEST_CASE("sketchml: no value grows, flips its sign, or appears where none was kept") {
@@ -92,4 +92,4 @@ TEST_CASE("sketchml: options out of range are refused by name") {
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::sketchml_test

@@ -9,7 +9,7 @@
 
 /// Selections by threshold: bounds on the values kept back, and the error of thresholds that are estimated from a
 /// sample.
-namespace gossamer {
+namespace gossamer::sparse_selection_test {
 namespace {
 
 std::unique_ptr<Codec> make_codec_for(const std::string& spec, std::size_t count) {
@@ -115,4 +115,4 @@ TEST_CASE("selections by threshold refuse options out of range") {
   }
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::sparse_selection_test

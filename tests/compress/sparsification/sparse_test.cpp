@@ -15,7 +15,7 @@
 #include "compress/sparsification/topk_selector.hpp"
 #include "tests/support/every_target.hpp"
 
-namespace gossamer {
+namespace gossamer::sparse_test {
 namespace {
 
 using Random = std::mt19937_64;
@@ -360,4 +360,4 @@ TEST_CASE("a sparse payload turns dense exactly when that is not larger") {
   }
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::sparse_test

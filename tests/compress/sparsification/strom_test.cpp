@@ -7,7 +7,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::strom_test {
 namespace {
 
 Subject subject(std::vector<float> values, const std::string& options = "tau=0.5") {
@@ -130,4 +130,4 @@ TEST_CASE("strom: payloads of different quanta, or of too many, are corrupt") {
   CHECK(make_codec("strom", Shape{DType::float32, {100}}).error_feedback);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::strom_test

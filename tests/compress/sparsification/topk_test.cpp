@@ -11,7 +11,7 @@
 #include "compress/codec.hpp"
 #include "compress/payload/sparse_payload.hpp"
 
-namespace gossamer {
+namespace gossamer::topk_test {
 namespace {
 
 using Random = std::mt19937_64;
@@ -302,4 +302,4 @@ TEST_CASE("topk decodes hostile bytes or calls them corrupt") {
   }
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::topk_test

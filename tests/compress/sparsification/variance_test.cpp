@@ -12,7 +12,7 @@
 #include "tests/support/library_cases.hpp"
 
 /// Methods with more memory than a residual: variance and sgc, against their definitions in float64.
-namespace gossamer::test {
+namespace gossamer::test::variance_test {
 namespace {
 
 constexpr std::size_t kCount = 2000;
@@ -205,4 +205,4 @@ TEST_CASE("variance kernels: squares, marks and marked values equal their defini
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::variance_test

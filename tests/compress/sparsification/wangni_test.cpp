@@ -14,7 +14,7 @@
 
 /// Values kept with probability p = min(1, |x| / t), enlarged by 1/p: unbiased, with the variance and the number of
 /// entries that theory gives.
-namespace gossamer {
+namespace gossamer::wangni_test {
 namespace {
 
 /// The threshold t with which the probabilities sum to `budget`, by bisection.
@@ -145,4 +145,4 @@ TEST_CASE("proportional kernels: kept values, and sums below a bound, equal the 
   });
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::wangni_test

@@ -7,7 +7,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::dense_calls_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 1848;
@@ -152,4 +152,4 @@ TEST_CASE("dense_calls= out of range is refused, with the valid range") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::dense_calls_test

@@ -7,7 +7,7 @@
 #include "lib/collectives/all_reduce.hpp"
 #include "tests/support/lockstep.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::latency_test {
 namespace {
 
 /// Calls on one tensor of `count` floats.
@@ -86,4 +86,4 @@ TEST_CASE("between far hosts the slabs of a tensor go together, and messages to 
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::latency_test

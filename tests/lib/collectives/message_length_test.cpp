@@ -1,7 +1,7 @@
 // message_kib= divides tensors differently; the sums stay what they are.
 #include "tests/support/library_cases.hpp"
 
-using namespace gossamer::test;
+namespace gossamer::test::message_length_test {
 
 TEST_CASE("messages of any length carry the exact sum of whole numbers, and the same bits to all ranks") {
   constexpr int kRanks = 3;
@@ -33,3 +33,5 @@ TEST_CASE("messages of any length carry the exact sum of whole numbers, and the 
     }
   }
 }
+
+}  // namespace gossamer::test::message_length_test

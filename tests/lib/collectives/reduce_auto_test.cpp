@@ -8,7 +8,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::reduce_auto_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 2718;
@@ -221,4 +221,4 @@ TEST_CASE("saved state contains measured densities: after a load, calls take the
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::reduce_auto_test

@@ -10,7 +10,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::reduction_plan_test {
 namespace {
 
 constexpr std::size_t kCount = 100000;
@@ -242,4 +242,4 @@ TEST_CASE("calls send the predicted bytes, plus headers and records") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::reduction_plan_test

@@ -2,7 +2,7 @@
 
 #include "tests/support/lockstep_tensor.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::shortcuts_test {
 namespace {
 
 /// Of a call after the first, on a ring with shortcuts.
@@ -58,4 +58,4 @@ TEST_CASE("values that travel with the records are added in the same order with 
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::shortcuts_test

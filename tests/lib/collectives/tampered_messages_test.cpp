@@ -13,7 +13,7 @@
 #include "tests/support/library_cases.hpp"
 #include "transport/transport.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::tampered_messages_test {
 namespace {
 
 enum class Harm { cut_one, cut_half, cut_all, add_one, add_many, randomise, flip_bit, largest };
@@ -237,4 +237,4 @@ TEST_CASE("a message overwritten, cut or lengthened at random ends cleanly, for 
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::tampered_messages_test

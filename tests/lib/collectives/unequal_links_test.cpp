@@ -3,7 +3,7 @@
 #include "tests/support/lockstep_tensor.hpp"
 #include "topology/prediction.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::unequal_links_test {
 namespace {
 
 const std::string kByRates = "complete:chunks=measured";
@@ -60,4 +60,4 @@ TEST_CASE("the laws hold with unequal chunks") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::unequal_links_test

@@ -8,7 +8,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::wire_bytes_test {
 namespace {
 
 constexpr std::size_t kChunk = 4096;  // elements that one rank finishes
@@ -211,4 +211,4 @@ TEST_CASE("linear codecs send 2(n-1)/n of their vectors for every number of rank
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::wire_bytes_test

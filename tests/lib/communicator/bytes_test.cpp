@@ -6,7 +6,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::bytes_test {
 namespace {
 
 using Text = std::vector<unsigned char>;
@@ -109,4 +109,4 @@ TEST_CASE("a rank that leaves in place of an all-gather is named") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::bytes_test

@@ -12,7 +12,7 @@
 #include "compress/codec.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::codec_choice_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 5150;
@@ -202,4 +202,4 @@ TEST_CASE("codec=auto: what is wrong is said on all ranks") {
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::codec_choice_test

@@ -7,7 +7,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::common_codec_test {
 namespace {
 
 /// What ordinary networks have: heads for energies and forces, biases, norms, convolutions, position embeddings.
@@ -123,4 +123,4 @@ TEST_CASE("tensors that their communicator's codec would not shrink take the sta
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::common_codec_test

@@ -8,7 +8,7 @@
 #include "base/error.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::config_test {
 namespace {
 
 std::string refusal(const std::string& text) {
@@ -71,4 +71,4 @@ TEST_CASE("numbers as printf writes them") {
   CHECK(refusal("seed=1 2") == "configuration: '2' is not of the form key=value");
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::config_test

@@ -7,7 +7,7 @@
 #include "base/cores.hpp"
 #include "tests/support/team_world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::cores_process_test {
 namespace {
 
 std::size_t count_threads() {
@@ -48,4 +48,4 @@ TEST_CASE("as many threads compress as a rank has cores for itself") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::cores_process_test

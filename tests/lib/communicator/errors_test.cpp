@@ -8,7 +8,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::errors_test {
 namespace {
 
 const std::string kInproc = "transport=inproc min_compress=0 ";
@@ -352,4 +352,4 @@ TEST_CASE("misuse that a rank detects without the others is ARGUMENT, and the co
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::errors_test

@@ -3,7 +3,7 @@
 
 #include "tests/support/team_world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::fork_process_test {
 namespace {
 
 constexpr std::size_t kCount = 1000;
@@ -89,4 +89,4 @@ TEST_CASE("a death is noticed although a forked child lives on") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::fork_process_test

@@ -7,7 +7,7 @@
 #include "lib/communicator/config.hpp"
 #include "tests/support/env_ranks.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::job_identity_test {
 namespace {
 
 /// The variables of a launcher: the names of those for rank and size, and those that name the job.
@@ -177,4 +177,4 @@ TEST_CASE("the environment goes before key=value, and key==value before the envi
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::job_identity_test

@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-namespace gossamer {
+namespace gossamer::launcher_test {
 namespace {
 
 /// launcher_warning() when only these variables are set, of those that it reads.
@@ -47,4 +47,4 @@ TEST_CASE("other launchers give no warning") {
   CHECK(warning({}, false).empty());
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::launcher_test

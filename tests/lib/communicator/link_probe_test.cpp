@@ -18,7 +18,7 @@
 #include "tests/support/inproc.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::link_probe_test {
 namespace {
 
 // The text behind "name: " on the line that begins with it.
@@ -220,4 +220,4 @@ TEST_CASE("agreement and conservation on a ring in another order than that of th
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::link_probe_test

@@ -7,7 +7,7 @@
 #include "lib/tensor/sums/sum_transcript.hpp"
 #include "tests/support/world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::members_test {
 namespace {
 
 constexpr std::size_t kRows = 96;
@@ -189,4 +189,4 @@ TEST_CASE("a configuration with which members cannot change is refused") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::members_test

@@ -3,7 +3,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::registration_test {
 namespace {
 
 struct Wanted {
@@ -167,4 +167,4 @@ TEST_CASE("descriptors of a later version may be longer") {
   CHECK(goss_tensor_create_all(comm.get(), 2, &descriptors[0].known, tensors) == GOSS_ERR_ARGUMENT);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::registration_test

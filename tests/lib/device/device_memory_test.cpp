@@ -2,8 +2,7 @@
 // used is an error on all ranks, with a sentence that says why.
 #include "tests/support/device_cases.hpp"
 
-using namespace gossamer::test;
-
+namespace gossamer::test::device_memory_test {
 namespace {
 
 constexpr int kRanks = 3;
@@ -162,3 +161,5 @@ TEST_CASE("freed memory fails a broadcast and a whole model on all ranks, and a 
     ok(goss_mix(plain.get(), data.data()), "the exchange afterwards");
   });
 }
+
+}  // namespace gossamer::test::device_memory_test

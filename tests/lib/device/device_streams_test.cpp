@@ -5,8 +5,7 @@
 
 #include "tests/support/device_cases.hpp"
 
-using namespace gossamer::test;
-
+namespace gossamer::test::device_streams_test {
 namespace {
 
 constexpr int kRanks = 3;
@@ -362,3 +361,5 @@ TEST_CASE("granularity=model: a stream cannot run the calls of a model, which en
     expect(first.values() == std::vector<float>(kCount, 2.0F), "the sum is wrong");
   });
 }
+
+}  // namespace gossamer::test::device_streams_test

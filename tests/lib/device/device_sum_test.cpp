@@ -5,8 +5,7 @@
 
 #include "tests/support/device_cases.hpp"
 
-using namespace gossamer::test;
-
+namespace gossamer::test::device_sum_test {
 namespace {
 
 // Under the sanitizers the simulated kernels take ten times as long, which 60,000 more values do not repay.
@@ -231,3 +230,5 @@ TEST_CASE("a state saved after sums on the device equals the one saved after sum
   };
   CHECK(state_after(true) == state_after(false));
 }
+
+}  // namespace gossamer::test::device_sum_test

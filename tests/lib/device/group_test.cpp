@@ -6,15 +6,17 @@
 
 #include "lib/host/shared_region.hpp"
 #include "tests/support/device_cases.hpp"
+#include "tests/support/paths.hpp"
 
-using namespace gossamer::test;
+namespace gossamer::test::group_test {
+
 using gossamer::sentence;
 
 namespace {
 
 /// Looked up by the tests; before a communicator is made, so that Gossamer finds the simulated NCCL loaded.
 void (*fail_nccl_on(const char* function = "fake_nccl_fail"))(std::size_t rank) {
-  void* library = dlopen(GOSSAMER_FAKE_NCCL, RTLD_NOW);
+  void* library = dlopen(built_path("fake_cuda/libnccl.so.2").c_str(), RTLD_NOW);
   expect(library != nullptr, "the simulated NCCL cannot be loaded: ", dlerror());
   return reinterpret_cast<void (*)(std::size_t)>(dlsym(library, function));
 }
@@ -291,3 +293,5 @@ TEST_CASE("a rank whose NCCL fails does not leave the others waiting") {
   });
   fail_on(SIZE_MAX);
 }
+
+}  // namespace gossamer::test::group_test

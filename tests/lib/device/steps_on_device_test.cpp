@@ -6,7 +6,7 @@
 #include "base/token.hpp"
 #include "tests/support/device_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::steps_on_device_test {
 namespace {
 
 #ifdef GOSSAMER_SANITIZED
@@ -77,4 +77,4 @@ TEST_CASE("with data on a device a newcomer joins and a member leaves, and nothi
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::steps_on_device_test

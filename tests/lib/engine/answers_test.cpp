@@ -6,7 +6,7 @@
 #include "lib/engine/call.hpp"
 #include "tests/support/inproc.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::answers_test {
 namespace {
 
 constexpr double kTimeoutSeconds = 0.2;
@@ -90,4 +90,4 @@ TEST_CASE("a rank that stays away from a call is named, although it joins others
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::answers_test

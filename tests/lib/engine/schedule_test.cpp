@@ -9,7 +9,7 @@
 #include "lib/engine/call.hpp"
 #include "tests/support/inproc.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::schedule_test {
 namespace {
 
 constexpr std::size_t kBytes = 256 << 10;
@@ -137,4 +137,4 @@ TEST_CASE("a part begins when another rank has begun it") {
   CHECK(rank.order == std::vector<std::string>{"begun elsewhere", "urgent"});
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::schedule_test

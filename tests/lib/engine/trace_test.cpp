@@ -14,7 +14,7 @@
 
 #include "tests/support/inproc.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::trace_test {
 namespace {
 
 /// A clock's reading that no other call of this function returns, also when rounded to microseconds.
@@ -79,4 +79,4 @@ TEST_CASE("viewers see every call of a trace, however calls overlap") {
   CHECK(*tracks.begin() == 0);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::trace_test

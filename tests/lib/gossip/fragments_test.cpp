@@ -6,7 +6,7 @@
 #include "compress/kernels/half.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::fragments_test {
 namespace {
 
 using Values = std::vector<float>;
@@ -285,4 +285,4 @@ TEST_CASE("mistakes about outer steps are told in words") {
   }));
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::fragments_test

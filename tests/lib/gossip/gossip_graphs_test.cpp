@@ -8,7 +8,7 @@
 
 #include "tests/lib/gossip/gossip_cases.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::gossip_graphs_test {
 
 TEST_CASE(
     "the ranks come to the mean on graphs that change, that are directed, and whose matrices only have columns of sum "
@@ -139,4 +139,4 @@ TEST_CASE("weights and graphs that do not suit the method are refused, and codec
   });
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::gossip_graphs_test

@@ -11,7 +11,7 @@
 #include "lib/gossip/survivors.hpp"
 #include "tests/lib/gossip/gossip_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::gossip_survivors_test {
 namespace {
 
 struct Method {
@@ -330,4 +330,4 @@ TEST_CASE("a step size on which all ranks have to agree is refused where ranks m
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::gossip_survivors_test

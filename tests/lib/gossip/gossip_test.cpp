@@ -6,7 +6,7 @@
 
 #include "tests/lib/gossip/gossip_cases.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::gossip_test {
 
 TEST_CASE("every method keeps the mean and brings the ranks together, on every topology") {
   for (Setting setting : every_method()) {
@@ -249,4 +249,4 @@ TEST_CASE(
   });
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::gossip_test

@@ -10,7 +10,7 @@
 #include "tests/support/every_target.hpp"
 #include "tests/support/traps.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::gossip_traps_test {
 namespace {
 
 std::vector<Setting> settings() {
@@ -83,4 +83,4 @@ TEST_CASE("no gossip method raises a floating-point exception") {
   }
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::gossip_traps_test

@@ -8,9 +8,7 @@
 #include "tests/support/world.hpp"
 #include "tests/topology/graphs_cases.hpp"
 
-using namespace gossamer;
-using namespace gossamer::test;
-
+namespace gossamer::test::graphs_world_test {
 namespace {
 
 struct Row {
@@ -125,3 +123,5 @@ TEST_CASE("a file that not every rank can read fails on all ranks with a sentenc
     CHECK(said.find("cannot read '/nowhere/graph.txt'") != std::string::npos);
   }
 }
+
+}  // namespace gossamer::test::graphs_world_test

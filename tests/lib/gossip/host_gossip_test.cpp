@@ -7,7 +7,7 @@
 #include "tests/lib/gossip/gossip_cases.hpp"
 #include "tests/topology/graphs_cases.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::host_gossip_test {
 namespace {
 
 /// A number of ranks, as hosts of `each`; the last one may have fewer.
@@ -315,4 +315,4 @@ TEST_CASE("hosts of different sizes mix by default if that is no slower than by 
   }
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::host_gossip_test

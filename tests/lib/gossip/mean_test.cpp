@@ -9,7 +9,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/lib/gossip/gossip_cases.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::mean_test {
 namespace {
 
 constexpr double kUnit = 0x1p-24;
@@ -344,4 +344,4 @@ TEST_CASE(
   });
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::mean_test

@@ -11,7 +11,7 @@
 #include "lib/gossip/mixer.hpp"
 #include "tests/lib/gossip/gossip_cases.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::moshpit_test {
 namespace {
 
 constexpr double kUnit = 0x1p-24;
@@ -174,4 +174,4 @@ TEST_CASE("moshpit: graphs without groups, codecs, and members of a group that m
   });
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::moshpit_test

@@ -6,7 +6,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::outer_optimiser_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 77;
@@ -174,4 +174,4 @@ TEST_CASE("unknown outer optimisers and keys are refused") {
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::outer_optimiser_test

@@ -11,7 +11,7 @@
 
 #include "tests/lib/gossip/push_pull.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::pairwise_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 1515;
@@ -247,4 +247,4 @@ TEST_CASE("pairwise: rounds, directed graphs, codecs, staleness and NaN are refu
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::pairwise_test

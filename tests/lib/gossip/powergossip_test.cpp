@@ -7,7 +7,7 @@
 
 #include "tests/lib/gossip/gossip_cases.hpp"
 
-namespace gossamer::test::gossip {
+namespace gossamer::test::gossip::powergossip_test {
 namespace {
 
 constexpr std::size_t kNote = 16;
@@ -148,4 +148,4 @@ TEST_CASE("powergossip refuses graphs that change or are directed, and compresse
   });
 }
 
-}  // namespace gossamer::test::gossip
+}  // namespace gossamer::test::gossip::powergossip_test

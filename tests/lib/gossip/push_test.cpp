@@ -11,7 +11,7 @@
 
 #include "tests/lib/gossip/push_pull.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::push_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 1313;
@@ -237,4 +237,4 @@ TEST_CASE("push and pull take other types and go with all-reduces; NaN, codecs a
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::push_test

@@ -12,7 +12,7 @@
 
 #include "tests/lib/gossip/push_pull.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::staleness_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 1414;
@@ -153,4 +153,4 @@ TEST_CASE("staleness: values that are no counts, and graphs that change, are ref
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::staleness_test

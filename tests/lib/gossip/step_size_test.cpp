@@ -8,7 +8,7 @@
 #include "lib/gossip/methods/length_sketch.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::step_size_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 910;
@@ -71,4 +71,4 @@ TEST_CASE("gamma=auto is not halved because callers add something to their model
   CHECK(apart("deepsqueeze", "int8") == doctest::Approx(apart("deepsqueeze:eta=1", "int8")).epsilon(0.02));
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::step_size_test

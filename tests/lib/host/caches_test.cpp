@@ -6,7 +6,7 @@
 #include "lib/host/cache_ranks.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::caches_test {
 namespace {
 
 using Caches = std::vector<std::vector<std::size_t>>;
@@ -145,4 +145,4 @@ TEST_CASE("many ranks sum by cache") {
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::caches_test

@@ -9,7 +9,7 @@
 
 #include "tests/support/team_world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::no_memfd_process_test {
 namespace {
 
 /// From now on memfd_create fails with `error` in this process.
@@ -52,4 +52,4 @@ TEST_CASE("ranks that can share no memory exchange messages, unless node=on want
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::no_memfd_process_test

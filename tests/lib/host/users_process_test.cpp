@@ -4,7 +4,7 @@
 
 #include "tests/support/team_world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::users_process_test {
 
 TEST_CASE("ranks of two users on one host sum") {
   if (getuid() != 0) return;  // only root can change its user
@@ -21,4 +21,4 @@ TEST_CASE("ranks of two users on one host sum") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::users_process_test

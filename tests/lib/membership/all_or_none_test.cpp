@@ -5,7 +5,7 @@
 
 #include "tests/support/world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::all_or_none_test {
 namespace {
 
 /// A bootstrap that counts its exchanges.
@@ -67,4 +67,4 @@ TEST_CASE("a communicator takes three exchanges, and one more for a graph that r
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::all_or_none_test

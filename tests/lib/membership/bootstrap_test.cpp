@@ -7,7 +7,7 @@
 
 #include "tests/support/env_ranks.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::bootstrap_test {
 namespace {
 
 template <typename Function>
@@ -213,4 +213,4 @@ TEST_CASE("callback bootstrap: bad arguments are refused, and a failure of the c
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::bootstrap_test

@@ -4,7 +4,7 @@
 
 #include "tests/support/team_world.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::calls_failure_test {
 namespace {
 
 constexpr std::size_t kCount = 1000;
@@ -168,4 +168,4 @@ TEST_CASE("a rank killed in its first call is reported as dead, though its share
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::calls_failure_test

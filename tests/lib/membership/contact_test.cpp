@@ -8,7 +8,7 @@
 #include "base/error.hpp"
 #include "lib/membership/net/device.hpp"
 
-namespace gossamer {
+namespace gossamer::contact_test {
 namespace {
 
 TEST_CASE("a contact survives its blob, whose size never varies") {
@@ -56,4 +56,4 @@ TEST_CASE("a connection within the host goes over no network device, whatever th
 }
 
 }  // namespace
-}  // namespace gossamer
+}  // namespace gossamer::contact_test

@@ -22,7 +22,7 @@ extern "C" int getaddrinfo(const char* node, const char* service, const addrinfo
   return real("127.0.0.1", service, hints, result);
 }
 
-namespace gossamer::test {
+namespace gossamer::test::late_name_process_test {
 
 TEST_CASE("ranks wait for the name in MASTER_ADDR as they wait for rank 0") {
   const std::uint16_t port = free_port();
@@ -43,4 +43,4 @@ TEST_CASE("a name that stays unknown is an error of the name when the timeout en
   check_all(outcomes, Status::system, {sentence("MASTER_ADDR=", kLate, " is not a known host"), "within 0.3 s"});
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::late_name_process_test

@@ -10,7 +10,7 @@
 
 #include "tests/support/processes.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::lifelines_test {
 namespace {
 
 constexpr double kNewsSeconds = 2;  // within which all ranks must know of a death
@@ -374,4 +374,4 @@ TEST_CASE("a single rank has no news and no farewell to wait for") {
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::lifelines_test

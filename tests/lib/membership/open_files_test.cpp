@@ -5,7 +5,7 @@
 
 #include "tests/support/env_ranks.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::open_files_test {
 namespace {
 
 /// Lets this process open only `more` files beyond those that it has; with `strictly` it cannot change that.
@@ -39,4 +39,4 @@ TEST_CASE("where the limit cannot be raised, the sentence has ulimit -n and the 
   check_all(outcomes, Status::system, {"rank 0 of 12 needs ", "ulimit -n "});
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::open_files_test

@@ -8,7 +8,7 @@
 
 #include "tests/support/env_ranks.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::pmi_process_test {
 namespace {
 
 /// A job of `size` ranks, and its launcher. To be made before they are forked.
@@ -165,4 +165,4 @@ TEST_CASE("a rank that never comes to the launcher's barrier is a timeout, and n
   check(outcomes[0], Status::ok, {"not all of the 2 ranks have come within 2 s", "MASTER_ADDR"});
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::pmi_process_test

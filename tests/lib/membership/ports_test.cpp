@@ -7,7 +7,7 @@
 #include "lib/membership/rendezvous.hpp"
 #include "tests/support/env_ranks.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::ports_test {
 namespace {
 
 /// A rank that torchrun has started, whose agent listens on `port`.
@@ -151,4 +151,4 @@ TEST_CASE("ranks that a launcher has started on one host need no address") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::ports_test

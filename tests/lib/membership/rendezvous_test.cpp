@@ -12,7 +12,7 @@
 #include "lib/membership/rendezvous.hpp"
 #include "tests/support/env_ranks.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::rendezvous_test {
 namespace {
 
 constexpr std::size_t kLargestFrame = 4096;
@@ -245,4 +245,4 @@ TEST_CASE("rank 0 listens on MASTER_ADDR alone if that is a numeric address of i
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::rendezvous_test

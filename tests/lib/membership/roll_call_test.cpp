@@ -5,7 +5,7 @@
 
 #include "base/error.hpp"
 
-namespace gossamer {
+namespace gossamer::roll_call_test {
 namespace {
 
 std::string words(const Roll& roll, int ranks) {
@@ -39,4 +39,4 @@ TEST_CASE("long lists of ranks are cut") {
   CHECK(words(roll, 100) == "0|ranks 0 1 2 3 4 5 6 7 and 32 more are in a, the others in b");
 }
 
-}  // namespace gossamer
+}  // namespace gossamer::roll_call_test

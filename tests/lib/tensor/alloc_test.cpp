@@ -6,7 +6,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::alloc_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 20261222;
@@ -217,4 +217,4 @@ TEST_CASE("memory from goss_alloc that nobody has freed outlives its communicato
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::alloc_test

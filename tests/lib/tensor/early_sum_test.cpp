@@ -3,7 +3,7 @@
 
 #include "tests/support/lockstep_tensor.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::early_sum_test {
 namespace {
 
 const Dims kDims = {64, 48};
@@ -73,4 +73,4 @@ TEST_CASE("a rank that has forgotten its state does not join the sum that others
   CHECK_NOTHROW(twins.call(Status::mismatch, [](LockstepTensor& each) { each.tensors[1].reset(); }));
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::early_sum_test

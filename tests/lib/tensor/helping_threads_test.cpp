@@ -3,7 +3,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::helping_threads_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 20261221;
@@ -43,4 +43,4 @@ TEST_CASE("threads change no bit of a result") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::helping_threads_test

@@ -6,7 +6,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::host_products_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 31;
@@ -68,4 +68,4 @@ TEST_CASE("the first product adds the residual once, and every product is that o
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::host_products_test

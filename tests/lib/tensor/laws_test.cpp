@@ -14,7 +14,7 @@
 #include "tests/support/library_cases.hpp"
 #include "tests/support/whole_product.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::laws_test {
 namespace {
 
 const Dims kMatrix = {37, 41};
@@ -175,4 +175,4 @@ TEST_CASE("agreement and conservation for every codec, topology and size: 8 rank
 }
 #endif
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::laws_test

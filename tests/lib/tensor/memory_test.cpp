@@ -83,7 +83,7 @@ void operator delete[](void* memory, std::size_t, std::align_val_t) noexcept {
   std::free(memory);
 }
 
-namespace gossamer::test {
+namespace gossamer::test::memory_test {
 namespace {
 
 constexpr int kRanks = 4;
@@ -227,4 +227,4 @@ TEST_CASE("goss_comm_describe includes the residual in a tensor's memory") {
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::memory_test

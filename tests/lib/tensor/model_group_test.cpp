@@ -7,7 +7,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::model_group_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 4711;
@@ -279,4 +279,4 @@ TEST_CASE("a call that waits for a tensor of the model that is never posted is a
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::model_group_test

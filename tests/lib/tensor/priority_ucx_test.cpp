@@ -5,7 +5,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::priority_ucx_test {
 namespace {
 
 constexpr std::size_t kTensors = 48;  // several times as many parts as may be under way
@@ -77,4 +77,4 @@ TEST_CASE("when the communicator fails, calls that wait for more urgent ones end
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::priority_ucx_test

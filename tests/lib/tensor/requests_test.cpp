@@ -8,7 +8,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::requests_test {
 namespace {
 
 /// A tensor with integer values, so that sums are exact in any order.
@@ -303,4 +303,4 @@ TEST_CASE("a tensor or communicator can be destroyed right after its last call, 
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::requests_test

@@ -6,7 +6,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::residual_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 4711;
@@ -137,4 +137,4 @@ TEST_CASE("gradient descent converges under gradiveq with its defaults") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::residual_test

@@ -7,7 +7,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::restart_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 23;
@@ -210,4 +210,4 @@ TEST_CASE("a carried residual goes into sums of every type, and stays if a call 
   CHECK(lost < 1e-6);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::restart_test

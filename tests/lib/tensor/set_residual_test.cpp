@@ -5,7 +5,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::set_residual_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 20261225;
@@ -65,4 +65,4 @@ TEST_CASE("a residual that is not finite is refused, and so is one for fragments
 }
 
 }  // namespace
-}  // namespace gossamer::test
+}  // namespace gossamer::test::set_residual_test

@@ -10,8 +10,9 @@
 
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
+#include "tests/support/paths.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::state_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 90125;
@@ -301,7 +302,7 @@ TEST_CASE("states saved before dense_calls= existed load, and a codec without ef
   // Each file contains the residual that three calls on one rank had left, then the state saved after them.
   constexpr std::size_t kElements = 256;
   const auto load = [&](const std::string& name, const std::string& codec, const auto& check) {
-    const std::filesystem::path path = std::filesystem::path(GOSSAMER_TEST_DATA) / "golden/states" / (name + ".bin");
+    const std::filesystem::path path = test::source_path("tests/golden/states/" + name + ".bin");
     CAPTURE(path.string());
     std::ifstream file(path, std::ios::binary);
     std::vector<float> residual(kElements);
@@ -345,4 +346,4 @@ TEST_CASE("a powersgd warm start is part of the state") {
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::state_test

@@ -11,7 +11,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::stats_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 555;
@@ -318,4 +318,4 @@ TEST_CASE("goss_codec_apply reports sizes, works in place, depends on the seed o
   CHECK(goss_codec_apply("int8", in.data(), nullptr, 2, dims.data(), 1, nullptr) == GOSS_ERR_ARGUMENT);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::stats_test

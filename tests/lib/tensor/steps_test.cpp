@@ -7,7 +7,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::steps_test {
 namespace {
 
 constexpr int kRanks = 4;
@@ -153,4 +153,4 @@ TEST_CASE("a state saved by version 0.1.0, before ranks compared calls, loads co
   CHECK(residual_of(tensor.get(), 4) == residual);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::steps_test

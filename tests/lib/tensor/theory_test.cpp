@@ -8,7 +8,7 @@
 #include "tests/compress/codec_probes.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::theory_test {
 namespace {
 
 using Doubles = std::vector<double>;
@@ -338,4 +338,4 @@ TEST_CASE("theory: differences of gradients, whose lattice shrinks with them, re
   CHECK(descend(false) >= 1e-2);
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::theory_test

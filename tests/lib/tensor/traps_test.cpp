@@ -8,7 +8,7 @@
 #include "tests/support/library_cases.hpp"
 #include "tests/support/traps.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::traps_test {
 namespace {
 
 const Dims kShape = {37, 41};
@@ -50,4 +50,4 @@ TEST_CASE("no all-reduce raises a floating-point exception") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::traps_test

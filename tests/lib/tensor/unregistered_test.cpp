@@ -8,7 +8,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::unregistered_test {
 namespace {
 
 const std::string kInproc = "transport=inproc min_compress=0 ";
@@ -299,4 +299,4 @@ TEST_CASE("refused calls block no later one, where hosts have different numbers 
   });
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::unregistered_test

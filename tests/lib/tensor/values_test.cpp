@@ -12,7 +12,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test {
+namespace gossamer::test::values_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 1117;
@@ -359,4 +359,4 @@ TEST_CASE("a barrier returns on no rank before all ranks have called it") {
   }
 }
 
-}  // namespace gossamer::test
+}  // namespace gossamer::test::values_test

@@ -7,7 +7,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::string_view kBlanks = " \t\n";
+constexpr std::string_view kGmlBlanks = " \t\n";
 
 /// Reads a text of pairs "key value", where a value is a number, a string or a list "[ key value … ]".
 class GmlReader {
@@ -41,7 +41,7 @@ class GmlReader {
   // The next word, bracket or string, which keeps its first quote; empty at the end.
   std::string_view next() {
     while (true) {
-      const std::size_t start = std::min(rest_.find_first_not_of(kBlanks), rest_.size());
+      const std::size_t start = std::min(rest_.find_first_not_of(kGmlBlanks), rest_.size());
       skip(start);
       if (!rest_.starts_with('#')) break;
       skip(std::min(rest_.find('\n'), rest_.size()));

@@ -7,15 +7,15 @@
 namespace gossamer {
 namespace {
 
-constexpr std::string_view kBlanks = " \t\n";
+constexpr std::string_view kXmlBlanks = " \t\n";
 
 std::string_view without_prefix(std::string_view name) {
   return name.substr(name.find(':') + 1);  // npos + 1 is 0
 }
 
 void trim(std::string& text) {
-  text.erase(text.find_last_not_of(kBlanks) + 1);
-  text.erase(0, std::min(text.find_first_not_of(kBlanks), text.size()));
+  text.erase(text.find_last_not_of(kXmlBlanks) + 1);
+  text.erase(0, std::min(text.find_first_not_of(kXmlBlanks), text.size()));
 }
 
 // Replaces the five entities of XML. Others, such as &#233;, stay as they are: no number and no rank has them.
@@ -35,11 +35,11 @@ std::string plain(std::string_view text) {
 
 /// Takes the next attribute off `text`. False if there is none, or what is there is no attribute.
 bool next_attribute(std::string_view& text, std::string_view& key, std::string_view& value) {
-  text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
+  text.remove_prefix(std::min(text.find_first_not_of(kXmlBlanks), text.size()));
   const std::size_t equals = text.find('=');
   if (equals == std::string_view::npos) return false;
-  key = text.substr(0, std::min(text.find_first_of(kBlanks), equals));
-  const std::size_t open = text.find_first_not_of(kBlanks, equals + 1);
+  key = text.substr(0, std::min(text.find_first_of(kXmlBlanks), equals));
+  const std::size_t open = text.find_first_not_of(kXmlBlanks, equals + 1);
   if (open == std::string_view::npos || (text[open] != '"' && text[open] != '\'')) return false;
   const std::size_t close = text.find(text[open], open + 1);
   if (close == std::string_view::npos) return false;
@@ -102,7 +102,7 @@ class XmlParser {
   void add_text(std::string_view text, bool has_entities) {
     if (!open_.empty()) {
       elements_[open_.back()].text += has_entities ? plain(text) : std::string(text);
-    } else if (text.find_first_not_of(kBlanks) != std::string_view::npos) {
+    } else if (text.find_first_not_of(kXmlBlanks) != std::string_view::npos) {
       refuse("there is text outside of all elements");
     }
   }
@@ -113,7 +113,7 @@ class XmlParser {
     std::string_view tag = take(end_of_tag());
     const bool empty = tag.ends_with("/>");
     tag = tag.substr(1, tag.size() - (empty ? 3 : 2));
-    const std::size_t end = std::min(tag.find_first_of(kBlanks), tag.size());
+    const std::size_t end = std::min(tag.find_first_of(kXmlBlanks), tag.size());
     if (end == 0) refuse("'<' begins no element");
     const std::size_t index = elements_.size();
     elements_.push_back({.name = without_prefix(tag.substr(0, end)),
@@ -143,7 +143,7 @@ class XmlParser {
 
   void close(std::string_view tag) {
     tag = tag.substr(2, tag.size() - 3);
-    tag = without_prefix(tag.substr(0, tag.find_first_of(kBlanks)));
+    tag = without_prefix(tag.substr(0, tag.find_first_of(kXmlBlanks)));
     if (open_.empty() || elements_[open_.back()].name != tag) refuse(sentence("</", tag, "> closes no element"));
     close_last();
   }

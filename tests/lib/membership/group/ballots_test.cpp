@@ -4,7 +4,7 @@
 #include "lib/membership/group/messages.hpp"
 #include "tests/lib/membership/group/schedule.hpp"
 
-namespace gossamer::group::test {
+namespace gossamer::group::test::ballots_test {
 namespace {
 
 #ifdef GOSSAMER_SANITIZED
@@ -88,4 +88,4 @@ TEST_CASE("a message comes back from its bytes, and damaged bytes are a message 
 }
 
 }  // namespace
-}  // namespace gossamer::group::test
+}  // namespace gossamer::group::test::ballots_test

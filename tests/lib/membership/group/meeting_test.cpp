@@ -10,7 +10,7 @@
 #include "base/token.hpp"
 #include "lib/membership/secret.hpp"
 
-namespace gossamer::group {
+namespace gossamer::group::meeting_test {
 namespace {
 
 using doctest::Contains;
@@ -88,4 +88,4 @@ TEST_CASE("a secret that others can read or guess is refused") {
 }
 
 }  // namespace
-}  // namespace gossamer::group
+}  // namespace gossamer::group::meeting_test

@@ -1,0 +1,88 @@
+# The objects of the library: compiled once, and packed both into libgossamer.so and into gossamer_core. They are
+# compiled in parts, since the parts differ in their options and in their precompiled headers.
+
+# What every source that sees the library's internals is compiled with.
+add_library(gossamer_internals INTERFACE)
+target_include_directories(gossamer_internals INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
+target_link_libraries(gossamer_internals INTERFACE PkgConfig::UCX PkgConfig::HWLOC PkgConfig::HWY Threads::Threads)
+# Processors whose best instruction set is SSSE3 take the scalar kernels.
+set(unused_targets HWY_SSSE3)
+if(GOSSAMER_SANITIZE)
+  string(APPEND unused_targets "|HWY_SSE4|HWY_AVX3|HWY_AVX3_DL")  # the tests of the optimised build run these
+endif()
+target_compile_definitions(gossamer_internals INTERFACE "HWY_DISABLED_TARGETS=(${unused_targets})")
+
+set(GOSSAMER_STANDARD_HEADERS algorithm array atomic chrono cmath cstring deque functional map memory mutex numeric
+  optional span string vector)
+
+set(gossamer_parts "")
+macro(gossamer_part part)
+  add_library(${part} OBJECT)
+  target_link_libraries(${part} PRIVATE gossamer_internals Boost::headers Eigen3::Eigen gossamer_warnings)
+  list(APPEND gossamer_parts ${part})
+endmacro()
+
+# Moves the sources whose paths match the pattern from `sources` to `taken`.
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
+  base/*.cpp topology/*.cpp compress/*.cpp transport/*.cpp lib/*.cpp)
+macro(gossamer_take pattern)
+  set(taken ${sources})
+  list(FILTER taken INCLUDE REGEX "${pattern}")
+  list(FILTER sources EXCLUDE REGEX "${pattern}")
+endmacro()
+
+# Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours'.
+gossamer_part(gossamer_singles)
+gossamer_take("/(sums|matrix_kernels|atomo|spectrum|pmix_store|round_trip)[.]cpp$")
+target_sources(gossamer_singles PRIVATE ${taken})
+# Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
+set_property(SOURCE compress/kernels/sums.cpp PROPERTY COMPILE_OPTIONS -ffp-contract=off)
+set_property(SOURCE compress/low_rank/atomo.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
+if(PMIX_FOUND)
+  list(TRANSFORM PMIX_INCLUDE_DIRS PREPEND -isystem OUTPUT_VARIABLE pmix_headers)
+  set_source_files_properties(lib/membership/pmix_store.cpp PROPERTIES COMPILE_DEFINITIONS GOSSAMER_PMIX
+    COMPILE_OPTIONS "${pmix_headers}")
+endif()
+
+# Loops that Highway compiles once for each instruction set.
+gossamer_part(gossamer_kernels)
+gossamer_take("^compress/")
+set(codecs "")
+set(kernels "")
+foreach(source ${taken})
+  file(STRINGS ${source} highway REGEX "^#include <hwy/foreach_target.h>" LIMIT_COUNT 1)
+  if(highway)
+    list(APPEND kernels ${source})
+  else()
+    list(APPEND codecs ${source})
+  endif()
+endforeach()
+gossamer_sources(gossamer_kernels SOURCES ${kernels} UNIT compress FILES 10 HIGHWAY)
+
+# What touches every element or every message.
+gossamer_part(gossamer_hot)
+gossamer_take("^(base|transport)/")
+gossamer_sources(gossamer_hot SOURCES ${codecs} ${taken} FILES 12
+  PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} base/bytes.hpp base/spec.hpp)
+
+# What runs while a communicator is made, or waits for the network.
+gossamer_part(gossamer_cold)
+gossamer_take("^(topology|lib/membership)/")
+gossamer_sources(gossamer_cold SOURCES ${taken} FILES 20
+  PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} base/bytes.hpp base/spec.hpp)
+target_compile_options(gossamer_cold PRIVATE $<$<CONFIG:Release>:-O1>)
+
+# The calls. -O3 would unroll and copy loops that are not hot. The few loops over elements are vectorised as under -O3.
+gossamer_part(gossamer_calls)
+gossamer_sources(gossamer_calls SOURCES ${sources} FILES 10
+  PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} lib/communicator/communicator.hpp)
+target_compile_options(gossamer_calls PRIVATE
+  "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-fvect-cost-model=dynamic>>")
+
+# With its internals reachable: what the tests and the gossamer command link. Never installed.
+add_library(gossamer_core STATIC)
+target_link_libraries(gossamer_core PUBLIC gossamer_internals PRIVATE ${gossamer_parts})
+
+# For programs that link libgossamer.so or nothing of the library, and call fail() or sentence().
+add_library(gossamer_errors STATIC EXCLUDE_FROM_ALL base/error.cpp)
+target_include_directories(gossamer_errors PUBLIC ${PROJECT_SOURCE_DIR})

@@ -5,6 +5,9 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 logs=$root/build/logs
 mkdir -p "$logs"
+# What takes long to make and is the same for all checkouts. Deleting the folder loses nothing but time.
+# shellcheck disable=SC2034  # for the scripts that source this file
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/gossamer
 
 # Open MPI refuses root, and more ranks than cores, unless these are set. Idle ranks yield because they share cores.
 export OMPI_MCA_rmaps_base_oversubscribe=1 OMPI_MCA_mpi_yield_when_idle=1 OMPI_MCA_btl_base_warn_component_unused=0
@@ -15,7 +18,7 @@ fi
 # use_ccache: lets builds use it, if it is installed.
 use_ccache() {
   command -v ccache >/dev/null || return 0
-  export CMAKE_C_COMPILER_LAUNCHER=ccache CMAKE_CXX_COMPILER_LAUNCHER=ccache
+  export CMAKE_C_COMPILER_LAUNCHER=ccache CMAKE_CXX_COMPILER_LAUNCHER=ccache CMAKE_CUDA_COMPILER_LAUNCHER=ccache
   export CCACHE_BASEDIR=$root CCACHE_NOHASHDIR=1  # objects of one checkout serve for others
   export CCACHE_SLOPPINESS=pch_defines,time_macros  # which ccache needs for precompiled headers
 }

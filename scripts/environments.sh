@@ -1,9 +1,26 @@
-# Virtual environments with PyTorch and other frameworks, in build/versions: sourced, never run.
+# Virtual environments of Python, with PyTorch, other frameworks or tools: sourced, never run. An environment's folder is
+# named after what the environment holds and how it was made, so all checkouts share it, and it is never stale.
 # shellcheck shell=bash
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-environments=$root/build/versions
+# cached RECIPE ARGUMENT…: prints the folder that `RECIPE FOLDER ARGUMENT…` has filled, now or in an earlier run.
+cached() {
+  local folder
+  folder=$cache/environments/$(basename "${2//=/-}")-$({ declare -f "$1" without_cuda; echo "$*"; /usr/bin/python3 -V; } |
+    sha256sum | cut -c 1-12)
+  mkdir -p "${folder%/*}"
+  (
+    flock 9
+    [ ! -e "$folder/complete" ] || exit 0
+    rm -rf "$folder"
+    quietly "install-${folder##*/}.log" "Installing ${*:2}" "$1" "$folder" "${@:2}"
+    touch "$folder/complete"
+  ) 9>"$folder.lock" >&2 || return
+  echo "$folder"
+}
+
+packages_of() { "$1/bin/python" -c 'import sysconfig; print(sysconfig.get_path("platlib"))'; }
 
 # without_cuda FOLDER: PyTorch's wheels for Linux want CUDA's libraries, 3 GB for each version, in order to be loaded.
 # Puts a library beside PyTorch's own that has all their names, and whose functions return cudaErrorNoDevice.
@@ -19,25 +36,38 @@ without_cuda() (
     while read -r name; do [ -e "$name" ] || ln -s no_cuda.library "$name"; done
 )
 
-# installed ENVIRONMENT REQUIREMENT: whether it has the newest version that is wanted.
-installed() {
-  [ -e "$1/complete" ] &&
-    ! "$1/bin/pip" install --dry-run --no-deps --upgrade "$2" 2>/dev/null | grep -q '^Would install'
-}
+install_packages() { /usr/bin/python3 -m venv "$1" && "$1/bin/pip" install "${@:2}"; }
 
-# install ENVIRONMENT REQUIREMENT
-install() {
+install_torch() {
   local numpy=numpy
   [[ $2 != torch==2.0* ]] || numpy='numpy<2'
-  rm -rf "$1" &&
-    /usr/bin/python3 -m venv "$1" &&
+  /usr/bin/python3 -m venv "$1" &&
     "$1/bin/pip" install --no-deps "$2" &&
     "$1/bin/pip" install "$numpy" filelock typing-extensions sympy networkx jinja2 fsspec &&
-    without_cuda "$("$1/bin/python" -c 'import sysconfig; print(sysconfig.get_path("platlib"))')/torch/lib" &&
-    touch "$1/complete"
+    without_cuda "$(packages_of "$1")/torch/lib"
 }
 
-# with_torch REQUIREMENT: makes the environment of that name, unless it is there.
+# The last argument is the environment whose packages the new environment sees.
+install_over() {
+  /usr/bin/python3 -m venv "$1" &&
+    packages_of "${*: -1}" >"$(packages_of "$1")/below.pth" &&
+    "$1/bin/pip" install "${@:2:$#-2}"
+}
+
+# with_packages REQUIREMENT…: prints the folder of an environment with these packages.
+with_packages() { cached install_packages "$@"; }
+
+# with_torch torch==VERSION [REQUIREMENT…]: prints the folder of an environment with this PyTorch and these packages.
 with_torch() {
-  installed "$environments/$1" "$1" || quietly "install-$1.log" "Installing $1" install "$environments/$1" "$1"
+  local below
+  below=$(cached install_torch "$1") || return
+  if [ $# -eq 1 ]; then echo "$below"; else cached install_over "${@:2}" "$below"; fi
+}
+
+# newest PACKAGE: prints PACKAGE==VERSION, with the newest version that PyPI has.
+newest() {
+  local tools
+  tools=$(with_packages pip) || return
+  "$tools/bin/pip" index versions "$1" 2>/dev/null | sed -nE "1s/^[^ ]* \((.*)\)$/$1==\1/p" | grep . ||
+    { echo "pip finds no version of $1: is PyPI in reach?" >&2; return 1; }
 }

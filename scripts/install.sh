@@ -13,10 +13,15 @@ esac
 prefix=$(realpath -m -- "$1")
 
 "$root/scripts/install_deps.sh" --library
+use_ccache  # which a fresh machine has only now
 cd "$root"
+# With the options of the tests' build, ccache has the objects for that build, too. Those options make warnings errors,
+# which is safe only with the compiler whose warnings are known.
+werror=OFF
+[ "$(c++ -dumpfullversion -dumpversion) $(uname -m) ${CXX:-}${CXXFLAGS:-}${CC:-}${CFLAGS:-}" != "12.2.0 x86_64 " ] || werror=ON
 echo "Building (log: build/logs/install.log) …"
 quietly configure-install.log "Configuring" cmake -S . -B build/install -G Ninja -DCMAKE_BUILD_TYPE=Release \
-  -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF
+  -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_WERROR=$werror
 quietly install.log "Building" cmake --build build/install
 quietly install.log "Installing" cmake --install build/install --prefix "$prefix"
 package=$(find "$prefix" -name gossamer.pc -print -quit)

@@ -6,13 +6,13 @@
 set -euo pipefail
 
 library=(
-  g++ cmake ninja-build pkg-config                             # build
+  g++ cmake ninja-build pkg-config ccache                      # build
   libucx-dev libhwloc-dev libhwy-dev                           # transport, placement, SIMD
   libboost-graph-dev libeigen3-dev libcli11-dev                # header libraries
   openmpi-bin libopenmpi-dev gfortran                          # mpicc, mpifort, mpirun; the adapter to MPI programs
 )
 developers=(
-  ccache ucx-utils                                             # build
+  ucx-utils                                                    # what UCX finds on this machine
   clang-format clang-tidy shellcheck                           # format.sh, lint.sh and lint_scripts.sh
   doctest-dev nlohmann-json3-dev iproute2 nftables locales     # libraries, emulated hosts and locales of the tests
   graphviz valgrind                                            # graphs: pictures, files to compare; memory, by hand

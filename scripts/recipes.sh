@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/recipes.sh [lightning] [mace] [deepmd]
 # Trains with the programs of examples/recipes on one host, and on four with links of 100 Mbit/s, with the same samples
-# in a step. Prints their errors and seconds, for docs/recipes.md. Installs them into build/versions. Needs root.
+# in a step. Prints their errors and seconds, for docs/recipes.md. Installs them into ~/.cache/gossamer. Needs root.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
@@ -11,16 +11,9 @@ for name in "$@"; do [[ $name =~ ^(lightning|mace|deepmd)$ ]] || { usage >&2; ex
 recipes=$root/examples/recipes
 lab=("$root/scripts/netlab.sh" -l 83 -s 10.83.0)
 
-# environment NAME REQUIREMENT…: sets $python.
-environment() {
-  local folder=$environments/$1
-  python=$folder/bin/python
-  quietly "install-$1.log" "Making a virtual environment" /usr/bin/python3 -m venv "$folder"
-  echo "$environments"/torch==2.11.0/lib/*/site-packages >"$(echo "$folder"/lib/*/site-packages)/torch.pth"
-  quietly "install-$1.log" "Installing ${*:2}" "$python" -m pip install "${@:2}"
-}
+# environment REQUIREMENT…: sets $python. DeePMD-kit is built for this PyTorch.
+environment() { python=$(with_torch torch==2.11.0 "$@")/bin/python; }
 
-with_torch torch==2.11.0  # for which DeePMD-kit is built
 [ -n "${GOSSAMER_LIBRARY:-}" ] || build release gossamer
 export GOSSAMER_LIBRARY=${GOSSAMER_LIBRARY:-$root/build/release/libgossamer.so} PYTHONPATH=$root/bindings/python
 export GLOO_SOCKET_IFNAME=eth0 OMP_NUM_THREADS=1 LOCAL_RANK=0
@@ -58,9 +51,9 @@ trap '"${lab[@]}" down; rm -rf "$work"' EXIT
 cd "$work"
 for name in "$@"; do
   if [ "$name" = deepmd ]; then  # which wants another e3nn than MACE
-    environment recipes-deepmd 'deepmd-kit[torch]==3.2.0' ase
+    environment 'deepmd-kit[torch]==3.2.0' ase
   else
-    environment recipes lightning==2.6.6 mace-torch==0.3.17
+    environment lightning==2.6.6 mace-torch==0.3.17
   fi
   "$python" "$recipes/copper.py"
   for hosts in 1 4; do

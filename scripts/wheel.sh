@@ -3,19 +3,18 @@
 # Builds the source package and, from that, the Python wheel into FOLDER (default: build/wheels), installs the wheel into
 # a new virtual environment, and tries it there. The wheel contains the library, and the libraries that it needs with
 # their licences, but not UCX. It runs on systems as new as the one where it was built: its name says from which glibc on.
-# shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+# shellcheck source=scripts/environments.sh
+source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 folder=$(realpath -m "${1:-$root/build/wheels}")
 python=/usr/bin/python3
-tools=$root/build/wheel-tools
 raw=$root/build/raw-wheel
 
 [ ! -t 1 ] || echo "Building …"
-quietly wheel-tools.log "Making a virtual environment" "$python" -m venv "$tools"
-quietly wheel-tools.log "Installing auditwheel" "$tools/bin/pip" install auditwheel build patchelf wheel
-quietly wheel-tools.log "Installing XLA's headers" "$tools/bin/pip" install --no-deps jaxlib==0.10.2
+# install_tools FOLDER REQUIREMENT…: of the last package only XLA's headers are needed.
+install_tools() { install_packages "${@:1:$#-1}" && "$1/bin/pip" install --no-deps --no-compile "${*: -1}"; }
+tools=$(cached install_tools auditwheel build patchelf wheel jaxlib==0.10.2)
 rm -rf "$raw"
 mkdir -p "$raw/source" "$folder"
 quietly wheel-source.log "Packing the sources" "$tools/bin/python" -m build --sdist -o "$folder" "$root/bindings/python"

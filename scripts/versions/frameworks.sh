@@ -1,18 +1,20 @@
 #!/usr/bin/env bash
-# scripts/versions/frameworks.sh [quick]
+# scripts/versions/frameworks.sh [quick] [PART…]
 # Tests sharded models, Keras, JAX and Horovod's calls, and the examples of their pages, with the versions that
-# docs/install.md names, which it installs into build/versions. quick: Keras under PyTorch compiles nothing. Prints a row
-# of a Markdown table for each. Exit status 1 if one has failed.
+# docs/install.md names, which it installs into ~/.cache/gossamer. quick: Keras under PyTorch compiles nothing. The parts
+# are sharded, horovod, oldest (both with the oldest PyTorch), jax, keras-tensorflow, keras-jax, keras-torch and pages;
+# the default is all. Prints a row of a Markdown table for each test. Exit status 1 if one has failed.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 frameworks=(keras==3.16.0 tensorflow-cpu==2.22.0 jax==0.10.2)
 oldest=torch==2.8.0
-case ${1:-} in
-  quick) ;;
-  "") export GOSSAMER_FULL=1 ;;
-  *) sed -n '2,5s/^# //p' "$0"; exit 2 ;;
-esac
+all=(sharded horovod oldest jax keras-tensorflow keras-jax keras-torch pages)
+if [ "${1:-}" = quick ]; then shift; else export GOSSAMER_FULL=1; fi
+[ $# -gt 0 ] || set -- "${all[@]}"
+for part in "$@"; do
+  [[ " ${all[*]} " == *" $part "* ]] || { sed -n '2,6s/^# //p' "$0"; exit 2; }
+done
 
 # row WHAT COMMAND…
 row() {
@@ -21,31 +23,37 @@ row() {
   echo "| $1 | $outcome |"
 }
 
-with_torch torch
-with_torch $oldest
-python=$environments/torch/bin/python
-quietly install-frameworks.log "Installing ${frameworks[*]}" "$python" -m pip install "${frameworks[@]}"
+# on_ranks ENVIRONMENT RANKS TEST…
+on_ranks() (cd "$root/bindings/python" && "$1/bin/python" -B -m tests.frameworks "${@:2}")
+
+torch=$(newest torch)
+environment=$(with_torch "$torch" "${frameworks[@]}")
 configure release
 quietly configure-xla.log "Configuring" cmake --preset release \
-  "-DGOSSAMER_XLA_INCLUDE_DIR=$("$python" -c 'import jax; print(jax.ffi.include_dir())')"
+  "-DGOSSAMER_XLA_INCLUDE_DIR=$(packages_of "$environment")/jaxlib/include"
 build release
 
 export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so
 failed=0
-cd "$root/bindings/python"
-on_ranks=(-B -m tests.frameworks)
-for name in $oldest torch; do
-  version=$("$environments/$name/bin/python" -c 'import importlib.metadata as m; print(m.version("torch"))')
-  row "FSDP, PyTorch $version" "$environments/$name/bin/python" "${on_ranks[@]}" 4 sharded
-  row "Horovod's calls, PyTorch $version" "$environments/$name/bin/python" "${on_ranks[@]}" 3 horovod_torch
+for part in "$@"; do
+  case $part in
+    sharded) row "FSDP, PyTorch ${torch#*==}" on_ranks "$environment" 4 sharded ;;
+    horovod) row "Horovod's calls, PyTorch ${torch#*==}" on_ranks "$environment" 3 horovod_torch ;;
+    oldest)
+      old=$(with_torch $oldest)
+      row "FSDP, PyTorch ${oldest#*==}" on_ranks "$old" 4 sharded
+      row "Horovod's calls, PyTorch ${oldest#*==}" on_ranks "$old" 3 horovod_torch
+      ;;
+    jax)
+      row "JAX" on_ranks "$environment" 2 jax_steps
+      GOSSAMER_XLA=off row "JAX without the custom call" on_ranks "$environment" 2 jax_steps
+      ;;
+    keras-*) KERAS_BACKEND=${part#*-} row "Keras, ${part#*-}" on_ranks "$environment" 2 keras_fit horovod_keras ;;
+    pages)
+      check=(env "GOSSAMER_PYTHON=$environment/bin/python" /usr/bin/python3 -B)
+      row "their pages" "${check[@]}" tests/docs/check_pages.py docs/{sharded,keras,horovod}.md
+      row "their rows in docs/start.md" "${check[@]}" tests/docs/tables.py
+      ;;
+  esac
 done
-row "JAX" "$python" "${on_ranks[@]}" 2 jax_steps
-row "JAX without the custom call" env GOSSAMER_XLA=off "$python" "${on_ranks[@]}" 2 jax_steps
-for backend in tensorflow jax torch; do
-  row "Keras, $backend" env KERAS_BACKEND=$backend "$python" "${on_ranks[@]}" 2 keras_fit horovod_keras
-done
-cd "$root"
-export GOSSAMER_PYTHON=$python
-row "their pages" /usr/bin/python3 -B tests/docs/check_pages.py docs/{sharded,keras,horovod}.md
-row "their rows in docs/start.md" /usr/bin/python3 -B tests/docs/tables.py
 exit "$failed"

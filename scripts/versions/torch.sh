@@ -1,21 +1,22 @@
 #!/usr/bin/env bash
-# scripts/versions/torch.sh [quick]
-# Tests the Python module with several versions of PyTorch: Debian's and some of PyPI's, which it installs into
-# build/versions; quick: fewer tests, with Debian's and the newest. Prints a row of a Markdown table for each. Exit
-# status 1 if one has failed.
+# scripts/versions/torch.sh [quick | VERSION…]
+# Tests the Python module with versions of PyTorch from PyPI, which it installs into ~/.cache/gossamer. A version is a
+# number or `newest`; the default is all that docs/install.md names. quick: fewer tests, with the newest. Debian's
+# PyTorch is tested by scripts/test.sh. Prints a row of a Markdown table for each. Exit status 1 if one has failed.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-requirements=(torch==2.0.1 torch==2.9.1 torch)  # the last one is the newest
+versions=(2.0.1 2.9.1 newest)
 tests=(tests.test_torch tests.test_members)
 case ${1:-} in
   quick)
-    requirements=(torch)
+    versions=(newest)
     tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend,Reconfigure} # with one training only
       tests.test_members.Groups.test_a_newcomer_has_the_model_the_moments_and_the_schedule)
     ;;
   "") ;;
-  *) sed -n '2,5s/^# //p' "$0"; exit 2 ;;
+  -*) sed -n '2,5s/^# //p' "$0"; exit 2 ;;
+  *) versions=("$@") ;;
 esac
 
 # row PYTHON LOG: runs the tests with this Python, and prints its row.
@@ -32,9 +33,10 @@ row() {
 build release gossamer
 export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so
 failed=0
-row /usr/bin/python3 torch-debian.log || failed=1
-for requirement in "${requirements[@]}"; do
-  with_torch "$requirement"
-  row "$environments/$requirement/bin/python" "$requirement.log" || failed=1
+for version in "${versions[@]}"; do
+  requirement=torch==$version
+  [ "$version" != newest ] || requirement=$(newest torch)
+  environment=$(with_torch "$requirement")
+  row "$environment/bin/python" "$requirement.log" || failed=1
 done
 exit "$failed"

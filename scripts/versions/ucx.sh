@@ -1,17 +1,20 @@
 #!/usr/bin/env bash
-# scripts/versions/ucx.sh [quick]
+# scripts/versions/ucx.sh [quick | VERSION…]
 # Sums between processes and runs the tests of the transport with the system's UCX and with those of PyPI's wheels, and
 # compiles the transport with the headers of each. Prints one row of a table for each version. quick: the system's and
-# the newest, without the slow tests and the headers. Exit code 1 if any fails.
-# shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
+# the newest, without the slow tests and the headers. A VERSION is that of a wheel, `newest` or `system`. Exit code 1 if
+# any fails.
+# shellcheck source=scripts/environments.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 quick=${1:-}
-wheels=(1.14.1.post2 1.15.0.post2 1.16.0.post2 1.17.0.post1 1.18.1 1.19.0 1.20.0 1.20.1 1.21.0 newest)
+versions=(system 1.14.1.post2 1.15.0.post2 1.16.0.post2 1.17.0.post1 1.18.1 1.19.0 1.20.0 1.20.1 1.21.0 newest)
 selection=(--source-file='*/transport_ucx_test.cpp,*/settings_ucx_test.cpp')
 if [ "$quick" = quick ]; then
-  wheels=(newest)
+  versions=(system newest)
   selection=(--test-case='ucx: *,ucx reads*')
+elif [ $# -gt 0 ]; then
+  versions=("$@")
 fi
 build release >&2
 gossamer=$root/build/release/tools/gossamer
@@ -19,16 +22,18 @@ gossamer=$root/build/release/tools/gossamer
 # shellcheck disable=SC2086  # a list of names
 unset ${!GOSSAMER_@} ${!UCX_@}
 
-# fetch VERSION: downloads the wheel into the build folder, unless it is there, and prints where its libraries are.
+# unpack_wheel FOLDER REQUIREMENT
+unpack_wheel() {
+  "$(with_packages pip)/bin/pip" download --no-deps --dest "$1" "$2" &&
+    /usr/bin/python3 -m zipfile -e "$1"/*.whl "$1" &&
+    rm "$1"/*.whl
+}
+
+# fetch VERSION: downloads the wheel, unless the cache has it, and prints where its libraries are.
 fetch() {
-  local folder=$root/build/versions/ucx-$1 pip=$root/build/versions/pip wheel=libucx-cu12
-  if [ "$1" = newest ]; then rm -rf "$folder"; else wheel="$wheel==$1"; fi
-  if [ ! -d "$folder/libucx" ]; then
-    [ -x "$pip/bin/pip" ] || /usr/bin/python3 -m venv "$pip" >&2
-    "$pip/bin/pip" download --quiet --no-deps --dest "$folder" "$wheel" >&2
-    /usr/bin/python3 -m zipfile -e "$folder"/*.whl "$folder"
-    rm "$folder"/*.whl
-  fi
+  local wheel=libucx-cu12==$1 folder
+  [ "$1" != newest ] || wheel=$(newest libucx-cu12) || return
+  folder=$(cached unpack_wheel "$wheel") || return
   echo "$folder/libucx"
 }
 
@@ -79,8 +84,9 @@ check() {
   fi
 }
 
-check
-for wheel in "${wheels[@]}"; do
-  check "$(fetch "$wheel")"
+for wanted in "${versions[@]}"; do
+  folder=
+  [ "$wanted" = system ] || folder=$(fetch "$wanted")
+  check "$folder"
 done
 exit $code

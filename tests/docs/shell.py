@@ -76,7 +76,7 @@ class Shell:
             "GOSSAMER_BUILD": str(BUILD),
             "OMP_NUM_THREADS": "1",  # about which torchrun warns otherwise
             "TF_CPP_MIN_LOG_LEVEL": "2",
-            "TORCHRUN": f"{os.path.dirname(PYTHON)}/torchrun",
+            "TORCH_PYTHON": PYTHON,
             "OMPI_ALLOW_RUN_AS_ROOT": "1",
             "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
             "OMPI_MCA_rmaps_base_oversubscribe": "1",

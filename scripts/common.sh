@@ -18,9 +18,7 @@ fi
 # use_ccache: lets builds use it, if it is installed.
 use_ccache() {
   command -v ccache >/dev/null || return 0
-  export CMAKE_C_COMPILER_LAUNCHER=ccache CMAKE_CXX_COMPILER_LAUNCHER=ccache CMAKE_CUDA_COMPILER_LAUNCHER=ccache
-  export CCACHE_BASEDIR=$root CCACHE_NOHASHDIR=1  # objects of one checkout serve for others
-  export CCACHE_SLOPPINESS=pch_defines,time_macros  # which ccache needs for precompiled headers
+  export CMAKE_{C,CXX,CUDA}_COMPILER_LAUNCHER="$root/scripts/ccache.sh"
 }
 use_ccache
 

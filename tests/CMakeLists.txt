@@ -29,10 +29,12 @@ endif()
 # memory_test.cpp replaces operator new, which the compiler must not see in other tests.
 set(alone ${test_sources})
 list(FILTER alone INCLUDE REGEX "/memory_test[.]cpp$")
-set(together ${test_sources} support/matrices.cpp compress/codec_cases.cpp compat/released_states.cpp
+set(together ${test_sources} compress/codec_cases.cpp compat/released_states.cpp
   convergence/language_model.cpp)
 list(FILTER together EXCLUDE REGEX "/memory_test[.]cpp$")
-add_executable(gossamer_tests ${alone})
+add_executable(gossamer_tests ${alone} support/matrices.cpp)
+# Eigen's decompositions take long to compile, and need not be compiled again when a precompiled header changes.
+set_property(SOURCE support/matrices.cpp PROPERTY SKIP_PRECOMPILE_HEADERS ON)
 gossamer_sources(gossamer_tests SOURCES ${together} FILES 12 PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} filesystem fstream
   limits random set sstream thread doctest/doctest.h compress/codec.hpp topology/topology.hpp)
 target_link_libraries(gossamer_tests PRIVATE test_main gossamer_core Eigen3::Eigen)

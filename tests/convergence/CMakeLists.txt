@@ -1,13 +1,14 @@
 # Trainings that show whether models still learn under every codec, and by gossip as well as by all-reduces. Here are a
 # small classifier and a language model. The third model is the surrogate potential of examples/lammps_surrogate, which
 # registers surrogate.sh.
+add_compile_options("$<$<CONFIG:Release>:-O2>")
 add_library(convergence_parts OBJECT digits_data.cpp network.cpp shared_tensor.cpp
   ${PROJECT_SOURCE_DIR}/tools/table.cpp)
 target_include_directories(convergence_parts PUBLIC ${PROJECT_SOURCE_DIR})
 target_include_directories(convergence_parts SYSTEM PUBLIC ${DOCTEST_INCLUDE_DIR})
 # Uses the tests' helpers for ranks that are threads, but has no test cases.
 target_compile_definitions(convergence_parts PUBLIC DOCTEST_CONFIG_DISABLE)
-target_link_libraries(convergence_parts PUBLIC gossamer Eigen3::Eigen Threads::Threads PRIVATE gossamer_warnings)
+target_link_libraries(convergence_parts PUBLIC gossamer gossamer_errors Eigen3::Eigen Threads::Threads PRIVATE gossamer_warnings)
 
 add_executable(convergence_digits digits.cpp methods.cpp report.cpp training.cpp)
 add_executable(convergence_gossip gossip.cpp gossip_methods.cpp gossip_report.cpp gossip_training.cpp)

@@ -41,7 +41,7 @@ Config checked(Config config) {
   const GossipMethod& mixing = find_gossip_method(config.mixing);
   if (config.survives) expect_survival(mixing);
   if (config.shrinks) Steps::expect_changeable(config);
-  make_outer(config.outer, 0, 1);
+  outer_rule(config.outer, 1);
   return config;
 }
 

@@ -9,7 +9,7 @@ namespace gossamer {
 /// What the configuration says of gossip.
 struct GossipChoice {
   std::string_view mixing = "average";  ///< spec of a GossipMethod
-  std::string_view outer = "none";      ///< spec of an optimiser over exchanges, see OuterOptimiser
+  std::string_view outer = "none";      ///< spec of an optimiser over exchanges, see OuterRule
   std::uint64_t every = 1;              ///< goss_mix exchanges in every `every`-th call,
   std::uint64_t every_from = 0;         ///< after a first `every_from` calls that all exchange
   /// By how many pushes a rank may be ahead of an in-neighbour; empty: by any number.

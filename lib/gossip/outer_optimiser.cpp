@@ -6,8 +6,6 @@
 namespace gossamer {
 namespace {
 
-using Rule = OuterOptimiser::Rule;
-
 constexpr double kHighestRate = 100;
 
 constexpr std::array kSlowMoKeys = {
@@ -28,29 +26,26 @@ double momentum(const Options& options, std::string_view key) {
   return options.real(key, 0, 0.9999);
 }
 
-Rule none(const Options&, int) {
+OuterRule none(const Options&, int) {
   return {};
 }
 
 /// Wang, Tantia, Ballas, Rabbat, "SlowMo: improving communication-efficient distributed SGD with slow momentum", ICLR
 /// 2020.
-Rule slowmo(const Options& options, int) {
-  return {static_cast<float>(options.real_above("alpha", 0, kHighestRate)),
-          static_cast<float>(momentum(options, "beta")), false};
+OuterRule slowmo(const Options& options, int) {
+  return {options.real_above("alpha", 0, kHighestRate), momentum(options, "beta"), false};
 }
 
 /// Chen, Huo, "Scalable training of deep learning machines by incremental block training with intra-block parallel
-/// optimization and blockwise model-update filtering", ICASSP 2016: D <- eta·D + zeta·G. Their D is −zeta·u here.
-Rule bmuf(const Options& options, int ranks) {
+/// optimization and blockwise model-update filtering", ICASSP 2016: D <- eta·D + zeta·G. Their D is zeta·u here.
+OuterRule bmuf(const Options& options, int ranks) {
   const double eta = options.text("eta") == "auto" ? std::min(1 - 1.0 / ranks, 0.9999) : momentum(options, "eta");
-  return {static_cast<float>(options.real_above("zeta", 0, kHighestRate)), static_cast<float>(eta),
-          options.flag("nesterov")};
+  return {options.real_above("zeta", 0, kHighestRate), eta, options.flag("nesterov")};
 }
 
 /// Douillard et al., "DiLoCo: distributed low-communication training of language models", 2023.
-Rule nesterov(const Options& options, int) {
-  return {static_cast<float>(options.real_above("rate", 0, kHighestRate)),
-          static_cast<float>(momentum(options, "momentum")), true};
+OuterRule nesterov(const Options& options, int) {
+  return {options.real_above("rate", 0, kHighestRate), momentum(options, "momentum"), true};
 }
 
 constexpr std::array kOuters = {
@@ -66,28 +61,7 @@ std::span<const OuterEntry> outer_optimisers() noexcept {
   return kOuters;
 }
 
-void OuterOptimiser::step(std::span<float> model) noexcept {
-  if (start().empty()) return set_start(model);
-  step_part(model, 0);
-}
-
-void OuterOptimiser::step_part(std::span<float> part, std::size_t first) noexcept {
-  const std::span<float> start = std::span(memory_).subspan(first, part.size());
-  const std::span<float> u = std::span(memory_).subspan(count_ + first, part.size());
-  for (std::size_t i = 0; i < part.size(); ++i) {
-    const float descent = start[i] - part[i];
-    u[i] = rule_.beta * u[i] + descent;
-    part[i] = start[i] - rule_.alpha * (rule_.nesterov ? descent + rule_.beta * u[i] : u[i]);
-  }
-  set_start(part, first);
-}
-
-void OuterOptimiser::set_start(std::span<const float> part, std::size_t first) noexcept {
-  std::ranges::copy(part, std::span(memory_).subspan(first).begin());
-  if (first + part.size() == count_) memory_.back() = 1;
-}
-
-std::unique_ptr<OuterOptimiser> make_outer(std::string_view text, std::size_t count, int ranks) {
+std::optional<OuterRule> outer_rule(std::string_view text, int ranks) {
   const Spec spec = Spec::parse(text);
   const auto entry = std::ranges::find(kOuters, spec.name, &OuterEntry::name);
   if (entry == kOuters.end()) {
@@ -95,9 +69,9 @@ std::unique_ptr<OuterOptimiser> make_outer(std::string_view text, std::size_t co
     std::ranges::transform(kOuters, known.begin(), &OuterEntry::name);
     refuse_unknown("outer optimiser", spec.name, known);
   }
-  const Rule rule = entry->rule(Options("outer " + spec.name, spec, entry->keys), ranks);
-  if (entry->name == "none") return nullptr;
-  return std::make_unique<OuterOptimiser>(rule, count);
+  const OuterRule rule = entry->rule(Options("outer " + spec.name, spec, entry->keys), ranks);
+  if (entry->name == "none") return std::nullopt;
+  return rule;
 }
 
 }  // namespace gossamer

@@ -1,48 +1,76 @@
 #pragma once
 
+#include <optional>
 #include <span>
 #include <vector>
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
+#include "lib/gossip/outer_optimiser.hpp"
 
 namespace gossamer {
 
-/// The model that all ranks had in common after their last exchange. In the next one they send how far they have moved
-/// since, which is all that the others do not know.
+/// The model a from which the ranks began their local steps, with the momentum u of the outer optimiser. Every outer
+/// step is taken here, whatever the tensor's type, its codec and the gossip method.
 ///
-/// It is kept in float64 for tensors of that type, otherwise in float32: so moves that are too small for a 16-bit float
-/// add up. Callers have it rounded to the tensor's type.
+/// Both are kept in float64 for tensors of that type, and otherwise in float32, so that moves which are too small for a
+/// 16-bit float add up. Callers have a rounded to the tensor's type. What they lack of a by rounding is no move: as a
+/// move it would feed the momentum in every exchange, and weights that nobody changes would run away.
 class CommonModel {
  public:
-  explicit CommonModel(const Shape& shape);
+  /// What the mean move of the ranks does to a.
+  enum class Step {
+    flush,  ///< is added
+    outer,  ///< goes through the outer optimiser, if there is one
+  };
+  /// Consecutive elements of the model, or their moves.
+  struct Part {
+    DType type;  ///< the tensor's, or precision()
+    MutableBytes values;
+    std::size_t first = 0;  ///< the number of the first element in the model
 
-  /// False before the first exchange.
-  [[nodiscard]] bool known() const noexcept { return memory_.back() != 0; }
-  void forget() noexcept { memory_.back() = 0; }
-  /// `model`: in the tensor's type.
-  void set(Bytes model) noexcept;
-  void set(std::span<const float> model) noexcept;
-  /// The values before they are rounded to a 16-bit float.
-  void read(std::span<float> out) noexcept;
+    [[nodiscard]] std::size_t count() const noexcept { return values.size() / size_of(type); }
+  };
 
-  /// Writes how far `model` has moved, in the tensor's type.
-  void find_changes(Bytes model, MutableBytes changes) noexcept;
-  /// Moves by `changes`, on which all ranks agree, and writes the result to `model`.
-  void move(Bytes changes, MutableBytes model) noexcept;
+  CommonModel(const Shape& shape, const std::optional<OuterRule>& rule);
+
+  /// The type in which a and u are kept for a tensor of type `type`.
+  static DType precision_for(DType type) noexcept { return type == DType::float64 ? type : DType::float32; }
+  [[nodiscard]] DType precision() const noexcept { return precision_for(type_); }
+  /// False until the first exchange has ended.
+  [[nodiscard]] bool is_known() const noexcept { return memory_.back() != 0; }
+  void mark_known() noexcept { memory_.back() = 1; }
+
+  /// a <- model
+  void set(const Part& model) noexcept;
+  /// model <- a
+  void get(const Part& model) const noexcept;
+  /// Replaces a rank's model by its move: by how far the model is from a as the tensor's type holds a.
+  void subtract_from(const Part& model) const noexcept;
+  /// Moves a by `moves`.
+  void take(Step step, const Part& moves) noexcept;
+  /// For gossip that mixes whole models: takes the way to `model` as the move, and replaces `model` by the new a.
+  void follow(Step step, const Part& model) noexcept;
 
   /// The memory that is saved with the tensor.
   [[nodiscard]] std::span<float> state() noexcept { return memory_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size() * sizeof(float); }
 
  private:
-  [[nodiscard]] bool rounds() const noexcept { return type_ != kept_; }
-  [[nodiscard]] std::span<float> floats() noexcept { return std::span(memory_).first(memory_.size() - 1); }
-  [[nodiscard]] MutableBytes values() noexcept { return std::as_writable_bytes(floats()); }
+  template <typename Work>
+  void by_blocks(const Part& part, Work&& work) const noexcept;
+  template <typename Real>
+  void subtract(std::size_t first, std::span<Real> values) const noexcept;
+  template <typename Real>
+  void move(Step step, std::size_t first, std::span<const Real> moves) noexcept;
+  /// Of `count` numbers in memory_, from number `first` on.
+  [[nodiscard]] MutableBytes kept(std::size_t first, std::size_t count) noexcept;
+  [[nodiscard]] Bytes kept(std::size_t first, std::size_t count) const noexcept;
 
-  DType type_;                 // the tensor's
-  DType kept_;                 // of the values in memory_
-  std::vector<float> memory_;  // the values; 1 if they are known, else 0
+  DType type_;         // the tensor's
+  std::size_t count_;  // elements of the model
+  std::optional<OuterRule> rule_;
+  std::vector<float> memory_;  // a and, with a rule, u, both in precision(); then 1 if a is known, else 0
 };
 
 }  // namespace gossamer

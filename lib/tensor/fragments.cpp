@@ -1,8 +1,6 @@
 #include "lib/tensor/fragments.hpp"
 
 #include <algorithm>
-#include <array>
-#include <limits>
 #include <utility>
 
 #include "lib/tensor/groups/group_tensor.hpp"
@@ -11,17 +9,15 @@
 namespace gossamer {
 namespace {
 
-/// values −= common, as a model of this type has it: what a 16-bit float lacks of the common model is no change.
-void subtract_rounded(DType type, std::span<const float> common, std::span<float> values) noexcept {
-  if (size_of(type) > 2)
-    return kernels::add_scaled(DType::float32, std::as_writable_bytes(values), std::as_bytes(common), -1);
-  std::array<std::uint16_t, 2048> rounded;
-  for (std::size_t at = 0; at < values.size(); at += rounded.size()) {
-    const std::size_t count = std::min(rounded.size(), values.size() - at);
-    const MutableBytes bytes = std::as_writable_bytes(std::span(rounded).first(count));
-    kernels::narrow(type, common.subspan(at, count), bytes);
-    kernels::add_widened(type, bytes, -1, values.subspan(at, count));
-  }
+/// Copies a part of a model of type `type` into the common model's precision.
+void copy_widened(DType type, Bytes model, const CommonModel::Part& to) noexcept {
+  if (type == to.type) return kernels::copy(model, to.values.data());
+  stage_in(type, model, {reinterpret_cast<float*>(to.values.data()), to.count()});
+}
+
+void copy_narrowed(const CommonModel::Part& from, DType type, MutableBytes model) noexcept {
+  if (type == from.type) return kernels::copy(from.values, model.data());
+  stage_out(type, {reinterpret_cast<const float*>(from.values.data()), from.count()}, model);
 }
 
 /// Waits for the exchange that is under way, if any is.
@@ -33,9 +29,12 @@ Task arrive(CoroutineHome& /*home*/, std::optional<Task>& under_way) {
 
 }  // namespace
 
-Fragments::Fragments(Tensor& tensor) : tensor_(tensor) {
+// The states of fragments have a momentum under outer=none, too.
+Fragments::Fragments(Tensor& tensor)
+    : tensor_(tensor),
+      common_(tensor.shape(), outer_rule(tensor.world().gossip.outer, tensor.world().size).value_or(OuterRule())) {
   const World& world = tensor.world();
-  const Shape shape{DType::float32, tensor.shape().dims};
+  const Shape shape{common_.precision(), tensor.shape().dims};
   const std::size_t count = world.gossip.fragments;
   const std::string codec = GroupTensor::codec_of_shares(tensor.codec_spec(), shape, count);
   for (std::size_t i = 0; i < count; ++i) {
@@ -49,11 +48,9 @@ Fragments::Fragments(Tensor& tensor) : tensor_(tensor) {
                           world.make_tensor({name_of(tensor.name(), i)}, part, std::move(choice), world.board)});
     memory_bytes_ += fragments_.back().tensor->memory_bytes();
   }
-  outer_ = make_outer(world.gossip.outer, shape.count(), world.size);
-  if (!outer_) outer_ = std::make_unique<OuterOptimiser>(OuterOptimiser::Rule(), shape.count());
-  values_.resize(fragments_.back().range.count);  // the longest
+  values_.resize(fragments_.back().range.count * size_of(shape.dtype) / sizeof(float));  // the last is the longest
   if (world.gossip.late > 0) correction_.resize(values_.size());
-  memory_bytes_ += outer_->state().size_bytes() + (values_.size() + correction_.size()) * sizeof(float);
+  memory_bytes_ += common_.memory_bytes() + (values_.size() + correction_.size()) * sizeof(float);
 }
 
 std::string Fragments::name_of(const std::string& tensor, std::size_t fragment) {
@@ -65,13 +62,19 @@ MutableBytes Fragments::part_of(std::byte* data, const Fragment& fragment) const
   return {data + fragment.range.offset * each, fragment.range.count * each};
 }
 
+CommonModel::Part Fragments::part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept {
+  const DType type = common_.precision();
+  return {type, std::as_writable_bytes(std::span(memory)).first(fragment.range.count * size_of(type)),
+          fragment.range.offset};
+}
+
 Task Fragments::run(Call& call, std::byte* data) {
   const GossipChoice& choice = tensor_.world().gossip;
   const std::uint64_t number = tensor_.progress().mixes - 1;
   co_await apply(call, data);
   if (choice.exchanges(number)) {
     const std::optional<std::uint64_t> due = choice.fragment_of(number);
-    if (!due || !has_common()) {
+    if (!due || !common_.is_known()) {
       co_await exchange_now(call, data, fragments_, Step::outer);
     } else if (choice.late == 0) {
       co_await exchange_now(call, data, std::span(fragments_).subspan(*due, 1), Step::outer);
@@ -92,33 +95,25 @@ Task Fragments::flush(Call& call, std::byte* data) {
 /// Fills values_, and gives the exchange the number by which the ranks compare it and draw its random numbers.
 void Fragments::prepare(Call& call, const Fragment& fragment, Bytes model) {
   const Stopwatch watch(call.time.encode);
-  const DType type = tensor_.shape().dtype;
-  const std::span<float> values = std::span(values_).first(fragment.range.count);
-  stage_in(type, model, values);
-  if (has_common()) subtract_rounded(type, outer_->start().subspan(fragment.range.offset, values.size()), values);
-  // Staging makes an infinite double finite.
-  if (type == DType::float64 && !kernels::all_finite(type, model)) values[0] = std::numeric_limits<float>::quiet_NaN();
+  const CommonModel::Part values = part_of(values_, fragment);
+  copy_widened(tensor_.shape().dtype, model, values);
+  if (common_.is_known()) common_.subtract_from(values);
   Tensor& part = *fragment.tensor;
   part.progress() = part.saved().memory.progress = {.calls = tensor_.progress().rounds++};
   if (tensor_.refusal()) part.refuse(*tensor_.refusal());
 }
 
-/// After prepare(): moves the fragment of the common model, and leaves a copy in values_. The first exchange is the
-/// uncompressed mean of the models.
+/// After prepare(): moves the fragment of the common model. The first exchange is the uncompressed mean of the models.
 Task Fragments::exchange(const Fragment& fragment, Step step) {
-  const std::span<float> values = std::span(values_).first(fragment.range.count);
-  const MutableBytes bytes = std::as_writable_bytes(values);
-  const std::size_t first = fragment.range.offset;
-  const bool of_changes = has_common();
-  const Op op = of_changes ? Op::mean_of_changes : fragment.tensor->exact() ? Op::mean : Op::mean_of_models;
-  if (step == Step::flush) fragment.tensor->mark_flush();
-  co_await fragment.tensor->all_reduce(bytes.data(), op);
-  if (of_changes)
-    kernels::add_scaled(DType::float32, bytes, std::as_bytes(outer_->start().subspan(first, values.size())), 1);
-  if (of_changes && step == Step::outer) {
-    outer_->step_part(values, first);
+  const CommonModel::Part values = part_of(values_, fragment);
+  Tensor& part = *fragment.tensor;
+  if (step == Step::flush) part.mark_flush();
+  if (common_.is_known()) {
+    co_await part.all_reduce(values.values.data(), Op::mean_of_changes);
+    common_.take(step, values);
   } else {
-    outer_->set_start(values, first);
+    co_await part.all_reduce(values.values.data(), part.exact() ? Op::mean : Op::mean_of_models);
+    common_.set(values);
   }
 }
 
@@ -127,8 +122,9 @@ Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragme
     prepare(call, fragment, part_of(data, fragment));
     co_await exchange(fragment, step);
     call.add(fragment.tensor->last_call());
-    stage_out(tensor_.shape().dtype, std::span(values_).first(fragment.range.count), part_of(data, fragment));
+    common_.get({tensor_.shape().dtype, part_of(data, fragment), fragment.range.offset});
   }
+  common_.mark_known();
 }
 
 // ---- Late results --------------------------------------------------------------------------------------------------
@@ -136,9 +132,7 @@ Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragme
 void Fragments::begin(Call& call, std::byte* data, std::size_t number) {
   const Fragment& fragment = fragments_[number];
   prepare(call, fragment, part_of(data, fragment));
-  if (!tensor_.refusal()) {
-    stage_in(tensor_.shape().dtype, part_of(data, fragment), std::span(correction_).first(fragment.range.count));
-  }
+  if (!tensor_.refusal()) copy_widened(tensor_.shape().dtype, part_of(data, fragment), part_of(correction_, fragment));
   uncounted_ = &fragment.tensor->last_call();
   under_way_.emplace(exchange_late(number)).start();
 }
@@ -150,7 +144,11 @@ Task Fragments::exchange_late(std::size_t number) {
   engine.hold();
   try {
     co_await exchange(fragment, Step::outer);
-    for (std::size_t i = 0; i < fragment.range.count; ++i) correction_[i] = values_[i] - correction_[i];
+    const CommonModel::Part correction = part_of(correction_, fragment);
+    const CommonModel::Part common = part_of(values_, fragment);
+    common_.get(common);
+    kernels::add_scaled(common.type, common.values, correction.values, -1);
+    kernels::copy(common.values, correction.values.data());
     arrived_ = static_cast<float>(number + 1);
   } catch (const DataError&) {
     failure_ = std::current_exception();
@@ -181,10 +179,10 @@ Task Fragments::apply(Call& call, std::byte* data) {
   if (!(arrived >= 1 && arrived <= static_cast<float>(fragments_.size())) || correction_.empty()) co_return;
   const Stopwatch watch(call.time.decode);
   const Fragment& fragment = fragments_[static_cast<std::size_t>(arrived) - 1];
-  const std::span<float> values = std::span(values_).first(fragment.range.count);
-  stage_in(tensor_.shape().dtype, part_of(data, fragment), values);
-  kernels::add_and_scale(values, std::span(correction_).first(values.size()), 1);
-  stage_out(tensor_.shape().dtype, values, part_of(data, fragment));
+  const CommonModel::Part values = part_of(values_, fragment);
+  copy_widened(tensor_.shape().dtype, part_of(data, fragment), values);
+  kernels::add_scaled(values.type, values.values, part_of(correction_, fragment).values, 1);
+  copy_narrowed(values, tensor_.shape().dtype, part_of(data, fragment));
 }
 
 // ---- State ---------------------------------------------------------------------------------------------------------
@@ -196,7 +194,7 @@ std::vector<std::span<float>> Fragments::state() {
     const std::span<float> measured(reinterpret_cast<float*>(&saved.memory.measured), sizeof(Measured) / sizeof(float));
     all.insert(all.end(), {saved.residual, saved.codec, measured});
   }
-  all.insert(all.end(), {correction_, std::span(&arrived_, 1), outer_->state()});
+  all.insert(all.end(), {correction_, std::span(&arrived_, 1), common_.state()});
   return all;
 }
 

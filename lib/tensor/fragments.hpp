@@ -10,7 +10,7 @@ namespace gossamer {
 
 /// The exchanges of mixing=mean under fragments= and late=. Parts of the model take turns, and one at a time is under
 /// way while the program makes its next steps (Douillard et al., "Streaming DiLoCo with overlapping communication",
-/// 2025). Each fragment is a tensor of its own, with a codec and a residual. With the common model a, in float32:
+/// 2025). Each fragment is a tensor of its own, with a codec and a residual. With the common model a, in its precision:
 ///
 ///   begin   m = mean of the ranks' x − a, through the codec;  x' = x
 ///   arrive  a <- the outer optimiser's step from a by m: the same bits on all ranks
@@ -24,15 +24,15 @@ class Fragments final : public ModelExchange {
 
   /// Does what is due in the call of goss_mix that the tensor has just counted.
   Task run(Call& call, std::byte* data) override;
-  /// See goss_mix_flush().
-  Task flush(Call& call, std::byte* data);
+  Task flush(Call& call, std::byte* data) override;
+  [[nodiscard]] bool takes_outer_steps() const noexcept override { return true; }
   /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
   /// and not during a call. Due before state(), add_residual() and the destructor.
   void wait();
 
-  /// Of state(), the last spans are of use among any ranks: a late result, and the outer optimiser's memory.
+  /// Of state(), the last spans are of use among any ranks: a late result, and the common model.
   static constexpr std::size_t kPortableSpans = 3;
-  [[nodiscard]] std::vector<std::span<float>> state();
+  [[nodiscard]] std::vector<std::span<float>> state() override;
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
   [[nodiscard]] bool settled() const noexcept override { return !tensor_.world().engine.any_failed(); }
@@ -47,11 +47,11 @@ class Fragments final : public ModelExchange {
     ElementRange range;
     std::unique_ptr<Tensor> tensor;
   };
-  /// What becomes of the mean of the ranks' models.
-  enum class Step { flush, outer };
+  using Step = CommonModel::Step;
 
-  [[nodiscard]] bool has_common() const noexcept { return !outer_->start().empty(); }
   [[nodiscard]] MutableBytes part_of(std::byte* data, const Fragment& fragment) const noexcept;
+  /// As much of `memory`, which is values_ or correction_, as the fragment needs.
+  [[nodiscard]] CommonModel::Part part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept;
   void prepare(Call& call, const Fragment& fragment, Bytes model);
   Task exchange(const Fragment& fragment, Step step);
   Task exchange_now(Call& call, std::byte* data, std::span<const Fragment> fragments, Step step);
@@ -62,10 +62,11 @@ class Fragments final : public ModelExchange {
   CoroutineHome home_;
   Tensor& tensor_;
   std::vector<Fragment> fragments_;
-  std::unique_ptr<OuterOptimiser> outer_;  // has a
-  std::vector<float> values_;              // of one fragment: x − a, then m, then a
-  std::vector<float> correction_;          // x' while an exchange is under way, then a − x'; empty without late=
-  float arrived_ = 0;                      // 1 + the fragment to which correction_ is yet to be applied; 0: none
+  CommonModel common_;
+  // Both hold numbers of the common model's precision, for the longest fragment.
+  std::vector<float> values_;      // x − a, then m
+  std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=
+  float arrived_ = 0;              // 1 + the fragment to which correction_ is yet to be applied; 0: none
   std::optional<Task> under_way_;
   const Call* uncounted_ = nullptr;  // the last late exchange, until a call has counted its traffic
   std::exception_ptr failure_;       // of that exchange

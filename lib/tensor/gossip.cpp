@@ -8,7 +8,6 @@
 #include "lib/tensor/groups/host_exchange.hpp"
 #include "lib/tensor/mean_exchange.hpp"
 #include "lib/tensor/neighbour_exchange.hpp"
-#include "lib/tensor/staging.hpp"
 
 namespace gossamer {
 namespace {
@@ -59,19 +58,18 @@ std::unique_ptr<ModelExchange> make_exchange(Tensor& tensor, std::uint32_t finge
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(tensor);
   if (!tensor.exact()) expect_sizes(tensor, tensor.saved().memory.codec());
   if (world.gossip.in_fragments()) return std::make_unique<Fragments>(tensor);
-  if (tensor.exact()) return std::make_unique<MeanOfAllRanks>(tensor);
-  return std::make_unique<MeanOfChanges>(tensor);
+  const std::optional<OuterRule> rule = outer_rule(world.gossip.outer, world.size);
+  const bool loses_nothing = tensor.exact() && size_of(tensor.shape().dtype) > 2;
+  if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(tensor);
+  return std::make_unique<MeanOfChanges>(tensor, rule);
 }
 
 }  // namespace
 
-Gossip::Gossip(Tensor& tensor)
-    : tensor_(tensor),
-      exchange_(make_exchange(tensor, fingerprint())),
-      outer_(fragments() != nullptr
-                 ? nullptr
-                 : make_outer(tensor.world().gossip.outer, tensor.shape().count(), tensor.world().size)),
-      staged_(outer_ && tensor.shape().dtype != DType::float32 ? tensor.shape().count() : 0) {}
+Gossip::Gossip(Tensor& tensor) : tensor_(tensor), exchange_(make_exchange(tensor, fingerprint())) {
+  const std::optional<OuterRule> rule = outer_rule(tensor.world().gossip.outer, tensor.world().size);
+  if (rule && !exchange_->takes_outer_steps()) common_.emplace(tensor.shape(), rule);
+}
 
 Fragments* Gossip::fragments() const noexcept {
   return dynamic_cast<Fragments*>(exchange_.get());
@@ -105,20 +103,21 @@ Task Gossip::mix(Call& call, std::byte* data) {
   const World& world = tensor_.world();
   const std::optional<MixStep> step = tensor_.count_mix();
   if (!step) co_return;
-  if (Fragments* const parts = fragments()) {
-    Task due = step->flushes ? parts->flush(call, data) : parts->run(call, data);
-    co_await due;
-    co_return;
+  if (fragments() == nullptr) {  // fragments are tensors of their own, which number their calls themselves
+    if (!std::exchange(tensor_.rounds_compared(), true) && world.mixing_graph().topology.period() > 1) {
+      call.tag = tensor_.next_round_tag();
+      co_await compare_rounds(call);
+    }
+    call.tag = has_mixer() ? tensor_.next_round_tag() : tensor_.next_tag();
+    if (step->flushes) tensor_.mark_flush();
   }
-  if (!std::exchange(tensor_.rounds_compared(), true) && world.mixing_graph().topology.period() > 1) {
-    call.tag = tensor_.next_round_tag();
-    co_await compare_rounds(call);
-  }
-  call.tag = has_mixer() ? tensor_.next_round_tag() : tensor_.next_tag();
-  if (outer_) recall_start();
-  if (step->flushes) tensor_.mark_flush();
-  co_await exchange_->run(call, data);
-  if (outer_) step_outer(call, data, step->flushes);
+  Task exchange = step->flushes ? exchange_->flush(call, data) : exchange_->run(call, data);
+  co_await exchange;
+  if (!common_) co_return;
+  const Stopwatch watch(call.time.reduce);
+  const Shape& shape = tensor_.shape();
+  common_->follow(step->flushes ? CommonModel::Step::flush : CommonModel::Step::outer,
+                  {shape.dtype, {data, shape.bytes()}});
 }
 
 /// Throws `mismatch` unless every rank that is a neighbour of this rank in some round is about to make the same round
@@ -139,29 +138,6 @@ Task Gossip::compare_rounds(Call& call) {
   if (slots.settled()) comparisons_.pop_back();
 }
 
-/// After an outer step, ranks start from its result, which the optimiser remembers, and saves.
-void Gossip::recall_start() {
-  CommonModel* const common = exchange_->common();
-  if (common == nullptr) return;
-  if (const std::span<const float> start = outer_->start(); !start.empty()) return common->set(start);
-  common->forget();
-}
-
-void Gossip::step_outer(Call& call, std::byte* data, bool flushes) {
-  const auto step = [&](std::span<float> model) { flushes ? outer_->set_start(model) : outer_->step(model); };
-  const Stopwatch watch(call.time.reduce);
-  const Shape& shape = tensor_.shape();
-  if (staged_.empty()) return step({reinterpret_cast<float*>(data), shape.count()});
-  const MutableBytes bytes(data, shape.bytes());
-  if (CommonModel* const common = exchange_->common()) {
-    common->read(staged_);  // what `data` lacks of it by rounding
-  } else {
-    stage_in(shape.dtype, bytes, staged_);
-  }
-  step(staged_);
-  stage_out(shape.dtype, staged_, bytes);
-}
-
 bool Gossip::settled() const noexcept {
   return !tensor_.world().engine.fatal_failure() && exchange_->settled() && comparisons_.empty();
 }
@@ -176,18 +152,12 @@ std::string Gossip::describe() const {
 }
 
 std::size_t Gossip::memory_bytes() const noexcept {
-  return staged_.size() * sizeof(float) + exchange_->memory_bytes() + (outer_ ? outer_->state().size_bytes() : 0);
+  return exchange_->memory_bytes() + (common_ ? common_->memory_bytes() : 0);
 }
 
-std::vector<std::span<float>> Gossip::state() const {
-  if (Fragments* const parts = fragments()) return parts->state();
-  std::vector<std::span<float>> all;
-  if (has_mixer()) all = exchange_->mixer()->state();
-  if (outer_) {
-    all.push_back(outer_->state());
-  } else if (CommonModel* const common = exchange_->common()) {
-    all.push_back(common->state());
-  }
+std::vector<std::span<float>> Gossip::state() {
+  std::vector<std::span<float>> all = exchange_->state();
+  if (common_) all.push_back(common_->state());
   return all;
 }
 

@@ -7,12 +7,10 @@
 #include <vector>
 
 #include "lib/gossip/exchange.hpp"
-#include "lib/gossip/outer_optimiser.hpp"
+#include "lib/tensor/common_model.hpp"
 #include "lib/tensor/tensor.hpp"
 
 namespace gossamer {
-
-class CommonModel;
 
 /// The exchange that goss_mix makes. There is a subclass for each kind of gossip method.
 class ModelExchange {
@@ -21,10 +19,16 @@ class ModelExchange {
   /// One round: replaces the model `data`, in the tensor's own type, by the method's mix of this model and those of
   /// other ranks.
   virtual Task run(Call& call, std::byte* data) = 0;
+  /// The round of goss_mix_flush(), which differs only where the exchange takes outer steps itself.
+  virtual Task flush(Call& call, std::byte* data) { return run(call, data); }
   /// Null if rounds are all-reduces.
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
-  /// The model that the ranks' next steps start from; null if an exchange does not depend on it.
-  [[nodiscard]] virtual CommonModel* common() noexcept { return nullptr; }
+  /// Whether the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
+  [[nodiscard]] virtual bool takes_outer_steps() const noexcept { return false; }
+  /// The memory that is saved with the tensor.
+  [[nodiscard]] virtual std::vector<std::span<float>> state() {
+    return mixer() != nullptr ? mixer()->state() : std::vector<std::span<float>>();
+  }
   /// The first round that was made without the failed neighbour `rank`; empty if there is none.
   [[nodiscard]] virtual std::optional<std::uint64_t> missing_since(int /*rank*/) const { return std::nullopt; }
   /// False: messages may still reach this object's memory, which must stay until the endpoint is destroyed.
@@ -62,18 +66,15 @@ class Gossip {
   static std::uint32_t fingerprint_of(const World& world) noexcept;
   /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
   [[nodiscard]] std::uint32_t state_fingerprint() const noexcept;
-  [[nodiscard]] std::vector<std::span<float>> state() const;
+  [[nodiscard]] std::vector<std::span<float>> state();
 
  private:
   Task compare_rounds(Call& call);
-  void recall_start();
-  void step_outer(Call& call, std::byte* data, bool flushes);
 
   Tensor& tensor_;
   std::unique_ptr<ModelExchange> exchange_;
-  std::unique_ptr<OuterOptimiser> outer_;  // null also with fragments, which have their own
-  std::vector<float> staged_;              // float32 copy of a tensor of another type, for the outer optimiser
-  std::list<MessageSlots> comparisons_;    // for compare_rounds(); kept if messages may still arrive
+  std::optional<CommonModel> common_;    // for an outer optimiser after an exchange that takes no outer steps itself
+  std::list<MessageSlots> comparisons_;  // for compare_rounds(); kept if messages may still arrive
 };
 
 }  // namespace gossamer

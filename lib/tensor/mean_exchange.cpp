@@ -19,20 +19,39 @@ std::unique_ptr<Summation> make_sum(const Tensor& tensor, const std::vector<Rank
 
 }  // namespace
 
-Task MeanOfChanges::run(Call& call, std::byte* data) {
+Task MeanOfChanges::exchange(Call& call, std::byte* data, CommonModel::Step step) {
   const MutableBytes model(data, changes_.size());
-  if (!common_.known()) {
-    co_await tensor_.reduce(data, Op::mean_of_models);
-    common_.set(model);
-    co_return;
+  Task work = common_.is_known() ? move(call, model, Op::mean_of_changes, step) : begin(call, model);
+  co_await work;
+  const Stopwatch watch(call.time.decode);
+  common_.get({tensor_.shape().dtype, model});
+}
+
+Task MeanOfChanges::begin(Call& call, Bytes model) {
+  const DType type = tensor_.shape().dtype;
+  const Op uncompressed = tensor_.exact() ? Op::mean : Op::mean_of_models;
+  std::ranges::copy(model, changes_.begin());
+  co_await tensor_.reduce(changes_.data(), uncompressed);
+  common_.set({type, changes_});
+  if (type != common_.precision()) {
+    // A sum of 16-bit floats is rounded in every hop, so that even equal models have another mean. The mean of the
+    // models' distances from that mean corrects it.
+    call.tag = tensor_.next_tag();
+    co_await move(call, model, uncompressed, CommonModel::Step::flush);
   }
+  common_.mark_known();
+}
+
+Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step) {
+  const CommonModel::Part changes{tensor_.shape().dtype, changes_};
   {
     const Stopwatch watch(call.time.encode);
-    common_.find_changes(model, changes_);
+    std::ranges::copy(model, changes_.begin());
+    common_.subtract_from(changes);
   }
-  co_await tensor_.reduce(changes_.data(), Op::mean_of_changes);
-  const Stopwatch watch(call.time.decode);
-  common_.move(changes_, model);
+  co_await tensor_.reduce(changes_.data(), op);
+  const Stopwatch watch(call.time.reduce);
+  common_.take(step, changes);
 }
 
 GroupMean::Group::Group(const Tensor& tensor, std::size_t size)

@@ -10,7 +10,8 @@
 /// Gossip rounds that are all-reduces.
 namespace gossamer {
 
-/// The mean over all ranks of an uncompressed tensor, by its own all-reduce.
+/// The mean over all ranks, by the tensor's own all-reduce, where nothing has to be remembered: for uncompressed
+/// tensors of 32 or 64 bits without an outer optimiser.
 class MeanOfAllRanks final : public ModelExchange {
  public:
   explicit MeanOfAllRanks(Tensor& tensor) noexcept : tensor_(tensor) {}
@@ -21,16 +22,24 @@ class MeanOfAllRanks final : public ModelExchange {
   Tensor& tensor_;
 };
 
-/// The same for a tensor with a codec, which gets how far models have moved since the last exchange. The first exchange
-/// is uncompressed. What the codec leaves out is in the tensor's residual, and all ranks go on from the same model.
+/// The mean of how far the ranks' models have moved since the last exchange, and the outer step by that mean. The first
+/// exchange is the uncompressed mean of whole models. What a codec leaves out is in the tensor's residual, and all
+/// ranks go on from the same model.
 class MeanOfChanges final : public ModelExchange {
  public:
-  explicit MeanOfChanges(Tensor& tensor) : tensor_(tensor), common_(tensor.shape()), changes_(tensor.shape().bytes()) {}
-  Task run(Call& call, std::byte* data) override;
-  [[nodiscard]] CommonModel* common() noexcept override { return &common_; }
+  MeanOfChanges(Tensor& tensor, const std::optional<OuterRule>& rule)
+      : tensor_(tensor), common_(tensor.shape(), rule), changes_(tensor.shape().bytes()) {}
+  Task run(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::outer); }
+  Task flush(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::flush); }
+  [[nodiscard]] bool takes_outer_steps() const noexcept override { return true; }
+  [[nodiscard]] std::vector<std::span<float>> state() override { return {common_.state()}; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return common_.memory_bytes() + changes_.size(); }
 
  private:
+  Task exchange(Call& call, std::byte* data, CommonModel::Step step);
+  Task begin(Call& call, Bytes model);
+  Task move(Call& call, Bytes model, Op op, CommonModel::Step step);
+
   Tensor& tensor_;
   CommonModel common_;
   std::vector<std::byte> changes_;  // the caller's model stays as it is if the call fails

@@ -46,6 +46,48 @@ std::uint64_t outer_of(const World& world) noexcept {
   return world.gossip.outer.empty() || world.gossip.outer == "none" ? 0 : hash_of(world.gossip.outer);
 }
 
+/// The same, and whether their memory holds doubles. Earlier versions kept floats for tensors of every type.
+std::uint64_t outer_of(const Tensor& tensor) noexcept {
+  const std::uint64_t hash = outer_of(tensor.world());
+  return hash != 0 && tensor.shape().dtype == DType::float64 ? ~hash : hash;
+}
+
+/// How many spans at the end of gossip's memory are of use among any ranks.
+std::size_t portable_spans(Tensor& tensor) {
+  return tensor.fragments() != nullptr ? Fragments::kPortableSpans : 1;
+}
+
+/// The memory into which the end of a saved gossip state is loaded.
+struct GossipMemory {
+  GossipMemory(std::vector<std::span<float>> memory, Tensor& tensor, const Origin& from) : spans(std::move(memory)) {
+    const bool has_doubles = outer_of(tensor) != outer_of(tensor.world());
+    if (has_doubles && from.outer != outer_of(tensor)) narrow_spans = portable_spans(tensor);
+  }
+
+  std::vector<std::span<float>> spans;
+  /// So many of the last spans begin with doubles that the state has as floats. Such a span ends with at most one
+  /// float.
+  std::size_t narrow_spans = 0;
+
+  [[nodiscard]] std::size_t narrowed_in(std::size_t span) const noexcept {
+    return span + narrow_spans < spans.size() ? 0 : spans[span].size() / 2;
+  }
+  [[nodiscard]] std::size_t saved_floats() const noexcept {
+    std::size_t floats = floats_in(spans);
+    for (std::size_t i = 0; i < spans.size(); ++i) floats -= narrowed_in(i);
+    return floats;
+  }
+  void fill_from(Bytes gossip) const {
+    ByteReader reader(gossip.last(saved_floats() * sizeof(float)));
+    for (std::size_t i = 0; i < spans.size(); ++i) {
+      ByteWriter writer(std::as_writable_bytes(spans[i]));
+      for (std::size_t left = narrowed_in(i); left > 0; --left) writer.put(static_cast<double>(reader.get<float>()));
+      const std::span<float> rest = spans[i].subspan(2 * narrowed_in(i));
+      copy_floats(reader.take(rest.size_bytes()), rest);
+    }
+  }
+};
+
 }  // namespace
 
 // ---- The residual --------------------------------------------------------------------------------------------------
@@ -157,7 +199,7 @@ void Tensor::save(MutableBytes out, SavedState::Checksum checksum) {
                       .layout = mine.summed.begins_anew_ ? 0 : hash_of(layout),
                       .grouped = mine.share ? 1U : 0U,
                       .feedback = feedback_of(mine.memory),
-                      .outer = mixed().gossip_ ? outer_of(world_) : 0};
+                      .outer = mixed().gossip_ ? outer_of(mixed()) : 0};
   SavedState::write(out, header, origin, floats, checksum);
 }
 
@@ -169,16 +211,11 @@ void Tensor::load(const SavedState& state) {
   const Origin from = origin_of(state, mine);
   const LoadedStates::Use use = loaded_.use_of(state, from, name(), totals_.calls);
   if (use != LoadedStates::Use::residual_too) {
-    const std::vector<std::span<float>> gossip = mixed().gossip_for(state, from);
+    const GossipMemory gossip(mixed().gossip_for(state, from), mixed(), from);
     if (Fragments* const parts = fragments()) parts->forget_failure();
     take_progress(state, from, mine);
     take_codec_memory(state, from, mine);
-    // What can be taken without the rest of gossip's memory is its end.
-    Bytes saved_gossip = state.gossip().last(floats_in(gossip) * sizeof(float));
-    for (const std::span<float> each : gossip) {
-      copy_floats(saved_gossip, each);
-      saved_gossip = saved_gossip.subspan(each.size_bytes());
-    }
+    gossip.fill_from(state.gossip());
     forget_residual(mine);
   }
   if (use != LoadedStates::Use::without_residual)
@@ -316,11 +353,11 @@ std::vector<std::span<float>> Tensor::gossip_for(const SavedState& state, const 
     return {};
   }
   prepare_gossip();
-  std::vector<std::span<float>> all = gossip_->state();
+  GossipMemory all(gossip_->state(), *this, from);
   const bool same =
-      gossip_->state_fingerprint() == state.header().gossip && floats_in(all) == state.header().gossip_count;
+      gossip_->state_fingerprint() == state.header().gossip && all.saved_floats() == state.header().gossip_count;
   const bool own = from.ranks == 0 || from.rank == world_.rank || (!gossip_->has_mixer() && fragments() == nullptr);
-  if (same && own) return all;
+  if (same && own) return all.spans;
   if (same || (from.ranks == world_.size && from.placement == placement())) {
     if (!own) {
       fail(Status::mismatch, "the saved state of '", name(), "' is that of rank ", from.rank, ", which has ",
@@ -333,13 +370,13 @@ std::vector<std::span<float>> Tensor::gossip_for(const SavedState& state, const 
          ", or of other fragments than fragments=", world_.gossip.fragments, " late=", world_.gossip.late);
   }
   forget_gossip();
-  if (from.outer == 0 || from.outer != outer_of(world_)) return {};
+  if (from.outer == 0 || (from.outer != outer_of(world_) && from.outer != outer_of(*this))) return {};
   prepare_gossip();
-  all = gossip_->state();
-  all.erase(all.begin(), all.end() - (fragments() != nullptr ? Fragments::kPortableSpans : 1));
-  if (floats_in(all) > state.header().gossip_count)
+  all.spans = gossip_->state();
+  all.spans.erase(all.spans.begin(), all.spans.end() - static_cast<std::ptrdiff_t>(portable_spans(*this)));
+  if (all.saved_floats() > state.header().gossip_count)
     fail(Status::corrupt, "the saved state of '", name(), "' lacks a part of the outer optimiser's memory");
-  return all;
+  return all.spans;
 }
 
 void Tensor::reset() {

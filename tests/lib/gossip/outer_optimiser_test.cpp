@@ -3,7 +3,9 @@
 
 #include <cmath>
 #include <cstddef>
+#include <cstring>
 
+#include "lib/tensor/staging.hpp"
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::test::outer_optimiser_test {
@@ -39,7 +41,7 @@ Run train(const std::string& config, int ranks, int steps) {
   return models;
 }
 
-/// The outer step, as in OuterOptimiser::Rule.
+/// The outer step, as in OuterRule.
 struct Rule {
   double alpha = 1, beta = 0;
   bool nesterov = false;
@@ -89,7 +91,126 @@ double difference(const Run& a, const Run& b) {
   return worst;
 }
 
+std::vector<std::byte> rounded_to(DType type, const std::vector<double>& values) {
+  std::vector<std::byte> bytes(values.size() * size_of(type));
+  if (type == DType::float64) {
+    std::memcpy(bytes.data(), values.data(), bytes.size());
+  } else {
+    stage_out(type, std::vector<float>(values.begin(), values.end()), bytes);
+  }
+  return bytes;
+}
+
+std::vector<double> widened(DType type, const std::vector<std::byte>& bytes) {
+  std::vector<float> floats(bytes.size() / size_of(type));
+  stage_in(type, bytes, floats);
+  std::vector<double> values(floats.begin(), floats.end());
+  if (type == DType::float64) std::memcpy(values.data(), bytes.data(), bytes.size());
+  return values;
+}
+
+/// A type, and the distance of its numbers between 1 and 2.
+struct Spacing {
+  DType type;
+  double unit;
+};
+
+/// Three ranks begin with one model between 1.25 and 1.5, and move it once, by 3 units in the mean. A momentum of 0.75
+/// makes 12 units of that, and then has died out. `spread`: by how many units the ranks' moves differ.
+void expect_momentum_to_die_out(goss_comm* comm, const std::string& codec, Spacing spacing, int spread) {
+  constexpr std::size_t kElements = 1100;
+  const auto [type, unit] = spacing;
+  const TensorHandle tensor = make_tensor(comm, "w", {kElements}, codec, static_cast<goss_dtype>(type));
+  std::vector<double> start(kElements);
+  for (std::size_t i = 0; i < kElements; ++i) start[i] = 1.25 + static_cast<double>(i % 32) / 128;
+  std::vector<std::byte> model = rounded_to(type, start);
+  ok(goss_mix_flush(tensor.get()), "goss_mix_flush");
+  ok(goss_mix(tensor.get(), model.data()), "the first exchange");
+  start = size_of(type) == 2 ? start : widened(type, model);
+  expect(widened(type, model) == start, name_of(type), ": the first exchange has changed equal models");
+  std::vector<double> moved = start;
+  for (double& each : moved) each += (3 + spread * (goss_comm_rank(comm) - 1)) * unit;
+  model = rounded_to(type, moved);
+  for (int step = 0; step < 120; ++step) ok(goss_mix(tensor.get(), model.data()), "goss_mix");
+  const std::vector<double> end = widened(type, model);
+  // The common model of a 16-bit tensor is finer than the tensor. Other types round it in each of the first exchanges.
+  const double allowed = size_of(type) == 2 ? 0 : 2;
+  for (std::size_t i = 0; i < kElements; ++i) {
+    const double units = (end[i] - start[i]) / unit;
+    expect(std::abs(units - 12) <= allowed, name_of(type), ", ", codec, ": element ", i, " has moved by ", units);
+  }
+}
+
+std::vector<std::byte> from_hex(std::string_view digits) {
+  const auto value = [](char digit) { return digit <= '9' ? digit - '0' : digit - 'a' + 10; };
+  std::vector<std::byte> bytes;
+  for (std::size_t i = 0; i < digits.size(); i += 2) {
+    bytes.push_back(static_cast<std::byte>(16 * value(digits[i]) + value(digits[i + 1])));
+  }
+  return bytes;
+}
+
 }  // namespace
+
+TEST_CASE("the momentum of one move dies out in every type, with and without a codec and fragments") {
+  for (const std::string config : {"mixing=mean", "mixing=mean fragments=2", "mixing=mean fragments=2 late=1",
+                                   "mixing=average topology=complete"}) {
+    CAPTURE(config);
+    const bool is_mean = config.starts_with("mixing=mean");
+    ThreadGroup group(3);
+    CHECK_NOTHROW(run_ranks(3, [&](int rank) {
+      const CommHandle comm = make_comm(
+          group, rank, "transport=inproc min_compress=0 every=2 outer=nesterov:rate=1,momentum=0.75 " + config);
+      for (const Spacing spacing : {Spacing{DType::bfloat16, 0x1p-7}, Spacing{DType::float16, 0x1p-10},
+                                    Spacing{DType::float32, 0x1p-23}, Spacing{DType::float64, 0x1p-52}}) {
+        if (!is_mean && size_of(spacing.type) > 2) continue;  // whole models are mixed there, and rounded each time
+        expect_momentum_to_die_out(comm.get(), "identity", spacing, is_mean ? 3 : 0);
+        if (is_mean) expect_momentum_to_die_out(comm.get(), "topk:ratio=1", spacing, 3);
+      }
+    }));
+  }
+}
+
+// Version e4db1e4 saved these states on one rank: after a flush of the model {1, 2}, and one goss_mix of {3, 6}.
+TEST_CASE("released states of float64 tensors, which hold the outer optimiser's memory as floats, go on") {
+  struct Released {
+    std::string config;
+    std::string_view state;
+    std::vector<double> model;  ///< when the state was saved
+    std::vector<double> next;   ///< after one more goss_mix
+  };
+  for (const Released& each :
+       {Released{"",
+                 "474f5353545352344f2e60c3059cf8330200000000000000000000000000000000000000000000000100000000000000"
+                 "0000000000000000000000000000f03f0000000000000000000000000000000000000000000000000500000000000000"
+                 "266b3a5e000000000000000001000000000000000000000000000000000000000200000000000000faf00e7f14c9233d"
+                 "0000000002000000b9a3dbb69697844b0000a04000002041000000c0000080c00000803f9d0eaf792c8422b8",
+                 {5, 10},
+                 {7, 14}},
+        Released{"late=1",
+                 "474f5353545352344f2e60c3059cf8330000000000000000000000000000000000000000000000000100000000000000"
+                 "0200000000000000000000000000f03f0000000000000000000000000000000000000000000000000b00000000000000"
+                 "c692240b000000000000000001000000000000000000000000000000000000000200000000000000faf00e7f14c9233d"
+                 "0000000002000000bca3dbb69697844b00000000000000000000000000000040000080400000803f0000a04000002041"
+                 "000000c0000080c00000803fc5270cc5eaa1d425",
+                 {3, 6},
+                 {5, 10}}}) {
+    for (const int ranks : {1, 2}) {
+      INFO(ranks << " ranks " << each.config);
+      ThreadGroup group(ranks);
+      CHECK_NOTHROW(run_ranks(ranks, [&](int rank) {
+        const CommHandle comm =
+            make_comm(group, rank, "transport=inproc mixing=mean outer=slowmo:alpha=2 " + each.config);
+        const TensorHandle tensor = make_tensor(comm.get(), "w", {2}, "identity", GOSS_FLOAT64);
+        load(tensor.get(), from_hex(each.state));
+        load(tensor.get(), save(tensor.get()));
+        std::vector<double> model = each.model;
+        ok(goss_mix(tensor.get(), model.data()), "goss_mix");
+        expect(model == each.next, "the model is at ", model[0], " and ", model[1]);
+      }));
+    }
+  }
+}
 
 TEST_CASE("with an exchange of all ranks after every step, training is plain gradient descent on the mean gradient") {
   INFO("seed " << kSeed);
@@ -125,10 +246,8 @@ TEST_CASE("local steps, post-local switching and outer optimisers do what their 
        }) {
     const Run wanted = expected(4, 40, each);
     INFO(each.config);
-    // An outer optimiser works in float32.
-    const double rounding = each.config.find("outer") == std::string::npos ? 1e-12 : 1e-5;
     for (const std::string mixing : {"average", "mean"}) {
-      CHECK(difference(train("mixing=" + mixing + " " + each.config, 4, 40), wanted) < rounding);
+      CHECK(difference(train("mixing=" + mixing + " " + each.config, 4, 40), wanted) < 1e-12);
     }
   }
 }

@@ -37,6 +37,15 @@ def gradients(bucket: dist.GradBucket) -> list[tuple[torch.Tensor, torch.Tensor]
     return [(parameter, part.view(shape)) for parameter, part, shape in zip(parameters, numbers.split(sizes), shapes)]
 
 
+def is_in_backward() -> bool:
+    """False on a rank that has run out of data, and for which DistributedDataParallel.join() calls the hook."""
+    try:
+        torch.autograd.Variable._execution_engine.queue_callback(lambda: None)  # type: ignore[attr-defined]
+    except RuntimeError:
+        return False
+    return True
+
+
 class BackwardErrors:
     """Lets `backward()` raise the errors of a hook's futures, with their types.
 

@@ -6,9 +6,10 @@ import atexit
 import ctypes
 import itertools
 import math
+import operator
 import sys
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
 from . import _library
@@ -71,6 +72,19 @@ def _dtype(form: View) -> int:
     return DTYPES[form.dtype]
 
 
+def _shape(shape: int | Sequence[int]) -> tuple[int, ...]:
+    """As NumPy reads it: one integer or several, of Python, NumPy or PyTorch."""
+    lengths: Any = shape
+    are_several = getattr(lengths, "ndim", isinstance(lengths, Iterable))
+    try:
+        dims = tuple(map(operator.index, lengths if are_several else [lengths]))
+    except TypeError:
+        refuse(f"shape is {shape!r}: pass an integer, or a sequence of integers")
+    if any(length < 0 for length in dims):
+        refuse(f"shape is {shape!r}: no length may be negative")
+    return dims
+
+
 def _dims(form: View) -> Any:
     return (ctypes.c_size_t * len(form.shape))(*form.shape)
 
@@ -114,7 +128,7 @@ class Comm(Closing):
         name: str,
         like: Any = None,
         *,
-        shape: Sequence[int] = (),
+        shape: int | Sequence[int] = (),
         dtype: str = "float32",
         codec: Optional[str] = None,
     ) -> Tensor:
@@ -122,7 +136,7 @@ class Comm(Closing):
 
         codec: "powersgd:rank=4"; None: the communicator's. Later calls on the tensor take arrays of its type and shape.
         """
-        form = View(0, dtype, tuple(shape)) if like is None else view(like, written=False)
+        form = View(0, dtype, _shape(shape)) if like is None else view(like, written=False)
         tensor = Tensor(self, name, form)
         self._check(
             library.goss_tensor_create(
@@ -223,7 +237,7 @@ class Comm(Closing):
         import numpy
 
         kind = numpy.dtype(dtype)
-        dims = (shape,) if isinstance(shape, int) else tuple(shape)
+        dims = _shape(shape)
         size = math.prod(dims) * kind.itemsize
         memory = ctypes.c_void_p()
         self._check(library.goss_alloc(self._handle, size, ctypes.byref(memory)))
@@ -444,6 +458,10 @@ class Tensor(Closing):
             self._comm._end_requests(self)
             library.goss_tensor_destroy(self._handle)
             self._handle = ctypes.c_void_p()
+
+    def _drop_residual(self) -> None:
+        zeros = (ctypes.c_float * self._form.elements)()
+        self._comm._check(library.goss_tensor_set_residual(self._handle, zeros))
 
     def _address(self, array: Any) -> int:
         if self._comm._in_step is not None:

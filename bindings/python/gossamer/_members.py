@@ -2,38 +2,58 @@
 
 from __future__ import annotations
 
-import itertools
-import re
-from collections.abc import Iterator, Sequence
-from typing import Any, NoReturn
+import contextlib
+import dataclasses
+import json
+import operator
+import warnings
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NoReturn, Optional
 
 import torch
 
-from ._arrays import View
-from ._buckets import real_form
+from ._alike import find_drift, is_check_due
 from ._closing import Closing
 from ._communicator import Comm, Stats, Step
-from ._errors import refuse
+from ._errors import Error, PeerError, Status, refuse
+from ._gradients import Gradients
 from ._groups import OUTER_DEFAULTS, says, with_defaults
-from ._tensors import SMALL
+from ._module_weights import ModuleWeights
+from ._notes import Note
+from ._outer_steps import OuterSteps, setting
+from ._progress import KeptProgress, Progress
+from ._same import broadcast_state, expect_same_layout, gather_json
 from ._training_state import TrainingState
-from ._vectors import real, trained_parameters, vectors_of
+
+_PROGRESS = "progress of the group"  # a key of state_dict(); the others are names of tensors
 
 
 class Group(Closing):
-    """Ranks that train together whoever of them lives (docs/members.md):
+    """Ranks that go on training when some of them die, and that let newcomers join.
 
-        group = gossamer.torch.Group(model, optimizer, "codec=int8")
-        for step in group.steps(10_000):
-            loss_of(model, batches[step.batch]).backward()
-            group.average()
-            optimizer.step()
-            optimizer.zero_grad()
+    Use it in place of DistributedDataParallel where machines come and go (docs/python.md, docs/members.md)::
 
-    module: not inside DistributedDataParallel. Founders begin with rank 0's parameters; a newcomer gets the members'
-    parameters, buffers and optimiser. Frozen parameters stay each rank's own. config: see docs/configuration.md; with
-    `every=` the ranks take outer steps, as by `Outer`. group: as for `Comm`, of the founders. keep: what else all ranks
-    have alike, with `state_dict()` and `load_state_dict()`, such as a scheduler.
+        with gossamer.torch.Group(model, optimizer, "codec=int8") as group:
+            for step in group.steps(10_000):
+                loss_of(model, batches[step.batch]).backward()
+                group.average()
+                optimizer.step()
+                optimizer.zero_grad()
+
+    The founders begin with the parameters, buffers, optimiser and kept objects of rank 0. A newcomer gets those of the
+    members. The members compare their parameters every 100 steps, and a member that has drifted raises an `Error`.
+
+    Args:
+        module: The model, without DistributedDataParallel around it.
+        optimizer: The module's optimiser.
+        config: Settings as text (docs/configuration.md). With `every=` the members take outer steps, as under `Outer`,
+            instead of averaging their gradients.
+        group: How the founders find each other, as for `gossamer.Comm`.
+        keep: Further objects that all members have alike, such as a scheduler of the learning rate. Each needs
+            `state_dict()` and `load_state_dict()`.
+
+    Attributes:
+        comm: The `gossamer.Comm` of the group.
     """
 
     def __init__(
@@ -45,116 +65,350 @@ class Group(Closing):
         *,
         keep: Sequence[Any] = (),
     ) -> None:
-        parameters = trained_parameters(module, "Group")
-        known = set(map(id, parameters.values()))
+        self._weights = ModuleWeights(module, optimizer, "Group")
+        self._optimizer = optimizer
+        self._parameter_groups = len(optimizer.param_groups)
+        known = set(map(id, self._weights.parameters.values()))
         if any(x.requires_grad and id(x) not in known for each in optimizer.param_groups for x in each["params"]):
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
-        self._is_outer = says(config, "every")
-        defaults = OUTER_DEFAULTS if self._is_outer else {"nonfinite": "spread"}
+        is_outer = says(config, "every")
+        defaults = OUTER_DEFAULTS if is_outer else {"nonfinite": "spread"}
         self.comm = Comm(with_defaults(config, on_failure="shrink", **defaults), group)
+        self._every, self._every_from = (int(setting(self.comm, key)) for key in ("every", "every_from"))
+        self._exchanges: OuterSteps | Gradients
+        if is_outer:
+            self._exchanges = OuterSteps(self.comm, self._weights)
+        else:
+            expect_same_layout(self.comm, self._weights.layout())
+            self._exchanges = Gradients(self.comm, self._weights.parameters)
+            self._weights.watch_loads()
         self._state = TrainingState(self.comm, module, optimizer, keep)
-        self._is_due = False  # average()
-        large = {name: each for name, each in parameters.items() if each.numel() >= SMALL and not self._is_outer}
-        tensors = self.comm._register({name: (View(0, *real_form(each)), None) for name, each in large.items()})
-        self._large = [(tensors[name], each) for name, each in large.items()]
-        rest = [each for name, each in parameters.items() if name not in large]
-        self._vectors = vectors_of(self.comm, "parameters", rest, None if self._is_outer else "identity")
-        self._start_alike()
+        self._share(0)
+        self._state.keep_memory()
+        self._progress = Progress()
+        self._kept_progress = KeptProgress(self.comm)
+        self._has_begun = False  # steps()
+        self._resumed: Optional[Mapping[str, bytes]] = None  # what load_state_dict() was given
+        self._is_uncounted = False  # the program has been given a step that is neither averaged nor counted yet
+        self._note = Note()  # what this process has to tell the members
+        self._open: Optional[Step] = None  # the library's step, while it is under way
+        self._heard = Note()  # what the members have said in the last average(), until it has been answered
+        self._has_drifted = False
 
     @property
     def rank(self) -> int:
-        """Changes with the members; -1 while this process is none."""
+        """This process's rank, which changes with the members. It is -1 while the process is no member."""
         return self.comm.rank
 
-    def steps(self, stop: int, start: int = 0) -> Iterator[Step]:
-        """All steps of the training, those before number `stop`; a newcomer's begin where the others are. start: of
-        founders who have loaded a checkpoint. After the last step all members have the same parameters."""
-        if self._state.stop is not None:
+    def steps(self, stop: int, start: Optional[int] = None) -> Iterator[Step]:
+        """Yields all steps of the training. After the last step all members have the same parameters and buffers.
+
+        Args:
+            stop: The number of steps in the whole training. A newcomer begins where the members are.
+            start: The number of the first step. The default is 0, or after `load_state_dict` the step that follows the
+                checkpoint.
+        """
+        if self._has_begun:
             refuse("steps() is for the whole training, since a newcomer begins at any step: find epochs by step.number")
-        self._state.steps, self._state.stop = start, stop
+        self._has_begun = True
+        stop = operator.index(stop)
+        self._found(stop, None if start is None else operator.index(start))
         while True:
-            self._state.offer()
-            was_outside = self.comm.rank < 0
-            step = self.comm.step_begin()
-            self._state.take(was_outside)
-            if self._state.stop != stop:
-                self.close()
-                refuse(f"the members train until step {self._state.stop}, this process until {stop}")
-            if self._state.steps >= stop:
-                return self.comm.step_end()
-            if self._is_outer:
-                yield from self._local_steps(step, stop)
-                continue
-            self._is_due = True
-            self._state.steps += 1
-            yield step._replace(number=self._state.steps - 1)
-            if self._is_due:
-                refuse(f"step {self._state.steps - 1} has ended without group.average()")
+            step = self._open or self._begin_step()
+            if self._progress.stop != stop:
+                self._leave()
+                refuse(f"the members train until step {self._progress.stop}, this process until {stop}")
+            if self._progress.local_steps == Progress.BEGINS_ANEW:
+                self._exchange(flushes=True)
+            elif self._is_uncounted and isinstance(self._exchanges, OuterSteps):  # as when the state was saved
+                self._count_local_step()
+                yield from self._local_steps(step)
+            elif self._progress.steps >= stop:
+                return self._end_training()
+            elif isinstance(self._exchanges, OuterSteps):
+                yield from self._local_steps(step)
+            else:
+                yield self._give(step, 0)
+                if self._is_uncounted:
+                    refuse(f"step {self._progress.steps - 1} has ended without group.average()")
+                self._answer_gradients()
 
     def average(self) -> None:
-        """Once in each step, before gradients are clipped or used: they become the mean over all who live. Parameters
-        without a gradient get one. Does nothing under outer steps."""
-        if self._is_outer:
+        """Replaces the gradients by their mean over all living members. Call it once in each step, before the gradients
+        are clipped or used. A parameter for which no member has a gradient gets none. Does nothing under `every=`."""
+        if isinstance(self._exchanges, OuterSteps):
             return
-        if not self._is_due:
+        if not self._is_uncounted:
             refuse("average() belongs in a loop over group.steps(), once in each step")
-        self._is_due = False
-        copies = [real(_gradient(parameter)).contiguous() for _, parameter in self._large]
-        for (tensor, _), copy in zip(self._large, copies):
-            tensor.iallreduce(copy, "mean")
-        for vector in self._vectors:
-            vector.read([_gradient(each) for each in vector.parameters])
-            vector.tensor.iallreduce(vector.values, "mean")
-        self.comm.step_end()
-        for (_, parameter), copy in zip(self._large, copies):
-            real(_gradient(parameter)).copy_(copy)
-        for vector in self._vectors:
-            vector.write([_gradient(each) for each in vector.parameters])
+        self._expect_same_parameters()
+        self._is_uncounted, self._open = False, None
+        self._note = self._note._replace(loaded=self._note.loaded | self._weights.were_loaded())
+        number = self._progress.steps - 1
+        checksum = self._weights.checksum() if is_check_due(number) else None
+        tally = self._exchanges.average(self._note, checksum)
+        self._heard, self._has_drifted = tally.notes, tally.are_alike is False
+        self._count_batches_of_newcomers(tally.notes)
+
+    def flush(self) -> None:
+        """Gives all members the same parameters and buffers, as `Outer.flush` does. All members call it in the same
+        step, after the optimiser's step, or after they have left the loop by `break`."""
+        if isinstance(self._exchanges, OuterSteps):
+            if self._open and self._is_uncounted:
+                self._count_local_step(flushes=True)
+        elif self._is_uncounted:
+            refuse("flush() comes after group.average() and the optimiser's step")
+        elif self._has_begun:
+            self._answer_gradients()
+            with self._between_steps() as is_member:
+                if is_member:
+                    self._catch_up()
+                    self._weights.share_buffers(self.comm)
+
+    def reset(self) -> None:
+        """Says that the program has overwritten the parameters, as `Outer.reset` does. `load_state_dict` of the module
+        needs no such call."""
+        if isinstance(self._exchanges, OuterSteps):
+            self._exchanges.reset()
+        else:
+            self._note = self._note._replace(loaded=1)
+
+    def state_dict(self) -> dict[str, bytes]:
+        """The numbers of the next step and batch, what the codecs remember, and under `every=` the common model with
+        its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser. One
+        member's checkpoint is enough."""
+        progress = {**dataclasses.asdict(self._progress), "is_uncounted": self._is_uncounted, "rank": self.rank}
+        return {**self._exchanges.state_dict(), _PROGRESS: json.dumps(progress).encode()}
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        """Restores what `state_dict` has returned, before `steps`. Any number of processes may load the same
+        checkpoint; only the rank that has saved it takes its residuals. Founders that have loaded an older checkpoint,
+        or none, get the newest one, with the module and the optimiser that belong to it."""
+        if self._has_begun:
+            refuse("load a Group's state before steps(). To return to earlier weights, load only the module's state")
+        if _PROGRESS not in state:
+            refuse(f"the checkpoint is not a Group's: it has {', '.join(state) or 'nothing'}")
+        self._expect_same_parameters()
+        self._restore(state)
 
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
         return self.comm.stats()
 
     def close(self) -> None:
-        """Leaves the group."""
-        self.comm.close()
+        """Leaves the group. If the program has left its loop by `break` in a step after which an outer step is due,
+        that exchange is made first. Does not flush."""
+        try:
+            if isinstance(self._exchanges, OuterSteps) and self._open and self._is_uncounted and not self._change():
+                self._count_local_step()
+        finally:
+            self._leave()
 
     def __getstate__(self) -> NoReturn:
-        refuse("a Group has connections, which cannot be pickled: save the module and the optimiser")
+        refuse("a Group has connections, which cannot be pickled: save its state_dict()")
 
-    def _start_alike(self) -> None:
-        for tensor, parameter in self._large:
-            real(parameter).copy_(tensor.broadcast(real(parameter).contiguous()))
-        for vector in self._vectors:
-            vector.broadcast()
-            if self._is_outer:
-                vector.tensor.flush_next_mix()
-                vector.tensor.mix(vector.values)
+    # ---- The beginning and the end ---------------------------------------------------------------------------------
 
-    def _local_steps(self, step: Step, stop: int) -> Iterator[Step]:
-        """One step of the library's: until an exchange is due, or the training ends."""
-        every = int(re.findall(r" every=(\d+)", self.comm.describe())[0])
-        for index in itertools.count():
-            self._state.steps += 1
-            yield step._replace(number=self._state.steps - 1, batch=step.batch * every + index)
-            is_due = self._vectors[0].tensor.mix_is_due()
-            if is_due or self._state.steps == stop:
-                break
-            for vector in self._vectors:
-                vector.tensor.mix(vector.values)  # only counts
-        for vector in self._vectors:
-            vector.read()
-            if not is_due:
-                vector.tensor.flush_next_mix()
-            vector.tensor.imix(vector.values)
+    def _found(self, stop: int, start: Optional[int]) -> None:
+        """The founders take over what the program has loaded since the Group was made. A newcomer does this alone."""
+        self._expect_same_parameters()
+        is_loaded = self._weights.were_loaded() or bool(self._note.loaded)
+        is_loaded |= isinstance(self._exchanges, OuterSteps) and self._exchanges.is_loaded
+        saved_at = -1 if self._resumed is None else self._progress.steps
+        everybodys = gather_json(self.comm, [saved_at, is_loaded])
+        root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
+        newest = everybodys[root][0]
+        resumes, all_resume = newest >= 0, all(theirs == newest >= 0 for theirs, _ in everybodys)
+        if resumes and not all_resume:
+            state = broadcast_state(self.comm, self._resumed or {}, root)
+            if saved_at != newest:
+                self._restore(state)
+        self._share(root, is_midway=all_resume and isinstance(self._exchanges, OuterSteps))
+        progress = self._progress
+        progress.stop = stop
+        if start is not None and not resumes:  # as if these ranks had made the steps before
+            progress.next_batch = -(-start // self._every) * self._every * self.comm.size
+        progress.steps = progress.steps if start is None else start
+        progress.first_batch = progress.next_batch
+        everybodys = gather_json(self.comm, dataclasses.astuple(progress))
+        self._progress = Progress(*everybodys[root])
+        self._note, self._resumed = Note(), None
+        if isinstance(self._exchanges, OuterSteps) and not resumes:
+            self._exchanges.begin_anew()
+            self._exchanges.exchange(flushes=True)
+        elif isinstance(self._exchanges, OuterSteps):
+            self._exchanges.remember()
+
+    def _restore(self, state: Mapping[str, bytes]) -> None:
+        progress = json.loads(state[_PROGRESS])
+        is_own, is_uncounted = progress.pop("rank") == self.rank, progress.pop("is_uncounted")
+        saved = {name: each for name, each in state.items() if name != _PROGRESS}
+        self._exchanges.forget()  # the residuals of several states would add up
+        self._exchanges.load_state_dict(saved, with_residuals=is_own)
+        self._is_uncounted = is_uncounted and isinstance(self._exchanges, OuterSteps)
+        self._progress, self._resumed = Progress(**progress), state
+
+    def _end_training(self) -> None:
+        self._open = None
         self.comm.step_end()
-        for vector in self._vectors:
-            vector.write()
+        with self._between_steps() as is_member:
+            if is_member:
+                self._catch_up()
+                self._weights.share_buffers(self.comm)
+                self._expect_no_drift()
 
+    def _leave(self) -> None:
+        self._open = None
+        self._weights.close()
+        self.comm.close()
 
-def _gradient(parameter: torch.Tensor) -> torch.Tensor:
-    if parameter.grad is None:
-        parameter.grad = torch.zeros_like(parameter)
-    if parameter.grad.is_sparse:
-        refuse("sparse gradients cannot be averaged: use Embedding(sparse=False)")
-    return parameter.grad
+    # ---- Steps -----------------------------------------------------------------------------------------------------
+
+    def _begin_step(self) -> Step:
+        """Of the library: all up to the next exchange. A process that is no member gets the members' state here."""
+        self._expect_same_parameters()
+        self._state.offer()
+        self._kept_progress.offer(self._progress)
+        step = self._open = self.comm.step_begin()
+        members = self._kept_progress.taken()
+        if members is not None:
+            self._progress, self._is_uncounted = members, False
+            self._note = Note(new=1, idle=not self._state.take())
+            self._adopt_weights()
+        if step.rank >= 0:
+            end = self._progress.first_batch + (step.batch - step.rank + step.size) * self._every
+            self._progress.next_batch = max(self._progress.next_batch, end)
+        return step
+
+    def _give(self, step: Step, index: int) -> Step:
+        """The program's step number `index` within a step of the library."""
+        self._is_uncounted = True
+        self._progress.steps += 1
+        batch = self._progress.first_batch + step.batch * self._every + index
+        return step._replace(number=self._progress.steps - 1, batch=batch, rank=-1 if self._note.idle else step.rank)
+
+    def _local_steps(self, step: Step) -> Iterator[Step]:
+        for index in range(self._every):
+            if self._open is not step:
+                return
+            yield self._give(step, index)
+            if self._open is step:  # otherwise the program has flushed
+                self._count_local_step()
+
+    def _count_local_step(self, flushes: bool = False) -> None:
+        """Counts here, not in the library: a newcomer has the progress before it has the states of the tensors."""
+        assert isinstance(self._exchanges, OuterSteps)
+        progress = self._progress
+        self._exchanges.notice_loads()
+        self._is_uncounted = False
+        progress.local_steps += 1
+        is_due = max(progress.local_steps - self._every_from, 0) % self._every == 0
+        if is_due or flushes or progress.steps >= progress.stop:
+            self._exchange(flushes=not is_due, shares_buffers=flushes)
+
+    def _exchange(self, flushes: bool, shares_buffers: bool = False) -> None:
+        """Ends the library's step by an outer step or a flush."""
+        outer = self._exchanges
+        assert isinstance(outer, OuterSteps)
+        self._open = None
+        self._expect_same_parameters()
+        self._progress.local_steps = max(self._progress.local_steps, 0)
+        if not flushes:
+            outer.count_until_due()
+        heard = outer.exchange(flushes, self._note)
+        self._count_batches_of_newcomers(heard)
+        if heard.loaded and self.rank < 0 and not (outer.is_loaded and heard.loaded == heard.ranks):
+            self._leave()
+            raise Error(Status.MISMATCH, "the members have loaded weights while this process joined: start it again")
+        with self._between_steps() as is_member:
+            if is_member:
+                outer.share_after(heard)
+                if heard.new:
+                    self._catch_up()
+                if shares_buffers:
+                    self._weights.share_buffers(self.comm)
+        if heard.loaded:
+            outer.begin_anew()
+            self._progress.local_steps = Progress.BEGINS_ANEW
+            self._begin_step()
+            if self._progress.local_steps == Progress.BEGINS_ANEW:  # unless the members have gone on without this one
+                self._exchange(flushes=True)
+        try:
+            outer.expect_recovery()
+        except Error:
+            self._leave()
+            raise
+
+    def _count_batches_of_newcomers(self, heard: Note) -> None:
+        """A newcomer that is let in during a step has a batch beyond those of the step's members."""
+        self._progress.next_batch += heard.ranks * self._every if heard.new else 0
+
+    # ---- Between steps ---------------------------------------------------------------------------------------------
+
+    @contextlib.contextmanager
+    def _between_steps(self) -> Iterator[bool]:
+        """Yields whether this process takes part. Collectives between steps fail when the members change. That is no
+        error: the next step goes on with the new members, whose notes ask again for what they still lack."""
+        with contextlib.suppress(PeerError):
+            yield self.rank >= 0
+
+    def _answer_gradients(self) -> None:
+        """Does what the notes of average() have asked for, now that the optimiser has made its step."""
+        heard, has_drifted = self._heard, self._has_drifted
+        self._heard, self._has_drifted = Note(), False
+        with self._between_steps() as is_member:
+            if not is_member:
+                self._note = self._note._replace(idle=self._note.idle or bool(heard.loaded))
+            elif heard.loaded or heard.new:
+                self._catch_up()
+            elif has_drifted:
+                self._expect_no_drift()
+
+    def _catch_up(self) -> None:
+        """Newcomers get what they still lack. After a load all members get the state of the one that loaded last."""
+        is_outer = isinstance(self._exchanges, OuterSteps)  # which deal with loads themselves
+        has_just_loaded = not is_outer and self._weights.were_loaded()
+        self._note = self._note._replace(loaded=self._note.loaded | has_just_loaded)
+        everybodys = gather_json(self.comm, [not self._note.new, has_just_loaded, self._note.loaded])
+        root = everybodys.index(max(everybodys))
+        has_loaded = bool(everybodys[root][2])
+        if has_loaded or not all(is_old for is_old, *_ in everybodys):
+            self._share(root, takes=has_loaded or bool(self._note.new), is_midway=is_outer)
+        self._note = Note()
+
+    def _share(self, root: int, *, takes: bool = True, is_midway: bool = False) -> None:
+        """is_midway: between two exchanges, where each rank has trained weights and moments of its own."""
+        self._weights.share(self.comm, root, trained=not is_midway, takes=takes)
+        self._state.share(root, moments=not is_midway, takes=takes)
+        self._weights.were_loaded()  # a kept object may have loaded the module
+
+    def _adopt_weights(self) -> None:
+        self._weights.were_loaded()
+        if isinstance(self._exchanges, OuterSteps):
+            self._exchanges.adopt()
+
+    def _expect_no_drift(self) -> None:
+        """Only the members that differ from most others leave, so that a newcomer's mistake ends nobody else."""
+        found = find_drift(self.comm, self._weights.parameters)
+        cure = (
+            "Members must apply the same changes: put every scheduler into keep=, and decide by numbers that all "
+            "members have alike"
+        )
+        if self.rank in found:
+            sentence = found[self.rank]
+            self._leave()
+            raise Error(Status.MISMATCH, f"after step {self._progress.steps - 1} {sentence}. {cure}")
+        for sentence in found.values():
+            warnings.warn(f"gossamer: a member leaves, since {sentence}. {cure}", RuntimeWarning, stacklevel=2)
+
+    def _change(self) -> Optional[str]:
+        if len(self._optimizer.param_groups) != self._parameter_groups:
+            return "the optimiser has got another group of parameters"
+        return self._weights.change()
+
+    def _expect_same_parameters(self) -> None:
+        change = self._change()
+        if change is not None:
+            refuse(
+                f"{change} since the Group was made, and a newcomer could not know of parameters that are replaced, "
+                "cast, frozen or unfrozen: close the Group, make a new one, and go on by steps(stop, start=…)"
+            )

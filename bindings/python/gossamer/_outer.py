@@ -3,85 +3,91 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NoReturn
+from typing import Any, NoReturn, Optional
 
 import torch
 
 from ._closing import Closing
 from ._communicator import Comm, Stats
-from ._errors import Error, Status, refuse
+from ._errors import refuse
 from ._groups import OUTER_DEFAULTS, with_defaults
-from ._vectors import trained_parameters, vectors_of
+from ._module_weights import ModuleWeights
+from ._outer_steps import OuterSteps
 
 
 class Outer(Closing):
-    """Ranks train their own copies of a module, and exchange now and then how far they have moved (docs/outer.md):
+    """Ranks train their own copies of a module, and exchange now and then how far the copies have moved.
 
-        outer = gossamer.torch.Outer(model, "every=30 codec=int4")
+    Use it in place of DistributedDataParallel where the network is slow (docs/outer.md)::
+
+        outer = gossamer.torch.Outer(model, "every=30 codec=int4", optimizer=optimizer)
         for batch in batches:
             ...
             optimizer.step()
             outer.step()
         outer.flush()
 
-    module: not inside DistributedDataParallel. Its parameters that require gradients become rank 0's; others, and
-    buffers, stay each rank's own. config: see docs/configuration.md; unless it says otherwise, with
-    `mixing=mean outer=nesterov:rate=1,momentum=0.75`. group: as for `Comm`. All ranks make it together.
+    All ranks make the object together, and begin with the parameters and buffers of rank 0. The program may load
+    weights, and freeze, unfreeze, replace or cast layers, at any time: the next exchange then begins anew.
+
+    Args:
+        module: The model, without DistributedDataParallel around it.
+        config: Settings as text (docs/configuration.md). Unless the text names these keys, it gets
+            `mixing=mean outer=nesterov:rate=1,momentum=0.75`.
+        group: How the ranks find each other, as for `gossamer.Comm`.
+        optimizer: The module's optimiser. It is needed only to heal a rank whose moments have become NaN.
+
+    Attributes:
+        comm: The `gossamer.Comm` that carries the exchanges. It may carry other calls, too.
     """
 
-    def __init__(self, module: torch.nn.Module, config: str = "every=30 codec=int4", group: Any = None) -> None:
-        parameters = list(trained_parameters(module, "Outer").values())
+    def __init__(
+        self,
+        module: torch.nn.Module,
+        config: str = "every=30 codec=int4",
+        group: Any = None,
+        *,
+        optimizer: Optional[torch.optim.Optimizer] = None,
+    ) -> None:
+        self._weights = ModuleWeights(module, optimizer, "Outer")
         self.comm = Comm(with_defaults(config, **OUTER_DEFAULTS), group)
-        self._vectors = vectors_of(self.comm, "parameters", parameters)
-        for vector in self._vectors:
-            vector.broadcast()
-        self.flush()
+        self._steps = OuterSteps(self.comm, self._weights)
+        self._steps.start()
 
     def step(self) -> None:
-        """After each step of the optimiser, equally often on all ranks. If an exchange meets NaN or Inf, it is left
-        out, and all ranks raise an Error of the status NUMERIC, after which the training may go on."""
-        due = [vector for vector in self._vectors if vector.tensor.mix_is_due()]
-        for vector in due:
-            vector.read()
-        not_finite = None
-        for request in [vector.tensor.imix(vector.values) for vector in self._vectors]:
-            try:
-                request.wait()
-            except Error as error:
-                if error.status != Status.NUMERIC:
-                    raise
-                not_finite = error
-        for vector in due:
-            if not_finite is None or bool(vector.values.isfinite().all()):
-                vector.write()
-        if not_finite is not None:
-            raise not_finite
+        """Counts a step of the optimiser, and makes an exchange if one is due. All ranks call it equally often.
+
+        A rank whose weights have NaN or Inf warns, drops its steps since the last exchange, and gets the common model.
+        If that happens in ten exchanges in a row, the rank raises an `Error` with the status NUMERIC.
+        """
+        self._steps.step()
 
     def flush(self) -> None:
-        """Gives all ranks the same parameters, their mean as far as the codec carries it: before the model is
-        evaluated, and after the last step."""
-        for vector in self._vectors:
-            vector.tensor.flush_next_mix()
-        self.step()
+        """Gives all ranks the same model: the mean of their parameters, as far as the codec carries it, and the buffers
+        of rank 0. All ranks call it in the same step, before the model is evaluated and after the last step."""
+        self._steps.flush()
+
+    def reset(self) -> None:
+        """Says that the program has overwritten the parameters, so that the next exchange begins anew from them,
+        without momentum. `load_state_dict` of the module needs no such call. If only some ranks call it, all ranks get
+        the parameters of the first of those."""
+        self._steps.reset()
 
     def state_dict(self) -> dict[str, bytes]:
         """The common model, its momentum and this rank's residuals. Each rank saves its own, with its own module."""
-        return {vector.tensor.name: vector.tensor.save() for vector in self._vectors}
+        return self._steps.state_dict()
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:
-        """Restores what `state_dict` has returned. Load the module's state after this object is made, too."""
-        names = [vector.tensor.name for vector in self._vectors]
-        if sorted(state) != sorted(names):
-            refuse(f"the checkpoint has {', '.join(state) or 'nothing'}, and the module has {', '.join(names)}")
-        for vector in self._vectors:
-            vector.tensor.load(state[vector.tensor.name])
+        """Restores what `state_dict` has returned. Load the module after this object is made, too, in any order."""
+        self._steps.load_state_dict(state)
 
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
         return self.comm.stats()
 
     def close(self) -> None:
-        """After the last step. Does not flush."""
+        """Ends the connections, after the last step. Does not flush."""
+        self._weights.close()
         self.comm.close()
 
     def __getstate__(self) -> NoReturn:

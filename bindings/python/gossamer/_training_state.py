@@ -1,141 +1,169 @@
-"""All of a training that a newcomer needs: the module, the optimiser, and whatever else has a state_dict()."""
+"""All of a training that members have alike: the module, the optimiser, and whatever else has a state_dict()."""
 
 from __future__ import annotations
 
+import copy
 import json
-import warnings
+import struct
 from collections.abc import Mapping, Sequence
-from numbers import Integral, Real
-from typing import Any, Callable, Optional
+from typing import Any, Optional
 
 import torch
 
+from ._alike import checksum_of, has_plain_memory, share_tensors
 from ._communicator import Comm
 from ._errors import refuse
+from ._same import checksum, gather_json
+from ._trees import Parts, put_together, take_apart
+
+_MOMENTS = "optimizer.state"
+_GROUPS = "optimizer.param_groups"
+_TEXT_HEADER = struct.Struct("<II")  # the text's length and checksum
 
 
-def _mapped(tree: Any, change: Callable[[str, Any], Any], path: str) -> Any:
-    """The same dicts, lists and tuples, with change(path, leaf) for each leaf."""
-    if isinstance(tree, dict):
-        changed = tree.copy()
-        for key, each in tree.items():
-            changed[key] = _mapped(each, change, f"{path}.{key}")
-        return changed
-    if type(tree) in (list, tuple):
-        return type(tree)(_mapped(each, change, f"{path}.{index}") for index, each in enumerate(tree))
-    return change(path, tree)
+def _form(tensor: torch.Tensor) -> list[Any]:
+    strides = [stride if length > 1 else 1 for length, stride in zip(tensor.shape, tensor.stride())]
+    return [str(tensor.dtype).removeprefix("torch."), list(tensor.shape), strides, tensor.device.type == "cpu"]
 
 
 class TrainingState:
-    """Keeps the tensors where they are, and all plain numbers as one text."""
+    """A newcomer gets the state in two ways.
+
+    The library sends it the *kept memory* while the members train on. Every process must keep blocks of the same names
+    and sizes, so those are the tensors that the state has at first, and one text with all else. Once the newcomer is a
+    member, `share` sends it whatever still differs: frozen parameters, and tensors that the state has gained.
+    """
 
     def __init__(
         self, comm: Comm, module: torch.nn.Module, optimizer: torch.optim.Optimizer, others: Sequence[Any]
     ) -> None:
-        self.steps = 0  #: made so far
-        self.stop: Optional[int] = None  #: steps in all
+        for other in others:
+            if not (hasattr(other, "state_dict") and hasattr(other, "load_state_dict")):
+                refuse(f"keep= has a {type(other).__name__}, which lacks state_dict() or load_state_dict()")
         self._comm = comm
         self._module = module
         self._optimizer = optimizer
-        self._others = others
+        self._others = list(others)
         self._parameters = [each for group in optimizer.param_groups for each in group["params"]]
-        self._trained = self._trained_now()
         self._lasting = set(module.state_dict())  # without buffers that are only caches
-        self._spare = self._first_moments()
-        self._places: dict[str, tuple[int, int]] = {}
-        self._written = b""
-        self._text = bytearray((1 << 16) + 256 * len(self._parameters))
-        comm.keep("numbers", self._text)
+        self._frozen_checksum = 0
+        self._kept: dict[str, torch.Tensor] = {}
+        self._text = bytearray((1 << 16) + 512 * len(self._parameters))
+
+    def keep_memory(self) -> None:
+        """Once, when the founders have the same state."""
+        later = take_apart({_MOMENTS: self._first_moments()}).tensors
+        for name, tensor in {**later, **take_apart(self._tree()).tensors, **self._module_tensors()}.items():
+            self._keep(name, tensor)
+        self._comm.keep("text", self._text)
 
     def offer(self) -> None:
-        """Before a step begins."""
-        if self._trained_now() != self._trained:
-            refuse("parameters have been added, frozen or unfrozen since the Group was made: they would drift apart")
-        numbers: dict[str, Any] = {"steps": self.steps, "stop": self.stop, "moments": []}
-
-        def note(path: str, leaf: Any) -> None:
-            if isinstance(leaf, torch.Tensor):
-                self._keep(path, leaf)
-            elif isinstance(leaf, (int, float, str)):
-                numbers[path] = leaf
-            elif isinstance(leaf, Real):  # of NumPy
-                numbers[path] = int(leaf) if isinstance(leaf, Integral) else float(leaf)
-
-        for name, tensor in [*self._module.named_parameters(), *self._module.named_buffers()]:
-            if tensor.requires_grad or (name in self._lasting and not isinstance(tensor, torch.nn.Parameter)):
-                self._keep(f"module.{name}", tensor)
-        for index, parameter in enumerate(self._parameters):
-            if self._optimizer.state.get(parameter):
-                self._spare.pop(index, None)
-                numbers["moments"].append(index)
-        for path, tree in self._trees().items():
-            _mapped(tree, note, path)
-        self._written = json.dumps(numbers).encode().ljust(len(self._text))
-        if len(self._written) > len(self._text):
-            refuse(f"the optimiser and what is kept have {len(numbers)} plain numbers: too many; put them in tensors")
-        self._text[:] = self._written
-
-    def take(self, was_outside: bool) -> None:
-        """After a step has begun: a newcomer's numbers go where they belong."""
-        if self._text == self._written and not was_outside:
-            return
-        numbers = json.loads(self._text)
-        self.steps, self.stop, moments = numbers.pop("steps"), numbers.pop("stop"), set(numbers.pop("moments"))
-
-        def theirs(path: str, leaf: Any) -> Any:
-            kind = type(leaf)
-            is_of_numpy = path in numbers and kind.__module__ == "numpy"
-            return kind(numbers.pop(path)) if is_of_numpy else numbers.pop(path, leaf)
-
-        trees = {path: _mapped(tree, theirs, path) for path, tree in self._trees().items()}
-        if numbers:
-            warnings.warn(f"this newcomer has no place for the members' {', '.join(numbers)}", stacklevel=3)
-        for index, parameter in enumerate(self._parameters):
-            self._optimizer.state.pop(parameter, None)
-            if index in moments:
-                self._optimizer.state[parameter] = trees[f"optimizer.state.{index}"]
+        """Brings the kept memory up to date, before a step begins."""
+        skeleton, tensors = take_apart(self._tree())
+        missing = {}
+        for name, tensor in {**tensors, **self._module_tensors()}.items():
+            if name in self._kept and _form(tensor) == _form(self._kept[name]):
+                self._keep(name, tensor)
             else:
-                self._spare[index] = trees[f"optimizer.state.{index}"]
-        for index, group in enumerate(self._optimizer.param_groups):
-            group.update(trees[f"optimizer.param_groups.{index}"])
-        for index, other in enumerate(self._others):
-            other.load_state_dict(trees[f"keep.{index}"])
+                missing[name] = _form(tensor)
+        text = json.dumps([skeleton, missing, self._frozen_checksum]).encode()
+        if _TEXT_HEADER.size + len(text) > len(self._text):
+            text = b""
+        _TEXT_HEADER.pack_into(self._text, 0, len(text), checksum([text]))
+        self._text[_TEXT_HEADER.size : _TEXT_HEADER.size + len(text)] = text
 
-    def _trained_now(self) -> tuple[list[int], int]:
-        trained = [id(each) for each in self._module.parameters() if each.requires_grad]
-        return trained, len(self._optimizer.param_groups)
+    def take(self) -> bool:
+        """Loads the kept memory, after the library has filled it with the members'. Returns whether that was all that
+        this process needs to train as the members do."""
+        length, expected = _TEXT_HEADER.unpack_from(self._text)
+        text = self._text[_TEXT_HEADER.size : _TEXT_HEADER.size + length]
+        if not text or checksum([text]) != expected:  # too long, or from members that differ between outer steps
+            return False
+        skeleton, missing, frozen_checksum = json.loads(text)
+        tensors = {**self._kept, **{name: self._zeros(form) for name, form in missing.items()}}
+        tree = put_together(skeleton, tensors, self._tree())
+        if any(name.startswith(_MOMENTS) for name in missing):
+            tree[_MOMENTS] = {}  # an optimiser can begin anew, but not go on with a part of its moments
+        self._load(tree)
+        return not missing and frozen_checksum == self._frozen_checksum
 
-    def _trees(self) -> dict[str, Any]:
-        trees = {f"keep.{index}": other.state_dict() for index, other in enumerate(self._others)}
-        for index, parameter in enumerate(self._parameters):
-            trees[f"optimizer.state.{index}"] = self._optimizer.state.get(parameter) or self._spare.get(index, {})
-        for index, group in enumerate(self._optimizer.param_groups):
-            trees[f"optimizer.param_groups.{index}"] = {key: each for key, each in group.items() if key != "params"}
-        return trees
+    def share(self, root: int, *, moments: bool, takes: bool = True) -> None:
+        """Collective. Ranks that pass `takes` get the kept objects and the optimiser's settings of rank `root`, and
+        with `moments` the rest of its optimiser. Call it after the module has been shared."""
+        frozen = [each for each in self._module.parameters() if not each.requires_grad and has_plain_memory(each)]
+        self._frozen_checksum = checksum_of(frozen)
+        if self._comm.size == 1:
+            return
+        own = self._tree()
+        if not moments:
+            del own[_MOMENTS]
+        mine = take_apart(own)
+        is_root = self._comm.rank == root
+        shown = [mine.skeleton, {name: _form(each) for name, each in mine.tensors.items()}] if is_root else None
+        skeleton, forms = gather_json(self._comm, shown)[root]
+        takes = takes and not is_root
+        tensors = self._room_for(forms, mine) if takes else mine.tensors
+        has_got = share_tensors(self._comm, tensors, root, takes)
+        is_new = any(tensor is not mine.tensors.get(name) for name, tensor in tensors.items())
+        if takes and (has_got or is_new or skeleton != mine.skeleton):
+            self._load(put_together(skeleton, tensors, own))
+
+    def _tree(self) -> dict[str, Any]:
+        state, groups = self._optimizer.state, self._optimizer.param_groups
+        return {
+            _MOMENTS: {index: state[each] for index, each in enumerate(self._parameters) if state.get(each)},
+            _GROUPS: [{key: each for key, each in group.items() if key != "params"} for group in groups],
+            "keep": [other.state_dict() for other in self._others],
+        }
+
+    def _load(self, tree: Mapping[str, Any]) -> None:
+        if len(tree["keep"]) != len(self._others):
+            refuse(f"the members have {len(tree['keep'])} objects in keep=, this process has {len(self._others)}")
+        if _MOMENTS in tree:
+            for index, parameter in enumerate(self._parameters):
+                self._optimizer.state.pop(parameter, None)
+                if index in tree[_MOMENTS]:
+                    self._optimizer.state[parameter] = tree[_MOMENTS][index]
+        for group, settings in zip(self._optimizer.param_groups, tree[_GROUPS]):
+            group.update(settings)
+        for other, state in zip(self._others, tree["keep"]):
+            other.load_state_dict(state)
+
+    def _module_tensors(self) -> dict[str, torch.Tensor]:
+        trained = [(name, each) for name, each in self._module.named_parameters() if each.requires_grad]
+        buffers = [(name, each) for name, each in self._module.named_buffers() if name in self._lasting]
+        return {f"module.{name}": each for name, each in [*trained, *buffers] if has_plain_memory(each)}
 
     def _keep(self, name: str, tensor: torch.Tensor) -> None:
-        place = tensor.data_ptr(), tensor.numel()
-        if self._places.get(name) != place:
+        array = self._comm._kept.get(name)
+        if array is None or array.data_ptr() != tensor.data_ptr():
             self._comm.keep(name, tensor.detach())
-            self._places[name] = place
+        self._kept[name] = tensor
 
-    def _first_moments(self) -> dict[int, Mapping[str, Any]]:
-        """An optimiser makes its moments in its first step, and a newcomer needs their memory before. So it takes a
-        step, which is undone."""
-        state = self._optimizer.state
-        fresh = {i: each for i, each in enumerate(self._parameters) if each.requires_grad and not state.get(each)}
-        if not fresh:
+    def _room_for(self, forms: Mapping[str, Any], mine: Parts) -> dict[str, torch.Tensor]:
+        def room(name: str) -> torch.Tensor:
+            own: Optional[torch.Tensor] = mine.tensors.get(name)
+            return own if own is not None and _form(own)[:2] == forms[name][:2] else self._zeros(forms[name])
+
+        return {name: room(name) for name in forms}
+
+    def _zeros(self, form: Sequence[Any]) -> torch.Tensor:
+        dtype, shape, strides, is_on_host = form
+        device = "cpu" if is_on_host else self._parameters[0].device
+        return torch.empty_strided(shape, strides, dtype=getattr(torch, dtype), device=device).zero_()
+
+    def _first_moments(self) -> dict[int, Any]:
+        """An optimiser makes its moments in its first step, and a newcomer needs their memory before. So a copy of the
+        optimiser takes a step. If it cannot, as without a closure, the moments are left to `share`."""
+        if all(self._optimizer.state.get(each) or not each.requires_grad for each in self._parameters):
             return {}
-        gradients = [each.grad for each in self._parameters]
-        values = [each.detach().clone() for each in fresh.values()]
-        groups = [group.copy() for group in self._optimizer.param_groups]
-        for index, parameter in enumerate(self._parameters):
-            parameter.grad = torch.zeros_like(parameter) if index in fresh else None
-        self._optimizer.step()
-        for parameter, gradient in zip(self._parameters, gradients):
-            parameter.grad = gradient
-        for parameter, value in zip(fresh.values(), values):
-            parameter.detach().copy_(value)
-        for group, before in zip(self._optimizer.param_groups, groups):
-            group.update(before)
-        return {index: state.pop(parameter, {}) for index, parameter in fresh.items()}
+        try:
+            frozen = {id(each): each.detach() for each in self._parameters if not each.requires_grad}  # not copied
+            trial = copy.deepcopy(self._optimizer, frozen)
+            parameters = [each for group in trial.param_groups for each in group["params"]]
+            for parameter in parameters:
+                parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
+            type(trial).step(trial)
+        except Exception:
+            return {}
+        return {index: trial.state[each] for index, each in enumerate(parameters) if trial.state.get(each)}

@@ -46,11 +46,12 @@ class Vector:
         for tensor, copy in self._pairs(tensors or self.parameters):
             tensor.copy_(copy)
 
-    def broadcast(self) -> None:
-        """Gives all ranks the parameters of rank 0."""
-        self.read()
-        self.tensor.broadcast(self.values)
-        self.write()
+    def is_finite(self) -> bool:
+        return bool(self.values.isfinite().all())
+
+    def parts(self) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
+        """Each parameter with its part of `values`, which has the parameter's real shape."""
+        return zip(self.parameters, (copy for _, copy in self._pairs(self.parameters)))
 
     def _pairs(self, tensors: Sequence[torch.Tensor]) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
         reals = [real(each) for each in tensors]

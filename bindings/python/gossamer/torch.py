@@ -18,11 +18,12 @@ import torch.distributed as dist
 
 import gossamer_torch
 
+from ._alike import find_drift, is_check_due
 from ._arrays import View
-from ._buckets import BackwardErrors, gradients, real_form
+from ._buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._closing import Closing
 from ._communicator import Comm, Stats
-from ._errors import refuse
+from ._errors import ArgumentError, Error, Status, refuse
 from ._finisher import Finisher
 from ._members import Group as Group
 from ._outer import Outer as Outer
@@ -30,14 +31,33 @@ from ._sharded import ShardedState as ShardedState
 from ._tensors import SMALL, codecs_by_name, register
 
 
-class State(Closing):
-    """What `hook` needs: a communicator, and a tensor for each parameter, named as in the module.
+def _stale(change: str) -> Error:
+    cure = "wrap the module in a new DistributedDataParallel, and make a new State from the module inside it"
+    return ArgumentError(Status.ARGUMENT, f"{change}: {cure}")
 
-    module: the one inside DistributedDataParallel. config: see docs/configuration.md. group: a process group; None: all
-    ranks. codecs: for parameters by name, {"*.embedding.weight": "topk:ratio=0.01", "*": "int8"}; the first pattern
-    that fits counts, and the codec in `config` for parameters that none fits. What a codec does not take goes
-    uncompressed. All ranks make the state together. Steps whose gradients are not finite become NaN on all ranks
-    (nonfinite=spread), which GradScaler skips.
+
+class State(Closing):
+    """What `hook` needs to average a module's gradients: a communicator, and a tensor for each large parameter.
+
+    All ranks make the state together, and register it on their DistributedDataParallel (docs/python.md)::
+
+        state = gossamer.torch.State(ddp.module, "codec=int8")
+        ddp.register_comm_hook(state, gossamer.torch.hook)
+
+    If the gradients of one rank are not finite, the gradients of all ranks become NaN (`nonfinite=spread`), and a
+    GradScaler skips the step. The ranks compare their parameters every 100 steps; `backward()` raises an `Error` that
+    names a parameter and a rank if they have drifted apart.
+
+    Args:
+        module: The model inside DistributedDataParallel.
+        config: Settings as text (docs/configuration.md).
+        group: The process group of the DistributedDataParallel. The default is all ranks.
+        codecs: Codecs by the names of parameters, as `{"*.embedding.weight": "topk:ratio=0.01", "*": "int8"}`. The
+            first pattern that fits counts. Other parameters get the codec in `config`. A parameter whose shape the
+            codec does not take goes uncompressed.
+
+    Attributes:
+        comm: The `gossamer.Comm` that carries the gradients.
     """
 
     def __init__(
@@ -60,6 +80,9 @@ class State(Closing):
         self._tensors = {id(self._parameters[name]): tensor for name, tensor in made.items()}
         self._finisher = Finisher()
         self._errors = BackwardErrors()
+        self._module = module
+        self._averaged: set[int] = set()  # the ids of the parameters in this backward pass's buckets so far
+        self._passes = 0
 
     def state_dict(self) -> dict[str, bytes]:
         """What the codecs remember on this rank, for a checkpoint: each rank saves its own."""
@@ -85,20 +108,46 @@ class State(Closing):
     def __getstate__(self) -> NoReturn:
         refuse("a State has connections, which cannot be pickled: save its state_dict()")
 
+    def _find_mistake(self) -> Optional[Error]:
+        """DistributedDataParallel relies on what nothing else checks: that it knows all parameters, and that all ranks
+        change them alike."""
+        averaged, self._averaged = self._averaged, set()
+        parameters = {name: each for name, each in self._module.named_parameters() if each.requires_grad}
+        own = getattr(self._module, "_ddp_params_and_buffers_to_ignore", ())
+        for name, parameter in parameters.items():
+            if id(parameter) not in averaged and parameter is not self._parameters.get(name) and name not in own:
+                return _stale(f"'{name}' was unfrozen, added or replaced, and its gradient is not averaged")
+        self._passes += 1
+        if is_check_due(self._passes - 1):
+            alike = {name: each for name, each in parameters.items() if id(each) in averaged}
+            for sentence in find_drift(self.comm, alike if is_in_backward() else None).values():
+                return Error(
+                    Status.MISMATCH,
+                    f"{sentence}, and averaged gradients never bring them together. Load checkpoints on all ranks, and "
+                    "give all ranks the same optimiser and learning rate",
+                )
+        return None
+
     def _start(self, bucket: dist.GradBucket) -> torch.futures.Future:
         buffer = bucket.buffer()
         if buffer.is_sparse:
             refuse("sparse gradients cannot be averaged by the hook: use Embedding(sparse=False)")
+        parts = gradients(bucket)
+        self._averaged.update(id(parameter) for parameter, _ in parts)
+        mistake = self._find_mistake() if bucket.is_last() else None
         large = []
         small = []
-        for parameter, gradient in gradients(bucket):
+        for parameter, gradient in parts:
             tensor = self._tensors.get(id(parameter))
-            if tensor is not None:
+            if tensor is not None and (tensor.dtype, tensor.shape) != real_form(parameter):
+                mistake = _stale(f"'{tensor.name}' was cast or resized since the State was made")
+            elif tensor is not None:
                 large.append((tensor, gradient))
             elif parameter.numel() < SMALL:
                 small.append(gradient)
             else:
-                refuse("the model has parameters that the State has not: make it from the module inside the model")
+                names = [f"'{name}'" for name, each in self._module.named_parameters() if each is parameter]
+                mistake = _stale(f"the model has {[*names, 'parameters'][0]}, which the State has not")
         together = torch.cat([gradient.reshape(-1) for gradient in small]) if small else None
         stream = None
         if buffer.is_cuda:
@@ -111,6 +160,8 @@ class State(Closing):
         def end() -> torch.Tensor:
             for request in requests:
                 request.wait()
+            if mistake is not None:
+                raise mistake  # only from here an error reaches backward() with its type
             if together is not None:
                 for gradient, value in zip(small, together.split([gradient.numel() for gradient in small])):
                     gradient.copy_(value.view_as(gradient))
@@ -120,7 +171,8 @@ class State(Closing):
 
 
 def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
-    """For DistributedDataParallel.register_comm_hook: the mean of the gradients over all ranks."""
+    """The communication hook: pass it to `DistributedDataParallel.register_comm_hook`, with a `State`. It replaces the
+    gradients by their mean over all ranks."""
     return state._start(bucket)
 
 

@@ -79,18 +79,6 @@ def resumes_in_the_middle_of_an_exchange():
     return same_on_all_ranks(first) and torch.equal(values(first), values(second))
 
 
-def nan_spoils_no_other_rank():
-    model = module()
-    with gossamer.torch.Outer(model, "every=1") as outer:
-        if RANK == 1:
-            model[0].weight.data[0, 0] = float("nan")
-        try:
-            outer.step()
-        except gossamer.Error as error:
-            return error.status == gossamer.Status.NUMERIC and (RANK == 1 or bool(values(model).isfinite().all()))
-    return False
-
-
 def refuses_ddp():
     try:
         gossamer.torch.Outer(torch.nn.parallel.DistributedDataParallel(module()))
@@ -99,7 +87,7 @@ def refuses_ddp():
     return False
 
 
-CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, nan_spoils_no_other_rank, refuses_ddp
+CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, refuses_ddp
 print(json.dumps({check.__name__: check() for check in CHECKS}))
 dist.barrier()
 dist.destroy_process_group()

@@ -3,78 +3,235 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
 import keras
 import numpy
 
-from .._arrays import View
-from .._communicator import Comm, Tensor
+from .._communicator import Comm
 from .._errors import refuse
 from .._groups import OUTER_DEFAULTS, Group, with_defaults
+from .._outer_steps import OuterSteps, Weights
+from .._same import checksum, gather_json
 from .._tensors import Tensors
 from ._callbacks import broadcast_variables, expect_same_steps
 from ._optimizer import DEFAULTS, expect_no_ddp, is_averaged
 
 
-class Outer(keras.callbacks.Callback):
-    """Ranks train their own copies of the model, with a plain optimiser, and exchange now and then how far they have
-    moved (docs/outer.md). They begin with the weights of rank 0, and `fit` ends with the same trainable weights on all.
+def _values_of(variable: Any) -> Any:
+    return numpy.asarray(keras.ops.convert_to_numpy(variable))
 
-    config, group: as for `gossamer.torch.Outer`. `state` has comm, state_dict(), stats() and close().
+
+def _checksum_of(variables: Sequence[Any]) -> int:
+    return checksum(_values_of(each).tobytes() for each in variables)
+
+
+def _is_finite(variable: Any) -> bool:
+    return "float" not in variable.dtype or bool(numpy.isfinite(_values_of(variable)).all())
+
+
+class _Vector:
+    """All trainable weights, as float32 or, if any weight has that type, as float64."""
+
+    def __init__(self, comm: Comm, weights: _ModelWeights) -> None:
+        self._weights = weights
+        self._sizes = [math.prod(each.shape) for each in weights.trained()]
+        dtype = "float64" if any(each.dtype == "float64" for each in weights.trained()) else "float32"
+        self.values = numpy.zeros(sum(self._sizes), dtype)
+        self.tensor = comm.tensor("weights", self.values)
+
+    def read(self) -> None:
+        for variable, part in self._parts():
+            values = _values_of(variable).reshape(-1)
+            if variable.dtype == self.values.dtype:
+                part[:] = values
+            else:  # what a narrower weight lacks of the vector by rounding is no move, and must not feed the momentum
+                rounded = part.astype(variable.dtype).astype(part.dtype)
+                part[:] = values.astype(part.dtype) + (part - rounded)
+
+    def write(self) -> None:
+        for variable, part in self._parts():
+            variable.assign(part.reshape(variable.shape).astype(variable.dtype).astype(part.dtype))
+
+    def is_finite(self) -> bool:
+        return bool(numpy.isfinite(self.values).all())
+
+    def _parts(self) -> Iterator[tuple[Any, Any]]:
+        return zip(self._weights.trained(), numpy.split(self.values, numpy.cumsum(self._sizes)[:-1]))
+
+
+class _ModelWeights(Weights):
+    """Keras has no hook on loading. But only batches train, so whatever changes the weights between them is a load."""
+
+    def __init__(self, callback: keras.callbacks.Callback) -> None:
+        self._callback = callback
+        self._registered: list[Any] = []
+        self._known = list(callback.model.weights)
+        self._at_rest: Optional[int] = None  # the checksum after the last batch, if something else may come next
+        self._is_loaded = False
+
+    def trained(self) -> list[Any]:
+        return self._callback.model.trainable_weights  # under JAX `model` fetches them from the training loop
+
+    def rest(self) -> None:
+        """After a batch that callbacks or the program may follow."""
+        if self._at_rest is None:
+            self._at_rest = self.checksum()
+
+    def wake(self) -> bool:
+        """Before the next batch, or an exchange. Returns whether the weights have changed since `rest`."""
+        at_rest, self._at_rest = self._at_rest, None
+        is_loaded = at_rest is not None and at_rest != self.checksum()
+        self._is_loaded |= is_loaded
+        return is_loaded
+
+    def layout(self) -> dict[str, str]:
+        return {f"{each.path} ({i})": f"{tuple(each.shape)} {each.dtype}" for i, each in enumerate(self.trained())}
+
+    def register(self, comm: Comm) -> Sequence[_Vector]:
+        self._registered, self._known = self.trained(), list(self._callback.model.weights)
+        return [_Vector(comm, self)]
+
+    def have_changed(self) -> bool:
+        return list(map(id, self.trained())) != list(map(id, self._registered))
+
+    def were_loaded(self) -> bool:
+        is_loaded, self._is_loaded = self._is_loaded, False
+        return is_loaded
+
+    def are_finite(self) -> bool:
+        return all(map(_is_finite, self.trained()))
+
+    def checksum(self) -> int:
+        return _checksum_of(self.trained())
+
+    def share(self, comm: Comm, root: int, *, trained: bool, takes: bool = True) -> None:
+        averaged = set() if trained else set(map(id, self.trained())) & set(map(id, self._known))
+        self._share(comm, [each for each in self._callback.model.weights if id(each) not in averaged], root, takes)
+
+    def share_buffers(self, comm: Comm) -> None:
+        self._share(comm, self._callback.model.non_trainable_weights, 0, takes=True)
+
+    def clear_moments(self) -> None:
+        for variable in self._callback.model.optimizer.variables:
+            if not _is_finite(variable):
+                variable.assign(keras.ops.zeros(variable.shape, variable.dtype))
+
+    def _share(self, comm: Comm, variables: Sequence[Any], root: int, takes: bool) -> None:
+        """Only the variables that differ travel."""
+        everybodys = gather_json(comm, [_checksum_of([each]) for each in variables])
+        if len(set(map(len, everybodys))) == 1:  # otherwise the broadcast names the difference
+            variables = [each for each, sums in zip(variables, zip(*everybodys)) if len(set(sums)) > 1]
+        if any(each != everybodys[0] for each in everybodys):
+            own = [] if takes else [_values_of(each).copy() for each in variables]
+            broadcast_variables(comm, variables, root)
+            for variable, values in zip(variables, own):
+                variable.assign(values)
+
+
+class _OuterState(Tensors):
+    """A state that is loaded before `fit` waits until the model is known."""
+
+    def __init__(self, comm: Comm) -> None:
+        super().__init__(comm)
+        self.steps: Optional[OuterSteps] = None
+        self.waiting: list[Mapping[str, bytes]] = []
+
+    def state_dict(self) -> dict[str, bytes]:
+        return self.steps.state_dict() if self.steps else dict(*self.waiting[:1])
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        if self.steps:
+            self.steps.load_state_dict(state)
+        elif state:
+            self.waiting.append(state)
+
+
+class Outer(keras.callbacks.Callback):
+    """A callback by which ranks train their own copies of the model, and exchange now and then how far they have moved.
+
+    Compile the model with a plain optimiser (docs/outer.md). All ranks begin with the weights of rank 0, and `fit` ends
+    with the same weights on all ranks. Weights that are loaded between epochs or between calls of `fit`, and layers
+    that are frozen or unfrozen, make the next exchange begin anew. A rank whose weights have NaN gets the common model.
+
+    Args:
+        config: Settings as text, as for `gossamer.torch.Outer`.
+        group: How the ranks find each other, as for `gossamer.Comm`.
+
+    Attributes:
+        state: Has `comm`, `stats()` and `close()`, and the same `state_dict()` and `load_state_dict()` as the callback.
     """
 
     def __init__(self, config: str = "every=30 codec=int4", group: Group = None) -> None:
         super().__init__()
-        self.state = Tensors(Comm(with_defaults(config, timeout=DEFAULTS["timeout"], **OUTER_DEFAULTS), group))
-        self._tensor: Optional[Tensor] = None
+        self.state = _OuterState(Comm(with_defaults(config, timeout=DEFAULTS["timeout"], **OUTER_DEFAULTS), group))
+        self._weights: Optional[_ModelWeights] = None
 
     def on_train_begin(self, logs: Any = None) -> None:
         if is_averaged(self.model.optimizer):
             refuse("the optimiser averages the gradients in every step: give a model with outer steps a plain one")
         expect_no_ddp(self.model)
         expect_same_steps(self.state.comm, self.params)
-        if self._tensor is None and self.model.built:
+        if self.state.steps is None and self.model.built:
             self._begin()
 
+    def on_train_batch_begin(self, batch: int, logs: Any = None) -> None:
+        self._wake()
+
     def on_train_batch_end(self, batch: int, logs: Any = None) -> None:
-        if self._tensor is None:  # under TensorFlow the first batch builds a model that has no Input
+        if self.state.steps is None:  # under TensorFlow the first batch builds a model that has no Input
             self._begin()
             return
         for _ in range(self._model.steps_per_execution):
-            self._mix(self._tensor)
+            self.state.steps.step()
+        if self._model.stop_training or batch + 1 >= (self.params.get("steps") or math.inf):
+            self._rest()
+
+    def on_test_begin(self, logs: Any = None) -> None:
+        self._rest()  # Keras does not know the number of steps for all kinds of data
+
+    def on_epoch_end(self, epoch: int, logs: Any = None) -> None:
+        self._rest()
 
     def on_train_end(self, logs: Any = None) -> None:
         self.flush()
 
     def flush(self) -> None:
-        """Gives all ranks the same trainable weights: their mean, as far as the codec carries it."""
-        if self._tensor is not None:
-            self._tensor.flush_next_mix()
-            self._mix(self._tensor)
+        """Gives all ranks the same model: the mean of their trainable weights, as far as the codec carries it, and the
+        other weights of rank 0. All ranks call it after the same batch. The end of `fit` calls it, too."""
+        if self.state.steps is not None:
+            self._wake()
+            self.state.steps.flush()
+            self._rest()
+
+    def reset(self) -> None:
+        """Says that the program has overwritten the weights within an epoch, so that the next exchange begins anew from
+        them, without momentum."""
+        if self.state.steps is not None:
+            self.state.steps.reset()
+
+    def state_dict(self) -> dict[str, bytes]:
+        """The common model, its momentum and this rank's residuals. Each rank saves its own, with its own model."""
+        return self.state.state_dict()
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        """Restores what `state_dict` has returned. Each rank loads its own model, too."""
+        self.state.load_state_dict(state)
 
     def _begin(self) -> None:
-        weights = self.model.trainable_weights
-        resumes = bool(self.state._loaded)  # then each rank has loaded its own weights, too
-        dtype = "float64" if any(weight.dtype == "float64" for weight in weights) else "float32"
-        self._values = numpy.zeros(sum(math.prod(weight.shape) for weight in weights), dtype)
-        (self._tensor,) = self.state._tensors_for({"weights": (View(0, dtype, self._values.shape), None)})
-        self.state._expect_all_loaded()
-        if not resumes:
-            broadcast_variables(self.state.comm, self.model.weights, 0)
-            self.flush()
+        self._weights = _ModelWeights(self)
+        steps = self.state.steps = OuterSteps(self.state.comm, self._weights)
+        if not self.state.waiting:
+            steps.start()
+        while self.state.waiting:
+            steps.load_state_dict(self.state.waiting.pop(0))
+        self._rest()
 
-    def _mix(self, tensor: Tensor) -> None:
-        if not tensor.mix_is_due():
-            tensor.mix(self._values)
-            return
-        weights = self.model.trainable_weights  # under JAX this fetches them from the training loop
-        sizes = [math.prod(weight.shape) for weight in weights]
-        if sum(sizes) != self._values.size:
-            refuse(f"the model has {sum(sizes)} trainable weights, and had {self._values.size}: make a new Outer")
-        parts = numpy.split(self._values, numpy.cumsum(sizes)[:-1])
-        for weight, part in zip(weights, parts):
-            part[:] = numpy.ravel(keras.ops.convert_to_numpy(weight))
-        tensor.mix(self._values)
-        for weight, part in zip(weights, parts):
-            weight.assign(part.reshape(weight.shape).copy())
+    def _rest(self) -> None:
+        if self._weights is not None:
+            self._weights.rest()
+
+    def _wake(self) -> None:
+        if self._weights is not None and self.state.steps is not None and self._weights.wake():
+            self.state.steps.remember()

@@ -3,6 +3,7 @@
 import os
 import tempfile
 import unittest
+import warnings
 
 import keras
 import numpy
@@ -231,6 +232,65 @@ class OuterSteps(Case):
         losses = fit(model, [outer, MeanMetrics(outer.state.comm)], epochs=8)["loss"]
         self.assertLess(losses[-1], 0.8 * losses[0])
         self.expect_same(model)
+
+    def test_weights_that_are_loaded_between_epochs_or_fits_stay(self):
+        model, outer = self.plain("every=3 codec=int4 node=off")
+        best = network(7).get_weights()
+
+        def load(*_):
+            model.set_weights(best)
+            model.optimizer.learning_rate = 0.0
+
+        fit(model, [keras.callbacks.LambdaCallback(on_epoch_end=lambda epoch, _: epoch or load()), outer], epochs=3)
+        numpy.testing.assert_array_equal(flat(model), flat(network(7)))
+        model.set_weights(network(8).get_weights())
+        fit(model, [outer], epochs=2)
+        numpy.testing.assert_array_equal(flat(model), flat(network(8)))
+
+    def test_a_rank_with_nan_is_healed_and_a_layer_may_be_unfrozen(self):
+        model, outer = network(), Outer("every=2")
+        self.addCleanup(outer.state.close)
+        model.layers[0].trainable = False
+        model.compile(keras.optimizers.Adam(0.01), "mse", jit_compile=False)
+
+        class Spoil(keras.callbacks.Callback):
+            def on_train_batch_end(self, batch, logs=None):
+                if (batch, RANK) == (0, 0):
+                    self.model.layers[-1].bias.assign(numpy.full(2, numpy.nan, "float32"))
+
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            fit(model, [Spoil(), outer], count=128)
+        self.assertEqual(sum("had NaN" in str(each.message) for each in caught), RANK == 0)
+        model.layers[0].trainable = True
+        model.compile(keras.optimizers.Adam(0.01), "mse", jit_compile=False)
+        fit(model, [outer])
+        self.assertTrue(numpy.isfinite(flat(model)).all())
+        self.expect_same(model)
+
+    def test_a_checkpoint_goes_on_to_the_bit(self):
+        (model, outer), (again, later) = (self.plain("every=3 codec=int4 node=off") for _ in range(2))
+        fit(model, [outer])
+        again.set_weights(model.get_weights())
+        later.load_state_dict(outer.state.state_dict())
+        for each, callback in (model, outer), (again, later):
+            fit(each, [callback], epochs=2)
+        numpy.testing.assert_array_equal(flat(again), flat(model))
+
+    def test_bfloat16_weights_that_nobody_changes_come_to_rest(self):
+        model = keras.Sequential([keras.Input((4,)), keras.layers.Dense(2, dtype="bfloat16")])
+        model.set_weights([numpy.ones((4, 2)), numpy.ones(2)])
+        model.compile(keras.optimizers.SGD(0.0), "mse", jit_compile=False)
+        outer = Outer("every=1 outer=nesterov:rate=1,momentum=0.9")
+        self.addCleanup(outer.state.close)
+
+        class Move(keras.callbacks.Callback):
+            def on_train_batch_end(self, batch, logs=None):
+                if (batch, RANK) == (0, 0):  # by one unit of bfloat16, of which the momentum makes ten in the mean
+                    self.model.layers[0].bias.assign(numpy.full(2, 1 + WORLD.size / 128))
+
+        fit(model, [Move(), outer], count=16 * 80)
+        self.assertEqual(list(model.get_weights()[1].astype("float32")), [1 + 10 / 128] * 2)
 
     def test_an_optimiser_that_averages_too_is_refused(self):
         with self.assertRaisesRegex(ValueError, "plain one"):

@@ -1,0 +1,76 @@
+"""The mean of a module's gradients, in a step of a group."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Optional
+
+import torch
+
+from ._arrays import View
+from ._buckets import real_form
+from ._communicator import Comm
+from ._errors import refuse
+from ._notes import Note, Notes, Tally
+from ._tensors import SMALL
+from ._vectors import real, vectors_of
+
+
+class Gradients:
+    """A large parameter is a tensor of its own. The small ones travel together, uncompressed."""
+
+    def __init__(self, comm: Comm, parameters: Mapping[str, torch.Tensor]) -> None:
+        self._comm = comm
+        self._parameters = list(parameters.values())
+        large = {name: each for name, each in parameters.items() if each.numel() >= SMALL}
+        self._tensors = comm._register({name: (View(0, *real_form(each)), None) for name, each in large.items()})
+        self._large = list(zip(self._tensors.values(), large.values()))
+        small = [each for name, each in parameters.items() if name not in large]
+        self._vectors = vectors_of(comm, "parameters", small, "identity")
+        self._notes = Notes(comm, counts=len(parameters))
+
+    def average(self, note: Note, checksum: Optional[int]) -> Tally:
+        """Ends the step. As under DistributedDataParallel, a parameter for which no rank has a gradient gets none, so
+        that the optimiser leaves it alone; otherwise a rank without a gradient counts as zero."""
+        if any(each.grad is not None and each.grad.is_sparse for each in self._parameters):
+            refuse("sparse gradients cannot be averaged: use Embedding(sparse=False), or take outer steps by every=")
+        are_used = [each.grad is not None and not note.idle for each in self._parameters]
+        gradients = {
+            id(each): each.grad if is_used and each.grad is not None else torch.zeros_like(each)
+            for each, is_used in zip(self._parameters, are_used)
+        }
+        copies = [real(gradients[id(each)]).contiguous() for _, each in self._large]
+        for (tensor, _), copy in zip(self._large, copies):
+            tensor.iallreduce(copy, "mean")
+        for vector in self._vectors:
+            vector.read([gradients[id(each)] for each in vector.parameters])
+            vector.tensor.iallreduce(vector.values, "mean")
+        self._notes.post(note, checksum, are_used)
+        self._comm.step_end()
+        tally = self._notes.collect()
+        for (_, parameter), copy in zip(self._large, copies):
+            real(gradients[id(parameter)]).copy_(copy)
+        for vector in self._vectors:
+            vector.write([gradients[id(each)] for each in vector.parameters])
+        working = tally.notes.ranks - tally.notes.idle
+        for parameter, users in zip(self._parameters, tally.counts):
+            parameter.grad = gradients[id(parameter)] if users else None
+            if users and tally.notes.idle:
+                real(gradients[id(parameter)]).mul_(tally.notes.ranks / working)
+        return tally
+
+    def forget(self) -> None:
+        for tensor in self._tensors.values():
+            tensor.reset()
+
+    def state_dict(self) -> dict[str, bytes]:
+        return {name: tensor.save() for name, tensor in self._tensors.items()}
+
+    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
+        if sorted(state) != sorted(self._tensors):
+            saved, mine = (", ".join(names) or "no large parameter" for names in (state, self._tensors))
+            refuse(f"the checkpoint has {saved}, and the module has {mine}")
+        for name, tensor in self._tensors.items():
+            tensor.load(state[name])
+            if not with_residuals:
+                tensor._drop_residual()

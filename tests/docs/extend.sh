@@ -11,14 +11,17 @@ case $kind in
   GossipMethod) registry=lib/gossip options=(--op mix --codec int8 --config "mixing=$name") ;;
   TransportEntry) registry=transport options=(--transport "$name") ;;
 esac
+mkdir -p "extended.d/$registry"
 # A line X(<name>), or that of a transport with its declaration.
 sed -E "0,/^  X\(/s/^  X\(\w+\)/& X($name)/
   s/^TransportEntry ucx_entry.*/&\nTransportEntry ${name}_entry() noexcept;/; s/^    ucx_entry\(\),/& ${name}_entry(),/" \
-  "$sources/$registry/registry.cpp" >registry.cpp
+  "$sources/$registry/registry.cpp" >"extended.d/$registry/registry.cpp"
 
-# The objects come before the archive, whose own registry is then left out.
+# The registry's unit finds the changed registry first. The unit comes before the archive, whose own unit is left out.
+unit=$(grep -rlxF "#include \"$registry/registry.cpp\"" "$GOSSAMER_BUILD/units")
 mapfile -t command < <(find "$GOSSAMER_BUILD/tools/CMakeFiles/"{gossamer_tool,gossamer_command}.dir -name '*.o')
 # shellcheck disable=SC2046  # several options
-g++ -std=c++20 -Wall -Wextra -Werror -Wno-mismatched-new-delete -I"$sources" -I"$sources/include" "$1" registry.cpp "${command[@]}" \
+g++ -std=c++20 -Wall -Wextra -Werror -Wno-mismatched-new-delete -Wno-subobject-linkage -Iextended.d -I"$sources" \
+  -I"$sources/include" "$1" "$unit" "${command[@]}" \
   "$GOSSAMER_BUILD/libgossamer_core.a" $(pkg-config --libs ucx hwloc libhwy) -pthread -ldl -o extended
 ./extended perf --inproc 5 "${options[@]}" --check --begin 64K --end 64K --iterations 2

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# scripts/test.sh [quick|rest|long|full|release|debug|asan|tsan] [ctest arguments…]
+# scripts/test.sh [quick|rest|long|unit|full|release|debug|asan|tsan] [ctest arguments…]
 # Installs missing packages, builds, and runs tests:
 #   release     all tests of the optimised build (the default)
-#   quick       the same without those that are slow, run under MPI, need much memory or train: four minutes
+#   quick       the same without those that are slow, run under MPI, need much memory or train
 #   rest        those that quick leaves out, but for the long ones
-#   long        those that take minutes or train, which .ci/run leaves out
+#   long        those that take a minute and more, or train
+#   unit        builds gossamer_tests alone, and runs its tests: scripts/test.sh unit -R topk
 #   full        the same with every codec under every topology and size
 #   debug       all tests of the unoptimised build
 #   asan, tsan  tests within one process, under the address and undefined-behaviour, or the thread sanitizer
@@ -16,16 +17,18 @@ what=${1:-release}
 [ $# -eq 0 ] || shift
 preset=$what
 selection=()
+target=
 case $what in
-  quick) preset=release selection=(-LE 'slow|mpi|large|convergence') ;;
+  quick) preset=release target=quick selection=(-LE 'slow|mpi|large|long|convergence') ;;
   rest) preset=release selection=(-L 'slow|mpi|large' -LE 'long|convergence') ;;
   long) preset=release selection=(-L 'long|convergence') ;;
+  unit) preset=release target=gossamer_tests selection=(-L unit) ;;
   full) preset=release ;;
   release|debug|asan|tsan) ;;
   --help|-h) usage; exit ;;
   *) usage >&2; exit 2 ;;
 esac
-build "$preset"
+build "$preset" "$target"
 
 # Every test sets its own configuration: the user's must not change it.
 # shellcheck disable=SC2086  # a list of names
@@ -33,7 +36,8 @@ unset ${!GOSSAMER_@}
 [ "$what" != full ] || export GOSSAMER_FULL=1
 
 log=$logs/test-$preset.log
-arguments=(--preset "$preset" --no-label-summary -j "$(nproc)" "${selection[@]}")
+# Two slots for each core: see tests/schedule.cmake.
+arguments=(--preset "$preset" --no-label-summary -j $((2 * $(nproc))) "${selection[@]}")
 [ ! -t 1 ] || echo "Testing (log: build/logs/test-$preset.log) …"
 if ctest "${arguments[@]}" "$@" >"$log" 2>&1; then
   tail -n 4 "$log" | grep -v '^$'

@@ -8,8 +8,10 @@ target_include_directories(test_main PUBLIC ${PROJECT_SOURCE_DIR})
 target_link_libraries(test_main PUBLIC gossamer_warnings)
 target_compile_options(test_main PRIVATE -O0)
 # An exception inside an assertion then ends the test case. Catching it in every assertion takes long to compile.
-target_compile_definitions(test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS
-  $<$<BOOL:${GOSSAMER_SANITIZE}>:GOSSAMER_SANITIZED>)
+target_compile_definitions(test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
+if(GOSSAMER_SANITIZE)
+  target_compile_definitions(test_main PUBLIC GOSSAMER_SANITIZED)
+endif()
 set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
   GOSSAMER_SOURCE_DIR="${PROJECT_SOURCE_DIR}" GOSSAMER_BINARY_DIR="${PROJECT_BINARY_DIR}")
 
@@ -33,8 +35,8 @@ set(together ${test_sources} compress/codec_cases.cpp compat/released_states.cpp
   convergence/language_model.cpp)
 list(FILTER together EXCLUDE REGEX "/memory_test[.]cpp$")
 add_executable(gossamer_tests ${alone} support/matrices.cpp)
-# Eigen's decompositions take long to compile, and need not be compiled again when a precompiled header changes.
-set_property(SOURCE support/matrices.cpp PROPERTY SKIP_PRECOMPILE_HEADERS ON)
+# Eigen's decompositions take long to optimise, and need not be compiled again when a precompiled header changes.
+set_source_files_properties(support/matrices.cpp PROPERTIES COMPILE_OPTIONS -Og SKIP_PRECOMPILE_HEADERS ON)
 gossamer_sources(gossamer_tests SOURCES ${together} FILES 12 PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} filesystem fstream
   limits random set sstream thread doctest/doctest.h compress/codec.hpp topology/topology.hpp)
 target_link_libraries(gossamer_tests PRIVATE test_main gossamer_core Eigen3::Eigen)
@@ -76,10 +78,6 @@ foreach(source ${test_sources})
     list(APPEND tests ${name}.${i})
   endforeach()
 endforeach()
-# Five seconds and more each: scripts/test.sh quick leaves them out.
-string(JOIN "|" slow bootstrap calls_failure codec_conformance codec_hostile device_sum errors every_topology gossip
-  gossip_graphs gtopk_oktopk gossip_failure failure laws_test[.][2-7] memory pairwise reduce_auto rendezvous residual state tampered_messages
-  reduction_plan transport_ucx values wire_bytes)
 foreach(name ${tests})
   set(label inproc)
   if(name MATCHES ${across_processes})
@@ -90,17 +88,10 @@ foreach(name ${tests})
   if(name MATCHES device)
     list(APPEND label device)
   endif()
-  if(name MATCHES "^(${slow})(_test)?$")
-    list(APPEND label slow)
-  endif()
-  set_tests_properties(${name} PROPERTIES LABELS "${label}" TIMEOUT ${test_timeout})
+  set_tests_properties(${name} PROPERTIES LABELS "unit;${label}" TIMEOUT ${test_timeout})
   if(GOSSAMER_SANITIZE)
     # UCX's memory hooks and the sanitizers' take each other's calls.
     set_tests_properties(${name} PROPERTIES ENVIRONMENT UCX_MEM_MMAP_HOOK_MODE=none)
-  endif()
-  if(name MATCHES "failure|lifelines")
-    # These tests measure the seconds until survivors know of a death: nothing else may run meanwhile.
-    set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
   endif()
 endforeach()
 
@@ -119,7 +110,7 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME consumer COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/consumer/check.sh ${PROJECT_BINARY_DIR})
   set_tests_properties(exports consumer PROPERTIES LABELS install TIMEOUT 120)
   add_test(NAME fetch_content COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/fetch_content/check.sh)
-  set_tests_properties(fetch_content PROPERTIES LABELS "install;slow" TIMEOUT 900 PROCESSORS 2)
+  set_tests_properties(fetch_content PROPERTIES LABELS "install;slow" TIMEOUT 900)
   add_test(NAME recipes COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/install/recipes_check.py
     ${PROJECT_BINARY_DIR}/CMakeCache.txt)
   set_tests_properties(recipes PROPERTIES LABELS install TIMEOUT 60)
@@ -134,7 +125,7 @@ if(NOT GOSSAMER_SANITIZE)
   foreach(name gossamer arrays torch members training scripts)
     add_test(NAME python.${name} COMMAND /usr/bin/python3 -B -m unittest tests.test_${name}
       WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/bindings/python)
-    set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300 PROCESSORS 2
+    set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300
       ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
   endforeach()
   set_property(TEST python.arrays APPEND PROPERTY ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
@@ -149,12 +140,12 @@ endif()
 # Fortran, and unmodified MPI programs.
 if(GOSSAMER_BUILD_BINDINGS AND GOSSAMER_BUILD_TOOLS AND MPICC_openmpi AND MPICC_mpich)
   add_test(NAME fortran COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/fortran_check.sh $<TARGET_FILE:gossamer>)
-  set_tests_properties(fortran PROPERTIES LABELS mpi TIMEOUT 900 PROCESSORS 2
+  set_tests_properties(fortran PROPERTIES LABELS mpi TIMEOUT 900
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_test(NAME interposer.${flavour} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/interposer_check.sh
       ${flavour} $<TARGET_FILE:gossamer_command>)
-    set_tests_properties(interposer.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 900 PROCESSORS 2
+    set_tests_properties(interposer.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 900
       ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   endforeach()
 endif()
@@ -162,7 +153,7 @@ endif()
 # What the script does on a machine with a GPU.
 if(NOT GOSSAMER_SANITIZE)
   add_test(NAME gpu_check.rehearsal COMMAND ${PROJECT_SOURCE_DIR}/scripts/gpu_check.sh --rehearse)
-  set_tests_properties(gpu_check.rehearsal PROPERTIES LABELS "device;slow" TIMEOUT 300 PROCESSORS 2)
+  set_tests_properties(gpu_check.rehearsal PROPERTIES LABELS "device;slow" TIMEOUT 300)
 endif()
 
 # The C API from C99 under every MPI, and without one.
@@ -191,14 +182,14 @@ foreach(source ${c99_sources})
     math(EXPR rendezvous_port "${rendezvous_port} + 1")
     add_test(NAME ${name}.env.n${ranks} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/run_env.sh
       ${ranks} ${rendezvous_port} $<TARGET_FILE:${name}.env>)
-    set_tests_properties(${name}.env.n${ranks} PROPERTIES LABELS processes TIMEOUT 120 PROCESSORS 2)
+    set_tests_properties(${name}.env.n${ranks} PROPERTIES LABELS processes TIMEOUT 120)
   endforeach()
 endforeach()
 
 if(MPIRUN_openmpi AND PMIX_FOUND AND NOT GOSSAMER_SANITIZE)
   add_test(NAME store.openmpi COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/mpi/store_check.sh $<TARGET_FILE:c_api_c99.env>
     ${MPIRUN_openmpi} --oversubscribe)
-  set_tests_properties(store.openmpi PROPERTIES LABELS "mpi;openmpi" TIMEOUT 150 PROCESSORS 2 ENVIRONMENT
+  set_tests_properties(store.openmpi PROPERTIES LABELS "mpi;openmpi" TIMEOUT 150 ENVIRONMENT
     "${GOSSAMER_MPI_ENVIRONMENT}")
 endif()
 
@@ -234,19 +225,19 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
     add_test(NAME tools.perf.processes.${name}
       COMMAND gossamer_command perf --ranks 3 --codec ${codec} ${perf_sizes})
     set_tests_properties(tools.perf.inproc.${name} tools.perf.processes.${name}
-      PROPERTIES LABELS tools TIMEOUT 120 PROCESSORS 2)
+      PROPERTIES LABELS tools TIMEOUT 120)
   endforeach()
   foreach(together 2 3)  # two hosts of two ranks, and hosts of three and one
     add_test(NAME tools.perf.node.${together} COMMAND gossamer_command perf --ranks 4 --codec int8 ${perf_sizes})
-    set_tests_properties(tools.perf.node.${together} PROPERTIES LABELS tools TIMEOUT 120 PROCESSORS 2
+    set_tests_properties(tools.perf.node.${together} PROPERTIES LABELS tools TIMEOUT 120
       ENVIRONMENT GOSSAMER_NODE=${together})
   endforeach()
   add_test(NAME tools.perf.nccl COMMAND gossamer_command perf --inproc 4 --codec int8 --device ${perf_sizes}
     --topology hierarchical:local=2,inside=nccl)
-  set_tests_properties(tools.perf.nccl PROPERTIES LABELS "tools;device" TIMEOUT 120 PROCESSORS 2
+  set_tests_properties(tools.perf.nccl PROPERTIES LABELS "tools;device" TIMEOUT 120
     ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
   add_test(NAME tools.perf.device COMMAND gossamer_command perf --inproc 3 --codec int8 --device ${perf_sizes})
-  set_tests_properties(tools.perf.device PROPERTIES LABELS "tools;device" TIMEOUT 120 PROCESSORS 2
+  set_tests_properties(tools.perf.device PROPERTIES LABELS "tools;device" TIMEOUT 120
     ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
   if(TARGET gossamer_cuda)
     # What nvcc has made: with a runtime for the simulated GPU, and as users get it. The runtime in the latter refuses
@@ -258,20 +249,20 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
     foreach(kernels nvcc refused)
       add_test(NAME tools.perf.device.${kernels}
         COMMAND gossamer_command perf --inproc 3 --codec int8 --device ${perf_sizes})
-      set_tests_properties(tools.perf.device.${kernels} PROPERTIES LABELS "tools;device" TIMEOUT 120 PROCESSORS 2
+      set_tests_properties(tools.perf.device.${kernels} PROPERTIES LABELS "tools;device" TIMEOUT 120
         ENVIRONMENT LD_LIBRARY_PATH=${found_in_${kernels}}:${CMAKE_CURRENT_BINARY_DIR}/fake_cuda
         PASS_REGULAR_EXPRESSION "1048576 .* ${time_in_${kernels}}  ok\n")
     endforeach()
   endif()
   add_test(NAME tools.perf.explain
     COMMAND gossamer_command perf --inproc 3 --codec topk:ratio=0.05,reduce=auto --explain ${perf_sizes})
-  set_tests_properties(tools.perf.explain PROPERTIES LABELS tools TIMEOUT 120 PROCESSORS 2)
+  set_tests_properties(tools.perf.explain PROPERTIES LABELS tools TIMEOUT 120)
   foreach(graph ring exponential star base:k=1)
     string(REGEX REPLACE ":.*" "" name ${graph})
     foreach(op mix push)
       add_test(NAME tools.perf.${op}.${name}
         COMMAND gossamer_command perf --inproc 5 --op ${op} --topology ${graph} ${perf_sizes})
-      set_tests_properties(tools.perf.${op}.${name} PROPERTIES LABELS tools TIMEOUT 120 PROCESSORS 2)
+      set_tests_properties(tools.perf.${op}.${name} PROPERTIES LABELS tools TIMEOUT 120)
     endforeach()
   endforeach()
   add_test(NAME tools.perf.mix.processes
@@ -282,7 +273,7 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.perf.slow
     COMMAND gossamer_command perf --ranks 3 --op push --slow 3 --work 0.001 -b 4K -e 4K -n 2)
   set_tests_properties(tools.perf.mix.processes tools.perf.mix.push_sum tools.perf.slow
-    PROPERTIES LABELS tools TIMEOUT 120 PROCESSORS 2)
+    PROPERTIES LABELS tools TIMEOUT 120)
   foreach(count 1 2000 300000)
     add_test(NAME tools.codecs.${count} COMMAND gossamer_command codecs --count ${count})
     set_tests_properties(tools.codecs.${count} PROPERTIES LABELS tools TIMEOUT 120)
@@ -324,15 +315,15 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   set_tests_properties(tools.advise.outer PROPERTIES LABELS tools TIMEOUT 60
     PASS_REGULAR_EXPRESSION "codec=int4 every=42 fragments=6 late=7\n  bytes: 7.7. MB in 42 steps, 1/32. ")
   add_test(NAME netlab COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_check.sh $<TARGET_FILE:gossamer_command>)
-  set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 PROCESSORS 2 SKIP_RETURN_CODE 77)
+  set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77)
   add_test(NAME networks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/networks_check.sh $<TARGET_FILE:gossamer_command>)
-  set_tests_properties(networks PROPERTIES LABELS "processes;slow" TIMEOUT 120 PROCESSORS 2 SKIP_RETURN_CODE 77)
+  set_tests_properties(networks PROPERTIES LABELS "processes;slow" TIMEOUT 120 SKIP_RETURN_CODE 77)
   add_test(NAME ucx_settings
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/settings_check.sh $<TARGET_FILE:gossamer_command>)
   set_tests_properties(ucx_settings PROPERTIES LABELS processes TIMEOUT 60)
   add_test(NAME torchrun COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/torchrun_check.sh
     29760 $<TARGET_FILE:gossamer_command> $<TARGET_FILE:c_api_c99.env>)
-  set_tests_properties(torchrun PROPERTIES LABELS "processes;slow" TIMEOUT 300 PROCESSORS 2 SKIP_RETURN_CODE 77)
+  set_tests_properties(torchrun PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
   foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_mpi_test(tools.perf.against_mpi ${flavour} 2
       $<TARGET_FILE:gossamer_command> perf --against mpi ${perf_sizes})
@@ -406,7 +397,7 @@ if(NOT GOSSAMER_SANITIZE)
     endif()
     add_test(NAME survivors.${flavour}.warned COMMAND ${survivors} 4 1 ${launch} $<TARGET_FILE:survivors.${flavour}>)
     set_tests_properties(survivors.${flavour} survivors.${flavour}.warned PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 120
-      PROCESSORS 2 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MASTER_ADDR=127.0.0.1;MASTER_PORT=29730")
+      RESOURCE_LOCK port_29730 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MASTER_ADDR=127.0.0.1;MASTER_PORT=29730")
   endforeach()
 endif()
 
@@ -427,7 +418,7 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME far
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/far_check.sh $<TARGET_FILE:laws_far> $<TARGET_FILE:failure_hosts>)
   set_tests_properties(failure.hosts far
-    PROPERTIES LABELS "processes;slow" TIMEOUT 300 PROCESSORS 2 SKIP_RETURN_CODE 77)
+    PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
 endif()
 
 # Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/churn.sh.
@@ -442,15 +433,9 @@ if(NOT GOSSAMER_SANITIZE)
   set_tests_properties(members.processes members.phases members.launchers members.hosts members.churn PROPERTIES
     LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
-  set_tests_properties(members.churn PROPERTIES PROCESSORS 2)
 endif()
 
-# For scripts/test.sh long.
-foreach(name fetch_content python.pytorch_own laws_mpi.openmpi.n8)
-  if(TEST ${name})
-    set_property(TEST ${name} APPEND PROPERTY LABELS long)
-  endif()
-endforeach()
+include(schedule.cmake)
 
 # The convergence tests train models, which takes minutes without optimisation.
 if(NOT GOSSAMER_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL Debug)

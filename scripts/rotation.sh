@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# scripts/rotation.sh [--list] [TURN | all]
+# Runs one turn of the checks that are too long for every .ci/run: one entry of each list below. The default turn is the
+# number of commits, so the commit chooses the checks and all of them come round. --list only prints the commands.
+# Exit status 1 if a check has failed.
+# shellcheck source=scripts/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+
+list=
+[ "${1:-}" != --list ] || { list=yes; shift; }
+turn=${1:-$(git -C "$root" rev-list --count HEAD)}
+case $turn in
+  --help|-h) usage; exit ;;
+  all) ;;
+  *[!0-9]*) usage >&2; exit 2 ;;
+esac
+
+failed=0
+# in_turn COMMAND ENTRY…: runs the command with this turn's entry, or with each entry, in place of the @.
+in_turn() {
+  local entries=("${@:2}") entry begin
+  [ "$turn" = all ] || entries=("${entries[10#$turn % ${#entries[@]}]}")
+  for entry in "${entries[@]}"; do
+    echo "-- ${1//@/$entry}"
+    [ -z "$list" ] || continue
+    begin=$SECONDS
+    eval "${1//@/$entry}" || failed=1
+    echo "   $((SECONDS - begin)) s"
+  done
+}
+
+# labelled LABEL: prints the names of the tests with this label.
+labelled() { ctest --preset release -N -L "$1" | sed -n 's/^ *Test *#[0-9]*: //p'; }
+
+configure release
+echo "Turn $turn"
+# shellcheck disable=SC2046  # a list of names
+in_turn "scripts/test.sh long -R '^@$'" $(labelled long)
+# shellcheck disable=SC2046
+in_turn "scripts/test.sh long -R '^@$'" $(labelled convergence)
+in_turn "scripts/test.sh asan -L 'slow|large' -I @,,8" {1..8}
+in_turn "scripts/versions/frameworks.sh quick @" sharded keras-tensorflow horovod jax keras-jax oldest keras-torch pages
+in_turn "scripts/versions/@" torch.sh\ {quick,2.0.1} ucx.sh\ {quick,1.14.1.post2,1.15.0.post2,1.16.0.post2} \
+  torch.sh\ 2.9.1 ucx.sh\ {1.17.0.post1,1.18.1,1.19.0,1.20.0} torch.sh\ newest ucx.sh\ {1.20.1,1.21.0,newest}
+in_turn "scripts/lint.sh --part @ 16" {0..15}
+exit $failed

@@ -1,0 +1,51 @@
+# Which tests run when, and beside which others.
+#
+# scripts/test.sh gives ctest two slots for each core. A test that computes takes two slots, and a test that mostly
+# waits takes one. A test whose ranks spin, or which measures how soon ranks learn of a death, takes three: on two
+# cores only a waiting test then runs beside it. Tests of three slots start first, so that the waiting tests fill the
+# slot that is left.
+string(JOIN "|" waiting bootstrap_test calls_failure_test errors_test lifelines_test ports_test rendezvous_test
+  failure[.]hosts far members[.]hosts members[.]launchers)
+string(JOIN "|" spinning failure_test gossip_failure_test fortran interposer[.].* laws_mpi[.].* every_topology[.].*
+  members[.]churn)
+
+# Five seconds and more each: scripts/test.sh quick leaves them out.
+string(JOIN "|" slow alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
+  every_topology failure gossip gossip_failure gossip_graphs group gtopk_oktopk helping_threads host_gossip
+  laws_test[.][2-7] mean memory pairwise reduce_auto reduction_plan rendezvous residual sparse state steps_on_device
+  tampered_messages transport transport_tcp transport_ucx traps values wire_bytes configure ucx_settings)
+# A minute and more each: .ci/run takes them in turn.
+string(JOIN "|" long fetch_content gpu_check[.]rehearsal laws_mpi[.]mpich[.]n[34] laws_mpi[.]openmpi[.]n8
+  members[.]churn python[.]pytorch_own python[.]wheel)
+
+get_property(names DIRECTORY PROPERTY TESTS)
+foreach(name ${names})
+  if(name MATCHES "^(${slow})(_test)?$")
+    set_property(TEST ${name} APPEND PROPERTY LABELS slow)
+  endif()
+  if(name MATCHES "^(${long})$")
+    set_property(TEST ${name} APPEND PROPERTY LABELS long)
+  endif()
+  get_test_property(${name} LABELS labels)
+  if(name MATCHES "^(${spinning})$")
+    set_tests_properties(${name} PROPERTIES PROCESSORS 3 COST 3)
+  elseif(name MATCHES "^(${waiting})$")
+    set_tests_properties(${name} PROPERTIES PROCESSORS 1 COST 2)
+  elseif(slow IN_LIST labels)
+    set_tests_properties(${name} PROPERTIES PROCESSORS 2 COST 1)
+  else()
+    set_tests_properties(${name} PROPERTIES PROCESSORS 2)
+  endif()
+endforeach()
+
+# What scripts/test.sh quick builds: all but the examples, the trainings and the programs of slow tests.
+add_custom_target(quick)
+get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  # examples/ is added after tests/
+foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
+  get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
+  list(FILTER targets EXCLUDE REGEX
+    "^(quick|laws.*|failure_hosts|members_worker|survivors.*|.*_c99[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+  if(targets)
+    add_dependencies(quick ${targets})
+  endif()
+endforeach()

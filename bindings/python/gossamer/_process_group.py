@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import threading
+from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any
+from typing import Any, Optional
 
 import torch
 
@@ -17,6 +18,7 @@ from ._groups import Group
 c10d: Any = torch._C._distributed_c10d  # its names differ between versions
 
 _FLOATS = (torch.float32, torch.float64, torch.float16, torch.bfloat16)
+_INTEGERS = (torch.uint8, torch.int8, torch.int16, torch.int32, torch.int64)
 
 
 def _takes_backends_of_python() -> bool:
@@ -89,14 +91,21 @@ class _Sums:
     """Sums and means of floats in host memory go by a communicator, exact unless GOSSAMER_CODEC names a codec."""
 
     _gloo: Any
+    _works: set[_Work]
     taken = 0  #: all-reduces that this library made
     left = 0  #: all-reduces that Gloo made
 
     def _connect(self, group: Group, timeout: timedelta) -> None:
         self._comm = Comm(f"timeout={min(timeout.total_seconds(), 1e6)} nonfinite=pass", group)
+        self._group = group
+        self._timeout = self._timeout_of_comm = timeout
         self._codec = os.environ.get("GOSSAMER_CODEC", "identity")
         self._finisher = Finisher()
-        self._works: set[_Work] = set()
+
+    def set_timeout(self, timeout: timedelta) -> None:
+        """A communicator keeps its timeout, so the next all-reduce makes a new one, together with the other ranks."""
+        self._gloo.set_timeout(timeout)
+        self._timeout = timeout
 
     def allreduce(self, tensors: Any, options: Any = None) -> Any:
         if not isinstance(tensors, (list, tuple)):
@@ -107,7 +116,12 @@ class _Sums:
         is_mean = options.reduceOp == c10d.ReduceOp.AVG
         if not (is_sum or is_mean) or not all(map(_is_ours, tensors)):
             self.left += 1
+            if is_mean and all(tensor.dtype in _INTEGERS for tensor in tensors):
+                return self._mean_of_integers(tensors)
             return self._gloo.allreduce(tensors, options)
+        if self._timeout != self._timeout_of_comm:
+            _Sums.shutdown(self)
+            self._connect(self._group, self._timeout)
         self.taken += 1
         arrays = [tensor.detach().contiguous() for tensor in tensors]
         requests = [self._comm.iallreduce(array, "mean" if is_mean else "sum", codec=self._codec) for array in arrays]
@@ -116,8 +130,20 @@ class _Sums:
             for tensor, array, request in zip(tensors, arrays, requests):
                 request.wait()
                 if array.data_ptr() != tensor.data_ptr():
-                    with torch.no_grad():
-                        tensor.copy_(array)
+                    _write(tensor, array)
+            return tensors
+
+        return _Work(self._finisher.future(end), self._works)
+
+    def _mean_of_integers(self, tensors: Any) -> _Work:
+        """Gloo has no such mean, and Lightning asks every other backend for it. It is rounded towards zero."""
+        sums = [tensor.to(torch.int64, copy=True) for tensor in tensors]
+        work = self._gloo.allreduce(sums, c10d.AllreduceOptions())
+
+        def end() -> Any:
+            work.wait()
+            for tensor, total in zip(tensors, sums):
+                _write(tensor, total.div(self._gloo.size(), rounding_mode="trunc"))
             return tensors
 
         return _Work(self._finisher.future(end), self._works)
@@ -157,6 +183,8 @@ class ProcessGroup(_Sums, _Base):  # type: ignore[misc]
 
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         _Base.__init__(self, rank, size)
+        self._works = set()
+        self._parts: list[ProcessGroup] = []  # PyTorch holds these, but not the Python objects that they are
         self._gloo = c10d.ProcessGroupGloo(c10d.PrefixStore("gloo", store), rank, size, timeout=timeout)
         if _GROUP_OF_GLOO:
             self._register_backend(torch.device("cpu"), c10d.ProcessGroup.BackendType.GLOO, self._gloo)
@@ -166,9 +194,24 @@ class ProcessGroup(_Sums, _Base):  # type: ignore[misc]
         def allgather(mine: bytes) -> list[bytes]:
             number = next(rounds)
             blobs.set(f"{number}.{rank}", mine.hex())
-            return [bytes.fromhex(blobs.get(f"{number}.{other}").decode()) for other in range(size)]
+            keys = [f"{number}.{other}" for other in range(size)]
+            if self._timeout != timeout:  # the store does not know of set_timeout
+                blobs.wait(keys, self._timeout)
+            return [bytes.fromhex(blobs.get(key).decode()) for key in keys]
 
+        self._timeout = timeout
         self._connect((rank, size, allgather), timeout)
+
+    @property
+    def supports_splitting(self) -> bool:
+        return _Base is not c10d.ProcessGroup
+
+    def split(self, store: Any, ranks: Sequence[int], options: Any) -> Optional[ProcessGroup]:
+        """For torch.distributed.split_group. Returns None on the ranks that are not among `ranks`."""
+        if self.rank() not in ranks:
+            return None
+        self._parts.append(ProcessGroup(store, list(ranks).index(self.rank()), len(ranks), options._timeout))
+        return self._parts[-1]
 
 
 class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
@@ -180,6 +223,7 @@ class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
         self._gloo = c10d.ProcessGroupGloo(store, rank, size, timeout=timeout, enable_reconfigure=True)
         self._set_default_backend(c10d.ProcessGroup.BackendType.GLOO)
         self._register_backend(torch.device("cpu"), c10d.ProcessGroup.BackendType.GLOO, self._gloo)
+        self._works = set()
         self._timeout = timeout
         self._is_connected = False
 
@@ -212,6 +256,12 @@ class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
 
 def _is_ours(tensor: torch.Tensor) -> bool:
     return tensor.layout is torch.strided and tensor.device.type == "cpu" and tensor.dtype in _FLOATS
+
+
+def _write(tensor: torch.Tensor, result: torch.Tensor) -> None:
+    """On the finisher's thread, which is not in the modes of the program's thread."""
+    with torch.inference_mode() if tensor.is_inference() else torch.no_grad():
+        tensor.copy_(result)
 
 
 def _by_gloo(name: str) -> Any:

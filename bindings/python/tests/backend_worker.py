@@ -62,6 +62,15 @@ dist.all_reduce(largest, op=dist.ReduceOp.MAX)
 check("largest", largest, size)
 found["left"] = group.left - left
 
+with torch.inference_mode():
+    transposed = torch.full((2, 4), rank + 1.0).t()
+    dist.all_reduce(transposed)
+check("under inference_mode", transposed, total)
+for dtype in torch.int8, torch.int64:
+    integers = torch.tensor([100 + rank, -100 - rank], dtype=dtype)
+    dist.all_reduce(integers, op=dist.ReduceOp.AVG)
+    check(f"a mean of {dtype}", integers, torch.tensor([1, -1]) * (100 + (size - 1) // 2))
+
 everybodys = [torch.zeros(2) for _ in range(size)]
 dist.all_gather(everybodys, torch.full((2,), float(rank)))
 check("all_gather", torch.stack(everybodys).sum(), total - size + total - size)
@@ -74,5 +83,16 @@ if rank < 2:
     pair = torch.ones(2)
     dist.all_reduce(pair, group=odd)
     check("a smaller group", pair, 2)
+if hasattr(dist, "set_timeout"):
+    dist.set_timeout(timedelta(seconds=77))
+    dist.all_reduce(torch.ones(2))
+    found["set_timeout"] = "timeout=77" in group._comm.describe()
+if isinstance(group, getattr(torch._C._distributed_c10d, "Backend", ())):
+    part = dist.split_group(split_ranks=[[size - 1, 0]])
+    if rank in (0, size - 1):
+        pair = torch.tensor([rank + 1.0])
+        dist.all_reduce(pair, group=part)
+        check("split_group", pair, size + 1)
+        found["the order of split_group"] = dist.get_rank(part) == (rank == 0)
 print(json.dumps(found))
 dist.destroy_process_group()

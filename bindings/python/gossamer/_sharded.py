@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import array
 import functools
 import warnings
 from collections.abc import Mapping
@@ -11,10 +12,11 @@ import torch
 import torch.distributed as dist
 
 from ._arrays import View
+from ._checksums import EVERY_STEPS, difference, torch_checksums
 from ._communicator import Comm, Tensor
 from ._errors import refuse
 from ._groups import with_defaults
-from ._same import bytes_of, ranks_that_differ
+from ._roll_call import RollCall
 from ._small import reduce_together
 from ._tensors import SMALL, Tensors, codecs_by_name
 
@@ -22,13 +24,20 @@ _ONE_DIMENSION = (
     'shard over the ranks of a host, fully_shard(…, mesh=mesh["gpus"]), and pass the group of the hosts, '
     'ShardedState(model, config, mesh["hosts"].get_group())'
 )
+# What activation checkpointing and torch.compile put into the names of parameters.
+_WRAPPERS = ("_checkpoint_wrapped_module", "_orig_mod")
 
 
 class _Shard(NamedTuple):
     """This rank's part of a parameter."""
 
-    name: str
+    name: str  # as named_parameters() has it
     sharded: Any  # FSDP's record of the parameter
+
+    @property
+    def plain_name(self) -> str:
+        """As the model's checkpoint has it."""
+        return ".".join(part for part in self.name.split(".") if part not in _WRAPPERS)
 
     @property
     def parameter(self) -> Any:
@@ -52,11 +61,16 @@ class _Shard(NamedTuple):
 
 
 class ShardedState(Tensors):
-    """Makes the sum between hosts of a model that `fully_shard` has sharded (docs/sharded.md).
+    """Compresses the sum between hosts of a model that `fully_shard` has sharded (docs/sharded.md).
 
-    module: the outermost one. config, codecs: as for `State`. group: None if the mesh is (hosts, ranks of a host),
-    which needs PyTorch 2.16; if the mesh has the ranks of a host only, the process group of the ranks that have the
-    same shard. All ranks make the state together.
+    All ranks make the state together, after the last call of `fully_shard`.
+
+    module: the outermost sharded module.
+    config: the configuration, such as "codec=int8" (docs/configuration.md).
+    group: None if the model is sharded over a mesh (hosts, ranks of a host), which needs PyTorch 2.16. If the mesh has
+    only the ranks of a host: the process group of the ranks that have the same shard, one on each host.
+    codecs: overrides the codec for parameters by name, as in {"*.embedding.weight": "topk:ratio=0.01"}. The first
+    pattern that fits counts.
     """
 
     def __init__(
@@ -71,26 +85,31 @@ class ShardedState(Tensors):
         hosts = _hosts_of(units, group)
         for owner in units.values():
             owner.reshard()  # after a forward pass a module has other parameters, which are whole
-        names = {id(parameter): name for name, parameter in module.named_parameters()}
-        self._shards = {
-            sharded: _Shard(names[id(sharded.sharded_param)], sharded) for unit in units for sharded in unit.fsdp_params
-        }
-        self._codecs = codecs_by_name([shard.name for shard in self._shards.values()], codecs or {})
+        self._module = module
+        self._units = units
+        self._is_by_hook = group is not None
+        self._shards = _shards_of(module, units)
+        self._codecs = _codecs_of(list(self._shards.values()), codecs or {})
         self._residuals: dict[str, torch.Tensor] = {}  # loaded, for tensors that are not registered
-        self._has_compared = False
+        self._sums = 0
         self._key = f"rank {dist.get_rank()} of {dist.get_world_size()}"
         super().__init__(Comm(with_defaults(config, nonfinite="spread"), hosts))
         if group is not None:
             self._expect_same_shards(units)
+        self._roll_call = RollCall(self.comm, who="host")
+        described = [f"'{shard.name}' of {list(shard.parameter.shape)}" for shard in self._shards.values()]
+        self._roll_call.expect_same("ShardedState()", described, "give all hosts the same model")
         for unit, owner in units.items():
             if group is None:
                 owner.set_custom_all_reduce(functools.partial(self._all_reduce, unit))
             else:
-                owner.set_all_reduce_hook(functools.partial(self._reduce, unit, "mean"))
+                owner.set_all_reduce_hook(functools.partial(self._hook, unit))
 
     def state_dict(self) -> dict[str, Any]:
-        """The codecs' states, with which the same ranks resume to the bit. The only key names this rank, so that
-        torch.distributed.checkpoint keeps the states of all ranks."""
+        """Returns what the codecs remember on this rank, with which the same ranks resume to the bit. Sends nothing.
+
+        The only key names this rank, so that torch.distributed.checkpoint keeps the states of all ranks.
+        """
         if self._residuals:
             refuse("load_residuals() takes effect in the next step, and only then state_dict() has these residuals")
         saved = super().state_dict()
@@ -103,16 +122,22 @@ class ShardedState(Tensors):
                 f"this is {self._key}, and the checkpoint is that of {', '.join(state) or 'nobody'}: on other ranks "
                 "save residuals(), and give them to load_residuals()"
             )
-        self._expect_names(state[self._key])
+        for shard in self._large_shards():
+            _entry_for(state[self._key], shard.name)
         super().load_state_dict({name: saved for name, saved in state[self._key].items() if saved})
 
-    def residuals(self) -> dict[str, Any]:
-        """The mean of the hosts' residuals, as DTensors that are sharded like the parameters, and so load on any number
-        of ranks. Collective: all-reduces the residuals uncompressed."""
+    def residuals(self, *, wrapper_names: bool = False) -> dict[str, Any]:
+        """Returns the mean of the hosts' residuals, as DTensors that are sharded like the parameters. These load on any
+        number of ranks. All ranks call this together: it all-reduces the residuals, uncompressed.
+
+        wrapper_names: False names the residuals as the model's checkpoint names the parameters. True names them as
+        named_parameters() does, with `_checkpoint_wrapped_module` and `_orig_mod`, to load a checkpoint with such keys.
+        """
         from torch.distributed.tensor import DTensor
 
         if self._loaded:
             refuse("load_state_dict() takes effect in the next step, and only then residuals() has what it has loaded")
+        self._roll_call.answer("residuals()")
         found = {}
         for shard in self._large_shards():
             padded = self._residuals[shard.name].clone() if shard.name in self._residuals else shard.zeros()
@@ -120,17 +145,17 @@ class ShardedState(Tensors):
                 self.comm.allreduce(self._tensors[shard.name].residual(padded), "mean", codec="identity")
             like = shard.parameter
             local = shard.without_padding(padded).to(like.device).contiguous()
-            found[shard.name] = DTensor.from_local(
+            found[shard.name if wrapper_names else shard.plain_name] = DTensor.from_local(
                 local, like.device_mesh, like.placements, shape=like.shape, stride=like.stride()
             )
         return found
 
     def load_residuals(self, residuals: Mapping[str, Any]) -> None:
         """Restores what `residuals` has returned, after torch.distributed.checkpoint has loaded it for this mesh."""
-        self._expect_names(residuals)
-        for shard in self._large_shards():
+        saved = [(shard, _entry_for(residuals, shard.plain_name, shard.name)) for shard in self._large_shards()]
+        for shard, residual in saved:
             padded = shard.zeros()
-            place, local = shard.without_padding(padded), residuals[shard.name].to_local()
+            place, local = shard.without_padding(padded), residual.to_local()
             if local.shape != place.shape:
                 refuse(f"this rank has {list(place.shape)} of '{shard.name}', but {list(local.shape)} of its residual")
             place.copy_(local)
@@ -144,11 +169,6 @@ class ShardedState(Tensors):
     def _large_shards(self) -> list[_Shard]:
         return [shard for shard in self._shards.values() if shard.is_large and shard.parameter.requires_grad]
 
-    def _expect_names(self, saved: Mapping[str, Any]) -> None:
-        for shard in self._large_shards():
-            if shard.name not in saved:
-                refuse(f"the checkpoint has nothing for '{shard.name}', but for {', '.join(saved) or 'no parameter'}")
-
     def _expect_same_shards(self, units: Mapping[Any, Any]) -> None:
         meshes = [unit.mesh_info.mesh for unit in units]
         places = self.comm.allgather(", ".join({f"{m.get_local_rank()} of {m.size()}": 0 for m in meshes}).encode())
@@ -156,28 +176,44 @@ class ShardedState(Tensors):
             self.close()
             refuse(f"the group's ranks have different shards ({b'; '.join(places).decode()}): {_ONE_DIMENSION}")
 
-    def _expect_same_weights(self) -> None:
-        """In the first backward pass, since the weights may be set after the state is made."""
-        self._has_compared = True
-        trained = (shard.parameter for shard in self._shards.values() if shard.parameter.requires_grad)
-        others = ranks_that_differ(self.comm, (bytes_of(parameter.to_local()) for parameter in trained))
-        if others:
-            refuse(f"hosts {others} have other weights than host 0: give all the same seed, or the same checkpoint")
+    def _expect_same_weights(self, call: str) -> None:
+        """In backward passes, since the program may set or load weights at any time."""
+        local = {shard.plain_name: shard.parameter.to_local() for shard in self._shards.values()}
+        # Subclasses hold quantised weights, in ways of their own.
+        plain = {name: each for name, each in local.items() if type(each) in (torch.Tensor, torch.nn.Parameter)}
+        notes = self._roll_call.answer(call, array.array("f", torch_checksums(plain.values())).tobytes())
+        found = notes and difference(list(plain), [array.array("f", note) for note in notes], "host")
+        if found:
+            refuse(f"{found}: give all hosts the same seed or checkpoint, and the same learning rate")
+
+    def _expect_no_new_units(self) -> None:
+        """Over a mesh of one host nothing would sum their gradients between the hosts."""
+        for name, part in self._module.named_modules():
+            unit = part._get_fsdp_state()._fsdp_param_group if hasattr(part, "_get_fsdp_state") else None
+            if unit is not None and unit not in self._units:
+                refuse(f"'{name}' was sharded after the ShardedState was made: make the state after all fully_shard")
+
+    def _hook(self, unit: Any, buffer: torch.Tensor) -> None:
+        """As set_all_reduce_hook calls it. A divide factor stands for the ranks of all hosts, and FSDP applies it."""
+        self._reduce(unit, "mean" if unit.gradient_divide_factor is None else "sum", buffer)
 
     def _all_reduce(self, unit: Any, tensor: torch.Tensor, group: Any, op: Any, async_op: bool = False) -> None:
         """As set_custom_all_reduce calls it."""
         self._reduce(unit, "mean" if op == dist.ReduceOp.AVG else "sum", tensor)
 
     def _reduce(self, unit: Any, op: str, buffer: torch.Tensor) -> None:
-        if not self._has_compared:
-            self._expect_same_weights()
         order = getattr(unit, "_reduce_scatter_param_indices", range(len(unit.fsdp_params)))
         shards = [self._shards[unit.fsdp_params[i]] for i in order]
         shards = [shard for shard in shards if shard.parameter.requires_grad]
         lengths = [shard.shape.numel() for shard in shards]
+        dtype = str(buffer.dtype).removeprefix("torch.")
+        first = shards[0].plain_name
+        call = f"the backward pass, with {buffer.numel()} {dtype} gradients of the module that has '{first}'"
+        self._check_premises(call)
         if sum(lengths) != buffer.numel():
+            self._roll_call.answer(call)
             warnings.warn(
-                f"some parameters that are sharded with '{shards[0].name}' have no gradient, and FSDP does not say "
+                f"some parameters that are sharded with '{first}' have no gradient, and FSDP does not say "
                 "which: all of them travel uncompressed. Shard the unused ones by themselves, or call "
                 "set_reduce_scatter_unused_params(True)",
                 stacklevel=1,
@@ -186,23 +222,67 @@ class ShardedState(Tensors):
             return
         parts = list(zip(shards, buffer.split(lengths)))
         large = [(shard, part) for shard, part in parts if shard.is_large]
-        tensors = self._tensors_of([shard for shard, _ in large], str(buffer.dtype).removeprefix("torch."))
+        tensors = self._tensors_of([shard for shard, _ in large], dtype, call)
         requests = [tensor.iallreduce(part, op) for tensor, (_, part) in zip(tensors, large)]
+        self._roll_call.answer(call)
         try:
             reduce_together(self.comm, [part for shard, part in parts if not shard.is_large], op)
         finally:
             for request in requests:
                 request.wait()
 
-    def _tensors_of(self, shards: list[_Shard], dtype: str) -> list[Tensor]:
-        """Only the first call tells the type in which FSDP reduces."""
-        tensors = self._tensors_for(
-            {shard.name: (View(0, dtype, tuple(shard.shape)), self._codecs.get(shard.name)) for shard in shards}
-        )
+    def _check_premises(self, call: str) -> None:
+        """A backward pass has about one sum for each unit."""
+        passes, place = divmod(self._sums, len(self._units))
+        self._sums += 1
+        if place == 0 and self._is_by_hook:
+            self._expect_no_new_units()
+        if place == 0 and passes % EVERY_STEPS == 0:
+            self._expect_same_weights(f"{call}, and compares weights")
+
+    def _tensors_of(self, shards: list[_Shard], dtype: str, call: str) -> list[Tensor]:
+        """Only a sum tells the type in which FSDP reduces."""
+        forms = {shard.name: (View(0, dtype, tuple(shard.shape)), self._codecs.get(shard.name)) for shard in shards}
+        new = [name for name, (form, _) in forms.items() if not self._fits(name, form)]
+        if new:
+            self._roll_call.answer(f"{call}, and trains '{new[0]}' for the first time")
+        tensors = self._tensors_for(forms)
         for tensor in tensors:
             if tensor.name in self._residuals:
                 tensor.set_residual(self._residuals.pop(tensor.name))
         return tensors
+
+
+def _entry_for(saved: Mapping[str, Any], *names: str) -> Any:
+    for name in names:
+        if name in saved:
+            return saved[name]
+    refuse(f"the checkpoint has nothing for '{names[0]}', but for {', '.join(saved) or 'no parameter'}")
+
+
+def _shards_of(module: torch.nn.Module, units: Mapping[Any, Any]) -> dict[Any, _Shard]:
+    """By FSDP's records. A record learns only in the first forward pass that its parameter has been replaced."""
+    names = {id(parameter): name for name, parameter in module.named_parameters()}
+    shards = {}
+    for sharded in (each for unit in units for each in unit.fsdp_params):
+        owner, attribute = sharded._module_info.module, sharded._module_info.param_name
+        name = names.get(id(getattr(owner, attribute, None)))
+        if name is None:
+            refuse(
+                f"the '{attribute}' of a {type(owner).__name__} was sharded, and is no longer in the module: replace "
+                "layers before fully_shard"
+            )
+        shards[sharded] = _Shard(name, sharded)
+    return shards
+
+
+def _codecs_of(shards: list[_Shard], codecs: Mapping[str, str]) -> dict[str, str]:
+    """A pattern may fit a name with its wrappers or without them."""
+    names = {**{shard.plain_name: shard.name for shard in shards}, **{shard.name: shard.name for shard in shards}}
+    found: dict[str, str] = {}
+    for name, codec in codecs_by_name(list(names), codecs).items():  # in the order of the patterns
+        found.setdefault(names[name], codec)
+    return found
 
 
 def _units_of(module: torch.nn.Module) -> dict[Any, Any]:

@@ -59,14 +59,35 @@ class Tensors(Closing):
             refuse(f"the checkpoint has '{next(iter(unknown))}', and the model {', '.join(self._tensors) or 'nothing'}")
 
     def _tensors_for(self, forms: Forms) -> list[Tensor]:
-        """The tensors of these names. Registers the new ones, which is collective."""
+        """The tensors of these names. Registers the new ones, which is collective, and again those whose
+        parameters the program has cast."""
+        stale = [name for name, (form, _) in forms.items() if name in self._tensors and not self._fits(name, form)]
+        residuals = {name: self._retire(name, forms[name][0]) for name in stale}
         new = {name: form for name, form in forms.items() if name not in self._tensors}
         if new:
             self._tensors.update(register(self.comm, new))
         for name in new:
             for saved in self._loaded.pop(name, []):
                 self._tensors[name].load(saved)
+        for name, residual in residuals.items():
+            if residual is not None:
+                self._tensors[name].set_residual(residual)
         return [self._tensors[name] for name in forms]
+
+    def _fits(self, name: str, form: View) -> bool:
+        """Whether a tensor of this name is registered, with this type and shape."""
+        tensor = self._tensors.get(name)
+        return tensor is not None and (tensor.dtype, tensor.shape) == (form.dtype, form.shape)
+
+    def _retire(self, name: str, successor: View) -> Optional[memoryview]:
+        """Closes a tensor. Returns its residual, unless that is zero or the successor has another shape."""
+        with self._tensors.pop(name) as tensor:
+            if tensor.shape != successor.shape or successor.elements < SMALL:
+                return None
+            zeros = bytes(4 * successor.elements)
+            residual = bytearray(zeros)
+            shaped = tensor.residual(memoryview(residual).cast("f", tensor.shape))
+            return None if residual == zeros else shaped
 
 
 def register(comm: Comm, forms: Forms) -> dict[str, Tensor]:

@@ -4,12 +4,14 @@ import shutil
 import tempfile
 import unittest
 import warnings
+from unittest import mock
 
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from torch import nn
-from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
+from torch.distributed.algorithms._checkpoint.checkpoint_wrapper import checkpoint_wrapper
+from torch.distributed.checkpoint.state_dict import get_model_state_dict, get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import FSDPModule, MixedPrecisionPolicy, fully_shard
 
@@ -105,9 +107,9 @@ class Cases:
         self.expect_as_pytorch(clips=True)
 
     def test_accumulation(self):
-        each = self.expect_as_pytorch(passes=3).state.stats().dense_bytes
-        once = self.expect_as_pytorch(passes=3, before_pass="set_requires_gradient_sync").state.stats().dense_bytes
-        self.assertEqual(each, 3 * once)
+        each = self.expect_as_pytorch(passes=3).state._tensors["own"].stats().dense_bytes
+        once = self.expect_as_pytorch(passes=3, before_pass="set_requires_gradient_sync").state._tensors["own"]
+        self.assertEqual(each, 3 * once.stats().dense_bytes)
 
     def test_accumulation_within_hosts(self):
         loop = {"passes": 3, "before_pass": "set_requires_all_reduce"}
@@ -127,6 +129,53 @@ class Cases:
         for training in theirs, ours:
             training.backward(0, factor=1024)
         torch.testing.assert_close(ours.gradients(), theirs.gradients(), rtol=2**-10, atol=2**-22)
+
+    def sharded(self, net):
+        return fully_shard(net, mesh=MESH["gpus"] if self.by_hook else MESH)
+
+    def state_of(self, net, config="", **options):
+        state = ShardedState(net, config, MESH["hosts"].get_group() if self.by_hook else None, **options)
+        self.addCleanup(state.close)
+        return state
+
+    def test_a_divide_factor_stands_for_all_ranks(self):
+        def divide(net):
+            for part in net, net.b:
+                part.set_gradient_divide_factor(2.0)  # the ranks of a host, for which Gloo needs no PREMUL_SUM
+
+        theirs, ours = self.training(None), self.training("codec=identity")
+        for training in theirs, ours:
+            divide(training.net)
+            training.backward(0)
+        torch.testing.assert_close(ours.gradients(), theirs.gradients())
+
+    def test_layers_that_thaw_later(self):
+        theirs, ours = self.training(None), self.training("codec=identity")
+        for training in theirs, ours:
+            training.net.c.requires_grad_(False)
+            training.losses(range(1))
+            training.net.c.requires_grad_(True)
+        self.assertEqual(theirs.losses(), ours.losses())
+
+    def test_a_parameter_that_is_replaced_after_fully_shard(self):
+        torch.manual_seed(0)
+        net = self.sharded(nn.Linear(64, 64))
+        net.weight = nn.Parameter(net.weight.detach() * 2)
+        self.state_of(net)
+        net(torch.ones(64) * RANK).sum().backward()
+        self.assertEqual(net.weight.grad.to_local().unique().tolist(), [1.5])
+
+    def test_names_are_those_of_the_checkpoint_with_and_without_wrappers(self):
+        raw = "0._checkpoint_wrapped_module.weight"
+        for pattern in "0.weight", raw:
+            torch.manual_seed(0)
+            net = self.sharded(nn.Sequential(checkpoint_wrapper(nn.Linear(128, 128, bias=False))))
+            state = self.state_of(net, "codec=identity", codecs={pattern: "topk:ratio=0.01"})
+            net(torch.ones(128, requires_grad=True)).sum().backward()
+            self.assertEqual(list(state.residuals()), list(get_model_state_dict(net)))
+            self.assertTrue(state.residuals()["0.weight"].to_local().any())
+            state.load_residuals({raw: state.residuals(wrapper_names=True)[raw] * 0})
+            self.assertFalse(state.residuals()["0.weight"].to_local().any())
 
     def test_unused_parameters(self):
         with self.assertWarnsRegex(UserWarning, "no gradient"):
@@ -231,6 +280,27 @@ class Cases:
         with self.assertRaisesRegex(gossamer.ArgumentError, r"hosts \[1\] have other weights"):
             training.backward(0)
 
+    def test_frozen_weights_that_differ_are_named(self):
+        net = Net()
+        net.c.weight.requires_grad_(False)[:, -1] += RANK // 2
+        with self.assertRaisesRegex(gossamer.ArgumentError, r"hosts \[1\] .* first in 'c.weight'"):
+            self.training("codec=int8", net=net).backward(0)
+
+    def test_weights_that_come_apart_later_are_named(self):
+        training = self.training("codec=int8")
+        training.losses(range(1))
+        training.net.a.bias.detach().to_local()[-1] += RANK // 2
+        with mock.patch("gossamer._sharded.EVERY_STEPS", 3), self.assertRaisesRegex(ValueError, "first in 'a.bias'"):
+            training.losses()
+
+    def test_hosts_in_different_calls_are_told_at_once(self):
+        torch.manual_seed(0)
+        net = self.sharded(nn.Linear(128, 128))
+        state = self.state_of(net, "codec=int8")
+        net(torch.ones(128)).sum().backward()
+        with self.assertRaisesRegex(gossamer.Error, "host 0 is in the backward pass.*host 1 is in residuals"):
+            state.residuals() if RANK >= 2 else net(torch.ones(128)).sum().backward()
+
     def test_a_second_state_is_refused(self):
         with self.assertRaisesRegex(gossamer.ArgumentError, "averaged twice"):
             ShardedState(self.training("codec=int8").net)
@@ -247,6 +317,12 @@ class Cases:
 
 class ByHook(Cases, unittest.TestCase):
     by_hook = True
+
+    def test_a_layer_that_is_sharded_after_the_state_is_refused(self):
+        training = self.training("codec=int8")
+        training.net.spare = self.sharded(nn.Linear(97, 45))
+        with self.assertRaisesRegex(gossamer.ArgumentError, "'spare' was sharded after"):
+            training.backward(0, with_spare=True)
 
 
 if TAKES_TWO_DIMENSIONS:

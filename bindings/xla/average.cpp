@@ -2,19 +2,20 @@
 //
 // One call takes all gradients of a step, since XLA may run independent calls in another order on each rank. Its
 // attribute `group` is a number and no pointer, since a compiled program may come from a cache.
-#include <algorithm>
 #include <array>
-#include <cmath>
 #include <cstring>
 #include <map>
 #include <memory>
 #include <mutex>
-#include <span>
 #include <string>
 #include <vector>
 
 #include "gossamer/gossamer.h"
 #include "xla/ffi/api/ffi.h"
+
+/// Checks a step's report with the other ranks, and may change its numbers. To fail the step it writes up to `capacity`
+/// characters into `message`.
+using goss_xla_review = void (*)(float* report, std::size_t count, char* message, std::size_t capacity);
 
 namespace {
 
@@ -23,9 +24,8 @@ namespace ffi = xla::ffi;
 struct Group {
   std::mutex mutex;  // held during a call
   std::vector<goss_tensor*> tensors;
-  /// Null, or by how much the last operand may differ from its mean, relative to the largest element of that.
-  const float* tolerance = nullptr;
-  std::string different;  // the error if it differs more
+  goss_xla_review review = nullptr;  // if there is one, the last operand is its report, and has no tensor
+  bool is_forgotten = false;
 };
 
 struct Groups {
@@ -45,36 +45,34 @@ std::shared_ptr<Group> group_of(std::int64_t number) {
   return place == groups().by_number.end() ? nullptr : place->second;
 }
 
-bool fits(const goss_tensor* tensor, const ffi::AnyBuffer& buffer) {
+/// Whether the buffer has the type and size of the call's operand `index`.
+bool fits(const Group& group, std::size_t index, const ffi::AnyBuffer& buffer) {
+  if (index == group.tensors.size()) return buffer.element_type() == ffi::F32;
   constexpr std::array kTypes = {ffi::F32, ffi::F64, ffi::F16, ffi::BF16};  // by goss_dtype
+  const goss_tensor* const tensor = group.tensors[index];
   return buffer.element_type() == kTypes.at(static_cast<std::size_t>(goss_tensor_dtype(tensor))) &&
          buffer.element_count() == goss_tensor_count(tensor);
 }
 
-std::span<const float> floats_of(const ffi::AnyBuffer& buffer) {
-  return {static_cast<const float*>(buffer.untyped_data()), buffer.element_count()};
+/// Returns the review's error, or nothing.
+std::string objection_to(const ffi::AnyBuffer& report, goss_xla_review review) {
+  std::array<char, 2048> message{};
+  review(static_cast<float*>(report.untyped_data()), report.element_count(), message.data(), message.size() - 1);
+  return message.data();
 }
 
-bool differs(std::span<const float> mine, std::span<const float> mean, float tolerance) {
-  float largest = 0;
-  float difference = 0;
-  for (std::size_t i = 0; i < mine.size(); ++i) {
-    largest = std::max(largest, std::abs(mean[i]));
-    difference = std::max(difference, std::abs(mine[i] - mean[i]));
-  }
-  return difference > tolerance * largest;
-}
-
-/// Replaces each result, which holds this rank's values, by its mean.
-ffi::Error reduce(const std::vector<goss_tensor*>& tensors, const std::vector<ffi::AnyBuffer>& results) {
-  std::vector<goss_request*> requests(tensors.size(), nullptr);
+/// Replaces each result, which holds this rank's values, by its mean. The review runs while the gradients travel.
+ffi::Error reduce(const Group& group, const std::vector<ffi::AnyBuffer>& results) {
+  std::vector<goss_request*> requests(group.tensors.size(), nullptr);
   std::string error;
-  for (std::size_t i = 0; i < tensors.size() && error.empty(); ++i) {
-    if (goss_iallreduce(tensors[i], results[i].untyped_data(), GOSS_MEAN, &requests[i]) != GOSS_OK) {
+  for (std::size_t i = 0; i < requests.size() && error.empty(); ++i) {
+    if (goss_iallreduce(group.tensors[i], results[i].untyped_data(), GOSS_MEAN, &requests[i]) != GOSS_OK) {
       error = goss_last_error();
     }
   }
-  if (goss_wait_all(static_cast<int>(requests.size()), requests.data()) != GOSS_OK) error = goss_last_error();
+  if (error.empty() && group.review != nullptr) error = objection_to(results.back(), group.review);
+  const goss_status status = goss_wait_all(static_cast<int>(requests.size()), requests.data());
+  if (status != GOSS_OK && error.empty()) error = goss_last_error();
   return error.empty() ? ffi::Error::Success() : ffi::Error::Internal("gossamer: " + error);
 }
 
@@ -82,15 +80,16 @@ ffi::Error average(ffi::RemainingArgs operands, ffi::RemainingRets outputs, std:
   const std::shared_ptr<Group> group = group_of(number);
   std::unique_lock<std::mutex> lock;
   if (group) lock = std::unique_lock(group->mutex);
-  if (!group || group->tensors.empty()) return ffi::Error::InvalidArgument("gossamer: the communicator is closed");
-  if (operands.size() != group->tensors.size() || outputs.size() != operands.size()) {
+  if (!group || group->is_forgotten) return ffi::Error::InvalidArgument("gossamer: the communicator is closed");
+  const std::size_t count = group->tensors.size() + (group->review != nullptr ? 1 : 0);
+  if (operands.size() != count || outputs.size() != operands.size()) {
     return ffi::Error::InvalidArgument("gossamer: the call has other gradients than were registered");
   }
   std::vector<ffi::AnyBuffer> results;
   for (std::size_t i = 0; i < operands.size(); ++i) {
     const ffi::AnyBuffer from = operands.get<ffi::AnyBuffer>(i).value();
     const ffi::AnyBuffer to = *outputs.get<ffi::AnyBuffer>(i).value();
-    if (!fits(group->tensors[i], from) || !fits(group->tensors[i], to)) {
+    if (!fits(*group, i, from) || !fits(*group, i, to)) {
       return ffi::Error::InvalidArgument("gossamer: gradient " + std::to_string(i) + " has another type or size");
     }
     if (to.size_bytes() > 0 && to.untyped_data() != from.untyped_data()) {
@@ -98,25 +97,17 @@ ffi::Error average(ffi::RemainingArgs operands, ffi::RemainingRets outputs, std:
     }
     results.push_back(to);
   }
-  const std::span<const float> last = group->tolerance != nullptr ? floats_of(results.back()) : std::span<float>();
-  const std::vector<float> mine(last.begin(), last.end());
-  ffi::Error outcome = reduce(group->tensors, results);
-  if (outcome.success() && group->tolerance != nullptr && differs(mine, last, *group->tolerance)) {
-    return ffi::Error::InvalidArgument(group->different);
-  }
-  return outcome;
+  return reduce(*group, results);
 }
 
 }  // namespace
 
-/// Returns the number by which calls name these tensors. `tolerance` (may be null) and the tensors must last until
-/// goss_xla_forget(); with a tolerance the last tensor is of float32.
-extern "C" GOSS_API std::int64_t goss_xla_group(goss_tensor* const* tensors, int count, const float* tolerance,
-                                                const char* different) {
+/// Returns the number by which calls name these tensors. They and `review` (may be null) must last until
+/// goss_xla_forget().
+extern "C" GOSS_API std::int64_t goss_xla_add_group(goss_tensor* const* tensors, int count, goss_xla_review review) {
   auto group = std::make_shared<Group>();
   group->tensors.assign(tensors, tensors + count);
-  group->tolerance = tolerance;
-  group->different = different;
+  group->review = review;
   const std::lock_guard lock(groups().mutex);
   groups().by_number.emplace(groups().made, std::move(group));
   return groups().made++;
@@ -127,7 +118,7 @@ extern "C" GOSS_API void goss_xla_forget(std::int64_t number) {
   const std::shared_ptr<Group> group = group_of(number);
   if (!group) return;
   const std::scoped_lock lock(group->mutex, groups().mutex);
-  group->tensors.clear();
+  group->is_forgotten = true;
   groups().by_number.erase(number);
 }
 

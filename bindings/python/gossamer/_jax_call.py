@@ -22,16 +22,28 @@ def _register(call: Any) -> None:
     jax.ffi.register_ffi_target(_xla.TARGET, jax.ffi.pycapsule(call.goss_xla_average), platform="cpu")
 
 
-def _end_steps() -> None:
+def end_steps() -> None:
     """JAX returns before a step has ended. The error of one that has failed comes when its results are used."""
     with contextlib.suppress(jax.errors.JaxRuntimeError):
         jax.effects_barrier()
 
 
+def expect_one_device(arrays: Sequence[Any]) -> None:
+    """On a mesh XLA would fail with an internal error, or each device would make the call, in any order."""
+    for array in arrays:
+        devices = jax.typeof(array).sharding.mesh.size
+        if devices > 1:
+            refuse(
+                f"the gradients are on a mesh of {devices} devices, but a rank has one device: start one process for "
+                "each device, and do not shard arrays within a process"
+            )
+
+
 def call(means: Means, arrays: Sequence[Any]) -> list[Any]:
     """The means of the arrays. JAX keeps the call even if no result is used, since the other ranks wait for it."""
-    if _end_steps not in means.comm._before_close:
-        means.comm._before_close.append(_end_steps)
+    expect_one_device(arrays)
+    if end_steps not in means.comm._before_close:
+        means.comm._before_close.append(end_steps)
     forms = [jax.ShapeDtypeStruct(array.shape, array.dtype) for array in arrays]
     if jax.default_backend() == "cpu":
         if _xla.custom_call() is not None:

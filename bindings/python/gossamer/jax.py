@@ -5,39 +5,78 @@ average = gossamer.jax.Average(comm, weights)
 
 @jax.jit
 def step(weights, x, y):
-    return update(weights, average(jax.grad(loss)(weights, x, y)))
+    return update(weights, average(jax.grad(loss)(weights, x, y), weights))
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import functools
+import operator
+from collections.abc import Mapping, Sequence
 from typing import Any, Optional
 
 import jax
+import jax.numpy as jnp
 import numpy
 
 from . import _jax_call
+from ._checksums import checksums_of
 from ._communicator import Comm
 from ._errors import refuse
-from ._means import Means, form_of
-from ._same import ranks_that_differ
+from ._means import Means, Review, form_of
+from ._roll_call import RollCall, first_disagreement
 from ._tensors import Tensors, codecs_by_name
 
 __all__ = ["Average", "broadcast"]
 
+_CURE = "call gossamer.jax.broadcast(comm, weights), and give all ranks the same learning rate"
+
 
 def broadcast(comm: Comm, tree: Any, root: int = 0) -> Any:
-    """The arrays of rank `root`, on all ranks. Outside of jax.jit."""
-    return jax.tree.map(lambda leaf: jax.numpy.asarray(comm.broadcast(numpy.array(leaf, order="C"), root)), tree)
+    """Returns the tree of rank `root` on all ranks. All ranks call this together, outside of jax.jit.
+
+    tree: arrays, numbers and random keys, with the same structure, shapes and types on all ranks.
+    """
+    paths, structure = jax.tree_util.tree_flatten_with_path(tree)
+    arrays = [numpy.array(jax.random.key_data(leaf) if _is_key(leaf) else leaf, order="C") for _, leaf in paths]
+    mine = "\n".join(f"'{_name_of(path)}' of {each.shape} {each.dtype}" for (path, _), each in zip(paths, arrays))
+    forms = comm.allgather(mine.encode())
+    if len(set(forms)) > 1:
+        refuse(f"{first_disagreement([each.decode().splitlines() for each in forms])}: broadcast equal trees")
+    leaves = []
+    for (_, leaf), array in zip(paths, arrays):
+        roots = jnp.asarray(comm.broadcast(array, operator.index(root)))
+        leaves.append(jax.random.wrap_key_data(roots, impl=jax.random.key_impl(leaf)) if _is_key(leaf) else roots)
+    return jax.tree.unflatten(structure, leaves)
+
+
+def _is_key(leaf: Any) -> bool:
+    return isinstance(leaf, jax.Array) and jax.dtypes.issubdtype(leaf.dtype, jax.dtypes.prng_key)
+
+
+def _name_of(path: Any) -> str:
+    return jax.tree_util.keystr(path, simple=True, separator="/")
+
+
+def _report_of(weights: Sequence[Any]) -> Any:
+    count = functools.partial(jnp.arange, dtype="float32")
+    arrays = [jnp.asarray(leaf, "float32") for leaf in weights]
+    return jnp.stack([each for array in arrays for each in checksums_of(array if array.size else count(1), jnp, count)])
 
 
 class Average(Tensors):
-    """A function from this rank's gradients to their mean over all ranks.
+    """A function from this rank's gradients to their mean over all ranks: `average(gradients)`. With
+    `average(gradients, weights)` the call also checks that all ranks still have the same weights.
 
-    weights: a tree of arrays, the same on all ranks, or of jax.ShapeDtypeStruct. Each leaf is a tensor, named by its
-    path: "layers/0/kernel". codecs: for leaves by name, {"embedding/*": "topk:ratio=0.01"}; the first pattern that fits
-    counts, else the communicator's codec. name: before the paths, for a second tree on the same communicator.
-    All ranks make it together, and call it equally often. What the codecs remember is outside of JAX's arrays.
+    All ranks make the function together, and call it equally often. What the codecs remember is outside of JAX's
+    arrays: save `state_dict()` with the weights.
+
+    comm: the communicator, whose codec compresses the gradients.
+    weights: a tree of arrays that is the same on all ranks, or a tree of jax.ShapeDtypeStruct. Each leaf becomes a
+    tensor that is named by its path, such as "layers/0/kernel".
+    codecs: overrides the codec for leaves by name, as in {"embedding/*": "topk:ratio=0.01"}. The first pattern that
+    fits counts.
+    name: stands before the paths. A second tree on the same communicator needs another name.
     """
 
     def __init__(
@@ -45,26 +84,48 @@ class Average(Tensors):
     ) -> None:
         super().__init__(comm)
         paths, self._structure = jax.tree_util.tree_flatten_with_path(weights)
-        leaves = {jax.tree_util.keystr(path, simple=True, separator="/"): leaf for path, leaf in paths}
+        leaves = {_name_of(path): leaf for path, leaf in paths}
         if not leaves or len(leaves) < len(paths):
             refuse("the tree has two leaves of the same path" if leaves else "the tree has no arrays")
-        values = (leaf for leaf in leaves.values() if not isinstance(leaf, jax.ShapeDtypeStruct))
-        others = ranks_that_differ(comm, (numpy.asarray(leaf).tobytes() for leaf in values))
-        if others:
-            refuse(f"ranks {others} have other weights than rank 0: call gossamer.jax.broadcast(comm, weights)")
         codec_of = codecs_by_name(list(leaves), codecs or {})
         shapes = jax.eval_shape(lambda tree: tree, leaves)  # with the types that JAX gives arrays of NumPy
-        forms = {f"{name}/{path}": form_of(shapes[path], codec_of.get(path)) for path in leaves}
-        self._means = Means(comm, self._tensors_for(forms))
+        roll_call = RollCall(comm, f"roll call of {name}")
+        try:
+            described = [f"'{path}' of {shapes[path].shape} {shapes[path].dtype}" for path in leaves]
+            roll_call.expect_same("Average()", described, "give all ranks the same model")
+            review = Review(roll_call, f"the average of '{name}'", list(leaves), _CURE)
+            values = [0 if isinstance(leaf, jax.ShapeDtypeStruct) else leaf for leaf in leaves.values()]
+            review(jax.jit(_report_of)(values).tolist())
+            forms = {f"{name}/{path}": form_of(shapes[path], codec_of.get(path)) for path in leaves}
+            tensors = self._tensors_for(forms)
+        except Exception:
+            roll_call.close()  # so that the name is free for another try
+            raise
+        self._means, self._reviewed_means = Means(comm, tensors), Means(comm, tensors, review)
 
-    def __call__(self, gradients: Any) -> Any:
-        leaves, structure = jax.tree.flatten(gradients)
-        if structure != self._structure:
-            refuse(f"the gradients are a {structure}, the weights a {self._structure}")
+    def __call__(self, gradients: Any, weights: Any = None) -> Any:
+        """Returns the mean of the gradients, as a tree like theirs. Works inside of jax.jit.
+
+        weights: the present weights, on all ranks or on none. If they differ between ranks, the step fails with an
+        error that names the leaf and the ranks.
+        """
+        leaves = self._leaves_of(gradients, "gradients")
         for tensor, leaf in zip(self._means.tensors, leaves):
             if (tuple(leaf.shape), leaf.dtype.name) != (tensor.shape, tensor.dtype):
-                refuse(f"'{tensor.name}' has {tensor.shape} {tensor.dtype}, its gradient {leaf.shape} {leaf.dtype}")
-        return jax.tree.unflatten(structure, _jax_call.call(self._means, leaves))
+                refuse(
+                    f"'{tensor.name}' has {tensor.shape} {tensor.dtype}, its gradient {leaf.shape} {leaf.dtype}: "
+                    "after a change of the weights' shapes or types make a new Average, with another name"
+                )
+        if weights is None:
+            return jax.tree.unflatten(self._structure, _jax_call.call(self._means, leaves))
+        report = _report_of(self._leaves_of(weights, "present weights"))
+        return jax.tree.unflatten(self._structure, _jax_call.call(self._reviewed_means, [*leaves, report])[:-1])
+
+    def _leaves_of(self, tree: Any, what: str) -> list[Any]:
+        leaves, structure = jax.tree.flatten(tree)
+        if structure != self._structure:
+            refuse(f"the {what} are a {structure}, the weights a {self._structure}")
+        return leaves
 
     def state_dict(self) -> dict[str, bytes]:
         """What the codecs remember on this rank after all steps so far, for a checkpoint: each rank saves its own."""

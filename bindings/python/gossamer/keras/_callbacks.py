@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
-import math
 import numbers
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional
 
@@ -13,7 +13,8 @@ import numpy
 
 from .._communicator import Comm
 from .._errors import refuse
-from ._optimizer import TOLERANCE, states_of
+from .._roll_call import answer_all
+from ._optimizer import State, is_averaged, optimizers_of, states_of
 
 
 def allgather_json(comm: Comm, value: Any) -> list[Any]:
@@ -48,9 +49,17 @@ def expect_same_steps(comm: Comm, params: Mapping[str, Any]) -> None:
             )
 
 
+def _announce(states: Sequence[State], call: str) -> None:
+    """Fails at once, on all ranks, if another rank is in a step instead."""
+    answer_all([state._connected() for state in states], call)
+
+
 class SameStart(keras.callbacks.Callback):
-    """All ranks begin with the weights of rank `root`, and with its optimiser's. Refuses a `fit` that would average
-    nothing, or whose ranks would make different numbers of steps."""
+    """All ranks begin `fit` with the weights and the optimiser's state of rank `root`.
+
+    The callback also refuses a `fit` that averages nothing, or whose ranks make different numbers of steps or epochs.
+    It warns if one of a model's several optimisers does not average.
+    """
 
     def __init__(self, root: int = 0) -> None:
         super().__init__()
@@ -60,11 +69,17 @@ class SameStart(keras.callbacks.Callback):
         self._states = states_of(self.model)
         self._comm = self._states[0].comm
         self._is_first_batch = True
+        optimizers = optimizers_of(self.model)
+        # A LossScaleOptimizer's inner optimiser may be an attribute of the model, too.
+        inner = [getattr(state._optimizer, "inner_optimizer", None) for state in self._states]
+        self._plain = {name: each for name, each in optimizers.items() if not is_averaged(each) and each not in inner}
+        self._plain_steps = {name: _steps_of(each) for name, each in self._plain.items()}
+        _announce(self._states, "the beginning of fit")
         expect_same_steps(self._comm, self.params)
         # Under TensorFlow the first batch builds a model that has no Input.
         self._is_unbuilt = any(allgather_json(self._comm, not self.model.built or not self.model.weights))
         if self._is_unbuilt:
-            self._tolerate(math.inf)
+            self._compare_weights(False)
         else:
             self._broadcast()
 
@@ -76,18 +91,30 @@ class SameStart(keras.callbacks.Callback):
         if not self._is_first_batch:
             return
         self._is_first_batch = False
-        if not any(state._means for state in self._states) and self.model.trainable_weights:
+        if not any(state._calls for state in self._states) and self.model.trainable_weights:
             refuse(
                 "the step has averaged nothing. If the model was trained before average() was called, compile it "
                 "again; a train_step of your own must call the optimiser's apply or stateless_apply"
             )
         if self._is_unbuilt:
             self._broadcast()
-            self._tolerate(TOLERANCE)
+            self._compare_weights(True)
 
-    def _tolerate(self, difference: float) -> None:
+    def on_epoch_end(self, epoch: int, logs: Any = None) -> None:
+        for name, optimizer in self._plain.items():
+            if self._plain_steps.pop(name, None) not in (None, _steps_of(optimizer)):
+                warnings.warn(
+                    f"the model's optimiser '{name}' averages nothing, so each rank trains its variables alone: pass "
+                    "it through gossamer.keras.average or hvd.DistributedOptimizer, too",
+                    stacklevel=1,
+                )
+
+    def on_train_end(self, logs: Any = None) -> None:
+        _announce(self._states, "the end of fit")
+
+    def _compare_weights(self, compares: bool) -> None:
         for state in self._states:
-            state._tolerance.value = difference
+            state._compare_weights(compares)
 
     def _broadcast(self) -> None:
         model = self.model
@@ -100,9 +127,16 @@ class SameStart(keras.callbacks.Callback):
         broadcast_variables(self._comm, variables, self._root)
 
 
+def _steps_of(optimizer: Any) -> int:
+    return int(keras.ops.convert_to_numpy(optimizer.iterations))
+
+
 class MeanMetrics(keras.callbacks.Callback):
-    """Replaces the numbers of an epoch by their means over the ranks that have them. Put it before callbacks that
-    decide by them, such as EarlyStopping. comm: None for that of the model's optimiser."""
+    """Replaces each metric of an epoch by its mean over the ranks that have it. Put this callback before those that
+    decide by metrics, such as EarlyStopping and ReduceLROnPlateau, so that all ranks decide alike.
+
+    comm: the communicator to use. None: that of the model's optimiser.
+    """
 
     def __init__(self, comm: Optional[Comm] = None) -> None:
         super().__init__()
@@ -111,7 +145,14 @@ class MeanMetrics(keras.callbacks.Callback):
     def on_epoch_end(self, epoch: int, logs: Optional[dict[str, Any]] = None) -> None:
         logs = {} if logs is None else logs
         mine = {name: float(value) for name, value in logs.items() if isinstance(value, numbers.Real)}
-        everybodys = allgather_json(self._comm or states_of(self.model)[0].comm, mine)
+        everybodys = self._gather(mine)
         for name in dict.fromkeys(name for each in everybodys for name in each):
             values = [each[name] for each in everybodys if name in each]
             logs[name] = sum(values) / len(values)
+
+    def _gather(self, mine: dict[str, float]) -> list[dict[str, float]]:
+        if self._comm is not None:
+            return allgather_json(self._comm, mine)
+        states = states_of(self.model)
+        _announce(states, "the mean of the metrics, at the end of an epoch")
+        return allgather_json(states[0].comm, mine)

@@ -2,42 +2,67 @@
 
 from __future__ import annotations
 
-import ctypes
+import functools
 import inspect
+import itertools
 import math
-from collections.abc import Iterator, Sequence
-from typing import Any, Optional
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Callable, NamedTuple, Optional, Union
 
 import keras
 
+from .._checksums import checksums_of
 from .._communicator import Comm
 from .._errors import refuse
 from .._groups import Group, with_defaults
-from .._means import Means, form_of
+from .._means import Means, Review, form_of
+from .._roll_call import RollCall
 from .._tensors import Tensors
+from ._loss_scale import scaled_on_demand
 
 DEFAULTS = {"nonfinite": "spread", "timeout": "600"}  # ranks compile, validate and save in their own time
-#: By how much weights may differ between ranks, relative to the largest: more than processors round differently.
-TOLERANCE = 1e-3
+_EVERY_EAGER_STEPS = 10  # PyTorch computes checksums by many small operations, so not in every step
+_CURE = "begin with callbacks=[gossamer.keras.SameStart()], and give all ranks the same learning rate"
 
 
 def average(optimizer: Any, config: str = "", group: Group = None) -> Any:
-    """The same optimiser, which averages the gradients over all ranks before it checks, clips and applies them. Under
-    the policy mixed_float16 an optimiser that is not built is wrapped in a LossScaleOptimizer, as by `compile`.
+    """Returns the same optimiser, which now averages the gradients over all ranks before it clips and applies them.
+    All ranks call this together.
 
-    config, group: as for `gossamer.Comm`. All ranks call this together. Saved models have the plain optimiser: after
-    `load_model` call `average(model.optimizer)`.
+    Under the policy mixed_float16 the result is a LossScaleOptimizer around the optimiser, as `compile` would make it,
+    unless the optimiser is built already. Saved models have the plain optimiser: after `load_model` call
+    `average(model.optimizer)`.
+
+    optimizer: an optimiser of Keras, or its name.
+    config: the configuration, such as "codec=int8" (docs/configuration.md). The defaults here are timeout=600 and
+    nonfinite=spread.
+    group: the ranks that average with each other, as for `gossamer.Comm`. None: all ranks.
     """
+    result = averaged(optimizer, lambda _: roll_call_on(Comm(with_defaults(config, **DEFAULTS), group)))
+    state_of(result)._connected()
+    return result
+
+
+def averaged(optimizer: Any, connect: Callable[[State], RollCall]) -> Any:
+    """`average` without sending anything. connect: makes the communicator when it is first needed."""
     if not isinstance(optimizer, keras.optimizers.Optimizer):
         optimizer = keras.optimizers.get(optimizer)
     if is_averaged(optimizer) or is_averaged(getattr(optimizer, "inner_optimizer", None)):
         refuse("the optimiser averages already, and would do so twice")
     scales = isinstance(optimizer, keras.optimizers.LossScaleOptimizer)
     if keras.config.dtype_policy().name == "mixed_float16" and not scales and not optimizer.built:
-        optimizer = keras.optimizers.LossScaleOptimizer(optimizer)
-    state = State(Comm(with_defaults(config, **DEFAULTS), group), optimizer)
+        optimizer = scaled_on_demand(optimizer)
+    state = State(connect, optimizer)
     optimizer.apply, optimizer.stateless_apply = state._apply, state._stateless_apply
     return optimizer
+
+
+def roll_call_on(comm: Comm) -> RollCall:
+    if keras.backend.backend() != "jax":
+        return RollCall(comm)
+    from .._jax_call import end_steps
+
+    return RollCall(comm, settle=end_steps)
 
 
 def is_averaged(optimizer: Any) -> bool:
@@ -45,7 +70,7 @@ def is_averaged(optimizer: Any) -> bool:
 
 
 def state_of(optimizer: Any) -> State:
-    """Of an optimiser that `average` has returned."""
+    """Returns the `State` of an optimiser that `average` has returned."""
     if is_averaged(getattr(optimizer, "inner_optimizer", None)):
         _refuse_inner()
     if not is_averaged(optimizer):
@@ -56,72 +81,156 @@ def state_of(optimizer: Any) -> State:
     return optimizer.apply.__self__
 
 
+def optimizers_of(model: Any) -> dict[str, Any]:
+    """By attribute. A model with a `train_step` of its own may have several, also in a list or a dictionary."""
+    found = {}
+    for name, value in sorted(vars(model).items()):
+        if isinstance(value, (Mapping, list, tuple)):
+            items = value.items() if isinstance(value, Mapping) else enumerate(value)
+            found.update({f"{name}[{key!r}]": each for key, each in items})
+        else:
+            found[name] = value
+    return {name: each for name, each in found.items() if isinstance(each, keras.optimizers.Optimizer)}
+
+
 def states_of(model: Any) -> list[State]:
-    """Of `model.optimizer`, or of the several optimisers of a model with a `train_step` of its own."""
-    averaged = [value for _, value in sorted(vars(model).items()) if is_averaged(value)]
-    return [state_of(optimizer) for optimizer in averaged or [model.optimizer]]
+    """Of the model's optimisers that average. Refuses a model that has none."""
+    found = dict.fromkeys(each for each in optimizers_of(model).values() if is_averaged(each))
+    return [state_of(optimizer) for optimizer in found or [model.optimizer]]
+
+
+class _Call(NamedTuple):
+    """The averaging for one list of variables."""
+
+    means: Means
+    review: Review
+    variables: Sequence[Any]  # kept, so that their ids stay theirs
+    steps: Iterator[int]  # counts them under PyTorch
 
 
 class State(Tensors):
-    """The communicator of an optimiser, `comm`, and what its codecs remember."""
+    """The communicator of an optimiser, `comm`, and what its codecs remember. `state_of` returns it."""
 
-    def __init__(self, comm: Comm, optimizer: Any) -> None:
-        super().__init__(comm)
+    def __init__(self, comm: Union[Comm, Callable[[State], RollCall]], optimizer: Any) -> None:
+        self._connect = (lambda _: roll_call_on(comm)) if isinstance(comm, Comm) else comm
+        self._roll_call: Optional[RollCall] = None
+        self._tensors, self._loaded = {}, {}  # as Tensors.__init__, which needs the communicator at once
         self._optimizer = optimizer
         self._plain_apply, self._plain_stateless_apply = optimizer.apply, optimizer.stateless_apply
         self._is_applying = False  # `stateless_apply` calls `apply`, but that of a LossScaleOptimizer does not
-        self._means: dict[Any, Means] = {}  # by the variables of a call
-        self._tolerance = ctypes.c_float(TOLERANCE)
-        self._mean_of: Any = self._traced_mean_of
-        if keras.backend.backend() == "torch":
-            import torch
+        self._calls: dict[Any, _Call] = {}  # by the variables and their types
+        self._compares_weights = True
+        self._mean_of: Any = _untraced(self._traced_mean_of)
 
-            self._mean_of = torch.compiler.disable(self._traced_mean_of)
+    @property
+    def comm(self) -> Comm:  # type: ignore[override]
+        """The optimiser's communicator, for its rank and size, and for collectives of your own."""
+        return self._connected().comm
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        """Restores what `state_dict` has returned, for the same model and configuration."""
+        # Earlier versions compared weights by a tensor, whose state holds nothing of the training.
+        super().load_state_dict({name: saved for name, saved in state.items() if not name.startswith("sample of ")})
+
+    def close(self) -> None:
+        """Closes the communicator, after the last step."""
+        if self._roll_call is not None:
+            super().close()
+
+    def _connected(self) -> RollCall:
+        if self._roll_call is None:
+            self._roll_call = self._connect(self)
+        return self._roll_call
+
+    def _compare_weights(self, compares: bool) -> None:
+        """Also in steps that are compiled already."""
+        self._compares_weights = compares
+        for call in self._calls.values():
+            call.review.compares_weights = compares
 
     def _apply(self, grads: Sequence[Any], trainable_variables: Optional[Sequence[Any]] = None) -> Any:
         if not self._is_applying:
             variables = self._optimizer._trainable_variables if trainable_variables is None else trainable_variables
-            grads = self._mean_of(list(grads), list(variables), [id(variable) for variable in variables])
+            grads = self._mean_of(list(grads), list(variables), list(variables))
         return self._plain_apply(grads, trainable_variables)
 
     def _stateless_apply(self, optimizer_variables: Any, grads: Sequence[Any], trainable_variables: Any) -> Any:
-        grads = self._mean_of(list(grads), list(trainable_variables), range(len(trainable_variables)))
+        variables = list(self._optimizer._trainable_variables)
+        if len(variables) == len(trainable_variables):  # else Keras refuses
+            grads = self._mean_of(list(grads), variables, list(trainable_variables))
         self._is_applying = True
         try:
             return self._plain_stateless_apply(optimizer_variables, grads, trainable_variables)
         finally:
             self._is_applying = False
 
-    def _traced_mean_of(self, gradients: list[Any], variables: list[Any], identities: Sequence[int]) -> list[Any]:
+    def _traced_mean_of(self, gradients: list[Any], variables: list[Any], values: list[Any]) -> list[Any]:
+        """The "gradient" of a variable with overwrite_with_gradient is its next value: under float8 a maximum of the
+        batch, or a scale that grows with it. Keras accumulates these by their maximum, and so do the ranks."""
         if len(gradients) != len(variables):
             refuse(f"the optimiser gets {len(gradients)} gradients for {len(variables)} variables")
         present = [i for i, variable in enumerate(variables) if math.prod(variable.shape) > 0]
         if all(gradients[i] is None for i in present):
             return gradients  # for Keras to refuse
-        arrays = [_dense(gradients[i], variables[i]) for i in present]
-        arrays.append(_sample_of([variables[i] for i in present]))
-        key = tuple(identities[i] for i in present)
-        if key not in self._means:
-            self._means[key] = self._register(arrays)
-        for i, mean in zip(present, _call(self._means[key], arrays)):
+        arrays = {i: _dense(gradients[i], variables[i]) for i in present}
+        maxima = [i for i in present if getattr(variables[i], "overwrite_with_gradient", False)]
+        summed = [i for i in present if i not in maxima]
+        key = tuple((id(variables[i]), form_of(arrays[i])[0].dtype) for i in present)
+        if key not in self._calls:
+            self._calls[key] = self._register([variables[i] for i in present], list(arrays.values()))
+        call = self._calls[key]
+        has_checksums = keras.backend.backend() != "torch" or next(call.steps) % _EVERY_EAGER_STEPS == 0
+        parts = [_checksums_of(values[i]) for i in present] if has_checksums else [_flat([0.0] * 2 * len(present))]
+        report = keras.ops.concatenate(parts + [_flat(arrays[i]) for i in maxima])
+        *means, report = _call(call.means, [*(arrays[i] for i in summed), report])
+        for i, mean in zip(summed, means):
             gradients[i] = mean
+        end = 2 * len(present)
+        for i in maxima:
+            begin, end = end, end + math.prod(variables[i].shape)
+            if gradients[i] is not None:
+                gradients[i] = keras.ops.cast(keras.ops.reshape(report[begin:end], arrays[i].shape), arrays[i].dtype)
         return gradients
 
-    def _register(self, arrays: Sequence[Any]) -> Means:
+    def _register(self, variables: Sequence[Any], arrays: Sequence[Any]) -> _Call:
         """Tensors are named by number, since the paths of variables count the layers that a process has made."""
         for caller in _callers():
             if getattr(caller, "inner_optimizer", None) is self._optimizer:
                 _refuse_inner()
             if isinstance(caller, keras.Model):
                 expect_no_ddp(caller)
-        names = [f"gradient {i}" for i in range(len(arrays) - 1)] + ["sample of the weights"]
-        forms = {f"{name} of call {len(self._means)}": form_of(array) for name, array in zip(names, arrays)}
-        forms[list(forms)[-1]] = form_of(arrays[-1], "identity")
-        means = Means(self.comm, self._tensors_for(forms), self._tolerance)
-        has_later_calls = any(name.endswith(f"call {len(self._means) + 1}") for name in self._loaded)
+        number, roll_call = len(self._calls), self._connected()
+        forms = {f"gradient {i} of call {number}": form_of(array) for i, array in enumerate(arrays)}
+        described = [f"variable {i} of {form.shape} {form.dtype}" for i, (form, _) in enumerate(forms.values())]
+        roll_call.settle()
+        cure = "train the same layers on all ranks"
+        roll_call.expect_same("the optimiser's first step for a list of variables", described, cure)
+        for name, variable in zip(list(forms), variables):
+            if getattr(variable, "overwrite_with_gradient", False):
+                del forms[name]
+                self._loaded.pop(name, None)  # earlier versions averaged these, too
+        names = [getattr(variable, "path", variable.name) for variable in variables]
+        call = "the optimiser's step" + (f" for its list of variables number {number + 1}" if number else "")
+        review = Review(roll_call, call, names, _CURE)
+        review.compares_weights = self._compares_weights
+        means = Means(self.comm, self._tensors_for(forms), review)
+        has_later_calls = any(name.endswith(f"call {number + 1}") for name in self._loaded)
         if not has_later_calls:  # then the rest of a checkpoint belongs to another model
             self._expect_all_loaded()
-        return means
+        return _Call(means, review, variables, itertools.count())
+
+
+def _untraced(function: Callable[..., Any]) -> Any:
+    """Keeps the backend's compiler of Python away from code that talks to other ranks."""
+    if keras.backend.backend() == "torch":
+        import torch
+
+        return torch.compiler.disable(function)
+    if keras.backend.backend() == "tensorflow":
+        import tensorflow as tf
+
+        return tf.autograph.experimental.do_not_convert(function)
+    return function
 
 
 def _dense(gradient: Any, variable: Any) -> Any:
@@ -131,10 +240,13 @@ def _dense(gradient: Any, variable: Any) -> Any:
     return keras.ops.reshape(keras.ops.convert_to_tensor(gradient, sparse=False), tuple(variable.shape))
 
 
-def _sample_of(variables: Sequence[Any]) -> Any:
-    """The first element of each variable: ranks compare these to notice different models."""
-    firsts = [keras.ops.convert_to_tensor(variable)[(0,) * len(variable.shape)] for variable in variables]
-    return keras.ops.stack([keras.ops.cast(first, "float32") for first in firsts])
+def _flat(array: Any) -> Any:
+    return keras.ops.cast(keras.ops.ravel(array), "float32")
+
+
+def _checksums_of(value: Any) -> Any:
+    weights = keras.ops.cast(keras.ops.stop_gradient(keras.ops.convert_to_tensor(value)), "float32")
+    return keras.ops.stack(checksums_of(weights, keras.ops, functools.partial(keras.ops.arange, dtype="float32")))
 
 
 def _call(means: Means, arrays: Sequence[Any]) -> list[Any]:

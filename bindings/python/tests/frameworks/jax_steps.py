@@ -13,6 +13,7 @@ import gossamer
 from gossamer import _xla
 from gossamer.jax import Average, broadcast
 
+jax.config.update("jax_num_cpu_devices", 2)
 RANK = int(os.environ["RANK"])
 BY_CALLBACK = os.environ.get("GOSSAMER_XLA") == "off"
 
@@ -108,6 +109,34 @@ class Steps(unittest.TestCase):
         weights = jax.jit(stepper(first))(weights_of(0), samples(RANK))
         second.load_state_dict(first.state_dict())
         numpy.testing.assert_array_equal(*(flat(stepper(each)(weights, samples(RANK))) for each in (first, second)))
+
+    def test_keys_are_broadcast_and_other_trees_refused(self):
+        comm = self.comm()
+        got = broadcast(comm, {"key": jax.random.key(RANK, impl="rbg"), "step": RANK + 4}, numpy.int64(1))
+        self.assertTrue(got["key"] == jax.random.key(1, impl="rbg") and got["step"] == 5)
+        with self.assertRaisesRegex(ValueError, r"rank 1 has 'w' of \(3, 2\) float32 where rank 0 has 'w' of \(2, 3\)"):
+            broadcast(comm, {"w": jnp.zeros((2 + RANK, 3 - RANK))})
+
+    def test_weights_that_come_apart_are_named_but_not_rounding(self):
+        weights = weights_of(0)
+        checked = jax.jit(Average(self.comm(), weights))
+        rounded = jax.tree.map(lambda leaf: leaf * (1 + 1e-6 * RANK), weights)
+        self.assertEqual(set(flat(checked(jax.tree.map(lambda leaf: 0 * leaf + RANK, weights), rounded))), {0.5})
+        weights["layers"][1] = weights["layers"][1].at[200].add(jnp.array([0, RANK, -RANK]))
+        with self.assertRaisesRegex(Exception, r"ranks \[1\] have other weights than rank 0, first in 'layers/1'"):
+            flat(checked(weights, weights))
+
+    def test_nan_on_one_rank_spreads_if_the_configuration_says_so(self):
+        average = Average(self.comm("codec=int8 nonfinite=spread"), jnp.zeros(5000))
+        self.assertTrue(jnp.isnan(jax.jit(average)(jnp.full(5000, [1, jnp.nan][RANK], "float32"))).all())
+
+    def test_a_rank_with_two_devices_is_told(self):
+        average = Average(self.comm(), jnp.zeros(4))
+        mesh, rows = jax.sharding.Mesh(numpy.array(jax.devices()), "rows"), jax.sharding.PartitionSpec("rows")
+        batch = jax.device_put(jnp.ones((2, 4)), jax.sharding.NamedSharding(mesh, rows))
+        for step in jax.jit(lambda x: average(x.mean(0))), jax.pmap(average):
+            with self.assertRaisesRegex(ValueError, "2 devices, but a rank has one device"):
+                step(batch)
 
     def test_mistakes(self):
         comm = self.comm()

@@ -71,7 +71,8 @@ class Gradients(Case):
                 self.assertEqual(model.jit_compile, compiles)
                 self.expect_same(model)
                 numpy.testing.assert_allclose(flat(model), flat(alone), atol=1e-6)
-                self.assertEqual(state_of(model.optimizer).stats().dense_bytes, 4 * 4 * (flat(model).size + 5))
+                tensors = state_of(model.optimizer)._tensors.values()
+                self.assertEqual(sum(each.stats().dense_bytes for each in tensors), 4 * flat(model).nbytes)
 
     def test_int8_learns_with_few_bytes_and_the_ranks_see_the_same_metrics(self):
         model = self.averaged(jit_compile=COMPILES[-1], steps_per_execution=2)
@@ -101,6 +102,34 @@ class Gradients(Case):
             self.expect_same(model)
             self.assertEqual([int(model.optimizer.iterations), float(model.optimizer.dynamic_scale)], [3, 32])
 
+    def test_a_step_of_ones_own_is_the_plain_one_with_scale_loss_and_without(self):
+        keras.config.set_dtype_policy("mixed_float16")
+        self.addCleanup(keras.config.set_dtype_policy, "float32")
+        variable, optimizer = keras.Variable(numpy.zeros(3, "float32")), average(keras.optimizers.SGD(1.0))
+        gradient = keras.ops.ones(3) * 2 * RANK
+        with state_of(optimizer):
+            optimizer.apply([gradient], [variable])
+            moves = [-variable.numpy()[0]]
+            for scale in lambda loss: loss, optimizer.scale_loss:
+                variable.assign(numpy.zeros(3))
+                if BACKEND == "jax":  # where a LossScaleOptimizer has no `apply`
+                    values = [each.value for each in optimizer.variables]
+                    (moved,), after = optimizer.stateless_apply(values, [scale(gradient)], [variable.value])
+                    self.assertEqual([each.dtype for each in after], [each.dtype for each in values])
+                    variable.assign(moved)
+                else:
+                    optimizer.apply([scale(gradient)], [variable])
+                moves.append(-variable.numpy()[0])
+        self.assertEqual(moves, [1, 1, 1])
+
+    def test_float8_notes_the_largest_input_of_all_ranks(self):
+        model = keras.Sequential([keras.Input((4,)), keras.layers.Dense(4)])
+        model.quantize("float8")
+        self.averaged(model=model, jit_compile=COMPILES[-1])
+        model.fit(numpy.full((4, 4), 1.0 + 9 * RANK), numpy.ones((4, 4)), verbose=0, callbacks=[SameStart()])
+        self.assertEqual(model.layers[0].inputs_amax_history.numpy().max(), 10)
+        self.expect_same(model)
+
     def test_a_saved_model_is_plain_and_resumes_to_the_bit(self):
         model = self.averaged(config="codec=topk:ratio=0.05")
         fit(model)
@@ -111,7 +140,8 @@ class Gradients(Case):
         with self.assertRaisesRegex(ValueError, "averages nothing"):
             fit(loaded)
         with state_of(average(loaded.optimizer, "codec=topk:ratio=0.05")) as state:
-            state.load_state_dict(state_of(model.optimizer).state_dict())
+            of_earlier_versions = {"sample of the weights of call 0": b""}
+            state.load_state_dict({**state_of(model.optimizer).state_dict(), **of_earlier_versions})
             for each in model, loaded:
                 fit(each)
         numpy.testing.assert_array_equal(flat(loaded), flat(model))
@@ -139,6 +169,38 @@ class Traps(Case):
             with self.assertRaisesRegex(Exception, "different weights"):
                 fit(model, [], count=16)
                 flat(model)  # JAX tells of an error when a result is used
+
+    def test_rows_of_an_embedding_that_come_apart_later(self):
+        model = self.averaged()
+        fit(model)
+        table = model.weights[0].numpy().copy()
+        table[-1] += 0.1 * RANK
+        model.weights[0].assign(table)
+        with self.assertRaisesRegex(Exception, r"ranks \[1\] have other weights than rank 0, first in '\S*embeddings'"):
+            fit(model, [], epochs=2)
+            flat(model)
+
+    def test_a_rank_whose_data_end_early_is_named_at_once(self):
+        x, y = samples(RANK, 16)
+        model = self.averaged(jit_compile=COMPILES[-1])
+        with self.assertRaisesRegex(Exception, "rank 0 is in the optimiser's step; rank 1 is in the mean"):
+            batches = ((x, y) for _ in range(4 - RANK))
+            model.fit(batches, callbacks=[SameStart(), MeanMetrics()], shuffle=False, verbose=0)
+
+    def test_ranks_that_train_other_layers(self):
+        variables = [keras.Variable(numpy.zeros(size, "float32")) for size in (2, 3)][: 1 + RANK]
+        optimizer = average(keras.optimizers.SGD(1.0))
+        with state_of(optimizer), self.assertRaisesRegex(ValueError, r"rank 1 has variable 1 of \(3,\) float32"):
+            optimizer.apply([keras.ops.ones(each.shape) for each in variables], variables)
+
+    def test_a_second_optimiser_that_averages_nothing(self):
+        model = self.averaged()
+        model.critic_optimizer, variable = keras.optimizers.SGD(), keras.Variable(0.0)
+        step = keras.callbacks.LambdaCallback(
+            on_epoch_begin=lambda *_: model.critic_optimizer.apply([keras.ops.ones(())], [variable])
+        )
+        with self.assertWarnsRegex(UserWarning, "'critic_optimizer' averages nothing"):
+            fit(model, [SameStart(), step], count=16)
 
     def test_different_layers(self):
         model = keras.Sequential([keras.Input((4,)), keras.layers.Dense(5 + RANK), keras.layers.Dense(2)])

@@ -5,20 +5,24 @@ from __future__ import annotations
 import collections
 import json
 import threading
+from collections.abc import Sequence
 from typing import Any, Callable, Optional
 
 from .._communicator import Comm
 from .._errors import Error, Status, refuse
 
 _PAUSE_SECONDS = 0.002  # before ranks that have no call in common compare again
+_CURE = "Give all ranks equally many batches, and let them make the same calls with the same names"
 
 
 class Call:
-    """form: describes the arguments, and must be equal on all ranks. make(comm): runs the call, returns the result."""
+    """form: describes the arguments, and must be equal on all ranks. make(comm): runs the call, and returns the result.
+    A call without `make` is a meeting: its result is the `note` of every rank, which is anything that JSON can hold."""
 
-    def __init__(self, form: str, make: Callable[[Comm], Any]) -> None:
+    def __init__(self, form: str, make: Optional[Callable[[Comm], Any]], note: Any = None) -> None:
         self.form = form
         self.make = make
+        self.note = note
         self.is_awaited = False
         self._ended = threading.Event()
         self._result: Any = None
@@ -55,14 +59,19 @@ class Calls:
     def post(self, kind: str, name: Optional[str], form: str, make: Callable[[Comm], Any]) -> Call:
         """Calls of a kind that have no name are matched in their order."""
         with self._changed:
-            if self._is_closing:
-                refuse("the process set is closed")
             if name is None:
                 self._unnamed[kind] += 1
             title = f"{kind} number {self._unnamed[kind]}" if name is None else f"{kind} '{name}'"
+            return self.add(title, Call(form, make))
+
+    def add(self, title: str, call: Call) -> Call:
+        """The ranks' calls of the same title belong together."""
+        with self._changed:
+            if self._is_closing:
+                refuse("the process set is closed")
             if title in self._pending:
                 refuse(f"{title} is under way already: synchronize it first, or take another name")
-            call = self._pending[title] = Call(form, make)
+            self._pending[title] = call
             self._changed.notify()
         return call
 
@@ -87,26 +96,28 @@ class Calls:
                     self._take(title).end(error=error)
 
     def _match(self, mine: dict[str, Call], awaited: list[str]) -> None:
-        said = json.dumps([{title: call.form for title, call in mine.items()}, awaited])
-        forms, awaits = zip(*map(json.loads, self.comm.allgather(said.encode())))
-        common = [title for title in forms[0] if all(title in theirs for theirs in forms)]
+        said = json.dumps([{title: (call.form, call.note) for title, call in mine.items()}, awaited])
+        calls, awaits = zip(*map(json.loads, self.comm.allgather(said.encode())))
+        common = [title for title in calls[0] if all(title in theirs for theirs in calls)]
         for title in common:
-            self._make(title, [theirs[title] for theirs in forms])
+            self._make(title, *zip(*(theirs[title] for theirs in calls)))
         if common:
             return
         if all(awaits):
             waits = "; ".join(f"rank {rank} for {titles[0]}" for rank, titles in enumerate(awaits))
             for title in awaited:
-                self._take(title).end(error=Error(Status.MISMATCH, f"all ranks wait, for different calls: {waits}"))
+                text = f"all ranks wait, for different calls: {waits}. {_CURE}"
+                self._take(title).end(error=Error(Status.MISMATCH, text))
         with self._changed:
             self._changed.wait(_PAUSE_SECONDS)
 
-    def _make(self, title: str, forms: list[str]) -> None:
+    def _make(self, title: str, forms: Sequence[str], notes: Sequence[Any]) -> None:
         try:
             for rank, form in enumerate(forms):
                 if form != forms[0]:
                     raise Error(Status.MISMATCH, f"{title} is {form} on rank {rank}, and {forms[0]} on rank 0")
-            result = self._pending[title].make(self.comm)
+            make = self._pending[title].make
+            result = list(notes) if make is None else make(self.comm)
         except Exception as error:
             self._take(title).end(error=error)
         else:

@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import gc
+import operator
 import os
 import pickle
 import socket
 import sys
+import weakref
 from collections.abc import Iterable, Sequence
-from typing import Any, Callable, NoReturn, Optional, Union
+from typing import Any, Callable, NamedTuple, Optional, Union
 
 from .._communicator import Comm
 from .._errors import Error, refuse
 from .._groups import Group
+from .._roll_call import RollCall, answer_all
 from ._calls import Call, Calls
+from ._compression import Compression
 
 __all__ = [
     "Average", "Compression", "HorovodInternalError", "Max", "Min", "ProcessSet", "Product", "Sum", "add_process_set",
     "allgather_object", "barrier", "broadcast_object", "ccl_built", "cross_rank", "cross_size", "cuda_built",
     "ddl_built", "global_process_set", "gloo_built", "gloo_enabled", "init", "is_homogeneous", "is_initialized",
-    "local_rank", "local_size", "mpi_built", "mpi_enabled", "mpi_threads_supported", "nccl_built", "rank",
+    "join", "local_rank", "local_size", "mpi_built", "mpi_enabled", "mpi_threads_supported", "nccl_built", "rank",
     "remove_process_set", "rocm_built", "shutdown", "size",
 ]  # fmt: skip
 
@@ -27,18 +32,32 @@ HorovodInternalError = Error
 
 TIMEOUT = "timeout=600"  # ranks validate and save in their own time
 _RANK_VARIABLES = ("RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID")
+_MANY_CONNECTIONS = 4  # from which on a collection of garbage is worth its time
+
+
+class _Connection(NamedTuple):
+    """The communicator of an optimiser."""
+
+    comm: Comm
+    user: weakref.ref[Any]
 
 
 class ProcessSet:
-    """Some ranks, which make collectives among themselves after `add_process_set`."""
+    """Some ranks, which make collectives among themselves after `add_process_set`.
+
+    ranks: their ranks in the job.
+    """
 
     def __init__(self, ranks: Iterable[int] = ()) -> None:
-        self.ranks = sorted(set(ranks))
+        self.ranks = sorted(set(map(operator.index, ranks)))
         self.process_set_id: Optional[int] = None
         self._calls: Optional[Calls] = None  # None on other ranks
-        self._comms: list[Comm] = []
+        self._connections: dict[int, _Connection] = {}  # by number
+        self._connections_made = 0
+        self._roll_calls: list[RollCall] = []  # of optimisers whose steps are compiled, and so cannot post calls
 
     def size(self) -> Optional[int]:
+        """The number of ranks in the set. None before the set is added."""
         return None if self.process_set_id is None else len(self.ranks)
 
     def rank(self) -> Optional[int]:
@@ -48,11 +67,36 @@ class ProcessSet:
         return -1 if self._calls is None else self._calls.comm.rank
 
     def included(self) -> Optional[bool]:
+        """Whether this process is in the set. None before the set is added."""
         return None if self.process_set_id is None else self._calls is not None
 
     def post(self, kind: str, name: Optional[str], form: str, make: Callable[[Comm], Any]) -> Call:
-        """See Calls.post."""
-        return self._own_calls().post(kind, name, form, make)
+        """Starts a collective of this package's: see Calls.post."""
+        return self._announced_calls().post(kind, name, form, make)
+
+    def _meet(self, title: str, note: Any) -> list[Any]:
+        """Returns the notes of all ranks."""
+        return self._announced_calls().add(title, Call("", None, note)).wait()
+
+    def _connect(self, config: str, user: Any) -> Comm:
+        """Makes a communicator for an optimiser, and closes those whose users all ranks have dropped. A finaliser could
+        not do that: closing waits for other ranks, and each rank collects its garbage at another time."""
+        if len(self._connections) >= _MANY_CONNECTIONS:
+            gc.collect()
+        dropped = [number for number, each in self._connections.items() if each.user() is None]
+        for number in sorted(set.intersection(*map(set, self._meet("DistributedOptimizer()", dropped)))):
+            self._connections.pop(number).comm.close()
+        comm = Comm(config, self.group())
+        self._connections_made += 1
+        self._connections[self._connections_made] = _Connection(comm, weakref.ref(user))
+        return comm
+
+    def _announced_calls(self) -> Calls:
+        """Tells the ranks that are in a compiled step instead that this rank will not come."""
+        calls = self._own_calls()
+        self._roll_calls = [each for each in self._roll_calls if each.is_open]
+        answer_all(self._roll_calls, "a collective of hvd, such as allreduce or barrier")
+        return calls
 
     def _own_calls(self) -> Calls:
         me = rank()
@@ -83,11 +127,13 @@ class ProcessSet:
         _sets[self.process_set_id] = self
         if comm is not None:
             self._calls = Calls(comm)
-            self._comms = [comm]
 
     def _close(self) -> None:
-        while self._comms:
-            self._comms.pop().close()
+        while self._connections:
+            self._connections.popitem()[1].comm.close()
+        if self._calls is not None:
+            self._calls.comm.close()
+        self._connections_made = 0
         del _sets[self.process_set_id]
         self.process_set_id = self._calls = None
 
@@ -98,8 +144,11 @@ _hosts: list[str] = []  # by rank
 
 
 def init(comm: Any = None, process_sets: Union[Sequence[ProcessSet], str, None] = None) -> None:
-    """The ranks meet as torchrun, mpirun or srun has started them, or by an mpi4py communicator. Without a launcher
-    this process is the only rank."""
+    """Connects the ranks that torchrun, mpirun or srun has started. Without a launcher this process is the only rank.
+
+    comm: an mpi4py communicator, whose ranks meet instead.
+    process_sets: sets to add, as by `add_process_set`.
+    """
     if is_initialized():
         return
     if isinstance(comm, (list, tuple)):
@@ -125,30 +174,36 @@ def _has_launcher() -> bool:
 
 
 def shutdown() -> None:
+    """Closes all process sets and the communicators of their optimisers. `init` may follow again."""
     for each in reversed(list(_sets.values())):
         each._close()
 
 
 def is_initialized() -> bool:
+    """Whether `init` has been called, and `shutdown` not since."""
     return bool(_sets)
 
 
 def rank() -> int:
+    """This process's number in the job, from 0."""
     if global_process_set._calls is None:
         refuse("call hvd.init() first")
     return global_process_set._calls.comm.rank
 
 
 def size() -> int:
+    """The number of ranks in the job."""
     rank()
     return len(_hosts)
 
 
 def local_rank() -> int:
+    """This process's number among the ranks of its host, from 0."""
     return _hosts[: rank()].count(_hosts[rank()])
 
 
 def local_size() -> int:
+    """The number of ranks on this host."""
     me = rank()
     return _hosts.count(_hosts[me])
 
@@ -159,21 +214,24 @@ def _peers_across_hosts() -> list[str]:
 
 
 def cross_rank() -> int:
+    """This process's number among the ranks that have the same local rank, one on each host."""
     me = rank()
     return _peers_across_hosts().index(_hosts[me])
 
 
 def cross_size() -> int:
+    """The number of ranks that have this process's local rank."""
     rank()
     return len(_peers_across_hosts())
 
 
 def is_homogeneous() -> bool:
+    """Whether all hosts have equally many ranks."""
     return all(_hosts.count(host) == local_size() for host in _hosts)
 
 
 def nccl_built() -> bool:
-    """Scripts ask in order to choose Adasum's rates, or to use mpi4py."""
+    """Always False, like all other questions about how Horovod was built."""
     return False
 
 
@@ -182,7 +240,7 @@ cuda_built = rocm_built = ccl_built = ddl_built = nccl_built
 
 
 def add_process_set(process_set: Union[ProcessSet, Iterable[int]]) -> ProcessSet:
-    """On all ranks of the job, also those outside of the set."""
+    """Makes a set of ranks usable, and returns it. All ranks of the job call this, also those outside of the set."""
     new = process_set if isinstance(process_set, ProcessSet) else ProcessSet(process_set)
     if not new.ranks or not set(new.ranks) <= set(range(size())):
         refuse(f"the process set has the ranks {new.ranks}, and the job those from 0 to {size() - 1}")
@@ -209,6 +267,7 @@ def add_process_set(process_set: Union[ProcessSet, Iterable[int]]) -> ProcessSet
 
 
 def remove_process_set(process_set: ProcessSet) -> bool:
+    """Closes a set and its optimisers' communicators. Returns False for the global set, or a set that is not added."""
     if process_set is global_process_set or process_set.process_set_id is None:
         return False
     process_set._close()
@@ -216,11 +275,23 @@ def remove_process_set(process_set: ProcessSet) -> bool:
 
 
 def barrier(process_set: ProcessSet = global_process_set) -> None:
+    """Returns when all ranks of the set have called."""
     process_set.post("barrier", None, "", lambda comm: None).wait()
 
 
+def join(device: int = -1) -> int:
+    """Returns when all ranks have called, and gives the last rank's number.
+
+    Unlike in Horovod, a rank that has joined takes no part in further steps of the other ranks: all ranks then get an
+    error. Give all ranks equally many batches.
+    """
+    global_process_set._meet("join(), which takes no part in further calls of other ranks", None)
+    return size() - 1
+
+
 def allgather_object(obj: Any, name: Optional[str] = None, process_set: ProcessSet = global_process_set) -> list[Any]:
-    mine = pickle.dumps(obj)
+    """Returns the objects of all ranks, by rank. Objects with lambdas or local classes need the package cloudpickle."""
+    mine = _pickled(obj)
     blobs = process_set.post("allgather_object", name, "", lambda comm: comm.allgather(mine)).wait()
     return [pickle.loads(blob) for blob in blobs]
 
@@ -228,12 +299,25 @@ def allgather_object(obj: Any, name: Optional[str] = None, process_set: ProcessS
 def broadcast_object(
     obj: Any, root_rank: int = 0, name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> Any:
+    """Returns the object of `root_rank`. Objects with lambdas or local classes need the package cloudpickle."""
     root = process_set.place_of(root_rank)
-    mine = pickle.dumps(obj) if rank() == root_rank else b""
+    mine = _pickled(obj) if rank() == root_rank else b""
     blobs = process_set.post(
         "broadcast_object", name, f"from rank {root_rank}", lambda comm: comm.allgather(mine)
     ).wait()
     return obj if rank() == root_rank else pickle.loads(blobs[root])
+
+
+def _pickled(obj: Any) -> bytes:
+    try:
+        return pickle.dumps(obj)
+    except (pickle.PicklingError, AttributeError) as error:
+        reason = str(error)
+    try:
+        import cloudpickle
+    except ImportError:
+        refuse(f"pickle does not take this {type(obj).__name__} ({reason}): pip install cloudpickle, on all ranks")
+    return cloudpickle.dumps(obj)
 
 
 def op_of(average: Optional[bool], op: Optional[str]) -> str:
@@ -243,20 +327,3 @@ def op_of(average: Optional[bool], op: Optional[str]) -> str:
     if chosen not in (Average, Sum, Min, Max, Product):
         refuse(f"op is {op!r}: hvd.Average, Sum, Min, Max and Product are known")
     return chosen
-
-
-class Compression:
-    """Where Horovod takes one of these, a codec may stand, too: "int8"."""
-
-    none = None
-    fp16 = "fp16"
-
-
-def codec_of(compression: Any) -> Optional[str]:
-    if compression is not None and not isinstance(compression, str):
-        refuse(f'compression is {compression!r}: pass hvd.Compression.none, hvd.Compression.fp16, or a codec: "int8"')
-    return compression
-
-
-def lacks(module: str, name: str) -> NoReturn:
-    raise AttributeError(f"{module} has no '{name}': docs/horovod.md lists what it offers of Horovod")

@@ -3,29 +3,47 @@
 from __future__ import annotations
 
 import math
-from typing import Any, Callable, Optional, Union
+from typing import Any, Callable, NoReturn, Optional, Union
 
 import keras
 
 from .._errors import refuse
 from ..keras import MeanMetrics, SameStart
-from ._job import rank, size
+from ..keras._optimizer import is_averaged, optimizers_of
+from ._job import allgather_object, rank, size
+from ._missing import lacks
 
 
 class BroadcastGlobalVariablesCallback(SameStart):
+    """All ranks begin `fit` with the weights and the optimiser's state of `root_rank`. The model must have a
+    DistributedOptimizer: see `gossamer.keras.SameStart`."""
+
     def __init__(self, root_rank: int, device: str = "") -> None:
         super().__init__(root_rank)
 
 
 class MetricAverageCallback(MeanMetrics):
+    """Replaces the metrics of an epoch by their means over the ranks. Put it before callbacks that read metrics."""
+
     def __init__(self, device: str = "") -> None:
         super().__init__()
 
+    def _gather(self, mine: dict[str, float]) -> list[dict[str, float]]:
+        if any(map(is_averaged, optimizers_of(self.model).values())):
+            return super()._gather(mine)
+        return allgather_object(mine, "MetricAverageCallback")
+
 
 class LearningRateScheduleCallback(keras.callbacks.Callback):
-    """From start_epoch to before end_epoch the rate is initial_lr times the multiplier: a number, or a function of the
-    epoch, which has a fraction unless `staircase`. momentum_correction does nothing: the momentum of Keras 3 is no
-    variable, so that a compiled step would not see it change."""
+    """Sets the learning rate to `initial_lr` times a multiplier, from `start_epoch` to before `end_epoch`.
+
+    multiplier: a function of the epoch. A number stands for a decay, `multiplier ** (epoch - start_epoch)`, as in
+    Horovod since 0.23.
+    staircase: True sets the rate when an epoch begins. False sets it for every batch, by the epoch with its fraction.
+    steps_per_epoch: is needed without `staircase` if Keras does not know the number of batches.
+    momentum_correction: has no effect. The momentum of Keras 3 is no variable, so a compiled step would not see it
+    change.
+    """
 
     def __init__(
         self,
@@ -39,10 +57,10 @@ class LearningRateScheduleCallback(keras.callbacks.Callback):
     ) -> None:
         super().__init__()
         self._initial_rate = initial_lr
-        self._multiplier = multiplier if callable(multiplier) else lambda _: multiplier
+        self._multiplier = multiplier if callable(multiplier) else lambda epoch: multiplier ** (epoch - start_epoch)
         self._start_epoch = start_epoch
         self._end_epoch = math.inf if end_epoch is None else end_epoch
-        self._is_staircase = staircase or not callable(multiplier)
+        self._is_staircase = staircase
         self._steps = steps_per_epoch
         self._epoch = 0
 
@@ -65,7 +83,8 @@ class LearningRateScheduleCallback(keras.callbacks.Callback):
 
 
 class LearningRateWarmupCallback(LearningRateScheduleCallback):
-    """The rate rises evenly from initial_lr / size() to initial_lr (Goyal et al. 2017)."""
+    """Raises the learning rate evenly from `initial_lr / size()` to `initial_lr`, over `warmup_epochs` (Goyal et al.
+    2017). With `verbose=1` rank 0 prints a line when the warm-up has ended."""
 
     def __init__(
         self,
@@ -86,3 +105,7 @@ class LearningRateWarmupCallback(LearningRateScheduleCallback):
         super().on_epoch_end(epoch, logs)
         if self._is_verbose and epoch + 1 == self._end_epoch and rank() == 0:
             print(f"\nEpoch {epoch + 1}: the learning rate has warmed up to {self._initial_rate:g}")
+
+
+def __getattr__(name: str) -> NoReturn:
+    lacks("hvd.callbacks", name)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from collections.abc import Sequence
 from typing import Any, Callable, Optional
@@ -9,16 +10,18 @@ from typing import Any, Callable, Optional
 import torch
 
 from .._communicator import Comm
-from .._errors import refuse
+from .._errors import Error, refuse
 from .._same import bytes_of
 from ._calls import Call
-from ._job import Average, Max, Min, ProcessSet, Product, Sum, codec_of, global_process_set, op_of, rank
+from ._compression import codec_of
+from ._job import Average, Max, Min, ProcessSet, Product, Sum, global_process_set, op_of, rank
+from ._torch_sparse import from_bytes, reduce_sparse
 
 __all__ = [
     "allgather", "allgather_async", "allreduce", "allreduce_", "allreduce_async", "allreduce_async_", "broadcast",
     "broadcast_", "broadcast_async", "broadcast_async_", "grouped_allgather", "grouped_allgather_async",
     "grouped_allreduce", "grouped_allreduce_", "grouped_allreduce_async", "grouped_allreduce_async_", "poll",
-    "synchronize",
+    "sparse_allreduce_async", "synchronize",
 ]  # fmt: skip
 
 _COMBINE = {Sum: torch.add, Average: torch.add, Min: torch.minimum, Max: torch.maximum, Product: torch.mul}
@@ -30,16 +33,29 @@ class Handle:
     def __init__(self, calls: Sequence[Call], end: Callable[[list[Any]], Any]) -> None:
         self.calls = calls
         self.end = end
+        self._result: Any = None
+
+    def result(self) -> Any:
+        """Made once: the program may change a tensor after `poll`, and `synchronize` must not write it again."""
+        if self._result is None:
+            results = [call.wait() for call in self.calls]
+            with torch.no_grad():
+                self._result = self.end(results)
+        return self._result
 
 
 def poll(handle: Handle) -> bool:
-    return all(call.done() for call in handle.calls)
+    """Whether an asynchronous call has ended. A call in place has then written its result. Never blocks."""
+    if not all(call.done() for call in handle.calls):
+        return False
+    with contextlib.suppress(Error):  # which `synchronize` raises
+        synchronize(handle)
+    return True
 
 
 def synchronize(handle: Handle) -> Any:
-    results = [call.wait() for call in handle.calls]
-    with torch.no_grad():
-        return handle.end(results)
+    """Waits for an asynchronous call, and returns its result or raises its error."""
+    return handle.result()
 
 
 def _grouped(start: Callable[..., Handle], tensors: Sequence[torch.Tensor], name: Optional[str]) -> Handle:
@@ -60,10 +76,6 @@ def _on_host(tensor: torch.Tensor) -> torch.Tensor:
     if tensor.layout is not torch.strided:
         refuse(f"the tensor is {tensor.layout}: pass tensor.to_dense()")
     return tensor.detach().to("cpu", copy=True, memory_format=torch.contiguous_format)
-
-
-def _from_bytes(blob: bytes, dtype: torch.dtype) -> torch.Tensor:
-    return torch.frombuffer(bytearray(blob), dtype=dtype) if blob else torch.empty(0, dtype=dtype, device="cpu")
 
 
 def _scaled(tensor: torch.Tensor, factor: float) -> torch.Tensor:
@@ -98,13 +110,21 @@ def allreduce_async(
     *,
     compression: Optional[str] = None,
 ) -> Handle:
+    """Starts an all-reduce, and returns a handle for `synchronize`. The tensor stays as it is.
+
+    op: hvd.Average (the default), Sum, Min, Max or Product. A mean of integers is rounded towards zero.
+    average: the older form of op: False is hvd.Sum.
+    name: matches the calls of the ranks in any order. Calls without a name are matched in their order.
+    prescale_factor, postscale_factor: multiply the tensor before the reduction, and the result after it.
+    compression: a compressor or a codec for sums and means of floats. It remembers nothing between calls.
+    """
     op, codec = op_of(average, op), codec_of(compression) or "identity"
     values = _scaled(_on_host(tensor), prescale_factor)
 
     def make(comm: Comm) -> torch.Tensor:
         if values.is_floating_point() and op in (Sum, Average):
             return comm.allreduce(values, op, codec=codec)
-        everybodys = [_from_bytes(blob, values.dtype) for blob in comm.allgather(bytes_of(values))]
+        everybodys = [from_bytes(blob, values.dtype) for blob in comm.allgather(bytes_of(values))]
         if op != Average:
             return functools.reduce(_COMBINE[op], everybodys).view(values.shape)
         total = torch.stack(everybodys).sum(0)  # of integers in 64 bits
@@ -117,10 +137,12 @@ def allreduce_async(
 
 
 def allreduce_async_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> Handle:
+    """Like `allreduce_async`, but `poll` or `synchronize` writes the result into the tensor."""
     return _into(tensor, allreduce_async(tensor, *arguments, **named))
 
 
 def allreduce_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> torch.Tensor:
+    """All-reduces the tensor in place, and returns it. The arguments are those of `allreduce_async`."""
     return synchronize(allreduce_async_(tensor, *arguments, **named))
 
 
@@ -133,7 +155,7 @@ def allreduce(
     *arguments: Any,
     **named: Any,
 ) -> torch.Tensor:
-    """Further arguments: those of `allreduce_async` behind `op`."""
+    """Returns the reduction over all ranks, which can be differentiated. See `allreduce_async` for the arguments."""
 
     def start() -> Handle:
         return allreduce_async(tensor, average, name, op, *arguments, compression=compression, **named)
@@ -151,6 +173,7 @@ def grouped_allreduce_async(
     *rest: Any,
     **named: Any,
 ) -> Handle:
+    """Calls `allreduce_async` for each tensor, and returns one handle for the list of results."""
     return _grouped(lambda tensor, name: allreduce_async(tensor, average, name, *rest, **named), tensors, name)
 
 
@@ -161,10 +184,12 @@ def grouped_allreduce_async_(
     *rest: Any,
     **named: Any,
 ) -> Handle:
+    """Calls `allreduce_async_` for each tensor, and returns one handle for the list of results."""
     return _grouped(lambda tensor, name: allreduce_async_(tensor, average, name, *rest, **named), tensors, name)
 
 
 def grouped_allreduce_(tensors: Sequence[torch.Tensor], *arguments: Any, **named: Any) -> list[torch.Tensor]:
+    """All-reduces each tensor in place, and returns the list."""
     return synchronize(grouped_allreduce_async_(tensors, *arguments, **named))
 
 
@@ -175,7 +200,20 @@ def grouped_allreduce(
     *rest: Any,
     **named: Any,
 ) -> list[torch.Tensor]:
+    """Returns the list of the results of `allreduce` for each tensor."""
     return [allreduce(tensor, average, name and f"{name}.{i}", *rest, **named) for i, tensor in enumerate(tensors)]
+
+
+def sparse_allreduce_async(
+    tensor: torch.Tensor, name: Optional[str], op: str, process_set: ProcessSet = global_process_set
+) -> Callable[[], torch.Tensor]:
+    """Starts the hvd.Sum or hvd.Average of a sparse tensor. Returns a function that waits for the sparse result."""
+    if not tensor.is_sparse or op not in (Sum, Average):
+        refuse(f"the tensor is {tensor.layout}, and op is {op!r}: pass a torch.sparse_coo tensor, and Sum or Average")
+    mine = tensor.detach().to("cpu", copy=True)
+    form = f"the {op} of {list(mine.shape)} {mine.dtype} with {mine.sparse_dim()} sparse dimensions"
+    call = process_set.post("sparse_allreduce", name, form, lambda comm: reduce_sparse(comm, mine, op))
+    return lambda: call.wait().to(tensor.device)
 
 
 # ---- All-gather ----
@@ -184,13 +222,13 @@ def grouped_allreduce(
 def allgather_async(
     tensor: torch.Tensor, name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> Handle:
-    """The ranks' tensors one below the other. They may have different numbers of rows."""
+    """Starts `allgather`, and returns a handle for `synchronize`."""
     values = torch.atleast_1d(_on_host(tensor))
 
     def make(comm: Comm) -> list[torch.Tensor]:
         blobs = comm.allgather(len(values).to_bytes(8, "little") + bytes_of(values))
         rows = [int.from_bytes(blob[:8], "little") for blob in blobs]
-        return [_from_bytes(blob[8:], values.dtype).view(n, *values.shape[1:]) for n, blob in zip(rows, blobs)]
+        return [from_bytes(blob[8:], values.dtype).view(n, *values.shape[1:]) for n, blob in zip(rows, blobs)]
 
     call = process_set.post("allgather", name, f"of rows of {list(values.shape[1:])} {values.dtype}", make)
     return Handle([call], lambda results: torch.cat(results[0]).to(tensor.device))
@@ -199,6 +237,7 @@ def allgather_async(
 def allgather(
     tensor: torch.Tensor, name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> torch.Tensor:
+    """Returns the ranks' tensors one below the other. They may have different numbers of rows."""
     handle = allgather_async(tensor, name, process_set)
 
     def back(gradient: torch.Tensor) -> torch.Tensor:
@@ -211,12 +250,14 @@ def allgather(
 def grouped_allgather_async(
     tensors: Sequence[torch.Tensor], name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> Handle:
+    """Calls `allgather_async` for each tensor, and returns one handle for the list of results."""
     return _grouped(functools.partial(allgather_async, process_set=process_set), tensors, name)
 
 
 def grouped_allgather(
     tensors: Sequence[torch.Tensor], name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> list[torch.Tensor]:
+    """Returns the list of the results of `allgather` for each tensor."""
     return [allgather(tensor, name and f"{name}.{i}", process_set) for i, tensor in enumerate(tensors)]
 
 
@@ -226,6 +267,7 @@ def grouped_allgather(
 def broadcast_async(
     tensor: torch.Tensor, root_rank: int, name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> Handle:
+    """Starts `broadcast`, and returns a handle for `synchronize`."""
     root, values = process_set.place_of(root_rank), _on_host(tensor)
     form = f"of {list(values.shape)} {values.dtype} from rank {root_rank}"
     call = process_set.post("broadcast", name, form, lambda comm: comm.broadcast(values, root))
@@ -233,16 +275,20 @@ def broadcast_async(
 
 
 def broadcast_async_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> Handle:
+    """Like `broadcast_async`, but `poll` or `synchronize` writes the result into the tensor."""
     return _into(tensor, broadcast_async(tensor, *arguments, **named))
 
 
 def broadcast_(tensor: torch.Tensor, *arguments: Any, **named: Any) -> torch.Tensor:
+    """Overwrites the tensor with that of `root_rank`, and returns it."""
     return synchronize(broadcast_async_(tensor, *arguments, **named))
 
 
 def broadcast(
     tensor: torch.Tensor, root_rank: int, name: Optional[str] = None, process_set: ProcessSet = global_process_set
 ) -> torch.Tensor:
+    """Returns a copy of the tensor of `root_rank`, which is a rank of the job, also within a process set."""
+
     def back(gradient: torch.Tensor) -> torch.Tensor:
         mean = allreduce(gradient, process_set=process_set)
         return mean if rank() == root_rank else torch.zeros_like(mean)

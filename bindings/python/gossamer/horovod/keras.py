@@ -1,4 +1,7 @@
-"""Horovod's calls for Keras 3, under any backend (docs/horovod.md): import gossamer.horovod.keras as hvd"""
+"""Horovod's calls for Keras 3, under any backend (docs/horovod.md):
+
+    import gossamer.horovod.keras as hvd
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,12 @@ import numpy
 
 from .._communicator import Comm
 from .._errors import refuse
+from .._groups import with_defaults
+from .._roll_call import RollCall
 from ..keras import _callbacks, _optimizer
-from . import _job
+from . import _job, _missing
 from . import _keras_callbacks as callbacks  # noqa: F401
+from ._compression import codec_of
 from ._job import *  # noqa: F403
 
 
@@ -30,7 +36,15 @@ def DistributedOptimizer(
     process_set: _job.ProcessSet = _job.global_process_set,
     **unused: Any,
 ) -> Any:
-    """`gossamer.keras.average`. compression: Horovod's, or a codec: "int8". Names, devices and groups do nothing."""
+    """Returns an optimiser that averages the gradients first, as `gossamer.keras.average` does. The call itself sends
+    nothing: the ranks connect when they begin to train.
+
+    compression: hvd.Compression.none, hvd.Compression.fp16, or any codec, such as "int8".
+    process_set: the ranks that average with each other.
+    op: must be hvd.Average.
+    backward_passes_per_step: must be 1. Give the optimiser gradient_accumulation_steps instead.
+    The other arguments tune how Horovod sends gradients, and have no effect here.
+    """
     unknown = unused.keys() - {"average_aggregated_gradients", "num_groups", "groups", "scale_local_gradients"}
     if unknown:
         refuse(f"DistributedOptimizer has no argument {', '.join(sorted(unknown))}")
@@ -40,10 +54,15 @@ def DistributedOptimizer(
         refuse(
             f"give the optimiser gradient_accumulation_steps={backward_passes_per_step}, not backward_passes_per_step"
         )
-    codec = _job.codec_of(compression)
-    averaged = _optimizer.average(optimizer, f"codec={codec}" if codec else "", process_set.group())
-    process_set._comms.append(_optimizer.state_of(averaged).comm)
-    return averaged
+    codec = codec_of(compression)
+    config = with_defaults(f"codec={codec}" if codec else "", **_optimizer.DEFAULTS)
+
+    def connect(state: _optimizer.State) -> RollCall:
+        roll_call = _optimizer.roll_call_on(process_set._connect(config, state))
+        process_set._roll_calls.append(roll_call)
+        return roll_call
+
+    return _optimizer.averaged(optimizer, connect)
 
 
 def load_model(
@@ -52,7 +71,10 @@ def load_model(
     custom_objects: Optional[dict[str, Any]] = None,
     compression: Optional[str] = None,
 ) -> Any:
-    """A saved model whose optimiser averages. On all ranks."""
+    """Loads a saved model, and makes its optimiser a DistributedOptimizer. A single rank may call this.
+
+    custom_optimizers, custom_objects: classes that Keras needs to rebuild the model.
+    """
     objects = {**{kind.__name__: kind for kind in custom_optimizers or ()}, **(custom_objects or {})}
     model = keras.saving.load_model(filepath, custom_objects=objects)
     if getattr(model, "optimizer", None) is not None:
@@ -80,8 +102,14 @@ def allreduce(
     op: Optional[str] = None,
     compression: Optional[str] = None,
 ) -> Any:
-    """Of a number or an array, outside of compiled functions. Returns one of NumPy's, as the next two do."""
-    op, codec = _job.op_of(average, op), _job.codec_of(compression) or "identity"
+    """Returns the reduction of a number or an array over all ranks, as NumPy's. Not for compiled functions.
+
+    op: hvd.Average (the default), Sum, Min, Max or Product.
+    average: the older form of op: False is hvd.Sum.
+    prescale_factor, postscale_factor: multiply the value before the reduction, and the result after it.
+    compression: a compressor or a codec for sums and means of floats.
+    """
+    op, codec = _job.op_of(average, op), codec_of(compression) or "identity"
     array = _array_of(value)
     array = _array_of(array * prescale_factor) if prescale_factor != 1 else array
 
@@ -95,6 +123,7 @@ def allreduce(
 
 
 def allgather(value: Any, name: Optional[str] = None) -> Any:
+    """Returns the ranks' arrays one below the other, as NumPy's. They may have different numbers of rows."""
     array = numpy.atleast_1d(_array_of(value))
     form = f"of rows of {array.shape[1:]} {array.dtype}"
     return numpy.concatenate(
@@ -103,12 +132,14 @@ def allgather(value: Any, name: Optional[str] = None) -> Any:
 
 
 def broadcast(value: Any, root_rank: int, name: Optional[str] = None) -> Any:
+    """Returns the number or array of `root_rank`, as NumPy's."""
     root, array = _job.global_process_set.place_of(root_rank), _array_of(value)
     form = f"of {array.shape} {array.dtype} from rank {root_rank}"
     return _job.global_process_set.post("broadcast", name, form, lambda comm: comm.broadcast(array, root)).wait()[()]
 
 
 def broadcast_variables(variables: Sequence[Any], root_rank: int) -> None:
+    """Assigns the values that the variables have on `root_rank` to those of all ranks."""
     root, listed = _job.global_process_set.place_of(root_rank), list(variables)
     _job.global_process_set.post(
         "broadcast_variables", None, f"from rank {root_rank}", lambda c: _callbacks.broadcast_variables(c, listed, root)
@@ -116,4 +147,4 @@ def broadcast_variables(variables: Sequence[Any], root_rank: int) -> None:
 
 
 def __getattr__(name: str) -> NoReturn:
-    _job.lacks(__name__, name)
+    _missing.lacks(__name__, name)

@@ -20,7 +20,7 @@ class Script(unittest.TestCase):
         model.compile(hvd.DistributedOptimizer(keras.optimizers.SGD(0.2), compression=hvd.Compression.fp16), "mse")
         start = hvd.callbacks.BroadcastGlobalVariablesCallback(0)
         warmup = hvd.callbacks.LearningRateWarmupCallback(initial_lr=0.2, warmup_epochs=2)
-        later = hvd.callbacks.LearningRateScheduleCallback(initial_lr=0.2, multiplier=0.1, start_epoch=3)
+        later = hvd.callbacks.LearningRateScheduleCallback(initial_lr=0.2, multiplier=0.1, start_epoch=2)
         history = fit(model, [start, hvd.callbacks.MetricAverageCallback(), warmup, later], epochs=4)
         numpy.testing.assert_allclose(history["lr"], [0.15, 0.2, 0.2, 0.02], rtol=1e-6)
         with tempfile.TemporaryDirectory() as folder:
@@ -29,6 +29,30 @@ class Script(unittest.TestCase):
         fit(loaded, [])
         self.assertNotEqual(flat(loaded).tobytes(), flat(model).tobytes())
         self.assertEqual(len(set(hvd.allgather_object((flat(loaded).tobytes(), *history["loss"])))), 1)
+
+    def test_one_rank_loads_a_model_and_a_plain_optimiser_averages_metrics(self):
+        model = network()
+        model.compile("sgd", "mse", jit_compile=False)
+        losses = fit(model, [hvd.callbacks.MetricAverageCallback()], count=16)["loss"]
+        if hvd.rank() == 0:
+            with tempfile.TemporaryDirectory() as folder:
+                model.save(f"{folder}/model.keras")
+                numpy.testing.assert_array_equal(flat(hvd.load_model(f"{folder}/model.keras")), flat(model))
+        self.assertEqual(hvd.allgather_object(losses), [losses] * 2)
+
+    def test_a_rank_in_a_collective_and_a_rank_in_the_step_of_one_of_two_optimisers(self):
+        variable = keras.Variable(numpy.zeros(3, "float32"))
+        optimizers = [hvd.DistributedOptimizer(keras.optimizers.SGD(1.0)) for _ in range(2)]
+        for optimizer in optimizers:
+            optimizer.apply([keras.ops.ones(3)], [variable])
+        self.assertEqual(hvd.allreduce(variable).tolist(), [-2] * 3)
+        with self.assertRaisesRegex(Exception, "rank 0 is in the optimiser's step; rank 1 is in a collective of hvd"):
+            hvd.barrier() if hvd.rank() else optimizers[1].apply([keras.ops.ones(3)], [variable])
+            variable.numpy()
+
+    def test_what_is_missing_is_named(self):
+        with self.assertRaisesRegex(AttributeError, "no 'BestModelCheckpoint': take keras.callbacks.ModelCheckpoint"):
+            hvd.callbacks.BestModelCheckpoint()
 
     def test_collectives(self):
         rank = hvd.rank()

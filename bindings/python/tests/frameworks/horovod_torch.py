@@ -1,8 +1,11 @@
 """gossamer.horovod.torch on two or more ranks. What the calls mean is from Horovod's documentation."""
 
+import collections
 import copy
+import importlib.util
 import itertools
 import math
+import os
 import unittest
 import warnings
 
@@ -10,6 +13,7 @@ import torch
 from torch import nn
 
 import gossamer.horovod.torch as hvd
+from gossamer.horovod.torch.mpi_ops import Sum, allreduce_async_, synchronize
 
 hvd.init()
 RANK, SIZE = hvd.rank(), hvd.size()
@@ -75,6 +79,36 @@ class Collectives(unittest.TestCase):
         self.assertEqual(hvd.broadcast_object({"epoch": RANK}, SIZE - 1), {"epoch": SIZE - 1})
         self.assertEqual(hvd.allgather_object("x" * RANK), ["x" * rank for rank in range(SIZE)])
 
+    def test_an_object_with_a_lambda_travels_by_cloudpickle_or_asks_for_it(self):
+        mine = collections.defaultdict(lambda: 7)
+        if importlib.util.find_spec("cloudpickle"):
+            self.assertEqual([each["new"] for each in hvd.allgather_object(mine)], [7] * SIZE)
+        else:
+            with self.assertRaisesRegex(ValueError, "lambda.*pip install cloudpickle"):
+                hvd.allgather_object(mine)
+
+    def test_compressors_by_hand(self):
+        for compressor, dtype in (hvd.Compression.fp16, torch.float16), (hvd.Compression.none, torch.float64):
+            sent, context = compressor.compress(values(0).double())
+            self.expect(sent, values(0, dtype=dtype))
+            self.expect(compressor.decompress(sent, context), values(0).double())
+            self.expect(compressor.compress(values(0).int())[0], values(0).int())
+
+    def test_a_call_in_place_has_written_once_when_poll_says_so(self):
+        mine = torch.ones(2)
+        handle = allreduce_async_(mine, op=Sum)
+        while not hvd.poll(handle):
+            os.sched_yield()
+        self.assertEqual(mine.tolist(), [SIZE] * 2)
+        mine += 1
+        self.assertEqual(synchronize(handle).tolist(), [SIZE + 1] * 2)
+
+    def test_sparse_allreduce(self):
+        parts = [values(rank) * (torch.arange(17)[:, None] % 5 < rank) for rank in range(SIZE)]
+        for dims in 1, 2:
+            result = hvd.sparse_allreduce_async(parts[RANK].to_sparse(dims), "rows", hvd.Average)()
+            torch.testing.assert_close(result, (sum(parts) / SIZE).to_sparse(dims))
+
     def test_gradients_of_collectives(self):
         def gradient(call, weight):
             mine = torch.ones(RANK + 1 if call is hvd.allgather else 2, requires_grad=True)
@@ -117,6 +151,8 @@ class Collectives(unittest.TestCase):
             hvd.broadcast(torch.ones(2), 9)
         with self.assertRaisesRegex(AttributeError, "no 'alltoall'"):
             hvd.alltoall(torch.ones(2))
+        with self.assertRaisesRegex(AttributeError, "no 'start_timeline': stats"):
+            hvd.mpi_ops.start_timeline("file")
 
     def test_process_sets(self):
         sets = [hvd.add_process_set(range(first, SIZE, 2)) for first in (0, 1)]
@@ -144,7 +180,7 @@ class Optimizer(unittest.TestCase):
         sgd = torch.optim.SGD(model.parameters(), lr=0.1, momentum=0.5)
         return hvd.DistributedOptimizer(sgd, model.named_parameters(), **options)
 
-    def expect_as_one_process(self, step, model=None, **options):
+    def expect_as_one_process(self, step, model=None, rtol=None, atol=None, **options):
         """step(model, optimizer, loss): `loss()` gives that of the next batch."""
         model = model or network()
         alone = copy.deepcopy(model)
@@ -154,7 +190,7 @@ class Optimizer(unittest.TestCase):
             for _ in range(3):
                 optimizer.zero_grad()
                 step(each, optimizer, lambda: loss_of(each, next(batches), ranks))
-        torch.testing.assert_close(list(model.parameters()), list(alone.parameters()))
+        torch.testing.assert_close(list(model.parameters()), list(alone.parameters()), rtol=rtol, atol=atol)
         self.assertTrue(same_on_all(model.parameters()))
 
     def test_plain_sparse_accumulated_and_with_a_closure(self):
@@ -189,6 +225,162 @@ class Optimizer(unittest.TestCase):
         model = network()
         model[1].requires_grad_(False)
         self.expect_as_one_process(step, model)
+
+    def test_a_model_that_is_cast_later(self):
+        def step(model, optimizer, loss):
+            loss().backward()
+            optimizer.step()
+            model.double()
+            for state in optimizer.state.values():
+                state["momentum_buffer"] = state["momentum_buffer"].double()
+
+        self.expect_as_one_process(step, rtol=1e-5, atol=1e-6)
+
+    def test_what_a_codec_has_kept_back_survives_a_cast(self):
+        weight = nn.Parameter(torch.zeros(5000))
+        optimizer = hvd.DistributedOptimizer(torch.optim.SGD([weight], lr=1), compression="topk:ratio=0.5")
+        for factor in 1, 0, 0, 0, 0:
+            optimizer.zero_grad()
+            (weight * values(0, (5000,)) * factor).sum().backward()
+            optimizer.step()
+            self.assertTrue(not factor or weight.count_nonzero() < 3000)
+            weight.data = weight.data.double()
+        torch.testing.assert_close(weight.float(), -values(0, (5000,)))
+
+    def test_a_compiled_step(self):
+        def step(model, optimizer, loss):
+            loss().backward()
+            torch.compile(lambda: optimizer.step(), backend="eager")()
+
+        self.expect_as_one_process(step)
+
+    def test_parameters_in_another_order_are_matched_by_name(self):
+        model = nn.ParameterList([torch.zeros(3), torch.zeros(3)])
+        sgd = torch.optim.SGD(list(model)[:: -1 if RANK == 1 else 1], lr=1)
+        optimizer = hvd.DistributedOptimizer(sgd, model.named_parameters())
+        (model[0].sum() + 2 * model[1].sum()).backward()
+        optimizer.step()
+        torch.testing.assert_close(torch.stack(list(model)), torch.tensor([[-1.0] * 3, [-2.0] * 3]))
+
+    def test_sparse_adam_moves_only_rows_that_a_rank_has_used(self):
+        torch.manual_seed(0)
+        table = nn.Embedding(1000, 16, sparse=True)
+        alone = copy.deepcopy(table)
+        ours, plain = (torch.optim.SparseAdam(list(each.parameters()), 0.1) for each in (table, alone))
+        hvd.DistributedOptimizer(ours, compression="int8", op=hvd.Sum)
+        for rows in range(SIZE), range(100, 100 + SIZE), [5], []:  # one for each rank, as far as they go
+            for each, optimizer, used in (table, ours, rows[RANK : RANK + 1]), (alone, plain, rows):
+                optimizer.zero_grad()
+                if used:
+                    each(torch.tensor(used)).square().sum().backward()
+                optimizer.step()
+        torch.testing.assert_close(table.weight, alone.weight)
+
+    def test_sparse_as_dense_suits_an_optimiser_of_dense_gradients(self):
+        model = network(sparse=True)
+        optimizer = hvd.DistributedOptimizer(torch.optim.Adam(model.parameters()), sparse_as_dense=True)
+        loss_of(model, 0).backward()
+        optimizer.step()
+        self.assertTrue(same_on_all(model.parameters()))
+
+    def test_a_single_rank_has_the_plain_optimiser(self):
+        sets = [hvd.add_process_set([rank]) for rank in range(SIZE)]
+        model = network()
+        optimizer = self.make(model, process_set=sets[RANK])
+        for _ in range(2):
+            model[1].weight.sum().backward()
+        nn.utils.clip_grad_norm_(model.parameters(), 0.01)
+        optimizer.step()
+        self.assertIsNone(model[0].weight.grad)
+        for each in sets:
+            hvd.remove_process_set(each)
+
+    def test_the_state_is_broadcast_into_the_objects_that_wrappers_keep(self):
+        class Wrapper:
+            def __init__(self, inner):
+                self.inner, self.param_groups = inner, inner.param_groups
+                self.state_dict, self.load_state_dict = inner.state_dict, inner.load_state_dict
+
+        for wrap in lambda optimizer: optimizer, Wrapper:
+            model, rate = network(), torch.tensor(1.0 + RANK)
+            optimizer = torch.optim.Adam(model.parameters(), lr=rate, eps=RANK + 0.5)
+            if RANK < 2:
+                loss_of(model, 0).backward()
+                optimizer.step()
+            groups, group, state = optimizer.param_groups, optimizer.param_groups[0], optimizer.state
+            hvd.broadcast_optimizer_state(wrap(optimizer), root_rank=0)
+            self.assertTrue(optimizer.param_groups is groups and groups[0] is group and optimizer.state is state)
+            self.assertTrue(group["lr"] is rate)
+            self.assertEqual((float(rate), group["eps"]), (1, 0.5))
+            self.assertTrue(same_on_all(state[each]["exp_avg"] for each in model.parameters()))
+
+    def test_changes_that_pytorch_does_not_count_are_errors_on_all_ranks(self):
+        def by_scaler(model, optimizer):
+            scaler = torch.amp.GradScaler("cpu", init_scale=16)
+            scaler.scale(loss_of(model, 0)).backward()
+            scaler.step(optimizer)
+
+        def by_data_on_one_rank(model, optimizer):
+            loss_of(model, 0).backward()
+            if RANK == 1:
+                model[1].weight.grad.data.clamp_(-1e-3, 1e-3)
+            optimizer.step()
+
+        for step, words in (by_scaler, "was changed"), (by_data_on_one_rank, "'1.weight' was changed.* on rank 1"):
+            model = network()
+            with self.assertRaisesRegex(ValueError, words):
+                step(model, self.make(model))
+
+    def test_a_gan_that_synchronizes_its_discriminator_is_not_warned(self):
+        torch.manual_seed(0)
+        generator, discriminator = nn.Linear(4, 4), nn.Linear(4, 1)
+        first, second = self.make(generator), self.make(discriminator)
+        with warnings.catch_warnings():
+            warnings.filterwarnings("error", ".*averaged twice")
+            for optimizer in first, second:
+                optimizer.zero_grad()
+                discriminator(generator(values(RANK, (4,)))).sum().backward()
+                optimizer.step()
+                second.synchronize()
+        self.assertTrue(same_on_all(discriminator.parameters()))
+
+    def test_a_rank_with_fewer_batches_is_named_at_once(self):
+        model = network()
+        optimizer = self.make(model)
+        for words, instead in (
+            ("allreduce 'loss'", lambda: hvd.allreduce(torch.ones(1), name="loss")),
+            ("join", hvd.join),
+        ):
+            with self.assertRaisesRegex(hvd.HorovodInternalError, f"rank 0 for .*step.*rank 1 for {words}"):
+                instead() if RANK == 1 else optimizer.step()
+        self.assertEqual(hvd.join(), SIZE - 1)
+
+    def test_a_layer_that_one_rank_has_frozen_is_named(self):
+        model = network()
+        optimizer = self.make(model)
+        model[1].requires_grad_(RANK != 1)
+        loss_of(model, 0).backward()
+        with self.assertRaisesRegex(ValueError, "rank 1 has '3.weight'.* rank 0 has '1.weight'"):
+            optimizer.step()
+        model[1].requires_grad_(True)
+        optimizer.step()
+
+    def test_weights_that_come_apart_later_are_named_even_if_frozen(self):
+        model = nn.ParameterList([torch.ones(3), torch.ones(50)])
+        model[1].requires_grad_(False)
+        optimizer = self.make(model)
+        optimizer.step()
+        model[1].data[-2:] += torch.tensor([0.5, -0.5]) * (RANK == 1)
+        with self.assertWarnsRegex(UserWarning, r"ranks \[1\] have other weights than rank 0, first in '1'"):
+            for _ in range(100):
+                optimizer.step()
+
+    def test_dropped_optimisers_give_their_files_back(self):
+        files = []
+        for _ in range(12):
+            self.make(nn.Linear(1, 1))
+            files.append(len(os.listdir("/proc/self/fd")))
+        self.assertLessEqual(max(files[6:]), max(files[:6]) + 2, files)  # garbage is collected now and then
 
     def test_a_layer_that_one_rank_does_not_use(self):
         model = network()
@@ -271,13 +463,3 @@ class Optimizer(unittest.TestCase):
         loss_of(model, 0).backward()
         with self.assertRaisesRegex(AssertionError, "backward_passes_per_step=1"):
             loss_of(model, 0).backward()
-
-    def test_a_rank_that_skips_a_step_is_named(self):
-        model = network()
-        optimizer = self.make(model)
-        if RANK == 1:
-            optimizer.gossamer.close()
-        else:
-            with self.assertRaisesRegex(hvd.HorovodInternalError, "rank 1"):
-                loss_of(model, 0).backward()
-                optimizer.step()

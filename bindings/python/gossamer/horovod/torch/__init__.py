@@ -1,0 +1,86 @@
+"""Horovod's calls for PyTorch (docs/horovod.md):
+
+    import gossamer.horovod.torch as hvd
+"""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Mapping
+from typing import Any, NoReturn
+
+import torch
+
+from ..._errors import refuse
+from .. import _job, _missing
+from .._job import *  # noqa: F403
+from .._torch_collectives import *  # noqa: F403
+from .._torch_collectives import broadcast_async_, synchronize
+from .._torch_optimizer import DistributedOptimizer as DistributedOptimizer
+from . import mpi_ops as mpi_ops
+
+
+def broadcast_parameters(params: Any, root_rank: int, process_set: _job.ProcessSet = _job.global_process_set) -> None:
+    """Gives all ranks the tensors of `root_rank`, in place.
+
+    params: a model's state_dict(), named_parameters() or parameters().
+    """
+    if process_set.included() is False:
+        return
+    pairs = params.items() if isinstance(params, Mapping) else params
+    named = [each if isinstance(each, tuple) else (None, each) for each in pairs]
+    tensors = [(name, tensor) for name, tensor in named if isinstance(tensor, torch.Tensor)]
+    for handle in [broadcast_async_(tensor, root_rank, name, process_set) for name, tensor in tensors]:
+        synchronize(handle)
+
+
+def broadcast_optimizer_state(
+    optimizer: Any, root_rank: int, model: Any = None, process_set: _job.ProcessSet = _job.global_process_set
+) -> None:
+    """Gives all ranks the optimiser's state on `root_rank`: moments, counters and learning rates. The optimiser's
+    `param_groups`, its `state` and the tensors in them stay the same objects.
+
+    model: is accepted as in Horovod, and not needed.
+    """
+    if isinstance(optimizer, torch.optim.LBFGS):
+        refuse("the state of torch.optim.LBFGS cannot be broadcast")
+    if process_set.included() is False:
+        return
+    saved = io.BytesIO()
+    if _job.rank() == root_rank:
+        torch.save(optimizer.state_dict(), saved)
+    blob = _job.broadcast_object(saved.getvalue(), root_rank, "optimizer", process_set)
+    if _job.rank() != root_rank:
+        _load_in_place(optimizer, torch.load(io.BytesIO(blob), map_location="cpu", weights_only=False))
+
+
+def _load_in_place(optimizer: Any, saved: Mapping[str, Any]) -> None:
+    """load_state_dict makes new objects, while wrappers such as Lookahead and compiled schedules keep the old ones.
+    The optimiser may itself be such a wrapper."""
+    inner = [value for value in vars(optimizer).values() if isinstance(value, torch.optim.Optimizer)]
+    places = [(each, key) for each in (optimizer, *inner) for key in ("param_groups", "state") if key in vars(each)]
+    before = [getattr(each, key) for each, key in places]
+    optimizer.load_state_dict(saved)
+    for (each, key), old in zip(places, before):
+        setattr(each, key, _refilled(old, getattr(each, key)))
+
+
+def _refilled(old: Any, new: Any) -> Any:
+    """Returns `old` with the contents of `new` where it can hold them, and otherwise `new`."""
+    if old is new:
+        return old
+    if isinstance(old, dict) and isinstance(new, dict):
+        contents = {key: _refilled(old.get(key), value) for key, value in new.items()}
+        old.clear()
+        old.update(contents)
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        old[:] = map(_refilled, old, new)
+    elif torch.is_tensor(old) and torch.is_tensor(new) and (old.shape, old.dtype) == (new.shape, new.dtype):
+        old.detach().copy_(new)
+    else:
+        return new
+    return old
+
+
+def __getattr__(name: str) -> NoReturn:
+    _missing.lacks(__name__, name)

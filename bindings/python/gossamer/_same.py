@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import zlib
 from collections.abc import Iterable, Mapping
@@ -47,15 +46,6 @@ def expect_same_layout(comm: Comm, layout: Mapping[str, str]) -> None:
             f"rank 0 trains {mine} where rank {rank} trains {other_one}: build the same model on all ranks, and "
             "freeze, unfreeze, replace or cast its layers in the same step",
         )
-
-
-def ranks_that_differ(comm: Comm, buffers: Iterable[Any]) -> list[int]:
-    """Collective. The ranks whose buffers have other bytes than those of rank 0."""
-    digest = hashlib.sha256()
-    for buffer in buffers:
-        digest.update(buffer)
-    digests = comm.allgather(digest.digest())
-    return [rank for rank, each in enumerate(digests) if each != digests[0]]
 
 
 def bytes_of(tensor: Any) -> bytearray:

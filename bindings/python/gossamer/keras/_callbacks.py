@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import numbers
 import warnings
 from collections.abc import Mapping, Sequence
@@ -14,17 +13,14 @@ import numpy
 from .._communicator import Comm
 from .._errors import refuse
 from .._roll_call import answer_all
+from .._same import gather_json
 from ._optimizer import State, is_averaged, optimizers_of, states_of
-
-
-def allgather_json(comm: Comm, value: Any) -> list[Any]:
-    return [json.loads(each) for each in comm.allgather(json.dumps(value).encode())]
 
 
 def broadcast_variables(comm: Comm, variables: Sequence[Any], root: int) -> None:
     """In one broadcast. Refuses variables whose shapes or types differ between the ranks."""
     values = [numpy.asarray(keras.ops.convert_to_numpy(variable)) for variable in variables]
-    forms = allgather_json(comm, [f"{value.shape} of {value.dtype}" for value in values])
+    forms = gather_json(comm, [f"{value.shape} of {value.dtype}" for value in values])
     for rank, theirs in enumerate(forms):
         if len(theirs) != len(forms[0]):
             refuse(f"the model has {len(theirs)} variables on rank {rank}, and {len(forms[0])} on rank 0")
@@ -41,7 +37,7 @@ def broadcast_variables(comm: Comm, variables: Sequence[Any], root: int) -> None
 def expect_same_steps(comm: Comm, params: Mapping[str, Any]) -> None:
     """params: of a callback. Keras does not know the steps of all kinds of data."""
     for key, words in (("steps", "steps in an epoch"), ("epochs", "epochs")):
-        counts = allgather_json(comm, params.get(key))
+        counts = gather_json(comm, params.get(key))
         if len(set(counts) - {None}) > 1:
             refuse(
                 f"the ranks would make {counts} {words}, and wait for each other: give them equally many samples, or "
@@ -77,14 +73,14 @@ class SameStart(keras.callbacks.Callback):
         _announce(self._states, "the beginning of fit")
         expect_same_steps(self._comm, self.params)
         # Under TensorFlow the first batch builds a model that has no Input.
-        self._is_unbuilt = any(allgather_json(self._comm, not self.model.built or not self.model.weights))
+        self._is_unbuilt = any(gather_json(self._comm, not self.model.built or not self.model.weights))
         if self._is_unbuilt:
             self._compare_weights(False)
         else:
             self._broadcast()
 
     def on_epoch_begin(self, epoch: int, logs: Any = None) -> None:
-        if self._is_first_batch and len(set(epochs := allgather_json(self._comm, epoch))) > 1:
+        if self._is_first_batch and len(set(epochs := gather_json(self._comm, epoch))) > 1:
             refuse(f"the ranks begin with the epochs {epochs}: give all the same initial_epoch")
 
     def on_train_batch_end(self, batch: int, logs: Any = None) -> None:
@@ -120,7 +116,7 @@ class SameStart(keras.callbacks.Callback):
         model = self.model
         variables = list(model.weights)
         for optimizer in (state._optimizer for state in self._states):
-            is_built_somewhere = any(allgather_json(self._comm, optimizer.built))  # by a checkpoint
+            is_built_somewhere = any(gather_json(self._comm, optimizer.built))  # by a checkpoint
             if is_built_somewhere and not optimizer.built and optimizer is model.optimizer:
                 optimizer.build(model.trainable_variables)
             variables += optimizer.variables
@@ -152,7 +148,7 @@ class MeanMetrics(keras.callbacks.Callback):
 
     def _gather(self, mine: dict[str, float]) -> list[dict[str, float]]:
         if self._comm is not None:
-            return allgather_json(self._comm, mine)
+            return gather_json(self._comm, mine)
         states = states_of(self.model)
         _announce(states, "the mean of the metrics, at the end of an epoch")
-        return allgather_json(states[0].comm, mine)
+        return gather_json(states[0].comm, mine)

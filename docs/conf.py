@@ -17,16 +17,18 @@ smartquotes = False  # readers copy quotes and dashes into their programs
 add_function_parentheses = False
 highlight_language = "none"  # of blocks that name no language
 html_theme = "furo"
+html_static_path = ["site.css"]
+html_css_files = ["site.css"]
 html_title = "Gossamer"
 html_show_copyright = False
 
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
     "Start": ["docs/start", "docs/install", "docs/cluster"],
-    "Tutorials": ["docs/tutorials/simulation"],
+    "Tutorials": ["docs/tutorials/simulation", "docs/tutorials/slow_network"],
     "Use": [
-        "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/recipes", "bindings/python/README",
-        "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu",
+        "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/recipes",
+        "The Python package <bindings/python/README>", "docs/c_api", "docs/fortran", "docs/mpi_programs", "docs/gpu",
     ],
     "Choose": [
         "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/members", "docs/transports",
@@ -55,8 +57,10 @@ def reference(name, header):
     """A C header as Markdown: its comments, each with the declarations that follow up to a blank line."""
     page = f"# {name}\n\n"
     for comment, code in re.findall(r"^(?:/\*((?:.|\n)*?)\*/\n)?((?:(?!/\*).+\n)*)", header, re.M):
-        heading = re.fullmatch(r" -+ (.*) -+ ", comment)
+        heading = re.fullmatch(r" -+ ([^:]*)(?:: (.)(.*))? -+ ", comment)  # what follows a colon is a remark
         text = f"## {heading[1]}\n\n" if heading else prose(comment)
+        if heading and heading[2]:
+            text += prose(f" {heading[2].upper()}{heading[3]}.")
         functions = re.findall(r"^(?:GOSS_API|static inline) ([^;{]*[^_]\([^;{]*\))", code, re.M)
         types = re.findall(r"^typedef (enum|struct) (\w+)((?: \{[^}]*\})?) \w+;", code, re.M)
         entries = [("function", " ".join(function.split()), "") for function in functions]

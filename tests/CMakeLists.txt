@@ -128,6 +128,10 @@ if(NOT GOSSAMER_SANITIZE)
     set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300
       ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
   endforeach()
+  add_test(NAME tutorials.slow_network
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/tutorials/slow_network_test.py)
+  set_tests_properties(tutorials.slow_network PROPERTIES LABELS "docs;python" TIMEOUT 300 PROCESSORS 2
+    ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
   set_property(TEST python.arrays APPEND PROPERTY ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
   add_test(NAME python.pytorch_own COMMAND ${PROJECT_SOURCE_DIR}/bindings/python/tests/pytorch_own_tests.sh
     ${CMAKE_CURRENT_BINARY_DIR}/python)

@@ -1,0 +1,117 @@
+"""The program of docs/tutorials/slow_network.md does what the page says when machines die, return and resume.
+
+The machines are forks of this process, so PyTorch is imported once.
+"""
+
+import multiprocessing
+import os
+import pathlib
+import re
+import socket
+import sys
+import tempfile
+import time
+import unittest
+
+import torch
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "examples"))
+import slow_network  # noqa: E402
+
+MACHINES = 4
+HANG_SECONDS = 100
+ENDLESS = 10**9
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+class Machine:
+    def __init__(self, folder, variables, steps):
+        folder.mkdir(exist_ok=True)
+        self.log = folder / "log"
+        self.log.write_text("")
+        self.process = multiprocessing.get_context("fork").Process(target=self._run, args=(folder, variables, steps))
+        self.process.start()
+
+    def _run(self, folder, variables, steps):
+        os.environ.update(variables)
+        with self.log.open("a") as log:
+            os.dup2(log.fileno(), sys.stdout.fileno())
+            os.dup2(log.fileno(), sys.stderr.fileno())
+        slow_network.train(folder, steps)
+
+    def reports(self):
+        """Each step with a checkpoint, and the number of machines at that step."""
+        return [tuple(map(int, x)) for x in re.findall(r"step (\d+): (\d+) machines", self.log.read_text())]
+
+    def saved_step(self):
+        return torch.load(self.log.with_name("checkpoint.pt"))["scheduler"]["last_epoch"]
+
+    def wait_for(self, machines, after=0):
+        deadline = time.monotonic() + HANG_SECONDS
+        while not any(step > after and count == machines for step, count in self.reports()):
+            assert self.process.is_alive() and time.monotonic() < deadline, self.log.read_text()
+            time.sleep(0.01)
+
+    def kill(self):
+        self.process.kill()
+        self.process.join()
+
+
+class SlowNetwork(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.variables = {
+            "WORLD_SIZE": str(MACHINES),
+            "MASTER_ADDR": "127.0.0.1",
+            "MASTER_PORT": str(free_port()),
+            "GOSSAMER_JOB": self.folder.name,
+            "GOSSAMER_PATIENCE": "60",  # A busy host must not look like a dead machine.
+        }
+
+    def start(self, rank, steps):
+        machine = Machine(self.folder / str(rank), {**self.variables, "RANK": str(rank)}, steps)
+        self.addCleanup(machine.kill)
+        return machine
+
+    def test_machines_die_return_and_resume(self):
+        machines = [self.start(rank, ENDLESS) for rank in range(MACHINES)]
+        machines[0].wait_for(4)
+        machines[0].kill()
+        machines[1].wait_for(3, after=machines[0].saved_step())
+        machines[0] = self.start(0, ENDLESS)
+        machines[0].wait_for(4)
+
+        # The whole job ends while machine 0 is down, so that machine has an older checkpoint than the others.
+        machines[0].kill()
+        machines[1].wait_for(3, after=machines[0].saved_step())
+        for machine in machines:
+            machine.kill()
+
+        stop = max(machine.saved_step() for machine in machines) + 100
+        machines = [self.start(rank, stop) for rank in range(MACHINES)]
+        for machine in machines:
+            machine.process.join(HANG_SECONDS)
+            self.assertEqual(machine.process.exitcode, 0, machine.log.read_text())
+            self.assertEqual(machine.reports(), [(stop, 4)])
+
+        model = slow_network.make_model()
+        first, *others = (torch.load(self.folder / f"{rank}/model.pt") for rank in range(MACHINES))
+        for other in others:
+            torch.testing.assert_close(other, first, rtol=0, atol=0)
+        model.load_state_dict(first)
+        self.assertLess(slow_network.error_of(model, *slow_network.make_data(2000, seed=3)), 25)
+
+    def test_an_epoch_has_each_sample_once(self):
+        batches = slow_network.SAMPLES // slow_network.BATCH
+        second = torch.cat([slow_network.samples_of(batch) for batch in range(batches, 2 * batches)])
+        self.assertEqual(second.sort().values.tolist(), list(range(slow_network.SAMPLES)))
+
+
+if __name__ == "__main__":
+    torch.set_num_threads(1)  # Threads do not survive a fork.
+    torch.optim.Adam([torch.zeros(1)])  # The first optimiser imports modules for seconds, which the forks inherit.
+    unittest.main()

@@ -103,7 +103,7 @@ class OuterSteps:
         self._sick_exchanges = 0  # in a row
         self._healings = 0  # in all; Python shows equal warnings only once
         self._comparisons = 0  # left to make
-        self._first_checksum: Optional[int] = 0  # of the weights after the first exchange; None before
+        self._last_checksum = 0  # of the weights after the last exchange, while comparisons are left
         self._register()
 
     # ---- Ranks that stay together ----------------------------------------------------------------------------------
@@ -185,7 +185,6 @@ class OuterSteps:
         self.forget()
         self.adopt()
         self._comparisons = _MOST_COMPARISONS if self._comm.size > 1 else 0
-        self._first_checksum = None
 
     def expect_recovery(self) -> None:
         """Last of all, so that no other rank is left waiting for this one."""
@@ -334,14 +333,14 @@ class OuterSteps:
             return None
         self._comparisons -= 1
         checksum = self._weights.checksum()
-        return None if checksum == self._first_checksum else checksum
+        return None if checksum == self._last_checksum else checksum
 
     def _judge(self, tally: Tally) -> None:
         """Says what the exchange has shown to be wrong."""
-        if self._first_checksum is None:
-            self._first_checksum = self._weights.checksum() if self._comparisons else 0
         if tally.are_alike is not None:
             self._comparisons = 0
+        if self._comparisons:
+            self._last_checksum = self._weights.checksum()
         if tally.are_alike and tally.notes.ranks > 1 and not (tally.notes.loaded or tally.notes.sick):
             self._weights.expect_no_averaging()
             warnings.warn(

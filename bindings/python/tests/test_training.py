@@ -242,15 +242,18 @@ class Mistakes(Case):
             self.expect_error(error, "inside a DistributedDataParallel", "noop_hook")
         self.results(Job(2, work, False))
 
-    def test_ranks_with_the_same_data_are_warned_once(self):
-        def work(rank):
+    def test_ranks_with_the_same_data_are_warned_once_and_ranks_at_rest_never(self):
+        def work(rank, moves):
             model = square()
-            with Outer(model, "every=2") as outer:
-                take_steps(model, outer, 0, 8)
+            with Outer(model, "every=1") as outer:
+                for move in moves[rank]:
+                    model.weight.data += move
+                    outer.step()
 
-        job = Job(2, work)
-        self.results(job)
-        self.assertEqual(["same local steps" in each for each in job.ranks[1].warnings], [True])
+        for moves, expected in ([[0, 1, 1, 1]] * 2, [True]), ([[0, 0, 0, 0], [1, 0, 0, 0]], []):
+            job = Job(2, work, moves)
+            self.results(job)
+            self.assertEqual(["same local steps" in each for each in job.ranks[1].warnings], expected)
 
     def test_a_rank_that_runs_out_of_data_hears_it_at_once(self):
         def work(rank, config):

@@ -16,6 +16,7 @@ from ._same import expect_same_layout, gather_json
 _BEGINS_ANEW = "begins anew"  # a key of states that were saved between a change of the weights and the next exchange
 _MOST_SICK_EXCHANGES = 10  # in a row; a rank that is not healed by then never will be
 _MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
+_SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
 _SAME_CALLS = "All ranks must take equally many steps, flush in the same step, and load checkpoints of one step"
 
 
@@ -251,7 +252,12 @@ class OuterSteps:
         if sorted(saved) != sorted(tensors) and list(state) != [_BEGINS_ANEW]:
             refuse(f"the checkpoint has {', '.join(saved) or 'nothing'}, and the model has {', '.join(tensors)}")
         for name in saved:
-            tensors[name].load(state[name])
+            try:
+                tensors[name].load(state[name])
+            except Error as error:
+                if error.status != Status.MISMATCH:
+                    raise
+                raise Error(error.status, f"{error}. {_SAME_LAYERS}") from None
             if not with_residuals:
                 tensors[name]._drop_residual()
         self.adopt()

@@ -149,6 +149,7 @@ def run(rank, script, saved, arrival):
     else:
         together = gossamer.torch.Group(model, optimizer, script.config + " patience=60")
     if saved:
+        model.frozen.requires_grad_("unfreeze" in script.changes.values())
         for each, state in zip((model, optimizer, together), saved[rank if script.ending == "restart" else 0]):
             each.load_state_dict(state)
     if script.way.startswith("Group"):

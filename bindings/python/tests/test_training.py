@@ -170,6 +170,16 @@ class ChangedLayers(Case):
         for error in Job(2, work).results():
             self.expect_error(error, "rank 0 trains nothing more where rank 1 trains '1.weight' of 64 x 64 float32")
 
+    def test_a_checkpoint_of_other_trained_layers_is_refused(self):
+        def work(rank):
+            model = torch.nn.Sequential(square(), square())
+            with Outer(model) as outer:
+                state = outer.state_dict()
+                model[1].requires_grad_(False)
+                outer.load_state_dict(state)
+
+        self.expect_error(Job(1, work).results()[0], "freeze and unfreeze the same layers")
+
     def test_group_and_state_say_what_has_changed(self):
         def work(rank, way, change):
             model = torch.nn.Sequential(square())

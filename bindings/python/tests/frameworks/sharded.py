@@ -159,11 +159,13 @@ class Cases:
 
     def test_a_parameter_that_is_replaced_after_fully_shard(self):
         torch.manual_seed(0)
-        net = self.sharded(nn.Linear(64, 64))
-        net.weight = nn.Parameter(net.weight.detach() * 2)
-        self.state_of(net)
-        net(torch.ones(64) * RANK).sum().backward()
-        self.assertEqual(net.weight.grad.to_local().unique().tolist(), [1.5])
+        theirs, ours = fully_shard(nn.Linear(64, 64), mesh=MESH), self.sharded(nn.Linear(64, 64))
+        for net in theirs, ours:
+            net.weight = nn.Parameter(net.weight.detach() * 2)
+        self.state_of(ours)
+        for net in theirs, ours:
+            net(torch.ones(64) * RANK).sum().backward()
+        self.assertTrue(torch.equal(ours.weight.grad.to_local(), theirs.weight.grad.to_local()))
 
     def test_names_are_those_of_the_checkpoint_with_and_without_wrappers(self):
         raw = "0._checkpoint_wrapped_module.weight"

@@ -43,6 +43,7 @@ struct GossipGraph {
   bool directed = false;            ///< false: every arc has its opposite
   bool weighted = false;            ///< false: one round, whose arcs get their weights by a rule of weights.hpp
   bool on_ranks = false;            ///< vertices are ranks, not positions
+  std::string warning{};            ///< see Topology::warning()
 };
 
 /// What an entry of the registry makes its topology from. Positions are numbered host by host.

@@ -103,6 +103,7 @@ std::string list_ranks(std::span<const std::size_t> vertices, std::span<const in
 }  // namespace
 
 void Topology::set_graph(GossipGraph graph, std::string_view weights) {
+  warning_ = graph.warning;
   std::vector<int> rank_of = order_;
   if (graph.on_ranks) std::sort(rank_of.begin(), rank_of.end());
   sort_and_merge_arcs(graph);

@@ -84,6 +84,8 @@ class Topology {
   [[nodiscard]] const std::string& spec() const noexcept { return spec_; }
   /// Why these dimensions and this order, in a sentence; empty where the spec leaves no choice.
   [[nodiscard]] const std::string& reason() const noexcept { return reason_; }
+  /// What the user should know of a graph from a file, in a sentence; mostly empty.
+  [[nodiscard]] const std::string& warning() const noexcept { return warning_; }
   /// Dimensions of size > 1; their sizes multiply to size(). None when size() is 1.
   [[nodiscard]] std::span<const Dimension> dimensions() const noexcept { return dimensions_; }
   [[nodiscard]] std::size_t position(int rank) const noexcept { return position_[static_cast<std::size_t>(rank)]; }
@@ -142,6 +144,7 @@ class Topology {
 
   std::string spec_;
   std::string reason_;
+  std::string warning_;
   std::vector<Dimension> dimensions_;
   std::vector<int> order_;                          // position → rank
   std::vector<std::size_t> position_;               // rank → position

@@ -106,10 +106,83 @@ TEST_CASE("what other programs write by themselves is one graph, whatever they c
       INFO(file.path().string());
       const Topology topology = graph("file:" + file.path().string(), 4);
       CHECK(mixing_matrix(topology) == expected);
+      CHECK(topology.warning().empty());
       ++files;
     }
   }
   CHECK(files > 20);
+}
+
+// The ring's mixing matrix has the eigenvalues 1 − 0.2 (1 − cos(kπ/2)).
+TEST_CASE("weights whose key is declared for nodes, as Cytoscape declares it, are those of the edges") {
+  std::string text = "<graphml><key attr.name='weight' for='node' id='weight'/><graph edgedefault='undirected'>";
+  for (int rank = 0; rank < 4; ++rank) {
+    text += sentence("<edge source='", rank, "' target='", (rank + 1) % 4, "'><data key='weight'>0.1</data></edge>");
+  }
+  CHECK(graph(TemporaryGraph(".graphml", text + "</graph></graphml>").spec(), 4).spectral_gap() ==
+        doctest::Approx(0.2));
+}
+
+namespace {
+
+/// Files of one edge with the datum `name`, in every way in which a format can say that. Pairs of ending and text.
+std::vector<std::pair<std::string, std::string>> files_with_datum(const std::string& name) {
+  const std::string edge = "<edge source='0' target='1'";
+  const std::string graphml = "<graphml><key id='k' for='edge' attr.name='" + name + "'>";
+  const std::string graphml_edge = "</key><graph edgedefault='undirected'>" + edge;
+  const std::string gexf = "<gexf><graph><attributes class='edge'><attribute id='0' title='" + name + "'>";
+  const std::string gexf_edge = "</attribute></attributes><edges>" + edge;
+  return {{".dot", "graph { 0 -- 1 [" + name + "=0.25] }"},
+          {".dot", "graph { edge [" + name + "=0.25] 0 -- 1 }"},
+          {".graphml", graphml + graphml_edge + "><data key='k'>0.25</data></edge></graph></graphml>"},
+          {".graphml", graphml + "<default>0.25</default>" + graphml_edge + "/></graph></graphml>"},
+          {".gexf", gexf + gexf_edge +
+                        "><attvalues><attvalue for='0' value='0.25'/></attvalues></edge></edges>"
+                        "</graph></gexf>"},
+          {".gexf", gexf + "<default>0.25</default>" + gexf_edge + "/></edges></graph></gexf>"},
+          {".xgmml", "<graph>" + edge + "><att name='" + name + "' value='0.25'/></edge></graph>"},
+          {".gml", "graph [ edge [ source 0 target 1 " + name + " 0.25 ] ]"},
+          {".txt", "0 1 {'color': (1, 0, 0), '" + name + "': 0.25}"}};
+}
+
+std::string warning_of(const std::string& ending, const std::string& text) {
+  return graph(TemporaryGraph(ending, text).spec(), 2).warning();
+}
+
+}  // namespace
+
+TEST_CASE("in every format a datum of edges is their weight, or is named as left out") {
+  for (const char* name : {"weight", "Weight", "WEIGHT"}) {
+    for (const auto& [ending, text] : files_with_datum(name)) {
+      INFO(text);
+      CHECK(edges_in(ending, text) == "0-1*0.25");
+      CHECK(warning_of(ending, text).empty());
+    }
+  }
+  for (const auto& [ending, text] : files_with_datum("cost")) {
+    INFO(text);
+    CHECK(warning_of(ending, text).find("left out: 'cost' of edges (line 1). The graph has no weights") !=
+          std::string::npos);
+  }
+}
+
+TEST_CASE("other data that a reader leaves out are named") {
+  const std::string graphml = "<graphml><graph edgedefault='undirected'><edge source='0' target='1' ";
+  const std::vector<std::array<std::string, 3>> cases = {
+      {".dot", "graph { 0 [weight=0.5]\n0 -- 1 }", "'weight' of vertices (line 1)"},
+      {".dot", "graph { 0 [label=1] 1 [label=0] 0 -- 1 }", "'label' of vertices"},
+      {".dot", "graph {\n0 -- 1 [label=0.25] }", "'label' of edges (line 2)"},
+      {".graphml", graphml + "weight='0.25'/></graph></graphml>", "'weight' of edges"},
+      {".graphml", graphml + "/><node id='0'><data key='weight'>1</data></node></graph></graphml>", "of vertices"},
+      {".gml", "graph [ edge [ source 0 target 1 value 0.5 weight 0.25 ] ]", "'value' of edges"},
+      {".gml", "graph [ node [ id 0 label \"1\" ] node [ id 1 label \"2\" ] edge [ source 0 target 1 ] ]", "label'"},
+      {".csv", "Source,Target,Weight,cost\n0,1,0.25,3\n", "'cost' of edges (line 2)"},
+      {".csv", "Source,Target\n0,1,0.25\n", "'column 3' of edges"},
+      {".sif", "0 0.25 1\n", "'type' of edges"}};
+  for (const auto& [ending, text, words] : cases) {
+    INFO(text);
+    CHECK(warning_of(ending, text).find(words) != std::string::npos);
+  }
 }
 
 TEST_CASE("Graphviz's language, all of it") {
@@ -162,7 +235,9 @@ TEST_CASE("GraphML: defaults, directions, keys by name, nested graphs, prefixes"
   CHECK(graphml("<key id='weight' for='edge'/>", "<edge source='0' target='1'><data key='weight'>0.2</data></edge>") ==
         "0-1*0.2");
   CHECK(graphml("<key id='a' attr.name='weight' for='node'/>",
-                "<edge source='0' target='1'><data key='a'>2</data></edge>") == "0-1");
+                "<edge source='0' target='1'><data key='a'>0.2</data></edge>") == "0-1*0.2");
+  CHECK(graphml("<key id='a' attr.name='weight' for='node'><default>0.2</default></key>",
+                "<edge source='0' target='1'/>") == "0-1");
   CHECK(graphml("<key id='a' attr.name='weight' for='edge'/><key id='b' attr.name='weight' for='edge'/>",
                 "<edge source='0' target='1'><data key='a'>1</data></edge>"
                 "<edge source='1' target='2'><data key='b'><![CDATA[0.5]]></data></edge>") == "0-1*1 1-2*0.5");

@@ -36,6 +36,7 @@ std::optional<double> gap_of_hosts(const std::string& spec, const Topology& rank
 
 TopologyRow examine(const std::string& spec, const TopologyOptions& options, const GossipJob& job) {
   Topology topology = Topology::from_spec(spec, places_of(options), {options.weights, options.seed, &job.links});
+  if (!topology.warning().empty()) std::fprintf(stderr, "gossamer: %s\n", topology.warning().c_str());
   const Diagnosis diagnosis = diagnose(topology, job);
   const std::optional<double> gap = gap_of_hosts(spec, topology, options, job);
   return {std::move(topology), diagnosis, gap};

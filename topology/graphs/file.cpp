@@ -59,22 +59,32 @@ void complete_own_weights(MixingRound& round, const std::string& path) {
   }
 }
 
-// Most programs number vertices as they like, and keep beside it what the user calls them. If these names are the
-// numbers from 0 on, they are the ranks.
-void use_names(FileGraph& file) {
-  if (file.names.empty()) return;
+// The ranks by the ids of vertices, if the vertices' names are the numbers from 0 on; else empty.
+std::map<std::string, std::size_t> ranks_by_names(const FileGraph& file) {
   std::map<std::string, std::size_t> ranks;
   for (const FileEdge& edge : file.edges) ranks.insert({{edge.from, 0}, {edge.to, 0}});
   std::set<std::size_t> taken;
   for (auto& [id, rank] : ranks) {
     const auto name = file.names.find(id);
     const auto named = name == file.names.end() ? std::nullopt : parse_rank(name->second);
-    if (!named || *named >= ranks.size() || !taken.insert(*named).second) return;
+    if (!named || *named >= ranks.size() || !taken.insert(*named).second) return {};
     rank = *named;
   }
-  for (FileEdge& edge : file.edges) {
-    edge.from = std::to_string(ranks.at(edge.from));
-    edge.to = std::to_string(ranks.at(edge.to));
+  return ranks;
+}
+
+// Most programs number vertices as they like, and keep beside it what the user calls them.
+void use_names(FileGraph& file) {
+  if (file.names.empty()) return;
+  if (const auto ranks = ranks_by_names(file); !ranks.empty() && !file.ids_are_ranks) {
+    for (FileEdge& edge : file.edges) {
+      edge.from = std::to_string(ranks.at(edge.from));
+      edge.to = std::to_string(ranks.at(edge.to));
+    }
+    return;
+  }
+  for (const auto& [id, name] : file.names) {
+    if (parse_rank(name) != parse_rank(id)) file.unused.add("vertices", "name or label", name, 0);
   }
 }
 
@@ -148,6 +158,10 @@ GossipGraph from_file(const Options& options, const Layout& layout) {
       .directed = all_one_way || std::ranges::any_of(file.edges, [](const FileEdge& edge) { return edge.one_way; }),
       .weighted = !file.edges.empty() && !file.edges.front().weight.empty(),
       .on_ranks = true};
+  if (const std::string unused = file.unused.text(); !unused.empty()) {
+    graph.warning = sentence(path, " has data that are left out: ", unused,
+                             graph.weighted ? "" : ". The graph has no weights: they are read from 'weight' of edges");
+  }
   Reader reader(graph, file, path);
   for (const FileEdge& edge : file.edges) reader.add(edge, all_one_way || edge.one_way);
   if (graph.weighted) {

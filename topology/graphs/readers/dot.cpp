@@ -63,6 +63,12 @@ class DotReader {
  private:
   using Nodes = std::vector<std::string>;
 
+  struct Attribute {
+    std::string key;
+    std::string value;
+    std::size_t line;
+  };
+
   /// What edges lead to: some nodes, or those that a subgraph has when the statement ends.
   struct End {
     Nodes nodes;
@@ -102,9 +108,11 @@ class DotReader {
   void statement(Subgraph& around) {
     if (next_.is("edge")) {
       take();
-      around.own_defaults += attributes(nullptr);
-    } else if (accept("node") || accept("graph")) {
-      attributes(nullptr);
+      around.own_defaults += of_edges(attributes());
+    } else if (accept("node")) {
+      describe({}, attributes());
+    } else if (accept("graph")) {
+      attributes();
     } else {
       nodes_or_edges(around);
     }
@@ -123,14 +131,8 @@ class DotReader {
         chain.push_back({node_list(std::move(first))});
       }
     } while (edge_mark());
-    std::string name;
-    const EdgeAttributes own = attributes(&name);
-    if (chain.size() == 1) {
-      for (const std::string& node : chain.front().nodes) {
-        if (!name.empty()) graph_.names[node] = name;
-      }
-      return;
-    }
+    if (chain.size() == 1) return describe(chain.front().nodes, attributes());
+    const EdgeAttributes own = of_edges(attributes());
     for (End& end : chain) {
       if (end.subgraph) end.nodes.assign(end.subgraph->nodes.begin(), end.subgraph->nodes.end());
     }
@@ -171,28 +173,52 @@ class DotReader {
     }
   }
 
-  // Lists "[ key = value, … ]". Sets `name`, unless null, to the value of a node's name, which igraph writes.
-  EdgeAttributes attributes(std::string* name) {
-    EdgeAttributes result;
+  // Lists "[ key = value, … ]".
+  std::vector<Attribute> attributes() {
+    std::vector<Attribute> all;
     while (accept("[")) {
       while (!accept("]")) {
-        const std::string key = id();
+        const std::size_t line = next_.line;
+        std::string key = id();
         expect("=");
-        const std::string value = id();
-        if (key == "weight") result.weight = value;
-        if (key == "dir" && !value.empty()) result.arrows = arrows(value);
-        if (key == "name" && name != nullptr) *name = value;
+        all.push_back({std::move(key), id(), line});
         while (accept(",") || accept(";")) continue;
+      }
+    }
+    return all;
+  }
+
+  EdgeAttributes of_edges(const std::vector<Attribute>& all) {
+    EdgeAttributes result;
+    for (const Attribute& each : all) {
+      if (names_weight(each.key)) {
+        result.weight = each.value;
+      } else if (each.key == "dir" && !each.value.empty()) {
+        result.arrows = arrows(each);
+      } else {
+        graph_.unused.add("edges", each.key, each.value, each.line);
       }
     }
     return result;
   }
 
-  Arrows arrows(std::string_view direction) const {
+  // igraph writes the names of nodes as the attribute `name`. The label \N shows a node's id.
+  void describe(const Nodes& nodes, const std::vector<Attribute>& all) {
+    for (const Attribute& each : all) {
+      if (each.key == "name" && !each.value.empty()) {
+        for (const std::string& node : nodes) graph_.names[node] = each.value;
+      } else if (each.key != "label" || (each.value != "\\N" && nodes != Nodes{each.value})) {
+        graph_.unused.add("vertices", each.key, each.value, each.line);
+      }
+    }
+  }
+
+  [[nodiscard]] Arrows arrows(const Attribute& dir) const {
+    const std::string& direction = dir.value;
     if (direction == "forward") return Arrows::forward;
     if (direction == "back") return Arrows::back;
     if (direction == "both" || direction == "none") return Arrows::both;
-    file_.refuse(next_.line, "dir is '", direction, "'; it is forward, back, both or none");
+    file_.refuse(dir.line, "dir is '", direction, "'; it is forward, back, both or none");
   }
 
   // A strict graph has one edge between two nodes, to which later statements add.

@@ -67,6 +67,7 @@ class GmlReader {
   }
 
   void begin_list(std::string_view key) {
+    if (in("edge") || in("node")) graph_.unused.add(in("edge") ? "edges" : "vertices", key, "[", line_);
     lists_.push_back(key);
     if (lists_.size() == 1 && key == "graph" && ++graphs_ > 1) file_.refuse(line_, "a second graph begins here");
     if (in("edge")) {
@@ -92,15 +93,33 @@ class GmlReader {
   void add(std::string_view key, std::string_view value) {
     if (value.starts_with('"')) value.remove_prefix(1);
     if (lists_.size() == 1 && lists_[0] == "graph" && key == "directed") directed_by_default_ = value == "1";
-    if (in("node")) {
-      if (key == "id") id_ = value;
-      if (key == "name" || (key == "label" && name_.empty())) name_ = value;
-    } else if (in("edge")) {
-      FileEdge& edge = graph_.edges.back();
-      if (key == "source") edge.from = value;
-      if (key == "target") edge.to = value;
-      if (key == "weight" || (key == "value" && edge.weight.empty())) edge.weight = value;
-      if (key == "directed") directed_.back() = value;
+    if (in("node")) add_to_node(key, value);
+    if (in("edge")) add_to_edge(key, value);
+  }
+
+  void add_to_node(std::string_view key, std::string_view value) {
+    if (key == "id") {
+      id_ = value;
+    } else if (key == "name" || key == "label") {
+      if (key == "name" || name_.empty()) name_ = value;
+    } else {
+      graph_.unused.add("vertices", key, value, line_);
+    }
+  }
+
+  void add_to_edge(std::string_view key, std::string_view value) {
+    FileEdge& edge = graph_.edges.back();
+    if (key == "source" || key == "target") {
+      (key == "source" ? edge.from : edge.to) = value;
+    } else if (key == "directed") {
+      directed_.back() = value;
+    } else if (names_weight(key)) {
+      if (edge.weight != value) graph_.unused.add("edges", "value", edge.weight, line_);
+      edge.weight = value;
+    } else if (key == "value" && (edge.weight.empty() || edge.weight == value)) {
+      edge.weight = value;
+    } else {
+      graph_.unused.add("edges", key, value, line_);
     }
   }
 

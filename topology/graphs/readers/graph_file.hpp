@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/error.hpp"
@@ -18,6 +19,20 @@ struct FileEdge {
   std::size_t line = 0;  ///< in which the edge stands
 };
 
+/// The data of a file's vertices and edges that do not become part of the graph.
+class UnusedData {
+ public:
+  /// Notes the datum `name`, unless it is empty or of those that programs add for drawing and bookkeeping. `owners`:
+  /// "edges" or "vertices". `line`: 0 if it is not known.
+  void add(std::string_view owners, std::string_view name, std::string_view value, std::size_t line);
+  /// "'cost' of edges (line 7), 'weight' of vertices (line 3)", with the first line of each; empty if there are none.
+  [[nodiscard]] std::string text() const;
+
+ private:
+  std::map<std::string, std::size_t> lines_;  // by "'cost' of edges"
+  bool has_more_ = false;
+};
+
 /// A graph as it stands in a file.
 struct FileGraph {
   std::vector<FileEdge> edges;
@@ -25,7 +40,9 @@ struct FileGraph {
   std::map<std::string, std::string> names;
   /// Every weight was typed. Programs for which each edge has a weight write 1 where the user has given none.
   bool typed = false;
-  bool is_empty = false;  ///< there is no text in the file
+  bool is_empty = false;       ///< there is no text in the file
+  bool ids_are_ranks = false;  ///< the user has chosen the ids, so that they count instead of `names`
+  UnusedData unused{};
 };
 
 /// A file may have as many bytes, and its graph as many edges.
@@ -57,6 +74,10 @@ FileGraph read_graph_file(const std::string& path);
 std::string normal_text(std::string bytes);
 /// The text with a to z for A to Z.
 std::string in_small_letters(std::string text);
+/// Whether a datum of this name is the weight of its edge.
+inline bool names_weight(std::string_view name) {
+  return in_small_letters(std::string(name)) == "weight";
+}
 
 /// One function for each format.
 FileGraph read_dot(const GraphText& file);      ///< Graphviz's language

@@ -8,16 +8,6 @@
 namespace gossamer {
 namespace {
 
-/// What a <key> says of the <data> that name it.
-struct DataKey {
-  std::string name;
-  std::string fallback;  ///< the text of its <default>
-};
-
-bool is_weight(std::string_view name) {
-  return name == "weight" || name == "Weight";
-}
-
 class GraphmlReader {
  public:
   explicit GraphmlReader(const GraphText& file) : file_(file), elements_(parse_xml(file)), edges_(elements_.size()) {}
@@ -30,27 +20,34 @@ class GraphmlReader {
       if (edge.weight.empty()) edge.weight = default_weight_;
     }
     take_labels_as_weights();
-    if (ids_are_ranks()) graph_.names.clear();
+    graph_.ids_are_ranks = ids_are_ranks();
     return std::move(graph_);
   }
 
  private:
   [[nodiscard]] const XmlElement& parent(const XmlElement& element) const { return elements_[element.parent]; }
 
+  // A datum belongs to the element around it, whatever its key is declared for: Cytoscape declares keys for nodes and
+  // uses them on edges. Only defaults go by the declaration.
   void read_keys() {
-    for (std::size_t index = 0; index < elements_.size(); ++index) {
-      const XmlElement& element = elements_[index];
+    for (const XmlElement& element : elements_) {
       if (element.name == "key") {
-        const std::string subject = element.attribute("for");
-        const bool of_edges = subject.empty() || subject == "edge" || subject == "all";
-        std::string name = element.attribute("attr.name");
-        if (name.empty()) name = element.attribute("id");
-        keys_[element.attribute("id")] = {is_weight(name) && !of_edges ? "" : name, ""};
+        const std::string name = element.attribute("attr.name");
+        key_names_[element.attribute("id")] = name.empty() ? element.attribute("id") : name;
       } else if (element.name == "default" && parent(element).name == "key") {
-        DataKey& key = keys_[parent(element).attribute("id")];
-        key.fallback = element.text;
-        if (is_weight(key.name)) default_weight_ = element.text;
+        read_default(element, parent(element));
       }
+    }
+  }
+
+  void read_default(const XmlElement& element, const XmlElement& key) {
+    const std::string subject = key.attribute("for");
+    const bool of_edges = subject.empty() || subject == "edge" || subject == "all";
+    const std::string& name = key_names_[key.attribute("id")];
+    if (of_edges && names_weight(name)) {
+      default_weight_ = element.text;
+    } else if (of_edges || subject == "node") {
+      graph_.unused.add(of_edges ? "edges" : "vertices", name, element.text, element.line);
     }
   }
 
@@ -63,14 +60,26 @@ class GraphmlReader {
       file_.refuse(element.line, "an edge of more than two ends, <hyperedge>, is not read");
     } else if (element.name == "edge") {
       add_edge(index);
-    } else if (element.name == "data" && parent(element).name == "edge") {
-      if (is_weight(name_of(element))) edge_of(element.parent).weight = element.text;
-    } else if (element.name == "data" && parent(element).name == "node") {
-      const std::string name = name_of(element);
-      if (name == "name") graph_.names[parent(element).attribute("id")] = element.text;
-      if (name == "label") graph_.names.emplace(parent(element).attribute("id"), element.text);
+    } else if (element.name == "node") {
+      element.add_attributes(graph_.unused, "vertices", {"foldertype", "yfiles.foldertype"});
+    } else if (element.name == "data") {
+      read_datum(element);
     } else {
       read_drawing(element);
+    }
+  }
+
+  void read_datum(const XmlElement& data) {
+    const XmlElement& owner = parent(data);
+    const std::string name = name_of(data);
+    if (owner.name == "edge" && names_weight(name)) {
+      edge_of(data.parent).weight = data.text;
+    } else if (owner.name == "node" && name == "name") {
+      graph_.names[owner.attribute("id")] = data.text;
+    } else if (owner.name == "node" && name == "label") {
+      graph_.names.emplace(owner.attribute("id"), data.text);
+    } else if (owner.name == "node" || (owner.name == "edge" && name != "name")) {  // Cytoscape names every edge
+      graph_.unused.add(owner.name == "edge" ? "edges" : "vertices", name, data.text, data.line);
     }
   }
 
@@ -98,6 +107,7 @@ class GraphmlReader {
     if (!directed.empty() && directed != "true" && directed != "false" && directed != "1" && directed != "0") {
       file_.refuse(element.line, "directed is '", directed, "'; it is true or false");
     }
+    element.add_attributes(graph_.unused, "edges", {"source", "target", "directed", "sourceport", "targetport"});
     edges_[index] = graph_.edges.size();
     file_.check_edges(graph_.edges.size() + 1, element.line);
     graph_.edges.push_back(
@@ -113,8 +123,8 @@ class GraphmlReader {
 
   [[nodiscard]] std::string name_of(const XmlElement& data) const {
     const std::string id = data.attribute("key");
-    const auto key = keys_.find(id);
-    return key == keys_.end() ? id : key->second.name;
+    const auto key = key_names_.find(id);
+    return key == key_names_.end() ? id : key->second;
   }
 
   // What yEd draws: it calls every edge directed, and tells by arrows which are; it shows no names or weights but those
@@ -144,15 +154,19 @@ class GraphmlReader {
       return weight && *weight > 0 && *weight <= 1;
     };
     const bool weighted = std::ranges::any_of(graph_.edges, [](const FileEdge& edge) { return !edge.weight.empty(); });
-    if (weighted || !std::ranges::all_of(labels_, is_number)) return;
-    for (std::size_t i = 0; i < labels_.size(); ++i) graph_.edges[i].weight = labels_[i];
+    const bool are_weights = !weighted && std::ranges::all_of(labels_, is_number);
+    for (std::size_t i = 0; i < labels_.size(); ++i) {
+      FileEdge& edge = graph_.edges[i];
+      if (are_weights) edge.weight = labels_[i];
+      if (labels_[i] != edge.weight) graph_.unused.add("edges", "label", labels_[i], edge.line);
+    }
   }
 
   const GraphText& file_;
   std::vector<XmlElement> elements_;
-  std::vector<std::size_t> edges_;   // by element: the index of its edge
-  std::vector<std::string> labels_;  // by edge: what is drawn beside it
-  std::map<std::string, DataKey> keys_;
+  std::vector<std::size_t> edges_;                // by element: the index of its edge
+  std::vector<std::string> labels_;               // by edge: what is drawn beside it
+  std::map<std::string, std::string> key_names_;  // by id
   std::string default_weight_;
   std::size_t graphs_ = 0;
   FileGraph graph_;

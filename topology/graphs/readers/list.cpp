@@ -54,21 +54,24 @@ char separator_of(std::string_view line) {
   return line.find('\t') != std::string_view::npos ? '\t' : ' ';
 }
 
-// Takes the attributes off the end of a line that NetworkX has written, "0 1 {'weight': 0.25}", and returns the weight.
-std::string take_attributes(std::string_view& line) {
-  const std::size_t open = line.find('{');
-  if (open == std::string_view::npos || !trimmed(line).ends_with('}')) return {};
-  std::string_view attributes = line.substr(open + 1, line.rfind('}') - open - 1);
-  line = line.substr(0, open);
-  const std::size_t key = attributes.find("'weight':");
-  if (key == std::string_view::npos) return {};
-  attributes = attributes.substr(key + 9);
-  attributes = attributes.substr(0, attributes.find(','));
-  if (attributes.ends_with(')')) {  // np.float64(0.25)
-    attributes = attributes.substr(attributes.find('(') + 1);
-    attributes.remove_suffix(1);
+// The length of the first item of a Python dictionary, whose value may have commas in brackets and quotes.
+std::size_t length_of_item(std::string_view items) {
+  int depth = 0;
+  char quote = 0;
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    const char letter = items[i];
+    if (quote != 0) {
+      if (letter == quote) quote = 0;
+    } else if (letter == '\'' || letter == '"') {
+      quote = letter;
+    } else if (letter == ',' && depth == 0) {
+      return i;
+    } else {
+      depth += letter == '(' || letter == '[' || letter == '{' ? 1 : 0;
+      depth -= letter == ')' || letter == ']' || letter == '}' ? 1 : 0;
+    }
   }
-  return std::string(trimmed(attributes));
+  return items.size();
 }
 
 /// Where a table has what; npos: nowhere.
@@ -94,6 +97,32 @@ class ListReader {
   }
 
  private:
+  // Takes the attributes off the end of a line that NetworkX has written, "0 1 {'weight': 0.25}", and returns the
+  // weight.
+  std::string take_attributes(std::string_view& line) {
+    const std::size_t open = line.find('{');
+    if (open == std::string_view::npos || line.find('#') < open || !trimmed(line).ends_with('}')) return {};
+    std::string_view items = line.substr(open + 1, line.rfind('}') - open - 1);
+    line = line.substr(0, open);
+    std::string_view weight;
+    while (!items.empty()) {
+      const std::string_view item = items.substr(0, length_of_item(items));
+      items.remove_prefix(std::min(item.size() + 1, items.size()));
+      const std::string_view key = trimmed(item.substr(0, item.find(':')), " \t'\"");
+      const std::string_view value = trimmed(item.substr(item.find(':') + 1));
+      if (names_weight(key)) {
+        weight = value;
+      } else {
+        graph_.unused.add("edges", key, value, line_);
+      }
+    }
+    if (weight.ends_with(')')) {  // np.float64(0.25)
+      weight.remove_suffix(1);
+      weight.remove_prefix(weight.find('(') + 1);
+    }
+    return std::string(trimmed(weight));
+  }
+
   void read_line(std::string_view line) {
     const std::string_view whole = line;
     const std::string weight = has_header_ ? "" : take_attributes(line);
@@ -146,6 +175,7 @@ class ListReader {
       file_.refuse(line_, "what is in the column '", unknown, "'? If it has the weights of edges, call it Weight");
     }
     has_header_ = true;
+    header_ = names;
   }
 
   void add_edge(const std::vector<std::string>& fields) {
@@ -153,6 +183,11 @@ class ListReader {
     const auto field = [&](std::size_t column) { return column < fields.size() ? fields[column] : std::string(); };
     std::string weight = field(columns_.weight);
     if (weight.find('.') == std::string::npos) std::ranges::replace(weight, ',', '.');
+    for (std::size_t i = 0; i < fields.size(); ++i) {
+      if (i == columns_.from || i == columns_.to || i == columns_.weight || i == columns_.type) continue;
+      const std::string name = i < header_.size() ? header_[i] : sentence("column ", i + 1);
+      if (!name.empty()) graph_.unused.add("edges", name, fields[i], line_);  // R numbers rows in a nameless column
+    }
     file_.check_edges(graph_.edges.size() + 1, line_);
     graph_.edges.push_back(
         {.from = field(columns_.from),
@@ -167,6 +202,7 @@ class ListReader {
   char separator_ = 0;  // 0: not known yet
   bool begun_ = false;
   bool has_header_ = false;
+  std::vector<std::string> header_;
   Columns columns_;
   FileGraph graph_;
 };

@@ -1,5 +1,6 @@
 #include <string_view>
 
+#include "base/number.hpp"
 #include "topology/graphs/readers/graph_file.hpp"
 
 namespace gossamer {
@@ -28,6 +29,8 @@ FileGraph read_sif(const GraphText& file) {
     rest.remove_prefix(std::min(line.size() + 1, rest.size()));
     const std::vector<std::string> columns = columns_of(line, separators);
     if (columns.size() == 2) file.refuse(number, "'", line, "' is not of the form 'rank type rank …'");
+    const bool has_number_as_type = columns.size() > 2 && parse_number<double>(columns[1]);
+    if (has_number_as_type) graph.unused.add("edges", "type", columns[1], number);
     for (std::size_t i = 2; i < columns.size(); ++i) {
       file.check_edges(graph.edges.size() + 1, number);
       graph.edges.push_back({.from = columns[0], .to = columns[i], .weight = {}, .one_way = false, .line = number});

@@ -13,6 +13,7 @@ FileGraph read_xgmml(const GraphText& file) {
     if (element.name == "node") {
       const std::string label = element.attribute("label");
       if (!label.empty()) graph.names.emplace(element.attribute("id"), label);
+      element.add_attributes(graph.unused, "vertices", {"label", "name", "href"});
     } else if (element.name == "edge" && element.attribute("href").empty()) {  // which refers to another <edge>
       const std::string own = element.attribute("directed");
       file.check_edges(graph.edges.size() + 1, element.line);
@@ -21,10 +22,17 @@ FileGraph read_xgmml(const GraphText& file) {
                              .weight = element.attribute("weight"),
                              .one_way = own.empty() ? directed : own == "1",
                              .line = element.line});
+      // Cytoscape gives every edge a label and a name of its own making.
+      element.add_attributes(graph.unused, "edges", {"source", "target", "weight", "directed", "label", "name"});
       last_edge = &element;
-    } else if (element.name == "att" && &elements[element.parent] == last_edge &&
-               element.attribute("name") == "weight") {
-      graph.edges.back().weight = element.attribute("value");
+    } else if (element.name == "att" && element.attribute("name") != "name") {
+      const XmlElement& owner = elements[element.parent];
+      const std::string name = element.attribute("name");
+      if (&owner == last_edge && names_weight(name)) {
+        graph.edges.back().weight = element.attribute("value");
+      } else if (owner.name == "edge" || owner.name == "node") {
+        graph.unused.add(owner.name == "edge" ? "edges" : "vertices", name, element.attribute("value"), element.line);
+      }
     }
   }
   return graph;

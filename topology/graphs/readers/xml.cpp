@@ -172,6 +172,17 @@ std::string XmlElement::attribute(std::string_view key) const {
   return {};
 }
 
+void XmlElement::add_attributes(UnusedData& unused, std::string_view owners,
+                                std::initializer_list<std::string_view> used) const {
+  std::string_view rest = attributes;
+  std::string_view key;
+  std::string_view value;
+  while (next_attribute(rest, key, value)) {
+    const bool is_used = key.starts_with("xmlns") || std::ranges::find(used, without_prefix(key)) != used.end();
+    if (!is_used) unused.add(owners, key, value, line);
+  }
+}
+
 std::vector<XmlElement> parse_xml(const GraphText& file) {
   return XmlParser(file).parse(false);
 }

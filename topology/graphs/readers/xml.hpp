@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <initializer_list>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +20,8 @@ struct XmlElement {
 
   /// The value of an attribute, or "" if there is none.
   [[nodiscard]] std::string attribute(std::string_view key) const;
+  /// Adds the attributes to `unused`, but for those that the reader has `used`. `owners`: see UnusedData::add().
+  void add_attributes(UnusedData& unused, std::string_view owners, std::initializer_list<std::string_view> used) const;
 };
 
 /// All elements in the order in which they begin, the root first. They refer to the text of `file`. Throws `argument`

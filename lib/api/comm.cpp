@@ -62,6 +62,7 @@ goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ran
     const Communicator& communicator = comm_of(comm);
     required(count, "count");
     if (capacity < 0) fail(Status::argument, "capacity is ", capacity);
+    comm->idle_keys->note(Use::graph);
     const Neighbourhood around = communicator.mixing(round);
     const std::size_t written = std::min(around.in.size(), static_cast<std::size_t>(capacity));
     for (std::size_t i = 0; i < written; ++i) {
@@ -74,7 +75,10 @@ goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ran
 }
 
 goss_status goss_comm_spectral_gap(const goss_comm* comm, double* gap) {
-  return guard([&] { required(gap, "gap") = comm_of(comm).spectral_gap(); });
+  return guard([&] {
+    required(gap, "gap") = comm_of(comm).spectral_gap();
+    comm->idle_keys->note(Use::graph);
+  });
 }
 
 goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int capacity, int* count) {

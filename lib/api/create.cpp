@@ -28,37 +28,68 @@ bool shrinks(std::string_view config) {
   return Config::value_of("on_failure", config) == "shrink";
 }
 
-void add_steps(goss_comm& comm, std::string_view text) {
-  const Config config = Config::parse(text);
-  Steps::expect_changeable(config);
-  comm.steps = std::make_unique<Steps>(comm.communicator, config, Config::value_of("job", text));
+Belonging job_of(std::string_view config) {
+  return Belonging::of_environment(Config::value_of("job", config), Config::value_of("port", config));
 }
 
-/// With all ranks of the bootstrap.
-void create(goss_comm& comm, Bootstrap& bootstrap, std::string_view config) {
-  if (shrinks(config)) bootstrap.alarm = std::make_shared<Alarm>();
+void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
+               std::unique_ptr<group::Attendance> attendance) {
+  const Config config = Config::parse(text);
+  Steps::expect_changeable(config);
+  comm.steps = std::make_unique<Steps>(comm.communicator, config, job, std::move(attendance));
+}
+
+/// With all ranks of the bootstrap. `comm` has steps if the ranks have looked for a living group already.
+void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const Belonging& job) {
+  bootstrap.alarm = std::make_shared<Alarm>();
   comm.communicator = Communicator::create(bootstrap, config);
-  if (!bootstrap.alarm) return;
+  const bool has_looked = comm.steps != nullptr;
+  // Some ranks may be in more groups than others.
+  const std::size_t number = std::ranges::max(all_or_none<std::size_t>(bootstrap, [&](std::size_t& mine) {
+    mine = has_looked ? comm.steps->group_number() : group::Attendance(job.family, false).number();
+  }));
   all_or_none(bootstrap, [&] {
-    if (!comm.steps) add_steps(comm, config);
+    if (has_looked && comm.steps->group_number() == number) return;
+    add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, has_looked, number));
+    if (!has_looked && bootstrap.rank() == 0) comm.steps->finder().expect_no_group(bootstrap.size());
   });
   comm.steps->found(bootstrap);
 }
 
-/// A process that is started again has the environment of a founder. So all look for the group first, and once more if
-/// the other founders do not come.
-void join_or_found(goss_comm& comm, std::string_view config) {
-  add_steps(comm, config);
-  if (comm.steps->finds_group(!is_founder_by_environment())) return;
-  std::unique_ptr<Bootstrap> founders;
+/// The other ranks of this process's run; null if a living group has been found instead. A process that is started
+/// again has the environment of a founder. So all ranks look for their group before they meet, and while they wait.
+std::unique_ptr<Bootstrap> meet_founders(group::Finder& finder, EnvBootstrapOptions options) {
+  if (finder.finds_group()) return nullptr;
+  options.is_called_off = [&finder] { return finder.has_found_group(); };
   try {
-    founders = env_bootstrap(bootstrap_options(config));
+    return env_bootstrap(options);
   } catch (const Error& error) {
-    if (error.status() == Status::timeout && comm.steps->finds_group(false)) return;
-    throw;
+    if (error.status() != Status::timeout) throw;
+    if (finder.finds_group_at_last()) return nullptr;
+    fail(Status::timeout, error.what(), finder.remark());
   }
-  create(comm, *founders, config);
+}
+
+void join_or_found(goss_comm& comm, std::string_view config) {
+  const EnvBootstrapOptions options = bootstrap_options(config);
+  const bool is_rank = is_founder_by_environment();
+  Belonging job = job_of(config);
+  if (is_rank && !job.is_named) job.narrow_run(name_in_launcher_store(options));
+  add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, is_rank));
+  group::Finder finder = comm.steps->finder();
+  if (!is_rank) finder.await_group();
+  const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(finder, options) : nullptr;
+  if (!founders) return comm.steps->become_newcomer();
+  found_group(comm, *founders, config, job);
   comm.communicator->check_launcher(false);
+}
+
+/// Only rank 0 warns, since the ranks have the same keys and make the same calls.
+void watch_keys(goss_comm& comm, bool by_environment) {
+  const Config& config = comm.communicator->config();
+  const int rank = comm.communicator->rank();
+  comm.idle_keys =
+      std::make_unique<IdleKeys>(config, by_environment, Log(rank, rank == 0 ? config.log : LogLevel::error));
 }
 
 }  // namespace
@@ -70,7 +101,13 @@ goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config
   return guard([&] {
     required(comm, "comm");
     auto made = std::make_unique<goss_comm>();
-    create(*made, *callback_bootstrap(required(bootstrap, "bootstrap")), text_of(config));
+    const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(required(bootstrap, "bootstrap"));
+    if (shrinks(text_of(config))) {
+      found_group(*made, *ranks, text_of(config), job_of(text_of(config)));
+    } else {
+      made->communicator = Communicator::create(*ranks, text_of(config));
+    }
+    watch_keys(*made, false);
     *comm = made.release();
   });
 }
@@ -82,9 +119,10 @@ goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
     if (shrinks(text_of(config))) {
       join_or_found(*made, text_of(config));
     } else {
-      create(*made, *env_bootstrap(bootstrap_options(text_of(config))), text_of(config));
+      made->communicator = Communicator::create(*env_bootstrap(bootstrap_options(text_of(config))), text_of(config));
       made->communicator->check_launcher(false);
     }
+    watch_keys(*made, true);
     *comm = made.release();
   });
 }

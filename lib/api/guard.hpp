@@ -7,6 +7,7 @@
 #include "base/error.hpp"
 #include "gossamer/gossamer.h"
 #include "lib/communicator/communicator.hpp"
+#include "lib/communicator/idle_keys.hpp"
 
 struct goss_comm {
   goss_comm();
@@ -14,6 +15,7 @@ struct goss_comm {
 
   std::unique_ptr<gossamer::Communicator> communicator;
   std::unique_ptr<gossamer::Steps> steps;  ///< null unless on_failure=shrink; replaces the communicator with each view
+  std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
 };
 
 /// The boundary between C callers and the library. No exception passes it: functions return a status instead, and

@@ -46,6 +46,8 @@ Communicator& registering(goss_comm* comm, std::string_view function) {
 
 goss_tensor* handle_of(TensorSlot& slot, const goss_comm& comm) {
   slot.steps = comm.steps.get();
+  slot.idle_keys = comm.idle_keys.get();
+  slot.idle_keys->note_codec(slot.codec, slot.tensor->codec_spec());
   return reinterpret_cast<goss_tensor*>(&slot);
 }
 

@@ -32,6 +32,7 @@ goss_status goss_step_begin(goss_comm* comm, goss_step* step) {
   return guard([&] {
     Steps& steps = steps_of(comm, "goss_step_begin");
     required(step, "step");
+    comm->idle_keys->note(Use::step);
     const Steps::Step begun = steps.begin();
     *step = {begun.number, begun.batch, begun.rank, begun.size};
   });

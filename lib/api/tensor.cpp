@@ -48,6 +48,10 @@ Task spread_nonfinite(Tensor& tensor, HostView& view, std::byte* values, Task ca
   view.spoil(values, tensor.shape().bytes());
 }
 
+void note_call(TensorSlot& slot, Use use) {
+  if (slot.idle_keys != nullptr) slot.idle_keys->note(use, ++slot.calls);
+}
+
 bool in_step(const TensorSlot& slot) noexcept {
   return slot.steps != nullptr && slot.steps->in_step();
 }
@@ -74,6 +78,7 @@ void start_sum(TensorSlot& slot, std::byte* values, Op operation, Form form) {
 void start_all_reduce(goss_tensor* tensor, void* data, goss_op op, Form form) {
   TensorSlot& slot = slot_of(tensor);
   std::byte* values = data_of(slot, data);
+  note_call(slot, Use::all_reduce);
   const auto start = [&slot, values, operation = op_of(op)](Form how) { start_sum(slot, values, operation, how); };
   in_step(slot) ? slot.steps->post({slot, values, false, start}, form) : start(form);
 }
@@ -90,7 +95,10 @@ TensorSlot& slot_for(goss_comm* comm, const Shape& shape, const char* codec, gos
   Communicator& communicator = comm_between_steps(comm, "an all-reduce without a tensor");
   op_of(op);
   if (shape.count() > 0) required(static_cast<std::byte*>(arrays.out), "out");
-  return communicator.take_unregistered(shape, text_of(codec));
+  TensorSlot& slot = communicator.take_unregistered(shape, text_of(codec));
+  comm->idle_keys->note(Use::all_reduce);
+  comm->idle_keys->note_codec(text_of(codec), slot.tensor->codec_spec());
+  return slot;
 }
 
 /// An all-reduce on a tensor from slot_for().
@@ -114,6 +122,7 @@ goss_tensor* start_unregistered(TensorSlot& slot, const Arrays& arrays, goss_op 
 void start_mix(goss_tensor* tensor, void* data, Form form) {
   TensorSlot& slot = slot_of(tensor);
   std::byte* values = data_of(slot, data);
+  note_call(slot, Use::mix);
   const auto start = [&slot, values](Form how) {
     slot.comm->expect_idle(slot);
     slot.tensor->prepare_gossip();
@@ -257,6 +266,7 @@ goss_status goss_push(goss_tensor* tensor, void* data) {
     std::byte* model = data_of(slot, data);
     slot.comm->expect_idle(slot);
     slot.tensor->prepare_mailbox();
+    note_call(slot, Use::push);
     slot.comm->start(slot, "push", Form::blocking, [&] { return slot.tensor->push(usable(slot, model)); });
     collect(tensor);
   });
@@ -268,6 +278,7 @@ goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
     std::byte* model = data_of(slot, data);
     slot.comm->expect_idle(slot);
     slot.tensor->prepare_mailbox();
+    note_call(slot, Use::push);
     int count = 0;
     slot.comm->start(slot, "pull", Form::blocking, [&] { return slot.tensor->pull(usable(slot, model), count); });
     collect(tensor);

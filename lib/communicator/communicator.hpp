@@ -33,6 +33,7 @@
 namespace gossamer {
 
 class Communicator;
+class IdleKeys;
 class Steps;
 struct Reception;
 
@@ -42,8 +43,10 @@ struct TensorSlot {
   TensorSlot(Communicator& owner, bool copies_device_memory) : comm(&owner), data(copies_device_memory) {}
 
   Communicator* comm;
-  Steps* steps = nullptr;  ///< under on_failure=shrink, if the program has registered the tensor
-  std::string codec;       ///< as the program has asked for it
+  Steps* steps = nullptr;                ///< under on_failure=shrink, if the program has registered the tensor
+  IdleKeys* idle_keys = nullptr;         ///< of the goss_comm, if the program has registered the tensor
+  std::atomic<std::uint64_t> calls = 0;  ///< of which `idle_keys` has been told
+  std::string codec;                     ///< as the program has asked for it
   std::unique_ptr<Tensor> tensor;
   UnregisteredTensor* unregistered = nullptr;  ///< `tensor`, if the program has not registered it
   std::string chosen;                          ///< why the tensor has its codec; empty if the program named one
@@ -185,6 +188,7 @@ class Communicator {
                                                  std::optional<Place> place = std::nullopt);
   void introduce(Greeting& mine, const Place& place);
   void compare_configurations(const std::vector<Greeting>& all);
+  void open_traces(Bootstrap& bootstrap, const std::vector<Greeting>& all);
   void make_topology(Bootstrap& bootstrap, const Links* links);
   Links choose_topology(Bootstrap& bootstrap);
   [[nodiscard]] std::vector<int> neighbours() const;

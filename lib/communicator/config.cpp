@@ -41,11 +41,14 @@ constexpr std::array kKeys = {
         "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "
         "others; shrink: steps (goss_step_begin) go on among the others, and processes may join"},
     Key{"meet", "",
-        "under on_failure=shrink: where processes look for the group, as node1,node[2-4]:29600, or a file that members "
-        "rewrite; empty: MASTER_ADDR and Slurm's nodes"},
+        "under on_failure=shrink: where processes look for the group, as node1,node[2-4]:29600, or a file: your "
+        "own list, or a new file that members rewrite; empty: MASTER_ADDR and Slurm's nodes"},
     Key{"patience", "0.1",
         "under on_failure=shrink: seconds without a sign of life after which a member is left out, 0.01 to 3600; more "
         "on busy hosts and bad links"},
+    Key{"quorum", "half",
+        "under on_failure=shrink: who may go on; majority: more than half of the members; half: also exactly half, if "
+        "closed connections prove the others dead"},
     Key{"secret_file", "",
         "of mode 0600, with a text without which no process can take a rank's place or join; empty: GOSSAMER_SECRET, "
         "if that is set"},
@@ -181,6 +184,7 @@ void read_failures(const Options& options, Config& config) {
   config.shrinks = on_failure == 2;
   config.meet = options.text("meet");
   config.patience_seconds = options.real("patience", 0.01, 3600);
+  config.needs_majority = options.choice("quorum", {"half", "majority"}) == 1;
   config.secret_file = options.text("secret_file");
 }
 
@@ -189,12 +193,28 @@ const char* from_environment(std::string_view key) {
   std::string variable = "GOSSAMER_";
   // std::toupper() depends on the locale: in a Turkish one the capital of i is no I.
   for (const char letter : key) variable += letter == '_' ? letter : static_cast<char>(letter - 'a' + 'A');
-  return std::getenv(variable.c_str());
+  const char* const value = std::getenv(variable.c_str());
+  // A variable that a script has left empty by mistake must not take the program's secret away.
+  const bool opens_job =
+      key == "secret_file" && value != nullptr && unquoted(value).empty() && std::getenv("GOSSAMER_SECRET") == nullptr;
+  return opens_job ? nullptr : value;
 }
 
 /// Whether a value is from `key==value`, which the environment does not override.
 bool is_final(std::string_view value) noexcept {
   return value.starts_with('=');
+}
+
+/// The values that are in force. Notes in `config` which keys they change.
+Spec with_environment(Spec spec, Config& config) {
+  for (const Key& key : kKeys) {
+    std::string& given = spec.values.try_emplace(std::string(key.name), key.fallback).first->second;
+    const char* const variable = is_final(given) ? nullptr : from_environment(key.name);
+    if (is_final(given)) given.erase(0, 1);
+    given = without_quotes(key.name, variable != nullptr ? variable : given);
+    if (given != key.fallback) config.changed.emplace(key.name, Config::Setting{given, variable != nullptr});
+  }
+  return spec;
 }
 
 }  // namespace
@@ -204,18 +224,8 @@ std::span<const Key> config_keys() noexcept {
 }
 
 Config Config::parse(std::string_view text) {
-  Spec spec = parse_words(text);
-  for (const Key& key : kKeys) {
-    std::string& given = spec.values.try_emplace(std::string(key.name), key.fallback).first->second;
-    if (is_final(given)) {
-      given.erase(0, 1);
-    } else if (const char* value = from_environment(key.name)) {
-      given = value;
-    }
-    given = without_quotes(key.name, given);
-  }
-  const Options options("configuration", spec, kKeys);
   Config config;
+  const Options options("configuration", with_environment(parse_words(text), config), kKeys);
   config.topology = options.text("topology");
   static_cast<void>(options.choice("shortcuts", {"auto", "near", "far", "off"}));
   config.shortcuts = options.text("shortcuts");
@@ -277,6 +287,7 @@ std::string Config::common() const {
                              : std::to_string(*ranks_of_cache),
       " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
       shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
+      shrinks && needs_majority ? " quorum=majority" : "",
       gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -41,6 +42,7 @@ struct Config {
   bool shrinks = false;   ///< on_failure=shrink: steps go on among the members of a group
   std::string meet;
   double patience_seconds = 0.1;
+  bool needs_majority = false;  ///< quorum=majority
   std::string secret_file;
   std::uint64_t seed = 0;
   bool progress_thread = true;
@@ -57,6 +59,12 @@ struct Config {
   LogLevel log = LogLevel::warn;
   std::string trace;      ///< file name, or empty
   std::string interface;  ///< network device, or empty
+
+  struct Setting {
+    std::string value;
+    bool is_from_environment;
+  };
+  std::map<std::string, Setting, std::less<>> changed;  ///< the keys that do not have their defaults
 
   /// Throws `argument`, naming the key, the value and the valid values.
   static Config parse(std::string_view text);

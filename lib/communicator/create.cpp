@@ -25,6 +25,7 @@ struct Communicator::Greeting {
   std::uint64_t cores = 0;  // Cores::pool
   Card card;
   std::uint64_t tag_salt = 0;  // random; the communicator has the XOR of all ranks' salts
+  int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
 };
 
 namespace {
@@ -72,6 +73,7 @@ std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, Func
     mine.card = reception.open(bootstrap, comm->config_);
   });
   comm->compare_configurations(all);
+  comm->open_traces(bootstrap, all);
   for (const Greeting& each : all) reception.cards.push_back(each.card);
   reception.ways = bootstrap.ways();
   const Config& config = comm->config_;
@@ -102,7 +104,18 @@ void Communicator::introduce(Greeting& mine, const Place& place) {
   mine.place = place;
   mine.cores = cores_.pool;
   mine.tag_salt = random_token();
-  if (!config_.trace.empty()) trace_ = std::make_unique<Trace>(config_.trace, rank_);
+  if (config_.trace.empty()) return;
+  if (rank_ == 0) trace_ = std::make_unique<Trace>(config_.trace, rank_);
+  mine.trace = trace_ ? trace_->number() : 1;
+}
+
+/// The other ranks follow rank 0, so that the files of one communicator have the same number.
+void Communicator::open_traces(Bootstrap& bootstrap, const std::vector<Greeting>& all) {
+  if (std::ranges::all_of(all, [](const Greeting& each) { return each.trace == 0; })) return;
+  all_or_none(bootstrap, [&] {
+    if (trace_ || config_.trace.empty()) return;
+    trace_ = std::make_unique<Trace>(config_.trace, rank_, std::max(all.front().trace, 1));
+  });
 }
 
 void Communicator::compare_configurations(const std::vector<Greeting>& all) {
@@ -155,6 +168,7 @@ Links Communicator::choose_topology(Bootstrap& bootstrap) {
     if (links->measured()) links_text_ = sentence(links->text(), ", measured in ", seconds_since(start), " s");
   }
   make_topology(bootstrap, links ? &*links : nullptr);
+  if (rank_ == 0 && !topology_->warning().empty()) log_.warn(topology_->warning());
   dimensions_ = dimensions_of(*topology_, rank_);
   if (summed_by() != SummedBy::messages && config_.granularity != Granularity::tensor) {
     fail(Status::argument, "topology=", config_.topology,

@@ -1,5 +1,8 @@
 #include "lib/engine/trace.hpp"
 
+#include <sys/file.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
@@ -22,15 +25,24 @@ std::string escaped(const std::string& text) {
 
 }  // namespace
 
-Trace::Trace(const std::string& file, int rank) : rank_(rank) {
-  const std::string path = sentence(file, ".", rank, ".json");
-  file_.reset(std::fopen(path.c_str(), "w"));
-  if (!file_) fail(Status::system, "trace=", file, ": cannot write ", path, ": ", std::strerror(errno));
+Trace::Trace(const std::string& file, int rank, int number) : rank_(rank), number_(number) {
+  for (;; ++number_) {
+    const std::string path = sentence(file, number_ == 1 ? "" : sentence("-", number_), ".", rank, ".json");
+    file_.reset(std::fopen(path.c_str(), "ae"));  // not emptied before it is locked
+    if (!file_) fail(Status::system, "trace=", file, ": cannot write ", path, ": ", std::strerror(errno));
+    // A file system without locks gives another error.
+    if (flock(fileno(file_.get()), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) break;
+  }
+  if (ftruncate(fileno(file_.get()), 0) != 0 && errno != EINVAL) {  // EINVAL: a pipe or a device
+    fail(Status::system, "trace=", file, ": cannot empty the file of rank ", rank, ": ", std::strerror(errno));
+  }
   std::fputs("[\n", file_.get());
 }
 
 Trace::~Trace() {
   std::fputs("\n]\n", file_.get());
+  std::fflush(file_.get());
+  flock(fileno(file_.get()), LOCK_UN);  // a forked child would keep the lock
 }
 
 std::size_t Trace::free_track(Ticks start, Ticks end) {

@@ -19,12 +19,15 @@ namespace gossamer {
 /// own.
 class Trace {
  public:
-  /// Creates FILE.RANK.json. Throws `system` if that fails.
-  Trace(const std::string& file, int rank);
+  /// Creates FILE.RANK.json if `number` is 1, else FILE-NUMBER.RANK.json. Where the trace of another communicator is
+  /// being written, in any process, it takes the next number. Throws `system`.
+  Trace(const std::string& file, int rank, int number = 1);
   ~Trace();
   Trace(const Trace&) = delete;
   Trace& operator=(const Trace&) = delete;
 
+  /// That the file's name has.
+  [[nodiscard]] int number() const noexcept { return number_; }
   /// Adds a call that lasted from `start` until now. Any thread.
   void call(const char* operation, const Call& call, Clock::time_point start);
 
@@ -40,6 +43,7 @@ class Trace {
   std::mutex mutex_;
   std::unique_ptr<std::FILE, Close> file_;
   int rank_;
+  int number_;
   bool first_ = true;
   std::vector<Ticks> track_ends_;  ///< when the last call on each track ended
   Clock::time_point origin_ = Clock::now();

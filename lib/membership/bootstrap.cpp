@@ -1,12 +1,6 @@
 #include "lib/membership/bootstrap.hpp"
 
-#include <unistd.h>
-
-#include <algorithm>
-#include <array>
 #include <atomic>
-#include <cstdlib>
-#include <optional>
 #include <string>
 #include <string_view>
 
@@ -41,33 +35,6 @@ class CallbackBootstrap final : public Bootstrap {
   goss_bootstrap callback_;
 };
 
-/// The variables by which a launcher tells a process its rank and its job.
-struct Launcher {
-  const char* rank = nullptr;
-  const char* size = nullptr;
-  std::array<const char*, 3> job = {};  ///< the first of them that is set is the job's name
-  const char* step = nullptr;           ///< tells apart the programs that one job starts
-  const char* here = nullptr;           ///< equal to the number of ranks if all of them are on this host
-};
-
-// RANK comes first, since users set it by hand to overrule the launcher. Ranks numbered by RANK may come from several
-// Slurm steps or mpiruns, one for each node. So of its job variables the first is the one that spans most processes.
-constexpr std::array<Launcher, 4> kLaunchers = {
-    {{"RANK", "WORLD_SIZE", {"TORCHELASTIC_RUN_ID", "SLURM_JOB_ID", "PMIX_NAMESPACE"}},
-     {"PMI_RANK", "PMI_SIZE", {"PMI_JOBID", "SLURM_JOB_ID", "PMIX_NAMESPACE"}, nullptr, "MPI_LOCALNRANKS"},
-     {"OMPI_COMM_WORLD_RANK",
-      "OMPI_COMM_WORLD_SIZE",
-      {"PMIX_NAMESPACE", "SLURM_JOB_ID"},
-      nullptr,
-      "OMPI_COMM_WORLD_LOCAL_SIZE"},
-     {"SLURM_PROCID", "SLURM_NTASKS", {"SLURM_JOB_ID"}, "SLURM_STEP_ID", "SLURM_STEP_TASKS_PER_NODE"}}};
-
-/// Empty if the variable is not set.
-std::string_view value_of(const char* variable) {
-  const char* value = variable == nullptr ? nullptr : std::getenv(variable);
-  return value == nullptr ? "" : value;
-}
-
 int integer(std::string_view name, std::string_view text, int low, int high) {
   const auto value = parse_number<int>(text);
   if (!value || *value < low || *value > high) {
@@ -76,22 +43,8 @@ int integer(std::string_view name, std::string_view text, int low, int high) {
   return *value;
 }
 
-const Launcher& find_launcher() {
-  const auto is_set = [](const char* name) { return std::getenv(name) != nullptr; };
-  for (const Launcher& each : kLaunchers) {
-    if (is_set(each.rank) && is_set(each.size)) return each;
-  }
-  for (const Launcher& each : kLaunchers) {
-    if (is_set(each.rank)) fail(Status::argument, each.rank, " is set in the environment, but not ", each.size);
-    if (is_set(each.size)) fail(Status::argument, each.size, " is set in the environment, but not ", each.rank);
-  }
-  fail(Status::argument,
-       "the environment does not say which rank this is: set RANK, WORLD_SIZE, MASTER_ADDR and MASTER_PORT, or start "
-       "with a launcher that sets PMI_*, OMPI_COMM_WORLD_* or SLURM_*");
-}
-
 std::string_view required_value(const char* name, std::string_view meaning, int size) {
-  const std::string_view value = value_of(name);
+  const std::string_view value = variable_value(name);
   if (value.empty()) {
     fail(Status::argument, name, " is not set in the environment; ", size, " ranks need it to find ", meaning);
   }
@@ -101,27 +54,6 @@ std::string_view required_value(const char* name, std::string_view meaning, int 
 std::uint16_t port_in(std::string_view name, std::string_view text) {
   constexpr int kLastPort = 65535;
   return static_cast<std::uint16_t>(integer(name, text, 1, kLastPort));
-}
-
-/// `user`: whose job it is; nothing: a name that the user chose holds for ranks under several user ids.
-JobIdentity identity_of(const std::string& name, std::optional<std::uint32_t> user, std::string_view source) {
-  std::uint64_t id = fnv1a(name.data(), name.size());
-  if (!user) return {id, sentence("job ", name, " (", source, ")")};
-  id = fnv1a(reinterpret_cast<const char*>(&*user), sizeof *user, id);
-  if (name.empty()) return {id, sentence("a job of user ", *user, " without a name (GOSSAMER_JOB is not set)")};
-  return {id, sentence("job ", name, " of user ", *user, " (", source, ")")};
-}
-
-/// What the launcher calls the job; empty if it has no name. `source`: the variable that says so.
-std::string name_of_job(const Launcher& launcher, std::string_view& source) {
-  for (const char* variable : launcher.job) {
-    const std::string_view name = value_of(variable);
-    if (name.empty() || name == "none") continue;  // "none" is torchrun's default
-    const std::string_view step = value_of(launcher.step);
-    source = variable;
-    return sentence(name, step.empty() ? "" : ".", step);
-  }
-  return "";
 }
 
 class SingleBootstrap final : public Bootstrap {
@@ -154,18 +86,23 @@ class StoreBootstrap final : public Bootstrap {
   std::unique_ptr<LauncherStore> store_;
 };
 
-/// How the ranks of this environment are to meet. Who sets RANK or MASTER_ADDR wants TCP.
-std::string_view way_of_environment(const Launcher& launcher) {
-  if (launcher.rank == kLaunchers.front().rank || !value_of("MASTER_ADDR").empty()) return "tcp";
-  if (!value_of("PMIX_NAMESPACE").empty()) return "pmix";
-  return value_of("PMI_FD").empty() ? "tcp" : "pmi";
+bool names_way(const EnvBootstrapOptions& options) {
+  return options.way == "tcp" || options.way == "pmix" || options.way == "pmi";
+}
+
+/// How the ranks are to meet. Who sets RANK or MASTER_ADDR wants TCP.
+std::string_view way_of(const Launcher& launcher, const EnvBootstrapOptions& options) {
+  if (names_way(options)) return options.way;
+  if (launcher.is_by_hand() || !variable_value("MASTER_ADDR").empty()) return "tcp";
+  if (!variable_value("PMIX_NAMESPACE").empty()) return "pmix";
+  return variable_value("PMI_FD").empty() ? "tcp" : "pmi";
 }
 
 /// Whether the ranks find each other though nobody says where: their launcher has started all of them on this host, and
 /// has a name for what it has started, which no other job on the host has.
 bool need_no_address(const Launcher& launcher, int size) {
-  return value_of("MASTER_ADDR").empty() && value_of(launcher.here) == std::to_string(size) &&
-         !value_of(launcher.job.front()).empty();
+  return variable_value("MASTER_ADDR").empty() && variable_value(launcher.here) == std::to_string(size) &&
+         !variable_value(launcher.job.front()).empty();
 }
 
 /// Lets rank 0 choose its port where nobody has named one. `seed` differs between the jobs of a host, which so have
@@ -184,20 +121,18 @@ void derive_ports(Rendezvous& rendezvous, std::string_view seed) {
 
 Rendezvous rendezvous_of(const Launcher& launcher, int size, const EnvBootstrapOptions& options) {
   Rendezvous rendezvous;
-  std::string_view source;
-  const std::string name = name_of_job(launcher, source);
-  rendezvous.job = options.job.empty() ? identity_of(name, getuid(), source)
-                                       : identity_of(options.job, std::nullopt, "GOSSAMER_JOB or job=");
+  const Belonging job = Belonging::of_environment(options.job, options.port);
+  rendezvous.job = job.identity;
   const bool is_here = need_no_address(launcher, size);
   rendezvous.address = is_here ? "127.0.0.1" : required_value("MASTER_ADDR", "rank 0's host", size);
   if (!options.port.empty()) {
     rendezvous.ports = {port_in("port", options.port)};
   } else if (is_here) {
-    derive_ports(rendezvous, name);
+    derive_ports(rendezvous, job.launch);
   } else {
     const std::string_view port = required_value("MASTER_PORT", "rank 0's port", size);
     rendezvous.ports = {port_in("MASTER_PORT", port)};
-    if (value_of("TORCHELASTIC_USE_AGENT_STORE") == "True") {
+    if (variable_value("TORCHELASTIC_USE_AGENT_STORE") == "True") {
       // torchrun's agent listens there itself, for the store of torch.distributed, and another job's on the next port.
       rendezvous.ports.clear();
       derive_ports(rendezvous, port);
@@ -212,27 +147,28 @@ std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback) {
   return std::make_unique<CallbackBootstrap>(callback);
 }
 
-bool is_founder_by_environment() {
-  const auto* const launcher =
-      std::ranges::find_if(kLaunchers, [](const Launcher& each) { return std::getenv(each.rank) != nullptr; });
-  return launcher != kLaunchers.end() && (launcher == kLaunchers.begin() || value_of(launcher->size) != "1");
+std::string name_in_launcher_store(const EnvBootstrapOptions& options) {
+  try {
+    return way_of(Launcher::of_environment(), options) == "pmi" ? pmi_store_name() : "";
+  } catch (const Error&) {
+    return "";  // env_bootstrap() reports it, or meets without the launcher
+  }
 }
 
 std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   constexpr int kMostRanks = 1 << 24;
-  const Launcher& launcher = find_launcher();
-  const int size = integer(launcher.size, value_of(launcher.size), 1, kMostRanks);
-  const int rank = integer(launcher.rank, value_of(launcher.rank), 0, size - 1);
+  const Launcher& launcher = Launcher::of_environment();
+  const int size = integer(launcher.size, variable_value(launcher.size), 1, kMostRanks);
+  const int rank = integer(launcher.rank, variable_value(launcher.rank), 0, size - 1);
   if (size == 1) return std::make_unique<SingleBootstrap>();
   const Log log(rank, options.log);
-  const bool is_chosen = options.way == "tcp" || options.way == "pmix" || options.way == "pmi";
-  const std::string_view way = is_chosen ? options.way : way_of_environment(launcher);
+  const std::string_view way = way_of(launcher, options);
   if (way != "tcp") {
     try {
       return std::make_unique<StoreBootstrap>(way == "pmix" ? pmix_store(options.timeout_seconds)
                                                             : pmi_store(options.timeout_seconds));
     } catch (const Error& error) {
-      if (is_chosen || error.status() != Status::unsupported || !need_no_address(launcher, size)) throw;
+      if (names_way(options) || error.status() != Status::unsupported || !need_no_address(launcher, size)) throw;
       log.debug("the ranks meet without their launcher: ", error.what());
     }
   }
@@ -241,6 +177,7 @@ std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   rendezvous.size = size;
   rendezvous.timeout_seconds = options.timeout_seconds;
   rendezvous.secret = options.secret;
+  rendezvous.is_called_off = options.is_called_off;
   return rank == 0 ? root_rendezvous(rendezvous, log) : member_rendezvous(rendezvous, log);
 }
 

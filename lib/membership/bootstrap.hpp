@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -10,6 +11,7 @@
 #include "base/log.hpp"
 #include "gossamer/gossamer.h"
 #include "lib/membership/alarm.hpp"
+#include "lib/membership/job.hpp"
 #include "lib/membership/secret.hpp"
 
 namespace gossamer {
@@ -52,11 +54,13 @@ struct EnvBootstrapOptions {
   std::string port;  ///< on which rank 0 listens; empty: MASTER_PORT
   std::string way;   ///< the key `bootstrap`: "pmix", "pmi", "tcp"; others: what the environment has
   Secret secret;     ///< that ranks prove to each other where they meet over TCP
+  /// Asked several times a second while ranks are missing at a rendezvous over TCP. True ends the wait as `timeout`
+  /// does. May be empty.
+  std::function<bool()> is_called_off;
 };
 
-/// Whether the environment says which rank this is, see env_bootstrap(). A single rank counts only if RANK says so:
-/// srun and mpirun give one to every process that they add to a job.
-bool is_founder_by_environment();
+/// What tells this run from others where only the launcher's store knows it, as under MPICH's mpirun; else empty.
+std::string name_in_launcher_store(const EnvBootstrapOptions& options);
 
 /// Exchanges blobs by the launcher's store (PMIx or PMI) if the environment has one, but no MASTER_ADDR; otherwise over
 /// TCP, with rank and size from the environment: from the first of these pairs of which both are

@@ -28,5 +28,7 @@ std::unique_ptr<LauncherStore> pmix_store(double timeout_seconds);
 /// By PMI-1, a protocol of text lines over the descriptor in PMI_FD: MPICH and its relatives, srun --mpi=pmi1. Throws
 /// `unsupported` if the program has MPI, which uses the descriptor itself.
 std::unique_ptr<LauncherStore> pmi_store(double timeout_seconds);
+/// The name of that store, which no other run has. Throws as pmi_store() does.
+std::string pmi_store_name();
 
 }  // namespace gossamer

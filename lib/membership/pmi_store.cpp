@@ -211,15 +211,23 @@ class PmiStore final : public LauncherStore {
   int size_;
 };
 
+void expect_no_mpi() {
+  if (dlsym(RTLD_DEFAULT, "MPI_Init") == nullptr) return;
+  fail(Status::unsupported,
+       "this program has MPI, which talks to the launcher itself: use goss_comm_create_mpi, or set MASTER_ADDR and "
+       "MASTER_PORT");
+}
+
 }  // namespace
 
 std::unique_ptr<LauncherStore> pmi_store(double timeout_seconds) {
-  if (dlsym(RTLD_DEFAULT, "MPI_Init") != nullptr) {
-    fail(Status::unsupported,
-         "this program has MPI, which talks to the launcher itself: use goss_comm_create_mpi, or set MASTER_ADDR and "
-         "MASTER_PORT");
-  }
+  expect_no_mpi();
   return std::make_unique<PmiStore>(timeout_seconds);
+}
+
+std::string pmi_store_name() {
+  expect_no_mpi();
+  return Connection::get().space();
 }
 
 }  // namespace gossamer

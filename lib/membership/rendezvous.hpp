@@ -12,12 +12,6 @@
 
 namespace gossamer {
 
-/// Tells the processes of one job from those of others.
-struct JobIdentity {
-  std::uint64_t id = 0;  ///< equal on all ranks of a job; another one in other jobs, as far as the launcher names them
-  std::string words;     ///< "job 4711 of user 1000 (SLURM_JOB_ID)"
-};
-
 /// Where the ranks of a job meet, and which of them this process is.
 struct Rendezvous {
   int rank = 0;
@@ -28,9 +22,12 @@ struct Rendezvous {
   std::vector<std::uint16_t> ports;
   double timeout_seconds = 30;
   Secret secret{};
+  std::function<bool()> is_called_off{};  ///< see EnvBootstrapOptions
 
   /// "node1:29500", or "node1:40123,51000" where the root may listen on several ports.
   [[nodiscard]] std::string place() const;
+  /// Throws `timeout` if is_called_off().
+  void expect_wanted() const;
 };
 
 /// The bootstraps that env_bootstrap() makes, with the contract it documents: a TCP star whose root is rank 0, through

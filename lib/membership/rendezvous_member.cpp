@@ -77,6 +77,7 @@ void MemberBootstrap::join() {
     for (const std::uint16_t port : rendezvous_.ports) {
       if (joined_at(port, deadline)) return;
     }
+    rendezvous_.expect_wanted();
     std::this_thread::sleep_for(Seconds(std::clamp(deadline.remaining_seconds(), 0.0, pause)));
   }
   give_up();

@@ -50,7 +50,11 @@ void RootBootstrap::gather_members() {
   RendezvousAcceptor acceptor(rendezvous_, log_);
   rendezvous_.ports = {acceptor.port()};
   const Deadline deadline = Deadline::in(rendezvous_.timeout_seconds);
-  while (!acceptor.missing().empty() && !deadline.expired()) acceptor.serve(deadline.remaining_seconds());
+  constexpr double kTurnSeconds = 0.1;
+  while (!acceptor.missing().empty() && !deadline.expired()) {
+    rendezvous_.expect_wanted();
+    acceptor.serve(std::min(deadline.remaining_seconds(), kTurnSeconds));
+  }
   const std::vector<int> missing = acceptor.missing();
   members_ = acceptor.take_members();
   if (missing.empty()) return;
@@ -178,6 +182,10 @@ std::string Rendezvous::place() const {
   std::string text = address;
   for (const std::uint16_t port : ports) text += (port == ports.front() ? ":" : ",") + std::to_string(port);
   return text;
+}
+
+void Rendezvous::expect_wanted() const {
+  if (is_called_off && is_called_off()) fail(Status::timeout, "the rendezvous at ", place(), " was called off");
 }
 
 std::unique_ptr<Bootstrap> root_rendezvous(const Rendezvous& rendezvous, const Log& log) {

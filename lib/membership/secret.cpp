@@ -5,6 +5,8 @@
 
 #include <cerrno>
 #include <cstdlib>
+#include <map>
+#include <mutex>
 #include <vector>
 
 #include "lib/membership/net/socket.hpp"
@@ -40,14 +42,25 @@ struct Crypto {
   }
 };
 
+/// A pipe can be read only once, but a process may make several communicators.
+std::string secret_in_pipe(const std::string& file, const struct stat& facts, const std::string& what) {
+  constexpr double kWriterSeconds = 30;
+  static std::mutex guard;
+  static std::map<std::pair<dev_t, ino_t>, std::string> texts;
+  const std::lock_guard lock(guard);
+  std::string& text = texts[{facts.st_dev, facts.st_ino}];
+  if (text.empty()) text = read_short_text_from_pipe(file, kLongest, what, kWriterSeconds);
+  return text;
+}
+
 std::string text_in(const std::string& file) {
   const std::string what = "secret_file=" + file;
   struct stat facts {};
   if (stat(file.c_str(), &facts) != 0) fail(Status::argument, what, " cannot be read: ", errno_text(errno));
-  if (S_ISREG(facts.st_mode) && (facts.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+  if ((S_ISREG(facts.st_mode) || S_ISFIFO(facts.st_mode)) && (facts.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
     fail(Status::argument, what, " is open to other users: give it mode 0600 (chmod 600)");
   }
-  return read_short_text(file, kLongest, what);
+  return S_ISFIFO(facts.st_mode) ? secret_in_pipe(file, facts, what) : read_short_text(file, kLongest, what);
 }
 
 }  // namespace

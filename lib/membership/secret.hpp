@@ -18,9 +18,9 @@ class Secret {
 
   /// None: all its proofs are zero.
   Secret() = default;
-  /// The text of `file` or, if that name is empty, of GOSSAMER_SECRET, without blanks and line ends around it. None if
-  /// there is neither. Throws `argument` for a file that others may use and for a text that is too short, `unsupported`
-  /// without OpenSSL.
+  /// The text of `file`, which may be a pipe, or, if that name is empty, of GOSSAMER_SECRET, without blanks and line
+  /// ends around it. None if there is neither. Throws `argument` for a file that others may use and for a text that is
+  /// too short, `unsupported` without OpenSSL.
   static Secret read(const std::string& file);
 
   [[nodiscard]] bool is_set() const noexcept { return !text_.empty(); }

@@ -68,6 +68,11 @@ class Process:
     def lives(self):
         return self.popen.poll() is None
 
+    @property
+    def listens(self):
+        """For other members, which it does before it starts its second thread."""
+        return len(os.listdir(f"/proc/{self.popen.pid}/task")) > 1
+
     def send(self, number):
         """To the worker itself, which on an emulated host is a descendant."""
         pid = self.popen.pid
@@ -131,6 +136,9 @@ class Lab:
         for program in programs:
             program.stdin.close()
         assert [program.wait() for program in programs] == [0] * len(programs)
+
+    def run(self, host, *command):
+        subprocess.run(["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", *command], check=True)
 
     def cut(self, some, others, how="drop"):
         """Until mend(), no packet gets from one side to the other."""

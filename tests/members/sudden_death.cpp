@@ -35,7 +35,7 @@ void before(std::string_view deed) {
 
 /// What the first frame in these bytes is for.
 std::string_view deed_of(Bytes bytes) {
-  constexpr std::array kContents = {"", "knock", "refusal", "roster", "entry", "farewell", "share"};
+  constexpr std::array kContents = {"", "knock", "refusal", "roster", "entry", "farewell", "share", "trial"};
   constexpr std::array kBallots = {"summed", "prepare", "promise", "accept", "accepted", "decided"};
   constexpr std::uint32_t kLongestOther = 1024;  // bytes of a frame that is no envelope and no piece of a share
   try {

@@ -1,5 +1,6 @@
 """Four hosts between which the network is cut. Exit code 77 where there can be no such hosts."""
 
+import re
 import time
 import unittest
 
@@ -46,15 +47,47 @@ class Cuts(unittest.TestCase):
 
 
 class Firewalls(unittest.TestCase):
-    def test_a_newcomer_that_the_transport_of_one_member_does_not_reach_ends_nobody_else(self):
+    def test_a_newcomer_that_cannot_have_all_its_connections_is_not_let_in(self):
         self.addCleanup(lab.mend)
-        with Fleet("transport=tcp:ports=30000-30009", lab) as fleet:
+        with Fleet("transport=tcp:ports=30000-30009 meet=10.77.0.1:29600 log=info", lab) as fleet:
             members = fleet.found(3)
-            lab.cut([2], [3], "tcp dport 30000-30009 drop")
-            newcomer = fleet.start(None, 3, "timeout=5")
-            self.assertEqual(newcomer.wait(), 3)
-            self.assertIn("rank 2 and rank 3 have met over eth0, but no message came", newcomer.said)
+            for ports, words in [
+                ("30000-30009", "cannot connect to the data port of this process (10.77.0.4:3000"),
+                ("32768-60999", "for heartbeats (10.77.0.3:"),
+            ]:
+                lab.cut([2], [3], f"tcp dport {ports} tcp flags == syn reject with tcp reset")
+                newcomer = fleet.start(None, 3, "timeout=2")
+                self.assertEqual(newcomer.wait(), 3)
+                self.assertIn(words, re.sub(r"(127.0.0.1|\[::1]):.*?; ", "", newcomer.said))
             fleet.works(members)
+            self.assertNotIn("entered in", members[0].said)
+
+    def test_a_view_that_cannot_connect_drops_its_newcomer(self):
+        """Its trials pass at its other address, and then it offers its transport at this one alone."""
+        lab.run(3, "ip", "link", "add", "dead", "type", "veth", "peer", "name", "end")
+        lab.run(3, "ip", "address", "add", "10.78.0.4/24", "dev", "dead")
+        lab.run(3, "ip", "link", "set", "dead", "up")
+        self.addCleanup(lab.run, 3, "ip", "link", "delete", "dead")
+        with Fleet("", lab) as fleet:
+            members = fleet.found(3)
+            newcomer = fleet.start(None, 3, "interface=dead")
+            self.assertEqual(newcomer.wait(), 3)
+            self.assertIn("the members have let it in 2 times", newcomer.said)
+            fleet.works(members)
+            self.assertIn("goes on without 1 newcomer", members[0].said)
+
+
+class Returns(unittest.TestCase):
+    def test_rank_0_returns_though_no_member_is_left_where_it_looks(self):
+        """Also a run of one rank, which waits for nobody, founds no second group."""
+        for size in 3, 1:
+            with self.subTest(size), Fleet("job= meet= timeout=600", lab) as fleet:
+                first, *others = fleet.found(size)
+                others = others or [fleet.start(None, 1)]
+                fleet.works([first, *others])
+                first.kill()
+                fleet.works(others)
+                fleet.works([*others, fleet.start(0, 0)])
 
 
 if __name__ == "__main__":

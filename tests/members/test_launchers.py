@@ -7,7 +7,7 @@ import unittest
 import uuid
 from pathlib import Path
 
-from fleet import HANG_SECONDS, WORKER, free_port
+from fleet import HANG_SECONDS, WORKER, Fleet, Process, free_port
 
 # Rank 1 is killed when it has said that step 5 has ended, long before the last one.
 VICTIM = """
@@ -38,6 +38,21 @@ class Launchers(unittest.TestCase):
     def test_torchrun(self):
         torchrun = str(Path(__file__).resolve().parents[1] / "docs/bin/torchrun")
         self.survives(torchrun, "--nproc_per_node", "3", "--no_python", "sh", "-c", '"$@"; exit 0', "sh")
+
+
+class Sweeps(unittest.TestCase):
+    def test_two_runs_of_mpirun_in_one_allocation_stay_apart(self):
+        for launcher in ["mpirun.openmpi", "--oversubscribe"], ["mpirun.mpich"]:
+            slurm = [f"SLURM_JOB_ID={uuid.uuid4().int}", "SLURM_JOB_NODELIST=localhost"]
+            command = [*launcher, "-n", "2", "env", *slurm, WORKER, "config=patience=2", "sleep=0.2"]
+            with self.subTest(launcher[0]):
+                first = Process(command, os.environ)
+                self.addCleanup(first.wait)
+                self.addCleanup(first.popen.terminate)
+                Fleet().until(lambda run=first: run.ended, "the first run makes no step")
+                second = Process([*command, "steps=3"], os.environ)
+                self.assertEqual(second.wait(), 0, second.said)
+                self.assertEqual({(each.step, each.count) for each in second.ended}, {(0, 2), (1, 2), (2, 2)})
 
 
 if __name__ == "__main__":

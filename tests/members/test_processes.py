@@ -65,6 +65,15 @@ class Deaths(unittest.TestCase):
             self.assertEqual(last.wait(), 3)
             self.assertIn("error 5 1 of 3 ranks are left", last.said)
 
+    def test_under_quorum_majority_one_of_two_does_not_go_on(self):
+        with Fleet("quorum=majority") as fleet:
+            fleet.founders = 2
+            members = [fleet.start(0), fleet.start(1, config="timeout=3")]
+            fleet.works(members)
+            members[0].kill()
+            self.assertEqual(members[1].wait(), 3)
+            self.assertIn("more than half of them to go on (quorum=majority)", members[1].said)
+
     def test_a_sleeper_is_left_out_and_returns_as_a_newcomer(self):
         with Fleet("codec=int8 patience=1", weights=LARGE) as fleet:
             members = fleet.found(3)
@@ -125,6 +134,27 @@ class Newcomers(unittest.TestCase):
             fleet.works(members)
             self.assertNotIn("entered in", members[0].said)
 
+    def test_a_newcomer_that_hangs_in_its_first_step_ends_nobody(self):
+        with Fleet("timeout=3") as fleet:
+            members = fleet.found(2)
+            fleet.start(sleep=1000)
+            fleet.until(lambda: "without 1 newcomer" in members[0].said or not members[0].lives, "nobody is dropped")
+            fleet.works(members)
+
+    def test_a_single_task_joins_neither_of_two_runs(self):
+        with Fleet("job= meet=") as fleet:
+            runs = []
+            for step in "0", "1":
+                tasks = {"SLURM_JOB_ID": "7", "SLURM_STEP_ID": step, "SLURM_NTASKS": "2"}
+                runs.append([fleet.start(environment={**tasks, "SLURM_PROCID": each}) for each in "01"])
+                fleet.works(runs[-1])
+            task = fleet.start(environment={"SLURM_JOB_ID": "7", "SLURM_NTASKS": "1", "SLURM_PROCID": "0"})
+            self.assertEqual(task.wait(), 3)
+            self.assertIn("give each group a job= of its own", task.said)
+            for process in runs[0]:  # the laws are those of one group
+                process.end_all()
+                fleet.processes.remove(process)
+
     def test_members_keep_a_file_at_which_newcomers_find_them(self):
         with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
             members = fleet.found(2)
@@ -146,11 +176,22 @@ class Secrets(unittest.TestCase):
             members.append(fleet.start(1, environment={"GOSSAMER_SECRET": SECRET}))
             fleet.works(members)
             for environment, words in ({}, "has a secret"), ({"GOSSAMER_SECRET": SECRET + "!"}, "has another secret"):
-                stranger = fleet.start(1, environment=environment)
+                stranger = fleet.start(1, config="timeout=2", environment=environment)
                 self.assertEqual((stranger.wait(), stranger.begun), (3, []))
                 self.assertIn(words, stranger.said)
             fleet.works([*members, fleet.start(environment={"GOSSAMER_SECRET": SECRET})])
             self.assertFalse([each.said for each in fleet.processes if SECRET in each.said])
+
+    def test_processes_without_the_secret_keep_no_job_from_starting(self):
+        """The stray process waits for a group, or is a group."""
+        for is_group in False, True:
+            with self.subTest(is_group), Fleet() as strays, Fleet(f"job={strays.defaults['job']}") as fleet:
+                stray = strays.found(1)[0] if is_group else strays.start()
+                fleet.until(lambda: stray.listens, "the stray process does not start")
+                fleet.founders = 2
+                members = [fleet.start(rank, environment={"GOSSAMER_SECRET": SECRET}) for rank in range(2)]
+                fleet.works(members)
+                self.assertEqual("has another secret, or none" in members[0].said, is_group)
 
     def test_only_who_knows_the_secret_takes_the_place_of_a_founder(self):
         with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:

@@ -27,13 +27,7 @@ std::vector<std::byte> bytes_of(const Value& value) {
 }
 
 Fd listen_in(const PortRange& ports) {
-  const std::uint32_t count = ports.second - ports.first + 1U;
-  const std::uint64_t begin = random_token() % count;  // ranks that start together do not all try the same ports
-  for (std::uint32_t i = 0; i < count; ++i) {
-    Fd listener = listen_on(static_cast<std::uint16_t>(ports.first + (begin + i) % count));
-    if (listener.valid()) return listener;
-    if (errno != EADDRINUSE && errno != EACCES) break;
-  }
+  if (Fd listener = listen_within(ports); listener.valid()) return listener;
   fail(Status::system, "transport tcp: cannot listen on a port from ", ports.first, " to ", ports.second, ": ",
        errno_text(errno));
 }

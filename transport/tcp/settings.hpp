@@ -11,8 +11,6 @@
 
 namespace gossamer::tcp {
 
-using PortRange = std::pair<std::uint16_t, std::uint16_t>;  ///< from, to; 0, 0: any free port
-
 /// The transport's keys. Zeros and empty texts: chosen for each connection, or left to the system.
 struct Settings {
   static std::span<const Key> keys() noexcept;

@@ -32,38 +32,52 @@ bool reaches_all_members(Peer& peer) {
 
 }  // namespace
 
-bool Steps::finds_group(bool insists) {
-  constexpr double kPauseSeconds = 0.25;
-  const Deadline deadline = Deadline::in(config_.timeout_seconds);
-  while (!peer_->finds_member()) {
-    if (!insists) return false;
-    if (deadline.expired()) {
-      fail(Status::timeout, "no member of this job has answered within ", config_.timeout_seconds, " s at ",
-           options_.meeting.words(), ". Newcomers need the founders' job=, or their MASTER_PORT; to found a group, ",
-           "start ranks with RANK and WORLD_SIZE");
-    }
-    std::this_thread::sleep_for(Seconds(kPauseSeconds));
-  }
+void Steps::become_newcomer() {
   comm_ = communicator_of_one(config_);
   joining_ = Joining();
-  return true;
+}
+
+/// Each attempt of a newcomer that cannot work with the members holds them up. The first may have failed by chance.
+void Steps::count_drop() {
+  constexpr int kMostDrops = 2;
+  if (!peer_->look([](Peer& peer) { return peer.ballots().is_dropped(); }) || ++drops_ < kMostDrops) return;
+  fail(Status::system, "this process cannot join: the members have let it in ", drops_,
+       " times, and could make no sum with it", setback_.empty() ? " in time" : ": " + setback_);
 }
 
 /// Under a new name, with the old one's acquaintances.
 void Steps::begin_anew() {
+  count_drop();
   if (!joining_) Log(comm_->rank(), config_.log).warn("the others go on without this rank, which joins them anew");
   const group::Roster known = peer_->look([](Peer& peer) {
     expect_group(peer);
     return peer.acquaintances();
   });
+  const group::Affiliation affiliation = peer_->look([](Peer& peer) { return peer.lines().self().affiliation; });
   joining_ = Joining{.knock = {.step = {}, .can_follow = !joining_ || joining_->knock.can_follow}};
   peer_.emplace(options_);
-  peer_->with([&](Peer& peer) { peer.introduce(known); });
+  peer_->with([&](Peer& peer) {
+    peer.lines().affiliate(affiliation);
+    peer.introduce(known);
+  });
   peer_->search();
   is_described_ = false;
   entered_ = 0;
   feeds_ = {};
   step_.rank = -1;
+}
+
+/// `seconds`: since the last call. A trial may fail for a while because a member is dying, or a link is down.
+void Steps::mind_obstacle(const std::string& obstacle, double seconds) {
+  constexpr double kWarningSeconds = 2;
+  constexpr std::string_view kCure =
+      "; members must reach each other at their own addresses, without NAT, and on the ports in docs/security.md";
+  const double before = joining_->blocked_seconds;
+  const double now = joining_->blocked_seconds = obstacle.empty() ? 0 : before + seconds;
+  if (now > config_.timeout_seconds) fail(Status::system, "this process cannot join: ", obstacle, kCure);
+  if (before <= kWarningSeconds && now > kWarningSeconds) {
+    Log(-1, config_.log).warn("this process cannot join yet: ", obstacle, kCure);
+  }
 }
 
 /// Knocks until `is_over`. The members may be in a long step: while all of them answer, this process is more patient.
@@ -75,6 +89,7 @@ void Steps::await_members(FunctionRef<bool(Peer&)> is_over) {
   Clock::time_point searched = Clock::now();
   std::uint64_t bytes = 0;
   do {
+    mind_obstacle(peer_->look([](Peer& peer) { return peer.obstacle(); }), kKnockSeconds);
     const bool all_answer = peer_->with([&](Peer& peer) {
       if (!peer.refusal().empty()) fail(Status::mismatch, "this process cannot join: ", peer.refusal());
       expect_group(peer);

@@ -3,6 +3,7 @@
 
 #include "lib/gossip/registry.hpp"
 #include "lib/membership/all_or_none.hpp"
+#include "transport/tcp/settings.hpp"
 
 namespace gossamer {
 
@@ -33,14 +34,40 @@ class Setbacks {
   int own_ = 0;
 };
 
+/// Transports other than tcp have no key for their ports, and obey the site.
+PortRange data_ports_of(const Config& config) {
+  const Spec spec = Spec::parse(config.transport);
+  const Options options("transport tcp", spec.name == "tcp" ? spec : Spec(), tcp::Settings::keys());
+  return tcp::Settings(options, {.interface = config.interface}).ports;
+}
+
 }  // namespace
 
-Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const std::string& job)
+Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Belonging& job,
+             std::unique_ptr<group::Attendance> attendance)
     : comm_(comm),
       config_(config),
-      options_{group::Meeting(config.meet, job), Secret::read(config.secret_file), config.interface,
-               config.patience_seconds, config.timeout_seconds},
+      job_(job),
+      attendance_(std::move(attendance)),
+      options_{.meeting = group::Meeting(config.meet, job.family, attendance_->number()),
+               .secret = Secret::read(config.secret_file),
+               .interface = config.interface,
+               .patience_seconds = config.patience_seconds,
+               .timeout_seconds = config.timeout_seconds,
+               .data_ports = data_ports_of(config),
+               .trusts_closes = !config.needs_majority},
       peer_(std::in_place, options_) {}
+
+Steps::~Steps() {
+  try {
+    if (!peer_) return;
+    peer_->look([this](Peer& peer) {
+      if (peer.is_member()) attendance_->finish(peer.group());
+    });
+  } catch (const std::exception&) {
+    // The thread of the peer has failed, so the program has not finished.
+  }
+}
 
 void Steps::expect_changeable(const Config& config) {
   const auto refuse = [](const auto&... why) { fail(Status::argument, "on_failure=shrink does not go with ", why...); };
@@ -62,7 +89,7 @@ void Steps::found(Bootstrap& founders) {
   if (static_cast<std::size_t>(founders.size()) > group::kMostMembers) {
     fail(Status::argument, "on_failure=shrink is for at most ", group::kMostMembers, " ranks, not ", founders.size());
   }
-  peer_->found(founders);
+  peer_->found(founders, job_.run);
   entered_ = 1;
   step_.rank = founders.rank();
   step_.size = founders.size();
@@ -123,6 +150,7 @@ auto Steps::or_leave(Work&& work) {
     failure_.emplace(Status::memory, "out of memory");
   }
   peer_.reset();
+  attendance_.reset();
   step_.rank = -1;
   throw Error(*failure_);
 }
@@ -201,16 +229,19 @@ bool Steps::end_as_member() {
     }
     try {
       make_sums(now);
+      await_sums(now);
     } catch (const Error& error) {
-      if (!setbacks.may_pass(error)) throw;
+      // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
+      const bool has_suspects = now.step == now.view.step && !now.view.on_probation.empty();
+      if (!has_suspects && !setbacks.may_pass(error)) throw;
+      setback_ = error.what();
       Log(now.rank, config_.log).debug("view ", now.view.number, " makes no sums: ", error.what());
       peer_->with([&](Peer& peer) {
         if (peer.ballots().view().number == now.view.number) peer.ballots().give_up_view();
       });
-      continue;
     }
-    await_sums(now);
   }
+  drops_ = 0;
   feeds_.end_step(*peer_, now, results_.bytes, *comm_);
   // Not those of the newest view, which some members may know already and others not.
   step_.rank = comm_->rank();
@@ -241,7 +272,12 @@ void Steps::enter(const Standing& now) {
   log.info("view ", entered_, " has ", comm_->size(), " members from step ", now.step, " on; entered in ",
            fixed(seconds_since(start), 3), " s");
   if (now.rank != 0) return;
-  if (comm_->size() < size) log.warn("step ", now.step, " goes on with ", comm_->size(), " of ", size, " members");
+  if (const std::size_t dropped = now.view.dropped.size(); dropped > 0) {
+    log.warn("step ", now.step, " goes on without ", dropped, dropped == 1 ? " newcomer" : " newcomers",
+             " with whom no sum could be made: ", setback_);
+  } else if (comm_->size() < size) {
+    log.warn("step ", now.step, " goes on with ", comm_->size(), " of ", size, " members");
+  }
   peer_->publish(log);
 }
 
@@ -281,7 +317,8 @@ void Steps::await_view(const Standing& now) {
       const std::size_t left =
           peer_->look([&](Peer& peer) { return (group::Names(now.view.members) - peer.ballots().lost()).size(); });
       fail(Status::peer, left, " of ", now.view.members.size(), " ranks are left after ", config_.timeout_seconds,
-           " s; it takes more than half of them to go on, or half if the others are known to be dead");
+           " s; it takes more than half of them to go on",
+           config_.needs_majority ? " (quorum=majority)" : ", or half if the others are known to be dead");
     }
     if (votes) peer_->search();  // the group may go on with processes that this one does not know
   }

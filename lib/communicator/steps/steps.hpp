@@ -4,6 +4,8 @@
 #include <optional>
 
 #include "lib/communicator/steps/feeds.hpp"
+#include "lib/membership/group/attendance.hpp"
+#include "lib/membership/group/finder.hpp"
 
 namespace gossamer {
 
@@ -20,19 +22,26 @@ class Steps {
     int size;
   };
 
-  /// Begins to listen for other processes. `comm`: must outlive this object, which puts communicators there. `job`: the
-  /// key of that name.
-  Steps(std::unique_ptr<Communicator>& comm, const Config& config, const std::string& job);
+  /// Begins to listen for other processes. `comm`: must outlive this object, which puts communicators there.
+  /// `attendance`: not null.
+  Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Belonging& job,
+        std::unique_ptr<group::Attendance> attendance);
+  ~Steps();
+  Steps(Steps&&) = delete;
   /// Throws `argument` for a configuration with which members cannot change.
   static void expect_changeable(const Config& config);
+
+  /// See Attendance.
+  [[nodiscard]] std::size_t group_number() const noexcept { return attendance_->number(); }
+  /// Looks for a group that is there. Refers to this object, and is of no use after one of the next two functions.
+  [[nodiscard]] group::Finder finder() { return {*peer_, options_, job_, *attendance_, Log(-1, config_.log)}; }
 
   // ---- One of these two comes first --------------------------------------------------------------------------------
 
   /// Founds a group of the ranks for which `founders` has made the communicator, with an alarm. Collective.
   void found(Bootstrap& founders);
-  /// Looks for a group that is there: once, or until the timeout, which is an error. If it finds one, this process is a
-  /// newcomer, with a communicator of its own until its first step ends.
-  bool finds_group(bool insists);
+  /// When finder() has found a group. This process has a communicator of its own until its first step ends.
+  void become_newcomer();
 
   // ---- The program's calls -----------------------------------------------------------------------------------------
 
@@ -59,6 +68,7 @@ class Steps {
     group::Knock knock{};
     group::FeedId feed{};  // whose state it has
     bool is_awaited = false;
+    double blocked_seconds = 0;  // for which a trial has failed
   };
 
   // steps.cpp: members
@@ -79,9 +89,13 @@ class Steps {
   void arrive(std::span<const group::Share> shares);
   void await_members(FunctionRef<bool(group::Peer&)> is_over);
   void begin_anew();
+  void count_drop();
+  void mind_obstacle(const std::string& obstacle, double seconds);
 
   std::unique_ptr<Communicator>& comm_;
   Config config_;
+  Belonging job_;
+  std::unique_ptr<group::Attendance> attendance_;  // null after failure_
   group::PeerThread::Options options_;
   std::optional<group::PeerThread> peer_;  // none after failure_
   std::optional<Error> failure_;
@@ -96,6 +110,8 @@ class Steps {
   bool has_mixed_ = false;
   std::uint64_t entered_ = 0;  // the number of the view that comm_ serves
   std::optional<Joining> joining_;
+  int drops_ = 0;               // of this process as a newcomer, since it last ended a step as a member
+  std::string setback_;         // why the last view made no sums
   StepCalls::Results results_;  // of this step, while newcomers follow
 };
 

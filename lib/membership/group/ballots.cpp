@@ -159,20 +159,33 @@ void Ballots::count_promises() {
 
 View Ballots::choose(const Names& promised) const {
   View next{.number = view_.number + 1, .members = {}, .step = std::numeric_limits<std::uint64_t>::max()};
-  std::ranges::copy_if(view_.members, std::back_inserter(next.members),
-                       [&](Name member) { return promised.contains(member); });
-  Names newcomers = door_ - dead_;
+  bool any_gave_up = false;
   for (const auto& [member, promise] : now_.proposal->promises) {
     next.step = std::min(next.step, promise.steps);  // a member that has applied a sum knows that all have it
-    newcomers = newcomers & promise.door;
+    any_gave_up |= promise.gave_up;
   }
   next.batch = view_.first_batch(next.step + 1);  // members may have begun that step with this view's batches
-  // The old members stay the majority, unless there is only one.
-  const std::size_t most = std::min(std::max<std::size_t>(2 * promised.size() - 1, 2), kMostMembers);
-  for (const Name newcomer : newcomers) {
-    if (holds(newcomer, next.step) && next.members.size() < most) next.members.push_back(newcomer);
-  }
+  if (next.step == view_.step) next.on_probation = view_.on_probation & promised;
+  // A member that is missing would explain the failure. Else the newcomers do, since the others worked without them.
+  if (any_gave_up && promised == members_) next.dropped = std::exchange(next.on_probation, {});
+  if (next.on_probation == promised) next.on_probation.clear();
+  std::ranges::copy_if(view_.members, std::back_inserter(next.members),
+                       [&](Name member) { return promised.contains(member) && !next.dropped.contains(member); });
+  if (next.dropped.empty()) add_newcomers(next);
   return next;
+}
+
+void Ballots::add_newcomers(View& next) const {
+  Names newcomers = door_ - dead_;
+  for (const auto& [member, promise] : now_.proposal->promises) newcomers = newcomers & promise.door;
+  // The old members stay the majority, unless there is only one.
+  const std::size_t most = std::min(std::max<std::size_t>(2 * next.members.size() - 1, 2), kMostMembers);
+  for (const Name newcomer : newcomers) {
+    if (holds(newcomer, next.step) && next.members.size() < most) {
+      next.members.push_back(newcomer);
+      next.on_probation.insert(newcomer);
+    }
+  }
 }
 
 void Ballots::ask_for_votes(const View& next) {
@@ -209,7 +222,8 @@ void Ballots::on(Name from, const Prepare& prepare) {
   now_.promised = prepare.ballot;
   if (now_.yield == Yield::no && from != self_) now_.yield = Yield::once;
   const std::uint64_t steps = step_ + (now_.is_summed ? 1 : 0);
-  send(from, Promise{view_.number, prepare.ballot, now_.accepted_in, now_.accepted, steps, dead_ & members_, door_});
+  send(from, Promise{view_.number, prepare.ballot, now_.accepted_in, now_.accepted, steps, dead_ & members_, door_,
+                     now_.gave_up});
 }
 
 void Ballots::on(Name from, const Accept& accept) {
@@ -224,6 +238,7 @@ void Ballots::on(Name /*from*/, const Decided& decided) {
   if (next.number <= view_.number) return;
   if (next.rank_of(self_) < 0) {
     is_out_ = view_.number > 0;
+    is_dropped_ = next.dropped.contains(self_);
   } else if (view_.number > 0 || held_ == next.step) {
     enter(next);
   } else {

@@ -43,6 +43,7 @@ struct Promise {
   std::uint64_t steps = 0;  ///< of which the sender has all sums
   Names dead;
   Names door;
+  bool gave_up = false;  ///< the sender's sums have failed before it knew of any other reason to end the view
 };
 struct Accept {
   View view;
@@ -88,8 +89,11 @@ class Ballots {
   /// Stops waiting for `newcomer`, until its next knock.
   void turn_away(Name newcomer);
   void notice(Name other, Reach reach);
-  /// The members cannot make sums in this view any more.
-  void give_up_view() noexcept { now_.hurt = true; }
+  /// The members cannot make sums in this view any more. If all of them still answer, those on probation are dropped.
+  void give_up_view() noexcept {
+    now_.gave_up |= !is_ending();
+    now_.hurt = true;
+  }
   /// This member has all sums of step(). `ready`: see Summed. Without effect once the view is_ending().
   void say_summed(const Names& ready);
   /// Some member of view number `view` has finished `steps` steps, so that all have their sums.
@@ -106,6 +110,8 @@ class Ballots {
   [[nodiscard]] std::uint64_t step() const noexcept { return step_; }
   /// Whether the group goes on without this process, which takes part in nothing any more.
   [[nodiscard]] bool is_out() const noexcept { return is_out_; }
+  /// Whether it is out because it was on probation in a view that made no sums.
+  [[nodiscard]] bool is_dropped() const noexcept { return is_dropped_; }
   /// Whether the view makes no further sums.
   [[nodiscard]] bool is_ending() const noexcept { return now_.hurt || now_.has_promised(); }
   [[nodiscard]] bool wants_change() const;
@@ -137,6 +143,7 @@ class Ballots {
   struct OfView {
     bool is_summed = false;  // step_
     bool hurt = false;
+    bool gave_up = false;
     Names invited;
     Names admitted;
     Ballot promised;
@@ -168,6 +175,7 @@ class Ballots {
   [[nodiscard]] bool is_quorum(const Names& some) const;
   void count_promises();
   [[nodiscard]] View choose(const Names& promised) const;
+  void add_newcomers(View& next) const;
   void ask_for_votes(const View& next);
   void decide(const View& next);
   void enter(const View& next);
@@ -182,6 +190,7 @@ class Ballots {
   std::map<std::pair<std::uint64_t, std::uint64_t>, Tally> tallies_;  // by view and step, also later ones
   std::optional<std::uint64_t> held_;
   bool is_out_ = false;
+  bool is_dropped_ = false;
   Names lost_;
   Names dead_;
   Names door_;

@@ -2,28 +2,35 @@
 
 #include <cerrno>
 
+#include "base/philox.hpp"
 #include "base/token.hpp"
 
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 2;  // of all that processes of a group say to each other
+constexpr std::uint64_t kVersion = 3;  // of all that processes of a group say to each other
 constexpr std::size_t kLongestFrame = 1024;
 constexpr auto kLongestHandshake = std::chrono::seconds(10);
 
-enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, wrong_secret = 104 };
+enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, wrong_secret = 104, card = 105 };
 
 using ContactBlob = std::array<std::byte, Contact::kBlobBytes>;
 
-struct Challenge {
-  std::uint64_t job;  // first in all versions
+/// With which a challenge begins in all versions.
+struct ChallengeHead {
+  std::uint64_t job;
   std::uint64_t version;
+};
+struct Challenge {
+  ChallengeHead head;
   Name name;
   std::uint64_t nonce;
+  Affiliation affiliation;
 };
 struct Hello {
   Name name;
   std::uint64_t nonce;
+  std::uint64_t ends;  // hash_of_ends(), as the caller sees them
   ContactBlob contact;
 };
 struct Welcome {
@@ -37,6 +44,11 @@ struct Proven {
 
 ContactBlob blob_of(const Contact& contact) {
   return ByteReader(contact.blob()).get<ContactBlob>();
+}
+
+std::uint64_t hash_of_ends(const FrameStream& stream) {
+  const std::string ends = ends_text(stream.socket());
+  return fnv1a(ends.data(), ends.size());
 }
 
 /// Throws `corrupt` for any other frame.
@@ -63,9 +75,11 @@ std::vector<Met> Door::step(const std::vector<int>& ready) {
     Fd socket = accept_on(listener_);
     if (!socket.valid()) break;
     if (callers_.size() == kMostCallers) callers_.pop_front();
-    callers_.push_back({FrameStream(std::move(socket), kLongestFrame), random_token(), Clock::now()});
-    Caller& caller = callers_.back();
-    caller.stream.send(challenge, bytes_in(Challenge{self_.job, kVersion, self_.name, caller.nonce}));
+    const Affiliation shown = self_.is_member ? self_.affiliation : Affiliation();
+    const Challenge asked{{self_.job, kVersion}, self_.name, random_token(), shown};
+    const Bytes bytes = bytes_in(asked);
+    callers_.push_back({FrameStream(std::move(socket), kLongestFrame), {bytes.begin(), bytes.end()}, Clock::now()});
+    callers_.back().stream.send(challenge, bytes);
   }
   std::vector<Met> met;
   callers_.remove_if([&](Caller& caller) { return is_settled(caller, met); });
@@ -76,17 +90,24 @@ bool Door::is_settled(Caller& caller, std::vector<Met>& met) {
   try {
     const std::optional<Frame> frame = caller.stream.next();
     if (!frame) return caller.stream.ended() || Clock::now() - caller.since > kLongestHandshake;
+    if (frame->kind == card) {
+      const Contact sender{0, content_of<std::uint16_t>(*frame, card), {}, {peer_address(caller.stream.socket())}};
+      cards_.push_back(sender.candidates(false).front());
+      return true;
+    }
     const auto [said, proof] = content_of<Proven<Hello>>(*frame, hello);
-    const Challenge asked{self_.job, kVersion, self_.name, caller.nonce};
-    if (!self_.secret.confirms(proof, "caller", {bytes_in(asked), bytes_in(said)})) {
+    if (!self_.secret.confirms(proof, "caller", {caller.challenge, bytes_in(said)})) {
       caller.stream.send(wrong_secret, {});
       return true;
     }
     const Contact contact = Contact::from_blob(said.contact);
     Proven<Welcome> reply{{blob_of(self_.contact)}, {}};
-    reply.proof = self_.secret.prove("door", {bytes_in(asked), bytes_in(said), bytes_in(reply.content)});
+    reply.proof = self_.secret.prove("door", {caller.challenge, bytes_in(said), bytes_in(reply.content)});
     caller.stream.send(welcome, bytes_in(reply));
-    if (said.name != 0 && said.name != self_.name) met.push_back({said.name, contact, std::move(caller.stream)});
+    const bool is_direct = said.ends == hash_of_ends(caller.stream);
+    if (said.name != 0 && said.name != self_.name) {
+      met.push_back({said.name, contact, std::move(caller.stream), is_direct});
+    }
   } catch (const Error&) {
     // What no process of a group sends.
   }
@@ -162,18 +183,25 @@ Dial::Progress Dial::advance(Attempt& attempt, std::optional<Met>& met) {
 }
 
 Dial::Progress Dial::answer(Attempt& attempt, const Frame& frame) {
-  const auto asked = content_of<Challenge>(frame, challenge);
-  if (asked.job != self_.job) return Progress::over;
-  if (asked.version != kVersion) {
+  const auto head = content_of<ChallengeHead>(frame, challenge);
+  if (head.job != self_.job) return Progress::over;
+  if (head.version != kVersion) {
     refusal_ = sentence("the process of this job at ", addresses_[attempt.address].text(), " runs another Gossamer");
     return Progress::over;
   }
-  if (wanted_ == 0 && asked.name != 0 && asked.name != self_.name)
-    seen_.emplace(asked.name, addresses_[attempt.address]);
+  const auto asked = content_of<Challenge>(frame, challenge);
+  if (wanted_ == 0) {
+    if (asked.name != 0) seen_ = {asked.name, addresses_[attempt.address], asked.affiliation};
+    if (self_.is_member && asked.affiliation.group == 0) {
+      attempt.stream.send(card, bytes_in(self_.contact.port));
+      attempt.stream.disconnect();  // a reset might destroy the card on its way
+    }
+    return Progress::over;
+  }
   // A second hello would take the place of the first at the door.
   const bool is_second = std::ranges::any_of(attempts_, [](const Attempt& each) { return !each.said.empty(); });
-  if (wanted_ == 0 || asked.name != wanted_ || is_second) return Progress::over;
-  Proven<Hello> said{{self_.name, random_token(), blob_of(self_.contact)}, {}};
+  if (asked.name != wanted_ || is_second) return Progress::over;
+  Proven<Hello> said{{self_.name, random_token(), hash_of_ends(attempt.stream), blob_of(self_.contact)}, {}};
   said.proof = self_.secret.prove("caller", {bytes_in(asked), bytes_in(said.content)});
   attempt.stream.send(hello, bytes_in(said));
   for (const Bytes part : {bytes_in(asked), bytes_in(said.content)}) {

@@ -60,6 +60,7 @@ void Line::take_incoming(Met met) {
   in_->accept_up_to(kLongestFrame);
   device_in_ = local_device(in_->fd());
   has_spoken_ = false;
+  end_is_proof_ = met.is_direct && self_.trusts_closes;
   long_in_.clear();
   heard_ = Clock::now();
 }
@@ -155,7 +156,7 @@ std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point 
     }
     is_over = in_->ended();
     has_spoken_ |= count > 0;
-    has_died_ = is_over && in_->end_reason() == 0 && has_spoken_;
+    has_died_ = is_over && in_->end_reason() == 0 && has_spoken_ && end_is_proof_;
   } catch (const Error&) {
     is_over = true;  // bytes that no process of a group sends
   }

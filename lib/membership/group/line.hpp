@@ -15,7 +15,8 @@ namespace gossamer::group {
 
 /// What this process has to do with another one: two TCP connections, on each of which only the side that has dialled
 /// sends. When a process ends, its kernel resets connections on which bytes are unread, as a firewall might, and closes
-/// the others in order. So the end of the incoming connection proves a death. No function blocks.
+/// the others in order. So the end of the incoming connection proves a death, if it comes from the other process's
+/// kernel: a proxy closes in order whenever it likes. No function blocks.
 class Line {
  public:
   /// Kinds of frames from this one on are the caller's.
@@ -104,6 +105,7 @@ class Line {
   std::optional<FrameStream> in_;
   // On in_, after the handshake. A reset before may look like an end in order: sending the welcome takes the error.
   bool has_spoken_ = false;
+  bool end_is_proof_ = false;   // of in_
   std::vector<Frame> waiting_;  // for out_
   std::deque<LongFrame> long_out_;
   Blob long_in_;

@@ -4,7 +4,6 @@ namespace gossamer::group {
 namespace {
 
 constexpr Seconds kWithNewcomers{2};    // whose links are full of the state, and lose packets
-constexpr Seconds kLongestSearch{2};    // of a place that swallows packets
 constexpr Seconds kUntilForgotten{10};  // a process outside the group can call again
 
 }  // namespace
@@ -18,47 +17,27 @@ Line& Lines::to(Name other) {
   return lines_.try_emplace(other, self_, other).first->second;
 }
 
-void Lines::set_members(const Names& members) {
+void Lines::set_members(const std::vector<Name>& members) {
   self_.is_member = true;
-  members_ = members;
+  members_ = Names(members);
+  is_first_ = members.front() == self_.name;
   for (const Name member : members) {
     if (member != self_.name) to(member).of_member = true;
   }
 }
 
-void Lines::search(const std::vector<std::vector<SocketAddress>>& places) {
-  if (!searches_.empty()) return;
-  for (const std::vector<SocketAddress>& addresses : places) searches_.emplace_back(self_, addresses);
-}
-
-void Lines::go_on_searching(Clock::time_point now) {
-  searches_.remove_if([&](Search& search) {
-    search.dial.step();
-    if (!search.dial.refusal().empty()) refusal_ = search.dial.refusal();
-    if (const auto& seen = search.dial.seen()) to(seen->first).prefer(seen->second);
-    return search.dial.seen() || search.dial.has_failed() || now - search.since > kLongestSearch;
-  });
-}
-
-bool Lines::is_searching() const noexcept {
-  return !searches_.empty() || std::ranges::any_of(lines_, [](const auto& each) { return !each.second.reach(); });
-}
-
-bool Lines::has_met_member() const noexcept {
-  return std::ranges::any_of(lines_, [](const auto& each) { return each.second.leads_to_member(); });
-}
-
-std::string Lines::refusal() const {
-  for (const auto& [other, line] : lines_) {
-    if (!line.refusal().empty()) return line.refusal();
+void Lines::serve_scout(Clock::time_point now) {
+  for (const SocketAddress& address : door_.take_cards()) scout_.follow_card(address);
+  if (is_first_) scout_.keep_in_touch(members_, now);
+  for (const Sighting& member : scout_.step(now)) {
+    if (member.affiliation.group == self_.affiliation.group) to(member.name).prefer(member.address);
   }
-  return refusal_;
 }
 
 std::vector<pollfd> Lines::waits_for() const {
   std::vector<pollfd> ready;
   door_.add_to(ready);
-  for (const Search& search : searches_) search.dial.add_to(ready);
+  scout_.add_to(ready);
   for (const auto& [other, line] : lines_) line.add_to(ready);
   return ready;
 }
@@ -93,7 +72,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
     Line& line = to(met.name);
     line.take_incoming(std::move(met));
   }
-  go_on_searching(now);
+  serve_scout(now);
   const bool beats = now >= next_beat_;
   if (beats) next_beat_ = now + std::chrono::duration_cast<Clock::duration>(patience_.interval());
   std::vector<Event> events;

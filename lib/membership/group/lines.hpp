@@ -1,11 +1,11 @@
 #pragma once
 
-#include <list>
 #include <map>
 #include <variant>
 
 #include "lib/membership/group/line.hpp"
 #include "lib/membership/group/patience.hpp"
+#include "lib/membership/group/scout.hpp"
 
 namespace gossamer::group {
 
@@ -27,35 +27,24 @@ class Lines {
   /// Made if there is none.
   Line& to(Name other);
   [[nodiscard]] const std::map<Name, Line>& all() const noexcept { return lines_; }
-  /// This process is now one of these members. Lines to others end when they have been lost for a while.
-  void set_members(const Names& members);
+  /// This process is now one of these members, in rank order. Lines to others end when they have been lost for a while.
+  void set_members(const std::vector<Name>& members);
   /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
   void begin_steps() noexcept { in_steps_ = true; }
-  /// Calls at each of the places once, and makes lines to the processes of this job that answer.
-  void search(const std::vector<std::vector<SocketAddress>>& places);
-  /// Whether calls of a search, or first calls of lines, are under way.
-  [[nodiscard]] bool is_searching() const noexcept;
-  [[nodiscard]] bool has_met_member() const noexcept;
-  /// See Dial::refusal().
-  [[nodiscard]] std::string refusal() const;
+  /// From now on members of this group that the scout sees get lines.
+  void affiliate(const Affiliation& affiliation) noexcept { self_.affiliation = affiliation; }
+  [[nodiscard]] Scout& scout() noexcept { return scout_; }
 
-  /// The descriptors to sleep on, until next_beat() at most.
+  /// The descriptors to sleep on, until due() at most.
   [[nodiscard]] std::vector<pollfd> waits_for() const;
-  [[nodiscard]] Clock::time_point next_beat() const noexcept { return next_beat_; }
+  [[nodiscard]] Clock::time_point due() const noexcept { return std::min(next_beat_, scout_.due()); }
   /// Does what is due after a sleep on `polled`.
   std::vector<Event> serve(const std::vector<pollfd>& polled);
   /// In which all members can be expected to answer.
   [[nodiscard]] Seconds patience() const noexcept;
 
  private:
-  struct Search {
-    Search(const Identity& self, std::vector<SocketAddress> addresses) : dial(self, 0, std::move(addresses)) {}
-
-    Dial dial;
-    Clock::time_point since = Clock::now();
-  };
-
-  void go_on_searching(Clock::time_point now);
+  void serve_scout(Clock::time_point now);
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
   void serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events);
@@ -65,9 +54,9 @@ class Lines {
   Patience patience_;
   std::map<Name, Line> lines_;
   Names members_;
+  bool is_first_ = false;  // of the members
   bool in_steps_ = false;
-  std::list<Search> searches_;
-  std::string refusal_;  // of a search
+  Scout scout_{self_};
   Clock::time_point served_ = Clock::now();
   Clock::time_point next_beat_ = served_;
 };

@@ -1,15 +1,14 @@
 #include "lib/membership/group/meeting.hpp"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <random>
+#include <sstream>
 
-#include "base/philox.hpp"
 #include "base/token.hpp"
+#include "lib/membership/job.hpp"
 #include "lib/membership/net/frame_stream.hpp"
 #include "lib/membership/short_text.hpp"
 
@@ -18,21 +17,27 @@ namespace {
 
 constexpr std::string_view kSeparators = ", \t\r\n";
 
-std::string variable(const char* name) {
-  const char* const value = std::getenv(name);
-  return value == nullptr ? "" : value;
+constexpr std::string_view kMembersMark = ", written by Gossamer";  // ends each line that members write
+constexpr int kFirstDerivedPort = 20000;  // below those that Linux hands out, and PyTorch's 29400 and 29500
+constexpr int kDerivedPorts = 8000;
+
+/// Versions before kMembersMark wrote "10.0.0.1:20008 # node1", with a port that followed from the job.
+bool is_unmarked_line_of_member(std::string_view line) {
+  const std::size_t comment = line.find(" # ");
+  const std::size_t colon = line.substr(0, comment).rfind(':');
+  if (comment == std::string_view::npos || colon == std::string_view::npos) return false;
+  const int port = parse_number<int>(line.substr(colon + 1, comment - colon - 1)).value_or(0);
+  return line.find_first_not_of(line.starts_with('[') ? "[]:.0123456789abcdef" : ":.0123456789") == comment &&
+         line.rfind(' ') == comment + 2 && port >= kFirstDerivedPort && port < kFirstDerivedPort + kDerivedPorts;
 }
 
-/// Without a name, a job is what a user's launcher has started, at one MASTER_PORT. Slurm's steps belong together.
-std::uint64_t id_of(const std::string& job) {
-  std::string name = job;
-  if (name.empty()) {
-    for (const char* each : {"TORCHELASTIC_RUN_ID", "SLURM_JOB_ID", "PMIX_NAMESPACE", "PMI_JOBID"}) {
-      if (name.empty() && variable(each) != "none") name = variable(each);  // "none" is torchrun's default
-    }
-    name = sentence(getuid(), " ", variable("MASTER_PORT"), " ", name);
+/// Also true of an empty text.
+bool is_written_by_members(const std::string& text) {
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.ends_with(kMembersMark) && !is_unmarked_line_of_member(line)) return false;
   }
-  return fnv1a(name.data(), name.size());
+  return true;
 }
 
 /// The parts of a list. Separators inside brackets do not count, and # begins a comment.
@@ -80,29 +85,40 @@ bool expand(const std::string& name, std::vector<std::string>& names) {
 
 }  // namespace
 
-Meeting::Meeting(const std::string& meet, const std::string& job) : job_(id_of(job)), words_("meet=" + meet) {
-  constexpr std::uint64_t kFirstPort = 20000;  // below those that Linux hands out, and PyTorch's 29400 and 29500
-  constexpr std::uint64_t kRanges = 1000;
-  port_ = static_cast<std::uint16_t>(kFirstPort + job_ % kRanges * kPorts);
+Meeting::Meeting(const std::string& meet, std::uint64_t family, std::size_t number)
+    : job_(family + number),
+      words_("meet=" + meet),
+      is_chosen_(!meet.empty()),
+      port_(kFirstDerivedPort + static_cast<int>(job_ % (kDerivedPorts / kPorts)) * kPorts) {
   (meet.find('/') == std::string::npos ? list_ : file_) = meet;
   if (meet.empty()) {
-    list_ = trimmed(variable("MASTER_ADDR") + " " + variable("SLURM_JOB_NODELIST"));
+    list_ = trimmed(sentence(variable_value("MASTER_ADDR"), " ", variable_value("SLURM_JOB_NODELIST")));
     words_ = list_.empty() ? "meet=, which is not set" : list_ + " (meet= is not set)";
   }
+  is_fixed_ = file_.empty() || !is_written_by_members(text_of_file());
+  if (!is_fixed_) {
+    if (number > 0) file_ += sentence(".", number + 1);
+    return;
+  }
+  shift_ = static_cast<int>(number) * kPorts;
   const std::vector<Host> all = hosts();
   const auto with_port = std::ranges::find_if(all, [](const Host& host) { return host.port != 0; });
-  if (file_.empty() && with_port != all.end()) port_ = with_port->port;
+  if (with_port != all.end()) port_ = with_port->port + shift_;
 }
 
-std::vector<Meeting::Host> Meeting::hosts() const {
+/// Empty if the file does not exist yet.
+std::string Meeting::text_of_file() const {
   constexpr std::size_t kLongestFile = 1 << 20;
-  if (file_.empty()) return hosts_in(list_);
   std::error_code error;
-  if (std::filesystem::exists(file_, error)) return hosts_in(read_short_text(file_, kLongestFile, words_));
+  if (std::filesystem::exists(file_, error)) return read_short_text(file_, kLongestFile, words_);
   if (!std::filesystem::is_directory(std::filesystem::path(file_).parent_path(), error)) {
     fail(Status::argument, words_, " is a file in a folder that does not exist");
   }
   return {};
+}
+
+std::vector<Meeting::Host> Meeting::hosts() const {
+  return hosts_in(file_.empty() ? list_ : text_of_file());
 }
 
 std::vector<Meeting::Host> Meeting::hosts_in(std::string_view list) const {
@@ -147,7 +163,7 @@ std::vector<std::vector<SocketAddress>> Meeting::places() const {
   for (const Host& host : some) {
     int unknown = 0;  // a host that is down may have no name
     const std::vector<SocketAddress> addresses = resolve(host.name, 0, unknown);
-    const int first = host.port != 0 ? host.port : port_;
+    const int first = host.port != 0 ? host.port + shift_ : port_;
     const int ports = host.port != 0 && !file_.empty() ? 1 : kPorts;
     for (int port = first; port < first + ports && port <= UINT16_MAX && unknown == 0; ++port) {
       places.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
@@ -157,11 +173,12 @@ std::vector<std::vector<SocketAddress>> Meeting::places() const {
 }
 
 void Meeting::publish(std::span<const Contact> members) const {
-  if (file_.empty()) return;
+  if (is_fixed_ || !is_written_by_members(text_of_file())) return;
   const std::string draft = sentence(file_, ".", random_token());
   std::ofstream out(draft);
   for (const Contact& member : members) {
-    out << member.candidates(member.addresses.empty()).front().text() << " # " << printable(member.host) << "\n";
+    out << member.candidates(member.addresses.empty()).front().text() << " # " << printable(member.host) << kMembersMark
+        << "\n";
   }
   out.close();
   if (out && std::rename(draft.c_str(), file_.c_str()) == 0) return;

@@ -10,7 +10,7 @@
 
 namespace gossamer::group {
 
-/// Which group a process belongs to, and where it looks for it: the keys job= and meet=, and the environment.
+/// Where a process looks for its group, and listens for others that do: the key meet=, and the environment.
 class Meeting {
  public:
   /// The members on a host take the first free one of so many ports, and newcomers try all.
@@ -18,8 +18,9 @@ class Meeting {
   static constexpr std::size_t kMostHosts = 4096;
 
   /// `meet`: "node1,node[02-04]:29600,[::1]", or the path of a file with such lines, which has a slash. Empty: Slurm's
-  /// nodes and MASTER_ADDR. Throws `argument`.
-  Meeting(const std::string& meet, const std::string& job);
+  /// nodes and MASTER_ADDR. `family`: see Belonging. `number`: see Attendance; each has ports and a file of its own.
+  /// Throws `argument`.
+  Meeting(const std::string& meet, std::uint64_t family, std::size_t number = 0);
 
   /// The same for all processes of a group, whenever and by whom they are started.
   [[nodiscard]] std::uint64_t job() const noexcept { return job_; }
@@ -28,7 +29,11 @@ class Meeting {
   /// The addresses of each place where a member may listen; of very many hosts some, at random. Reads the file, and may
   /// block in the name service.
   [[nodiscard]] std::vector<std::vector<SocketAddress>> places() const;
-  /// Rewrites the file, if there is one. Throws `system`.
+  /// Whether the user has listed the places. Else they are in a file that members rewrite.
+  [[nodiscard]] bool is_fixed() const noexcept { return is_fixed_; }
+  /// Whether meet= is set.
+  [[nodiscard]] bool is_chosen() const noexcept { return is_chosen_; }
+  /// Rewrites the file, if there is one, and it has no line that members have not written. Throws `system`.
   void publish(std::span<const Contact> members) const;
   /// For messages.
   [[nodiscard]] const std::string& words() const noexcept { return words_; }
@@ -38,6 +43,7 @@ class Meeting {
     std::string name;
     std::uint16_t port = 0;  // 0: that of the group
   };
+  [[nodiscard]] std::string text_of_file() const;
   [[nodiscard]] std::vector<Host> hosts() const;
   [[nodiscard]] std::vector<Host> hosts_in(std::string_view list) const;
 
@@ -45,7 +51,10 @@ class Meeting {
   std::string list_;
   std::string file_;
   std::string words_;
-  std::uint16_t port_;
+  bool is_chosen_;
+  bool is_fixed_ = true;
+  int port_;       // the first of the group's
+  int shift_ = 0;  // of the ports that the user has listed
 };
 
 }  // namespace gossamer::group

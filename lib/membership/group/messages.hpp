@@ -12,6 +12,13 @@ struct Knock {
   std::optional<std::uint64_t> step;  ///< before which it has the group's state
   bool holds = false;                 ///< with that of the tensors: it can be a member in this step
   bool can_follow = true;             ///< it can take sums from the members while they go on
+  Blob trial{};                       ///< the Contact at which it listens as it will for data, see Trials
+  bool has_passed = false;            ///< its own trial of the member to which it says this
+};
+/// A member's answer to a Knock, until both have passed their trials.
+struct TrialNews {
+  Blob contact;          ///< at which the member listens as it will for lifelines
+  std::string obstacle;  ///< to the member's trial of the newcomer; empty if it has met none
 };
 /// The answer to a Knock of another program.
 struct Refusal {
@@ -69,20 +76,23 @@ struct Share {
 };
 
 struct Envelope {
-  std::uint64_t group = 0;  ///< at random, from its founders; 0: the sender knows none yet
-  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share> content;
+  std::uint64_t group = 0;  ///< see Affiliation
+  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share, TrialNews> content;
 };
 
 // clang-format off
-inline auto fields(View& m) { return std::tie(m.number, m.members, m.step, m.batch); }
+inline auto fields(View& m) { return std::tie(m.number, m.members, m.step, m.batch, m.on_probation, m.dropped); }
 inline auto fields(Ballot& m) { return std::tie(m.round, m.proposer); }
 inline auto fields(Summed& m) { return std::tie(m.view, m.step, m.door, m.ready); }
 inline auto fields(Prepare& m) { return std::tie(m.view, m.ballot); }
-inline auto fields(Promise& m) { return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.door); }
+inline auto fields(Promise& m) {
+  return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.door, m.gave_up);
+}
 inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
-inline auto fields(Knock& m) { return std::tie(m.program, m.step, m.holds, m.can_follow); }
+inline auto fields(Knock& m) { return std::tie(m.program, m.step, m.holds, m.can_follow, m.trial, m.has_passed); }
+inline auto fields(TrialNews& m) { return std::tie(m.contact, m.obstacle); }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
 inline auto fields(Roster& m) { return std::tie(m.members); }

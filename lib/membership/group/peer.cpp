@@ -24,24 +24,30 @@ std::string difference(std::string_view theirs, std::string_view mine) {
 
 }  // namespace
 
+std::vector<pollfd> Peer::waits_for() const {
+  std::vector<pollfd> ready = lines_.waits_for();
+  trials_.add_to(ready);
+  return ready;
+}
+
 void Peer::serve(const std::vector<pollfd>& polled) {
   for (const Lines::Event& event : lines_.serve(polled)) {
+    if (has_left_) return;
     if (const Reach* const reach = std::get_if<Reach>(&event.what)) {
       notice(event.from, *reach);
     } else if (const auto& frame = std::get<Frame>(event.what); frame.kind == kEnvelope) {
       receive(event.from, frame.payload);
     }
   }
+  if (is_member()) trials_.close_if_idle();
+  trials_.step();
   settle();
 }
 
 void Peer::receive(Name from, Bytes bytes) {
   try {
-    auto [group, content] = unpack<Envelope>(bytes);
-    if (group_ == 0 && (std::holds_alternative<Roster>(content) || std::holds_alternative<Refusal>(content))) {
-      group_ = group;
-    }
-    if (group != group_ && (group != 0 || !std::holds_alternative<Knock>(content))) return;
+    auto [of_group, content] = unpack<Envelope>(bytes);
+    if (of_group != group() || of_group == 0) return;
     std::visit([&](auto& each) { on(from, std::move(each)); }, content);
   } catch (const Error&) {
     lines_.to(from).give_up();  // bytes that no process of a group sends
@@ -53,11 +59,16 @@ void Peer::send(Name to, const Envelope& envelope) {
 }
 
 void Peer::notice(Name other, Reach reach) {
-  if (reach != Reach::found) visitors_.erase(other);
+  if (reach != Reach::found) {
+    visitors_.erase(other);
+    trials_.forget(other);
+    obstacles_.erase(other);
+  }
   if (!said_farewell_.contains(other)) ballots_.notice(other, reach);
 }
 
 void Peer::settle() {
+  if (has_left_) return;
   miss_those_who_left();
   Names others;
   for (const auto& [other, line] : lines_.all()) others.insert(other);
@@ -65,13 +76,15 @@ void Peer::settle() {
   do proposal_due_ = ballots_.tick(now, lines_.patience().count(), others);
   while (proposal_due_ && *proposal_due_ <= now);
   follow_view();
-  for (Ballots::Letter& letter : ballots_.take_letters()) send(letter.to, {group_, std::move(letter.message)});
+  for (Ballots::Letter& letter : ballots_.take_letters()) send(letter.to, {group(), std::move(letter.message)});
   if (alarm_ && (ballots_.is_ending() || ballots_.is_out())) alarm_->raise(why_ending());
 }
 
 Clock::time_point Peer::due() const noexcept {
-  if (!proposal_due_) return lines_.next_beat();
-  return std::min(lines_.next_beat(), Clock::time_point(std::chrono::ceil<Clock::duration>(Seconds(*proposal_due_))));
+  constexpr std::chrono::milliseconds kTrialsTurn{50};
+  const Clock::time_point due = trials_.is_trying() ? std::min(lines_.due(), Clock::now() + kTrialsTurn) : lines_.due();
+  if (!proposal_due_) return due;
+  return std::min(due, Clock::time_point(std::chrono::ceil<Clock::duration>(Seconds(*proposal_due_))));
 }
 
 void Peer::describe_program(std::string program) {
@@ -82,8 +95,8 @@ void Peer::describe_program(std::string program) {
 
 // ---- Views ---------------------------------------------------------------------------------------------------------
 
-void Peer::found(std::uint64_t group, const Roster& founders, std::shared_ptr<Alarm> alarm) {
-  group_ = group;
+void Peer::found(const Affiliation& affiliation, const Roster& founders, std::shared_ptr<Alarm> alarm) {
+  lines_.affiliate(affiliation);
   alarm_ = std::move(alarm);
   on(name(), founders);
   View first{.number = 1, .members = {}};
@@ -99,14 +112,16 @@ void Peer::follow_view() {
     if (alarm_) alarm_->raise("the members have changed");
     alarm_ = std::make_shared<Alarm>();
   }
-  lines_.set_members(Names(view.members));
+  lines_.set_members(view.members);
+  if (followed_.number == 0) trials_.close();  // the transport may need the port
   gathered_.erase(gathered_.begin(), gathered_.lower_bound({view.number, 0}));
   intake_ = {};
   known_members_ = Names(view.members) - Names({name()});
   for (const Name member : view.members) {
     // Newcomers of the same view have yet to hear of each other.
-    if (followed_.number > 0 && followed_.rank_of(member) < 0) send(member, {group_, roster()});
+    if (followed_.number > 0 && followed_.rank_of(member) < 0) send(member, {group(), roster()});
     visitors_.erase(member);
+    trials_.forget(member);
   }
   followed_ = view;
 }
@@ -159,7 +174,7 @@ Roster Peer::acquaintances() const {
 }
 
 void Peer::contribute(const Gathered& mine) {
-  const Blob bytes = pack(Envelope{group_, mine});
+  const Blob bytes = pack(Envelope{group(), mine});
   for (const Name member : ballots_.view().members) {
     if (member != name()) lines_.to(member).send(kEnvelope, bytes);
   }
@@ -178,10 +193,12 @@ void Peer::reach(const Position& position) {
 }
 
 void Peer::leave() {
+  has_left_ = true;
+  proposal_due_.reset();
   // A step that has not ended will not end with this member.
   const Position made{ballots_.step(), position_.step == ballots_.step() ? position_.calls : 0};
   const Farewell farewell{ballots_.view().number, {made.step, std::min(made.calls, Position::kAtEnd - 1)}};
-  for (const auto& [other, line] : lines_.all()) send(other, {group_, farewell});
+  for (const auto& [other, line] : lines_.all()) send(other, {group(), farewell});
 }
 
 void Peer::on(Name from, const Farewell& farewell) {
@@ -209,17 +226,48 @@ bool Peer::has_group_ended() const noexcept {
 void Peer::knock(Knock knock) {
   knock.program = program_hash_;
   ballots_.hold(knock.holds ? knock.step : std::nullopt);
-  for (const auto& [other, line] : lines_.all()) send(other, {group_, knock});
+  if (ballots_.view().number > 0) return;
+  knock.trial = trials_.contact(data_ports_, interface_);
+  for (const auto& [other, line] : lines_.all()) {
+    knock.has_passed = trials_.has_passed(other);
+    send(other, {group(), knock});
+  }
 }
 
 void Peer::on(Name from, const Knock& knock) {
   const View& view = ballots_.view();
   if (!is_member() || program_.empty() || view.rank_of(from) >= 0 || lines_.to(from).reach() != Reach::found) return;
-  if (knock.program != program_hash_) return send(from, {group_, Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
+  if (knock.program != program_hash_)
+    return send(from, {group(), Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
   Visitor& visitor = visitors_[from];
-  if (visitor.view != view.number) send(from, {group_, roster()});
-  visitor = {knock, Clock::now(), view.number};
-  if (view.members.size() < kMostMembers) ballots_.knock(from, knock.holds ? knock.step : std::nullopt);
+  if (visitor.view != view.number) send(from, {group(), roster()});
+  visitor = {knock, Clock::now(), view.number, visitor.has_passed};
+  if (!visitor.has_passed) {
+    trials_.begin(from, knock.trial);
+    send(from, {group(), TrialNews{trials_.contact({}, interface_), trials_.obstacle(from)}});
+    visitor.has_passed = knock.has_passed && trials_.has_passed(from);
+  }
+  if (visitor.has_passed && view.members.size() < kMostMembers) {
+    ballots_.knock(from, knock.holds ? knock.step : std::nullopt);
+  }
+}
+
+void Peer::on(Name from, const TrialNews& news) {
+  if (ballots_.view().number > 0) return;
+  trials_.begin(from, news.contact);
+  obstacles_[from] = printable(news.obstacle);
+}
+
+std::string Peer::obstacle() const {
+  for (const auto& [member, theirs] : obstacles_) {
+    const auto line = lines_.all().find(member);
+    if (line == lines_.all().end() || !line->second.contact()) continue;
+    const std::string who = "the member on host " + printable(line->second.contact()->host);
+    if (!theirs.empty()) return sentence(who, " cannot connect to the data port of this process (", theirs, ")");
+    const std::string own = trials_.obstacle(member);
+    if (!own.empty()) return sentence("this process cannot connect to ", who, " for heartbeats (", own, ")");
+  }
+  return "";
 }
 
 void Peer::on(Name /*from*/, const Refusal& refusal) {

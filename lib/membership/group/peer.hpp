@@ -9,6 +9,7 @@
 #include "lib/membership/alarm.hpp"
 #include "lib/membership/group/intake.hpp"
 #include "lib/membership/group/lines.hpp"
+#include "lib/membership/group/trials.hpp"
 
 namespace gossamer::group {
 
@@ -16,9 +17,12 @@ namespace gossamer::group {
 /// its Ballots. For one thread at a time, see PeerThread. No function blocks.
 class Peer {
  public:
-  /// See Lines.
-  Peer(Identity self, Fd listener, std::string_view interface, double patience_seconds)
-      : lines_(std::move(self), std::move(listener), interface, patience_seconds), ballots_(name()) {}
+  /// See Lines. `data_ports`: on one of which the transport of this process will listen.
+  Peer(Identity self, Fd listener, const std::string& interface, double patience_seconds, PortRange data_ports)
+      : lines_(std::move(self), std::move(listener), interface, patience_seconds),
+        ballots_(name()),
+        interface_(interface),
+        data_ports_(std::move(data_ports)) {}
 
   [[nodiscard]] Name name() const noexcept { return lines_.self().name; }
   [[nodiscard]] Lines& lines() noexcept { return lines_; }
@@ -26,7 +30,9 @@ class Peer {
   [[nodiscard]] Ballots& ballots() noexcept { return ballots_; }
   [[nodiscard]] bool is_member() const noexcept { return ballots_.view().number > 0 && !ballots_.is_out(); }
 
-  /// Does what is due after a sleep on lines().waits_for().
+  /// The descriptors to sleep on.
+  [[nodiscard]] std::vector<pollfd> waits_for() const;
+  /// Does what is due after a sleep on them.
   void serve(const std::vector<pollfd>& polled);
   /// Sends what is to be sent, and proposes a view if that is due.
   void settle();
@@ -35,13 +41,13 @@ class Peer {
 
   /// What all members must have alike, a line for each fact. Due when the steps begin: before, knocks are not heard.
   void describe_program(std::string program);
-  /// Says farewell to all.
+  /// Says farewell to all. They take this process for dead, so it hears and decides nothing from then on.
   void leave();
 
   // ---- Members -----------------------------------------------------------------------------------------------------
 
-  /// Enters the first view. `group`: tells this group from others of the same job.
-  void found(std::uint64_t group, const Roster& founders, std::shared_ptr<Alarm> alarm);
+  /// Enters the first view.
+  void found(const Affiliation& affiliation, const Roster& founders, std::shared_ptr<Alarm> alarm);
   /// Raised when the view ends.
   [[nodiscard]] const std::shared_ptr<Alarm>& alarm() const noexcept { return alarm_; }
   /// A member that has said farewell is missed only when this one has come further.
@@ -60,7 +66,8 @@ class Peer {
   struct Visitor {
     Knock knock;
     Clock::time_point knocked;
-    std::uint64_t view = 0;  ///< whose roster it has
+    std::uint64_t view = 0;   ///< whose roster it has
+    bool has_passed = false;  ///< both trials between it and this member
   };
   /// The newcomers that have knocked.
   [[nodiscard]] const std::map<Name, Visitor>& visitors() const noexcept { return visitors_; }
@@ -68,15 +75,17 @@ class Peer {
   void turn_away_silent(Seconds longest);
   /// `envelope`: with a Share, packed.
   void feed(Name newcomer, std::shared_ptr<const Blob> envelope);
-  [[nodiscard]] std::uint64_t group() const noexcept { return group_; }
+  [[nodiscard]] std::uint64_t group() const noexcept { return lines_.self().affiliation.group; }
 
   // ---- Newcomers ---------------------------------------------------------------------------------------------------
 
   /// The processes that this one knows and that may live.
   [[nodiscard]] Roster acquaintances() const;
   void introduce(const Roster& others);
-  /// Asks all processes that this one knows. Sets `knock.program`.
+  /// Asks all processes that this one knows. Sets `knock.program` and what belongs to trials. Throws `system`.
   void knock(Knock knock);
+  /// Why a trial between this process and a member has failed the last time; empty if none has.
+  [[nodiscard]] std::string obstacle() const;
   [[nodiscard]] Intake& intake() noexcept { return intake_; }
   /// Bytes of shares that have come, also of unfinished ones.
   [[nodiscard]] std::uint64_t bytes_taken_in() const noexcept;
@@ -96,6 +105,7 @@ class Peer {
   void on(Name from, const Gathered& part);
   void on(Name from, const Farewell& farewell);
   void on(Name from, Share share);
+  void on(Name from, const TrialNews& news);
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
   void miss_those_who_left();
@@ -105,8 +115,11 @@ class Peer {
 
   Lines lines_;
   Ballots ballots_;
-  std::uint64_t group_ = 0;
+  Trials trials_;
+  std::string interface_;
+  PortRange data_ports_;
   std::optional<double> proposal_due_;  // seconds of Clock
+  bool has_left_ = false;
   std::string program_;
   std::uint64_t program_hash_ = 0;
 
@@ -120,6 +133,7 @@ class Peer {
 
   Intake intake_;
   std::string refusal_;
+  std::map<Name, std::string> obstacles_;  // to the members' trials of this process
   Names known_members_;
 };
 

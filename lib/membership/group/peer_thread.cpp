@@ -76,11 +76,21 @@ class ViewBootstrap final : public Bootstrap {
   std::uint64_t exchanges_ = 0;
 };
 
+struct Founder {
+  Address address;
+  std::uint64_t run = 0;
+};
+
+auto fields(Founder& founder) {
+  return std::tie(founder.address, founder.run);
+}
+
 Identity new_identity(const PeerThread::Options& options) {
   Identity self;
   self.job = options.meeting.job();
   self.name = random_token() | 1;  // not 0
   self.secret = options.secret;
+  self.trusts_closes = options.trusts_closes;
   return self;
 }
 
@@ -89,7 +99,8 @@ Identity new_identity(const PeerThread::Options& options) {
 PeerThread::PeerThread(const Options& options)
     : options_(options),
       wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-      peer_(new_identity(options), options.meeting.listen(), options.interface, options.patience_seconds) {
+      peer_(new_identity(options), options.meeting.listen(), options.interface, options.patience_seconds,
+            options.data_ports) {
   if (!wake_.valid()) fail(Status::system, "cannot create an event descriptor: ", errno_text(errno));
   make_room_for_files(1, "a member of a group", 4 * kMostMembers);
   thread_ = std::thread([this] { run(); });
@@ -130,7 +141,7 @@ void PeerThread::run() noexcept {
 void PeerThread::serve() {
   std::unique_lock lock(mutex_);
   while (!stopping_) {
-    std::vector<pollfd> ready = peer_.lines().waits_for();
+    std::vector<pollfd> ready = peer_.waits_for();
     ready.push_back({wake_.get(), POLLIN, 0});
     const Clock::time_point due = peer_.due();
     lock.unlock();
@@ -156,35 +167,38 @@ bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
   return has_answer();
 }
 
+void PeerThread::learn_places() {
+  std::vector<MeetingPlace> places = options_.meeting.places();
+  look([&](Peer& peer) { peer.lines().scout().set_places(std::move(places), options_.meeting.is_fixed()); });
+  knows_places_ = true;
+}
+
 void PeerThread::search() {
-  const std::vector<std::vector<SocketAddress>> places = options_.meeting.places();
-  with([&](Peer& peer) { peer.lines().search(places); });
+  learn_places();
+  with([](Peer& peer) { peer.lines().scout().search(); });
 }
 
-bool PeerThread::finds_member() {
-  search();
-  wait(options_.timeout_seconds,
-       [](Peer& peer) { return peer.lines().has_met_member() || !peer.lines().is_searching(); });
-  return look([](Peer& peer) {
-    const Lines& lines = peer.lines();
-    if (!lines.has_met_member() && !lines.refusal().empty()) fail(Status::mismatch, lines.refusal());
-    return lines.has_met_member();
-  });
-}
-
-void PeerThread::found(Bootstrap& founders) {
+void PeerThread::found(Bootstrap& founders, std::uint64_t run) {
   const std::vector<Blob> all = gather_blobs(founders, [&] {
+    if (!knows_places_) learn_places();
     const std::string device = options_.interface.empty() ? founders.device() : options_.interface;
     return with([&](Peer& peer) {
       peer.lines().prefer_device(device);
-      return pack(Address{peer.name(), peer.lines().self().contact.blob()});
+      return pack(Founder{{peer.name(), peer.lines().self().contact.blob()}, run});
     });
   });
   // Nobody goes on before all know the group: what a founder says in it would be lost on the others.
   all_or_none(founders, [&] {
     Roster roster;
-    for (const Blob& each : all) roster.members.push_back(unpack<Address>(each));
-    with([&](Peer& peer) { peer.found(roster.members.front().name, roster, founders.alarm); });
+    Affiliation affiliation;
+    std::size_t runs = 0;
+    for (const Blob& each : all) {
+      const auto founder = unpack<Founder>(each);
+      roster.members.push_back(founder.address);
+      if (runs < affiliation.runs.size() && !affiliation.has_run(founder.run)) affiliation.runs[runs++] = founder.run;
+    }
+    affiliation.group = roster.members.front().name;
+    with([&](Peer& peer) { peer.found(affiliation, roster, founders.alarm); });
   });
 }
 

@@ -22,6 +22,8 @@ class PeerThread {
     std::string interface;
     double patience_seconds;
     double timeout_seconds;
+    PortRange data_ports;  ///< on one of which the transport will listen
+    bool trusts_closes;    ///< see Identity
   };
 
   /// `options` must outlive this object. Throws `system`.
@@ -56,12 +58,10 @@ class PeerThread {
   /// answer.
   bool wait(double seconds, FunctionRef<bool(Peer&)> is_over);
 
-  /// Begins to look for processes of the job at the places of the meeting.
+  /// Begins to look for members at the places of the meeting. May block in the name service.
   void search();
-  /// Looks until each place has answered. Throws `mismatch` if a process of the job does not take this one.
-  bool finds_member();
-  /// Enters the first view, with the ranks and the alarm of `founders`. Collective and blocking.
-  void found(Bootstrap& founders);
+  /// Enters the first view, with the ranks and the alarm of `founders`. `run`: see Belonging. Collective and blocking.
+  void found(Bootstrap& founders, std::uint64_t run);
   /// Says in the meeting's file, if there is one, where the members are. A failure is a warning.
   void publish(const Log& log);
   /// Sends a share behind the steps.
@@ -73,8 +73,10 @@ class PeerThread {
  private:
   void run() noexcept;
   void serve();
+  void learn_places();
 
   const Options& options_;
+  bool knows_places_ = false;
   Fd wake_;
   std::mutex mutex_;  // guards the members up to thread_
   std::condition_variable served_;

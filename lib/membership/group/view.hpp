@@ -34,6 +34,7 @@ class Names {
   void erase(Name name) { std::erase(names_, name); }
   void clear() noexcept { names_.clear(); }
 
+  bool operator==(const Names&) const = default;
   friend Names operator&(Names some, const Names& others) {
     std::erase_if(some.names_, [&](Name name) { return !others.contains(name); });
     return some;
@@ -57,6 +58,10 @@ struct View {
   std::vector<Name> members;  ///< in rank order
   std::uint64_t step = 0;     ///< the first that these members make
   std::uint64_t batch = 0;    ///< of rank 0 in that step
+  /// Newcomers that have ended no step as members before `step`. Never all members.
+  Names on_probation{};
+  /// Those who were on probation in the last view, and are no members now because that view has made no sums.
+  Names dropped{};
 
   /// −1 for a process that is no member.
   [[nodiscard]] int rank_of(Name name) const noexcept {

@@ -39,7 +39,7 @@ Dialer::Progress Dialer::advance(Attempt& attempt) {
     if (result == EINPROGRESS) return Progress::none;
     if (result != 0) return over(errno_text(result));
     attempt.connected = true;
-    attempt.stream.send(greeting_.kind, greeting_.payload);
+    if (greeting_) attempt.stream.send(greeting_->kind, greeting_->payload);
   }
   try {
     const std::optional<Frame> frame = attempt.stream.next();

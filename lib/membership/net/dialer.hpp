@@ -16,8 +16,9 @@ namespace gossamer {
 /// call step() until it returns a stream or failed() is true.
 class Dialer {
  public:
-  /// Sends `greeting` on every connection. The first on which a frame equal to `answer` comes is the right one.
-  Dialer(std::vector<SocketAddress> candidates, Frame greeting, Frame answer)
+  /// Sends `greeting` on every connection, if there is one. The first on which a frame equal to `answer` comes is the
+  /// right one.
+  Dialer(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, Frame answer)
       : candidates_(std::move(candidates)), greeting_(std::move(greeting)), answer_(std::move(answer)) {}
 
   /// Continues all attempts. Returns the connection once there is one.
@@ -41,7 +42,7 @@ class Dialer {
   Progress advance(Attempt& attempt);
 
   std::vector<SocketAddress> candidates_;
-  Frame greeting_;
+  std::optional<Frame> greeting_;
   Frame answer_;
   std::size_t begun_ = 0;  // candidates begun
   Clock::time_point last_begun_{};

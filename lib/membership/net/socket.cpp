@@ -13,6 +13,8 @@
 #include <memory>
 #include <system_error>
 
+#include "base/token.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -37,6 +39,22 @@ SocketAddress name_of(const Fd& socket, int (*get_name)(int, sockaddr*, socklen_
   address.length = sizeof address.storage;
   if (get_name(socket.get(), reinterpret_cast<sockaddr*>(&address.storage), &address.length) != 0) address.length = 0;
   return address;
+}
+
+/// The same on both ends: a listener for IPv6 shows IPv4 addresses in another form, and each host has its own numbers
+/// for interfaces.
+std::string neutral_text(SocketAddress address) {
+  if (address.storage.ss_family != AF_INET6) return address.text();
+  auto& ipv6 = reinterpret_cast<sockaddr_in6&>(address.storage);
+  ipv6.sin6_scope_id = 0;
+  if (!IN6_IS_ADDR_V4MAPPED(&ipv6.sin6_addr)) return address.text();
+  sockaddr_in ipv4{};
+  ipv4.sin_family = AF_INET;
+  ipv4.sin_port = ipv6.sin6_port;
+  std::memcpy(&ipv4.sin_addr, &ipv6.sin6_addr.s6_addr[sizeof(in6_addr) - sizeof(in_addr)], sizeof(in_addr));
+  std::memcpy(&address.storage, &ipv4, sizeof ipv4);
+  address.length = sizeof ipv4;
+  return address.text();
 }
 
 std::vector<SocketAddress> look_up(const std::string& host, std::uint16_t port, int flags, int& error) {
@@ -106,6 +124,16 @@ Fd listen_at(const std::string& host, std::uint16_t port) {
   return listen_on(port);
 }
 
+Fd listen_within(const PortRange& ports) {
+  const std::uint32_t count = ports.second - ports.first + 1U;
+  const std::uint64_t begin = random_token() % count;  // ranks that start together do not all try the same ports
+  for (std::uint32_t i = 0; i < count; ++i) {
+    Fd listener = listen_on(static_cast<std::uint16_t>(ports.first + (begin + i) % count));
+    if (listener.valid() || (errno != EADDRINUSE && errno != EACCES)) return listener;
+  }
+  return {};
+}
+
 std::uint16_t local_port(const Fd& socket) {
   const SocketAddress address = name_of(socket, getsockname);
   if (address.storage.ss_family == AF_INET6) {
@@ -151,6 +179,12 @@ SocketAddress peer_address(const Fd& socket) {
 
 std::string peer_text(const Fd& socket) {
   return peer_address(socket).text();
+}
+
+std::string ends_text(const Fd& socket) {
+  const std::string own = neutral_text(name_of(socket, getsockname));
+  const std::string other = neutral_text(peer_address(socket));
+  return std::min(own, other) + " " + std::max(own, other);
 }
 
 void wait_for(std::span<pollfd> descriptors, double seconds) {

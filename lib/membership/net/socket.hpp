@@ -44,6 +44,8 @@ struct SocketAddress {
   [[nodiscard]] std::string text() const;
 };
 
+using PortRange = std::pair<std::uint16_t, std::uint16_t>;  ///< from, to; 0, 0: any free port
+
 // All sockets below are TCP, non-blocking and closed on exec. No function blocks, except resolve() and wait_for(). A
 // function that fails returns an invalid Fd and sets errno.
 
@@ -52,6 +54,8 @@ Fd listen_on(std::uint16_t port);
 /// Listens on the address `host` alone if it is a numeric one of this host, else on all interfaces: a name may stand
 /// for the loopback address here and for another address on other hosts.
 Fd listen_at(const std::string& host, std::uint16_t port);
+/// Listens on a free one of these ports, of all interfaces.
+Fd listen_within(const PortRange& ports);
 std::uint16_t local_port(const Fd& socket);
 /// Accepts the next connection that waits. Invalid if none does.
 Fd accept_on(const Fd& listener);
@@ -62,6 +66,9 @@ int connect_result(const Fd& socket);
 /// The address of the other side; of length 0 if there is none.
 SocketAddress peer_address(const Fd& socket);
 std::string peer_text(const Fd& socket);
+/// The addresses and ports of both ends of a connection. Both ends get the same text, unless a proxy or NAT is between
+/// them.
+std::string ends_text(const Fd& socket);
 
 /// Sleeps until a descriptor is ready, which its `revents` say, or until the time is over; less if a signal arrives.
 void wait_for(std::span<pollfd> descriptors, double seconds);

@@ -3,6 +3,8 @@
 #include <doctest/doctest.h>
 #include <unistd.h>
 
+#include <array>
+#include <barrier>
 #include <cmath>
 #include <cstdint>
 #include <filesystem>
@@ -13,6 +15,7 @@
 #include <vector>
 
 #include "tests/support/inproc.hpp"
+#include "tests/support/world.hpp"
 
 namespace gossamer::test::trace_test {
 namespace {
@@ -77,6 +80,30 @@ TEST_CASE("viewers see every call of a trace, however calls overlap") {
   }
   CHECK(tracks.size() == together);  // which the next steps use again
   CHECK(*tracks.begin() == 0);
+}
+
+TEST_CASE("communicators with one trace= write files of their own, which a later run replaces") {
+  const std::filesystem::path folder =
+      std::filesystem::temp_directory_path() / ("gossamer_traces_" + std::to_string(::getpid()));
+  std::filesystem::create_directory(folder);
+  for (int run = 0; run < 2; ++run) {
+    std::array<ThreadGroup, 2> halves = {ThreadGroup(2), ThreadGroup(2)};
+    std::barrier all_alive(4);
+    run_ranks(4, [&](int rank) {
+      const int half = rank / 2;
+      const CommHandle comm = make_comm(halves[static_cast<std::size_t>(half)], rank % 2,
+                                        "transport=inproc trace=" + (folder / "run").string());
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {1}, "");
+      float value = 0;
+      for (int call = 0; call < 3 + half; ++call) ok(goss_allreduce(tensor.get(), &value, GOSS_SUM), "goss_allreduce");
+      all_alive.arrive_and_wait();
+    });
+  }
+  const auto calls_in = [&](const char* name) { return nlohmann::json::parse(std::ifstream(folder / name)).size(); };
+  CHECK(calls_in("run.0.json") == calls_in("run.1.json"));
+  CHECK(calls_in("run-2.0.json") == calls_in("run-2.1.json"));
+  CHECK(calls_in("run.0.json") + calls_in("run-2.0.json") == 3 + 4);
+  CHECK(std::filesystem::remove_all(folder) == 1 + 4);
 }
 
 }  // namespace gossamer::test::trace_test

@@ -69,6 +69,34 @@ TEST_CASE("a member that loses one of two admitted newcomers does not wait for t
   CHECK_NOTHROW(explore(383523, 1));
 }
 
+/// The view that rank 0 proposes when it has given up a view of four, in which member 4 is on probation.
+View proposal_after_giving_up(const Names& answering, std::uint64_t steps) {
+  Ballots ballots = first_of(3);
+  ballots.receive(2, Decided{{.number = 2, .members = {1, 2, 3, 4}, .on_probation = Names({4})}});
+  for (std::uint64_t step = 0; step < steps; ++step) {
+    ballots.say_summed({});
+    ballots.learn_finished(2, step + 1);
+  }
+  ballots.give_up_view();
+  for (const Name silent : Names({2, 3, 4}) - answering) ballots.notice(silent, Reach::lost);
+  ballots.tick(0, 1, {});
+  ballots.tick(0, 1, {});
+  for (const Name member : answering) ballots.receive(member, Promise{2, {1, 1}, {}, {}, steps, {}, {}});
+  return std::get<Accept>(ballots.take_letters().back().message).next;
+}
+
+TEST_CASE("a view that makes no sums drops its newcomers, unless a member is missing or they have ended a step") {
+  const View dropping = proposal_after_giving_up(Names({2, 3, 4}), 0);
+  CHECK(dropping.members == std::vector<Name>{1, 2, 3});
+  CHECK(dropping.dropped == Names({4}));
+  const View after_loss = proposal_after_giving_up(Names({2, 4}), 0);
+  CHECK(after_loss.members == std::vector<Name>{1, 2, 4});
+  CHECK(after_loss.on_probation == Names({4}));
+  const View later = proposal_after_giving_up(Names({2, 3, 4}), 1);
+  CHECK(later.members.size() == 4);
+  CHECK(later.on_probation.empty());
+}
+
 TEST_CASE("a message comes back from its bytes, and damaged bytes are a message or corrupt") {
   const Promise promise{3, {2, 7}, {1, 9}, {4, {9, 7, 8}, 100, 800}, 101, Names({8}), Names({5, 6})};
   const Blob bytes = pack(Envelope{42, Message(promise)});

@@ -3,12 +3,15 @@
 
 #include <doctest/doctest.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
 
 #include "base/token.hpp"
+#include "lib/communicator/config.hpp"
 #include "lib/membership/secret.hpp"
+#include "tests/support/library_cases.hpp"
 
 namespace gossamer::group::meeting_test {
 namespace {
@@ -30,7 +33,7 @@ using Places = std::set<std::string>;
 
 Places places_of(const std::string& meet) {
   Places all;
-  for (const auto& place : Meeting(meet, "job").places()) all.insert(place.front().text());
+  for (const auto& place : Meeting(meet, 1).places()) all.insert(place.front().text());
   return all;
 }
 
@@ -65,12 +68,38 @@ TEST_CASE("a file names places, however it was saved") {
                     Contains("UTF-16"));
 }
 
+TEST_CASE("members rewrite a file of their own, and only read a list that the user has written") {
+  const auto after_publishing = [](const std::string& text, std::size_t number = 0) {
+    const File file(text);
+    for (const int port : {20001, 20002}) {
+      const Contact member{0, static_cast<std::uint16_t>(port), "node1", {}};
+      Meeting(file.path, 1, number).publish({&member, 1});
+    }
+    CHECK(std::filesystem::remove(file.path + ".2") == (number == 1));
+    return std::string(std::istreambuf_iterator<char>(std::ifstream(file.path).rdbuf()), {});
+  };
+  const std::string theirs = "127.0.0.1:20002 # node1, written by Gossamer\n";
+  for (const char* text : {"", "\n", "10.0.0.1:20008 # node1\n[fd00::2]:20009 # node2\n"}) {
+    CHECK(after_publishing(text) == theirs);
+  }
+  for (const std::string& text : std::vector<std::string>{"# my nodes\n127.0.0.1\n", "127.0.0.1:29600 # node1\n",
+                                                          "127.0.0.1 slots=4\r\n", theirs + "127.0.0.2\n"}) {
+    CHECK(after_publishing(text) == text);
+  }
+  CHECK(after_publishing(theirs + theirs, 1) == theirs + theirs);
+}
+
+TEST_CASE("members listen on the port that the user's list names") {
+  const std::uint16_t port = local_port(listen_on(0));
+  CHECK(local_port(Meeting(File(sentence("127.0.0.1:", port, "\n")).path, 1).listen()) == port);
+}
+
 TEST_CASE("what is no list of hosts is refused at once, and named") {
   for (const char* meet : {"node[1-", "node[4-1]", "node[]", "node:0", "node:70000", "node:http", ":80", "a]b["}) {
-    CHECK_THROWS_WITH(Meeting(meet, ""), Contains(sentence("has '", meet, "'").c_str()));
+    CHECK_THROWS_WITH(Meeting(meet, 1), Contains(sentence("has '", meet, "'").c_str()));
   }
-  CHECK_THROWS_WITH(Meeting("a[0-4000000000]b[0-4000000000]", ""), Contains("more than 4096 hosts"));
-  CHECK_THROWS_WITH(Meeting("/no/such/folder/file", ""), Contains("a folder that does not exist"));
+  CHECK_THROWS_WITH(Meeting("a[0-4000000000]b[0-4000000000]", 1), Contains("more than 4096 hosts"));
+  CHECK_THROWS_WITH(Meeting("/no/such/folder/file", 1), Contains("a folder that does not exist"));
 }
 
 TEST_CASE("a proof is HMAC-SHA-256 of the secret, however its file was saved") {
@@ -78,6 +107,28 @@ TEST_CASE("a proof is HMAC-SHA-256 of the secret, however its file was saved") {
   for (const char* text : {"sixteen letters!", "sixteen letters!\n", "\xEF\xBB\xBF sixteen letters!\r\n\r\n"}) {
     CHECK(proof_by(text) == "4939b406fcbf2b62316c1451b11acdbc7b6d16eadbe792aef1db0965d7641c39");
   }
+}
+
+TEST_CASE("a secret of the greatest length may have a line end") {
+  const std::string longest(4096, 'x');
+  CHECK(proof_by("\xEF\xBB\xBF" + longest + "\r\n") == proof_by(longest));
+}
+
+TEST_CASE("a secret comes from a pipe, also for a second communicator") {
+  std::array<int, 2> ends{};
+  REQUIRE(pipe(ends.data()) == 0);
+  const Fd reading(ends[0]);
+  REQUIRE(write(Fd(ends[1]).get(), "sixteen letters!\n", 17) == 17);
+  const Secret::Proof expected = Secret::read(File("sixteen letters!").path).prove("door", {});
+  for (int time = 0; time < 2; ++time) CHECK(Secret::read(sentence("/dev/fd/", ends[0])).prove("door", {}) == expected);
+}
+
+TEST_CASE("an empty variable does not take the program's secret away") {
+  const test::EnvironmentVariable empty("GOSSAMER_SECRET_FILE", "");
+  CHECK(Config::parse("secret_file=key").secret_file == "key");
+  CHECK(Config::value_of("secret_file", "secret_file=key") == "key");
+  const test::EnvironmentVariable other("GOSSAMER_SECRET", "sixteen letters!");
+  CHECK(Config::parse("secret_file=key").secret_file.empty());
 }
 
 TEST_CASE("a secret that others can read or guess is refused") {

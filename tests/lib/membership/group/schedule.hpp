@@ -278,6 +278,8 @@ class RandomSchedule {
       add_newcomer(0);
     } else if (other != victim) {
       lose(0, victim, other);  // a false alarm
+    } else {
+      act(victim, [](Process& one) { one.ballots.give_up_view(); });  // its connections for data fail
     }
   }
 

@@ -1,0 +1,181 @@
+#include "lib/membership/group/finder.hpp"
+
+namespace gossamer::group {
+namespace {
+
+constexpr Seconds kBetweenSurveys{0.25};
+
+}  // namespace
+
+// ---- One look ------------------------------------------------------------------------------------------------------
+
+/// Waits until each place has answered. Once a member has, the places that swallow packets get little more time.
+void Finder::survey() {
+  constexpr double kOthersSeconds = 0.3;
+  peer_.search();
+  const auto is_over = [](Peer& peer) { return !peer.lines().scout().is_searching(); };
+  const auto has_wanted = [this](Peer& peer) {
+    return std::ranges::any_of(peer.lines().scout().members(),
+                               [this](const auto& each) { return is_wanted(each.second); });
+  };
+  peer_.wait(options_.timeout_seconds, [&](Peer& peer) { return is_over(peer) || has_wanted(peer); });
+  peer_.wait(kOthersSeconds, is_over);
+  const std::string refusal = peer_.look([](Peer& peer) { return peer.lines().scout().refusal(); });
+  if (!refusal.empty()) refusal_ = refusal;
+}
+
+std::map<std::uint64_t, Finder::Members> Finder::groups_seen() const {
+  return peer_.look([](Peer& peer) {
+    std::map<std::uint64_t, Members> groups;
+    for (const auto& [name, member] : peer.lines().scout().members()) {
+      groups[member.affiliation.group].push_back(member);
+    }
+    return groups;
+  });
+}
+
+bool Finder::is_wanted(const Sighting& member) {
+  const Affiliation& theirs = member.affiliation;
+  if (refusing_.contains(theirs.group) || (attendance_.has_finished(theirs.group) && !is_last_look_)) return false;
+  if (!is_rank_ || job_.is_named || options_.meeting.is_chosen() || theirs.has_run(job_.run)) return true;
+  remark_ = sentence("; the group at ", member.address.text(),
+                     " is of another run: to join it, start this process as its founders were started, or with meet=");
+  return false;
+}
+
+/// The wanted groups that have been seen. For a rank, those of its own run exclude all others.
+std::vector<Finder::Members> Finder::candidates() {
+  std::vector<Members> groups;
+  for (auto& [group, members] : groups_seen()) {
+    if (is_wanted(members.front())) groups.push_back(std::move(members));
+  }
+  const auto is_of_other_run = [this](const Members& each) { return !each.front().affiliation.has_run(job_.run); };
+  if (is_rank_ && !std::ranges::all_of(groups, is_of_other_run)) std::erase_if(groups, is_of_other_run);
+  return groups;
+}
+
+/// What a process says at its door is believed only when a line to it works: then it has proved the secret.
+Finder::Answer Finder::approach(const Members& members) {
+  peer_.with([&](Peer& peer) {
+    for (const Sighting& each : members) peer.lines().to(each.name).prefer(each.address);
+  });
+  Answer answer = Answer::none;
+  peer_.wait(options_.timeout_seconds, [&](Peer& peer) {
+    bool is_settled = true;
+    for (const Sighting& each : members) {
+      const Line& line = peer.lines().to(each.name);
+      if (line.can_send()) answer = std::max(answer, line.leads_to_member() ? Answer::member : Answer::one_way);
+      if (answer == Answer::none && !line.refusal().empty()) {
+        answer = Answer::refusal;
+        refusal_ = line.refusal();
+      }
+      is_settled &= line.reach().has_value();
+    }
+    return answer == Answer::member || is_settled;
+  });
+  return answer;
+}
+
+Finder::Outcome Finder::choose() {
+  Members reached;  // one of each group
+  unreached_.clear();
+  for (const Members& members : candidates()) {
+    const Answer answer = approach(members);
+    if (answer == Answer::member) reached.push_back(members.front());
+    if (answer == Answer::refusal) {
+      // Whoever lacks the secret must not keep those who have it from starting.
+      if (!options_.secret.is_set()) fail(Status::mismatch, refusal_);
+      refusing_.insert(members.front().affiliation.group);
+    }
+    if (answer == Answer::one_way) unreached_ = members.front().address.text();
+  }
+  if (!unreached_.empty()) return Outcome::no_line;
+  if (reached.empty()) return Outcome::no_group;
+  if (reached.size() > 1) {
+    fail(Status::mismatch, "this process could join the group at ", reached[0].address.text(), " as well as that at ",
+         reached[1].address.text(), ": give each group a job= of its own, and its newcomers the same");
+  }
+  if (is_rank_ && !reached.front().affiliation.has_run(job_.run)) {
+    log_.warn("this rank joins the group at ", reached.front().address.text(), ", which another run has founded, and ",
+              "takes its model; separate runs need a job= each");
+  }
+  peer_.with([&](Peer& peer) { peer.lines().affiliate(reached.front().affiliation); });
+  has_found_ = true;
+  return Outcome::found;
+}
+
+/// A member that answers, but to which no line comes about, may just be ending. As long as it answers, its group lives.
+bool Finder::look() {
+  const Deadline deadline = Deadline::in(options_.timeout_seconds);
+  for (;; std::this_thread::sleep_for(kBetweenSurveys)) {
+    survey();
+    const Outcome outcome = choose();
+    if (outcome != Outcome::no_line) return outcome == Outcome::found;
+    if (deadline.expired()) give_up();
+  }
+}
+
+void Finder::give_up() const {
+  const std::uint16_t port = peer_.look([](Peer& peer) { return peer.lines().self().contact.port; });
+  fail(Status::timeout, "a member answers at ", unreached_, ", but has not called back within ",
+       options_.timeout_seconds, " s: members must reach port ", port, " of this host, without NAT");
+}
+
+// ---- Newcomers and ranks -------------------------------------------------------------------------------------------
+
+void Finder::await_group() {
+  is_rank_ = false;
+  const Deadline deadline = Deadline::in(options_.timeout_seconds);
+  for (; !look(); std::this_thread::sleep_for(kBetweenSurveys)) {
+    if (!refusal_.empty()) fail(Status::mismatch, refusal_);
+    if (!is_last_look_) {
+      is_last_look_ = deadline.expired();
+      continue;
+    }
+    fail(Status::timeout, "no member of this job has answered within ", options_.timeout_seconds, " s at ",
+         options_.meeting.words(), ". Newcomers need the founders' job=, or their MASTER_PORT and port=; to found a ",
+         "group, start ranks with RANK and WORLD_SIZE");
+  }
+}
+
+bool Finder::finds_group() {
+  if (look()) return true;
+  // A group that has no member at the meeting places calls there. It gets the time for two calls.
+  const Seconds left = 2.5 * Scout::kTouchInterval - Seconds(Clock::now() - begun_);
+  if (peer_.look([](Peer& peer) { return peer.lines().scout().may_be_called(); })) {
+    std::this_thread::sleep_for(left);
+    const Outcome outcome = choose();
+    if (outcome == Outcome::found || (outcome == Outcome::no_line && look())) return true;
+  }
+  if (!refusal_.empty()) log_.warn(refusal_, ". This rank goes on to found a group without that process");
+  return false;
+}
+
+bool Finder::has_found_group() {
+  if (has_found_ || choose() == Outcome::found) return true;
+  if (Clock::now() - begun_ > next_search_) {
+    next_search_ *= 2;
+    peer_.with([](Peer& peer) { peer.lines().scout().search(); });
+  }
+  return false;
+}
+
+bool Finder::finds_group_at_last() {
+  is_last_look_ = true;
+  if (has_found_ || look()) return true;
+  if (!refusal_.empty()) fail(Status::mismatch, "the other ranks have not come, and ", refusal_);
+  return false;
+}
+
+void Finder::expect_no_group(int founders) {
+  if (!job_.is_named) return;
+  survey();
+  for (const auto& [group, members] : groups_seen()) {
+    const bool may_be_sibling = founders != job_.ranks && members.front().affiliation.has_run(job_.run);
+    if (may_be_sibling || attendance_.has_finished(group) || approach(members) < Answer::one_way) continue;
+    fail(Status::mismatch, "a group of ", job_.identity.words, " lives at ", members.front().address.text(),
+         ": join it by goss_comm_create_env, or give this run another job=");
+  }
+}
+
+}  // namespace gossamer::group

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "lib/membership/group/attendance.hpp"
+#include "lib/membership/group/peer_thread.hpp"
+#include "lib/membership/job.hpp"
+
+namespace gossamer::group {
+
+/// Decides which of the living groups of its family a starting process joins, if any.
+///
+/// - A process that the environment makes a rank joins only a group that its own run has founded, unless the user has
+///   said where it belongs, by job= or meet=.
+/// - A group that the program has finished with comes last.
+/// - A process that could join several groups joins none.
+///
+/// Functions block. Those that find a group leave the peer affiliated with it, and with a line to a member. All throw
+/// `mismatch` for several groups, and for a group whose secret this process lacks.
+class Finder {
+ public:
+  /// All arguments but `log` must outlive the finder.
+  Finder(PeerThread& peer, const PeerThread::Options& options, const Belonging& job, const Attendance& attendance,
+         Log log)
+      : peer_(peer), options_(options), job_(job), attendance_(attendance), log_(log) {}
+
+  /// For a process that cannot found a group. Throws `timeout`.
+  void await_group();
+
+  // ---- For a rank, in this order -----------------------------------------------------------------------------------
+
+  /// Before the rendezvous. Throws `timeout` if a group is there to which no line comes about.
+  bool finds_group();
+  /// Again and again during the rendezvous. Blocks only if a member has been seen.
+  bool has_found_group();
+  /// When the other ranks have not come.
+  bool finds_group_at_last();
+  /// The end of a sentence on the groups that have been passed over; may be empty.
+  [[nodiscard]] const std::string& remark() const noexcept { return remark_; }
+
+  /// For founders that have met by the program's own means. Throws `mismatch` if a group with their job= lives, unless
+  /// it may be that of other ranks of the same run.
+  void expect_no_group(int founders);
+
+ private:
+  using Members = std::vector<Sighting>;  // of one group
+  /// Of a group to this process's lines. `one_way`: a member has taken the call, and not called back.
+  enum class Answer { none, refusal, one_way, member };
+  enum class Outcome { found, no_group, no_line };
+
+  void survey();
+  [[nodiscard]] std::map<std::uint64_t, Members> groups_seen() const;
+  [[nodiscard]] bool is_wanted(const Sighting& member);
+  [[nodiscard]] std::vector<Members> candidates();
+  Answer approach(const Members& members);
+  Outcome choose();
+  bool look();
+  [[noreturn]] void give_up() const;
+
+  PeerThread& peer_;
+  const PeerThread::Options& options_;
+  const Belonging& job_;
+  const Attendance& attendance_;
+  Log log_;
+  bool is_rank_ = true;
+  bool is_last_look_ = false;
+  bool has_found_ = false;
+  std::set<std::uint64_t> refusing_;  // groups
+  std::string refusal_;
+  std::string unreached_;  // the address of a member to which no line has come about
+  std::string remark_;
+  Clock::time_point begun_ = Clock::now();
+  Seconds next_search_{1};  // after begun_
+};
+
+}  // namespace gossamer::group

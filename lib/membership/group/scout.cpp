@@ -1,0 +1,77 @@
+#include "lib/membership/group/scout.hpp"
+
+namespace gossamer::group {
+
+void Scout::set_places(std::vector<MeetingPlace> places, bool are_fixed) {
+  places_ = std::move(places);
+  are_fixed_ = are_fixed;
+}
+
+void Scout::call(const MeetingPlace& place, bool is_of_card) {
+  if (!place.empty()) calls_.try_emplace(place.front().text(), self_, place, is_of_card);
+}
+
+void Scout::search() {
+  members_.clear();
+  refusal_.clear();
+  for (const MeetingPlace& place : places_) call(place);
+  for (const SocketAddress& address : cards_) call({address}, true);
+}
+
+void Scout::follow_card(const SocketAddress& address) {
+  constexpr std::size_t kMostCards = 8;
+  if (self_.is_member || calls_.size() > places_.size() + kMostCards) return;
+  std::erase_if(cards_, [&](const SocketAddress& each) { return each.text() == address.text(); });
+  if (cards_.size() == kMostCards) cards_.pop_front();
+  cards_.push_back(address);
+  call({address}, true);
+}
+
+void Scout::keep_in_touch(const Names& members, Clock::time_point now) {
+  constexpr std::size_t kPlacesAtOnce = 32;
+  const auto is_member = [&](const auto& resident) { return members.contains(resident.second); };
+  if (!are_fixed_ || places_.empty() || std::ranges::any_of(residents_, is_member)) return;
+  is_touching_ = true;
+  if (now >= next_touch_) {
+    for (std::size_t i = 0; i < std::min(kPlacesAtOnce, places_.size()); ++i) {
+      call(places_[touched_++ % places_.size()]);
+    }
+    next_touch_ = now + kTouchInterval;
+  }
+}
+
+std::vector<Sighting> Scout::step(Clock::time_point now) {
+  constexpr Seconds kLongestCall{2};  // at a place that swallows packets
+  std::vector<Sighting> found;
+  for (auto each = calls_.begin(); each != calls_.end();) {
+    auto& [address, call] = *each;
+    call.dial.step();
+    if (!call.dial.refusal().empty()) refusal_ = call.dial.refusal();
+    const std::optional<Sighting>& seen = call.dial.seen();
+    if (seen && !call.is_of_card) residents_[address] = seen->name;
+    if (seen && seen->affiliation.group != 0 && seen->name != self_.name) found.push_back(*seen);
+    const bool is_over = seen || call.dial.has_failed() || now - call.since > kLongestCall;
+    each = is_over ? calls_.erase(each) : std::next(each);
+  }
+  for (const Sighting& member : found) {
+    if (!self_.is_member) members_.insert_or_assign(member.name, member);
+  }
+  const bool is_busy = std::exchange(is_touching_, false) || !calls_.empty();
+  due_ = is_busy ? now + kTouchInterval / 2 : Clock::time_point::max();
+  return found;
+}
+
+void Scout::add_to(std::vector<pollfd>& ready) const {
+  for (const auto& [address, call] : calls_) call.dial.add_to(ready);
+}
+
+bool Scout::may_be_called() const {
+  const auto is_for_others = [](const SocketAddress& address) {
+    const std::string text = address.text();
+    return !text.starts_with("127.0.0.1:") && !text.starts_with("[::1]:");  // a host's own name may be 127.0.1.1
+  };
+  return are_fixed_ && std::ranges::any_of(
+                           places_, [&](const MeetingPlace& each) { return std::ranges::any_of(each, is_for_others); });
+}
+
+}  // namespace gossamer::group

@@ -1,0 +1,74 @@
+#pragma once
+
+#include <deque>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "lib/membership/group/handshake.hpp"
+
+namespace gossamer::group {
+
+/// The addresses, with the port, of one place at which a process of the job may listen.
+using MeetingPlace = std::vector<SocketAddress>;
+
+/// Calls at the meeting places to see which members are there. It makes no lines, so that processes of other groups and
+/// strangers stay strangers. No function blocks.
+class Scout {
+ public:
+  /// `self` must outlive the scout.
+  explicit Scout(const Identity& self) : self_(self) {}
+
+  /// `are_fixed`: processes will go on looking there, wherever the members are.
+  void set_places(std::vector<MeetingPlace> places, bool are_fixed);
+  /// Forgets what has been seen, and calls once at each place and at each address from a card.
+  void search();
+  /// A member has left a card with this address.
+  void follow_card(const SocketAddress& address);
+  /// For one of these members, before each step(). If none of them is at a fixed place, a process that starts there
+  /// would not find the group. Then this one calls at the places again and again, and leaves its card.
+  void keep_in_touch(const Names& members, Clock::time_point now);
+  /// Goes on with all calls. Returns the members that have answered since the last time.
+  std::vector<Sighting> step(Clock::time_point now);
+  /// Appends the descriptors that step() waits for.
+  void add_to(std::vector<pollfd>& ready) const;
+  /// When step() and keep_in_touch() are due at the latest.
+  [[nodiscard]] Clock::time_point due() const noexcept { return due_; }
+
+  [[nodiscard]] bool is_searching() const noexcept { return !calls_.empty(); }
+  /// The members of any group that have answered since search().
+  [[nodiscard]] const std::map<Name, Sighting>& members() const noexcept { return members_; }
+  /// Whether a fixed place is more than a loopback address, so that members on other hosts may call there.
+  [[nodiscard]] bool may_be_called() const;
+  /// See Dial::refusal(); since search().
+  [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
+
+  /// Between two calls of keep_in_touch().
+  static constexpr std::chrono::milliseconds kTouchInterval{250};
+
+ private:
+  struct Call {
+    Call(const Identity& self, const MeetingPlace& place, bool of_card) : dial(self, 0, place), is_of_card(of_card) {}
+
+    Dial dial;
+    bool is_of_card;
+    Clock::time_point since = Clock::now();
+  };
+
+  void call(const MeetingPlace& place, bool is_of_card = false);
+
+  const Identity& self_;
+  std::vector<MeetingPlace> places_;
+  bool are_fixed_ = false;
+  std::deque<SocketAddress> cards_;    // the last few
+  std::map<std::string, Call> calls_;  // by the place's first address
+  std::map<Name, Sighting> members_;
+  std::map<std::string, Name> residents_;  // who has last answered at a place
+  std::string refusal_;
+  bool is_touching_ = false;  // in this turn
+  std::size_t touched_ = 0;   // places so far
+  Clock::time_point next_touch_{};
+  Clock::time_point due_ = Clock::time_point::max();
+};
+
+}  // namespace gossamer::group

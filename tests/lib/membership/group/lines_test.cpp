@@ -1,0 +1,85 @@
+// When the end of a connection proves a death.
+#include "lib/membership/group/lines.hpp"
+
+#include <doctest/doctest.h>
+
+#include "tests/support/processes.hpp"
+
+namespace gossamer::group::lines_test {
+namespace {
+
+SocketAddress loopback_at(std::uint16_t port) {
+  return Contact{0, port, {}, {}}.candidates(true).front();
+}
+
+/// Passes one connection on, and closes in order when it is destroyed.
+class Relay {
+ public:
+  explicit Relay(std::uint16_t to) : to_(to) {}
+
+  [[nodiscard]] std::uint16_t port() const { return local_port(listener_); }
+  void step() {
+    if (!near_.valid()) near_ = accept_on(listener_);
+    if (near_.valid() && !far_.valid()) far_ = start_connect(loopback_at(to_));
+    if (!far_.valid() || connect_result(far_) != 0) return;
+    pass(near_, far_);
+    pass(far_, near_);
+  }
+
+ private:
+  static void pass(const Fd& from, const Fd& to) {
+    std::array<char, 4096> bytes{};
+    const ssize_t count = recv(from.get(), bytes.data(), bytes.size(), 0);
+    if (count > 0) REQUIRE(send(to.get(), bytes.data(), static_cast<std::size_t>(count), MSG_NOSIGNAL) == count);
+  }
+
+  std::uint16_t to_;
+  Fd listener_ = listen_on(0);
+  Fd near_;
+  Fd far_;
+};
+
+void serve_once(Lines& lines) {
+  std::vector<pollfd> ready = lines.waits_for();
+  wait_for(ready, 0.001);
+  lines.serve(ready);
+}
+
+/// What a process makes of it when the connection from another one is closed in order.
+Reach verdict_on_close(bool is_relayed, bool trusts_closes) {
+  const auto identity = [&](Name name) {
+    Identity self;
+    self.name = name;
+    self.trusts_closes = trusts_closes;
+    return self;
+  };
+  constexpr double kPatience = 1000;
+  Lines judge(identity(1), listen_on(0), "", kPatience);
+  std::optional<Lines> other(std::in_place, identity(2), listen_on(0), "", kPatience);
+  std::optional<Relay> relay(std::in_place, judge.self().contact.port);
+  other->to(1).prefer(loopback_at(is_relayed ? relay->port() : judge.self().contact.port));
+  const Deadline deadline = Deadline::in(test::kHangSeconds);
+  while (judge.to(2).reach() != Reach::found) {
+    REQUIRE(!deadline.expired());
+    serve_once(*other);
+    relay->step();
+    serve_once(judge);
+  }
+  relay.reset();
+  other.reset();
+  while (judge.to(2).reach() == Reach::found) {
+    REQUIRE(!deadline.expired());
+    serve_once(judge);
+  }
+  for (int turn = 0; turn < 10; ++turn) serve_once(judge);  // the line's two connections end one after the other
+  return *judge.to(2).reach();
+}
+
+TEST_CASE("a closed connection proves a death only without a proxy, and not under quorum=majority") {
+  CHECK(verdict_on_close(false, true) == Reach::dead);
+  CHECK(verdict_on_close(true, true) == Reach::lost);
+  CHECK(verdict_on_close(false, false) == Reach::lost);
+}
+
+}  // namespace
+}  // namespace gossamer::group::lines_test

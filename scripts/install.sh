@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/install.sh PREFIX
 # Builds the library, the gossamer command and the adapters to MPI programs and Fortran, and installs them into the
-# folder PREFIX, with the packages that this takes on Debian. Eight minutes on two cores.
+# folder PREFIX, with the packages that this takes on Debian.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 

@@ -8,7 +8,12 @@ source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 list=
 [ "${1:-}" != --list ] || { list=yes; shift; }
-turn=${1:-$(git -C "$root" rev-list --count HEAD)}
+turn=${1:-}
+if [ -z "$turn" ]; then
+  turn=$(git -C "$root" rev-list --count HEAD)
+  # A shallow clone cannot count its commits.
+  [ "$(git -C "$root" rev-parse --is-shallow-repository)" = false ] || turn=$((16#$(git -C "$root" rev-parse HEAD | cut -c 1-6)))
+fi
 case $turn in
   --help|-h) usage; exit ;;
   all) ;;

@@ -10,6 +10,6 @@ target_link_libraries(surrogate.${flavour} PRIVATE m)
 if(GOSSAMER_BUILD_TESTS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tutorials.simulation
     COMMAND ${PROJECT_SOURCE_DIR}/tests/tutorials/simulation.sh ${MPIRUN_${flavour}} $<TARGET_FILE:surrogate.${flavour}>)
-  set_tests_properties(tutorials.simulation PROPERTIES LABELS docs TIMEOUT 120 PROCESSORS 2
+  set_tests_properties(tutorials.simulation PROPERTIES LABELS "docs;mpi" TIMEOUT 120 PROCESSORS 2
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};OMPI_MCA_rmaps_base_oversubscribe=1")
 endif()

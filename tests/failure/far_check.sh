@@ -31,4 +31,4 @@ echo "== laws with all codecs, by processes that have to raise their limit of op
 netlab run 4 -- prlimit --nofile=32: "$laws" "$shared"
 
 echo "== failures"
-GOSSAMER_LAB=$lab "$failures" --test-suite=far
+GOSSAMER_LAB=$lab nice -n -15 "$failures" --test-suite=far

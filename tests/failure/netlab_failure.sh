@@ -7,4 +7,5 @@ netlab() { "$(dirname "$0")/../../scripts/netlab.sh" -l "$lab" -s 10.79.0 "$@"; 
 
 netlab up 4 1gbit || { code=$?; echo "SKIPPED: nothing between hosts was tested"; exit $code; }
 trap 'netlab down' EXIT
-GOSSAMER_LAB=$lab "$@"
+# These tests mostly wait, beside tests that compute, and measure how soon ranks learn of a death.
+GOSSAMER_LAB=$lab nice -n -15 "$@"

@@ -126,7 +126,8 @@ constexpr std::array kPowersgdKeys = {
     low_rank::kStartKey,
     Key{"iterations", "1", "power iterations per call, each two rounds: 1 to 3"},
     Key{"half", "off", "on: calls take turns at the two factors and send one each"},
-    Key{"plus", "0", "every so many calls exchange the tensor as it is and take their subspace from it; 0: none"},
+    Key{"plus", "0",
+        "every so many calls exchange the tensor as it is and take their subspace from it, to 1048576; 0: none"},
 };
 
 std::unique_ptr<TensorCodec> make_powersgd(const Options& options, const Shape& shape) {

@@ -24,8 +24,8 @@ constexpr std::array kKeys = {
         "of the edges in a gossip round: auto, metropolis, uniform, out-uniform, max-degree, laplacian, lazy, given"},
     Key{"codec", "identity", "codec of tensors that name none, e.g. topk:ratio=0.01; auto chooses by links and cores"},
     Key{"mixing", "average", "what goss_mix does with the neighbours' models, e.g. choco:gamma=auto"},
-    Key{"every", "1", "calls of goss_mix for one exchange; in the others nothing is sent"},
-    Key{"every_from", "0", "calls of goss_mix that all exchange before every= counts (post-local)"},
+    Key{"every", "1", "calls of goss_mix for one exchange, an integer from 1; in the others nothing is sent"},
+    Key{"every_from", "0", "calls of goss_mix that all exchange before every= counts (post-local); an integer from 0"},
     Key{"fragments", "1",
         "under mixing=mean: parts of a model that are exchanged in turn, each once in every= calls; 1 to 64"},
     Key{"late", "0",
@@ -36,7 +36,7 @@ constexpr std::array kKeys = {
         "from 0, or none"},
     Key{"outer", "none", "optimiser whose steps are exchanges: none, slowmo, bmuf, nesterov, e.g. slowmo:beta=0.5"},
     Key{"transport", "auto", "auto, ucx or tcp for processes, inproc for ranks that are threads of one process"},
-    Key{"timeout", "30", "seconds without an answer from a peer after which a call fails"},
+    Key{"timeout", "30", "seconds without an answer from a peer after which a call fails; above 0, to 1000000"},
     Key{"on_failure", "fail",
         "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "
         "others; shrink: steps (goss_step_begin) go on among the others, and processes may join"},
@@ -57,7 +57,7 @@ constexpr std::array kKeys = {
     Key{"nonfinite", "error",
         "NaN or Inf in the input: error refuses the call on every rank; pass lets uncompressed tensors carry it; "
         "spread makes the whole result of an all-reduce NaN on every rank, which mixed-precision training skips"},
-    Key{"min_compress", "1024", "elements below which a tensor stays uncompressed"},
+    Key{"min_compress", "1024", "elements below which a tensor stays uncompressed; an integer from 0"},
     Key{"message_kib", "256",
         "KiB of the messages in which large tensors are all-reduced, 4 to 65536; the longer, the fewer kernels a GPU "
         "runs"},

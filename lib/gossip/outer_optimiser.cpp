@@ -9,17 +9,17 @@ namespace {
 constexpr double kHighestRate = 100;
 
 constexpr std::array kSlowMoKeys = {
-    Key{"alpha", "1", "rate of the outer step, above 0"},
+    Key{"alpha", "1", "rate of the outer step, in (0, 100]"},
     Key{"beta", "0.5", "slow momentum, 0 to 0.9999; less on few ranks"},
 };
 constexpr std::array kBmufKeys = {
-    Key{"zeta", "1", "rate of a block, above 0"},
+    Key{"zeta", "1", "rate of a block, in (0, 100]"},
     Key{"eta", "auto", "block momentum, 0 to 0.9999; auto: 1 - 1/n"},
     Key{"nesterov", "off", "on: look ahead"},
 };
 constexpr std::array kNesterovKeys = {
-    Key{"rate", "0.7", "of the outer step, above 0"},
-    Key{"momentum", "0.9", "0 to 0.9999"},
+    Key{"rate", "0.7", "rate of the outer step, in (0, 100]"},
+    Key{"momentum", "0.9", "momentum of the outer steps, 0 to 0.9999"},
 };
 
 double momentum(const Options& options, std::string_view key) {

@@ -124,10 +124,10 @@ TEST_CASE("a secret comes from a pipe, also for a second communicator") {
 }
 
 TEST_CASE("an empty variable does not take the program's secret away") {
-  const test::EnvironmentVariable empty("GOSSAMER_SECRET_FILE", "");
+  const gossamer::test::EnvironmentVariable empty("GOSSAMER_SECRET_FILE", "");
   CHECK(Config::parse("secret_file=key").secret_file == "key");
   CHECK(Config::value_of("secret_file", "secret_file=key") == "key");
-  const test::EnvironmentVariable other("GOSSAMER_SECRET", "sixteen letters!");
+  const gossamer::test::EnvironmentVariable other("GOSSAMER_SECRET", "sixteen letters!");
   CHECK(Config::parse("secret_file=key").secret_file.empty());
 }
 

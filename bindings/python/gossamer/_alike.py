@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Optional
 
@@ -77,9 +78,15 @@ def find_drift(comm: Comm, parameters: Optional[Mapping[str, torch.Tensor]]) -> 
     found: dict[int, str] = {}
     for rank, sums in everybodys.items():
         for name, theirs, right in zip(parameters, sums, everybodys[usual]):
-            if any(abs(one - other) > _TOLERANCE * max(theirs[0], right[0]) for one, other in zip(theirs, right)):
+            if _are_apart(theirs, right):
                 found.setdefault(rank, f"parameter '{name}' has other values on rank {rank} than on rank {usual}")
     return found
+
+
+def _are_apart(sums: list[float], others: list[float]) -> bool:
+    if math.isfinite(sums[0]) != math.isfinite(others[0]):
+        return True
+    return any(abs(one - other) > _TOLERANCE * max(sums[0], others[0]) for one, other in zip(sums, others))
 
 
 def _sums_of(parameter: torch.Tensor) -> list[float]:

@@ -89,6 +89,7 @@ class Group(Closing):
         self._kept_progress = KeptProgress(self.comm)
         self._has_begun = False  # steps()
         self._resumed: Optional[Mapping[str, bytes]] = None  # what load_state_dict() was given
+        self._resumed_checksum: Optional[int] = None  # of the weights that belong to those outer steps
         self._is_uncounted = False  # the program has been given a step that is neither averaged nor counted yet
         self._note = Note()  # what this process has to tell the members
         self._open: Optional[Step] = None  # the library's step, while it is under way
@@ -177,6 +178,8 @@ class Group(Closing):
         its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser. One
         member's checkpoint is enough."""
         progress = {**dataclasses.asdict(self._progress), "is_uncounted": self._is_uncounted, "rank": self.rank}
+        if isinstance(self._exchanges, OuterSteps):
+            progress["checksum"] = self._weights.checksum()
         return {**self._exchanges.state_dict(), _PROGRESS: json.dumps(progress).encode()}
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:
@@ -214,10 +217,18 @@ class Group(Closing):
         is_loaded = self._weights.were_loaded() or bool(self._note.loaded)
         is_loaded |= isinstance(self._exchanges, OuterSteps) and self._exchanges.is_loaded
         saved_at = -1 if self._resumed is None else self._progress.steps
-        everybodys = gather_json(self.comm, [saved_at, is_loaded])
+        has_its_weights = self._resumed_checksum is None or self._resumed_checksum == self._weights.checksum()
+        everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
         root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
-        newest = everybodys[root][0]
-        resumes, all_resume = newest >= 0, all(theirs == newest >= 0 for theirs, _ in everybodys)
+        newest, root_has_its_weights, _ = everybodys[root]
+        resumes, all_resume = newest >= 0, all(theirs == newest >= 0 and whole for theirs, whole, _ in everybodys)
+        if not root_has_its_weights:
+            warnings.warn(
+                "gossamer: the module has other weights than when the Group's state was saved, and the outer momentum "
+                "takes the difference for training. Load the module from the same checkpoint",
+                RuntimeWarning,
+                stacklevel=3,
+            )
         if resumes and not all_resume:
             state = broadcast_state(self.comm, self._resumed or {}, root)
             if saved_at != newest:
@@ -241,6 +252,7 @@ class Group(Closing):
     def _restore(self, state: Mapping[str, bytes]) -> None:
         progress = json.loads(state[_PROGRESS])
         is_own, is_uncounted = progress.pop("rank") == self.rank, progress.pop("is_uncounted")
+        self._resumed_checksum = progress.pop("checksum", None)
         saved = {name: each for name, each in state.items() if name != _PROGRESS}
         self._exchanges.forget()  # the residuals of several states would add up
         self._exchanges.load_state_dict(saved, with_residuals=is_own)
@@ -319,13 +331,22 @@ class Group(Closing):
         if heard.loaded and self.rank < 0 and not (outer.is_loaded and heard.loaded == heard.ranks):
             self._leave()
             raise Error(Status.MISMATCH, "the members have loaded weights while this process joined: start it again")
+        lacks_weights = self.rank >= 0 and 0 < heard.loaded < heard.ranks
         with self._between_steps() as is_member:
             if is_member:
                 outer.share_after(heard)
+                lacks_weights = False
                 if heard.new:
                     self._catch_up()
                 if shares_buffers:
                     self._weights.share_buffers(self.comm)
+        if lacks_weights:
+            warnings.warn(
+                "gossamer: the members have changed while loaded weights were handed round, so the training goes on "
+                "from a mean of loaded and other weights. Load the weights again",
+                RuntimeWarning,
+                stacklevel=2,
+            )
         if heard.loaded:
             outer.begin_anew()
             self._progress.local_steps = Progress.BEGINS_ANEW

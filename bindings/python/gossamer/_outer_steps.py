@@ -212,8 +212,17 @@ class OuterSteps:
 
     def notice_loads(self) -> None:
         """After each step, since weights that are put back a step later are other weights."""
-        self._is_loaded |= self._weights.were_loaded() and not self._resumes
+        is_news = self._weights.were_loaded() and not (self._resumes or self._is_loaded)
         self._resumes = False
+        if is_news and self._notes is not None:
+            self._is_loaded = True
+        elif is_news and setting(self._comm, "outer", "none") != "none":  # no note could tell the other ranks
+            warnings.warn(
+                "gossamer: weights were loaded, and under gossip with neighbours the outer momentum takes that for "
+                "training. After loading, call reset() on all ranks",
+                RuntimeWarning,
+                stacklevel=2,
+            )
 
     def reset(self) -> None:
         """Treats the present weights as loaded."""

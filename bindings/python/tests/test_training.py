@@ -3,6 +3,7 @@
 import copy
 import pickle
 import unittest
+import warnings
 
 import numpy
 import torch
@@ -62,6 +63,19 @@ class Case(unittest.TestCase):
 
 
 class LoadedWeights(Case):
+    def test_on_one_rank_hold_up_no_gossip(self):
+        def work(rank):
+            model = square()
+            with Outer(model, "every=2 mixing=average") as outer, warnings.catch_warnings(record=True) as said:
+                warnings.simplefilter("always")
+                take_steps(model, outer, rank, 2)
+                if rank == 1:
+                    model.load_state_dict(square(7).state_dict())
+                take_steps(model, outer, rank, 4)
+                return any("call reset() on all ranks" in str(each.message) for each in said)
+
+        self.assertEqual(self.results(Job(2, work)), [False, True])
+
     def test_stay_as_they_are_whenever_and_wherever_they_are_loaded(self):
         def work(rank):
             ends = []
@@ -94,6 +108,7 @@ class LoadedWeights(Case):
                     pass
             with Outer(second, "every=2 mixing=average") as outer:
                 second.load_state_dict({"weight": noise(1)})
+                outer.reset()
                 for _ in range(10):
                     outer.step()
             return torch.stack([first.weight.detach(), second.weight.detach()])
@@ -291,6 +306,23 @@ class Mistakes(Case):
 
 
 class Founders(Case):
+    def test_get_the_module_of_a_checkpoint_that_only_one_of_them_has_loaded(self):
+        def work(rank, stop, saved):
+            model = square()
+            with Group(model, sgd(model), f"every=2 {MEMBERS}") as group:
+                if saved:
+                    group.load_state_dict(saved[1])
+                    if rank == 1:
+                        model.load_state_dict(saved[0])
+                for _ in group.steps(stop):
+                    model.weight.data += 1
+                return model.state_dict(), group.state_dict()
+
+        whole = self.results(Job(2, lambda rank: work(rank, 8, None)))[0][0]["weight"]
+        saved = self.results(Job(2, lambda rank: work(rank, 4, None)))[0]
+        for module, _ in self.results(Job(2, lambda rank: work(rank, 8, saved))):
+            self.expect_close(module["weight"], whole)
+
     def test_begin_with_the_optimiser_the_scheduler_and_the_step_of_rank_0(self):
         def work(rank):
             model = square(rank)

@@ -13,16 +13,19 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Iterable
 from pathlib import Path
+from typing import Any
 
 from units import BUILD, ROOT, all_units
 
 ROWS = 20
 
 
-def print_table(heads: list[str], rows: list[tuple[object, ...]]) -> None:
+def print_table(heads: list[str], rows: Iterable[tuple[Any, ...]]) -> None:
+    """The rows with the most seconds, which stand in the second column."""
     print(f"| {' | '.join(heads)} |\n|---|{'---:|' * (len(heads) - 1)}")
-    for row in rows[:ROWS]:
+    for row in sorted(rows, key=lambda row: -row[1])[:ROWS]:
         print(f"| {' | '.join(f'{cell:.1f}' if isinstance(cell, float) else str(cell) for cell in row)} |")
 
 
@@ -43,14 +46,14 @@ def folders() -> None:
         output = unit.command.partition(" -o ")[2].split()[0]
         seconds["/".join(Path(unit.sources[0]).parent.parts[:2])] += last.pop(output, 0.0)
     seconds["precompiled headers, CUDA, linking"] = sum(time for name, time in last.items() if (BUILD / name).exists())
-    print_table(["folder", "s"], sorted(seconds.items(), key=lambda row: -row[1]))
+    print_table(["folder", "s"], seconds.items())
 
 
 def headers() -> None:
     users = collections.Counter(name for unit in all_units() for name in unit.files if name.endswith(".hpp"))
     parse = ["c++", "-std=c++20", "-I.", "-Iinclude", "-fsyntax-only", "-x", "c++"]
     rows = [(name, timed([*parse, name], ROOT, {})[1], count) for name, count in users.items() if count >= 8]
-    print_table(["header", "s, with all that it includes", "units"], sorted(rows, key=lambda row: -row[1]))
+    print_table(["header", "s, with all that it includes", "units"], rows)
 
 
 def tests(arguments: list[str]) -> None:
@@ -61,7 +64,7 @@ def tests(arguments: list[str]) -> None:
         variables = dict(text.split("=", 1) for text in given.get("ENVIRONMENT", []))
         rows.append((test["name"], *timed(test["command"], given["WORKING_DIRECTORY"], variables)))
         print(f"{number}/{len(listed)}", *rows[-1], file=sys.stderr)
-    print_table(["test", "s", "processor's s", "exit status"], sorted(rows, key=lambda row: -row[1]))
+    print_table(["test", "s", "processor's s", "exit status"], rows)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,8 @@ namespace {
 constexpr int kVictim = 2;
 
 void link_of_victim(const std::string& options) {
-  const std::string line = sentence(test::source_path("scripts/netlab.sh"), " -l ", lab(), " set --host ", kVictim, " ", options);
+  const std::string line =
+      sentence(test::source_path("scripts/netlab.sh"), " -l ", lab(), " set --host ", kVictim, " ", options);
   if (std::system(line.c_str()) != 0) fail(Status::system, "'", line, "' failed");
 }
 

@@ -15,8 +15,8 @@ string(JOIN "|" slow alloc ballots bootstrap calls_failure codec_conformance cod
   laws_test[.][2-7] mean memory pairwise reduce_auto reduction_plan rendezvous residual sparse state steps_on_device
   tampered_messages transport transport_tcp transport_ucx traps values wire_bytes configure ucx_settings)
 # A minute and more each: .ci/run takes them in turn.
-string(JOIN "|" long fetch_content gpu_check[.]rehearsal laws_mpi[.]mpich[.]n[34] laws_mpi[.]openmpi[.]n8
-  members[.]churn python[.]pytorch_own python[.]wheel)
+string(JOIN "|" long docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
+  laws_mpi[.]mpich[.]n[34] laws_mpi[.]openmpi[.]n8 members[.]churn python[.]pytorch_own python[.]wheel)
 
 get_property(names DIRECTORY PROPERTY TESTS)
 foreach(name ${names})

@@ -19,7 +19,8 @@ def rows(text: str) -> list[list[str]]:
 
 def configuration(page: Page, shell: Shell) -> None:
     """The page has the keys of `gossamer info`, with their defaults."""
-    written = {cells[0].strip("`"): cells[1].strip("`") for cells in rows(page.text)}
+    keys = page.text.partition("## Keys without effect")[0]
+    written = {cells[0].strip("`"): cells[1].strip("`") for cells in rows(keys)}
     known = {entry["key"]: entry["default"] for entry in json.loads(shell.run("gossamer info --json"))["configuration"]}
     for key in sorted(written.keys() | known.keys()):
         if written.get(key) != known.get(key):

@@ -9,16 +9,14 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 from units import BUILD, ROOT, Unit, all_units
 
-# clang does not know all warnings of GCC. Nor can clang read GCC's precompiled headers, which it ignores after another
-# -include. A unit includes sources on purpose.
-TIDY = ["clang-tidy", "-p", str(BUILD), "--quiet", "--extra-arg=-Wno-error", "--extra-arg=-Wno-unknown-warning-option"]
-TIDY += ["--extra-arg-before=-include", "--extra-arg-before=/dev/null", "--checks=-bugprone-suspicious-include"]
+TIDY = ["clang-tidy", "--quiet", "--checks=-bugprone-suspicious-include"]  # a unit includes sources on purpose
 # The functions of the C API, and those of MPI, may have up to 8 parameters.
 C_INTERFACES = ("lib/api/", "bindings/mpi/")
 MORE_PARAMETERS = {"key": "readability-function-size.ParameterThreshold", "value": "8"}
@@ -61,6 +59,14 @@ def fingerprint(unit: Unit) -> str:
     return digest.hexdigest()
 
 
+def clang_options(unit: Unit) -> list[str]:
+    """clang knows neither all warnings of GCC nor its vectoriser's options. Nor can clang read GCC's precompiled
+    headers, which it ignores after another -include."""
+    words = shlex.split(unit.command)
+    options = [word for word in words[1 : words.index("-o")] if not word.startswith("-fvect-cost-model")]
+    return ["-include", "/dev/null", *options, "-Wno-error", "-Wno-unknown-warning-option"]
+
+
 def findings(unit: Unit, verdicts: Path) -> list[str]:
     """What clang-tidy finds in the unit. A clean verdict is kept, so that the same text is never checked twice."""
     clean = verdicts / fingerprint(unit)
@@ -69,10 +75,11 @@ def findings(unit: Unit, verdicts: Path) -> list[str]:
     options = []
     if unit.sources[0].startswith(C_INTERFACES):
         options = ["--config=" + json.dumps({"InheritParentConfig": True, "CheckOptions": [MORE_PARAMETERS]})]
-    run = subprocess.run([*TIDY, *options, str(unit.path)], capture_output=True, text=True)
+    command = [*TIDY, *options, str(unit.path), "--", *clang_options(unit)]
+    run = subprocess.run(command, cwd=BUILD, capture_output=True, text=True)
     found = re.split(r"^(?=.*: (?:warning|error): )", run.stdout.replace(f"{ROOT}/", ""), flags=re.M)[1:]
     if run.returncode != 0 and not found:
-        return [f"{unit.path}: error: clang-tidy ended without a result\n{run.stderr[-2000:]}"]
+        return [f"{unit.path}: error: clang-tidy ended without a result\n{run.stdout}{run.stderr[-2000:]}"]
     # Before version 16 clang does not know that lambdas may use structured bindings.
     found = [each for each in found if "reference to local binding" not in each.partition("\n")[0]]
     if not found:

@@ -73,7 +73,7 @@ std::vector<std::byte> RootBootstrap::allgather(Bytes mine) {
 
 std::string RootBootstrap::device() const {
   for (const RendezvousMember& member : members_) {
-    const std::string device = member.stream ? local_device(member.stream->fd()) : "";
+    std::string device = member.stream ? local_device(member.stream->fd()) : "";
     if (!device.empty()) return device;
   }
   return {};

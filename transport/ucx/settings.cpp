@@ -125,9 +125,9 @@ std::string choose_tls(const Options& options, const EndpointContext& context, C
   configuration.suggest("WARN_INVALID_CONFIG", "n");
   const bool cma = options.flag("cma");
   const bool by_memory = !context.survives && context.shares_memory && context.any_same_host;
-  const std::string tls = !by_memory               ? (context.any_other_host ? "^sm" : "self,tcp")
-                          : context.any_other_host ? (cma ? "^sysv" : "^sysv,cma")
-                                                   : (cma ? "self,posix,cma" : "self,posix");
+  std::string tls = !by_memory               ? (context.any_other_host ? "^sm" : "self,tcp")
+                    : context.any_other_host ? (cma ? "^sysv" : "^sysv,cma")
+                                             : (cma ? "self,posix,cma" : "self,posix");
   configuration.set("TLS", tls);
   return tls;
 }

@@ -72,7 +72,7 @@ TEST_CASE("kernels: sums have the same bits on every processor") {
     }
   });
   for (std::size_t i = 2; i < sums.size(); ++i) {
-    CHECK(std::memcmp(sums[i].data(), sums[i % 2].data(), 1009 * sizeof(float)) == 0);
+    CHECK(std::ranges::equal(std::as_bytes(std::span(sums[i])), std::as_bytes(std::span(sums[i % 2]))));
   }
 }
 

@@ -21,8 +21,8 @@ int in_child(Team& team, bool stays, const std::function<void()>& body) {
       status = 1;
     }
     team.pid[kChild] = getpid();
-    while (stays) pause();
-    _exit(status);
+    if (!stays) _exit(status);
+    for (;;) pause();
   }
   if (stays) {
     while (static_cast<volatile pid_t&>(team.pid[kChild]) == 0) std::this_thread::yield();

@@ -40,7 +40,7 @@ std::vector<TensorHandle> make_all(goss_comm* comm, const std::vector<Wanted>& w
 void expect_working(goss_tensor* tensor, int ranks, int rank) {
   std::vector<float> data(goss_tensor_count(tensor), static_cast<float>(rank + 1));
   ok(goss_allreduce(tensor, data.data(), GOSS_SUM), "all-reduce");
-  const auto sum = static_cast<float>(ranks * (ranks + 1) / 2);
+  const auto sum = static_cast<float>(ranks * (ranks + 1)) / 2;
   for (const float value : data) expect(value == sum, "the sum is ", value, " instead of ", sum);
 }
 

@@ -25,7 +25,7 @@ struct Pair {
   }
   [[nodiscard]] CoroutineHome& home() noexcept { return frames; }
 
-  void send(std::uint64_t tag) {
+  void send(std::uint64_t tag) const {
     const char message = 1;
     Transfer sent;
     other->send(0, tag, std::as_bytes(std::span(&message, 1)), sent);

@@ -53,7 +53,7 @@ TEST_CASE("ranks with different priorities neither wait for ever nor get other s
           }
           for (std::size_t t = 0; t < kTensors; ++t) {
             ok(goss_wait(&items[t].request), "goss_wait");
-            const auto sum = static_cast<float>(ranks * static_cast<int>(t) + ranks * (ranks - 1) / 2);
+            const auto sum = static_cast<float>(ranks * (2 * static_cast<int>(t) + ranks - 1)) / 2;
             expect(std::ranges::count(items[t].data, sum) == kCount, "tensor ", t, " of ", ranks, " ranks by ",
                    transport, ": ", items[t].data[0], " instead of ", sum);
           }

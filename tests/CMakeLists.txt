@@ -439,6 +439,20 @@ if(NOT GOSSAMER_SANITIZE)
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
 endif()
 
+# RDMA, on hosts that scripts/rdmalab.sh emulates. A test is a class of test_rdma.py, and has a lab of its own.
+if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
+  add_executable(rdma_worker rdma/worker.cpp)
+  target_link_libraries(rdma_worker PRIVATE gossamer gossamer_warnings)
+  add_executable(rdma_conformance rdma/conformance.cpp)
+  target_link_libraries(rdma_conformance PRIVATE test_main gossamer_core)
+  foreach(name Essentials Conformance Sums Programs Rails Choice Stalls Cuts Memory)
+    string(TOLOWER rdma.${name} test)
+    add_test(NAME ${test} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/rdma/test_rdma.py ${name})
+    set_tests_properties(${test} PROPERTIES LABELS rdma TIMEOUT 1200 SKIP_RETURN_CODE 77
+      ENVIRONMENT GOSSAMER_BUILD=${PROJECT_BINARY_DIR})
+  endforeach()
+endif()
+
 include(schedule.cmake)
 
 # The convergence tests train models, which takes minutes without optimisation.

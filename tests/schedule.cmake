@@ -7,7 +7,7 @@
 string(JOIN "|" waiting bootstrap_test calls_failure_test errors_test lifelines_test ports_test rendezvous_test
   groups_process_test failure[.]hosts far members[.]hosts members[.]launchers)
 string(JOIN "|" spinning failure_test gossip_failure_test fortran interposer[.].* laws_mpi[.].* every_topology[.].*
-  members[.]churn)
+  members[.]churn rdma[.].*)
 
 # Five seconds and more each: scripts/test.sh quick leaves them out.
 string(JOIN "|" slow alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
@@ -44,7 +44,7 @@ get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  #
 foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
-    "^(quick|laws.*|failure_hosts|members_worker|survivors.*|.*_c99[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+    "^(quick|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|.*_c99[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
   if(targets)
     add_dependencies(quick ${targets})
   endif()

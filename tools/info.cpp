@@ -18,6 +18,7 @@
 #include "tools/perf/ranks.hpp"
 #include "tools/perf/session.hpp"
 #include "topology/topology.hpp"
+#include "transport/rdma.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer::tools {
@@ -71,10 +72,19 @@ std::string instruction_sets() {
 std::string devices_between(const TransportEntry& entry, bool same_host) {
   const Spec spec{std::string(entry.name), {}, {}};
   const Options options("transport " + spec.name, spec, entry.keys);
-  const EndpointContext context{
+  EndpointContext context{
       .rank = 0, .size = 2, .any_same_host = same_host, .any_other_host = !same_host, .interface = {}};
-  const auto peer = entry.open(options, context);  // destroyed after `endpoint`, which may still send to it
-  const auto endpoint = entry.open(options, context);
+  const RdmaOffer offer = same_host ? RdmaOffer() : RdmaOffer::read(spec, "");
+  if (!offer.ports.empty()) {
+    context.any_other_host = false;
+    context.rdma = {.ports = offer.ports, .tls = offer.tls, .copies = offer.copies, .peers = {1}, .witnesses = {}};
+  }
+  const auto open = [&] {
+    if (offer.ports.empty()) return entry.open(options, context);
+    return with_rdma(context, entry.name == "auto" ? entry.open(options, context) : nullptr);
+  };
+  const auto peer = open();  // destroyed after `endpoint`, which may still send to it
+  const auto endpoint = open();
   endpoint->connect(1, peer->address(), same_host);
   std::string text = endpoint->describe();
   while (!text.empty() && text.back() == '\n') text.pop_back();
@@ -150,6 +160,8 @@ void print_text() {
     std::printf("  %s\n", std::string(entry.name).c_str());
     print_indented(devices_of(entry), "    ");
   }
+  std::printf("  RDMA\n");
+  print_indented(describe_rdma(), "    ");
   std::printf("  GPUs\n");
   print_indented(DeviceArray::describe_devices(), "    ");
   std::printf("  kernels for GPUs\n");
@@ -198,6 +210,7 @@ void print_json() {
   write_keys(out, "configuration", config_keys());
   out.open_object("in_use");
   for (const TransportEntry& entry : transports()) out.text(entry.name, devices_of(entry));
+  out.text("rdma", describe_rdma());
   out.text("gpus", DeviceArray::describe_devices());
   out.text("gpu_kernels", kernels_for_devices());
   out.close();

@@ -63,6 +63,23 @@ Received RoutedEndpoint::received_from(int peer) const noexcept {
   return endpoint == nullptr ? Received() : endpoint->received_from(peer);
 }
 
+std::optional<int> RoutedEndpoint::take_lost_peer() noexcept {
+  for (Endpoint* const endpoint : used_) {
+    if (const std::optional<int> peer = endpoint->take_lost_peer()) return peer;
+  }
+  return std::nullopt;
+}
+
+OwnLink RoutedEndpoint::link() const noexcept {
+  OwnLink worst = OwnLink::up;
+  for (const Endpoint* const endpoint : used_) worst = std::max(worst, endpoint->link());
+  return worst;
+}
+
+void RoutedEndpoint::forget(int peer) noexcept {
+  if (Endpoint* const endpoint = find(peer)) endpoint->forget(peer);
+}
+
 bool RoutedEndpoint::arm() {
   return std::ranges::all_of(used_, &Endpoint::arm);
 }

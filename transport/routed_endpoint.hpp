@@ -26,6 +26,9 @@ class RoutedEndpoint : public Endpoint {
   void abandon(Transfer& transfer) noexcept final;
   void halt() noexcept final;
   [[nodiscard]] Received received_from(int peer) const noexcept final;
+  std::optional<int> take_lost_peer() noexcept final;
+  [[nodiscard]] OwnLink link() const noexcept final;
+  void forget(int peer) noexcept final;
   [[nodiscard]] int event_fd() const noexcept final { return used_.size() == 1 ? used_.front()->event_fd() : events_; }
   bool arm() final;
   [[nodiscard]] std::string describe() const override;

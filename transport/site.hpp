@@ -14,7 +14,7 @@ struct Site {
   int send_buffer_bytes = 0;     ///< UCX_TCP_SNDBUF
   int receive_buffer_bytes = 0;  ///< UCX_TCP_RCVBUF
   std::string device;            ///< the first of the named network devices that carries IP
-  /// Why UCX can do more here than one TCP device: "RDMA port mlx5_0:1", "UCX_TLS=rc,sm", "devices eth0,eth1".
+  /// Why UCX can do more here than one TCP device, apart from RDMA: "UCX_TLS=tcp,sm", "devices eth0,eth1".
   std::string reason_for_ucx;
 };
 

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -38,6 +39,9 @@ struct Received {
   std::uint64_t messages = 0;  ///< that have arrived whole
 };
 
+/// Whether this rank's own link to the network works, once a connection has been lost.
+enum class OwnLink { up, in_doubt, down };
+
 /// This rank's end of a transport. No function blocks; any thread may call, but only one at a time.
 ///
 /// Messages match by (sender, tag). The caller makes sure that no two senders use the same tag towards one receiver at
@@ -71,6 +75,14 @@ class Endpoint {
   /// Shows that a long message is on its way. Zeros for a rank that is not connected, and from endpoints that see whole
   /// messages only.
   [[nodiscard]] virtual Received received_from(int /*peer*/) const noexcept { return {}; }
+  /// A peer whose connection has been lost, once for each. No transfer need fail of such a loss: a send may have been
+  /// done before its message was lost. Only endpoints with a network of their own report such peers.
+  virtual std::optional<int> take_lost_peer() noexcept { return std::nullopt; }
+  /// Tells whose fault a lost connection is. While the link is `in_doubt`, progress() is finding that out. Endpoints
+  /// that share their network with the lifelines need not know: the lifelines are then lost, too.
+  [[nodiscard]] virtual OwnLink link() const noexcept { return OwnLink::up; }
+  /// The caller has learnt that `peer` is dead. The silence of that peer says nothing about this rank's link.
+  virtual void forget(int /*peer*/) noexcept {}
 
   /// A descriptor to sleep on. After arm() has returned true it becomes readable when progress() has something to do.
   /// It stays the same from the last connect() on.
@@ -80,6 +92,16 @@ class Endpoint {
 
   /// The devices and protocols in use, for `goss_comm_describe`; several lines.
   [[nodiscard]] virtual std::string describe() const = 0;
+};
+
+/// How a rank uses RDMA. The ranks agree on that before they open their endpoints, see transport/rdma.hpp.
+struct RdmaPlan {
+  std::vector<std::string> ports;  ///< as UCX names them, "mlx5_0:1"; empty if `peers` is
+  std::string tls;                 ///< see RdmaOffer
+  bool copies = false;             ///< see RdmaOffer
+  std::vector<int> peers;          ///< that this rank reaches by RDMA, ascending
+  /// Two of the peers, on two other hosts, or none. If neither can be reached, this rank's own link is down.
+  std::vector<int> witnesses;
 };
 
 /// What an endpoint is told about the ranks when it is opened.
@@ -93,7 +115,9 @@ struct EndpointContext {
   bool shares_memory = true;   ///< ranks of one host may open each other's files
   /// The network devices by which the ranks of this host have reached other hosts. Empty: any.
   std::vector<std::string> devices = {};
-  bool any_wants_ucx = false;  ///< some rank has a Site::reason_for_ucx
+  bool any_wants_ucx = false;   ///< some rank has a Site::reason_for_ucx
+  double timeout_seconds = 30;  ///< for which a peer may stall
+  RdmaPlan rdma = {};
 };
 
 /// One line of the registry.

@@ -110,8 +110,9 @@ typedef struct goss_bootstrap {
  * Collective and blocking. Fails after `timeout` seconds without an answer. If creation fails on one rank, it fails on
  * all ranks.
  *
- * Errors: ARGUMENT (the message names the wrong key and the known keys), MISMATCH (the ranks' configurations differ),
- * SYSTEM, TIMEOUT, MEMORY. */
+ * Errors: ARGUMENT (the message names the wrong key and the known keys), MISMATCH (the ranks' configurations differ;
+ * under on_failure=shrink, a group of the same job already lives at the meeting places), SYSTEM (no route to a rank, or
+ * RDMA was asked for by name and does not work), TIMEOUT, MEMORY. */
 GOSS_API goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm);
 
 /* Makes a communicator without MPI, from the variables that torchrun sets: RANK, WORLD_SIZE, MASTER_ADDR and
@@ -455,7 +456,7 @@ GOSS_API goss_status goss_comm_keep(goss_comm* comm, const char* name, void* mem
  * group had left out.
  *
  * Errors: ARGUMENT (a step or a call is under way), MISMATCH (the message names what differs from the members), TIMEOUT
- * (no group takes this process), PEER (the group has ended). */
+ * (no group takes this process), PEER (the group has ended), SYSTEM (this newcomer and the members cannot connect). */
 GOSS_API goss_status goss_step_begin(goss_comm* comm, goss_step* step);
 
 /* Ends a step. Blocks until every member has every result of the step. If members have died, the survivors repeat the

@@ -185,7 +185,7 @@ class Communicator {
   // create.cpp
   struct Greeting;
   static std::unique_ptr<Communicator> create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of,
-                                                 std::optional<Place> place = std::nullopt);
+                                                 const Communicator* before = nullptr);
   void introduce(Greeting& mine, const Place& place);
   void compare_configurations(const std::vector<Greeting>& all);
   void open_traces(Bootstrap& bootstrap, const std::vector<Greeting>& all);
@@ -275,6 +275,8 @@ class Communicator {
   std::unique_ptr<Topology> topology_;
   std::vector<RankDimension> dimensions_;
   Shortcuts shortcuts_;
+  bool has_rdma_ = false;    // to some rank
+  bool lacks_rdma_ = false;  // somewhere, of which rank 0 has warned
   std::unique_ptr<Lifelines> lifelines_;
   std::optional<ForkGuard> fork_guard_;
   std::unique_ptr<Trace> trace_;

@@ -88,7 +88,7 @@ constexpr std::array kKeys = {
     Key{"port", "",
         "on which rank 0 listens where ranks meet by environment variables; empty: MASTER_PORT, under torchrun one "
         "that follows from it"},
-    Key{"interface", "", "network device to use, e.g. eth0; empty: by which the ranks have met"},
+    Key{"interface", "", "network device or RDMA port to use, e.g. eth0 or mlx5_0:1; empty: the library's choice"},
 };
 
 constexpr std::string_view kBlanks = " \t\r\n";

@@ -3,11 +3,13 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <set>
 
 #include "lib/communicator/greeting.hpp"
 #include "lib/communicator/network_endpoints.hpp"
+#include "lib/communicator/rdma_probe.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/membership/all_or_none.hpp"
 #include "transport/site.hpp"
@@ -47,11 +49,14 @@ class Connector {
   [[nodiscard]] std::vector<int> without_neighbours(std::vector<int> ranks) const;
   void connect_endpoints();
   void reach_neighbours();
+  void choose_rdma(RdmaReport own);
   std::unique_ptr<Endpoint> open_endpoints();
+  std::unique_ptr<Endpoint> open_transport(const std::vector<int>& peers);
 
   [[nodiscard]] std::uint64_t host_of(int rank) const { return places_[static_cast<std::size_t>(rank)].host; }
   [[nodiscard]] bool is_near(int rank) const { return host_of(rank) == host_of(bootstrap_.rank()); }
   [[nodiscard]] bool shares_no_host() const;
+  [[nodiscard]] bool may_use_rdma() const;
   [[nodiscard]] std::string device_to(int rank) const;
   [[nodiscard]] Clock::duration round_trip() const;
   /// With devices and round trips known, lifelines connect beside the transport, which saves two round trips.
@@ -65,18 +70,17 @@ class Connector {
   std::vector<Card> cards_;
   std::vector<Way> ways_;  // see Bootstrap::ways()
   Connections made_;
+  RdmaChoice rdma_;
   std::vector<std::vector<std::byte>> addresses_;  // of the ranks' endpoints, once all have told them
   bool several_networks_ = false;                  // some hosts have several that lead to other hosts
 };
 
 Connections Connector::connect(Reception reception) {
-  const auto near = [this](int other) { return is_near(other); };
   made_.context = {.rank = bootstrap_.rank(),
                    .size = bootstrap_.size(),
-                   .any_same_host = std::ranges::any_of(neighbours_, near),
-                   .any_other_host = !std::ranges::all_of(neighbours_, near),
-                   .interface = config_.interface,
-                   .survives = config_.survives || config_.shrinks};
+                   .interface = without_rdma_ports(config_.interface),
+                   .survives = config_.survives || config_.shrinks,
+                   .timeout_seconds = config_.timeout_seconds};
   if (!find_transport(Spec::parse(config_.transport).name).same_process) find_ways(std::move(reception));
   connect_endpoints();
   return std::move(made_);
@@ -97,6 +101,7 @@ void Connector::find_ways(Reception reception) {
     all = exchange_findings();
   }
   add_shortcuts(all);
+  if (may_use_rdma()) choose_rdma(std::move(reception.rdma));
   if (shares_no_host() && !several_networks_) return;
   made_.endpoint.reset();
   addresses_.clear();
@@ -115,11 +120,11 @@ std::vector<Findings> Connector::exchange_findings() {
 }
 
 /// The findings. Then, to spare the ranks a round trip, the endpoint's address, if the other ranks' findings make no
-/// difference to it: where no ranks share a host, and no host has several networks.
+/// difference to it: where no ranks share a host, and no host has RDMA or several networks.
 std::vector<std::byte> Connector::tell(const Findings& findings) {
   std::vector<std::byte> blob(sizeof findings);
   ByteWriter(blob).put(findings);
-  if (!shares_no_host()) return blob;
+  if (!shares_no_host() || may_use_rdma()) return blob;
   std::vector<Findings> known(places_.size());
   known[static_cast<std::size_t>(bootstrap_.rank())] = findings;
   learn(known);
@@ -133,6 +138,19 @@ std::vector<std::byte> Connector::tell(const Findings& findings) {
 bool Connector::shares_no_host() const {
   std::set<std::uint64_t> hosts;
   return std::ranges::all_of(places_, [&](const Place& place) { return hosts.insert(place.host).second; });
+}
+
+bool Connector::may_use_rdma() const {
+  const bool one_host = std::ranges::all_of(places_, [&](const Place& place) { return place.host == host_of(0); });
+  return std::ranges::any_of(cards_,
+                             [&](const Card& card) { return card.expects_rdma && !(one_host && card.allows_tcp); });
+}
+
+void Connector::choose_rdma(RdmaReport own) {
+  const std::vector<RdmaReport> all = probe_rdma(bootstrap_, std::move(own), neighbours_, places_, made_.context);
+  rdma_ = RdmaChoice::of(bootstrap_.rank(), all, places_);
+  made_.context.rdma = rdma_.plan;
+  made_.rdma_warning = rdma_.warning;
 }
 
 void Connector::connect_lifelines(std::span<const int> spares) {
@@ -216,11 +234,24 @@ void Connector::learn(const std::vector<Findings>& all) {
     if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files;
   }
   several_networks_ = std::ranges::any_of(devices, [](const auto& host) { return host.second.size() > 1; });
-  if (config_.interface.empty()) made_.context.devices = devices[host_of(bootstrap_.rank())];
+  if (made_.context.interface.empty()) made_.context.devices = devices[host_of(bootstrap_.rank())];
 }
 
-/// One for each network if there are hosts with several: a transport would not know which leads where.
 std::unique_ptr<Endpoint> Connector::open_endpoints() {
+  rdma_.expect_allowed();
+  std::vector<int> rest = neighbours_;
+  std::erase_if(rest, [this](int peer) { return std::ranges::binary_search(rdma_.plan.peers, peer); });
+  const auto near = [this](int other) { return is_near(other); };
+  made_.context.any_same_host = std::ranges::any_of(rest, near);
+  made_.context.any_other_host = !std::ranges::all_of(rest, near);
+  if (!rdma_.is_used) return open_transport(rest);
+  // Without peers `auto` opens nothing, but still describes its choice.
+  const bool is_needed = !rest.empty() || Spec::parse(config_.transport).name == "auto";
+  return with_rdma(made_.context, is_needed ? open_transport(rest) : nullptr);
+}
+
+/// An endpoint for each network if there are hosts with several: a transport would not know which leads where.
+std::unique_ptr<Endpoint> Connector::open_transport(const std::vector<int>& peers) {
   const Spec spec = Spec::parse(config_.transport);
   const TransportEntry& entry = find_transport(spec.name);
   const Options options("transport " + spec.name, spec, entry.keys);
@@ -228,7 +259,7 @@ std::unique_ptr<Endpoint> Connector::open_endpoints() {
 
   Routes routes;
   const std::vector<std::string>& devices = made_.context.devices;
-  for (const int neighbour : neighbours_) {
+  for (const int neighbour : peers) {
     const auto device = std::ranges::find(devices, made_.lifelines->device_to(neighbour));
     routes[neighbour] = device == devices.end() ? 0 : static_cast<std::size_t>(device - devices.begin());
   }
@@ -237,7 +268,7 @@ std::unique_ptr<Endpoint> Connector::open_endpoints() {
     EndpointContext context = made_.context;
     const auto leads_far = [&](int other) { return routes[other] == i && !is_near(other); };
     context.any_same_host &= i == 0;
-    context.any_other_host = std::ranges::any_of(neighbours_, leads_far);
+    context.any_other_host = std::ranges::any_of(peers, leads_far);
     if (!devices.empty()) context.devices = {devices[i]};
     endpoints.push_back(entry.open(options, context));
   }
@@ -257,17 +288,17 @@ void Connector::connect_endpoints() {
 
 void Connector::reach_neighbours() {
   Endpoint& endpoint = *made_.endpoint;
+  std::vector<int> peers = neighbours_;
+  std::ranges::copy(without_neighbours(rdma_.plan.peers), std::back_inserter(peers));  // the witnesses
   try {
-    for (const int neighbour : neighbours_) {
-      endpoint.connect(neighbour, addresses_[static_cast<std::size_t>(neighbour)], is_near(neighbour));
-    }
+    for (const int peer : peers) endpoint.connect(peer, addresses_[static_cast<std::size_t>(peer)], is_near(peer));
     if (knows_ways()) {
       made_.lifelines->while_connecting(endpoint.event_fd(), [&endpoint] {
         while (endpoint.progress() || !endpoint.arm()) continue;
       });
       connect_lifelines({});
     }
-    greet(made_, neighbours_, kConnectingShare * config_.timeout_seconds);
+    greet(made_, peers, kConnectingShare * config_.timeout_seconds);
   } catch (const Error& error) {
     // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
     // calls already must not take this rank's timeout for their own.
@@ -287,6 +318,9 @@ Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
+  rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface);
+  card.expects_rdma = rdma.offer.is_relevant();
+  card.allows_tcp = rdma.offer.allows_tcp;
   return card;
 }
 

@@ -9,6 +9,7 @@
 #include "base/open_file.hpp"
 #include "lib/collectives/shortcuts.hpp"
 #include "lib/communicator/config.hpp"
+#include "lib/communicator/rdma_choice.hpp"
 #include "lib/membership/bootstrap.hpp"
 #include "lib/membership/lifelines.hpp"
 #include "lib/membership/net/contact.hpp"
@@ -25,6 +26,7 @@ struct Connections {
   Clock::duration round_trip{};  ///< the longest between neighbours, of any rank
   Shortcuts shortcuts;
   int without_shortcut = -1;  ///< a rank that has not reached a peer of its shortcuts, so that no rank has any
+  std::string rdma_warning;   ///< see RdmaChoice
 };
 
 /// To whom a rank connects.
@@ -36,8 +38,10 @@ struct Peers {
 /// What a rank tells of itself before it connects.
 struct Card {
   std::array<std::byte, Contact::kBlobBytes> lifeline{};
-  OpenFile file;           ///< that ranks see if they may open this rank's files
-  bool wants_ucx = false;  ///< see Site::reason_for_ucx
+  OpenFile file;              ///< that ranks see if they may open this rank's files
+  bool wants_ucx = false;     ///< see Site::reason_for_ucx
+  bool expects_rdma = false;  ///< see RdmaOffer::is_relevant()
+  bool allows_tcp = true;     ///< else ranks of one host may need RDMA, too
 };
 
 /// Where neighbours find this rank until they have connected.
@@ -49,6 +53,7 @@ struct Reception {
   Fd witness;               ///< the card's file
   std::vector<Card> cards;  ///< of all ranks, once they have exchanged them
   std::vector<Way> ways;    ///< see Bootstrap::ways()
+  RdmaReport rdma;          ///< this rank's, before the probe
 };
 
 /// The part of the timeout within which ranks must connect. A rank that fails to connect can then still say why before
@@ -56,8 +61,9 @@ struct Reception {
 constexpr double kConnectingShare = 0.8;
 
 /// Connects this rank to its peers. First by lifelines: they tell the transport over which network devices the ranks
-/// reach each other, and whether those of a host may share memory. Then by the configured transport, until a message
-/// has come from every neighbour. Collective and blocking. If it fails on one rank, all ranks throw.
+/// reach each other, and whether those of a host may share memory. Ranks with RDMA ports then try where these lead.
+/// Then by the configured transport, until a message has come from every neighbour. Collective and blocking. If it
+/// fails on one rank, all ranks throw.
 ///
 /// `reception`: without cards the ranks open and exchange them here. With ways, both kinds connect at once, and a rank
 /// may return before another fails, which its lifelines then report.

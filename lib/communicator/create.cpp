@@ -59,23 +59,25 @@ std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const C
 std::unique_ptr<Communicator> Communicator::create(Bootstrap& bootstrap, const Config& config,
                                                    const Communicator& before) {
   return create_by(
-      bootstrap, [&] { return config; }, before.places_[static_cast<std::size_t>(before.rank_)]);
+      bootstrap, [&] { return config; }, &before);
 }
 
 // Each exchange by the bootstrap takes a round trip, and so does each answer that a rank waits for.
 std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, FunctionRef<Config()> config_of,
-                                                      std::optional<Place> place) {
+                                                      const Communicator* before) {
   std::unique_ptr<Communicator> comm;
   Reception reception;
   const std::vector<Greeting> all = all_or_none<Greeting>(bootstrap, [&](Greeting& mine) {
     comm.reset(new Communicator(bootstrap, checked(config_of())));
-    comm->introduce(mine, place ? *place : this_place());
+    comm->introduce(mine, before ? before->places_[static_cast<std::size_t>(before->rank_)] : this_place());
     mine.card = reception.open(bootstrap, comm->config_);
   });
   comm->compare_configurations(all);
   comm->open_traces(bootstrap, all);
   for (const Greeting& each : all) reception.cards.push_back(each.card);
   reception.ways = bootstrap.ways();
+  reception.rdma.had_rdma = before != nullptr && before->has_rdma_;
+  comm->lacks_rdma_ = before != nullptr && before->lacks_rdma_;
   const Config& config = comm->config_;
   const Links links = comm->choose_topology(bootstrap);
   comm->share_memory(bootstrap, links);
@@ -215,6 +217,9 @@ void Communicator::connect(Bootstrap& bootstrap, Reception reception) {
         "small calls follow the topology, since the network of this rank's neighbours does not lead to all other ",
         "hosts; shortcuts=off spares the attempt");
   }
+  const bool has_warned = std::exchange(lacks_rdma_, !connections.rdma_warning.empty());
+  if (lacks_rdma_ && !has_warned && rank_ == 0) log_.warn(connections.rdma_warning);
+  has_rdma_ = !connections.context.rdma.peers.empty();
   shortcuts_ = std::move(connections.shortcuts);
   lifelines_ = std::move(connections.lifelines);
   endpoint_ = std::move(connections.endpoint);

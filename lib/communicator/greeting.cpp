@@ -79,11 +79,16 @@ void greet(const Connections& connections, std::span<const int> neighbours, doub
   const Greeting* const missing = greetings.await(Deadline::in(timeout_seconds));
   if (missing == nullptr) return;
   const EndpointContext& context = connections.context;
-  const std::string met = connections.lifelines ? connections.lifelines->device_to(missing->neighbour) : "";
   const std::string what = missing->failed() ? "their transport's connection failed"
                                              : sentence("no message came within ", timeout_seconds, " s");
-  fail(missing->failed() ? Status::system : Status::timeout, "rank ", missing->neighbour, " and rank ", context.rank,
-       " have met", met.empty() ? "" : " over " + met, ", but ", what,
+  const Status status = missing->failed() ? Status::system : Status::timeout;
+  if (std::ranges::binary_search(context.rdma.peers, missing->neighbour)) {
+    fail(status, "rank ", missing->neighbour, " and rank ", context.rank, " have met, but ", what, " over RDMA port ",
+         context.rdma.ports.front(), "; transport=tcp does without RDMA");
+  }
+  const std::string met = connections.lifelines ? connections.lifelines->device_to(missing->neighbour) : "";
+  fail(status, "rank ", missing->neighbour, " and rank ", context.rank, " have met", met.empty() ? "" : " over " + met,
+       ", but ", what,
        context.interface.empty() ? "; interface=<device> chooses the network"
                                  : " over interface=" + context.interface + ", which may lead elsewhere");
 }

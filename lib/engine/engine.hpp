@@ -169,7 +169,10 @@ class Engine {
   void mark_failed(const Failure& failure);
   [[nodiscard]] bool awaits_failed_rank(const Wait& wait) const noexcept;
   [[nodiscard]] bool in_doubt(const Transfer& transfer) const noexcept;
+  [[nodiscard]] bool is_doubt_over(int peer, Clock::duration waited) const noexcept;
   void end_doubts(Clock::time_point now);
+  void check_lost_peers(Clock::time_point now);
+  [[nodiscard]] Failure failure_of_connection(int peer, Status status) const;
   void check_farewells(Clock::time_point now);
 
   // timeouts.cpp: answers, and ranks that give none
@@ -220,7 +223,8 @@ class Engine {
   Clock::time_point last_check_{};          // of the peers
   std::vector<Clock::time_point> answers_;  // by rank: when the oldest call began that got a message since last_check_
   bool any_answer_ = false;
-  Clock::time_point last_look_{};       // for long messages
+  std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // that are in doubt, and since when
+  Clock::time_point last_look_{};                              // for long messages
   Clock::time_point reported_at_{};     // when some rank last reported the progress of a long call
   Clock::time_point reported_begun_{};  // when that call began
   Clock::duration longer_spin_{};       // before the thread yields its core

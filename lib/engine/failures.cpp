@@ -27,6 +27,7 @@ void Engine::check_peers(Clock::time_point now) {
   if (lifelines_ != nullptr) read_lifelines();
   count_answers(now);
   end_doubts(now);
+  if (lifelines_ != nullptr) check_lost_peers(now);
   if (lifelines_ != nullptr) check_farewells(now);
   check_timeouts(now);
 }
@@ -71,6 +72,7 @@ void Engine::mark_failed(const Failure& failure) {
     failed_ranks_.push_back(failure.rank);
   }
   any_failed_.store(true, std::memory_order_release);
+  endpoint_.forget(failure.rank);
   if (lifelines_ != nullptr) lifelines_->announce(failure);
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
     if (awaits_failed_rank(*wait)) make_ready(*wait);
@@ -129,10 +131,38 @@ bool Engine::in_doubt(const Transfer& transfer) const noexcept {
          !has_failed_.load(std::memory_order_relaxed) && !failed(transfer.peer);
 }
 
+/// Both ends of a connection notice its loss at about the same time. The higher rank waits longer, so that the two do
+/// not report each other as dead.
+bool Engine::is_doubt_over(int peer, Clock::duration waited) const noexcept {
+  const int turns = options_.survives && peer < options_.rank ? 3 : 1;
+  return waited > turns * with_delays(kDoubtInterval) && endpoint_.link() != OwnLink::in_doubt;
+}
+
 void Engine::end_doubts(Clock::time_point now) {
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
-    if (in_doubt(wait->transfer_) && now - wait->since_ > with_delays(kDoubtInterval)) make_ready(*wait);
+    if (in_doubt(wait->transfer_) && is_doubt_over(wait->transfer_.peer, now - wait->since_)) make_ready(*wait);
   }
+}
+
+/// The peer may wait for a message that was lost, while this rank waits for a third rank.
+void Engine::check_lost_peers(Clock::time_point now) {
+  if (has_failed_.load(std::memory_order_relaxed)) return;
+  while (const std::optional<int> peer = endpoint_.take_lost_peer()) lost_peers_.emplace_back(*peer, now);
+  std::erase_if(lost_peers_, [this](const auto& lost) {
+    return failed(lost.first) || !lifelines_->has_reached(lost.first) || lifelines_->farewell_of(lost.first);
+  });
+  for (const auto& [peer, since] : lost_peers_) {
+    if (is_doubt_over(peer, now - since)) return on_failure(failure_of_connection(peer, Status::peer));
+  }
+}
+
+/// The ranks that go on must not take the word of a rank that is cut off itself.
+Failure Engine::failure_of_connection(int peer, Status status) const {
+  if (!halted_ && !failed(peer) && endpoint_.link() == OwnLink::down) {
+    return {rank(), Status::peer, sentence("rank ", rank(), ": connection lost, since its RDMA link is down")};
+  }
+  const char* const what = status == Status::peer ? ": connection lost" : ": transfer failed";
+  return {peer, status, sentence("rank ", peer, what, ", as rank ", rank(), " reports")};
 }
 
 /// A rank that has destroyed its communicator joins no further call.

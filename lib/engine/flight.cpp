@@ -29,11 +29,9 @@ void Wait::leave_list() noexcept {
 }
 
 Failure Wait::failure_of_transfer() const {
-  return {transfer_.peer, transfer_.status,
-          sentence("rank ", transfer_.peer,
-                   transfer_.status == Status::peer      ? ": connection lost"
-                   : transfer_.status == Status::corrupt ? " sent a message longer than its payload can be"
-                                                         : ": transfer failed")};
+  const int peer = transfer_.peer;
+  if (transfer_.status != Status::corrupt) return engine_.failure_of_connection(peer, transfer_.status);
+  return {peer, Status::corrupt, sentence("rank ", peer, " sent a message longer than its payload can be")};
 }
 
 std::optional<std::size_t> Wait::conclude() {

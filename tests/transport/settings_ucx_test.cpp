@@ -39,7 +39,7 @@ TEST_CASE("ucx: an endpoint leaves the settings of the whole process as they wer
   }));
 }
 
-TEST_CASE("ucx: the RDMA ports are those with a link; bridges are told from other devices") {
+TEST_CASE("ucx: RDMA ports have their states and their IP devices; bridges are told from other devices") {
   const std::filesystem::path system = std::filesystem::temp_directory_path() / sentence("gossamer-sys-", ::getpid());
   const auto write = [&](const std::string& path, const std::string& text) {
     std::filesystem::create_directories((system / path).parent_path());
@@ -51,7 +51,27 @@ TEST_CASE("ucx: the RDMA ports are those with a link; bridges are told from othe
   write("class/infiniband/mlx5_0/ports/1/state", "4: ACTIVE");
   write("class/net/br0/bridge/bridge_id", "8000.000000000000");
   write("class/net/eth0/address", "02:00:00:00:00:01");
-  CHECK(ucx::rdma_ports(system) == std::vector<std::string>{"mlx5_0:1", "mlx5_1:1"});
+  write("class/infiniband/mlx5_0/ports/1/link_layer", "Ethernet");
+  write("class/infiniband/mlx5_0/ports/1/gid_attrs/ndevs/0", "eth1");
+  write("class/infiniband/mlx5_0/ports/1/gid_attrs/ndevs/4", "eth1.7");
+  for (const int port : {0, 1}) {
+    write(sentence("class/infiniband/mlx5_1/ports/", port + 1, "/link_layer"), "InfiniBand");
+    write(sentence("class/net/ib", port, "/device/infiniband/mlx5_1/node_type"), "1: CA");
+    write(sentence("class/net/ib", port, "/dev_port"), sentence(port));
+  }
+  write("class/infiniband_verbs/uverbs3/ibdev", "mlx5_0");
+  write("dev/infiniband/uverbs3", "");
+  const std::vector<ucx::RdmaPort> ports = ucx::rdma_ports(system);
+  REQUIRE(ports.size() == 3);
+  using Names = std::vector<std::string>;
+  CHECK(Names{ports[0].name, ports[1].name, ports[2].name} == Names{"mlx5_0:1", "mlx5_1:1", "mlx5_1:2"});
+  CHECK(Names{ports[0].state, ports[1].state, ports[2].state} == Names{"ACTIVE", "ACTIVE", "DOWN"});
+  CHECK(ucx::ip_devices_of(ports[0], system) == Names{"eth1", "eth1.7"});
+  CHECK(ucx::ip_devices_of(ports[1], system) == Names{"ib0"});
+  CHECK(ucx::ip_devices_of(ports[2], system) == Names{"ib1"});
+  CHECK(ucx::why_not_open(ports[0], system, system / "dev").empty());
+  CHECK(ucx::why_not_open(ports[0], system, system / "none").find("uverbs3 cannot be opened") != std::string::npos);
+  CHECK(ucx::why_not_open(ports[1], system, system / "dev").find("ib_uverbs") != std::string::npos);
   CHECK(ucx::is_bridge("br0", system));
   CHECK(!ucx::is_bridge("eth0", system));
   std::filesystem::remove_all(system);
@@ -71,6 +91,13 @@ TEST_CASE("what values of UCX_TLS select") {
     CHECK(ucx::includes_single_copy(row.tls) == row.copy);
     CHECK(ucx::includes_tcp(row.tls) == row.tcp);
     CHECK(ucx::includes_rdma(row.tls) == row.rdma);
+    const std::string rest = ucx::without_rdma(row.tls);
+    CHECK(ucx::includes_shared_memory(rest) == row.memory);
+    CHECK(ucx::includes_tcp(rest) == row.tcp);
+    CHECK(!ucx::includes_rdma(rest));
+    const std::string rdma = ucx::only_rdma(row.tls);
+    CHECK(ucx::includes_rdma(rdma) == row.rdma);
+    CHECK(!(ucx::includes_shared_memory(rdma) || ucx::includes_tcp(rdma)));
   }
 }
 

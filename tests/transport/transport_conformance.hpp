@@ -244,6 +244,42 @@ inline void wakes_the_sleeper(World& world) {
   world.barrier();
 }
 
+/// Both ranks only ever sleep, without the engine's limit of a few milliseconds: a lost event is a hang. Random pauses
+/// let messages arrive before, during and after arm().
+inline void loses_no_event(World& world) {
+  Endpoint& endpoint = world.endpoint();
+  std::minstd_rand random(static_cast<std::uint32_t>(world.rank()) + 1);
+  int sleeps = 0;
+  const auto sleep_until_done = [&](const Transfer& transfer, std::uint32_t round) {
+    while (transfer.state != Transfer::State::done) {
+      if (endpoint.progress()) continue;
+      if (random() % 4 == 0) ::usleep(random() % 1000);
+      if (!endpoint.arm()) continue;
+      if (random() % 4 == 0) ::usleep(random() % 1000);
+      pollfd descriptor{endpoint.event_fd(), POLLIN, 0};
+      expect(::poll(&descriptor, 1, 30000) == 1, "slept through an event in round ", round);
+      ++sleeps;
+    }
+    expect(transfer.status == Status::ok, "a transfer of round ", round, " has failed");
+  };
+  for (std::uint32_t round = 0; round < 200; ++round) {
+    const std::size_t size = round % 25 < 2 ? 300000 : round % 3 * 5000;
+    if (static_cast<int>(round % 2) == world.rank()) {
+      Outgoing out(size, round);
+      ::usleep(random() % 2000);
+      world.send(1 - world.rank(), round, out.buffer, out.transfer);
+      sleep_until_done(out.transfer, round);
+    } else {
+      Incoming in(size);
+      world.receive(1 - world.rank(), round, in.buffer, in.transfer);
+      sleep_until_done(in.transfer, round);
+      expect_pattern(in.received(), size, round, "message between sleepers");
+    }
+  }
+  expect(sleeps > 0, "this rank has never slept");
+  world.barrier();
+}
+
 /// All other ranks send to rank 0 at the same time, each with tags of its own.
 inline void takes_from_many(World& world) {
   constexpr std::uint64_t kRounds = 50;
@@ -362,6 +398,7 @@ inline std::span<const ConformanceCase> conformance_cases() {
       ConformanceCase{"a thousand transfers each way at once", 2, carries_a_thousand_in_flight},
       ConformanceCase{"an abandoned transfer is not touched again", 2, forgets_abandoned_receives},
       ConformanceCase{"a message wakes who sleeps on the descriptor", 2, wakes_the_sleeper},
+      ConformanceCase{"no event is lost between ranks that only sleep", 2, loses_no_event},
       ConformanceCase{"one rank takes from many", 4, takes_from_many},
       ConformanceCase{"notify comes once", 2, notifies_once},
       ConformanceCase{"an endpoint closes with traffic pending", 2, closes_with_traffic_pending},

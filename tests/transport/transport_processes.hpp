@@ -80,7 +80,7 @@ inline void run_processes(int size, const RankMain& rank_main, int doomed = -1) 
     if (child == 0) detail::child_main(rank, size, *board, rank_main);
     children.push_back(child);
   }
-  const Deadline deadline = Deadline::in(60.0);
+  const Deadline deadline = Deadline::in(2 * World::kPatienceSeconds);
   std::string failures;
   for (int rank = 0; rank < size; ++rank) {
     const auto index = static_cast<std::size_t>(rank);

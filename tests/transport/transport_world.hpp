@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "tests/support/run_ranks.hpp"
+#include "transport/rdma.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer::test {
@@ -35,22 +36,20 @@ enum class Hosts { same, other, same_beside_other };
 /// ever.
 class World {
  public:
-  static constexpr double kPatienceSeconds = 30.0;
+  static constexpr double kPatienceSeconds = 120.0;  // emulated RDMA moves a megabyte in a second
 
   World(int rank, int size, SharedBoard& board) : rank_(rank), size_(size), board_(board) {}
 
-  /// Opens `transport` (a spec such as "ucx:tls=tcp") and connects to every other rank. Collective.
+  /// Opens `transport` (a spec such as "ucx:tls=tcp", or "rdma") and connects to every other rank. Collective.
   void open(std::string_view transport, Hosts hosts = Hosts::same) {
     transport_ = transport;
     hosts_ = hosts;
-    const Spec spec = Spec::parse(transport_);
-    const TransportEntry& entry = find_transport(spec.name);
     EndpointContext context;
     context.rank = rank_;
     context.size = size_;
     context.any_same_host = hosts != Hosts::other;
     context.any_other_host = hosts != Hosts::same;
-    endpoint_ = entry.open(Options("transport " + spec.name, spec, entry.keys), context);
+    endpoint_ = open_endpoint(context);
     const std::vector<std::byte> address = endpoint_->address();
     expect(address.size() <= SharedBoard::kAddress, "an address of ", address.size(), " bytes");
     const auto mine = static_cast<std::size_t>(rank_);
@@ -104,6 +103,18 @@ class World {
   }
 
  private:
+  [[nodiscard]] std::unique_ptr<Endpoint> open_endpoint(EndpointContext context) const {
+    if (transport_ == "rdma") {
+      const RdmaOffer offer = RdmaOffer::read(Spec::parse("auto"), "");
+      expect(!offer.ports.empty(), "this host has no RDMA. ", offer.obstacle);
+      context.rdma = {.ports = offer.ports, .tls = offer.tls, .copies = offer.copies, .peers = {}, .witnesses = {}};
+      return open_rdma(context);
+    }
+    const Spec spec = Spec::parse(transport_);
+    const TransportEntry& entry = find_transport(spec.name);
+    return entry.open(Options("transport " + spec.name, spec, entry.keys), context);
+  }
+
   template <typename Post>
   void post(Transfer& transfer, Post post_it) {
     const int before = notified_;

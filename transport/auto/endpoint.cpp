@@ -11,7 +11,8 @@ std::unique_ptr<Endpoint> open_by_name(const std::string& name, const EndpointCo
   return entry.open(Options("transport " + name, {}, entry.keys), context);
 }
 
-/// Reaches a peer by UCX if the two share memory, or if any rank has a reason for UCX; else by tcp.
+/// Reaches a peer by UCX if the two share memory, or if any rank has a reason for UCX; else by tcp. Peers that have
+/// RDMA never come here: see with_rdma().
 class AutoEndpoint final : public RoutedEndpoint {
  public:
   explicit AutoEndpoint(const EndpointContext& context);
@@ -27,6 +28,7 @@ class AutoEndpoint final : public RoutedEndpoint {
     std::uint64_t ucx_bytes = 0;
   };
 
+  std::string rdma_port_;          // for describe(); empty: none
   std::string reason_for_ucx_;     // empty: none
   bool by_memory_;                 // to peers on this host
   std::unique_ptr<Endpoint> ucx_;  // null if no peer can need it
@@ -35,9 +37,11 @@ class AutoEndpoint final : public RoutedEndpoint {
 
 AutoEndpoint::AutoEndpoint(const EndpointContext& context)
     : RoutedEndpoint(context.rank),
+      rdma_port_(context.rdma.ports.empty() ? "" : context.rdma.ports.front()),
       reason_for_ucx_(Site::read(context.interface).reason_for_ucx),
       by_memory_(context.shares_memory && !context.survives) {
   if (reason_for_ucx_.empty() && context.any_wants_ucx) reason_for_ucx_ = "another rank";
+  if (!rdma_port_.empty() && !context.any_same_host && !context.any_other_host) return;
   if (!reason_for_ucx_.empty()) {
     ucx_ = open_by_name("ucx", context);
     return;
@@ -77,8 +81,8 @@ void AutoEndpoint::connect(int peer, Bytes address, bool same_host) {
 }
 
 std::string AutoEndpoint::describe() const {
-  const std::string choice =
-      reason_for_ucx_.empty() ? "ucx for shared memory, else tcp" : "ucx, for " + reason_for_ucx_;
+  const std::string reason = rdma_port_.empty() ? reason_for_ucx_ : "RDMA port " + rdma_port_;
+  const std::string choice = reason.empty() ? "ucx for shared memory, else tcp" : "ucx, for " + reason;
   return sentence("transport auto: ", choice, '\n', RoutedEndpoint::describe());
 }
 

@@ -1,8 +1,10 @@
 #include <sched.h>
 
+#include <algorithm>
 #include <exception>
 
 #include "transport/ucx/endpoint.hpp"
+#include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
 
 namespace gossamer::ucx {
@@ -21,15 +23,47 @@ void UcxEndpoint::cancel_receives() noexcept {
   }
 }
 
+bool UcxEndpoint::has_operations(const Peer& peer) const noexcept {
+  for (const Operation* operation = operations_.in_use(); operation != nullptr; operation = operation->next) {
+    if (peers_[static_cast<std::size_t>(operation->peer)].get() == &peer) return true;
+  }
+  return false;
+}
+
+/// Whether the peer has not answered the request for an RDMA connection. Before UCX 1.22 an assertion ends the process
+/// when such a connection is closed, or its worker destroyed.
+bool UcxEndpoint::is_stuck(const Peer& peer) noexcept {
+  return peer.set_up != nullptr && ucp_request_check_status(peer.set_up) == UCS_INPROGRESS && !is_at_least(1, 22);
+}
+
+bool UcxEndpoint::any_stuck() const noexcept {
+  return std::ranges::any_of(peers_, [](const auto& peer) { return peer != nullptr && is_stuck(*peer); });
+}
+
+/// A worker with a connection that is stuck is left to the end of the process. Without progress it touches no buffer.
+void UcxEndpoint::release() noexcept {
+  link_check_.end();
+  if (!any_stuck()) {
+    for (const auto& peer : peers_) {
+      if (peer != nullptr && peer->set_up != nullptr) ucp_request_free(peer->set_up);
+    }
+    if (worker_ != nullptr) ucp_worker_destroy(worker_);
+    if (context_ != nullptr) ucp_cleanup(context_);
+  }
+  worker_ = nullptr;
+  context_ = nullptr;
+}
+
 /// Closing a connection flushes it, which hands buffered bytes to a peer that still makes progress. Peers that do not
 /// answer before the deadline lose theirs.
 void UcxEndpoint::close_connections(const Deadline& deadline) noexcept {
   std::vector<void*> closing;
   closing.reserve(peers_.size());
   for (const auto& peer : peers_) {
-    if (peer == nullptr) continue;
+    if (peer == nullptr || is_stuck(*peer)) continue;
     ucp_request_param_t params{};
-    if (peer->failed) {
+    // Only force ends a rendezvous with a peer that has gone without a trace.
+    if (peer->watched && (peer->failed || (purpose_ == Purpose::rdma && has_operations(*peer)))) {
       params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
       params.flags = UCP_EP_CLOSE_FLAG_FORCE;
     }
@@ -81,7 +115,7 @@ void UcxEndpoint::drop_connections() noexcept {
   params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
   params.flags = UCP_EP_CLOSE_FLAG_FORCE;
   for (const auto& peer : peers_) {
-    if (peer == nullptr || !peer->watched) continue;
+    if (peer == nullptr || !peer->watched || is_stuck(*peer)) continue;
     void* const request = ucp_ep_close_nbx(peer->ep, &params);
     if (UCS_PTR_IS_PTR(request)) ucp_request_free(request);
   }
@@ -102,13 +136,17 @@ void UcxEndpoint::halt() noexcept {
 
 UcxEndpoint::~UcxEndpoint() {
   if (worker_ == nullptr) return;
+  if (purpose_ == Purpose::probe) {
+    halt();
+    return;
+  }
   const Deadline deadline = Deadline::in(kCloseSeconds);
   cancel_receives();
   do {
     discard_unexpected(deadline);
     // A send by rendezvous is done when the receiver takes the message, or discards it while closing its own endpoint.
     if (ucp_worker_progress(worker_) == 0) ::sched_yield();
-  } while (operations_.in_use() != nullptr && !deadline.expired());
+  } while ((operations_.in_use() != nullptr || any_stuck()) && !deadline.expired());
   const Deadline last = Deadline::in(kCloseSeconds);
   close_connections(last);
   discard_unexpected(last);

@@ -1,10 +1,14 @@
 #include "transport/ucx/devices.hpp"
 
+#include <fcntl.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <memory>
@@ -27,20 +31,64 @@ std::vector<std::string> names_in(const std::string& folder) {
   return names;
 }
 
+/// Empty if the file cannot be read.
+std::string first_line(const std::string& path) {
+  std::ifstream file(path);
+  std::string line;
+  std::getline(file, line);
+  return line;
+}
+
 }  // namespace
 
-std::vector<std::string> rdma_ports(const std::string& system) {
-  std::vector<std::string> ports;
+std::vector<RdmaPort> rdma_ports(const std::string& system) {
+  std::vector<RdmaPort> ports;
   const std::string devices = system + "/class/infiniband";
   for (const std::string& device : names_in(devices)) {
-    for (const std::string& port : names_in(sentence(devices, "/", device, "/ports"))) {
-      std::ifstream file(sentence(devices, "/", device, "/ports/", port, "/state"));
-      std::string state;
-      std::getline(file, state);  // "4: ACTIVE"
-      if (state.starts_with("4")) ports.push_back(sentence(device, ":", port));
+    for (const std::string& number : names_in(sentence(devices, "/", device, "/ports"))) {
+      const std::string folder = sentence(devices, "/", device, "/ports/", number);
+      const std::string state = first_line(folder + "/state");  // "4: ACTIVE"
+      ports.push_back({device, sentence(device, ":", number), state.substr(state.find(' ') + 1),
+                       first_line(folder + "/link_layer")});
     }
   }
   return ports;
+}
+
+std::vector<std::string> ip_devices_of(const RdmaPort& port, const std::string& system) {
+  const std::string number = port.name.substr(port.device.size() + 1);
+  std::set<std::string> names;
+  if (port.link_layer == "Ethernet") {
+    // The kernel fills the table of addresses from the front, and the table has up to 1024 entries.
+    constexpr int kMostAddresses = 64;
+    const std::string table =
+        sentence(system, "/class/infiniband/", port.device, "/ports/", number, "/gid_attrs/ndevs/");
+    for (int index = 0; index < kMostAddresses; ++index) names.insert(first_line(sentence(table, index)));
+    names.erase("");
+  } else {
+    for (const std::string& name : names_in(system + "/class/net")) {
+      const std::string folder = sentence(system, "/class/net/", name);
+      std::error_code error;
+      if (!std::filesystem::exists(sentence(folder, "/device/infiniband/", port.device), error)) continue;
+      if (sentence(parse_number<int>(first_line(folder + "/dev_port")).value_or(0) + 1) == number) names.insert(name);
+    }
+  }
+  return {names.begin(), names.end()};
+}
+
+std::string why_not_open(const RdmaPort& port, const std::string& system, const std::string& files) {
+  for (const std::string& name : names_in(system + "/class/infiniband_verbs")) {
+    if (first_line(sentence(system, "/class/infiniband_verbs/", name, "/ibdev")) != port.device) continue;
+    const std::string path = sentence(files, "/infiniband/", name);
+    const int descriptor = ::open(path.c_str(), O_RDWR | O_CLOEXEC);
+    if (descriptor < 0) {
+      return sentence(path, " cannot be opened (", std::strerror(errno),
+                      "); give the user or the container access to it (docker run --device /dev/infiniband)");
+    }
+    ::close(descriptor);
+    return {};
+  }
+  return "the kernel offers programs no verbs for it; load the module ib_uverbs";
 }
 
 bool is_bridge(const std::string& device, const std::string& system) {

@@ -6,8 +6,22 @@
 
 namespace gossamer::ucx {
 
-/// The ports of RDMA devices that have a link, as UCX names them: "mlx5_0:1".
-std::vector<std::string> rdma_ports(const std::string& system = "/sys");
+/// A port of an RDMA device, as the kernel shows it.
+struct RdmaPort {
+  std::string device;      ///< "mlx5_0"
+  std::string name;        ///< as UCX writes it: "mlx5_0:1"
+  std::string state;       ///< "ACTIVE" if the port has a link; else "DOWN", "INIT" or "ARMED"
+  std::string link_layer;  ///< "InfiniBand" or "Ethernet"
+
+  [[nodiscard]] bool is_active() const noexcept { return state == "ACTIVE"; }
+};
+
+/// All ports, sorted by name.
+std::vector<RdmaPort> rdma_ports(const std::string& system = "/sys");
+/// The IP devices that stand on a port: those of IP over InfiniBand, or the Ethernet devices, bonds and VLANs of RoCE.
+std::vector<std::string> ip_devices_of(const RdmaPort& port, const std::string& system = "/sys");
+/// Why this process cannot open the port's device; empty if it can.
+std::string why_not_open(const RdmaPort& port, const std::string& system = "/sys", const std::string& files = "/dev");
 /// Whether a network device is a bridge, as Docker's and those of virtual machines are.
 bool is_bridge(const std::string& device, const std::string& system = "/sys");
 /// The network devices that have a link and an IPv4 address, but for the loopback.

@@ -78,12 +78,14 @@ void settle(Transfer& transfer, Status status, std::size_t bytes) noexcept {
 
 }  // namespace
 
-UcxEndpoint::UcxEndpoint(const Options& options, const EndpointContext& context)
-    : rank_(context.rank), peers_(static_cast<std::size_t>(context.size)) {
+UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()> settings_of)
+    : rank_(context.rank), peers_(static_cast<std::size_t>(context.size)), link_check_(context.rdma) {
   const DecimalPoints points;
   log_to_stderr();
   expect_descriptors();
-  const Settings settings = make_settings(options, context);
+  const Settings settings = settings_of();
+  purpose_ = settings.purpose;
+  const Silence silence(purpose_ == Purpose::probe);
   tls_ = settings.tls;
   devices_ = settings.devices;
   suggestions_ = settings.suggestions;
@@ -119,13 +121,6 @@ void UcxEndpoint::open_worker() {
   if (status != UCS_OK) fail(Status::system, status_sentence("asking for an event descriptor", status));
 }
 
-void UcxEndpoint::release() noexcept {
-  if (worker_ != nullptr) ucp_worker_destroy(worker_);
-  if (context_ != nullptr) ucp_cleanup(context_);
-  worker_ = nullptr;
-  context_ = nullptr;
-}
-
 std::vector<std::byte> UcxEndpoint::address() const {
   ucp_address_t* address = nullptr;
   std::size_t length = 0;
@@ -150,7 +145,8 @@ void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
   connection->same_host = same_host;
   // UCX cannot watch a peer over shared memory. Over a network it has to: without the watch a lost connection ends the
   // process.
-  connection->watched = !same_host || !shared_memory_;
+  connection->watched = purpose_ != Purpose::probe && (!same_host || !shared_memory_);
+  const Silence silence(purpose_ == Purpose::probe);
   ucp_ep_params_t params{};
   params.field_mask =
       UCP_EP_PARAM_FIELD_REMOTE_ADDRESS | UCP_EP_PARAM_FIELD_ERR_HANDLING_MODE | UCP_EP_PARAM_FIELD_ERR_HANDLER;
@@ -160,13 +156,20 @@ void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
   params.err_handler.arg = connection.get();
   const ucs_status_t status = ucp_ep_create(worker_, &params, &connection->ep);
   if (status != UCS_OK) refuse_route(peer, same_host, status);
+  if (purpose_ == Purpose::rdma) {
+    const ucp_request_param_t plain{};
+    void* const request = ucp_ep_flush_nbx(connection->ep, &plain);
+    if (UCS_PTR_IS_PTR(request)) connection->set_up = request;
+  }
   peers_.at(static_cast<std::size_t>(peer)) = std::move(connection);
 }
 
 void UcxEndpoint::refuse_route(int peer, bool same_host, ucs_status_t status) const {
   const std::string over = same_host || devices_.empty() ? "" : " over " + devices_;
   std::string advice = "; interface=<device> chooses the network";
-  if (same_host) {
+  if (purpose_ != Purpose::memory_and_tcp) {
+    advice = "; transport=tcp does without RDMA";
+  } else if (same_host) {
     advice = shared_memory_ ? memory_shortage() : "";
     if (advice.empty()) advice = "; ranks that share no memory, as in containers, need transport=ucx:tls=self+tcp";
   }
@@ -271,8 +274,26 @@ void UcxEndpoint::peer_failed(void* argument, ucp_ep_h /*ep*/, ucs_status_t /*st
   peer.owner->any_failure_unreported_ = true;
 }
 
+std::optional<int> UcxEndpoint::take_lost_peer() noexcept {
+  for (std::size_t rank = 0; any_loss_ && rank < peers_.size(); ++rank) {
+    Peer* const peer = peers_[rank].get();
+    if (peer != nullptr && peer->failed && !std::exchange(peer->loss_taken, true)) return static_cast<int>(rank);
+  }
+  any_loss_ = false;
+  return std::nullopt;
+}
+
+void UcxEndpoint::check_link() noexcept {
+  any_loss_ = true;
+  link_check_.begin([this](int witness) {
+    const Peer* const peer = peers_[static_cast<std::size_t>(witness)].get();
+    return peer == nullptr || peer->failed ? nullptr : peer->ep;
+  });
+}
+
 void UcxEndpoint::fail_pending() noexcept {
   any_failure_unreported_ = false;
+  if (purpose_ == Purpose::rdma) check_link();
   for (Operation* operation = operations_.in_use(); operation != nullptr;) {
     Operation& current = *operation;
     operation = current.next;
@@ -330,9 +351,11 @@ void UcxEndpoint::abandon(Transfer& transfer) noexcept {
 bool UcxEndpoint::arm() {
   if (operations_.any_completed() || any_failure_unreported_) return false;
   const ucs_status_t status = ucp_worker_arm(worker_);
-  if (status == UCS_OK) return true;
   if (status == UCS_ERR_BUSY) return false;
-  fail(Status::system, status_sentence("arming the event descriptor", status));
+  if (status != UCS_OK) fail(Status::system, status_sentence("arming the event descriptor", status));
+  // Verbs promise an event only for completions after the arming, and UCX does not look for earlier completions.
+  if (purpose_ == Purpose::memory_and_tcp) return true;
+  return ucp_worker_progress(worker_) == 0 && !operations_.any_completed() && !any_failure_unreported_;
 }
 
 }  // namespace gossamer::ucx

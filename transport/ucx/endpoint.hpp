@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "base/deadline.hpp"
+#include "base/function_ref.hpp"
+#include "transport/ucx/link_check.hpp"
 #include "transport/ucx/operation.hpp"
 #include "transport/ucx/settings.hpp"
 
@@ -19,7 +21,7 @@ namespace gossamer::ucx {
 /// Destroying an endpoint takes a second at most, whatever the peers do.
 class UcxEndpoint final : public Endpoint {
  public:
-  UcxEndpoint(const Options& options, const EndpointContext& context);
+  UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()> settings_of);
   ~UcxEndpoint() override;
   UcxEndpoint(const UcxEndpoint&) = delete;
   UcxEndpoint& operator=(const UcxEndpoint&) = delete;
@@ -31,6 +33,9 @@ class UcxEndpoint final : public Endpoint {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override;
+  std::optional<int> take_lost_peer() noexcept override;
+  [[nodiscard]] OwnLink link() const noexcept override { return link_check_.link(); }
+  void forget(int peer) noexcept override { link_check_.forget(peer); }
   [[nodiscard]] int event_fd() const noexcept override { return event_fd_; }
   bool arm() override;
   [[nodiscard]] std::string describe() const override;
@@ -39,9 +44,11 @@ class UcxEndpoint final : public Endpoint {
   struct Peer {
     UcxEndpoint* owner = nullptr;
     ucp_ep_h ep = nullptr;
+    void* set_up = nullptr;  ///< for RDMA: a request that ends when the two ends have connected
     bool same_host = false;
     bool watched = false;  ///< UCX tells when the peer fails
     bool failed = false;
+    bool loss_taken = false;          ///< by take_lost_peer()
     bool failure_unreported = false;  ///< progress() has yet to fail the transfers with this peer
   };
 
@@ -59,7 +66,11 @@ class UcxEndpoint final : public Endpoint {
   void finish_at_once(Operation& operation, Status status, std::size_t bytes) noexcept;
   bool deliver_completed() noexcept;
   void fail_pending() noexcept;
+  void check_link() noexcept;
   void cancel_receives() noexcept;
+  [[nodiscard]] bool has_operations(const Peer& peer) const noexcept;
+  [[nodiscard]] static bool is_stuck(const Peer& peer) noexcept;
+  [[nodiscard]] bool any_stuck() const noexcept;
   void close_connections(const Deadline& deadline) noexcept;
   void discard_unexpected(const Deadline& deadline) noexcept;
   void end_copies(const Deadline& deadline) noexcept;
@@ -67,6 +78,7 @@ class UcxEndpoint final : public Endpoint {
   void await(void* request, const Deadline& deadline) noexcept;
 
   int rank_;
+  Purpose purpose_ = Purpose::memory_and_tcp;
   std::string tls_;
   std::string devices_;      ///< the value of UCX_NET_DEVICES; empty: UCX's choice
   std::string suggestions_;  ///< see Settings
@@ -76,7 +88,9 @@ class UcxEndpoint final : public Endpoint {
   int event_fd_ = -1;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null when not connected
   OperationPool operations_;
+  LinkCheck link_check_;
   bool any_failure_unreported_ = false;
+  bool any_loss_ = false;                 ///< that take_lost_peer() may not have returned yet
   mutable std::mutex description_mutex_;  ///< for describe(), which any thread may call, and halt()
   std::string last_routes_;               ///< those before halt()
 };

@@ -1,10 +1,12 @@
 #include "transport/ucx/log.hpp"
 
+#include <pthread.h>
 #include <ucs/debug/log_def.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstdarg>
 #include <cstdio>
 #include <cstring>
@@ -14,6 +16,9 @@
 
 namespace gossamer::ucx {
 namespace {
+
+/// See Silence. A thread-local flag would not do: its first use may allocate.
+std::atomic<pthread_t> silent_thread{};
 
 /// Whether a message tells nobody anything: of settings that a library has suggested and that UCX has no use for, and
 /// of messages that were under way when a communicator failed.
@@ -26,7 +31,9 @@ bool is_idle_talk(std::string_view format) {
 // NOLINTNEXTLINE(readability-function-size): the parameters are UCX's
 ucs_log_func_rc_t print(const char* file, unsigned line, const char* /*function*/, ucs_log_level_t level,
                         const ucs_log_component_config_t* /*component*/, const char* format, std::va_list values) {
-  if (is_idle_talk(format)) return UCS_LOG_FUNC_RC_STOP;
+  const bool is_expected =
+      level > UCS_LOG_LEVEL_FATAL && level <= UCS_LOG_LEVEL_WARN && silent_thread == ::pthread_self();
+  if (is_expected || is_idle_talk(format)) return UCS_LOG_FUNC_RC_STOP;
   std::array<char, 1024> text{};
   std::vsnprintf(text.data(), text.size(), format, values);
   const char* const slash = std::strrchr(file, '/');
@@ -58,6 +65,14 @@ class Redirection {
 
 void log_to_stderr() {
   static const Redirection redirection;
+}
+
+Silence::Silence(bool is_wanted) noexcept : is_wanted_(is_wanted) {
+  if (is_wanted_) silent_thread = ::pthread_self();
+}
+
+Silence::~Silence() {
+  if (is_wanted_) silent_thread = pthread_t{};
 }
 
 }  // namespace gossamer::ucx

@@ -6,4 +6,16 @@ namespace gossamer::ucx {
 /// results. Does nothing if the user has set UCX_LOG_FILE. Thread-safe.
 void log_to_stderr();
 
+/// While it lives, UCX's errors and warnings on this thread are dropped: the caller expects them, and has better words.
+class Silence {
+ public:
+  explicit Silence(bool is_wanted) noexcept;
+  ~Silence();
+  Silence(const Silence&) = delete;
+  Silence& operator=(const Silence&) = delete;
+
+ private:
+  bool is_wanted_;
+};
+
 }  // namespace gossamer::ucx

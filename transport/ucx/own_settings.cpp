@@ -47,6 +47,12 @@ std::string_view OwnSettings::value(std::string_view name) const noexcept {
   return rest.substr(0, rest.find('\n'));
 }
 
+std::string OwnSettings::chosen(const char* name, std::string_view usual) const {
+  const char* const variable = std::getenv((kPrefix + std::string(name)).c_str());
+  const std::string_view text = variable != nullptr ? variable : value(name);
+  return std::string(text == usual ? "" : text);
+}
+
 bool is_at_least(unsigned major, unsigned minor) noexcept {
   unsigned own_major = 0;
   unsigned own_minor = 0;

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "transport/rdma.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
@@ -20,8 +21,7 @@ struct Setting {
   std::array<const char*, 3> variables = {};  ///< that set the same, without UCX_; none: only `key`
 };
 
-/// Receives are posted ahead, so that a rendezvous would only cost a round trip per message. Not for RDMA networks,
-/// where a rendezvous saves a copy: there UCX chooses the threshold.
+/// Receives are posted ahead, so that a rendezvous would only cost a round trip per message.
 constexpr Setting kNoRendezvous = {"RNDV_THRESH", "inf", {"auto", "intra:auto,inter:auto"}};
 /// UCX 1.13 ends the process when a TCP peer fails during a message of several fragments that is sent without copying.
 /// Copying costs nothing measurable.
@@ -51,6 +51,23 @@ constexpr std::array kTcp = {
 };
 constexpr Setting kBridges = {"TCP_BRIDGE_ENABLE", "y", {"n"}};
 
+/// The variables that set the same for all transports of RDMA, or for some.
+constexpr Setting kReceiveQueue = {
+    "IB_RX_QUEUE_LEN", "256", {"4095", "4096"}, {"IB_RX_QUEUE_LEN", "RC_RX_QUEUE_LEN", "RC_VERBS_RX_QUEUE_LEN"}};
+constexpr std::array kRdma = {
+    /// UCX's own queues pin 75 MB for a port. They are made for hundreds of peers, and a rank has few neighbours.
+    kReceiveQueue,
+    Setting{"IB_TX_BUFS_GROW", "64", {"1024"}, {"IB_TX_BUFS_GROW", "RC_TX_BUFS_GROW", "RC_VERBS_TX_BUFS_GROW"}},
+    Setting{"IB_RX_BUFS_GROW", "128", {"0"}, {"IB_RX_BUFS_GROW", "RC_RX_BUFS_GROW", "RC_VERBS_RX_BUFS_GROW"}},
+    /// Soft-RoCE takes UCX's 7 for "without end", and would never report a lost link.
+    Setting{"RC_RETRY_COUNT", "6", {"7"}, {"RC_RETRY_COUNT", "RC_VERBS_RETRY_COUNT", "RC_MLX5_RETRY_COUNT"}},
+    /// UCX's keepalive needs answers from the peer's software, and so takes a rank that is stopped for dead. The
+    /// lifelines notice deaths, the adapter notices a lost link, and `timeout` alone decides about a rank that stalls.
+    Setting{"KEEPALIVE_INTERVAL", "inf", {"20000000.00us", "60000000.00us"}},
+};
+/// Without lanes for reading and writing the peer's memory, a rendezvous sends copies, and registers no buffer.
+constexpr Setting kNoRemoteAccess = {"MAX_RNDV_RAILS", "0", {"2"}};
+
 /// UCX's settings for one endpoint: its own, changed by what the caller asks for and by what the library suggests.
 class Configuration {
  public:
@@ -65,6 +82,10 @@ class Configuration {
   Configuration& operator=(const Configuration&) = delete;
 
   [[nodiscard]] std::string own(std::string_view name) const { return std::string(own_.value(name)); }
+  /// Empty unless the user has chosen a value.
+  [[nodiscard]] std::string chosen(const Setting& setting) const {
+    return own_.chosen(setting.key, setting.defaults[0]);
+  }
   /// "KEY=value KEY=value": those that UCX has taken.
   [[nodiscard]] const std::string& suggestions() const noexcept { return suggestions_; }
   ucp_config_t* release() noexcept { return std::exchange(config_, nullptr); }
@@ -89,14 +110,14 @@ class Configuration {
     return ucp_config_modify(config_, std::string(key).c_str(), value.c_str()) == UCS_OK;
   }
   [[nodiscard]] bool chosen_by_user(const Setting& setting) const {
-    const auto chosen = [&](const char* name) {
+    const auto is_chosen = [&](const char* name) {
       if (name == nullptr) return false;
       if (std::getenv(sentence("UCX_", name).c_str()) != nullptr) return true;
       const std::string value = own(name);
       const auto is_value = [&](const char* each) { return each != nullptr && value == each; };
       return !value.empty() && std::ranges::none_of(setting.defaults, is_value);
     };
-    return setting.variables[0] == nullptr ? chosen(setting.key) : std::ranges::any_of(setting.variables, chosen);
+    return setting.variables[0] == nullptr ? is_chosen(setting.key) : std::ranges::any_of(setting.variables, is_chosen);
   }
 
  private:
@@ -110,14 +131,13 @@ constexpr Setting kDevices = {"NET_DEVICES", "", {"all"}};
 
 /// The value of UCX_TLS: the user's, or one chosen as follows.
 /// - Without shared memory if ranks must go on when one fails, or cannot open each other's memory.
-/// - Between hosts, by the names to leave out: UCX then uses RDMA where there is any, and warns of nothing elsewhere.
+/// - Between hosts, by the names to leave out: UCX then warns of nothing that this machine lacks.
 /// - On one host, by the names to use: UCX would poll any network transport by a system call at each progress().
 /// - Never with System V memory, whose segments UCX opens to the user's whole group.
-std::string choose_tls(const Options& options, const EndpointContext& context, Configuration& configuration) {
+std::string wanted_tls(const Options& options, const EndpointContext& context, Configuration& configuration) {
   if (options.given("tls") && options.text("tls") != "auto") {
     std::string tls = options.text("tls");
     std::ranges::replace(tls, '+', ',');
-    configuration.set("TLS", tls);
     return tls;
   }
   if (!options.given("tls") && configuration.chosen_by_user(kTls)) return configuration.own("TLS");
@@ -125,23 +145,18 @@ std::string choose_tls(const Options& options, const EndpointContext& context, C
   configuration.suggest("WARN_INVALID_CONFIG", "n");
   const bool cma = options.flag("cma");
   const bool by_memory = !context.survives && context.shares_memory && context.any_same_host;
-  std::string tls = !by_memory               ? (context.any_other_host ? "^sm" : "self,tcp")
-                    : context.any_other_host ? (cma ? "^sysv" : "^sysv,cma")
-                                             : (cma ? "self,posix,cma" : "self,posix");
-  configuration.set("TLS", tls);
-  return tls;
+  return !by_memory               ? (context.any_other_host ? "^sm" : "self,tcp")
+         : context.any_other_host ? (cma ? "^sysv" : "^sysv,cma")
+                                  : (cma ? "self,posix,cma" : "self,posix");
 }
 
-/// The value of UCX_NET_DEVICES: the caller's interface, the user's, or the devices by which ranks have met and all
-/// RDMA ports, whose networks reach only their own kind. Empty: UCX's choice.
-std::string choose_devices(const EndpointContext& context, const std::string& tls, Configuration& configuration) {
-  std::string devices = context.interface;
-  if (!devices.empty()) {
-    expect_devices(devices);
-    configuration.set("NET_DEVICES", devices);
-  } else if (configuration.chosen_by_user(kDevices)) {
-    devices = configuration.own("NET_DEVICES");
-  } else {
+/// The value of UCX_NET_DEVICES: the caller's interface, the user's, or the devices by which ranks have met. Never an
+/// RDMA port. Empty: UCX's choice.
+std::string choose_devices(const EndpointContext& context, Configuration& configuration) {
+  if (!context.interface.empty()) expect_devices(context.interface);
+  const std::string named = context.interface.empty() ? configuration.chosen(kDevices) : context.interface;
+  std::string devices = without_rdma_ports(named);
+  if (devices.empty()) {
     std::vector<std::string> names = context.devices;
     // UCX 1.20 takes what stands for a host in the address of a loopback device for an IP address, and might connect to
     // whoever has it.
@@ -149,22 +164,20 @@ std::string choose_devices(const EndpointContext& context, const std::string& tl
       std::erase(names, "lo");
       if (names.empty()) names = running_devices();
     }
-    if (!names.empty() && includes_rdma(tls)) std::ranges::copy(rdma_ports(), std::back_inserter(names));
     for (const std::string& name : names) devices += (devices.empty() ? "" : ",") + name;
-    if (!devices.empty()) configuration.suggest("NET_DEVICES", devices);
   }
+  configuration.set("NET_DEVICES", devices.empty() ? "all" : devices);
   for (const std::string_view device : split(devices, ',')) {
     if (is_bridge(std::string(device))) configuration.suggest(kBridges);
   }
   return devices;
 }
 
-void suggest_defaults(const Settings& settings, const EndpointContext& context, Configuration& configuration) {
-  const bool rdma = !rdma_ports().empty();
-  if (!rdma && !includes_single_copy(settings.tls)) configuration.suggest(kNoZeroCopy);
+void suggest_defaults(const Settings& settings, Configuration& configuration) {
   if (includes_single_copy(settings.tls)) {
     configuration.suggest(kSingleCopyThreshold);
-  } else if (!rdma || !context.any_other_host) {
+  } else {
+    configuration.suggest(kNoZeroCopy);
     configuration.suggest(kNoRendezvous);
   }
   if (includes_tcp(settings.tls)) {
@@ -172,6 +185,27 @@ void suggest_defaults(const Settings& settings, const EndpointContext& context, 
   }
   if (!settings.shared_memory) return;
   for (const Setting& setting : kSharedMemory) configuration.suggest(setting);
+}
+
+/// UCX must not give up on a rank that stalls before `timeout` does, but must report a lost link well before.
+void suggest_patience(double timeout_seconds, Configuration& configuration) {
+  const auto milliseconds = [](double seconds) { return sentence(static_cast<std::int64_t>(1000 * seconds), "ms"); };
+  // The peer's software acknowledges datagrams.
+  const std::string datagrams = milliseconds(2 * std::min(timeout_seconds, 1e6));
+  configuration.suggest({"UD_TIMEOUT",
+                         datagrams.c_str(),
+                         {"30000000.00us", "300000000.00us"},
+                         {"UD_TIMEOUT", "UD_VERBS_TIMEOUT", "UD_MLX5_TIMEOUT"}});
+  // The adapter tries a packet seven times. A rank that is cut off waits that long twice: see UcxEndpoint::link().
+  const std::string packets = milliseconds(std::clamp(timeout_seconds / 32, 0.1, 1.0));
+  configuration.suggest(
+      {"RC_TIMEOUT", packets.c_str(), {"1000000.00us"}, {"RC_TIMEOUT", "RC_VERBS_TIMEOUT", "RC_MLX5_TIMEOUT"}});
+}
+
+Settings finished(Settings settings, Configuration& configuration) {
+  settings.suggestions = configuration.suggestions();
+  settings.config = configuration.release();
+  return settings;
 }
 
 }  // namespace
@@ -183,7 +217,9 @@ std::string status_sentence(std::string_view what, ucs_status_t status) {
 Settings make_settings(const Options& options, const EndpointContext& context) {
   Configuration configuration;
   Settings settings{};
-  settings.tls = choose_tls(options, context, configuration);
+  settings.tls = wanted_tls(options, context, configuration);
+  if (!rdma_ports().empty()) settings.tls = without_rdma(settings.tls);
+  configuration.set("TLS", settings.tls);
   settings.shared_memory = includes_shared_memory(settings.tls);
   // All senders on a host write into one queue of the receiver. A sender that dies after reserving a place in the
   // queue, but before filling it, leaves a gap at which the receiver waits for ever, though others go on sending.
@@ -192,11 +228,42 @@ Settings make_settings(const Options& options, const EndpointContext& context) {
          ") does not go on when a rank dies, as on_failure=continue asks; leave tls to the library, or take "
          "tls=self+tcp");
   }
-  settings.devices = choose_devices(context, settings.tls, configuration);
-  suggest_defaults(settings, context, configuration);
-  settings.suggestions = configuration.suggestions();
-  settings.config = configuration.release();
-  return settings;
+  settings.devices = choose_devices(context, configuration);
+  suggest_defaults(settings, configuration);
+  return finished(std::move(settings), configuration);
+}
+
+Settings make_rdma_settings(const EndpointContext& context) {
+  Configuration configuration;
+  Settings settings{};
+  settings.purpose = Purpose::rdma;
+  settings.tls = only_rdma(context.rdma.tls);
+  for (const std::string& port : context.rdma.ports) settings.devices += (settings.devices.empty() ? "" : ",") + port;
+  configuration.set("TLS", settings.tls);
+  configuration.set("NET_DEVICES", settings.devices);
+  configuration.suggest("WARN_INVALID_CONFIG", "n");
+  for (const Setting& setting : kRdma) configuration.suggest(setting);
+  suggest_patience(context.timeout_seconds, configuration);
+  if (context.rdma.copies) {
+    configuration.suggest(kNoZeroCopy);
+    configuration.suggest(kNoRemoteAccess);
+  }
+  return finished(std::move(settings), configuration);
+}
+
+Settings make_probe_settings(const std::string& port) {
+  Configuration configuration;
+  Settings settings{};
+  settings.purpose = Purpose::probe;
+  settings.tls = "ud";
+  settings.devices = port;
+  configuration.set("TLS", settings.tls);
+  configuration.set("NET_DEVICES", port);
+  configuration.suggest(kReceiveQueue.key, "128");
+  configuration.suggest("IB_RX_BUFS_GROW", "128");
+  configuration.suggest("IB_TX_BUFS_GROW", "16");
+  configuration.suggest("UD_TIMEOUT", "3600s");  // after which UCX would end the process
+  return finished(std::move(settings), configuration);
 }
 
 }  // namespace gossamer::ucx

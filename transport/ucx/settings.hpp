@@ -8,9 +8,13 @@
 
 namespace gossamer::ucx {
 
+/// What an endpoint is for: see transport/rdma.hpp.
+enum class Purpose { memory_and_tcp, rdma, probe };
+
 /// The settings of UCX for an endpoint. The user's UCX_* variables and ucx.conf override the defaults, and keys of the
 /// transport's spec override both.
 struct Settings {
+  Purpose purpose;
   std::string tls;          ///< the value of UCX_TLS in use
   std::string devices;      ///< the value of UCX_NET_DEVICES in use; empty: UCX's choice
   std::string suggestions;  ///< "KEY=value KEY=value": what the library has chosen besides
@@ -21,10 +25,19 @@ struct Settings {
 /// What a rank reserves in /dev/shm when it opens an endpoint with shared memory, by the defaults of make_settings().
 constexpr std::size_t kSharedMemoryBytes = std::size_t{2} << 20;
 
+/// The locked memory without which no endpoint for RDMA is opened. The queues of a port take less than 8 MiB, and the
+/// rest is for messages that wait.
+constexpr std::uint64_t locked_bytes_for(std::size_t ports) noexcept {
+  return (std::uint64_t{8} << 20) * (ports + 1);
+}
+
 /// Reads UCX's configuration and applies the settings to it, without changing this process's environment. Throws
 /// `argument` when UCX refuses a value, when `context.interface` is no device of this machine, or when shared
 /// memory is asked for though ranks must go on when one fails; `system` when UCX cannot read its configuration.
 Settings make_settings(const Options& options, const EndpointContext& context);
+/// The same for the endpoints of open_rdma() and open_rdma_probe().
+Settings make_rdma_settings(const EndpointContext& context);
+Settings make_probe_settings(const std::string& port);
 
 /// "UCX: <what>: <UCX's word for status>".
 std::string status_sentence(std::string_view what, ucs_status_t status);

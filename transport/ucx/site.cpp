@@ -4,26 +4,17 @@
 
 #include <algorithm>
 #include <climits>
-#include <cstdlib>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "transport/rdma.hpp"
 #include "transport/ucx/decimal_points.hpp"
-#include "transport/ucx/devices.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
 
 namespace gossamer {
 namespace {
-
-/// Empty if the setting has UCX's own default, `usual`. A variable is taken as it stands, since UCX says nothing of a
-/// value that it cannot read.
-std::string chosen(const ucx::OwnSettings& own, const char* name, std::string_view usual) {
-  const char* const variable = std::getenv(sentence("UCX_", name).c_str());
-  const std::string_view value = variable != nullptr ? variable : own.value(name);
-  return std::string(value == usual ? "" : value);
-}
 
 /// A size as UCX prints it: "4096", "64K", "2M". 0 for "auto".
 int bytes_of(std::string_view size) {
@@ -48,18 +39,16 @@ Site Site::read(const std::string& interface) {
   const ucx::DecimalPoints points;
   ucx::log_to_stderr();
   const ucx::OwnSettings own;
-  const std::string devices = interface.empty() ? chosen(own, "NET_DEVICES", "all") : interface;
+  const std::string devices = without_rdma_ports(interface.empty() ? own.chosen("NET_DEVICES", "all") : interface);
   Site site;
-  site.ports = chosen(own, "TCP_PORT_RANGE", "0");
+  site.ports = own.chosen("TCP_PORT_RANGE", "0");
   site.send_buffer_bytes = bytes_of(own.value("TCP_SNDBUF"));
   site.receive_buffer_bytes = bytes_of(own.value("TCP_RCVBUF"));
   site.device = first_with_ip(devices);
-  if (const std::string tls = chosen(own, "TLS", "all"); !tls.empty()) {
+  if (const std::string tls = own.chosen("TLS", "all"); !tls.empty()) {
     site.reason_for_ucx = "UCX_TLS=" + tls;
   } else if (devices != site.device) {
     site.reason_for_ucx = "devices " + devices;
-  } else if (const std::vector<std::string> ports = ucx::rdma_ports(); devices.empty() && !ports.empty()) {
-    site.reason_for_ucx = "RDMA port " + ports.front();
   }
   return site;
 }

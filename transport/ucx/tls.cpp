@@ -18,6 +18,12 @@ struct Listed {
   std::vector<std::string_view> names;
 };
 
+bool is_rdma(std::string_view name) {
+  if (name.starts_with('\\')) name.remove_prefix(1);                       // marks a name as no alias
+  const std::string_view kind = name.substr(0, name.find_first_of("_:"));  // rc_mlx5, ud:aux
+  return kind == "ib" || kind == "rc" || kind == "ud" || kind == "dc" || kind == "srd" || kind == "gga";
+}
+
 }  // namespace
 
 bool includes_shared_memory(std::string_view tls) {
@@ -39,10 +45,31 @@ bool includes_tcp(std::string_view tls) {
 bool includes_rdma(std::string_view tls) {
   const Listed listed(tls);
   if (listed.negated) return !listed.any_of({"all", "ib"});
-  return std::ranges::any_of(listed.names, [](std::string_view name) {
-    const std::string_view kind = name.substr(0, name.find('_'));  // rc_mlx5, ud_verbs
-    return kind == "all" || kind == "ib" || kind == "rc" || kind == "ud" || kind == "dc" || kind == "srd";
-  });
+  return listed.any_of({"all"}) || std::ranges::any_of(listed.names, is_rdma);
+}
+
+std::string without_rdma(std::string_view tls) {
+  const Listed listed(tls);
+  if (!includes_rdma(tls)) return std::string(tls);
+  if (listed.negated) return std::string(tls) + ",ib";
+  if (listed.any_of({"all"})) return "^ib";
+  std::string rest = "self";
+  for (const std::string_view name : listed.names) {
+    if (name != "self" && !is_rdma(name)) rest.append(",").append(name);
+  }
+  return rest;
+}
+
+std::string only_rdma(std::string_view tls) {
+  const Listed listed(tls);
+  if (listed.negated) return std::string(tls) + ",sm,tcp";
+  if (listed.any_of({"all"})) return "ib";
+  std::string kept;
+  for (const std::string_view name : listed.names) {
+    if (is_rdma(name)) kept.append(kept.empty() ? "" : ",").append(name);
+  }
+  // Unlike the alias rc, these names do not bring the datagrams by which UCX sets a connection up.
+  return listed.any_of({"rc_verbs", "rc_mlx5"}) ? kept + ",ud:aux" : kept;
 }
 
 std::vector<std::string_view> split(std::string_view text, char separator) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -12,6 +13,9 @@ bool includes_shared_memory(std::string_view tls);
 bool includes_single_copy(std::string_view tls);
 bool includes_tcp(std::string_view tls);
 bool includes_rdma(std::string_view tls);
+/// Values that select a part of what `tls` selects.
+std::string without_rdma(std::string_view tls);
+std::string only_rdma(std::string_view tls);
 
 /// The parts between separators, without the empty ones.
 std::vector<std::string_view> split(std::string_view text, char separator);

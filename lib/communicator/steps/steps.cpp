@@ -1,6 +1,7 @@
 // The steps of a member.
 #include "lib/communicator/steps/steps.hpp"
 
+#include "lib/communicator/rdma_choice.hpp"
 #include "lib/gossip/registry.hpp"
 #include "lib/membership/all_or_none.hpp"
 #include "transport/tcp/settings.hpp"
@@ -21,6 +22,7 @@ class Setbacks {
   bool may_pass(const Error& error) {
     constexpr int kMostOwn = 4;
     constexpr int kFewestInAll = 10;
+    if (dynamic_cast<const CutOffError*>(&error) != nullptr) return false;
     if (all_++ == 0) first_ = Clock::now();
     if (all_ > kFewestInAll && seconds_since(first_) > timeout_seconds_) return false;
     if (error.status() == Status::peer || dynamic_cast<const OthersError*>(&error) != nullptr) return true;

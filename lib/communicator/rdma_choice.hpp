@@ -1,0 +1,49 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "topology/topology.hpp"
+#include "transport/rdma.hpp"
+
+namespace gossamer {
+
+/// A set of rails, a bit for each. Rail k joins the k-th ports of all ranks. A rank with fewer ports counts them round.
+using Rails = std::uint32_t;
+constexpr std::size_t kMostRails = 32;
+
+/// What a rank has found out about RDMA.
+struct RdmaReport {
+  RdmaOffer offer;
+  bool had_rdma = false;         ///< in the last view of a group whose members come and go
+  std::map<int, Rails> reached;  ///< for each rank that this rank wants to reach by RDMA
+};
+
+/// Thrown by a rank whose own host has no RDMA, although the other hosts have. Trying again does not help.
+class CutOffError : public Error {
+ public:
+  using Error::Error;
+};
+
+/// What a rank makes of the reports of all ranks.
+struct RdmaChoice {
+  /// Any two ranks choose alike. A pair takes RDMA if it has a working rail, and uses the rails that work for all such
+  /// pairs: UCX takes every port for reachable.
+  static RdmaChoice of(int rank, std::span<const RdmaReport> reports, std::span<const Place> places);
+  /// Throws `system` if this rank cannot take part: RDMA was asked for by name, or its host has lost RDMA.
+  void expect_allowed() const;
+
+  RdmaPlan plan;
+  bool is_used = false;  ///< by any rank
+  std::string warning;   ///< the same on all ranks; empty if everything works
+  std::string refusal;   ///< see expect_allowed(); empty: none
+  bool is_cut_off = false;
+};
+
+/// For each rank a rank of the next host and a rank of the previous host, if there are three hosts or more.
+std::vector<std::vector<int>> witnesses_of_ranks(std::span<const Place> places);
+
+}  // namespace gossamer

@@ -1,0 +1,169 @@
+"""Ranks on the hosts of scripts/rdmalab.sh, and what their ports have sent."""
+
+import itertools
+import os
+import re
+import subprocess
+import threading
+import time
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+BUILD = Path(os.environ.get("GOSSAMER_BUILD", ROOT / "build/release"))
+GOSSAMER = str(BUILD / "tools/gossamer")
+HANG_SECONDS = 70
+MIB = 1 << 20
+
+_ports = itertools.count(21000)
+
+
+def lab(*words):
+    return subprocess.run(["lab", *map(str, words)], check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def worker(mode, size, config=""):
+    return [str(BUILD / "tests/rdma_worker"), mode, str(size), config]
+
+
+def as_user(kib, command):
+    """Root may lock any amount of memory. The user may still read root's files, among which the build may be."""
+    keep = "+dac_read_search"
+    user = ["setpriv", "--reuid=1000", "--regid=1000", "--clear-groups", "--inh-caps", keep, "--ambient-caps", keep]
+    return ["prlimit", f"--memlock={kib * 1024}", *user, *command]
+
+
+class Traffic:
+    """What each port has sent since this object was made."""
+
+    def __init__(self):
+        self._before = self._read()
+
+    @staticmethod
+    def _read():
+        names, *rows = (line.split() for line in lab("counters").splitlines())
+        return {port: dict(zip(names[1:], map(int, counts))) for port, *counts in rows}
+
+    def of(self, host, rail=1):
+        port = f"rxe{host}_{rail}:1"
+        return {name: count - self._before[port][name] for name, count in self._read()[port].items()}
+
+
+class Rank:
+    def __init__(self, command, environment):
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        self.process = subprocess.Popen(command, env={**os.environ, **environment}, **pipes)
+        self.text = ""
+        self.has_started = threading.Event()
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _read(self):
+        for line in self.process.stdout:
+            self.text += line
+            if line == "ready\n":
+                self.has_started.set()
+        self.has_started.set()
+
+    def wait(self):
+        code = self.process.wait(HANG_SECONDS)
+        self._reader.join(HANG_SECONDS)
+        return code
+
+    def end(self):
+        self.process.kill()
+        self.wait()
+        self.process.stdin.close()
+        self.process.stdout.close()
+
+    def lanes_to(self, rank):
+        return re.search(rf"^#? *  rank {rank}: (.*)$", self.text, re.MULTILINE).group(1)
+
+
+class PromptResult(unittest.TextTestResult):
+    """Prints the failures and the time of each test at once, since the lab may run out of time."""
+
+    def startTest(self, test):
+        self._begun = time.monotonic()
+        self._printed = len(self.errors), len(self.failures)
+        super().startTest(test)
+
+    def stopTest(self, test):
+        self.stream.writeln(f"   {time.monotonic() - self._begun:.0f} s")
+        self.printErrorList("ERROR", self.errors[self._printed[0] :])
+        self.printErrorList("FAIL", self.failures[self._printed[1] :])
+        super().stopTest(test)
+
+    def printErrors(self):
+        pass
+
+
+class LabTest(unittest.TestCase):
+    """The tests of a class share a lab of this size."""
+
+    hosts = 3
+    rails = 1
+
+    @classmethod
+    def prepare(cls, folder):
+        """Runs outside the lab, before the lab boots in this folder."""
+
+    def change(self, what, host, state, rail=1):
+        lab(what, host, state, rail)
+        self.addCleanup(lab, what, host, {"cable": "mend", "port": "up", "devices": "all"}[what], rail)
+
+    def start(self, hosts, command, **environment):
+        """A rank on each of these hosts. In the command and the environment, {host} is the rank's host."""
+        meeting = {"WORLD_SIZE": str(len(hosts)), "MASTER_ADDR": f"h{hosts[0]}", "MASTER_PORT": str(next(_ports))}
+        self.ranks = []
+        for number, host in enumerate(hosts):
+            own = {name: value.format(host=host) for name, value in environment.items()}
+            words = [word.format(host=host) for word in command]
+            self.ranks.append(Rank(["lab", "on", str(host), "--", *words], {**meeting, "RANK": str(number), **own}))
+            self.addCleanup(self.ranks[-1].end)
+        return self.ranks
+
+    def said(self):
+        return "".join(f"\n---- rank {number}\n{rank.text[-3000:]}" for number, rank in enumerate(self.ranks))
+
+    def await_first_call(self):
+        for rank in self.ranks:
+            self.assertTrue(rank.has_started.wait(HANG_SECONDS) and "ready\n" in rank.text, self.said())
+
+    def codes(self):
+        """Lets the workers end, and waits for them."""
+        for rank in self.ranks:
+            rank.process.stdin.close()
+        try:
+            return [rank.wait() for rank in self.ranks]
+        except subprocess.TimeoutExpired:
+            raise AssertionError("a rank hangs" + self.said()) from None
+
+    def assert_codes(self, codes):
+        self.assertEqual(self.codes(), codes, self.said())
+
+    def assert_says(self, rank, pattern):
+        self.assertTrue(re.search(pattern, rank.text), f"nothing like {pattern!r}" + self.said())
+
+    def succeed(self, hosts, command, **environment):
+        self.start(hosts, command, **environment)
+        self.assert_codes([0] * len(hosts))
+        return self.ranks
+
+    def assert_warning(self, pattern):
+        """All ranks together print one warning, or none for no pattern, and UCX prints nothing."""
+        lines = [line for rank in self.ranks for line in rank.text.splitlines() if re.match("UCX |gossamer.*warn", line)]
+        self.assertEqual(len(lines), 1 if pattern else 0, self.said())
+        if pattern:
+            self.assertRegex(lines[0], pattern)
+
+    def assert_by_verbs(self, traffic, host, least_bytes, rail=1):
+        sent = traffic.of(host, rail)
+        self.assertGreaterEqual(sent["roce_bytes"], least_bytes, self.said())
+        self.assertGreaterEqual(sent["packets"], least_bytes / 4200)  # of the largest size
+        self.assertLess(sent["tcp_bytes"], 100_000, self.said())
+
+    def assert_by_tcp(self, traffic, host, least_bytes):
+        sent = traffic.of(host)
+        self.assertGreaterEqual(sent["tcp_bytes"], least_bytes, self.said())
+        self.assertLess(sent["roce_bytes"], 100_000, self.said())

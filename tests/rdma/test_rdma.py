@@ -1,0 +1,376 @@
+"""Gossamer over Soft-RoCE:  test_rdma.py CLASS[.TEST] [CLASS.TEST…]
+
+Boots a lab of the size that the first class wants, and runs the tests in that lab. For another UCX, set
+LD_LIBRARY_PATH."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+
+from lab import BUILD, GOSSAMER, MIB, ROOT, LabTest, PromptResult, Rank, Traffic, as_user, worker
+
+# Emulated ranks are slow to start. A configuration with timeout== goes before this variable.
+os.environ["GOSSAMER_TIMEOUT"] = "90"
+TIMEOUT, PEER, SYSTEM = "status 4: ", "status 5: ", "status 9: "
+
+
+def perf(*arguments, size="1M"):
+    return [GOSSAMER, "perf", "--check", "-n", "1", "-w", "0", "-b", "4K", "-e", size, "-f", "16", *arguments]
+
+
+def conformance(*arguments):
+    return [str(BUILD / "tests/rdma_conformance"), *arguments]
+
+
+def kill_within_a_message(rank):
+    """A rank that is merely killed is seldom in the middle of a message."""
+    rank.process.send_signal(signal.SIGSTOP)
+    time.sleep(2)
+    rank.process.kill()
+
+
+class Essentials(LabTest):
+    """One test of each kind, for every run of CI."""
+
+    def test_auto_takes_rdma_and_pins_little(self):
+        traffic = Traffic()
+        ranks = self.succeed([1, 2, 3], worker("sums", MIB))
+        self.assert_warning(None)
+        for host, rank in enumerate(ranks, 1):
+            self.assert_by_verbs(traffic, host, 4 * MIB)  # three calls of 2 (n - 1) / n
+            self.assert_says(rank, f"transport auto: ucx, for RDMA port rxe{host}_1:1")
+            self.assertIn(f"rc_verbs/rxe{host}_1:1", rank.lanes_to(host % 3))
+            self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", rank.text).group(1)), 16e6)
+
+    def test_little_locked_memory_means_tcp(self):
+        traffic = Traffic()
+        self.succeed([1, 2], as_user(8192, worker("sums", MIB)))
+        self.assert_warning("ulimit -l allows 8192 KiB.* set ulimit -l unlimited.*TCP")
+        self.assert_by_tcp(traffic, 1, 3 * MIB)
+
+    def test_ports_that_lead_nowhere_mean_tcp_for_that_host(self):
+        self.succeed([1, 2], worker("sums", 4))  # the hosts now know each other's hardware addresses
+        self.change("cable", 2, "cut")
+        traffic = Traffic()
+        ranks = self.succeed([1, 2, 3], worker("sums", MIB))
+        self.assert_warning("port rxe2_1:1 of rank 1 does not reach .*cables.*TCP")
+        self.assert_by_tcp(traffic, 2, 4 * MIB)
+        self.assertIn("rc_verbs", ranks[0].lanes_to(2))
+        self.assertNotIn("verbs", ranks[0].lanes_to(1))
+
+    def test_a_rank_of_the_same_host_dies(self):
+        ranks = self.start([1, 1, 2], worker("broadcast", 4 * MIB))
+        self.await_first_call()
+        kill_within_a_message(ranks[1])
+        self.assert_codes([1, -signal.SIGKILL, 1])
+        for rank in ranks[::2]:
+            self.assert_says(rank, PEER + ".*rank 1")
+
+    def test_gossip_goes_on_without_the_host_that_is_cut_off(self):
+        ranks = self.start([1, 2, 3], worker("mix", MIB // 4, "on_failure=continue"))
+        self.await_first_call()
+        self.change("cable", 2, "cut")
+        self.assert_codes([0, 1, 0])
+        for rank in ranks[::2]:
+            self.assertEqual(re.findall("^failed (.)$", rank.text, re.MULTILINE), ["1"], self.said())
+
+    def test_sleepers_lose_no_event(self):
+        traffic = Traffic()
+        (rank,) = self.succeed([1], conformance("--test-case=conformance*", "--subcase=no event is lost*"))
+        self.assert_says(rank, r"assertions: +1 \| +1 passed")
+        self.assertGreater(traffic.of(1)["packets"], 1000)
+
+
+class Conformance(LabTest):
+    hosts = 1
+
+    def test_the_suite_of_all_transports(self):
+        traffic = Traffic()
+        self.start([1], conformance("--test-case=conformance*"))[0].process.wait()  # each case has its own deadline
+        self.assert_codes([0])
+        self.assertGreater(traffic.of(1)["packets"], 30 * MIB / 4200)
+
+
+class Sums(LabTest):
+    hosts = 4
+
+    def check(self, hosts, command, least_bytes):
+        traffic = Traffic()
+        self.succeed(hosts, command)
+        self.assert_warning(None)
+        self.assert_by_verbs(traffic, 1, least_bytes)
+
+    def test_codecs_on_ring_and_torus(self):
+        # A rank sends each of the 2^18 values at least once. Of these topk keeps 5 %, and powersgd 2 × 2 × 512.
+        least_bytes = {"identity": MIB, "int8": MIB // 4, "topk:ratio=0.05": MIB // 20, "powersgd:rank=2": 8192}
+        for codec, least in least_bytes.items():
+            for hosts, topology in ([1, 2, 3], "ring"), ([1, 2, 3, 4], "torus:2x2"):
+                with self.subTest(codec=codec, topology=topology):
+                    self.check(hosts, perf("--codec", codec, "--topology", topology), least)
+
+    def test_gossip(self):
+        for operation in "mix", "push":
+            with self.subTest(operation):
+                self.check([1, 2, 3], perf("--op", operation), MIB)
+
+    def test_several_ranks_on_a_host(self):
+        for config in "", "node=off":
+            with self.subTest(config):
+                self.check([1, 1, 2, 2], perf("--config", config), MIB)
+        self.assertIn("posix", self.ranks[0].lanes_to(1))
+        self.assertNotIn("verbs", self.ranks[0].lanes_to(1))
+
+
+class Programs(LabTest):
+    hosts = 2
+
+    @classmethod
+    def prepare(cls, folder):
+        sources = [ROOT / "bindings/fortran" / name for name in ("gossamer.f90", "gossamer_mpi.F90")]
+        sources.append(ROOT / "examples/fortran/heat_surrogate.f90")
+        linking = [f"-L{BUILD}", "-lgossamer", f"-Wl,-rpath,{BUILD}"]
+        subprocess.run(["mpifort.openmpi", "-O2", *sources, *linking, "-o", "heat_surrogate"], cwd=folder, check=True)
+
+    def under_open_mpi(self, *command):
+        self.ranks = [Rank(["lab", "openmpi", "--", *command], {})]
+        self.addCleanup(self.ranks[0].end)
+        self.assert_codes([0])
+        return self.ranks[0]
+
+    def test_beside_open_mpi_with_pml_ucx(self):
+        traffic = Traffic()
+        launcher = self.under_open_mpi(*perf("--against", "mpi"))
+        self.assertIn("rc_verbs", launcher.lanes_to(1))
+        self.assert_by_verbs(traffic, 1, 2 * MIB)  # Gossamer's and MPI's
+
+    def test_the_fortran_surrogate(self):
+        traffic = Traffic()
+        self.under_open_mpi("./heat_surrogate")  # fails unless the surrogate has learnt
+        self.assert_by_verbs(traffic, 1, 3000 * 24 * 12)  # a byte for each weight and update
+
+
+class Rails(LabTest):
+    rails = 2
+
+    def test_two_rails(self):
+        traffic = Traffic()
+        ranks = self.succeed([1, 2], worker("sums", MIB))
+        self.assert_warning(None)
+        self.assert_says(ranks[0], "devices rxe1_1:1,rxe1_2:1")
+        self.assertGreaterEqual(sum(traffic.of(1, rail)["roce_bytes"] for rail in (1, 2)), 3 * MIB)
+        self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", ranks[0].text).group(1)), 16e6)
+
+    def test_a_dead_rail_is_left_out(self):
+        for dead, working in (2, 1), (1, 2):
+            with self.subTest(dead=dead):
+                self.change("cable", 2, "cut", dead)
+                traffic = Traffic()
+                self.succeed([1, 2, 3], worker("sums", MIB))
+                self.assert_warning(f"port rxe._{dead}:1 .* does not reach.*other RDMA ports")
+                self.assert_by_verbs(traffic, 2, 4 * MIB, working)
+                self.doCleanups()
+
+    def test_an_ip_device_means_its_port(self):
+        traffic = Traffic()
+        self.succeed([1, 2], worker("sums", MIB, "interface=eth{host}_2"))
+        self.assert_warning(None)
+        self.assert_by_verbs(traffic, 1, 3 * MIB, rail=2)
+        self.assertEqual(traffic.of(1, rail=1)["packets"], 0)
+
+    def test_info_shows_ports_and_locked_memory(self):
+        self.change("port", 1, "down", 2)
+        (rank,) = self.succeed([1], as_user(8192, [GOSSAMER, "info"]))
+        self.assert_says(rank, "port rxe1_1:1: ACTIVE, Ethernet, IP devices eth1_1\n *port rxe1_2:1: DOWN")
+        self.assert_says(rank, r"locked memory \(ulimit -l\): 8192 KiB; too little")
+        (rank,) = self.succeed([1], [GOSSAMER, "info"])
+        self.assert_says(rank, "transport auto: ucx, for RDMA port rxe1_1:1")
+
+
+class Choice(LabTest):
+    hosts = 2
+    by_name = (
+        ("interface=rxe{host}_1:1", {}),
+        ("transport=ucx:tls=rc_verbs", {}),
+        ("", {"UCX_TLS": "rc,sm"}),
+        ("", {"UCX_NET_DEVICES": "rxe{host}_1:1"}),
+    )
+
+    def assert_refusal(self, cause):
+        self.assert_codes([1, 1])
+        for rank in self.ranks:
+            self.assert_says(rank, f"{SYSTEM}.*asks for RDMA, but .*{cause}")
+
+    def test_rdma_by_name_works(self):
+        for config, environment in (*self.by_name, ("transport=ucx", {}), ("transport=ucx:tls=ud", {})):
+            with self.subTest(config=config, environment=environment):
+                traffic = Traffic()
+                self.succeed([1, 2], worker("sums", MIB // 4, config), **environment)
+                self.assert_warning(None)
+                self.assert_by_verbs(traffic, 1, 3 * MIB // 4)
+
+    def test_rdma_by_name_is_refused_without_locked_memory(self):
+        for config, environment in self.by_name:
+            with self.subTest(config=config, environment=environment):
+                self.start([1, 2], as_user(64, worker("sums", 4, config)), **environment)
+                self.assert_refusal("ulimit -l allows 64 KiB")
+
+    def test_rdma_by_name_is_refused_where_ports_lead_nowhere(self):
+        self.change("cable", 2, "cut")
+        self.start([1, 2], worker("sums", 4, "interface=rxe{host}_1:1"))
+        self.assert_refusal("does not reach")
+
+    def test_ports_that_lead_nowhere_mean_tcp(self):
+        self.change("cable", 2, "cut")
+        for transport in "auto", "ucx":
+            with self.subTest(transport):
+                traffic = Traffic()
+                self.succeed([1, 2], worker("sums", MIB, f"transport={transport}"))
+                self.assert_warning("does not reach.*All ranks use TCP")
+                self.assert_by_tcp(traffic, 1, 3 * MIB)
+
+    def test_a_host_that_cannot_use_its_port_means_tcp(self):
+        for what, state, cause in (
+            ("devices", "sysfs", "uverbs. cannot be opened.*--device"),
+            ("devices", "none", "no port with a link"),
+            ("port", "down", "no port with a link"),
+        ):
+            with self.subTest(state):
+                self.change(what, 2, state)
+                ranks = self.succeed([1, 2], worker("sums", 4))
+                self.assert_warning(f"rank 1 has no RDMA: .*{cause}")
+                self.assertNotIn("RDMA port", ranks[1].text)
+                self.doCleanups()
+
+    def test_datagrams_that_ucx_drops_mean_tcp(self):
+        self.succeed([1, 2], worker("sums", 4), UCX_UD_VERBS_ETH_DGID_CHECK="y")
+        self.assert_warning("does not reach.*All ranks use TCP")
+
+    def test_whoever_asks_for_tcp_gets_no_warning(self):
+        for config, environment in ("transport=tcp", {}), ("", {"UCX_TLS": "^ib"}):
+            with self.subTest(config=config, environment=environment):
+                traffic = Traffic()
+                self.succeed([1, 2], as_user(64, worker("sums", MIB, config)), **environment)
+                self.assert_warning(None)
+                self.assert_by_tcp(traffic, 1, 3 * MIB)
+
+    def test_a_port_may_be_named_on_one_host(self):
+        self.succeed([1, 1], worker("sums", MIB, "interface=rxe1_1:1 on_failure=continue"))
+        self.succeed([1, 1], worker("sums", MIB, "on_failure=shrink patience=10"), UCX_NET_DEVICES="rxe1_1:1")
+        ranks = self.succeed([1, 1], worker("sums", MIB, "transport=ucx:tls=rc"))
+        self.assertIn("rc_verbs", ranks[0].lanes_to(1))
+
+
+class Stalls(LabTest):
+    def test_a_rank_may_stop_for_longer_than_ucx_would_wait(self):
+        ranks = self.start([1, 2], worker("loop", MIB, "timeout==300"))
+        self.await_first_call()
+        ranks[1].process.send_signal(signal.SIGSTOP)
+        time.sleep(60)  # UCX's own keepalive gives up after 50 s
+        ranks[1].process.send_signal(signal.SIGCONT)
+        self.assert_codes([0, 0])
+
+    def test_a_rank_that_stops_is_named_after_the_timeout(self):
+        for hosts in [1, 1, 2], [1, 2, 3]:
+            with self.subTest(hosts=hosts):
+                ranks = self.start(hosts, worker("broadcast", 4 * MIB, "timeout==20"))
+                self.await_first_call()
+                ranks[1].process.send_signal(signal.SIGSTOP)
+                ranks[0].wait(), ranks[2].wait()
+                ranks[1].process.kill()
+                self.assert_codes([1, -signal.SIGKILL, 1])
+                self.assert_says(ranks[0], TIMEOUT + ".*rank 1 did not answer")
+
+    def test_a_rank_dies(self):
+        for hosts, command, code in (
+            ([1, 2, 3], worker("loop", 4 * MIB), 1),
+            ([1, 1, 2], worker("loop", 4 * MIB, "node=off"), 1),
+            ([1, 1, 2], worker("broadcast", 4 * MIB, "transport=ucx"), 1),
+            ([1, 2, 3], worker("mix", MIB, "on_failure=continue"), 0),
+            ([1, 2, 3], worker("steps", MIB, "on_failure=shrink patience=10"), 0),
+        ):
+            with self.subTest(hosts=hosts, command=command[1:]):
+                ranks = self.start(hosts, command)
+                self.await_first_call()
+                kill_within_a_message(ranks[1])
+                self.assert_codes([code, -signal.SIGKILL, code])
+
+    def test_an_endpoint_closes_while_its_peer_never_answers(self):
+        (rank,) = self.succeed([1], conformance("--test-case=*never answers*"))
+        self.assert_says(rank, r"test cases: +1 \| +1 passed")
+
+
+class Cuts(LabTest):
+    def cut(self, hosts, command, change=("cable", 2, "cut")):
+        self.start(hosts, command)
+        self.await_first_call()
+        self.change(*change)
+        return self.ranks
+
+    def test_all_ranks_name_the_rank_that_is_cut_off(self):
+        for change in ("cable", 1, "cut"), ("port", 1, "down"):
+            with self.subTest(change):
+                ranks = self.cut([1, 2, 3], worker("loop", MIB), change)
+                self.assert_codes([1, 1, 1])
+                for rank in ranks:
+                    self.assert_says(rank, PEER + "(the communicator has failed: )?rank 0: connection lost")
+                self.doCleanups()
+
+    def test_the_members_go_on_without_the_host_that_is_cut_off(self):
+        for config in "", "interface=rxe{host}_1:1":
+            with self.subTest(config):
+                ranks = self.cut([1, 2, 3], worker("steps", MIB // 4, f"on_failure=shrink patience=10 {config}"))
+                self.assert_codes([0, 1, 0])
+                self.assert_says(ranks[1], SYSTEM + ".*port rxe2_1:1 of rank 1 does not reach")
+                self.assert_says(ranks[0], "members 2")
+                self.doCleanups()
+
+    def test_gossip_goes_on_where_each_rank_has_one_neighbour_on_another_host(self):
+        ranks = self.cut([1, 2, 2, 3], worker("mix", MIB // 4, "on_failure=continue node=off"))
+        self.assert_codes([0, 1, 1, 0])
+        for rank in ranks[::3]:
+            self.assertLessEqual(set(re.findall("^failed (.)$", rank.text, re.MULTILINE)), {"1", "2"}, self.said())
+
+    def test_of_two_ranks_one_goes_on(self):
+        self.cut([1, 2], worker("mix", MIB // 4, "on_failure=continue"))
+        self.assertEqual(sorted(self.codes()), [0, 1], self.said())
+
+
+class Memory(LabTest):
+    hosts = 2
+
+    def test_limited_locked_memory_takes_calls_of_any_size(self):
+        traffic = Traffic()
+        ranks = self.succeed([1, 2], as_user(16384, worker("sums", 20 * MIB)))
+        self.assert_warning(None)
+        self.assert_by_verbs(traffic, 1, 60 * MIB)
+        self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", ranks[0].text).group(1)), 16e6)
+
+    def test_buffers_that_are_freed_remapped_or_forked(self):
+        for mode in "remap", "fork":
+            with self.subTest(mode):
+                traffic = Traffic()
+                self.succeed([1, 2], worker(mode, MIB))
+                self.assert_by_verbs(traffic, 1, 3 * MIB)
+
+    def test_the_cure_for_mremap(self):
+        self.succeed([1, 2], worker("mremap", MIB), UCX_RCACHE_ENABLE="n")
+
+
+def boot(names):
+    first = globals()[names[0].split(".")[0]]
+    with tempfile.TemporaryDirectory() as folder:
+        first.prepare(folder)
+        size = ["-n", str(first.hosts), "-r", str(first.rails)]
+        command = [sys.executable, "-B", os.path.abspath(__file__), *names]
+        return subprocess.call([ROOT / "scripts/rdmalab.sh", *size, "script", "--", *command], cwd=folder)
+
+
+if __name__ == "__main__":
+    if "LAB_HOSTS" in os.environ:
+        unittest.main(testRunner=unittest.TextTestRunner(verbosity=2, resultclass=PromptResult))
+    sys.exit(boot(sys.argv[1:]) if len(sys.argv) > 1 else __doc__)

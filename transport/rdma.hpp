@@ -1,0 +1,46 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "transport/transport.hpp"
+
+/// RDMA has an endpoint of its own, beside the endpoint of the transport `auto` or `ucx`. So only peers whose ports are
+/// known to work get RDMA, and no connection mixes RDMA with shared memory, which UCX cannot close after a failure.
+namespace gossamer {
+
+/// What this host can contribute to RDMA, within what the user has set.
+struct RdmaOffer {
+  /// `interface`: the configuration's key. Throws `argument` for keys that the transport does not have.
+  static RdmaOffer read(const Spec& transport, const std::string& interface);
+
+  /// Whether the user may expect RDMA.
+  [[nodiscard]] bool is_relevant() const noexcept { return !ports.empty() || !obstacle.empty(); }
+
+  std::vector<std::string> ports;  ///< that have a link and can be opened
+  /// Why `ports` is empty, and the cure. Empty if there are ports, or if nobody would expect any.
+  std::string obstacle;
+  std::string tls;            ///< the transports of UCX that the user allows
+  std::string asked_for;      ///< the setting that allows nothing but RDMA between hosts, as in "UCX_TLS=rc"; or empty
+  bool allows_tcp = true;     ///< `tls` does
+  bool allows_memory = true;  ///< `tls` allows shared memory
+  bool copies = false;        ///< locked memory is limited, so that the program's buffers must not be registered
+};
+
+/// A list of network devices, joined by commas, without the RDMA ports.
+std::string without_rdma_ports(std::string_view devices);
+/// This host's RDMA ports, their states, and the limit of locked memory, for `gossamer info`; several lines.
+std::string describe_rdma();
+
+/// An endpoint for the peers in `context.rdma`. Throws `system`.
+std::unique_ptr<Endpoint> open_rdma(const EndpointContext& context);
+/// An endpoint that sends datagrams from one port, to find out where that port leads. It prints nothing, and may be
+/// destroyed at any time. `peers`: how many it will connect to. Throws `system`.
+std::unique_ptr<Endpoint> open_rdma_probe(const std::string& port, int peers);
+/// Reaches the peers in `context.rdma` by RDMA, and all others by `rest`, which is null if there are no others. Either
+/// all ranks of a communicator call this function, or none. Throws `system`.
+std::unique_ptr<Endpoint> with_rdma(const EndpointContext& context, std::unique_ptr<Endpoint> rest);
+
+}  // namespace gossamer

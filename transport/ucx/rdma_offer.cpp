@@ -1,0 +1,139 @@
+#include <algorithm>
+
+#include "transport/rdma.hpp"
+#include "transport/ucx/decimal_points.hpp"
+#include "transport/ucx/devices.hpp"
+#include "transport/ucx/locked_memory.hpp"
+#include "transport/ucx/log.hpp"
+#include "transport/ucx/own_settings.hpp"
+#include "transport/ucx/settings.hpp"
+#include "transport/ucx/tls.hpp"
+
+namespace gossamer {
+namespace {
+
+using ucx::RdmaPort;
+
+bool is_name_of(std::string_view name, const RdmaPort& port) {
+  return name == port.name || name == port.device;
+}
+
+std::string joined(const std::vector<std::string>& texts, std::string_view separator) {
+  std::string all;
+  for (const std::string& text : texts) all += sentence(all.empty() ? "" : separator, text);
+  return all;
+}
+
+/// The ports that a list of devices selects. In `interface=` an IP device stands for its port. In UCX_NET_DEVICES it
+/// stands for TCP, as it does for every other program that uses UCX.
+std::vector<RdmaPort> selected(std::vector<RdmaPort> ports, std::string_view devices, bool is_interface) {
+  if (devices.empty()) return ports;
+  const bool negated = devices.starts_with('^');
+  const std::vector<std::string_view> names = ucx::split(devices.substr(negated ? 1 : 0), ',');
+  std::erase_if(ports, [&](const RdmaPort& port) {
+    const std::vector<std::string> ip_devices = is_interface ? ucx::ip_devices_of(port) : std::vector<std::string>();
+    return negated == std::ranges::any_of(names, [&](std::string_view name) {
+             return is_name_of(name, port) || std::ranges::find(ip_devices, name) != ip_devices.end();
+           });
+  });
+  return ports;
+}
+
+/// Empty if there is enough locked memory for so many ports.
+std::string lack_of_locked_memory(const ucx::LockedMemory& memory, std::size_t ports) {
+  const std::uint64_t needed = ucx::locked_bytes_for(ports);
+  if (!memory.limit_bytes || *memory.limit_bytes >= memory.pinned_bytes + needed) return {};
+  return sentence("ulimit -l allows ", *memory.limit_bytes / 1024, " KiB of locked memory",
+                  memory.pinned_bytes > 0 ? sentence(", of which ", memory.pinned_bytes / 1024, " KiB are taken") : "",
+                  ", and a communicator needs ", needed / 1024,
+                  " KiB; set ulimit -l unlimited (LimitMEMLOCK=infinity for slurmd, docker run --ulimit memlock=-1)");
+}
+
+/// Fills in the ports and the obstacle. `is_expected`: a lack of ports needs an explanation.
+void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_expected) {
+  std::string obstacle;
+  for (const RdmaPort& port : ports) {
+    if (!port.is_active()) continue;
+    const std::string closed = ucx::why_not_open(port);
+    if (closed.empty()) offer.ports.push_back(port.name);
+    if (!closed.empty()) obstacle = sentence("port ", port.name, " has a link, but ", closed);
+  }
+  if (!offer.ports.empty()) {
+    const ucx::LockedMemory memory = ucx::LockedMemory::read();
+    offer.copies = memory.limit_bytes.has_value();
+    obstacle = lack_of_locked_memory(memory, offer.ports.size());
+    if (!obstacle.empty()) offer.ports.clear();
+  } else if (obstacle.empty() && is_expected) {
+    obstacle = ports.empty() ? "its host has no such RDMA port; gossamer info lists the ports"
+                             : sentence("port ", ports.front().name, " is ", ports.front().state,
+                                        "; check its cable, and on InfiniBand the subnet manager");
+  }
+  offer.obstacle = obstacle;
+}
+
+}  // namespace
+
+RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface) {
+  RdmaOffer offer;
+  if (transport.name != "auto" && transport.name != "ucx") return offer;
+  const ucx::DecimalPoints points;
+  ucx::log_to_stderr();
+  const ucx::OwnSettings own;
+  const Options options("transport " + transport.name, transport, find_transport(transport.name).keys);
+  const bool has_key = transport.name == "ucx" && options.given("tls");
+  offer.tls = has_key ? options.text("tls") : own.chosen("TLS", "all");
+  if (offer.tls.empty() || offer.tls == "auto") offer.tls = "all";
+  const std::string tls_setting = sentence(has_key ? "tls=" : "UCX_TLS=", offer.tls);
+  std::ranges::replace(offer.tls, '+', ',');
+  if (!ucx::includes_rdma(offer.tls)) return offer;
+  offer.allows_tcp = ucx::includes_tcp(offer.tls);
+  offer.allows_memory = ucx::includes_shared_memory(offer.tls);
+
+  const std::string devices = interface.empty() ? own.chosen("NET_DEVICES", "all") : interface;
+  if (!devices.empty() && without_rdma_ports(devices).empty()) {
+    offer.asked_for = sentence(interface.empty() ? "UCX_NET_DEVICES=" : "interface=", devices);
+  } else if (!offer.allows_tcp) {
+    offer.asked_for = tls_setting;
+  }
+  const std::vector<RdmaPort> all = ucx::rdma_ports();
+  const std::vector<RdmaPort> ports = selected(all, devices, !interface.empty());
+  take_ports(offer, ports, !offer.asked_for.empty() || (!devices.empty() && !ports.empty()));
+  const auto active = std::ranges::find_if(all, &RdmaPort::is_active);
+  if (!interface.empty() && ports.empty() && active != all.end()) {
+    offer.obstacle =
+        sentence("interface=", interface, " has no RDMA port; name a port that has a link, such as ", active->name);
+  }
+  return offer;
+}
+
+std::string without_rdma_ports(std::string_view devices) {
+  if (devices.empty() || devices.starts_with('^')) return std::string(devices);
+  const std::vector<RdmaPort> ports = ucx::rdma_ports();
+  std::vector<std::string> others;
+  for (const std::string_view name : ucx::split(devices, ',')) {
+    if (std::ranges::find(ports, name.substr(0, name.find(':')), &RdmaPort::device) == ports.end()) {
+      others.emplace_back(name);
+    }
+  }
+  return joined(others, ",");
+}
+
+std::string describe_rdma() {
+  const std::vector<RdmaPort> ports = ucx::rdma_ports();
+  std::string text = ports.empty() ? "no ports\n" : "";
+  for (const RdmaPort& port : ports) {
+    const std::string ip_devices = joined(ucx::ip_devices_of(port), ", ");
+    const std::string closed = ucx::why_not_open(port);
+    text += sentence("port ", port.name, ": ", port.state, ", ", port.link_layer,
+                     ip_devices.empty() ? "" : ", IP devices " + ip_devices, closed.empty() ? "" : "; " + closed, '\n');
+  }
+  const ucx::LockedMemory memory = ucx::LockedMemory::read();
+  if (!memory.limit_bytes) return text + "locked memory (ulimit -l): unlimited";
+  const auto active = static_cast<std::size_t>(std::ranges::count_if(ports, &RdmaPort::is_active));
+  text += sentence("locked memory (ulimit -l): ", *memory.limit_bytes / 1024, " KiB");
+  if (active == 0) return text;
+  if (lack_of_locked_memory(memory, active).empty()) return text + "; RDMA copies all messages, unless it is unlimited";
+  return sentence(text, "; too little for RDMA, which needs ", ucx::locked_bytes_for(active) / 1024, " KiB");
+}
+
+}  // namespace gossamer

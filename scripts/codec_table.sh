@@ -10,7 +10,7 @@ case ${1:-} in '') ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 
 # fill PAGE NAME OPTION…: measures the codecs of the page's table of that name. The codec of a row is the first `word` in
 # it. A column that has a heading of `gossamer codecs --markdown` gets what was measured, except for cells with a dash.
-# All other columns stay.
+# A heading may end in ", large layers". All other columns stay.
 fill() {
   local table=$2.md measured=$2.measured.md spec
   sed "1,/^<!-- $2: begin -->\$/d; /^<!-- $2: end -->\$/,\$d" "$1" > "$table"
@@ -18,7 +18,7 @@ fill() {
   while read -r spec; do codecs+=(--codec "$spec"); done < <(sed -n 's/^|[^|`]*`\([^`]*\)`.*/\1/p' "$table")
   "${measure[@]}" "${@:3}" "${codecs[@]}" > "$measured"
   awk -F ' *[|] *' -v OFS=' | ' -v processor="$(processor)" '
-    /^\| codec/ { split($0, heading) }
+    /^\| codec/ { names = $0; gsub(/, large layers/, "", names); split(names, heading) }
     FNR == NR { for (i = 3; i < NF; ++i) value[$2, heading[i]] = $i; next }
     /^On one core of: / { $0 = "On one core of: " processor "." }
     /^\|[^|`]*`/ {

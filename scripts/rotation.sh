@@ -39,13 +39,21 @@ labelled() { ctest --preset release -N -L "$1" | sed -n 's/^ *Test *#[0-9]*: //p
 
 configure release
 echo "Turn $turn"
+in_turn "scripts/test.sh rest -I @,,3" {1..3}
+in_turn "scripts/test.sh @" "asan -I "{1..3},,6 tsan "asan -I "{4..6},,6 tsan
 # shellcheck disable=SC2046  # a list of names
 in_turn "scripts/test.sh long -R '^@$'" $(labelled long)
 # shellcheck disable=SC2046
 in_turn "scripts/test.sh long -R '^@$'" $(labelled convergence)
-in_turn "scripts/test.sh asan -L 'slow|large' -I @,,8" {1..8}
-in_turn "scripts/versions/frameworks.sh quick @" sharded keras-tensorflow horovod jax keras-jax oldest keras-torch pages
-in_turn "scripts/versions/@" torch.sh\ {quick,2.0.1} ucx.sh\ {quick,1.14.1.post2,1.15.0.post2,1.16.0.post2} \
-  torch.sh\ 2.9.1 ucx.sh\ {1.17.0.post1,1.18.1,1.19.0,1.20.0} torch.sh\ newest ucx.sh\ {1.20.1,1.21.0,newest}
+rdma=()
+for name in $(labelled rdma); do
+  [ "$name" = rdma.essentials ] || rdma+=("system ${name#rdma.}")
+  rdma+=("newest ${name#rdma.}")
+done
+in_turn "scripts/versions/rdma.sh @" "${rdma[@]}"
+in_turn "scripts/versions/@" torch.sh\ quick "frameworks.sh quick "{sharded,keras-tensorflow} \
+  ucx.sh\ {quick,1.14.1.post2,1.15.0.post2} torch.sh\ 2.0.1 "frameworks.sh quick "{horovod,jax} \
+  ucx.sh\ {1.16.0.post2,1.17.0.post1,1.18.1} torch.sh\ 2.9.1 "frameworks.sh quick "{keras-jax,oldest} \
+  ucx.sh\ {1.19.0,1.20.0,1.20.1} torch.sh\ newest "frameworks.sh quick "{keras-torch,pages} ucx.sh\ {1.21.0,newest}
 in_turn "scripts/lint.sh --part @ 16" {0..15}
 exit $failed

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# scripts/test.sh [quick|rest|long|unit|full|release|debug|asan|tsan] [ctest arguments…]
+# scripts/test.sh [quick|rest|long|rdma|unit|full|release|debug|asan|tsan] [ctest arguments…]
 # Installs missing packages, builds, and runs tests:
 #   release     all tests of the optimised build (the default)
 #   quick       the same without those that are slow, run under MPI, need much memory or train
-#   rest        those that quick leaves out, but for the long ones
+#   rest        those that quick leaves out, but for the long ones and those over RDMA
 #   long        those that take a minute and more, or train
+#   rdma        those over emulated RDMA
 #   unit        builds gossamer_tests alone, and runs its tests: scripts/test.sh unit -R topk
 #   full        the same with every codec under every topology and size
 #   debug       all tests of the unoptimised build
@@ -19,9 +20,10 @@ preset=$what
 selection=()
 target=
 case $what in
-  quick) preset=release target=quick selection=(-LE 'slow|mpi|large|long|convergence') ;;
+  quick) preset=release target=quick selection=(-LE 'slow|mpi|large|long|convergence|rdma') ;;
   rest) preset=release selection=(-L 'slow|mpi|large' -LE 'long|convergence') ;;
   long) preset=release selection=(-L 'long|convergence') ;;
+  rdma) preset=release selection=(-L rdma) ;;
   unit) preset=release target=gossamer_tests selection=(-L unit) ;;
   full) preset=release ;;
   release|debug|asan|tsan) ;;

@@ -145,6 +145,7 @@ def check_manual() -> list[str]:
     linked = {link for page in pages for link in page.links()}
     programs = {program for page in pages for program in page.fragments()}
     failures = [f"{page.name}: no other page links to it" for page in pages if page.name not in linked | NOT_LINKED]
+    failures += [failure for page in pages for failure in page.failures]  # of form: the pages' own tests are slow
     failures += [f"{path}: no page has a block for it" for path in FRAGMENTS.glob("*") if path not in programs]
     return failures
 

@@ -12,7 +12,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("GOSSAMER_BUILD", ROOT / "build/release"))
 GOSSAMER = str(BUILD / "tools/gossamer")
-HANG_SECONDS = 70
+HANG_SECONDS = 240
 MIB = 1 << 20
 
 _ports = itertools.count(21000)

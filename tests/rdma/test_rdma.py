@@ -1,7 +1,7 @@
 """Gossamer over Soft-RoCE:  test_rdma.py CLASS[.TEST] [CLASS.TEST…]
 
-Boots a lab of the size that the first class wants, and runs the tests in that lab. For another UCX, set
-LD_LIBRARY_PATH."""
+Boots a lab of the size that the first class wants, and runs the tests in that lab. GOSSAMER_UCX_LIBRARIES names
+the folder of another UCX than the system's."""
 
 import os
 import re
@@ -37,6 +37,8 @@ def kill_within_a_message(rank):
 class Essentials(LabTest):
     """One test of each kind, for every run of CI."""
 
+    ucx = ""  # the version that the ranks must have loaded
+
     def test_auto_takes_rdma_and_pins_little(self):
         traffic = Traffic()
         ranks = self.succeed([1, 2, 3], worker("sums", MIB))
@@ -44,6 +46,7 @@ class Essentials(LabTest):
         for host, rank in enumerate(ranks, 1):
             self.assert_by_verbs(traffic, host, 4 * MIB)  # three calls of 2 (n - 1) / n
             self.assert_says(rank, f"transport auto: ucx, for RDMA port rxe{host}_1:1")
+            self.assert_says(rank, f"transport ucx: UCX {self.ucx}")
             self.assertIn(f"rc_verbs/rxe{host}_1:1", rank.lanes_to(host % 3))
             self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", rank.text).group(1)), 16e6)
 
@@ -103,7 +106,7 @@ class Sums(LabTest):
         traffic = Traffic()
         self.succeed(hosts, command)
         self.assert_warning(None)
-        self.assert_by_verbs(traffic, 1, least_bytes)
+        self.assert_by_verbs(traffic, 2, least_bytes)  # host 1 serves the rendezvous, by TCP
 
     def test_codecs_on_ring_and_torus(self):
         # A rank sends each of the 2^18 values at least once. Of these topk keeps 5 %, and powersgd 2 × 2 × 512.
@@ -150,8 +153,8 @@ class Programs(LabTest):
 
     def test_the_fortran_surrogate(self):
         traffic = Traffic()
-        self.under_open_mpi("./heat_surrogate")  # fails unless the surrogate has learnt
-        self.assert_by_verbs(traffic, 1, 3000 * 24 * 12)  # a byte for each weight and update
+        self.under_open_mpi("./heat_surrogate", "--outer")  # fails unless the surrogate has learnt
+        self.assert_by_verbs(traffic, 1, 100 * 24 * 12 // 2)  # four bits for each weight and exchange
 
 
 class Rails(LabTest):
@@ -361,6 +364,13 @@ class Memory(LabTest):
         self.succeed([1, 2], worker("mremap", MIB), UCX_RCACHE_ENABLE="n")
 
 
+def use_ucx(libraries):
+    if libraries:
+        os.environ["LD_LIBRARY_PATH"] = libraries
+        version = subprocess.check_output([f"{libraries}/../bin/ucx_info", "-v"], text=True)
+        Essentials.ucx = re.search(r"[Vv]ersion[:=] ?([\d.]+)", version).group(1)
+
+
 def boot(names):
     first = globals()[names[0].split(".")[0]]
     with tempfile.TemporaryDirectory() as folder:
@@ -372,5 +382,6 @@ def boot(names):
 
 if __name__ == "__main__":
     if "LAB_HOSTS" in os.environ:
+        use_ucx(os.environ.pop("GOSSAMER_UCX_LIBRARIES", ""))
         unittest.main(testRunner=unittest.TextTestRunner(verbosity=2, resultclass=PromptResult))
     sys.exit(boot(sys.argv[1:]) if len(sys.argv) > 1 else __doc__)

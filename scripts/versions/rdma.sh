@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# scripts/versions/rdma.sh [quick | UCX [TEST…]]
+# Runs the tests over emulated RDMA, and prints a row of a table for each UCX. UCX is `system`, or `newest` of
+# conda-forge, which takes micromamba; PyPI's wheels of UCX have no verbs. The default is both. A TEST is a name of
+# ctest without "rdma."; the default is all, and for quick `essentials`. Exit code 1 if any fails.
+# shellcheck source=scripts/environments.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
+
+versions=(system newest) tests='.*'
+case ${1:-} in
+  '') ;;
+  quick) tests=essentials ;;
+  system | newest) versions=("$1") && [ $# -eq 1 ] || tests=$(IFS='|' && echo "${*:2}") ;;
+  *) sed -n '2,5s/^# //p' "$0" >&2; exit 2 ;;
+esac
+build release >&2
+
+from_conda_forge() { micromamba create --yes --prefix "$1" --override-channels --channel conda-forge "$2"; }
+
+# newest_ucx: prints the folder with its libraries.
+newest_ucx() {
+  local version folder
+  command -v micromamba >/dev/null || { echo "conda-forge's UCX takes micromamba, which is not in PATH" >&2; return 1; }
+  version=$(micromamba search --override-channels --channel conda-forge ucx | awk '$1 == "Version" && !n++ {print $2}')
+  folder=$(cached from_conda_forge "ucx==${version:?conda-forge is out of reach}") || return
+  echo "$folder/lib"
+}
+
+code=0
+for version in "${versions[@]}"; do
+  libraries=
+  [ "$version" = system ] || libraries=$(newest_ucx)
+  log=$logs/rdma-$version.log outcome=passed
+  # Only the programs in the lab get these libraries, among which are other versions of the system's.
+  GOSSAMER_UCX_LIBRARIES=$libraries ctest --preset release -R "^rdma[.]($tests)\$" >"$log" 2>&1 ||
+    { outcome="failed (${log#"$root"/})" code=1; tail -n 100 "$log" >&2; }
+  ! grep -q Skipped "$log" || { outcome="not run: see scripts/rdmalab.sh --help" code=1; }
+  echo "| RDMA, the $version UCX | $outcome |"
+done
+exit $code

@@ -74,7 +74,8 @@ std::string devices_between(const TransportEntry& entry, bool same_host) {
   const Options options("transport " + spec.name, spec, entry.keys);
   EndpointContext context{
       .rank = 0, .size = 2, .any_same_host = same_host, .any_other_host = !same_host, .interface = {}};
-  const RdmaOffer offer = same_host ? RdmaOffer() : RdmaOffer::read(spec, "");
+  RdmaOffer offer = same_host ? RdmaOffer() : RdmaOffer::read(spec, "");
+  offer.open_probes(0);
   if (!offer.ports.empty()) {
     context.any_other_host = false;
     context.rdma = {.ports = offer.ports, .tls = offer.tls, .copies = offer.copies, .peers = {1}, .witnesses = {}};
@@ -86,7 +87,7 @@ std::string devices_between(const TransportEntry& entry, bool same_host) {
   const auto peer = open();  // destroyed after `endpoint`, which may still send to it
   const auto endpoint = open();
   endpoint->connect(1, peer->address(), same_host);
-  std::string text = endpoint->describe();
+  std::string text = endpoint->describe() + (offer.obstacle.empty() ? "" : "  no RDMA: " + offer.obstacle);
   while (!text.empty() && text.back() == '\n') text.pop_back();
   return text;
 }

@@ -16,6 +16,9 @@ struct RdmaOffer {
   /// `interface`: the configuration's key. Throws `argument` for keys that the transport does not have.
   static RdmaOffer read(const Spec& transport, const std::string& interface);
 
+  /// For each port an endpoint that sends datagrams, to find out where the port leads. Takes the ports out of the offer
+  /// that UCX cannot use. The endpoints print nothing, and may be destroyed at any time. `peers`: for each endpoint.
+  std::vector<std::unique_ptr<Endpoint>> open_probes(int peers);
   /// Whether the user may expect RDMA.
   [[nodiscard]] bool is_relevant() const noexcept { return !ports.empty() || !obstacle.empty(); }
 
@@ -36,9 +39,6 @@ std::string describe_rdma();
 
 /// An endpoint for the peers in `context.rdma`. Throws `system`.
 std::unique_ptr<Endpoint> open_rdma(const EndpointContext& context);
-/// An endpoint that sends datagrams from one port, to find out where that port leads. It prints nothing, and may be
-/// destroyed at any time. `peers`: how many it will connect to. Throws `system`.
-std::unique_ptr<Endpoint> open_rdma_probe(const std::string& port, int peers);
 /// Reaches the peers in `context.rdma` by RDMA, and all others by `rest`, which is null if there are no others. Either
 /// all ranks of a communicator call this function, or none. Throws `system`.
 std::unique_ptr<Endpoint> with_rdma(const EndpointContext& context, std::unique_ptr<Endpoint> rest);

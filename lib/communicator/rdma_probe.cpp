@@ -66,7 +66,6 @@ class RdmaProbe {
     Transfer in{};
   };
 
-  void open_ports(RdmaOffer& offer, std::size_t most_peers);
   [[nodiscard]] std::size_t own() const { return static_cast<std::size_t>(bootstrap_.rank()); }
 
   Bootstrap& bootstrap_;
@@ -79,26 +78,11 @@ class RdmaProbe {
   std::vector<std::unique_ptr<Endpoint>> endpoints_;  // by port
 };
 
-/// Leaves out the ports that UCX cannot use, as those of iWARP, or all if UCX was built without verbs.
-void RdmaProbe::open_ports(RdmaOffer& offer, std::size_t most_peers) {
-  std::vector<std::string> ports = std::exchange(offer.ports, {});
-  ports.resize(std::min(ports.size(), kMostRails));
-  for (const std::string& port : ports) {
-    try {
-      endpoints_.push_back(open_rdma_probe(port, static_cast<int>(most_peers * kMostRails)));
-      offer.ports.push_back(port);
-    } catch (const Error&) {
-      offer.obstacle = sentence("UCX cannot use port ", port, "; ucx_info -d must list the port, which takes a UCX ",
-                                "that was built with verbs, and the adapter's driver (ibverbs-providers)");
-    }
-  }
-  if (!offer.ports.empty()) offer.obstacle.clear();
-}
-
 void RdmaProbe::exchange_offers(RdmaReport own, bool shares_memory, std::size_t most_peers) {
   RdmaOffer& offer = own.offer;
   told_ = gather_blobs(bootstrap_, [&] {
-    open_ports(offer, most_peers);
+    offer.ports.resize(std::min(offer.ports.size(), kMostRails));
+    endpoints_ = offer.open_probes(static_cast<int>(most_peers * kMostRails));
     const bool within_host = !offer.allows_tcp && !(offer.allows_memory && shares_memory);
     std::vector<std::byte> blob;
     append(blob, Head{own.had_rdma, offer.copies, within_host, static_cast<std::uint8_t>(offer.ports.size())});

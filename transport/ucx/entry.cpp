@@ -25,11 +25,6 @@ std::unique_ptr<Endpoint> open_rdma(const EndpointContext& context) {
   return std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_rdma_settings(context); });
 }
 
-std::unique_ptr<Endpoint> open_rdma_probe(const std::string& port, int peers) {
-  const EndpointContext context{.size = peers, .interface = {}};
-  return std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_probe_settings(port); });
-}
-
 TransportEntry ucx_entry() noexcept {
   return {"ucx", "UCX tag messages: shared memory within a host, TCP or RDMA between hosts", kKeys, open, false};
 }

@@ -1,8 +1,10 @@
 #include <algorithm>
+#include <utility>
 
 #include "transport/rdma.hpp"
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/devices.hpp"
+#include "transport/ucx/endpoint.hpp"
 #include "transport/ucx/locked_memory.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
@@ -104,6 +106,22 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface) {
         sentence("interface=", interface, " has no RDMA port; name a port that has a link, such as ", active->name);
   }
   return offer;
+}
+
+std::vector<std::unique_ptr<Endpoint>> RdmaOffer::open_probes(int peers) {
+  const EndpointContext context{.size = peers, .interface = {}};
+  std::vector<std::unique_ptr<Endpoint>> probes;
+  for (const std::string& port : std::exchange(ports, {})) {
+    try {
+      probes.push_back(std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_probe_settings(port); }));
+      ports.push_back(port);
+    } catch (const Error&) {  // as for iWARP, or for all ports if UCX was built without verbs
+      obstacle = sentence("UCX cannot use port ", port, "; ucx_info -d must list the port, which takes a UCX that ",
+                          "was built with verbs, and the adapter's driver (ibverbs-providers)");
+    }
+  }
+  if (!ports.empty()) obstacle.clear();
+  return probes;
 }
 
 std::string without_rdma_ports(std::string_view devices) {

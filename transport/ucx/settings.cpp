@@ -65,6 +65,10 @@ constexpr std::array kRdma = {
     /// lifelines notice deaths, the adapter notices a lost link, and `timeout` alone decides about a rank that stalls.
     Setting{"KEEPALIVE_INTERVAL", "inf", {"20000000.00us", "60000000.00us"}},
 };
+/// UCX 1.22 looks for the routes of all ports at the device of the first port that it has asked about. The probe finds
+/// out more. With several ports the routes still keep UCX from joining a port to another rail.
+constexpr Setting kAnyRoute = {
+    "IB_ROCE_REACHABILITY_MODE", "all", {"route"}, {"IB_ROCE_REACHABILITY_MODE", "ROCE_REACHABILITY_MODE"}};
 /// Without lanes for reading and writing the peer's memory, a rendezvous sends copies, and registers no buffer.
 constexpr Setting kNoRemoteAccess = {"MAX_RNDV_RAILS", "0", {"2"}};
 
@@ -244,6 +248,7 @@ Settings make_rdma_settings(const EndpointContext& context) {
   configuration.suggest("WARN_INVALID_CONFIG", "n");
   for (const Setting& setting : kRdma) configuration.suggest(setting);
   suggest_patience(context.timeout_seconds, configuration);
+  if (is_at_least(1, 18) && context.rdma.ports.size() == 1) configuration.suggest(kAnyRoute);
   if (context.rdma.copies) {
     configuration.suggest(kNoZeroCopy);
     configuration.suggest(kNoRemoteAccess);
@@ -262,6 +267,7 @@ Settings make_probe_settings(const std::string& port) {
   configuration.suggest(kReceiveQueue.key, "128");
   configuration.suggest("IB_RX_BUFS_GROW", "128");
   configuration.suggest("IB_TX_BUFS_GROW", "16");
+  if (is_at_least(1, 18)) configuration.suggest(kAnyRoute);
   configuration.suggest("UD_TIMEOUT", "3600s");  // after which UCX would end the process
   return finished(std::move(settings), configuration);
 }

@@ -35,7 +35,7 @@ constexpr std::uint64_t locked_bytes_for(std::size_t ports) noexcept {
 /// `argument` when UCX refuses a value, when `context.interface` is no device of this machine, or when shared
 /// memory is asked for though ranks must go on when one fails; `system` when UCX cannot read its configuration.
 Settings make_settings(const Options& options, const EndpointContext& context);
-/// The same for the endpoints of open_rdma() and open_rdma_probe().
+/// The same for the endpoints of open_rdma() and RdmaOffer::open_probes().
 Settings make_rdma_settings(const EndpointContext& context);
 Settings make_probe_settings(const std::string& port);
 

@@ -13,8 +13,9 @@ namespace gossamer {
 
 /// What this host can contribute to RDMA, within what the user has set.
 struct RdmaOffer {
-  /// `interface`: the configuration's key. Throws `argument` for keys that the transport does not have.
-  static RdmaOffer read(const Spec& transport, const std::string& interface);
+  /// `interface`: the configuration's key. `is_successor`: the communicator will replace one that has RDMA. Throws
+  /// `argument` for keys that the transport does not have.
+  static RdmaOffer read(const Spec& transport, const std::string& interface, bool is_successor = false);
 
   /// For each port an endpoint that sends datagrams, to find out where the port leads. Takes the ports out of the offer
   /// that UCX cannot use. The endpoints print nothing, and may be destroyed at any time. `peers`: for each endpoint.

@@ -81,7 +81,8 @@ class Endpoint {
   /// Tells whose fault a lost connection is. While the link is `in_doubt`, progress() is finding that out. Endpoints
   /// that share their network with the lifelines need not know: the lifelines are then lost, too.
   [[nodiscard]] virtual OwnLink link() const noexcept { return OwnLink::up; }
-  /// The caller has learnt that `peer` is dead. The silence of that peer says nothing about this rank's link.
+  /// The caller has learnt that `peer` is dead, or has ended. The silence of that peer says nothing about this rank's
+  /// link.
   virtual void forget(int /*peer*/) noexcept {}
 
   /// A descriptor to sleep on. After arm() has returned true it becomes readable when progress() has something to do.
@@ -100,7 +101,7 @@ struct RdmaPlan {
   std::string tls;                 ///< see RdmaOffer
   bool copies = false;             ///< see RdmaOffer
   std::vector<int> peers;          ///< that this rank reaches by RDMA, ascending
-  /// Two of the peers, on two other hosts, or none. If neither can be reached, this rank's own link is down.
+  /// Some of the peers, each on another host. If there are several and none can be reached, this rank's link is down.
   std::vector<int> witnesses;
 };
 

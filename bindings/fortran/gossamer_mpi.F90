@@ -32,6 +32,10 @@ module gossamer_mpi
       import
       character(kind=c_char), intent(in) :: words(*)
     end function
+    integer(c_int) function c_check_launcher(comm) bind(c, name="goss_comm_check_launcher")
+      import
+      type(c_ptr), value :: comm
+    end function
   end interface
 contains
   ! Collective. `mpi` is used during the call only.
@@ -47,6 +51,7 @@ contains
     call MPI_Comm_rank(HANDLE(mpi), rank, error)
     call MPI_Comm_size(HANDLE(mpi), ranks, error)
     status = goss_comm_create(goss_bootstrap(int(rank, c_int), int(ranks, c_int), c_funloc(allgather), c_loc(handle)), config, comm)
+    if (status == GOSS_OK) status = c_check_launcher(comm%handle)
   end function
 
 #ifndef GOSSAMER_MPIF_H

@@ -131,9 +131,9 @@ GOSS_API goss_status goss_comm_create(const goss_bootstrap* bootstrap, const cha
  * same rank), MISMATCH (the port belongs to another job, or WORLD_SIZE differs), SYSTEM (the port is taken). */
 GOSS_API goss_status goss_comm_create_env(const char* config, goss_comm** comm);
 
-/* Logs a warning on rank 0 if on_failure=continue is set, but this MPI program's launcher is known to end all ranks
- * when one rank dies (docs/errors.md#what-the-launcher-does). Call this after MPI_Init. goss_comm_create_mpi calls it
- * for you. Local. */
+/* Logs a warning on rank 0 if on_failure is continue or shrink, but this MPI program's launcher is known to end all
+ * ranks when one rank dies (docs/errors.md#what-the-launcher-does). Call this after MPI_Init. goss_comm_create_mpi
+ * calls it for you. Local. */
 GOSS_API goss_status goss_comm_check_launcher(const goss_comm* comm);
 
 /* Ends a communicator. First wait for all requests and destroy all tensors.

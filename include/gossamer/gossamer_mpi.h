@@ -29,7 +29,7 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
 /* Makes a communicator over the ranks of `mpi_comm`. That may be any intracommunicator, such as a subset of the ranks
  * from MPI_Comm_split. The library uses `mpi_comm` only during this call. Collective and blocking.
  *
- * Calls goss_comm_check_launcher, so rank 0 warns if the launcher defeats on_failure=continue.
+ * Calls goss_comm_check_launcher, so rank 0 warns if the launcher defeats on_failure=continue or shrink.
  *
  * Errors: those of goss_comm_create, and ARGUMENT (`mpi_comm` is MPI_COMM_NULL or an intercommunicator, or the call
  * comes before MPI_Init or after MPI_Finalize). */

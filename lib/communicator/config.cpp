@@ -44,7 +44,7 @@ constexpr std::array kKeys = {
         "under on_failure=shrink: where processes look for the group, as node1,node[2-4]:29600, or a file: your "
         "own list, or a new file that members rewrite; empty: MASTER_ADDR and Slurm's nodes"},
     Key{"patience", "0.1",
-        "under on_failure=shrink: seconds without a sign of life after which a member is left out, 0.01 to 3600; more "
+        "under on_failure=shrink: seconds without a heartbeat after which a member is left out, 0.01 to 3600; more "
         "on busy hosts and bad links"},
     Key{"quorum", "half",
         "under on_failure=shrink: who may go on; majority: more than half of the members; half: also exactly half, if "

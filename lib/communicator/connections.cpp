@@ -318,7 +318,7 @@ Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
-  rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface);
+  rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
   card.expects_rdma = rdma.offer.is_relevant();
   card.allows_tcp = rdma.offer.allows_tcp;
   return card;

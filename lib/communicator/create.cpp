@@ -67,6 +67,7 @@ std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, Func
                                                       const Communicator* before) {
   std::unique_ptr<Communicator> comm;
   Reception reception;
+  reception.rdma.had_rdma = before != nullptr && before->has_rdma_;
   const std::vector<Greeting> all = all_or_none<Greeting>(bootstrap, [&](Greeting& mine) {
     comm.reset(new Communicator(bootstrap, checked(config_of())));
     comm->introduce(mine, before ? before->places_[static_cast<std::size_t>(before->rank_)] : this_place());
@@ -76,7 +77,6 @@ std::unique_ptr<Communicator> Communicator::create_by(Bootstrap& bootstrap, Func
   comm->open_traces(bootstrap, all);
   for (const Greeting& each : all) reception.cards.push_back(each.card);
   reception.ways = bootstrap.ways();
-  reception.rdma.had_rdma = before != nullptr && before->has_rdma_;
   comm->lacks_rdma_ = before != nullptr && before->lacks_rdma_;
   const Config& config = comm->config_;
   const Links links = comm->choose_topology(bootstrap);

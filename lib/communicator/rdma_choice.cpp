@@ -1,6 +1,7 @@
 #include "lib/communicator/rdma_choice.hpp"
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <set>
 
@@ -31,6 +32,7 @@ class Fabric {
     const std::vector<std::string>& ports = report(rank).offer.ports;
     return ports[static_cast<std::size_t>(rail) % ports.size()];
   }
+  [[nodiscard]] Rails best_rail() const;
   void find_cut_off_hosts();
   [[nodiscard]] RdmaPlan plan_of(int rank) const;
   [[nodiscard]] std::string cause(const Pair& pair) const;
@@ -56,7 +58,17 @@ Fabric::Fabric(std::span<const RdmaReport> reports, std::span<const Place> place
   }
   rails_ = all_rails_;
   for (const Pair& pair : pairs_) rails_ &= pair.rails == 0 ? all_rails_ : pair.rails;
+  if (rails_ == 0) rails_ = best_rail();
   find_cut_off_hosts();
+}
+
+/// The rail that works for most pairs.
+Rails Fabric::best_rail() const {
+  std::array<std::size_t, kMostRails> pairs{};
+  for (const Pair& pair : pairs_) {
+    for (std::size_t rail = 0; rail < kMostRails; ++rail) pairs[rail] += pair.rails >> rail & 1U;
+  }
+  return Rails{1} << (std::ranges::max_element(pairs) - pairs.begin());
 }
 
 /// A host is cut off if it reaches no other host, although a host that it has tried does. Of two hosts that do not
@@ -84,9 +96,7 @@ RdmaPlan Fabric::plan_of(int rank) const {
   plan.copies = std::ranges::any_of(
       reports_, [](const RdmaReport& each) { return each.offer.copies && !each.offer.ports.empty(); });
   plan.witnesses = witnesses_of_ranks(places_)[static_cast<std::size_t>(rank)];
-  if (!std::ranges::all_of(plan.witnesses, [&](int each) { return std::ranges::binary_search(plan.peers, each); })) {
-    plan.witnesses.clear();
-  }
+  std::erase_if(plan.witnesses, [&](int each) { return !std::ranges::binary_search(plan.peers, each); });
   return plan;
 }
 
@@ -104,14 +114,14 @@ std::string Fabric::cause(const Pair& pair) const {
     return sentence("rank ", each, " has no RDMA: its host has no port with a link, or its settings allow none; ",
                     "run gossamer info there");
   }
-  if (pair.rails == all_rails_) return "no RDMA port of a rank reaches all its neighbours; name one with interface=";
-  const int rail = std::countr_zero(all_rails_ & ~pair.rails);
+  const int rail = std::countr_zero((works(pair) ? all_rails_ : rails_) & ~pair.rails);
   return sentence("RDMA port ", port(rank, rail), " of rank ", rank, " does not reach port ", port(peer, rail),
                   " of rank ", peer, "; check the cables and switches, or name the right port with interface=");
 }
 
 std::string Fabric::warning() const {
-  const auto worst = std::ranges::min_element(pairs_, {}, [](const Pair& pair) { return std::popcount(pair.rails); });
+  const auto worst = std::ranges::min_element(
+      pairs_, {}, [this](const Pair& pair) { return works(pair) ? std::popcount(pair.rails) : 0; });
   if (worst == pairs_.end() || (works(*worst) && worst->rails == all_rails_)) return {};
   if (works(*worst)) return sentence(cause(*worst), ". The ranks use their other RDMA ports");
   const bool any_works = std::ranges::any_of(pairs_, [this](const Pair& pair) { return works(pair); });
@@ -165,10 +175,13 @@ std::vector<std::vector<int>> witnesses_of_ranks(std::span<const Place> places) 
   }
   std::vector<std::vector<int>> witnesses(places.size());
   for (std::size_t host = 0; hosts.size() >= 3 && host < hosts.size(); ++host) {
-    const std::vector<int>& next = hosts[(host + 1) % hosts.size()];
-    const std::vector<int>& previous = hosts[(host + hosts.size() - 1) % hosts.size()];
+    std::set<std::size_t> others;
+    for (const std::size_t step : {std::size_t{1}, std::size_t{2}, hosts.size() - 2, hosts.size() - 1}) {
+      others.insert((host + step) % hosts.size());
+    }
     for (std::size_t i = 0; i < hosts[host].size(); ++i) {
-      witnesses[static_cast<std::size_t>(hosts[host][i])] = {next[i % next.size()], previous[i % previous.size()]};
+      std::vector<int>& own = witnesses[static_cast<std::size_t>(hosts[host][i])];
+      for (const std::size_t other : others) own.push_back(hosts[other][i % hosts[other].size()]);
     }
   }
   return witnesses;

@@ -22,7 +22,7 @@ struct RdmaReport {
   std::map<int, Rails> reached;  ///< for each rank that this rank wants to reach by RDMA
 };
 
-/// Thrown by a rank whose own host has no RDMA, although the other hosts have. Trying again does not help.
+/// Thrown by a rank whose own host has no RDMA, although the other hosts have.
 class CutOffError : public Error {
  public:
   using Error::Error;
@@ -30,8 +30,8 @@ class CutOffError : public Error {
 
 /// What a rank makes of the reports of all ranks.
 struct RdmaChoice {
-  /// Any two ranks choose alike. A pair takes RDMA if it has a working rail, and uses the rails that work for all such
-  /// pairs: UCX takes every port for reachable.
+  /// Any two ranks choose alike. All ranks use the same rails, since UCX takes every port for reachable: the rails
+  /// that work for all pairs that have any, or else the rail that works for most pairs.
   static RdmaChoice of(int rank, std::span<const RdmaReport> reports, std::span<const Place> places);
   /// Throws `system` if this rank cannot take part: RDMA was asked for by name, or its host has lost RDMA.
   void expect_allowed() const;
@@ -43,7 +43,7 @@ struct RdmaChoice {
   bool is_cut_off = false;
 };
 
-/// For each rank a rank of the next host and a rank of the previous host, if there are three hosts or more.
+/// For each rank a rank of each of the next two and the previous two hosts, if there are three hosts or more.
 std::vector<std::vector<int>> witnesses_of_ranks(std::span<const Place> places);
 
 }  // namespace gossamer

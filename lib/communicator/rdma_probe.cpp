@@ -42,7 +42,7 @@ class RdmaProbe {
 
   void exchange_offers(RdmaReport own, bool shares_memory, std::size_t most_peers);
   void choose_peers(std::span<const int> neighbours, std::span<const int> witnesses);
-  void send_datagrams(const Deadline& deadline);
+  void send_datagrams(double seconds);
   void await_datagrams(const Deadline& deadline);
   std::vector<RdmaReport> exchange_results();
 
@@ -122,26 +122,30 @@ void RdmaProbe::choose_peers(std::span<const int> neighbours, std::span<const in
   }
 }
 
-/// A tag names the sender and the rail. Each trial is a peer of its own to the endpoint.
-void RdmaProbe::send_datagrams(const Deadline& deadline) {
+/// A tag names the sender and the rail. Each trial is a peer of its own to the endpoint. Connecting takes a second
+/// where nobody answers, so each rail has its part of `seconds` for connections that fail.
+void RdmaProbe::send_datagrams(double seconds) {
   if (endpoints_.empty()) return;
   const std::size_t rails = std::ranges::max_element(addresses_, {}, &std::vector<Bytes>::size)->size();
   const auto tag_of = [](std::size_t sender, std::size_t rail) { return sender * kMostRails + rail; };
   for (std::size_t rail = 0; rail < rails; ++rail) {
     Endpoint& endpoint = *endpoints_[rail % endpoints_.size()];
+    double seconds_left = seconds / static_cast<double>(rails);
     for (const auto& [peer, none] : reports_[own()].reached) {
       const std::vector<Bytes>& addresses = addresses_[static_cast<std::size_t>(peer)];
-      if (addresses.empty() || deadline.expired()) continue;
+      if (addresses.empty() || seconds_left <= 0) continue;
       const auto number = static_cast<int>(trials_.size());
+      const Clock::time_point start = Clock::now();
       try {
         endpoint.connect(number, addresses[rail % addresses.size()], false);
       } catch (const Error&) {
+        seconds_left -= seconds_since(start);
         continue;  // the port is of another kind, or no route leads there
       }
       Trial& trial = trials_.emplace_back(Trial{peer, rail});
       endpoint.receive(number, tag_of(static_cast<std::size_t>(peer), rail), {}, trial.in);
       endpoint.send(number, tag_of(own(), rail), {}, trial.out);
-      for (const auto& each : endpoints_) each->progress();  // connecting may take a second where nobody answers
+      for (const auto& each : endpoints_) each->progress();
     }
   }
 }
@@ -186,9 +190,9 @@ std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, std::sp
   RdmaProbe probe(bootstrap, places);
   probe.exchange_offers(std::move(own), context.shares_memory, neighbours.size() + witnesses.size());
   probe.choose_peers(neighbours, witnesses);
-  const Deadline deadline = Deadline::in(probing_seconds(context.timeout_seconds));
-  probe.send_datagrams(deadline);
-  probe.await_datagrams(deadline);
+  const double seconds = probing_seconds(context.timeout_seconds);
+  probe.send_datagrams(seconds / 2);
+  probe.await_datagrams(Deadline::in(seconds));
   return probe.exchange_results();
 }
 

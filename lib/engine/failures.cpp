@@ -148,6 +148,9 @@ void Engine::end_doubts(Clock::time_point now) {
 void Engine::check_lost_peers(Clock::time_point now) {
   if (has_failed_.load(std::memory_order_relaxed)) return;
   while (const std::optional<int> peer = endpoint_.take_lost_peer()) lost_peers_.emplace_back(*peer, now);
+  for (int rank = 0; !lost_peers_.empty() && rank < lifelines_->size(); ++rank) {
+    if (lifelines_->farewell_of(rank)) endpoint_.forget(rank);
+  }
   std::erase_if(lost_peers_, [this](const auto& lost) {
     return failed(lost.first) || !lifelines_->has_reached(lost.first) || lifelines_->farewell_of(lost.first);
   });

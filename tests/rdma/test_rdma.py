@@ -254,12 +254,16 @@ class Choice(LabTest):
         self.assert_warning("does not reach.*All ranks use TCP")
 
     def test_whoever_asks_for_tcp_gets_no_warning(self):
-        for config, environment in ("transport=tcp", {}), ("", {"UCX_TLS": "^ib"}):
+        for config, environment in ("transport=tcp", {}), ("", {"UCX_TLS": "^ib"}), ("", {"UCX_TLS": "^rc,ud,dc"}):
             with self.subTest(config=config, environment=environment):
                 traffic = Traffic()
                 self.succeed([1, 2], as_user(64, worker("sums", MIB, config)), **environment)
                 self.assert_warning(None)
                 self.assert_by_tcp(traffic, 1, 3 * MIB)
+
+    def test_a_transport_that_the_adapter_lacks_means_tcp(self):
+        self.succeed([1, 2], worker("sums", 4), UCX_TLS="dc,tcp")
+        self.assert_warning("UCX cannot use port rxe1_1:1 by the transports dc,tcp")
 
     def test_a_port_may_be_named_on_one_host(self):
         self.succeed([1, 1], worker("sums", MIB, "interface=rxe1_1:1 on_failure=continue"))
@@ -308,6 +312,8 @@ class Stalls(LabTest):
 
 
 class Cuts(LabTest):
+    hosts = 4
+
     def cut(self, hosts, command, change=("cable", 2, "cut")):
         self.start(hosts, command)
         self.await_first_call()
@@ -326,7 +332,8 @@ class Cuts(LabTest):
     def test_the_members_go_on_without_the_host_that_is_cut_off(self):
         for config in "", "interface=rxe{host}_1:1":
             with self.subTest(config):
-                ranks = self.cut([1, 2, 3], worker("steps", MIB // 4, f"on_failure=shrink patience=10 {config}"))
+                command = worker("steps", MIB // 4, f"on_failure=shrink patience=10 {config}")
+                ranks = self.cut([1, 2, 3], as_user(16384, command))  # for the old view and the new view
                 self.assert_codes([0, 1, 0])
                 self.assert_says(ranks[1], SYSTEM + ".*port rxe2_1:1 of rank 1 does not reach")
                 self.assert_says(ranks[0], "members 2")
@@ -338,6 +345,13 @@ class Cuts(LabTest):
         for rank in ranks[::3]:
             self.assertLessEqual(set(re.findall("^failed (.)$", rank.text, re.MULTILINE)), {"1", "2"}, self.said())
 
+    def test_gossip_goes_on_when_a_cut_follows_a_death(self):
+        ranks = self.start([1, 2, 3, 4], worker("mix", MIB // 4, "on_failure=continue topology=complete"))
+        self.await_first_call()
+        ranks[1].process.kill()
+        self.change("cable", 1, "cut")
+        self.assert_codes([1, -signal.SIGKILL, 0, 0])
+
     def test_of_two_ranks_one_goes_on(self):
         self.cut([1, 2], worker("mix", MIB // 4, "on_failure=continue"))
         self.assertEqual(sorted(self.codes()), [0, 1], self.said())
@@ -348,7 +362,7 @@ class Memory(LabTest):
 
     def test_limited_locked_memory_takes_calls_of_any_size(self):
         traffic = Traffic()
-        ranks = self.succeed([1, 2], as_user(16384, worker("sums", 20 * MIB)))
+        ranks = self.succeed([1, 2], as_user(16384, worker("sums", 20 * MIB)), UCX_MAX_RNDV_RAILS="1")
         self.assert_warning(None)
         self.assert_by_verbs(traffic, 1, 60 * MIB)
         self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", ranks[0].text).group(1)), 16e6)

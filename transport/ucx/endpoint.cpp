@@ -271,7 +271,7 @@ void UcxEndpoint::receive_done(void* request, ucs_status_t status, const ucp_tag
 void UcxEndpoint::peer_failed(void* argument, ucp_ep_h /*ep*/, ucs_status_t /*status*/) noexcept {
   Peer& peer = *static_cast<Peer*>(argument);
   peer.failed = peer.failure_unreported = true;
-  peer.owner->any_failure_unreported_ = true;
+  peer.owner->any_failure_unreported_ = peer.owner->is_check_due_ = true;
 }
 
 std::optional<int> UcxEndpoint::take_lost_peer() noexcept {
@@ -293,7 +293,7 @@ void UcxEndpoint::check_link() noexcept {
 
 void UcxEndpoint::fail_pending() noexcept {
   any_failure_unreported_ = false;
-  if (purpose_ == Purpose::rdma) check_link();
+  if (std::exchange(is_check_due_, false) && purpose_ == Purpose::rdma) check_link();
   for (Operation* operation = operations_.in_use(); operation != nullptr;) {
     Operation& current = *operation;
     operation = current.next;

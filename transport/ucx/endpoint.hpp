@@ -90,6 +90,7 @@ class UcxEndpoint final : public Endpoint {
   OperationPool operations_;
   LinkCheck link_check_;
   bool any_failure_unreported_ = false;
+  bool is_check_due_ = false;             ///< a peer has failed since check_link()
   bool any_loss_ = false;                 ///< that take_lost_peer() may not have returned yet
   mutable std::mutex description_mutex_;  ///< for describe(), which any thread may call, and halt()
   std::string last_routes_;               ///< those before halt()

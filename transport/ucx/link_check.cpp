@@ -36,10 +36,10 @@ LinkCheck::LinkCheck(const RdmaPlan& plan) : ports_(plan.ports) {
   for (const int rank : plan.witnesses) witnesses_.push_back({rank});
 }
 
-bool LinkCheck::are_ports_down() const noexcept {
+bool LinkCheck::is_any_port_down() const noexcept {
   try {
-    return std::ranges::none_of(rdma_ports(), [this](const RdmaPort& port) {
-      return port.is_active() && std::ranges::find(ports_, port.name) != ports_.end();
+    return std::ranges::any_of(rdma_ports(), [this](const RdmaPort& port) {
+      return !port.is_active() && std::ranges::find(ports_, port.name) != ports_.end();
     });
   } catch (const std::exception&) {  // out of memory
     return false;
@@ -47,7 +47,7 @@ bool LinkCheck::are_ports_down() const noexcept {
 }
 
 void LinkCheck::begin(FunctionRef<ucp_ep_h(int)> connection_to) noexcept {
-  ports_down_ = are_ports_down();
+  is_port_down_ = is_any_port_down();
   if (link() == OwnLink::in_doubt) return;
   for (Witness& witness : witnesses_) {
     witness.drop_answer();
@@ -56,7 +56,7 @@ void LinkCheck::begin(FunctionRef<ucp_ep_h(int)> connection_to) noexcept {
 }
 
 OwnLink LinkCheck::link() const noexcept {
-  if (ports_down_) return OwnLink::down;
+  if (is_port_down_) return OwnLink::down;
   const auto any_is = [this](ucs_status_t status) {
     return std::ranges::find(witnesses_, status, &Witness::status) != witnesses_.end();
   };

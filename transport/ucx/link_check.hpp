@@ -19,7 +19,7 @@ class LinkCheck {
 
   /// Does nothing while a check is under way. `connection_to(witness)` is null if that connection has failed.
   void begin(FunctionRef<ucp_ep_h(int)> connection_to) noexcept;
-  /// `down` if no port has a link any more, or if two witnesses have not answered the last check.
+  /// `down` if a port has lost its link, or if there are several witnesses and none has answered the last check.
   [[nodiscard]] OwnLink link() const noexcept;
   void forget(int peer) noexcept;
   /// Before the worker is destroyed.
@@ -34,11 +34,11 @@ class LinkCheck {
     void drop_answer() noexcept;
   };
 
-  [[nodiscard]] bool are_ports_down() const noexcept;
+  [[nodiscard]] bool is_any_port_down() const noexcept;
 
   std::vector<std::string> ports_;
   std::vector<Witness> witnesses_;
-  bool ports_down_ = false;
+  bool is_port_down_ = false;
 };
 
 }  // namespace gossamer::ucx

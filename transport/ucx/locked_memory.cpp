@@ -40,7 +40,8 @@ bool may_exceed_limit() {
 LockedMemory LockedMemory::read() {
   LockedMemory memory;
   rlimit limit{};
-  if (::getrlimit(RLIMIT_MEMLOCK, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY && !may_exceed_limit()) {
+  const auto installed = static_cast<rlim_t>(::sysconf(_SC_PHYS_PAGES)) * static_cast<rlim_t>(::sysconf(_SC_PAGESIZE));
+  if (::getrlimit(RLIMIT_MEMLOCK, &limit) == 0 && limit.rlim_cur < installed && !may_exceed_limit()) {
     memory.limit_bytes = limit.rlim_cur;
   }
   memory.pinned_bytes = 1024 * parse_number<std::uint64_t>(word_after("/proc/self/status", "VmPin:")).value_or(0);

@@ -52,7 +52,7 @@ std::string lack_of_locked_memory(const ucx::LockedMemory& memory, std::size_t p
 }
 
 /// Fills in the ports and the obstacle. `is_expected`: a lack of ports needs an explanation.
-void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_expected) {
+void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_expected, bool is_successor) {
   std::string obstacle;
   for (const RdmaPort& port : ports) {
     if (!port.is_active()) continue;
@@ -61,7 +61,8 @@ void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_ex
     if (!closed.empty()) obstacle = sentence("port ", port.name, " has a link, but ", closed);
   }
   if (!offer.ports.empty()) {
-    const ucx::LockedMemory memory = ucx::LockedMemory::read();
+    ucx::LockedMemory memory = ucx::LockedMemory::read();
+    if (is_successor) memory.pinned_bytes = 0;  // the room for one communicator holds the queues of two
     offer.copies = memory.limit_bytes.has_value();
     obstacle = lack_of_locked_memory(memory, offer.ports.size());
     if (!obstacle.empty()) offer.ports.clear();
@@ -73,9 +74,18 @@ void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_ex
   offer.obstacle = obstacle;
 }
 
+/// Throws unless the port has one of the transports that the user allows, as an adapter without `dc` has not.
+void expect_transports(const std::string& tls, const std::string& port) {
+  const ucx::Silence silence(true);
+  EndpointContext context;
+  context.rdma = {.ports = {port}, .tls = tls, .copies = true, .peers = {0}, .witnesses = {}};
+  const std::unique_ptr<Endpoint> endpoint = open_rdma(context);
+  endpoint->connect(0, endpoint->address(), true);
+}
+
 }  // namespace
 
-RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface) {
+RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, bool is_successor) {
   RdmaOffer offer;
   if (transport.name != "auto" && transport.name != "ucx") return offer;
   const ucx::DecimalPoints points;
@@ -87,7 +97,7 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface) {
   if (offer.tls.empty() || offer.tls == "auto") offer.tls = "all";
   const std::string tls_setting = sentence(has_key ? "tls=" : "UCX_TLS=", offer.tls);
   std::ranges::replace(offer.tls, '+', ',');
-  if (!ucx::includes_rdma(offer.tls)) return offer;
+  if (!ucx::includes_datagrams(offer.tls)) return offer;
   offer.allows_tcp = ucx::includes_tcp(offer.tls);
   offer.allows_memory = ucx::includes_shared_memory(offer.tls);
 
@@ -98,8 +108,10 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface) {
     offer.asked_for = tls_setting;
   }
   const std::vector<RdmaPort> all = ucx::rdma_ports();
-  const std::vector<RdmaPort> ports = selected(all, devices, !interface.empty());
-  take_ports(offer, ports, !offer.asked_for.empty() || (!devices.empty() && !ports.empty()));
+  std::vector<RdmaPort> ports = selected(all, devices, !interface.empty());
+  // Hosts may name their adapters in different orders, and Ethernet beside InfiniBand is often for administration.
+  std::ranges::stable_partition(ports, [](const RdmaPort& port) { return port.link_layer == "InfiniBand"; });
+  take_ports(offer, ports, !offer.asked_for.empty() || (!devices.empty() && !ports.empty()), is_successor);
   const auto active = std::ranges::find_if(all, &RdmaPort::is_active);
   if (!interface.empty() && ports.empty() && active != all.end()) {
     offer.obstacle =
@@ -113,10 +125,12 @@ std::vector<std::unique_ptr<Endpoint>> RdmaOffer::open_probes(int peers) {
   std::vector<std::unique_ptr<Endpoint>> probes;
   for (const std::string& port : std::exchange(ports, {})) {
     try {
+      if (tls != "all") expect_transports(tls, port);
       probes.push_back(std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_probe_settings(port); }));
       ports.push_back(port);
     } catch (const Error&) {  // as for iWARP, or for all ports if UCX was built without verbs
-      obstacle = sentence("UCX cannot use port ", port, "; ucx_info -d must list the port, which takes a UCX that ",
+      obstacle = sentence("UCX cannot use port ", port, tls == "all" ? "" : " by the transports " + tls,
+                          "; ucx_info -d must list the port, which takes a UCX that ",
                           "was built with verbs, and the adapter's driver (ibverbs-providers)");
     }
   }

@@ -51,26 +51,40 @@ constexpr std::array kTcp = {
 };
 constexpr Setting kBridges = {"TCP_BRIDGE_ENABLE", "y", {"n"}};
 
-/// The variables that set the same for all transports of RDMA, or for some.
-constexpr Setting kReceiveQueue = {
-    "IB_RX_QUEUE_LEN", "256", {"4095", "4096"}, {"IB_RX_QUEUE_LEN", "RC_RX_QUEUE_LEN", "RC_VERBS_RX_QUEUE_LEN"}};
 constexpr std::array kRdma = {
     /// UCX's own queues pin 75 MB for a port. They are made for hundreds of peers, and a rank has few neighbours.
-    kReceiveQueue,
-    Setting{"IB_TX_BUFS_GROW", "64", {"1024"}, {"IB_TX_BUFS_GROW", "RC_TX_BUFS_GROW", "RC_VERBS_TX_BUFS_GROW"}},
-    Setting{"IB_RX_BUFS_GROW", "128", {"0"}, {"IB_RX_BUFS_GROW", "RC_RX_BUFS_GROW", "RC_VERBS_RX_BUFS_GROW"}},
+    Setting{"IB_RX_QUEUE_LEN", "256", {"4095", "4096"}},
+    Setting{"IB_TX_BUFS_GROW", "64", {"1024"}},
+    Setting{"IB_RX_BUFS_GROW", "128", {"0"}},
     /// Soft-RoCE takes UCX's 7 for "without end", and would never report a lost link.
-    Setting{"RC_RETRY_COUNT", "6", {"7"}, {"RC_RETRY_COUNT", "RC_VERBS_RETRY_COUNT", "RC_MLX5_RETRY_COUNT"}},
+    Setting{"RC_RETRY_COUNT", "6", {"7"}},
     /// UCX's keepalive needs answers from the peer's software, and so takes a rank that is stopped for dead. The
     /// lifelines notice deaths, the adapter notices a lost link, and `timeout` alone decides about a rank that stalls.
     Setting{"KEEPALIVE_INTERVAL", "inf", {"20000000.00us", "60000000.00us"}},
 };
 /// UCX 1.22 looks for the routes of all ports at the device of the first port that it has asked about. The probe finds
 /// out more. With several ports the routes still keep UCX from joining a port to another rail.
-constexpr Setting kAnyRoute = {
-    "IB_ROCE_REACHABILITY_MODE", "all", {"route"}, {"IB_ROCE_REACHABILITY_MODE", "ROCE_REACHABILITY_MODE"}};
+constexpr Setting kAnyRoute = {"IB_ROCE_REACHABILITY_MODE", "all", {"route"}};
 /// Without lanes for reading and writing the peer's memory, a rendezvous sends copies, and registers no buffer.
 constexpr Setting kNoRemoteAccess = {"MAX_RNDV_RAILS", "0", {"2"}};
+
+/// The names of the variables that set a setting, without UCX_. A setting of RDMA also has a variable for each of the
+/// transports that inherit it.
+std::vector<std::string> variables_of(const Setting& setting) {
+  std::vector<std::string> names;
+  for (const char* const name : setting.variables) {
+    if (name != nullptr) names.emplace_back(name);
+  }
+  if (!names.empty()) return names;
+  const std::string_view key = setting.key;
+  names.emplace_back(key);
+  for (const std::string_view heir : {"RC", "RC_VERBS", "RC_MLX5", "DC_MLX5", "UD", "UD_VERBS", "UD_MLX5"}) {
+    if (key.starts_with("IB_") || key.starts_with(heir.starts_with("UD") ? "UD_" : "RC_")) {
+      names.push_back(sentence(heir, key.substr(2)));
+    }
+  }
+  return names;
+}
 
 /// UCX's settings for one endpoint: its own, changed by what the caller asks for and by what the library suggests.
 class Configuration {
@@ -103,7 +117,11 @@ class Configuration {
   }
   /// Does nothing if the user has chosen a value, or if this version of UCX has no such setting.
   void suggest(const Setting& setting) {
-    if (chosen_by_user(setting) || !suggest(setting.key, setting.value)) return;
+    if (!chosen_by_user(setting)) insist(setting);
+  }
+  /// The same, whatever the user has chosen.
+  void insist(const Setting& setting) {
+    if (!suggest(setting.key, setting.value)) return;
     suggestions_ += sentence(suggestions_.empty() ? "" : " ", setting.key, "=", setting.value);
   }
   /// False if UCX refuses.
@@ -114,14 +132,13 @@ class Configuration {
     return ucp_config_modify(config_, std::string(key).c_str(), value.c_str()) == UCS_OK;
   }
   [[nodiscard]] bool chosen_by_user(const Setting& setting) const {
-    const auto is_chosen = [&](const char* name) {
-      if (name == nullptr) return false;
+    const auto is_chosen = [&](const std::string& name) {
       if (std::getenv(sentence("UCX_", name).c_str()) != nullptr) return true;
       const std::string value = own(name);
       const auto is_value = [&](const char* each) { return each != nullptr && value == each; };
       return !value.empty() && std::ranges::none_of(setting.defaults, is_value);
     };
-    return setting.variables[0] == nullptr ? is_chosen(setting.key) : std::ranges::any_of(setting.variables, is_chosen);
+    return std::ranges::any_of(variables_of(setting), is_chosen);
   }
 
  private:
@@ -196,14 +213,10 @@ void suggest_patience(double timeout_seconds, Configuration& configuration) {
   const auto milliseconds = [](double seconds) { return sentence(static_cast<std::int64_t>(1000 * seconds), "ms"); };
   // The peer's software acknowledges datagrams.
   const std::string datagrams = milliseconds(2 * std::min(timeout_seconds, 1e6));
-  configuration.suggest({"UD_TIMEOUT",
-                         datagrams.c_str(),
-                         {"30000000.00us", "300000000.00us"},
-                         {"UD_TIMEOUT", "UD_VERBS_TIMEOUT", "UD_MLX5_TIMEOUT"}});
-  // The adapter tries a packet seven times. A rank that is cut off waits that long twice: see UcxEndpoint::link().
+  configuration.suggest({"UD_TIMEOUT", datagrams.c_str(), {"30000000.00us", "300000000.00us"}});
+  // The adapter tries a packet seven times. A rank that is cut off waits that long twice: see LinkCheck.
   const std::string packets = milliseconds(std::clamp(timeout_seconds / 32, 0.1, 1.0));
-  configuration.suggest(
-      {"RC_TIMEOUT", packets.c_str(), {"1000000.00us"}, {"RC_TIMEOUT", "RC_VERBS_TIMEOUT", "RC_MLX5_TIMEOUT"}});
+  configuration.suggest({"RC_TIMEOUT", packets.c_str(), {"1000000.00us"}});
 }
 
 Settings finished(Settings settings, Configuration& configuration) {
@@ -250,8 +263,9 @@ Settings make_rdma_settings(const EndpointContext& context) {
   suggest_patience(context.timeout_seconds, configuration);
   if (is_at_least(1, 18) && context.rdma.ports.size() == 1) configuration.suggest(kAnyRoute);
   if (context.rdma.copies) {
-    configuration.suggest(kNoZeroCopy);
-    configuration.suggest(kNoRemoteAccess);
+    // UCX 1.13 ends the process when it cannot register a buffer.
+    configuration.insist(kNoZeroCopy);
+    configuration.insist(kNoRemoteAccess);
   }
   return finished(std::move(settings), configuration);
 }
@@ -264,7 +278,7 @@ Settings make_probe_settings(const std::string& port) {
   settings.devices = port;
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", port);
-  configuration.suggest(kReceiveQueue.key, "128");
+  configuration.suggest("IB_RX_QUEUE_LEN", "128");
   configuration.suggest("IB_RX_BUFS_GROW", "128");
   configuration.suggest("IB_TX_BUFS_GROW", "16");
   if (is_at_least(1, 18)) configuration.suggest(kAnyRoute);

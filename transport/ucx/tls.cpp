@@ -48,6 +48,11 @@ bool includes_rdma(std::string_view tls) {
   return listed.any_of({"all"}) || std::ranges::any_of(listed.names, is_rdma);
 }
 
+bool includes_datagrams(std::string_view tls) {
+  const Listed listed(tls);
+  return includes_rdma(tls) && !(listed.negated && listed.any_of({"ud"}));
+}
+
 std::string without_rdma(std::string_view tls) {
   const Listed listed(tls);
   if (!includes_rdma(tls)) return std::string(tls);
@@ -62,7 +67,7 @@ std::string without_rdma(std::string_view tls) {
 
 std::string only_rdma(std::string_view tls) {
   const Listed listed(tls);
-  if (listed.negated) return std::string(tls) + ",sm,tcp";
+  if (listed.negated) return std::string(tls) + ",self,sm,tcp";
   if (listed.any_of({"all"})) return "ib";
   std::string kept;
   for (const std::string_view name : listed.names) {

@@ -13,6 +13,8 @@ bool includes_shared_memory(std::string_view tls);
 bool includes_single_copy(std::string_view tls);
 bool includes_tcp(std::string_view tls);
 bool includes_rdma(std::string_view tls);
+/// False if the value leaves RDMA out, or the datagrams by which UCX sets RDMA connections up.
+bool includes_datagrams(std::string_view tls);
 /// Values that select a part of what `tls` selects.
 std::string without_rdma(std::string_view tls);
 std::string only_rdma(std::string_view tls);

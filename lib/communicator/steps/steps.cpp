@@ -22,7 +22,8 @@ class Setbacks {
   bool may_pass(const Error& error) {
     constexpr int kMostOwn = 4;
     constexpr int kFewestInAll = 10;
-    if (dynamic_cast<const CutOffError*>(&error) != nullptr) return false;
+    // A member that stalls while the ports are tried looks cut off, too, so the first time passes.
+    if (dynamic_cast<const CutOffError*>(&error) != nullptr) return !std::exchange(was_cut_off_, true);
     if (all_++ == 0) first_ = Clock::now();
     if (all_ > kFewestInAll && seconds_since(first_) > timeout_seconds_) return false;
     if (error.status() == Status::peer || dynamic_cast<const OthersError*>(&error) != nullptr) return true;
@@ -34,6 +35,7 @@ class Setbacks {
   Clock::time_point first_{};
   int all_ = 0;
   int own_ = 0;
+  bool was_cut_off_ = false;
 };
 
 /// Transports other than tcp have no key for their ports, and obey the site.

@@ -94,13 +94,14 @@ TEST_CASE("rdma choice: where RDMA is asked for by name, the ranks at fault refu
   CHECK(two.refused() == std::vector{0, 1});
 }
 
-TEST_CASE("rdma choice: the witnesses of a rank are on two other hosts") {
-  for (const std::vector<std::size_t>& hosts : {std::vector<std::size_t>{0, 1, 2}, {0, 1, 1, 1, 2, 0, 3}}) {
-    const std::vector<std::vector<int>> all = witnesses_of_ranks(Cluster(hosts, {1, 1, 1, 1}).places);
+TEST_CASE("rdma choice: the witnesses of a rank are on different other hosts") {
+  for (const std::vector<std::size_t>& hosts : {std::vector<std::size_t>{0, 1, 2}, {0, 1, 1, 1, 2, 0, 3, 4}}) {
+    const std::vector<std::vector<int>> all = witnesses_of_ranks(Cluster(hosts, {1, 1, 1, 1, 1}).places);
     for (std::size_t rank = 0; rank < hosts.size(); ++rank) {
       std::set<std::size_t> seen = {hosts[rank]};
       for (const int witness : all[rank]) seen.insert(hosts[static_cast<std::size_t>(witness)]);
-      CHECK(seen.size() == 3);
+      CHECK(seen.size() == all[rank].size() + 1);
+      CHECK(seen.size() == std::ranges::max(hosts) + 1);
     }
   }
   CHECK(witnesses_of_ranks(Cluster({0, 0, 1}, {1, 1}).places) == std::vector<std::vector<int>>(3));

@@ -110,7 +110,8 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
   const std::vector<RdmaPort> all = ucx::rdma_ports();
   std::vector<RdmaPort> ports = selected(all, devices, !interface.empty());
   // Hosts may name their adapters in different orders, and Ethernet beside InfiniBand is often for administration.
-  std::ranges::stable_partition(ports, [](const RdmaPort& port) { return port.link_layer == "InfiniBand"; });
+  std::stable_partition(ports.begin(), ports.end(),
+                        [](const RdmaPort& port) { return port.link_layer == "InfiniBand"; });
   take_ports(offer, ports, !offer.asked_for.empty() || (!devices.empty() && !ports.empty()), is_successor);
   const auto active = std::ranges::find_if(all, &RdmaPort::is_active);
   if (!interface.empty() && ports.empty() && active != all.end()) {

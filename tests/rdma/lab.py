@@ -152,7 +152,7 @@ class LabTest(unittest.TestCase):
 
     def assert_warning(self, pattern):
         """All ranks together print one warning, or none for no pattern, and UCX prints nothing."""
-        lines = [line for rank in self.ranks for line in rank.text.splitlines() if re.match("UCX |gossamer.*warn", line)]
+        lines = re.findall("^(?:UCX |gossamer.*warn).*", "".join(rank.text for rank in self.ranks), re.MULTILINE)
         self.assertEqual(len(lines), 1 if pattern else 0, self.said())
         if pattern:
             self.assertRegex(lines[0], pattern)

@@ -116,6 +116,9 @@ class Sums(LabTest):
                 with self.subTest(codec=codec, topology=topology):
                     self.check(hosts, perf("--codec", codec, "--topology", topology), least)
 
+    def test_measured_links(self):
+        self.check([1, 2, 3], perf("--topology", "auto"), MIB)
+
     def test_gossip(self):
         for operation in "mix", "push":
             with self.subTest(operation):
@@ -254,7 +257,7 @@ class Choice(LabTest):
         self.assert_warning("does not reach.*All ranks use TCP")
 
     def test_whoever_asks_for_tcp_gets_no_warning(self):
-        for config, environment in ("transport=tcp", {}), ("", {"UCX_TLS": "^ib"}), ("", {"UCX_TLS": "^rc,ud,dc"}):
+        for config, environment in ("transport=tcp", {}), ("", {"UCX_TLS": "^ib"}), ("", {"UCX_TLS": "^rc,ud"}):
             with self.subTest(config=config, environment=environment):
                 traffic = Traffic()
                 self.succeed([1, 2], as_user(64, worker("sums", MIB, config)), **environment)
@@ -305,6 +308,14 @@ class Stalls(LabTest):
                 self.await_first_call()
                 kill_within_a_message(ranks[1])
                 self.assert_codes([code, -signal.SIGKILL, code])
+
+    def test_the_members_go_on_without_a_member_that_stops(self):
+        ranks = self.start([1, 2, 3], worker("steps", 4 * MIB, "on_failure=shrink patience=10"))
+        self.await_first_call()
+        ranks[1].process.send_signal(signal.SIGSTOP)
+        ranks[0].wait(), ranks[2].wait()
+        ranks[1].process.kill()
+        self.assert_codes([0, -signal.SIGKILL, 0])
 
     def test_an_endpoint_closes_while_its_peer_never_answers(self):
         (rank,) = self.succeed([1], conformance("--test-case=*never answers*"))

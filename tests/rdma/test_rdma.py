@@ -253,8 +253,10 @@ class Choice(LabTest):
                 self.doCleanups()
 
     def test_datagrams_that_ucx_drops_mean_tcp(self):
-        self.succeed([1, 2], worker("sums", 4), UCX_UD_VERBS_ETH_DGID_CHECK="y")
-        self.assert_warning("does not reach.*All ranks use TCP")
+        ranks = self.succeed([1, 2], worker("sums", 4), UCX_UD_VERBS_ETH_DGID_CHECK="y")
+        if Essentials.ucx:  # the newest UCX delivers the datagrams that Debian's UCX drops
+            self.assertIn("rc_verbs", ranks[0].lanes_to(1))
+        self.assert_warning(None if Essentials.ucx else "does not reach.*All ranks use TCP")
 
     def test_whoever_asks_for_tcp_gets_no_warning(self):
         for config, environment in ("transport=tcp", {}), ("", {"UCX_TLS": "^ib"}), ("", {"UCX_TLS": "^rc,ud"}):

@@ -31,18 +31,22 @@ macro(gossamer_take pattern)
   list(FILTER sources EXCLUDE REGEX "${pattern}")
 endmacro()
 
+# Adds the remaining sources whose paths match the pattern to the part, as units of at most `files` sources. Each unit
+# costs two seconds for the headers' templates, so small folders share a unit. No unit takes over half a minute, so that
+# editing one file stays quick.
+macro(gossamer_take_units part name pattern files)
+  gossamer_take("${pattern}")
+  gossamer_sources(${part} SOURCES ${taken} UNIT ${name} FILES ${files})
+endmacro()
+
 # Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours'.
 gossamer_part(gossamer_singles)
-gossamer_take("/(sums|matrix_kernels|atomo|spectrum|pmix_store|round_trip)[.]cpp$")
+gossamer_take("/(sums|matrix_kernels|atomo|spectrum|round_trip)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
+gossamer_compile_quickly(gossamer_singles)
 # Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
 set_property(SOURCE compress/kernels/sums.cpp PROPERTY COMPILE_OPTIONS -ffp-contract=off)
 set_property(SOURCE compress/low_rank/atomo.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
-if(PMIX_FOUND)
-  list(TRANSFORM PMIX_INCLUDE_DIRS PREPEND -isystem OUTPUT_VARIABLE pmix_headers)
-  set_source_files_properties(lib/membership/pmix_store.cpp PROPERTIES COMPILE_DEFINITIONS GOSSAMER_PMIX
-    COMPILE_OPTIONS "${pmix_headers}")
-endif()
 
 # Loops that Highway compiles once for each instruction set.
 gossamer_part(gossamer_kernels)
@@ -61,23 +65,40 @@ gossamer_sources(gossamer_kernels SOURCES ${kernels} UNIT compress FILES 10 HIGH
 
 # What touches every element or every message.
 gossamer_part(gossamer_hot)
-gossamer_take("^(base|transport)/")
-gossamer_sources(gossamer_hot SOURCES ${codecs} ${taken} FILES 12
+gossamer_sources(gossamer_hot SOURCES ${codecs} UNIT compress FILES 32
   PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} base/bytes.hpp base/spec.hpp)
+gossamer_take_units(gossamer_hot transport/ucx "^transport/ucx/" 40)
+gossamer_take_units(gossamer_hot transport "^(base|transport)/" 40)
 
 # What runs while a communicator is made, or waits for the network.
 gossamer_part(gossamer_cold)
-gossamer_take("^(topology|lib/membership)/")
-gossamer_sources(gossamer_cold SOURCES ${taken} FILES 20
-  PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} base/bytes.hpp base/spec.hpp)
+gossamer_take_units(gossamer_cold topology "^topology/" 60)
+gossamer_take_units(gossamer_cold lib/membership/group "^lib/membership/group/" 40)
+gossamer_take_units(gossamer_cold lib/membership "^lib/membership/" 40)
+gossamer_reuse_headers(gossamer_cold gossamer_hot)
 target_compile_options(gossamer_cold PRIVATE $<$<CONFIG:Release>:-O1>)
+if(PMIX_FOUND)
+  target_include_directories(gossamer_cold SYSTEM PRIVATE ${PMIX_INCLUDE_DIRS})
+  target_compile_definitions(gossamer_cold PRIVATE GOSSAMER_PMIX)
+endif()
 
 # The calls. -O3 would unroll and copy loops that are not hot. The few loops over elements are vectorised as under -O3.
+# gossamer_setup has what makes a communicator or changes its members, and needs the same headers.
 gossamer_part(gossamer_calls)
-gossamer_sources(gossamer_calls SOURCES ${sources} FILES 10
+gossamer_part(gossamer_setup)
+set(setup codec_choice config connections create fork_guard greeting launcher link_probe load network_endpoints
+  rdma_choice rdma_probe shared_memory)
+list(JOIN setup "|" setup)
+gossamer_take_units(gossamer_setup lib/communicator "^lib/communicator/(${setup})[.]cpp$" 40)
+gossamer_take_units(gossamer_setup lib/communicator/steps "^lib/communicator/steps/" 40)
+gossamer_take_units(gossamer_calls lib/communicator "^lib/(communicator|api)/" 40)
+gossamer_take_units(gossamer_calls lib/tensor "^lib/tensor/" 24)
+gossamer_sources(gossamer_calls SOURCES ${sources} UNIT lib FILES 32
   PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} lib/communicator/communicator.hpp)
 target_compile_options(gossamer_calls PRIVATE
   "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-fvect-cost-model=dynamic>>")
+gossamer_reuse_headers(gossamer_setup gossamer_calls)
+target_compile_options(gossamer_setup PRIVATE $<$<CONFIG:Release>:-O1>)
 
 # With its internals reachable: what the tests and the gossamer command link. Never installed.
 add_library(gossamer_core STATIC)

@@ -19,6 +19,23 @@ function(gossamer_add_unit target name highway)
   target_sources(${target} PRIVATE ${PROJECT_BINARY_DIR}/units/${name}.cpp)
 endfunction()
 
+# GCC then collects its garbage from 1 GiB on instead of 128, which saves a tenth of its time.
+function(gossamer_compile_quickly target)
+  target_compile_options(${target} PRIVATE "$<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>")
+endfunction()
+
+# The first option is for ccache. With precompiled headers GCC 12 warns wrongly about strings that are joined.
+function(gossamer_allow_precompiled_headers target)
+  target_compile_options(${target} PRIVATE
+    "$<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess;-Wno-array-bounds;-Wno-stringop-overflow;-Wno-stringop-overread>")
+endfunction()
+
+# The target takes the precompiled headers of `owner`.
+function(gossamer_reuse_headers target owner)
+  target_precompile_headers(${target} REUSE_FROM ${owner})
+  gossamer_allow_precompiled_headers(${target})
+endfunction()
+
 # gossamer_sources(<target> SOURCES <source>… [FILES <count>] [UNIT <name>] [HIGHWAY] [PRECOMPILE <header>…])
 # Adds the sources to the target, as units of at most FILES sources of one folder. UNIT joins sources of all folders.
 # Names in anonymous namespaces must differ between the sources of a unit.
@@ -27,14 +44,11 @@ function(gossamer_sources target)
   if(given_PRECOMPILE)
     list(TRANSFORM given_PRECOMPILE REPLACE ".+" "<\\0>")
     target_precompile_headers(${target} PRIVATE ${given_PRECOMPILE})
-    # The first option is for ccache. With precompiled headers GCC 12 warns wrongly about strings that are joined.
-    target_compile_options(${target} PRIVATE
-      "$<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess;-Wno-array-bounds;-Wno-stringop-overflow;-Wno-stringop-overread>")
+    gossamer_allow_precompiled_headers(${target})
   endif()
   # GCC takes an included source for a header, where a coroutine's lambda would be a mistake.
   target_compile_options(${target} PRIVATE "$<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>")
-  # GCC then collects its garbage from 512 MiB on instead of 128, which saves a tenth of its time.
-  target_compile_options(${target} PRIVATE "$<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=524288>")
+  gossamer_compile_quickly(${target})
 
   set(groups "")
   foreach(source ${given_SOURCES})

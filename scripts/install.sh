@@ -22,7 +22,7 @@ werror=OFF
 echo "Building (log: build/logs/install.log) …"
 quietly configure-install.log "Configuring" cmake -S . -B build/install -G Ninja -DCMAKE_BUILD_TYPE=Release \
   -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_WERROR=$werror
-quietly install.log "Building" cmake --build build/install
+quietly install.log "Building" cmake --build build/install -j "$(nproc)"
 quietly install.log "Installing" cmake --install build/install --prefix "$prefix"
 package=$(find "$prefix" -name gossamer.pc -print -quit)
 printf 'Gossamer is in %s. To use it in this shell:\n  export PATH=%q:$PATH PKG_CONFIG_PATH=%q\n' \

@@ -4,13 +4,19 @@ file(GLOB_RECURSE tool_sources CONFIGURE_DEPENDS *.cpp)
 list(FILTER tool_sources EXCLUDE REGEX "/(rival_[a-z]+|gpu_check/(gpu_check|bits|bits_largest|speed))[.]cpp$")
 list(FILTER tool_sources EXCLUDE REGEX "/tools/main[.]cpp$")
 add_library(gossamer_tool OBJECT main.cpp)
-gossamer_sources(gossamer_tool SOURCES ${tool_sources})
+set(perf_sources ${tool_sources})
+list(FILTER perf_sources INCLUDE REGEX "/tools/perf/")
+list(FILTER tool_sources EXCLUDE REGEX "/tools/perf/")
+gossamer_sources(gossamer_tool SOURCES ${perf_sources})
+gossamer_sources(gossamer_tool SOURCES ${tool_sources} UNIT tools)
+gossamer_reuse_headers(gossamer_tool gossamer_calls)
+target_link_libraries(gossamer_tool PRIVATE Boost::headers)  # for the macros that the precompiled headers have
 target_link_libraries(gossamer_tool PUBLIC gossamer_core PRIVATE CLI11::CLI11 gossamer_warnings)
 target_compile_options(gossamer_tool PRIVATE $<$<CONFIG:Release>:-O1>)  # what the command times is in the library
 target_compile_definitions(gossamer_tool PRIVATE GOSSAMER_LIBRARIES="../${CMAKE_INSTALL_LIBDIR}/gossamer")
 gossamer_build_facts(gossamer_tool)
 # main.cpp only reads the command line, and optimising CLI11 would take half a minute.
-set_property(SOURCE main.cpp PROPERTY COMPILE_OPTIONS -O0)
+set_source_files_properties(main.cpp PROPERTIES COMPILE_OPTIONS -O0 SKIP_PRECOMPILE_HEADERS ON)
 
 add_executable(gossamer_command perf/rival_exec.cpp)
 set_target_properties(gossamer_command PROPERTIES OUTPUT_NAME gossamer

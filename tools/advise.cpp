@@ -26,7 +26,7 @@
 namespace gossamer::tools {
 namespace {
 
-constexpr std::size_t kMinCompress = 1024;  // elements: the default of the configuration
+constexpr std::size_t kFewestCompressed = 1024;  // elements: the default of the configuration
 
 /// Codecs that send less than those of codec=auto, but change how a model learns.
 constexpr std::array kOthers = {"topk:ratio=0.01", "powersgd:rank=4"};
@@ -151,7 +151,7 @@ Row predict(const std::string& codec, double work, const Model& model, const Mac
   Row row{codec, machine.costs.latency_seconds, 0};
   for (const TensorShape& tensor : model.tensors) {
     const Shape shape{DType::float32, tensor.dims};
-    CodecChoice choice = make_common_codec(codec, shape, kMinCompress);
+    CodecChoice choice = make_common_codec(codec, shape, kFewestCompressed);
     const bool compressed = choice.spec != "identity";
     row.bytes += model.sets * plans_to_take(choice, shape, machine.messages).front().bytes;
     row.seconds +=

@@ -92,14 +92,14 @@ std::string Topology::to_dot(std::span<const Place> places) const {
   }
   const std::map<std::pair<int, int>, std::string> rounds = rounds_by_arc(*this);
   const bool both_ways = all_both_ways(rounds) && (symmetric() || period() > 1);
-  std::string text = sentence(both_ways ? "graph" : "digraph", " gossamer {\n  label=", quoted(spec()),
+  std::string text = sentence(both_ways ? "graph" : "digraph", " gossamer {\n  label=", gossamer::quoted(spec()),
                               ";\n  node [shape=circle];\n", hosts_text(*this, places));
   const std::string_view arrow = both_ways ? " -- " : " -> ";
   const auto weights = period() > 1 ? std::map<std::pair<int, int>, double>() : own_weights(*this, both_ways);
   for (const auto& [arc, label] : rounds) {
     if (both_ways && arc.first > arc.second) continue;
     text += sentence("  ", arc.first, arrow, arc.second);
-    if (period() > 1) text += sentence(" [label=", quoted(label), "]");
+    if (period() > 1) text += sentence(" [label=", gossamer::quoted(label), "]");
     if (!weights.empty()) text += sentence(" [weight=", general(weights.at(arc), 17), "]");
     text += ";\n";
   }

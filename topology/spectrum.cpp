@@ -1,7 +1,6 @@
 // Eigenvalues of mixing matrices and Laplacians. No other file of the folder includes Eigen.
 #include "topology/spectrum.hpp"
 
-#include <Eigen/Dense>
 #include <Eigen/Eigenvalues>
 #include <algorithm>
 #include <cmath>
@@ -32,6 +31,41 @@ LaplacianRange laplacian_range(const Dimension& dimension) {
   const double angle = 2 * std::numbers::pi / ranks;
   const std::size_t half = dimension.size / 2;
   return {2 - 2 * std::cos(angle), 2 - 2 * std::cos(angle * static_cast<double>(half))};
+}
+
+// Eigen's solvers also instantiate all that eigenvectors need, which doubles the time to compile this file. The next
+// three functions take only the solvers' steps for eigenvalues.
+
+// In ascending order.
+VectorXd tridiagonal_eigenvalues(const VectorXd& diagonal, const VectorXd& beside) {
+  Eigen::SelfAdjointEigenSolver<MatrixXd> solver;
+  return solver.computeFromTridiagonal(diagonal, beside, Eigen::EigenvaluesOnly).eigenvalues();
+}
+
+// In ascending order. Reads the lower triangle.
+VectorXd symmetric_eigenvalues(const MatrixXd& matrix) {
+  const double scale = matrix.cwiseAbs().maxCoeff();
+  if (matrix.rows() == 1 || scale == 0) return matrix.diagonal();
+  const Eigen::Tridiagonalization<MatrixXd> reduced(MatrixXd(matrix / scale));
+  return tridiagonal_eigenvalues(reduced.diagonal(), reduced.subDiagonal()) * scale;
+}
+
+// The largest modulus of an eigenvalue. The real Schur form has a 2×2 block for each pair of complex eigenvalues, and
+// the block's determinant is the square of their modulus.
+double spectral_radius(const MatrixXd& matrix) {
+  const MatrixXd hessenberg = Eigen::HessenbergDecomposition<MatrixXd>(matrix).matrixH();
+  Eigen::RealSchur<MatrixXd> schur(matrix.rows());
+  const MatrixXd& form = schur.computeFromHessenberg(hessenberg, MatrixXd(), false).matrixT();
+  double radius = 0;
+  for (Index i = 0; i < form.rows(); ++i) {
+    double modulus = std::abs(form(i, i));
+    if (i + 1 < form.rows() && form(i + 1, i) != 0) {
+      modulus = std::sqrt(std::abs(form(i, i) * form(i + 1, i + 1) - form(i, i + 1) * form(i + 1, i)));
+      ++i;
+    }
+    radius = std::max(radius, modulus);
+  }
+  return radius;
 }
 
 // One round of gossip on the columns of x: W·x, or Wᵀ·x if `transposed`.
@@ -83,9 +117,7 @@ double lanczos_radius(const std::vector<Round>& rounds, const VectorXd& start) {
     }
     next = image / beside[done];
   }
-  Eigen::SelfAdjointEigenSolver<MatrixXd> solver;
-  solver.computeFromTridiagonal(diagonal.head(done), beside.head(done - 1), Eigen::EigenvaluesOnly);
-  return solver.eigenvalues().cwiseAbs().maxCoeff();
+  return tridiagonal_eigenvalues(diagonal.head(done), beside.head(done - 1)).cwiseAbs().maxCoeff();
 }
 
 // The largest modulus of an eigenvalue but 1 of the product of a period's mixing matrices, by power iteration: the
@@ -129,10 +161,8 @@ double dense_radius(const std::vector<Round>& rounds, bool transposed, bool sing
   MatrixXd rest = mix_a_period(rounds, MatrixXd(MatrixXd::Identity(size, size)), transposed);
   remove_mean(rest);  // replaces the eigenvalue 1 of consensus by 0 and keeps the others
   if (rest.cwiseAbs().maxCoeff() < kExact) return 0;
-  if (single_symmetric) {
-    return Eigen::SelfAdjointEigenSolver<MatrixXd>(rest, Eigen::EigenvaluesOnly).eigenvalues().cwiseAbs().maxCoeff();
-  }
-  const double radius = Eigen::EigenSolver<MatrixXd>(rest, false).eigenvalues().cwiseAbs().maxCoeff();
+  if (single_symmetric) return symmetric_eigenvalues(rest).cwiseAbs().maxCoeff();
+  const double radius = spectral_radius(rest);
   return radius < kSuspicious && is_nilpotent(rest) ? 0 : radius;
 }
 
@@ -167,7 +197,7 @@ LaplacianRange laplacian_range(const GossipGraph& graph) {
     laplacian(to, to) += 1;
     laplacian(to, static_cast<Index>(arc.from)) -= 1;
   }
-  const VectorXd values = Eigen::SelfAdjointEigenSolver<MatrixXd>(laplacian, Eigen::EigenvaluesOnly).eigenvalues();
+  const VectorXd values = symmetric_eigenvalues(laplacian);
   return {values[1], values[size - 1]};
 }
 
@@ -187,7 +217,7 @@ std::optional<double> least_eigenvalue(const std::vector<Neighbourhood>& round) 
   if (round.size() > kDenseSymmetric) return std::nullopt;
   const auto size = static_cast<Index>(round.size());
   const MatrixXd matrix = mix(round, MatrixXd(MatrixXd::Identity(size, size)), false);
-  return Eigen::SelfAdjointEigenSolver<MatrixXd>(matrix, Eigen::EigenvaluesOnly).eigenvalues()[0];
+  return symmetric_eigenvalues(matrix)[0];
 }
 
 }  // namespace gossamer

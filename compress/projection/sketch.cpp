@@ -99,7 +99,7 @@ Task Sketch::run(VectorSums& ranks, Chunk tensor, StepContext context) {
   keep_largest(ranks.result());
 }
 
-constexpr std::int64_t kMost = std::numeric_limits<std::int32_t>::max();
+constexpr std::int64_t kMostInOption = std::numeric_limits<std::int32_t>::max();
 
 constexpr std::array kSketchKeys = {
     Key{"k", "0", "elements that are kept, 1 to 2147483647; 0: one in a thousand"},
@@ -110,9 +110,9 @@ constexpr std::array kSketchKeys = {
 
 std::unique_ptr<TensorCodec> make_sketch(const Options& options, const Shape& shape) {
   const std::size_t count = shape.count();
-  const auto k = static_cast<std::size_t>(options.integer("k", 0, kMost));
+  const auto k = static_cast<std::size_t>(options.integer("k", 0, kMostInOption));
   const auto rows = static_cast<std::size_t>(options.integer("rows", 1, 15));
-  const auto columns = static_cast<std::size_t>(options.integer("columns", 0, kMost));
+  const auto columns = static_cast<std::size_t>(options.integer("columns", 0, kMostInOption));
   const auto oversample = static_cast<std::size_t>(options.integer("oversample", 1, 100));
   if (rows % 2 == 0) fail(Status::argument, "codec sketch: rows=", rows, " has no median row; valid: 1, 3, 5 … 15");
   SketchSize size{rows, 0, count, std::min(k == 0 ? chosen_count(0.001, count) : k, count)};

@@ -14,9 +14,9 @@ namespace {
 constexpr std::size_t kVectors = 5;  // one more than a kernel takes at a time
 
 /// A matrix and two pairs of factors on the GPU, of whole numbers: no product, and no sum, is rounded.
-class Case {
+class ProductCase {
  public:
-  Case(const Gpu& gpu, std::size_t rows, std::size_t cols)
+  ProductCase(const Gpu& gpu, std::size_t rows, std::size_t cols)
       : kernels_(gpu.kernels()),
         rows_(rows),
         cols_(cols),
@@ -121,7 +121,7 @@ class Case {
 std::size_t check_products(const Gpu& gpu, std::size_t longest) {
   const std::size_t side = static_cast<std::size_t>(std::sqrt(static_cast<double>(longest)));
   const std::size_t sides[][2] = {{1, 1}, {1, longest}, {longest, 1}, {side / 2, side}, {side + 1, 3}};
-  for (const auto& [rows, cols] : sides) Case(gpu, rows, cols).check();
+  for (const auto& [rows, cols] : sides) ProductCase(gpu, rows, cols).check();
   return 3 * std::size(sides);
 }
 

@@ -17,10 +17,10 @@ constexpr std::array kAutoKeys = {
     Key{"bytes", "1048576", "of the all-reduces to choose for, as their payloads are sent; an integer from 1"},
 };
 
-constexpr std::size_t kMostComplete = 64;  // most ranks for which `complete` is a candidate
-constexpr std::size_t kMostToured = 256;   // most ranks for which ring_order() takes hardly any time
-constexpr double kAlike = 1.1;             // predictions that differ by a smaller factor count as equal
-constexpr std::size_t kShown = 6;          // candidates that the reason lists beside the chosen one
+constexpr std::size_t kMostComplete = 64;    // most ranks for which `complete` is a candidate
+constexpr std::size_t kMostToured = 256;     // most ranks for which ring_order() takes hardly any time
+constexpr double kAlike = 1.1;               // predictions that differ by a smaller factor count as equal
+constexpr std::size_t kShownCandidates = 6;  // candidates that the reason lists beside the chosen one
 
 /// A topology that the user could have written instead of auto.
 struct Candidate {
@@ -101,7 +101,7 @@ std::string explain(const std::vector<Candidate>& list, const Candidate& chosen,
   std::string text =
       sentence(name_and_time(chosen), " predicted for an all-reduce of ", bytes, " bytes, by latency and rate of ",
                layout.links.measured() ? "the measured" : "supposed", " links");
-  for (std::size_t i = 0; i < std::min(others.size(), kShown); ++i) {
+  for (std::size_t i = 0; i < std::min(others.size(), kShownCandidates); ++i) {
     text += (i == 0 ? "; others: " : ", ") + name_and_time(others[i]);
   }
   for (const Dimension& dimension : chosen.dimensions) {

@@ -184,14 +184,14 @@ std::string InprocEndpoint::describe() const {
   return text + '\n';
 }
 
-std::unique_ptr<Endpoint> open(const Options& /*options*/, const EndpointContext& context) {
+std::unique_ptr<Endpoint> open_inproc(const Options& /*options*/, const EndpointContext& context) {
   return std::make_unique<InprocEndpoint>(context);
 }
 
 }  // namespace
 
 TransportEntry inproc_entry() noexcept {
-  return {"inproc", "ranks are threads of one process; one copy per message, no network", {}, open, true};
+  return {"inproc", "ranks are threads of one process; one copy per message, no network", {}, open_inproc, true};
 }
 
 }  // namespace gossamer

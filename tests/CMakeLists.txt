@@ -122,7 +122,7 @@ endif()
 
 # The Python module, under the system's Python, for which install_deps.sh installs what the tests use.
 if(NOT GOSSAMER_SANITIZE)
-  foreach(name gossamer arrays torch members training scripts)
+  foreach(name gossamer arrays deadlocks torch members training scripts)
     add_test(NAME python.${name} COMMAND /usr/bin/python3 -B -m unittest tests.test_${name}
       WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/bindings/python)
     set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import ctypes
 import itertools
 import math
@@ -15,7 +16,7 @@ from typing import Any, Callable, NamedTuple, Optional
 from . import _library
 from ._arrays import DTYPES, View, expect_like, memory_of, view
 from ._closing import Closing
-from ._errors import Error, check, refuse
+from ._errors import Error, Status, check, refuse
 from ._groups import Group, Rendezvous, of_all_ranks, with_timeout
 from ._library import library
 from ._requests import Request
@@ -108,6 +109,10 @@ class Comm(Closing):
         self._kept: dict[str, Any] = {}
         self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
+        self._config = config
+        # For _deadlocks.py: what is entered for a blocking call without a tensor, and why all calls have been ended.
+        self._blocking_call: Callable[[str], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
+        self._abort_reason: Optional[str] = None
         if group is None:
             group = of_all_ranks(config)
         if group is None:
@@ -180,17 +185,18 @@ class Comm(Closing):
         """
         target = array if out is None else out
         source, result = self._pair(array, target)
-        self._check(
-            library.goss_comm_allreduce(
-                self._handle,
-                source.address,
-                result.address,
-                source.elements,
-                DTYPES[source.dtype],
-                _op(op),
-                _text(codec),
+        with self._blocking_call("comm.allreduce()"):
+            self._check(
+                library.goss_comm_allreduce(
+                    self._handle,
+                    source.address,
+                    result.address,
+                    source.elements,
+                    DTYPES[source.dtype],
+                    _op(op),
+                    _text(codec),
+                )
             )
-        )
         return target
 
     def iallreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Request:
@@ -216,16 +222,18 @@ class Comm(Closing):
 
         All ranks make these calls, `allgather` and `barrier` in the same order.
         """
-        self._check(library.goss_comm_broadcast(self._handle, *memory_of(array), root))
+        with self._blocking_call("comm.broadcast()"):
+            self._check(library.goss_comm_broadcast(self._handle, *memory_of(array), root))
         return array
 
     def allgather(self, data: Any) -> list[bytes]:
         """The bytes of all ranks, by rank. data: bytes, or another buffer; each rank's has its own size."""
         mine = memoryview(data).tobytes()
         sizes = (ctypes.c_size_t * self.size)()
-        self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, 0, sizes))
-        gathered = ctypes.create_string_buffer(sum(sizes))
-        self._check(library.goss_comm_allgather(self._handle, mine, len(mine), gathered, len(gathered), None))
+        with self._blocking_call("comm.allgather()"):
+            self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, 0, sizes))
+            gathered = ctypes.create_string_buffer(sum(sizes))
+            self._check(library.goss_comm_allgather(self._handle, mine, len(mine), gathered, len(gathered), None))
         ends = itertools.accumulate(sizes)
         return [memoryview(gathered)[end - size : end].tobytes() for size, end in zip(sizes, ends)]
 
@@ -275,7 +283,8 @@ class Comm(Closing):
 
     def barrier(self) -> None:
         """Returns when all ranks have called."""
-        self._check(library.goss_barrier(self._handle))
+        with self._blocking_call("comm.barrier()"):
+            self._check(library.goss_barrier(self._handle))
 
     def failed(self) -> list[int]:
         """The ranks that are known to have failed."""
@@ -333,8 +342,11 @@ class Comm(Closing):
         self._requests.discard(request)
 
     def _check(self, status: int) -> None:
-        if status != 0:
-            check(status, self.failed)
+        if status == 0:
+            return
+        if self._abort_reason is not None:
+            raise Error(Status.MISMATCH, self._abort_reason)
+        check(status, self.failed)
 
 
 class Tensor(Closing):

@@ -12,7 +12,7 @@ import jax
 import numpy
 from jax.experimental import io_callback
 
-from . import _xla
+from . import _channels, _xla
 from ._errors import refuse
 from ._means import Means
 
@@ -26,6 +26,9 @@ def end_steps() -> None:
     """JAX returns before a step has ended. The error of one that has failed comes when its results are used."""
     with contextlib.suppress(jax.errors.JaxRuntimeError):
         jax.effects_barrier()
+
+
+_channels.settlers.append(end_steps)
 
 
 def expect_one_device(arrays: Sequence[Any]) -> None:

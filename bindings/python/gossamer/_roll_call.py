@@ -8,8 +8,9 @@ import hashlib
 import struct
 import time
 from collections.abc import Sequence
-from typing import Callable, Optional
+from typing import Optional
 
+from ._channels import Channel, abort, settle
 from ._communicator import Comm
 from ._errors import Error, Status, refuse
 from ._requests import Request
@@ -22,24 +23,23 @@ class RollCall:
     """Every collective call of an adapter answers the roll call of its communicator. While the ranks agree, that costs
     one all-reduce of a few numbers, which may travel beside the gradients.
 
-    Making a roll call is collective. who: the user's word for a rank of this communicator. settle: waits for compiled
-    steps that the program has left running, since these answer on other threads.
+    Making a roll call is collective. who: the user's word for a rank of this communicator. owner: tells the calls of
+    this roll call from those of others, in the error of a deadlock.
     """
 
-    def __init__(
-        self, comm: Comm, name: str = "roll call", who: str = "rank", settle: Callable[[], None] = lambda: None
-    ) -> None:
+    def __init__(self, comm: Comm, name: str = "roll call", who: str = "rank", owner: str = "") -> None:
         self.comm = comm
         self.who = who
-        self.settle = settle
+        self._owner = f" ({owner})" if owner else ""
         self._tensor = comm.tensor(name, shape=[2 * _PIECES + 1], dtype="float64", codec="identity")
-        self._failure: Optional[Error] = None
+        self._channel = Channel(comm, name)
 
     @property
     def is_open(self) -> bool:
-        return self._tensor.handle is not None and self._failure is None
+        return self._tensor.handle is not None and self.comm._abort_reason is None
 
     def close(self) -> None:
+        self._channel.close()
         self._tensor.close()
 
     def answer(self, call: str, note: bytes = b"") -> Optional[list[bytes]]:
@@ -54,8 +54,9 @@ class RollCall:
             refuse(f"{first_disagreement([note.decode().splitlines() for note in notes], self.who)}: {cure}")
 
     def _start(self, call: str, note: bytes, is_among_several: bool) -> Request:
-        if self._failure is not None:  # JAX may not yet have told the program of it
-            raise Error(self._failure.status, str(self._failure))
+        if self.comm._abort_reason is not None:  # JAX may not yet have told the program of it
+            raise Error(Status.MISMATCH, self.comm._abort_reason)
+        self._channel.begin()
         pieces = struct.unpack_from(f"<{_PIECES}H", hashlib.sha256(call.encode() + b"\0" + note).digest())
         return self._tensor.iallreduce(array.array("d", [*pieces, *(x * x for x in pieces), is_among_several]))
 
@@ -63,39 +64,46 @@ class RollCall:
         """Numbers are all equal if and only if their variance is zero."""
         return all(int(sums[i]) ** 2 == self.comm.size * int(sums[_PIECES + i]) for i in range(_PIECES))
 
+    def _waiting(self, call: str) -> contextlib.AbstractContextManager[None]:
+        return self._channel.waiting(call + self._owner)
+
     def _end(self, request: Request, call: str, note: bytes) -> Optional[list[bytes]]:
-        if self._agree(request.wait()):
+        try:
+            with self._waiting(call):
+                sums = request.wait()
+        finally:
+            self._channel.end()
+        if self._agree(sums):
             return None
         answers = [each.partition(b"\0") for each in self.comm.allgather(call.encode() + b"\0" + note)]
         calls = [theirs.decode() for theirs, _, _ in answers]
         if len(set(calls)) == 1:
             return [theirs for _, _, theirs in answers]
         places = "; ".join(f"{self.who} {calls.index(each)} is in {each}" for each in dict.fromkeys(calls))
-        self._failure = Error(
-            Status.MISMATCH,
+        reason = (
             f"the {self.who}s make different calls: {places}. Give all {self.who}s equally many batches, and let them "
-            "make the same calls in the same order",
+            "make the same calls in the same order"
         )
-        self._fail_communicator()
-        raise self._failure
-
-    def _fail_communicator(self) -> None:
-        """Nothing cancels an all-reduce that other ranks never join, but a mismatch of ops ends all calls."""
         with contextlib.suppress(Error):
             self.comm.barrier()  # so that all ranks have the answers
-            self._tensor.allreduce(array.array("d", [0] * (2 * _PIECES + 1)), "mean" if self.comm.rank else "sum")
+        abort([self._channel.id], reason)
+        raise Error(Status.MISMATCH, reason)
 
 
 def answer_all(roll_calls: Sequence[RollCall], call: str) -> None:
     """For a call outside of steps: another rank may be in the step of any of these communicators."""
-    for each in roll_calls:
-        each.settle()
+    if roll_calls:
+        settle()
     pending = {each: each._start(call, b"", is_among_several=True) for each in roll_calls}
-    while len(pending) > 1 and not all([request.done() for request in pending.values()]):
-        for each, request in pending.items():
-            if request.done() and request.wait()[-1] < each.comm.size:  # a rank is in a step, and answers nowhere else
-                each._end(request, call, b"")
-        time.sleep(_PAUSE_SECONDS)
+    with contextlib.ExitStack() as waits:
+        for each in pending:
+            waits.enter_context(each._waiting(call))
+        while len(pending) > 1 and not all([request.done() for request in pending.values()]):
+            for each, request in pending.items():
+                # A rank that is in a step answers nowhere else.
+                if request.done() and request.wait()[-1] < each.comm.size:
+                    each._end(request, call, b"")
+            time.sleep(_PAUSE_SECONDS)
     for each, request in pending.items():
         each._end(request, call, b"")
 

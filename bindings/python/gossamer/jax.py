@@ -22,6 +22,7 @@ import numpy
 from . import _jax_call
 from ._checksums import checksums_of
 from ._communicator import Comm
+from ._deadlocks import watch_own_calls
 from ._errors import refuse
 from ._means import Means, Review, form_of
 from ._roll_call import RollCall, first_disagreement
@@ -89,6 +90,7 @@ class Average(Tensors):
             refuse("the tree has two leaves of the same path" if leaves else "the tree has no arrays")
         codec_of = codecs_by_name(list(leaves), codecs or {})
         shapes = jax.eval_shape(lambda tree: tree, leaves)  # with the types that JAX gives arrays of NumPy
+        watch_own_calls(comm)
         roll_call = RollCall(comm, f"roll call of {name}")
         try:
             described = [f"'{path}' of {shapes[path].shape} {shapes[path].dtype}" for path in leaves]
@@ -101,7 +103,8 @@ class Average(Tensors):
         except Exception:
             roll_call.close()  # so that the name is free for another try
             raise
-        self._means, self._reviewed_means = Means(comm, tensors), Means(comm, tensors, review)
+        self._means = Means(comm, tensors, Review(roll_call, f"the average of '{name}' without weights", [], _CURE))
+        self._reviewed_means = Means(comm, tensors, review)
 
     def __call__(self, gradients: Any, weights: Any = None) -> Any:
         """Returns the mean of the gradients, as a tree like theirs. Works inside of jax.jit.
@@ -117,9 +120,10 @@ class Average(Tensors):
                     "after a change of the weights' shapes or types make a new Average, with another name"
                 )
         if weights is None:
-            return jax.tree.unflatten(self._structure, _jax_call.call(self._means, leaves))
-        report = _report_of(self._leaves_of(weights, "present weights"))
-        return jax.tree.unflatten(self._structure, _jax_call.call(self._reviewed_means, [*leaves, report])[:-1])
+            means, report = self._means, jnp.zeros(1, "float32")
+        else:
+            means, report = self._reviewed_means, _report_of(self._leaves_of(weights, "present weights"))
+        return jax.tree.unflatten(self._structure, _jax_call.call(means, [*leaves, report])[:-1])
 
     def _leaves_of(self, tree: Any, what: str) -> list[Any]:
         leaves, structure = jax.tree.flatten(tree)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import json
 import threading
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, Callable, Optional
 
+from .._channels import Channel, settle
 from .._communicator import Comm
 from .._errors import Error, Status, refuse
 
@@ -24,6 +26,7 @@ class Call:
         self.make = make
         self.note = note
         self.is_awaited = False
+        self.waiting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
         self._ended = threading.Event()
         self._result: Any = None
         self._error: Optional[BaseException] = None
@@ -33,7 +36,10 @@ class Call:
 
     def wait(self) -> Any:
         self.is_awaited = True
-        self._ended.wait()
+        if not self.done():
+            settle()
+            with self.waiting():
+                self._ended.wait()
         if self._error is not None:
             raise self._error
         return self._result
@@ -44,10 +50,15 @@ class Call:
 
 
 class Calls:
-    """The pending calls of a process set. Only this object's thread uses the communicator."""
+    """The pending calls of a process set. Only this object's thread uses the communicator.
 
-    def __init__(self, comm: Comm) -> None:
+    where: follows the title of a call in the error of a deadlock.
+    """
+
+    def __init__(self, comm: Comm, where: str) -> None:
         self.comm = comm
+        self._where = where
+        self._channel = Channel(comm, "calls")
         self._pending: dict[str, Call] = {}
         self._unnamed: collections.Counter[str] = collections.Counter()
         self._is_closing = False
@@ -72,6 +83,8 @@ class Calls:
             if title in self._pending:
                 refuse(f"{title} is under way already: synchronize it first, or take another name")
             self._pending[title] = call
+            self._channel.begin(title)
+            call.waiting = lambda: self._channel.waiting(title + self._where, title)
             self._changed.notify()
         return call
 
@@ -92,8 +105,8 @@ class Calls:
             try:
                 self._match(mine, awaited)
             except Error as error:
-                for title in mine.keys() & self._pending.keys():
-                    self._take(title).end(error=error)
+                for call in self._take(mine.keys() & self._pending.keys()):
+                    call.end(error=error)
 
     def _match(self, mine: dict[str, Call], awaited: list[str]) -> None:
         said = json.dumps([{title: (call.form, call.note) for title, call in mine.items()}, awaited])
@@ -105,9 +118,8 @@ class Calls:
             return
         if all(awaits):
             waits = "; ".join(f"rank {rank} for {titles[0]}" for rank, titles in enumerate(awaits))
-            for title in awaited:
-                text = f"all ranks wait, for different calls: {waits}. {_CURE}"
-                self._take(title).end(error=Error(Status.MISMATCH, text))
+            for call in self._take(awaited):
+                call.end(error=Error(Status.MISMATCH, f"all ranks wait, for different calls: {waits}. {_CURE}"))
         with self._changed:
             self._changed.wait(_PAUSE_SECONDS)
 
@@ -119,10 +131,12 @@ class Calls:
             make = self._pending[title].make
             result = list(notes) if make is None else make(self.comm)
         except Exception as error:
-            self._take(title).end(error=error)
+            self._take([title])[0].end(error=error)
         else:
-            self._take(title).end(result)
+            self._take([title])[0].end(result)
 
-    def _take(self, title: str) -> Call:
+    def _take(self, titles: Collection[str]) -> list[Call]:
+        """All ranks call this equally often."""
         with self._changed:
-            return self._pending.pop(title)
+            self._channel.end(titles)
+            return [self._pending.pop(title) for title in titles]

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Callable, NamedTuple, Optional, Union
 
 from .._communicator import Comm
+from .._deadlocks import watch
 from .._errors import Error, refuse
 from .._groups import Group
 from .._roll_call import RollCall, answer_all
@@ -126,7 +127,7 @@ class ProcessSet:
         self.process_set_id = max(_sets, default=-1) + 1
         _sets[self.process_set_id] = self
         if comm is not None:
-            self._calls = Calls(comm)
+            self._calls = Calls(comm, f" of the process set {self.ranks}" if self.process_set_id else "")
 
     def _close(self) -> None:
         while self._connections:
@@ -158,6 +159,7 @@ def init(comm: Any = None, process_sets: Union[Sequence[ProcessSet], str, None] 
     world = Comm(f"{TIMEOUT} nonfinite=pass", comm)
     global_process_set.ranks = list(range(world.size))
     _hosts[:] = [name.decode() for name in world.allgather(socket.gethostname().encode())]
+    watch(world)
     global_process_set._open(world)
     for each in () if process_sets is None or isinstance(process_sets, str) else process_sets:  # or "dynamic"
         if each is not global_process_set:

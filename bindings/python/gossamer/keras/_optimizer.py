@@ -11,8 +11,10 @@ from typing import Any, Callable, NamedTuple, Optional, Union
 
 import keras
 
+from .._channels import settle
 from .._checksums import checksums_of
 from .._communicator import Comm
+from .._deadlocks import watch_own_calls
 from .._errors import refuse
 from .._groups import Group, with_defaults
 from .._means import Means, Review, form_of
@@ -23,6 +25,8 @@ from ._loss_scale import scaled_on_demand
 DEFAULTS = {"nonfinite": "spread", "timeout": "600"}  # ranks compile, validate and save in their own time
 _EVERY_EAGER_STEPS = 10  # PyTorch computes checksums by many small operations, so not in every step
 _CURE = "begin with callbacks=[gossamer.keras.SameStart()], and give all ranks the same learning rate"
+
+_numbers = itertools.count(1)  # of the optimisers that this process has connected
 
 
 def average(optimizer: Any, config: str = "", group: Group = None) -> Any:
@@ -57,12 +61,10 @@ def averaged(optimizer: Any, connect: Callable[[State], RollCall]) -> Any:
     return optimizer
 
 
-def roll_call_on(comm: Comm) -> RollCall:
-    if keras.backend.backend() != "jax":
-        return RollCall(comm)
-    from .._jax_call import end_steps
-
-    return RollCall(comm, settle=end_steps)
+def roll_call_on(comm: Comm, *, starts_watch: bool = True) -> RollCall:
+    """starts_watch: False if these ranks are watched for deadlocks already."""
+    watch_own_calls(comm, starts_watch=starts_watch)
+    return RollCall(comm, owner=f"averaging optimiser number {next(_numbers)}")
 
 
 def is_averaged(optimizer: Any) -> bool:
@@ -202,7 +204,7 @@ class State(Tensors):
         number, roll_call = len(self._calls), self._connected()
         forms = {f"gradient {i} of call {number}": form_of(array) for i, array in enumerate(arrays)}
         described = [f"variable {i} of {form.shape} {form.dtype}" for i, (form, _) in enumerate(forms.values())]
-        roll_call.settle()
+        settle()
         cure = "train the same layers on all ranks"
         roll_call.expect_same("the optimiser's first step for a list of variables", described, cure)
         for name, variable in zip(list(forms), variables):

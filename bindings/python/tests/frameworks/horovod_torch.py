@@ -355,6 +355,15 @@ class Optimizer(unittest.TestCase):
                 instead() if RANK == 1 else optimizer.step()
         self.assertEqual(hvd.join(), SIZE - 1)
 
+    def test_ranks_that_wait_in_different_process_sets_are_named(self):
+        pair, everybody = hvd.add_process_set([0, 1]), hvd.add_process_set(range(SIZE))
+        words = r"rank 0 is in barrier number 1 of the process set \[0, 1\]; rank 1 is in allreduce 'loss' of the"
+        with self.assertRaisesRegex(hvd.HorovodInternalError, words):
+            hvd.allreduce(torch.ones(1), name="loss", process_set=everybody) if RANK else hvd.barrier(pair)
+        for each in pair, everybody:
+            hvd.remove_process_set(each)
+        hvd.barrier()
+
     def test_a_layer_that_one_rank_has_frozen_is_named(self):
         model = network()
         optimizer = self.make(model)

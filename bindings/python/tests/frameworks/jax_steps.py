@@ -64,6 +64,14 @@ class Steps(unittest.TestCase):
     def test_the_custom_call_is_what_is_tested(self):
         self.assertEqual(_xla.custom_call() is None, BY_CALLBACK)
 
+    def test_a_rank_whose_batches_have_ended_is_named_in_its_own_call(self):
+        comm, weights = self.comm(), weights_of(0)
+        step = jax.jit(stepper(Average(comm, weights)))
+        with self.assertRaisesRegex(Exception, "rank 0 is in the average of 'weights'.*; rank 1 is in comm.allreduce"):
+            for _ in range(3 - RANK):
+                weights = step(weights, samples(RANK))
+            comm.allreduce(numpy.ones(1))
+
     def test_ranks_train_as_one_process_on_the_batches_of_both(self):
         comm, alone = self.comm("codec=identity"), weights_of(0)
         start = broadcast(comm, weights_of(RANK))

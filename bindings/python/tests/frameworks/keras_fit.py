@@ -187,6 +187,19 @@ class Traps(Case):
             batches = ((x, y) for _ in range(4 - RANK))
             model.fit(batches, callbacks=[SameStart(), MeanMetrics()], shuffle=False, verbose=0)
 
+    def test_ranks_in_the_steps_of_two_optimisers_or_in_a_call_of_their_own_are_named(self):
+        for is_own_call, words in (False, "the optimiser's step .averaging"), (True, "comm.barrier"):
+            variable = keras.Variable(numpy.zeros(3, "float32"))
+            optimizers = [average(keras.optimizers.SGD(1.0)) for _ in range(2)]
+            for optimizer in optimizers:
+                self.addCleanup(state_of(optimizer).close)
+                optimizer.apply([keras.ops.ones(3)], [variable])
+            with self.assertRaisesRegex(Exception, f"rank 0 is in the optimiser's step .*; rank 1 is in {words}"):
+                if RANK == 1 and is_own_call:
+                    state_of(optimizers[0]).comm.barrier()
+                optimizers[RANK].apply([keras.ops.ones(3)], [variable])
+                variable.numpy()
+
     def test_ranks_that_train_other_layers(self):
         variables = [keras.Variable(numpy.zeros(size, "float32")) for size in (2, 3)][: 1 + RANK]
         optimizer = average(keras.optimizers.SGD(1.0))

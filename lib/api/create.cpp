@@ -58,8 +58,8 @@ void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config,
 
 /// The other ranks of this process's run; null if a living group has been found instead. A process that is started
 /// again has the environment of a founder. So all ranks look for their group before they meet, and while they wait.
-std::unique_ptr<Bootstrap> meet_founders(group::Finder& finder, EnvBootstrapOptions options) {
-  if (finder.finds_group()) return nullptr;
+std::unique_ptr<Bootstrap> meet_founders(group::Finder& finder, EnvBootstrapOptions options, int ranks) {
+  if (finder.finds_group() || (ranks == 1 && finder.finds_finished_group())) return nullptr;
   options.is_called_off = [&finder] { return finder.has_found_group(); };
   try {
     return env_bootstrap(options);
@@ -78,7 +78,7 @@ void join_or_found(goss_comm& comm, std::string_view config) {
   add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, is_rank));
   group::Finder finder = comm.steps->finder();
   if (!is_rank) finder.await_group();
-  const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(finder, options) : nullptr;
+  const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(finder, options, job.ranks) : nullptr;
   if (!founders) return comm.steps->become_newcomer();
   found_group(comm, *founders, config, job);
   comm.communicator->check_launcher(false);

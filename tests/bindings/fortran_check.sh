@@ -39,6 +39,8 @@ for mpi in openmpi mpich; do
   compile "$mpi-heat" "mpifort.$mpi" -Wall -O2 "$modules/gossamer.f90" "$modules/gossamer_mpi.F90" \
     "$sources/examples/fortran/heat_surrogate.f90"
   try "$mpi, heat_surrogate" "${run[@]}" -n 2 "$mpi-heat/program"
+  GOSSAMER_ON_FAILURE="continue" try "$mpi, heat_surrogate, warned" "${run[@]}" -n 2 "$mpi-heat/program"
+  [ "$(grep -c 'warn: .*mpirun ends all ranks' out)" = 1 ] || { cat out; exit 1; }
   try "$mpi, heat_surrogate --outer" "${run[@]}" -n 2 "$mpi-heat/program" --outer
   compile "$mpi-mistakes" "mpicc.$mpi" -I"$sources/include" "$sources/tests/bindings/mistakes.c"
   try "$mpi, mistakes in C" "${run[@]}" -n 2 "$mpi-mistakes/program"

@@ -155,6 +155,16 @@ class Newcomers(unittest.TestCase):
                 process.end_all()
                 fleet.processes.remove(process)
 
+    def test_a_group_that_is_founded_beside_a_stopped_one_is_named_by_both(self):
+        with Fleet() as fleet:
+            (old,) = fleet.found(1)
+            old.send(signal.SIGSTOP)
+            (new,) = fleet.found(1)
+            old.send(signal.SIGCONT)
+            fleet.until(lambda: all("a second group" in each.said for each in (old, new)), "a group is not warned")
+            old.end_all()
+            fleet.processes.remove(old)  # the laws are those of one group
+
     def test_members_keep_a_file_at_which_newcomers_find_them(self):
         with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
             members = fleet.found(2)

@@ -71,6 +71,9 @@ class Job:
         place = {**self._place, "RANK": str(rank), "WORLD_SIZE": str(size or rank + 1)}
         self.ranks.append(Fork(self._work, rank, *self._arguments, **place))
 
+    def add_without_rank(self):
+        self.ranks.append(Fork(self._work, len(self.ranks), *self._arguments, **self._place))
+
     def results(self):
         return [each.result() for each in self.ranks]
 
@@ -94,6 +97,6 @@ class Arrival:
             self._has_come.wait(0.02)  # only spares the processor
         return step.number >= self._last.value
 
-    def add_to(self, job):
+    def add_to(self, job, by_rank=True):
         assert self.is_expected.wait(HANG_SECONDS), job.results()
-        job.add()
+        job.add() if by_rank else job.add_without_rank()

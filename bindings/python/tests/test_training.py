@@ -1,6 +1,7 @@
 """What programs do to their models under State, Outer and Group. test_scripts.py compares whole trainings."""
 
 import copy
+import os
 import pickle
 import unittest
 import warnings
@@ -114,6 +115,22 @@ class LoadedWeights(Case):
             return torch.stack([first.weight.detach(), second.weight.detach()])
 
         self.expect_close(self.common(Job(2, work)), noise(1))
+
+    def test_are_asked_for_again_if_a_member_dies_while_they_are_handed_round(self):
+        def work(rank):
+            model = square()
+            with Group(model, sgd(model), f"every=2 {MEMBERS}") as group:
+                for step in group.steps(8):
+                    if step.number == 2 and rank == 0:
+                        model.load_state_dict(square(5).state_dict())
+                    if step.number == 2 and rank == 2:
+                        group._exchanges.share_after = lambda _: os._exit(0)
+            return model.weight.detach()
+
+        first, second, dead = Job(3, work).ranks
+        self.assertTrue(torch.equal(first.result(), second.result()))
+        self.assertIn("Load the weights again", second.warnings[0])
+        self.assertRaises(EOFError, dead.result)
 
     def test_that_are_put_back_after_a_validation_change_nothing(self):
         def work(rank, validates):
@@ -247,6 +264,19 @@ class NaN(Case):
         healthy, sick = Job(2, work).results()
         self.assertIs(healthy, True)
         self.expect_error(sick, "rank 1", "10 exchanges in a row", "optimizer=")
+
+    def test_on_one_member_count_as_drift(self):
+        def work(rank):
+            model = square()
+            with Group(model, sgd(model), MEMBERS) as group:
+                for step in group.steps(12):
+                    group.average()
+                    model.weight.data[3, 3] = float("nan") if rank == 2 and step.number > 4 else 0
+            return model.weight.detach()
+
+        first, second, error = Job(3, work).results()
+        self.expect_error(error, "parameter 'weight' has other values on rank 2")
+        self.assertTrue(torch.equal(first, second))
 
 
 class Mistakes(Case):
@@ -477,6 +507,31 @@ class Newcomers(Case):
         self.expect_error(error, "parameter 'weight' has other values on rank 2 than on rank 0", "keep=")
         self.assertTrue(torch.equal(first, second))
         self.assertIn("a member leaves", job.ranks[0].warnings[0])
+
+    def test_a_single_founder_that_has_left_returns_to_its_group_and_founds_the_next_after_its_end(self):
+        def work(rank, arrival, has_returned):
+            def group_of(model):
+                return Group(model, sgd(model), "patience=60 timeout=5" if has_left else MEMBERS)
+
+            has_left, firsts = False, []
+            for fold in range(1 if rank else 3):
+                with group_of(square()) as group:
+                    for step in group.steps(10**9):
+                        firsts += [step.number] * (len(firsts) == fold)
+                        group.average()
+                        if fold == 2 or (rank == fold == 0 and step.size == 2):
+                            break
+                        if rank + fold == 0:
+                            arrival.is_last(step, False)
+                        elif has_returned.is_last(step, fold == 1):
+                            break
+                has_left = True
+            return [each > 0 for each in firsts]
+
+        arrival = Arrival(0)
+        job = Job(1, work, arrival, Arrival(3))
+        arrival.add_to(job, by_rank=False)
+        self.assertEqual(self.results(job), [[False, True, False], [True]])
 
 
 class Arguments(Case):

@@ -94,6 +94,7 @@ void Steps::found(Bootstrap& founders) {
     fail(Status::argument, "on_failure=shrink is for at most ", group::kMostMembers, " ranks, not ", founders.size());
   }
   peer_->found(founders, job_.run);
+  may_have_siblings_ = founders.size() != job_.ranks;
   entered_ = 1;
   step_.rank = founders.rank();
   step_.size = founders.size();
@@ -138,6 +139,20 @@ void Steps::describe_program() {
   peer_->with([&](Peer& peer) { peer.describe_program(text + kept_.describe()); });
 }
 
+/// Founders cannot see a group that is cut off or stopped, or that is founded at the same moment. Neither group can
+/// know which of the two the user wants, so both go on.
+void Steps::warn_of_other_groups() {
+  for (const auto& [group, member] : peer_->look([](Peer& peer) { return peer.lines().scout().take_other_groups(); })) {
+    const bool belongs_here =
+        member.affiliation.has_run(job_.run) ? !may_have_siblings_ : job_.is_named || options_.meeting.is_chosen();
+    if (!belongs_here || attendance_->has_finished(group) || !other_groups_.insert(group).second) continue;
+    Log(step_.rank, config_.log)
+        .warn("a second group of ", job_.identity.words, " lives at ", member.address.text(),
+              ", and trains a model of ",
+              "its own. End one of the groups, and start its processes again; separate runs need a job= each");
+  }
+}
+
 Standing Steps::standing() {
   return peer_->look([](Peer& peer) { return Standing(peer); });
 }
@@ -175,6 +190,7 @@ Steps::Step Steps::begin() {
       const std::uint64_t batch = now.view.first_batch(now.step) + static_cast<std::uint64_t>(now.rank);
       step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
       peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
+      warn_of_other_groups();
       return feeds_.begin_step(*peer_, now, kept_, *comm_);
     }
   });

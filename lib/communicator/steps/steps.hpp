@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 
 #include "lib/communicator/steps/feeds.hpp"
 #include "lib/membership/group/attendance.hpp"
@@ -76,6 +77,7 @@ class Steps {
   auto or_leave(Work&& work);
   [[nodiscard]] Standing standing();
   void describe_program();
+  void warn_of_other_groups();
   bool end_as_member();
   void make_sums(const Standing& now);
   void enter(const Standing& now);
@@ -110,9 +112,11 @@ class Steps {
   bool has_mixed_ = false;
   std::uint64_t entered_ = 0;  // the number of the view that comm_ serves
   std::optional<Joining> joining_;
-  int drops_ = 0;               // of this process as a newcomer, since it last ended a step as a member
-  std::string setback_;         // why the last view made no sums
-  StepCalls::Results results_;  // of this step, while newcomers follow
+  bool may_have_siblings_ = false;        // groups of other ranks of the founders' run
+  std::set<std::uint64_t> other_groups_;  // that a warning has named
+  int drops_ = 0;                         // of this process as a newcomer, since it last ended a step as a member
+  std::string setback_;                   // why the last view made no sums
+  StepCalls::Results results_;            // of this step, while newcomers follow
 };
 
 }  // namespace gossamer

@@ -167,6 +167,20 @@ bool Finder::finds_group_at_last() {
   return false;
 }
 
+bool Finder::finds_finished_group() {
+  const auto is_finished = [this](const auto& group) { return attendance_.has_finished(group.first); };
+  const Deadline deadline = Deadline::in(options_.timeout_seconds);
+  for (bool has_said = false; std::ranges::any_of(groups_seen(), is_finished); survey()) {
+    if (deadline.expired()) return finds_group_at_last();
+    if (Clock::now() - begun_ > Seconds(2) && !std::exchange(has_said, true)) {
+      log_.warn("the group that this process has left still has members. If it has not ended within ",
+                options_.timeout_seconds, " s, this process joins it again; a group beside it needs another job=");
+    }
+    std::this_thread::sleep_for(kBetweenSurveys);
+  }
+  return false;
+}
+
 void Finder::expect_no_group(int founders) {
   if (!job_.is_named) return;
   survey();

@@ -15,7 +15,7 @@ namespace gossamer::group {
 ///
 /// - A process that the environment makes a rank joins only a group that its own run has founded, unless the user has
 ///   said where it belongs, by job= or meet=.
-/// - A group that the program has finished with comes last.
+/// - A group that the program has finished with comes last. A single rank waits for the end of such a group.
 /// - A process that could join several groups joins none.
 ///
 /// Functions block. Those that find a group leave the peer affiliated with it, and with a line to a member. All throw
@@ -40,6 +40,10 @@ class Finder {
   bool finds_group_at_last();
   /// The end of a sentence on the groups that have been passed over; may be empty.
   [[nodiscard]] const std::string& remark() const noexcept { return remark_; }
+
+  /// For a single rank, which would found a group at once. Waits until the groups that the program has finished with
+  /// have ended, for the timeout at most. True if such a group has outlived the timeout, and has been found.
+  bool finds_finished_group();
 
   /// For founders that have met by the program's own means. Throws `mismatch` if a group with their job= lives, unless
   /// it may be that of other ranks of the same run.

@@ -29,14 +29,15 @@ void Scout::follow_card(const SocketAddress& address) {
 
 void Scout::keep_in_touch(const Names& members, Clock::time_point now) {
   constexpr std::size_t kPlacesAtOnce = 32;
+  constexpr std::chrono::milliseconds kLookoutInterval{3000};
   const auto is_member = [&](const auto& resident) { return members.contains(resident.second); };
-  if (!are_fixed_ || places_.empty() || std::ranges::any_of(residents_, is_member)) return;
-  is_touching_ = true;
-  if (now >= next_touch_) {
+  if (places_.empty()) return;
+  is_touching_ = are_fixed_ && std::ranges::none_of(residents_, is_member);
+  if (now >= last_touch_ + (is_touching_ ? kTouchInterval : kLookoutInterval)) {
     for (std::size_t i = 0; i < std::min(kPlacesAtOnce, places_.size()); ++i) {
       call(places_[touched_++ % places_.size()]);
     }
-    next_touch_ = now + kTouchInterval;
+    last_touch_ = now;
   }
 }
 
@@ -54,7 +55,12 @@ std::vector<Sighting> Scout::step(Clock::time_point now) {
     each = is_over ? calls_.erase(each) : std::next(each);
   }
   for (const Sighting& member : found) {
-    if (!self_.is_member) members_.insert_or_assign(member.name, member);
+    constexpr std::size_t kMostOthers = 8;
+    if (!self_.is_member) {
+      members_.insert_or_assign(member.name, member);
+    } else if (member.affiliation.group != self_.affiliation.group && others_.size() < kMostOthers) {
+      others_.insert_or_assign(member.affiliation.group, member);
+    }
   }
   const bool is_busy = std::exchange(is_touching_, false) || !calls_.empty();
   due_ = is_busy ? now + kTouchInterval / 2 : Clock::time_point::max();

@@ -26,7 +26,8 @@ class Scout {
   /// A member has left a card with this address.
   void follow_card(const SocketAddress& address);
   /// For one of these members, before each step(). If none of them is at a fixed place, a process that starts there
-  /// would not find the group. Then this one calls at the places again and again, and leaves its card.
+  /// would not find the group. Then this one calls at the places again and again, and leaves its card. Otherwise it
+  /// calls only now and then, to see groups that have been founded while this group could not be reached.
   void keep_in_touch(const Names& members, Clock::time_point now);
   /// Goes on with all calls. Returns the members that have answered since the last time.
   std::vector<Sighting> step(Clock::time_point now);
@@ -40,6 +41,8 @@ class Scout {
   [[nodiscard]] const std::map<Name, Sighting>& members() const noexcept { return members_; }
   /// Whether a fixed place is more than a loopback address, so that members on other hosts may call there.
   [[nodiscard]] bool may_be_called() const;
+  /// The members of other groups that have answered this member since the last call, one of each group.
+  [[nodiscard]] std::map<std::uint64_t, Sighting> take_other_groups() noexcept { return std::exchange(others_, {}); }
   /// See Dial::refusal(); since search().
   [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
 
@@ -63,11 +66,12 @@ class Scout {
   std::deque<SocketAddress> cards_;    // the last few
   std::map<std::string, Call> calls_;  // by the place's first address
   std::map<Name, Sighting> members_;
-  std::map<std::string, Name> residents_;  // who has last answered at a place
+  std::map<std::uint64_t, Sighting> others_;  // by group
+  std::map<std::string, Name> residents_;     // who has last answered at a place
   std::string refusal_;
-  bool is_touching_ = false;  // in this turn
+  bool is_touching_ = false;  // in this turn, and at short intervals
   std::size_t touched_ = 0;   // places so far
-  Clock::time_point next_touch_{};
+  Clock::time_point last_touch_{};
   Clock::time_point due_ = Clock::time_point::max();
 };
 

@@ -229,7 +229,13 @@ std::unique_ptr<Tensor> Communicator::join_group(const TensorIdentity& identity,
     group = std::make_unique<ModelGroup>(world(), codec);
     take_name(group->name());
   }
-  return group->add(identity, shape, board);
+  const bool was_rounding = !group->cause_of_rounding().empty();
+  std::unique_ptr<Tensor> member = group->add(identity, shape, board);
+  if (const std::string cause = group->cause_of_rounding(); !cause.empty() && !was_rounding && rank_ == 0) {
+    log_.warn("goss_mix rounds the float64 tensors to float32, since under granularity=model they travel with '", cause,
+              "', which is not float64: give that tensor another codec, or leave granularity= out");
+  }
+  return member;
 }
 
 /// Released versions compressed all that the codec takes. Only a tensor that goes by itself opens the states that they

@@ -6,6 +6,17 @@
 #include "lib/tensor/staging.hpp"
 
 namespace gossamer {
+namespace {
+
+bool is_of_doubles(const ModelGroup::Member& member) noexcept {
+  return member.shape.dtype == DType::float64;
+}
+
+std::span<float> floats_of(MutableBytes bytes) noexcept {
+  return {reinterpret_cast<float*>(bytes.data()), bytes.size() / sizeof(float)};
+}
+
+}  // namespace
 
 std::unique_ptr<Tensor> ModelGroup::add(TensorIdentity identity, const Shape& shape, std::shared_ptr<HostBoard> board) {
   const std::lock_guard lock(mutex_);
@@ -14,6 +25,17 @@ std::unique_ptr<Tensor> ModelGroup::add(TensorIdentity identity, const Shape& sh
   CodecChoice codec = make_codec("identity", shape);
   codec.spec = codec_;
   return std::make_unique<ModelMember>(world_, std::move(identity), std::move(codec), *this, member);
+}
+
+bool ModelGroup::takes_outer_steps() const {
+  return std::holds_alternative<MeanOfAll>(find_gossip_method(world_.gossip.mixing).kind);
+}
+
+std::string ModelGroup::cause_of_rounding() {
+  const std::lock_guard lock(mutex_);
+  const auto narrow = std::ranges::find_if_not(members_, is_of_doubles);
+  const bool rounds = takes_outer_steps() && narrow != members_.end() && std::ranges::any_of(members_, is_of_doubles);
+  return rounds ? narrow->name : "";
 }
 
 void ModelGroup::remove(const Member& member) {
@@ -43,8 +65,9 @@ void ModelGroup::seal() {
     count += member->shape.count();
     identity = fnv1a(member->name.data(), member->name.size() + 1, identity);
   }
-  const Shape shape{DType::float32, {count}};
-  values_.resize(count);
+  const bool keeps_doubles = takes_outer_steps() && std::ranges::all_of(members_, is_of_doubles);
+  const Shape shape{keeps_doubles ? DType::float64 : DType::float32, {count}};
+  values_.resize(shape.bytes());
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
   whole_ = world_.make_tensor({name(), 0, members_hash}, shape, make_codec(codec_, shape), order_.front()->board);
 }
@@ -65,7 +88,7 @@ void ModelGroup::prepare_gossip() {
 
 /// The vector hears only of the mixes that are due.
 Task ModelGroup::run(Request request) {
-  auto* const values = reinterpret_cast<std::byte*>(values_.data());
+  std::byte* const values = values_.data();
   const MixStep* const step = std::get_if<MixStep>(&request);
   if (step == nullptr) return whole_->all_reduce(values, std::get<Op>(request));
   whole_->progress().mixes = step->number;
@@ -81,9 +104,15 @@ Task ModelGroup::exchange(Call& call, Member& member, std::byte* data, Request r
          std::holds_alternative<Op>(request) ? "all-reduced by another op" : "mixed, in another call",
          " than the rest of its model");
   }
-  const std::span<float> mine = std::span(values_).subspan(member.offset, member.shape.count());
+  const std::size_t width = size_of(all.shape().dtype);
+  const MutableBytes mine = std::span(values_).subspan(member.offset * width, member.shape.count() * width);
   const MutableBytes bytes(data, member.shape.bytes());
-  stage_in(member.shape.dtype, bytes, mine);
+  const bool is_converted = member.shape.dtype != all.shape().dtype;
+  if (is_converted) {
+    stage_in(member.shape.dtype, bytes, floats_of(mine));
+  } else {
+    std::ranges::copy(bytes, mine.begin());
+  }
   if (member.refusal) all.refuse(*member.refusal);
   if (++arrived_ < members_.size()) {
     call.at("waiting for the rest of the model, tensor", arrived_ - 1, members_.size());
@@ -103,7 +132,12 @@ Task ModelGroup::exchange(Call& call, Member& member, std::byte* data, Request r
   }
   // A mix that fails may have applied some fragments, and leaves the other values as they were.
   const bool in_fragments = std::holds_alternative<MixStep>(request) && world_.gossip.in_fragments();
-  if (!error_ || in_fragments) stage_out(member.shape.dtype, mine, bytes);
+  if (error_ && !in_fragments) std::rethrow_exception(error_);
+  if (is_converted) {
+    stage_out(member.shape.dtype, floats_of(mine), bytes);
+  } else {
+    std::ranges::copy(mine, bytes.begin());
+  }
   if (error_) std::rethrow_exception(error_);
   share(call, member);
 }
@@ -111,7 +145,7 @@ Task ModelGroup::exchange(Call& call, Member& member, std::byte* data, Request r
 void ModelGroup::share(Call& call, const Member& member) const {
   if (values_.empty()) return;
   const Call& all = whole_->last_call();
-  const double part = static_cast<double>(member.shape.count()) / static_cast<double>(values_.size());
+  const double part = static_cast<double>(member.shape.count()) / static_cast<double>(whole_->shape().count());
   call.traffic.sent = static_cast<std::uint64_t>(static_cast<double>(all.traffic.sent) * part);
   call.traffic.received = static_cast<std::uint64_t>(static_cast<double>(all.traffic.received) * part);
   call.time.encode = all.time.encode * part;

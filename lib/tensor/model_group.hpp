@@ -15,6 +15,9 @@ namespace gossamer {
 
 /// Tensors that a codec sees as one vector (granularity=bundle or model), in the order of their names. A call on one of
 /// the tensors ends when calls on all of them have been posted on all ranks and the vector has been exchanged.
+///
+/// The vector is of float32. Under mixing=mean it is of float64 if all tensors are, so that outer steps keep their
+/// precision. With float32 tensors in such a vector, outer steps would take their rounding for a move.
 class ModelGroup {
  public:
   struct Member {
@@ -38,6 +41,8 @@ class ModelGroup {
   }
   /// A new member, or null once the group is sealed. Any thread.
   std::unique_ptr<Tensor> add(TensorIdentity identity, const Shape& shape, std::shared_ptr<HostBoard> board);
+  /// The name of a tensor that makes outer steps round the float64 tensors; empty if there is none. Any thread.
+  [[nodiscard]] std::string cause_of_rounding();
   /// Its tensor is destroyed. Does nothing once the group is sealed. Any thread.
   void remove(const Member& member);
   /// The vector as a tensor, which is what ranks exchange. Seals the group: tensors registered later are exchanged by
@@ -61,6 +66,7 @@ class ModelGroup {
   Task exchange(Call& call, Member& member, std::byte* data, Request request);
   Task run(Request request);
   void seal();
+  [[nodiscard]] bool takes_outer_steps() const;
   void share(Call& call, const Member& member) const;
 
   World world_;
@@ -68,7 +74,7 @@ class ModelGroup {
   std::mutex mutex_;  // guards members_ and whole_ until the group is sealed
   std::list<Member> members_;
   std::vector<Member*> order_;
-  std::vector<float> values_;
+  std::vector<std::byte> values_;  // of the vector
   std::unique_ptr<Tensor> whole_;
 
   // Of the call under way; only the driving thread uses these.

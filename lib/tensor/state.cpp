@@ -46,10 +46,11 @@ std::uint64_t outer_of(const World& world) noexcept {
   return world.gossip.outer.empty() || world.gossip.outer == "none" ? 0 : hash_of(world.gossip.outer);
 }
 
-/// The same, and whether their memory holds doubles. Earlier versions kept floats for tensors of every type.
+/// The same, and whether their memory holds doubles. Earlier versions kept floats for tensors of every type, and for a
+/// model's vector also without an outer optimiser.
 std::uint64_t outer_of(const Tensor& tensor) noexcept {
   const std::uint64_t hash = outer_of(tensor.world());
-  return hash != 0 && tensor.shape().dtype == DType::float64 ? ~hash : hash;
+  return (hash != 0 || tensor.is_vector()) && tensor.shape().dtype == DType::float64 ? ~hash : hash;
 }
 
 /// How many spans at the end of gossip's memory are of use among any ranks.

@@ -110,6 +110,8 @@ class Tensor {
 
   [[nodiscard]] const std::string& name() const noexcept { return call_.name(); }
   [[nodiscard]] const Shape& shape() const noexcept { return shape_; }
+  /// Whether this is the vector of a ModelGroup.
+  [[nodiscard]] bool is_vector() const noexcept { return members_hash_ != 0; }
   /// The codec in use: "identity" for a tensor that the requested codec leaves uncompressed.
   [[nodiscard]] const std::string& codec_spec() const noexcept { return spec_; }
   [[nodiscard]] virtual bool exact() const noexcept { return sum_->exact(); }

@@ -49,7 +49,11 @@ void push_in_turns(goss_comm* comm, goss_tensor* tensor, float* data) {
 
 std::vector<float> make_call(const ReleasedCase& each, goss_comm* comm, goss_tensor* tensor, int number) {
   std::vector<float> data = data_of(each, goss_comm_rank(comm), number);
-  if (each.call == "allreduce") {
+  if (each.is_float64) {
+    std::vector<double> doubles(data.begin(), data.end());
+    ok(goss_mix(tensor, doubles.data()), each.text());
+    std::ranges::transform(doubles, data.begin(), [](double value) { return static_cast<float>(value); });
+  } else if (each.call == "allreduce") {
     ok(goss_allreduce(tensor, data.data(), number % 2 == 0 ? GOSS_MEAN : GOSS_SUM), each.text());
   } else if (each.call == "mix") {
     ok(goss_mix(tensor, data.data()), each.text());
@@ -102,6 +106,10 @@ std::vector<ReleasedCase> cases_to_release() {
            {"identity", "mixing=mean outer=nesterov"}}) {
     cases.push_back({.call = "mix", .codec = codec, .config = config});
   }
+  for (const std::string config : {"outer=nesterov", "outer=nesterov every=2 fragments=2 late=1", "granularity=model",
+                                   "granularity=model outer=nesterov"}) {
+    cases.push_back({.call = "mix", .codec = "int4", .config = "mixing=mean " + config, .is_float64 = true});
+  }
   cases.push_back({.call = "push", .codec = "identity"});
   cases.push_back({.call = "push", .codec = "identity", .config = "mixing=pairwise", .has_results = false});
   cases.push_back({.call = "allreduce", .ranks = 4, .hosts = 2, .codec = "topk:ratio=0.05"});
@@ -119,10 +127,12 @@ std::vector<ReleasedCase> read_released(const std::filesystem::path& folder) {
     std::vector<std::string> words;
     std::istringstream parts(line);
     for (std::string word; std::getline(parts, word, '\t');) words.push_back(word);
-    expect(words.size() == 8, folder.string(), "/cases.txt: ", line);
+    const bool is_float64 = words.size() == 9 && words.back() == "float64";
+    expect(words.size() == 8 || is_float64, folder.string(), "/cases.txt: ", line);
     ReleasedCase& each = cases.emplace_back(ReleasedCase{words[0], parse_number<int>(words[1]).value(),
                                                          parse_number<int>(words[2]).value(), words[3],
                                                          dims_of(words[4]), words[5], words[6], words[7] == "results"});
+    each.is_float64 = is_float64;
     for (int rank = 0; rank < each.ranks; ++rank) {
       std::uint64_t bytes = 0;
       file.read(reinterpret_cast<char*>(&bytes), sizeof bytes);
@@ -143,10 +153,11 @@ void write_released(const std::filesystem::path& folder, const std::vector<Relea
   std::filesystem::create_directories(folder);
   std::ofstream index(folder / "cases.txt");
   std::ofstream file(folder / "states.bin", std::ios::binary);
-  index << "# call, ranks, hosts, tensor, dims, codec, configuration, whether results follow\n";
+  index << "# call, ranks, hosts, tensor, dims, codec, configuration, whether results follow, type if not float32\n";
   for (const ReleasedCase& each : cases) {
     index << each.call << '\t' << each.ranks << '\t' << each.hosts << '\t' << each.tensor << '\t' << words_of(each.dims)
-          << '\t' << each.codec << '\t' << each.config << '\t' << (each.has_results ? "results" : "state") << '\n';
+          << '\t' << each.codec << '\t' << each.config << '\t' << (each.has_results ? "results" : "state")
+          << (each.is_float64 ? "\tfloat64\n" : "\n");
     for (const std::vector<std::byte>& state : each.states) {
       const std::uint64_t bytes = state.size();
       file.write(reinterpret_cast<const char*>(&bytes), sizeof bytes);
@@ -170,7 +181,8 @@ std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::stri
     if (each.hosts > 1) expect(move_to_host(sentence("host", rank / per_host)), "no host names for threads");
     const CommHandle comm =
         make_comm(group, rank, sentence("transport=inproc min_compress=0 seed=11 ", each.config, " ", more));
-    const TensorHandle tensor = make_tensor(comm.get(), each.tensor, each.dims, each.codec);
+    const TensorHandle tensor =
+        make_tensor(comm.get(), each.tensor, each.dims, each.codec, each.is_float64 ? GOSS_FLOAT64 : GOSS_FLOAT32);
     for (int call = 0; writes && call < kCallsBefore; ++call) make_call(each, comm.get(), tensor.get(), call);
     if (writes) {
       each.states[place] = save(tensor.get());

@@ -20,6 +20,7 @@ struct ReleasedCase {
   std::string codec{};
   std::string config{};
   bool has_results = true;  ///< false where they depend on time
+  bool is_float64 = false;  ///< for mix only
 
   std::vector<std::vector<std::byte>> states{};  ///< by rank
   std::vector<std::vector<float>> results{};     ///< of the last two calls, by rank; a few elements of each

@@ -171,6 +171,18 @@ TEST_CASE("the momentum of one move dies out in every type, with and without a c
   }
 }
 
+TEST_CASE("float64 tensors keep their precision in the vector of granularity=model") {
+  for (const std::string config : {"", "fragments=2 late=1"}) {
+    CAPTURE(config);
+    ThreadGroup group(3);
+    CHECK_NOTHROW(run_ranks(3, [&](int rank) {
+      const std::string common = "transport=inproc min_compress=0 node=off granularity=model mixing=mean every=2 ";
+      const CommHandle comm = make_comm(group, rank, common + "outer=nesterov:rate=1,momentum=0.75 " + config);
+      expect_momentum_to_die_out(comm.get(), "topk:ratio=1", {DType::float64, 0x1p-52}, 3);
+    }));
+  }
+}
+
 // Version e4db1e4 saved these states on one rank: after a flush of the model {1, 2}, and one goss_mix of {3, 6}.
 TEST_CASE("released states of float64 tensors, which hold the outer optimiser's memory as floats, go on") {
   struct Released {
@@ -178,30 +190,56 @@ TEST_CASE("released states of float64 tensors, which hold the outer optimiser's 
     std::string_view state;
     std::vector<double> model;  ///< when the state was saved
     std::vector<double> next;   ///< after one more goss_mix
+    std::string codec = "identity";
   };
   for (const Released& each :
-       {Released{"",
+       {Released{"outer=slowmo:alpha=2",
                  "474f5353545352344f2e60c3059cf8330200000000000000000000000000000000000000000000000100000000000000"
                  "0000000000000000000000000000f03f0000000000000000000000000000000000000000000000000500000000000000"
                  "266b3a5e000000000000000001000000000000000000000000000000000000000200000000000000faf00e7f14c9233d"
                  "0000000002000000b9a3dbb69697844b0000a04000002041000000c0000080c00000803f9d0eaf792c8422b8",
                  {5, 10},
                  {7, 14}},
-        Released{"late=1",
+        Released{"outer=slowmo:alpha=2 late=1",
                  "474f5353545352344f2e60c3059cf8330000000000000000000000000000000000000000000000000100000000000000"
                  "0200000000000000000000000000f03f0000000000000000000000000000000000000000000000000b00000000000000"
                  "c692240b000000000000000001000000000000000000000000000000000000000200000000000000faf00e7f14c9233d"
                  "0000000002000000bca3dbb69697844b00000000000000000000000000000040000080400000803f0000a04000002041"
                  "000000c0000080c00000803fc5270cc5eaa1d425",
                  {3, 6},
-                 {5, 10}}}) {
+                 {5, 10}},
+        Released{"granularity=model",
+                 "474f5353545352341e43bc7490533a3b0200000000000000000000000000000000000000010000000100000000000000"
+                 "0000000000000000000000000000f03f0000000000000000000000000000000000000000000000000300000000000000"
+                 "a9b9d62a000000000000000001000000000000000000000000000000000000000200000000000000b90ce4676c29eaf2"
+                 "00000000000000000000000000000000000040400000c0400000803f5ea7af632da26a9e",
+                 {3, 6},
+                 {3, 6},
+                 "fp16"},
+        Released{"granularity=model outer=slowmo:alpha=2",
+                 "474f5353545352341e43bc7490533a3b0200000000000000000000000000000000000000010000000100000000000000"
+                 "0000000000000000000000000000f03f0000000000000000000000000000000000000000000000000500000000000000"
+                 "266b3a5e000000000000000001000000000000000000000000000000000000000200000000000000b90ce4676c29eaf2"
+                 "0000000000000000b9a3dbb69697844b0000a04000002041000000c0000080c00000803f711893050505756a",
+                 {5, 10},
+                 {7, 14},
+                 "fp16"},
+        Released{"granularity=model outer=slowmo:alpha=2 late=1",
+                 "474f5353545352341e43bc7490533a3b0000000000000000000000000000000000000000000000000100000000000000"
+                 "0200000000000000000000000000f03f0000000000000000000000000000000000000000000000000b00000000000000"
+                 "c692240b000000000000000001000000000000000000000000000000000000000200000000000000b90ce4676c29eaf2"
+                 "0000000000000000bca3dbb69697844b00000000000000000000000000000040000080400000803f0000a04000002041"
+                 "000000c0000080c00000803f959f00478aebd796",
+                 {3, 6},
+                 {5, 10},
+                 "fp16"}}) {
     for (const int ranks : {1, 2}) {
       INFO(ranks << " ranks " << each.config);
       ThreadGroup group(ranks);
       CHECK_NOTHROW(run_ranks(ranks, [&](int rank) {
         const CommHandle comm =
-            make_comm(group, rank, "transport=inproc mixing=mean outer=slowmo:alpha=2 " + each.config);
-        const TensorHandle tensor = make_tensor(comm.get(), "w", {2}, "identity", GOSS_FLOAT64);
+            make_comm(group, rank, "transport=inproc min_compress=0 node=off mixing=mean " + each.config);
+        const TensorHandle tensor = make_tensor(comm.get(), "w", {2}, each.codec, GOSS_FLOAT64);
         load(tensor.get(), from_hex(each.state));
         load(tensor.get(), save(tensor.get()));
         std::vector<double> model = each.model;

@@ -17,6 +17,7 @@
 
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "tests/support/stalls.hpp"
 
 /// The memory that the driver of a failure test shares with its workers. It outlives a killed worker, so that the
 /// driver knows how far each rank came and what the library told it.
@@ -76,7 +77,7 @@ struct Report {
   int failed[kMostRanks] = {};
   int failed_count = -1;     ///< of goss_comm_failed, as `failed`
   int later_status[3] = {};  ///< of three more calls: all-reduce, barrier, registration
-  double later_seconds = 0;  ///< that these three calls took
+  double later_seconds = 0;  ///< that these three calls took, without stalls
   double gone_at = 0;        ///< when goss_comm_destroy returned
   int around[kMostRanks] = {};
   int around_count = -1;  ///< of goss_comm_neighbours, as `around`

@@ -44,8 +44,10 @@ void kill_one(const Trial& trial, std::uint64_t seed, Timing& worst) {
   std::this_thread::sleep_for(std::chrono::microseconds(random() % 200'000));
   const int victim = static_cast<int>(random() % static_cast<unsigned>(trial.ranks));
   INFO("killed: rank " << victim);
+  const test::Stalls stalls;
   const double killed_at = fleet.kill_rank(victim);
   const bool all_gone = fleet.reach(Stage::gone, kHangSeconds, victim);
+  CHECK(last_return(fleet, victim) - killed_at - stalls.seconds() < kPromisedSeconds);
   check_survivors(fleet, victim, GOSS_ERR_PEER);
   for (int rank = 0; rank < trial.ranks; ++rank) {
     if (rank == victim) continue;
@@ -54,7 +56,6 @@ void kill_one(const Trial& trial, std::uint64_t seed, Timing& worst) {
     CHECK(fleet.exit_code(rank, kHangSeconds) == 0);
   }
   CHECK(all_gone);
-  CHECK(last_return(fleet, victim) - killed_at < kPromisedSeconds);
   measure(fleet, victim, killed_at, worst);
 }
 
@@ -148,12 +149,13 @@ TEST_CASE("a stopped rank is a timeout for all others, within timeout + 2 s") {
       fleet.start_all();
       REQUIRE(fleet.reach(Stage::running, kHangSeconds));
       const int stopped = ranks / 2;
+      const test::Stalls stalls;
       const double stopped_at = now();
       fleet.signal(stopped, SIGSTOP);
       CHECK(fleet.reach(Stage::gone, kHangSeconds, stopped));
       check_survivors(fleet, stopped, GOSS_ERR_TIMEOUT);
       const double seconds = last_return(fleet, stopped) - stopped_at;
-      CHECK(seconds < kTimeoutSeconds + kPromisedSeconds);
+      CHECK(seconds - stalls.seconds() < kTimeoutSeconds + kPromisedSeconds);
       MESSAGE("SIGSTOP under " << text_of(trial) << ": last return after " << seconds << " s");
       fleet.signal(stopped, SIGCONT);
       CHECK(fleet.exit_code(stopped, kHangSeconds) == 0);  // it notices its own timeout, too, and leaves

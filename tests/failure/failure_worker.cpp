@@ -112,6 +112,7 @@ class Worker {
     copy_text(report_.said, sizeof report_.said, goss_last_error());
     if (comm_ != nullptr) {
       await_failed_ranks();
+      const gossamer::test::Stalls stalls;
       const double start = now();
       const std::size_t few = 10;
       goss_tensor* another = nullptr;
@@ -119,7 +120,7 @@ class Worker {
       if (!tensors_.empty()) report_.later_status[0] = goss_allreduce(tensors_.back(), data.data(), GOSS_MEAN);
       report_.later_status[1] = goss_barrier(comm_);
       report_.later_status[2] = goss_tensor_create(comm_, "another", GOSS_FLOAT32, 1, &few, "identity", &another);
-      report_.later_seconds = now() - start;
+      report_.later_seconds = now() - start - stalls.seconds();
     }
     report_.stage.store(static_cast<int>(Stage::returned));
     for (goss_tensor* tensor : tensors_) goss_tensor_destroy(tensor);

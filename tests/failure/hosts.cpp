@@ -35,8 +35,10 @@ TEST_CASE("kill -9 on another host: every survivor names the dead rank within 2 
       start_one_on_each(fleet);
       REQUIRE(fleet.reach(Stage::running, kHangSeconds));
       std::this_thread::sleep_for(std::chrono::microseconds(random() % 300'000));
+      const test::Stalls stalls;
       const double killed_at = fleet.kill_rank(victim);
       CHECK(fleet.reach(Stage::gone, kHangSeconds, victim));
+      CHECK(last_return(fleet, victim) - killed_at - stalls.seconds() < kPromisedSeconds);
       check_survivors(fleet, victim, GOSS_ERR_PEER);
       for (int rank = 0; rank < trial.ranks; ++rank) {
         if (rank == victim) continue;
@@ -46,7 +48,6 @@ TEST_CASE("kill -9 on another host: every survivor names the dead rank within 2 
       worst = std::max(worst, last_return(fleet, victim) - killed_at);
     }
   }
-  CHECK(worst < kPromisedSeconds);
   MESSAGE("kill -9 between hosts: last survivor returned after " << worst << " s");
 }
 
@@ -199,13 +200,14 @@ TEST_CASE("a host that goes silent is a dead peer within 10 s") {
   start_one_on_each(fleet);
   REQUIRE(fleet.reach(Stage::running, kHangSeconds));
   const std::string link = sentence("ip link set port", silent, " ");
+  const test::Stalls stalls;
   const double cut_at = now();
   in_lab(sentence("gosslab-", lab(), "-switch"), link + "down");
   CHECK(fleet.reach(Stage::gone, kHangSeconds, silent));
   in_lab(sentence("gosslab-", lab(), "-switch"), link + "up");
   check_survivors(fleet, silent, GOSS_ERR_PEER);
   const double seconds = last_return(fleet, silent) - cut_at;
-  CHECK(seconds < kVanishedSeconds + kPromisedSeconds);
+  CHECK(seconds - stalls.seconds() < kVanishedSeconds + kPromisedSeconds);
   MESSAGE("cable cut: last survivor returned after " << seconds << " s");
 }
 

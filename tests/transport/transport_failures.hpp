@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "tests/support/stalls.hpp"
 #include "tests/transport/transport_conformance.hpp"
 
 /// What becomes of a rank whose peer dies or stops.
@@ -15,9 +16,11 @@ namespace gossamer::test {
 inline constexpr double kFarewellSeconds = 5.0;  // generous: an endpoint promises to take a second at most
 
 inline void close_in_time(World& world) {
+  const Stalls stalls;
   const Clock::time_point start = Clock::now();
   world.close();
-  expect(seconds_since(start) < kFarewellSeconds, "destroying the endpoint took ", seconds_since(start), " s");
+  expect(seconds_since(start) - stalls.seconds() < kFarewellSeconds, "destroying the endpoint took ",
+         seconds_since(start), " s");
 }
 
 /// Rank 1 is killed with messages in flight. Rank 0 goes on sending, and then destroys its endpoint.

@@ -50,8 +50,7 @@ GRADIENTS = [
 CURVE = [Method("int4", "every=8", OUTER, tuned=False), OUTER, Method("int4", "every=150", OUTER, tuned=False)]
 SIGNS = Method("efsign", "every=34", OUTER, tuned=False)
 METHODS = [*GRADIENTS, *CURVE, SIGNS, ALONE]
-VARIANTS = [  # with the tuning seed only
-    OUTER,
+VARIANTS = [  # of OUTER, with the tuning seed only
     Method("identity", "every=30"),
     Method("int4:block=64", "every=30"),
     Method("int4", "every=30 fragments=3 late=5"),
@@ -104,8 +103,11 @@ class Comparison:
         return [100 * (each.loss - dense.loss) / gain for each, dense in pairs]
 
     def loses_in_tuning(self, method: Method, settings: Settings) -> str:
-        dense, alone = (self.train(each, self.tuned(each)).loss for each in (DENSE, ALONE))
-        return f"{round(100 * (self.train(method, settings).loss - dense) / (alone - dense))} %"
+        """The percentage points beyond those of OUTER."""
+        dense, alone, outer = (self.train(each, self.tuned(each)).loss for each in (DENSE, ALONE, OUTER))
+        losses = self.train(method, settings).loss, outer
+        own, usual = (round(100 * (loss - dense) / (alone - dense)) for loss in losses)
+        return f"{own - usual:+d}"
 
 
 def put_table(page: str, name: str, rows: list[list[str]]) -> None:
@@ -139,8 +141,8 @@ def variants(models: list[Comparison]) -> list[list[str]]:
     for method in VARIANTS:
         rows.append([method.name, *(each.loses_in_tuning(method, each.tuned(OUTER)) for each in models)])
     untuned = [each.loses_in_tuning(OUTER, Settings(RATES[each.model], momentum=0.75)) for each in models]
-    rows.append(["the first row with `momentum=0.75`, and Adam's β₁ = 0.9", *untuned])
-    for name, method in ("the first row with Muon", OUTER), ("dense training with Muon", DENSE):
+    rows.append([f"{OUTER.name} with `momentum=0.75`, and Adam's β₁ = 0.9", *untuned])
+    for name, method in (f"{OUTER.name} with Muon", OUTER), ("dense training with Muon", DENSE):
         rows.append([name, "", "", models[-1].loses_in_tuning(method, Settings(RATES["attention"], "muon"))])
     return rows
 

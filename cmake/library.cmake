@@ -91,7 +91,8 @@ set(setup codec_choice config connections create fork_guard greeting launcher li
 list(JOIN setup "|" setup)
 gossamer_take_units(gossamer_setup lib/communicator "^lib/communicator/(${setup})[.]cpp$" 40)
 gossamer_take_units(gossamer_setup lib/communicator/steps "^lib/communicator/steps/" 40)
-gossamer_take_units(gossamer_calls lib/communicator "^lib/(communicator|api)/" 40)
+gossamer_take_units(gossamer_calls lib/api "^lib/api/" 40)  # apart, since clang-tidy allows it more parameters
+gossamer_take_units(gossamer_calls lib/communicator "^lib/communicator/" 40)
 gossamer_take_units(gossamer_calls lib/tensor "^lib/tensor/" 24)
 gossamer_sources(gossamer_calls SOURCES ${sources} UNIT lib FILES 32
   PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} lib/communicator/communicator.hpp)

@@ -19,10 +19,11 @@ cd "$root"
 # which is safe only with the compiler whose warnings are known.
 werror=OFF
 [ "$(c++ -dumpfullversion -dumpversion) $(uname -m) ${CXX:-}${CXXFLAGS:-}${CC:-}${CFLAGS:-}" != "12.2.0 x86_64 " ] || werror=ON
+jobs=${CMAKE_BUILD_PARALLEL_LEVEL:-$(env -u OMP_NUM_THREADS nproc)}  # more jobs than cores only cost time
 echo "Building (log: build/logs/install.log) …"
 quietly configure-install.log "Configuring" cmake -S . -B build/install -G Ninja -DCMAKE_BUILD_TYPE=Release \
   -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_WERROR=$werror
-quietly install.log "Building" cmake --build build/install -j "$(nproc)"
+quietly install.log "Building" cmake --build build/install -j "$jobs"
 quietly install.log "Installing" cmake --install build/install --prefix "$prefix"
 package=$(find "$prefix" -name gossamer.pc -print -quit)
 printf 'Gossamer is in %s. To use it in this shell:\n  export PATH=%q:$PATH PKG_CONFIG_PATH=%q\n' \

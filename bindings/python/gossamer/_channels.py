@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import array
 import contextlib
+import os
 import secrets
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Callable, NamedTuple, Optional
 
 from ._communicator import Comm
@@ -37,10 +38,11 @@ class Snapshot(NamedTuple):
     waits: list[Wait]  # empty unless the process can begin no call before one of these waits has ended
 
 
-_lock = threading.Lock()  # guards the next three, and the channels' fields
-_channels: dict[str, Channel] = {}
+_lock = threading.RLock()  # guards the next three, and the channels' fields. A signal's handler may make calls.
+_channels: set[Channel] = set()
 _waits: dict[object, tuple[Wait, float]] = {}  # with the times at which they began
 _callers: set[threading.Thread] = set()
+os.register_at_fork(before=_lock.acquire, after_in_parent=_lock.release, after_in_child=_lock.release)
 
 
 class Channel:
@@ -55,13 +57,13 @@ class Channel:
         self._ended = 0
         self._begun: set[str] = set()
         with _lock:
-            _channels[self.id] = self
+            _channels.add(self)
             _note_caller()
         comm._before_close.append(self.close)
 
     def close(self) -> None:
         with _lock:
-            _channels.pop(self.id, None)
+            _channels.discard(self)
         self._breaker.close()
 
     def begin(self, title: str = "") -> None:
@@ -126,7 +128,7 @@ def snapshot(shortest_seconds: float) -> Snapshot:
     """shortest_seconds: for which all waits must have lasted."""
     with _lock:
         _callers.difference_update([each for each in _callers if not each.is_alive()])
-        progress = {key: Progress(each._comm.size, each._ended, sorted(each._begun)) for key, each in _channels.items()}
+        progress = {each.id: Progress(each._comm.size, each._ended, sorted(each._begun)) for each in _channels}
         are_stuck = len(_callers) <= 1 and all(
             time.monotonic() - since >= shortest_seconds
             and wait.channel in progress
@@ -136,10 +138,10 @@ def snapshot(shortest_seconds: float) -> Snapshot:
         return Snapshot(progress, [wait for wait, _ in _waits.values()] if are_stuck else [])
 
 
-def abort(channels: Iterable[str], reason: str) -> None:
+def abort(channels: Collection[str], reason: str) -> None:
     """All calls on the communicators of these channels raise an error with the reason. All their ranks call this."""
     with _lock:
-        requests = [_channels[each]._abort(reason) for each in sorted(channels) if each in _channels]
+        requests = [each._abort(reason) for each in sorted(_channels, key=lambda x: x.id) if each.id in channels]
     for request in filter(None, requests):
         with contextlib.suppress(Error):
             request.wait()

@@ -110,8 +110,9 @@ class Comm(Closing):
         self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
         self._config = config
-        # For _deadlocks.py: what is entered for a blocking call without a tensor, and why all calls have been ended.
+        # For _deadlocks.py: hooks for the calls without a tensor, and why all calls have been ended.
         self._blocking_call: Callable[[str], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
+        self._count_posted_call: Callable[[], None] = lambda: None
         self._abort_reason: Optional[str] = None
         if group is None:
             group = of_all_ranks(config)
@@ -215,7 +216,9 @@ class Comm(Closing):
             _text(codec),
             ctypes.byref(request._handle),
         )
-        return self._posted(request, status)
+        self._posted(request, status)
+        self._count_posted_call()
+        return request
 
     def broadcast(self, array: Any, root: int = 0) -> Any:
         """The array of rank `root`, of any type, in the array itself on all ranks. Returns it.

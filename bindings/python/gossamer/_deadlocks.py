@@ -13,13 +13,15 @@ import collections
 import contextlib
 import json
 import re
+import secrets
 import threading
 import warnings
+import weakref
 from collections.abc import Sequence
 
 from . import _channels
 from ._channels import Channel, Progress, Snapshot, Wait
-from ._communicator import Comm
+from ._communicator import Comm, _open_communicators
 from ._errors import Error
 
 CURE = "Give all ranks equally many batches, and let them make the same calls in the same order"
@@ -27,50 +29,82 @@ CURE = "Give all ranks equally many batches, and let them make the same calls in
 _ROUND_SECONDS = 0.5
 _SHORTEST_WAIT_SECONDS = 2  # ordinary waits then cost no snapshots
 # The environment's settings are meant for the gradients.
-_CONFIG = "codec==identity topology==ring granularity==tensor node==off on_failure==fail log==error trace=="
+_CONFIG = (
+    "codec==identity granularity==tensor node==off topology==ring shortcuts==off weights==auto mixing==average "
+    "fragments==1 late==0 on_failure==fail log==error trace=="
+)
+_CLOSING_SECONDS = 5  # for which a rank that closes waits for the threads of the other ranks
+
+
+class _Watch:
+    """A thread of each rank, with a communicator of its own. That keeps the rounds out of the program's statistics,
+    traces and timeouts. The watch ends when any rank closes it, or fails."""
+
+    def __init__(self, comm: Comm) -> None:
+        network = re.findall(r"(?<!\S)(?:transport|interface|timeout)=\S+", comm._config)
+        self._comm = Comm(" ".join([*network, _CONFIG]), (comm.rank, comm.size, comm.allgather))
+        del _open_communicators[self._comm]  # only the thread closes it
+        self.id = self._comm.allgather(secrets.token_hex(8).encode())[0].decode()
+        self._users = 0
+        self._is_closing = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="gossamer", daemon=True)
+        self._thread.start()
+
+    @property
+    def is_open(self) -> bool:
+        return self._thread.is_alive() and not self._is_closing.is_set()
+
+    def serve(self, comm: Comm) -> None:
+        """The watch lasts until all communicators that it serves are closed."""
+        self._users += 1
+        comm._before_close.insert(0, self._release)
+
+    def _release(self) -> None:
+        self._users -= 1
+        if self._users == 0:
+            self._is_closing.set()
+            self._thread.join(_CLOSING_SECONDS)
+
+    def _run(self) -> None:
+        told = None
+        with self._comm, contextlib.suppress(Error):  # the program's own calls report a failure
+            while True:
+                closes = self._is_closing.wait(_ROUND_SECONDS)
+                mine = _channels.snapshot(_SHORTEST_WAIT_SECONDS)
+                is_news = bool(mine.waits) and mine != told
+                closing, waiting, news = self._comm.allreduce(array.array("d", [closes, bool(mine.waits), is_news]))
+                if closing:
+                    return
+                if waiting >= 2 and news:
+                    told = mine
+                    _examine([_parsed(each) for each in self._comm.allgather(json.dumps(mine).encode())])
+
+
+_watches: weakref.WeakSet[_Watch] = weakref.WeakSet()
 
 
 def watch(comm: Comm) -> None:
     """Looks for deadlocks between the ranks of the communicator until it is closed. All ranks call this together."""
     if comm.size == 1:
         return
-    network = re.findall(r"(?<!\S)(?:transport|interface|timeout)=\S+", comm._config)
+    mine = {each.id: each for each in list(_watches) if each.is_open}
+    common = set.intersection(*(set(ids.decode().split()) for ids in comm.allgather(" ".join(mine).encode())))
     try:
-        # A communicator of its own keeps the rounds out of the program's statistics, traces and timeouts.
-        own = Comm(" ".join([*network, _CONFIG]), (comm.rank, comm.size, comm.allgather))
+        found = mine[min(common)] if common else _Watch(comm)
     except Error as error:
         text = f"ranks in different calls will wait until their timeout, since a further communicator failed: {error}"
         warnings.warn(text, RuntimeWarning, stacklevel=2)
         return
-    is_closing = threading.Event()
-    thread = threading.Thread(target=_run, args=(own, is_closing), name="gossamer", daemon=True)
-    thread.start()
-    own._before_close += [thread.join, is_closing.set]
-    comm._before_close.insert(0, own.close)
+    _watches.add(found)
+    found.serve(comm)
 
 
-def watch_own_calls(comm: Comm, *, starts_watch: bool = True) -> None:
-    """The program's blocking calls without a tensor take part in the proof. All ranks call this together."""
+def watch_own_calls(comm: Comm) -> None:
+    """`watch`, in which the program's blocking calls without a tensor take part. All ranks call this together."""
     if comm._blocking_call is contextlib.nullcontext:
-        if starts_watch:
-            watch(comm)
-        comm._blocking_call = Channel(comm, "the program's calls").blocking_call
-
-
-def _run(comm: Comm, is_closing: threading.Event) -> None:
-    """Ends when any rank closes, or fails. The program's own calls report a failure."""
-    told = None
-    with contextlib.suppress(Error):
-        while True:
-            closes = is_closing.wait(_ROUND_SECONDS)
-            mine = _channels.snapshot(_SHORTEST_WAIT_SECONDS)
-            is_news = bool(mine.waits) and mine != told
-            closing, waiting, news = comm.allreduce(array.array("d", [closes, bool(mine.waits), is_news]))
-            if closing:
-                return
-            if waiting >= 2 and news:
-                told = mine
-                _examine([_parsed(each) for each in comm.allgather(json.dumps(mine).encode())])
+        watch(comm)
+        channel = Channel(comm, "the program's calls")
+        comm._blocking_call, comm._count_posted_call = channel.blocking_call, lambda: channel.end(())
 
 
 def _parsed(text: bytes) -> Snapshot:

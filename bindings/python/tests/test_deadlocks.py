@@ -70,9 +70,9 @@ class Proof(unittest.TestCase):
 
 
 TWO_COMMUNICATORS = """
-import threading, time
+import array, threading, time
 import gossamer
-from gossamer import _deadlocks
+from gossamer import _channels, _deadlocks
 
 _deadlocks._ROUND_SECONDS, _deadlocks._SHORTEST_WAIT_SECONDS = 0.01, 0
 
@@ -89,6 +89,11 @@ with first, second:
         time.sleep(0.02 * (step % first.size == rank))
         first.barrier()
         second.allgather(b"")
+
+    ones = array.array("d", [1])
+    first.iallreduce(ones).wait() if rank == 1 else first.allreduce(ones)
+    assert len(set(second.allgather(str(sorted(each._ended for each in _channels._channels)).encode()))) == 1
+    assert threading.active_count() == 2  # one watch for both communicators
 
     def work(comm, is_late):
         comm.barrier()

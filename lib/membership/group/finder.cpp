@@ -170,6 +170,7 @@ bool Finder::finds_group_at_last() {
 bool Finder::finds_finished_group() {
   const auto is_finished = [this](const auto& group) { return attendance_.has_finished(group.first); };
   const Deadline deadline = Deadline::in(options_.timeout_seconds);
+  if (std::ranges::none_of(groups_seen(), is_finished)) return false;
   for (bool has_said = false; std::ranges::any_of(groups_seen(), is_finished); survey()) {
     if (deadline.expired()) return finds_group_at_last();
     if (Clock::now() - begun_ > Seconds(2) && !std::exchange(has_said, true)) {
@@ -178,7 +179,9 @@ bool Finder::finds_finished_group() {
     }
     std::this_thread::sleep_for(kBetweenSurveys);
   }
-  return false;
+  // The member that has left last may be a single rank, too. That member founds the next group without waiting.
+  std::this_thread::sleep_for(kBetweenSurveys);
+  return look();
 }
 
 void Finder::expect_no_group(int founders) {

@@ -42,7 +42,7 @@ class Finder {
   [[nodiscard]] const std::string& remark() const noexcept { return remark_; }
 
   /// For a single rank, which would found a group at once. Waits until the groups that the program has finished with
-  /// have ended, for the timeout at most. True if such a group has outlived the timeout, and has been found.
+  /// have ended, for the timeout at most. True if such a group has outlived the timeout, or the next group is there.
   bool finds_finished_group();
 
   /// For founders that have met by the program's own means. Throws `mismatch` if a group with their job= lives, unless

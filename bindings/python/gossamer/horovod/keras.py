@@ -58,7 +58,7 @@ def DistributedOptimizer(
     config = with_defaults(f"codec={codec}" if codec else "", **_optimizer.DEFAULTS)
 
     def connect(state: _optimizer.State) -> RollCall:
-        roll_call = _optimizer.roll_call_on(process_set._connect(config, state), starts_watch=False)
+        roll_call = _optimizer.roll_call_on(process_set._connect(config, state))
         process_set._roll_calls.append(roll_call)
         return roll_call
 

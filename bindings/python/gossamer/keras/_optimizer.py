@@ -61,9 +61,8 @@ def averaged(optimizer: Any, connect: Callable[[State], RollCall]) -> Any:
     return optimizer
 
 
-def roll_call_on(comm: Comm, *, starts_watch: bool = True) -> RollCall:
-    """starts_watch: False if these ranks are watched for deadlocks already."""
-    watch_own_calls(comm, starts_watch=starts_watch)
+def roll_call_on(comm: Comm) -> RollCall:
+    watch_own_calls(comm)
     return RollCall(comm, owner=f"averaging optimiser number {next(_numbers)}")
 
 

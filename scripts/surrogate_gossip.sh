@@ -68,21 +68,21 @@ for seed in "${seeds[@]}"; do
       exit 1
     fi
     awk -v steps="$steps" -v config="$config" '/^codec / { table = 1 } /^ratio:/ { table = 0 }
-      table && $2 ~ /^[0-9.naif-]+$/ { print steps * 30 "\t" $1 "\t" config "\t" $2 "\t" $3 "\t" $5 }' \
+      table && $2 ~ /^[0-9.naif-]+$/ { print steps * 30 "\t" $1 "\t" config "\t" $2 "\t" $3 }' \
       "$folder/out" >> "$folder/rows"
   done <<< "$runs"
 done
 
 awk -F '\t' '
   BEGIN {
-    print "| codec | configuration | steps | fewer bytes | RMSE (meV/atom) | training (s) |"
-    print "|---|---|---:|---:|---:|---:|"
+    print "| codec | configuration | steps | fewer bytes | RMSE (meV/atom) |"
+    print "|---|---|---:|---:|---:|"
   }
   {
     key = $1 FS $2 FS $3
     if (!(key in runs)) order[++rows] = key
     ++runs[key]
-    rmse[key] += $4; sent[key] += $5; training[key] += $6
+    rmse[key] += $4; sent[key] += $5
   }
   END {
     dense = sent[order[1]]
@@ -90,8 +90,8 @@ awk -F '\t' '
       key = order[i]
       split(key, part, FS)
       n = runs[key]
-      printf "| `%s` | %s | %d | %s | %.1f | %.1f |\n", part[2], part[3] == "" ? "" : "`" part[3] "`", part[1],
-        part[3] ~ /every=1000000/ ? "-" : sprintf("%.1f", dense / sent[key]), rmse[key] / n, training[key] / n
+      printf "| `%s` | %s | %d | %s | %.1f |\n", part[2], part[3] == "" ? "" : "`" part[3] "`", part[1],
+        part[3] ~ /every=1000000/ ? "-" : sprintf("%.1f", dense / sent[key]), rmse[key] / n
     }
   }' "$folder/rows"
 

@@ -44,7 +44,8 @@ def folders() -> None:
     seconds: dict[str, float] = collections.defaultdict(float)
     for unit in all_units():
         output = unit.command.partition(" -o ")[2].split()[0]
-        seconds["/".join(Path(unit.sources[0]).parent.parts[:2])] += last.pop(output, 0.0)
+        parts = Path(os.path.commonpath([Path(source).parent for source in unit.sources]) or unit.sources[0]).parts
+        seconds["/".join(parts[: 2 if parts[0] in ("tests", "examples") else 1])] += last.pop(output, 0.0)
     seconds["precompiled headers, CUDA, linking"] = sum(time for name, time in last.items() if (BUILD / name).exists())
     print_table(["folder", "s"], seconds.items())
 

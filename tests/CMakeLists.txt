@@ -319,7 +319,8 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   set_tests_properties(tools.advise.outer PROPERTIES LABELS tools TIMEOUT 60
     PASS_REGULAR_EXPRESSION "codec=int4 every=42 fragments=6 late=7\n  bytes: 7.7. MB in 42 steps, 1/32. ")
   add_test(NAME netlab COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_check.sh $<TARGET_FILE:gossamer_command>)
-  set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77)
+  # Alone, since the library measures links in this test.
+  set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
   add_test(NAME networks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/networks_check.sh $<TARGET_FILE:gossamer_command>)
   set_tests_properties(networks PROPERTIES LABELS "processes;slow" TIMEOUT 120 SKIP_RETURN_CODE 77)
   add_test(NAME ucx_settings

@@ -4,10 +4,12 @@
 
 namespace gossamer {
 
+// NOLINTBEGIN(readability-redundant-declaration): some of the definitions are in the same unit
 TransportEntry auto_transport_entry() noexcept;
 TransportEntry inproc_entry() noexcept;
 TransportEntry tcp_entry() noexcept;
 TransportEntry ucx_entry() noexcept;
+// NOLINTEND(readability-redundant-declaration)
 
 namespace {
 

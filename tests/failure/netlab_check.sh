@@ -45,6 +45,9 @@ test "$code" = 137
 
 echo "== ranks alternate between two hosts: a ring by measured links crosses between them twice"
 # Ranks 0 and 2 are on the first host, 1 and 3 on the second. In any ring that crosses twice 0 and 2 are neighbours.
+# The links are so slow that a rank which waits for a core does not look farther away than the other host.
+netlab down
+netlab up 2 30mbit
 text=$(netlab run 2 -- sh -c '
   export WORLD_SIZE=4
   "$0" info --topology ring:order=measured & first=$!

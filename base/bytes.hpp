@@ -6,8 +6,6 @@
 #include <span>
 #include <type_traits>
 
-#include "base/error.hpp"
-
 namespace gossamer {
 
 using Bytes = std::span<const std::byte>;
@@ -29,8 +27,7 @@ class ByteWriter {
   }
   /// The next `count` bytes, to be filled by the caller.
   MutableBytes take(std::size_t count) {
-    if (count > out_.size() - used_)
-      fail(Status::internal, "slot of ", out_.size(), " bytes is too small for a payload");
+    if (count > out_.size() - used_) fail_for_room(out_.size());
     MutableBytes place = out_.subspan(used_, count);
     used_ += count;
     return place;
@@ -40,6 +37,8 @@ class ByteWriter {
   [[nodiscard]] Bytes written() const noexcept { return out_.first(used_); }
 
  private:
+  [[noreturn]] static void fail_for_room(std::size_t bytes);
+
   MutableBytes out_;
   std::size_t used_ = 0;
 };
@@ -57,9 +56,7 @@ class ByteReader {
     return value;
   }
   Bytes take(std::size_t count) {
-    if (count > remaining()) {
-      fail(Status::corrupt, "payload of ", in_.size(), " bytes ends ", count - remaining(), " bytes early");
-    }
+    if (count > remaining()) fail_for_lack(in_.size(), count - remaining());
     Bytes bytes = in_.subspan(used_, count);
     used_ += count;
     return bytes;
@@ -67,10 +64,13 @@ class ByteReader {
   [[nodiscard]] std::size_t remaining() const noexcept { return in_.size() - used_; }
   /// Throws `corrupt` when bytes are left over.
   void expect_end() const {
-    if (remaining() != 0) fail(Status::corrupt, "payload of ", in_.size(), " bytes has ", remaining(), " too many");
+    if (remaining() != 0) fail_for_excess(in_.size(), remaining());
   }
 
  private:
+  [[noreturn]] static void fail_for_lack(std::size_t bytes, std::size_t lacking);
+  [[noreturn]] static void fail_for_excess(std::size_t bytes, std::size_t excess);
+
   Bytes in_;
   std::size_t used_ = 0;
 };

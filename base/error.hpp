@@ -3,11 +3,9 @@
 #include <initializer_list>
 #include <stdexcept>
 #include <string>
-#include <string_view>
-#include <type_traits>
 #include <utility>
 
-#include "base/number.hpp"
+#include "base/sentence.hpp"
 
 namespace gossamer {
 
@@ -39,54 +37,9 @@ class Error : public std::runtime_error {
 
 namespace detail {
 
-/// One argument of sentence() or fail(): a text, a character or a number. A Part owns no text. Thanks to Parts the
-/// code that formats and joins exists once, and not once for each list of argument types.
-class Part {
- public:
-  template <typename Value>
-  explicit Part(const Value& value) noexcept {
-    if constexpr (std::is_floating_point_v<Value>) {
-      kind_ = Kind::real;
-      real_ = static_cast<double>(value);
-    } else if constexpr (std::is_same_v<Value, char>) {
-      kind_ = Kind::character;
-      character_ = value;
-    } else if constexpr (std::is_signed_v<Value>) {
-      kind_ = Kind::signed_integer;
-      signed_ = value;
-    } else if constexpr (std::is_unsigned_v<Value>) {
-      kind_ = Kind::unsigned_integer;
-      unsigned_ = value;
-    } else {
-      text_ = std::string_view(value);
-    }
-  }
-
-  void append_to(std::string& text) const;
-
- private:
-  enum class Kind { text, character, signed_integer, unsigned_integer, real };
-  Kind kind_ = Kind::text;
-  union {
-    std::string_view text_;
-    char character_;
-    long long signed_;
-    unsigned long long unsigned_;
-    double real_;
-  };
-};
-
-std::string joined(std::initializer_list<Part> parts);
 [[noreturn]] void throw_error(Status status, std::initializer_list<Part> parts);
 
 }  // namespace detail
-
-/// Joins texts and numbers into one sentence: `sentence("ratio=", 2.0, " is outside (0, 1]")`. Real numbers get six
-/// digits.
-template <typename... Parts>
-std::string sentence(const Parts&... parts) {
-  return detail::joined({detail::Part(parts)...});
-}
 
 /// Throws `Error{status}` with the parts joined.
 template <typename... Parts>

@@ -41,12 +41,15 @@ endmacro()
 
 # Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours'.
 gossamer_part(gossamer_singles)
-gossamer_take("/(sums|matrix_kernels|atomo|spectrum|round_trip)[.]cpp$")
+gossamer_take("/(sums|matrix_kernels|small_eigen|spectrum|round_trip)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
 gossamer_compile_quickly(gossamer_singles)
 # Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
 set_property(SOURCE compress/kernels/sums.cpp PROPERTY COMPILE_OPTIONS -ffp-contract=off)
-set_property(SOURCE compress/low_rank/atomo.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
+set_property(SOURCE compress/low_rank/small_eigen.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
+# GCC 12 warns wrongly about the work space of Eigen's solver.
+set_property(SOURCE compress/low_rank/small_eigen.cpp APPEND PROPERTY COMPILE_OPTIONS
+  "$<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>")
 
 # Loops that Highway compiles once for each instruction set.
 gossamer_part(gossamer_kernels)
@@ -106,5 +109,5 @@ add_library(gossamer_core STATIC)
 target_link_libraries(gossamer_core PUBLIC gossamer_internals PRIVATE ${gossamer_parts})
 
 # For programs that link libgossamer.so or nothing of the library, and call fail() or sentence().
-add_library(gossamer_errors STATIC EXCLUDE_FROM_ALL base/error.cpp)
+add_library(gossamer_errors STATIC EXCLUDE_FROM_ALL base/bytes.cpp base/error.cpp base/sentence.cpp)
 target_include_directories(gossamer_errors PUBLIC ${PROJECT_SOURCE_DIR})

@@ -2,6 +2,8 @@
 
 #include <limits>
 
+#include "base/error.hpp"
+
 namespace gossamer {
 
 Bytes DenseCodec::encode(Chunk chunk, MutableBytes slot) {

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 
 /// Every codec, in the order of `gossamer info`. A new one is a line here and a source file that defines

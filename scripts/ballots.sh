@@ -17,7 +17,7 @@ mkdir -p "$folder"
 
 # explore SOURCE: prints the verdict on this version of the ballots.
 explore() {
-  "${compile[@]}" "$1" "$folder/explore.o" "$root/base/error.cpp" -o "$folder/explore" || exit 2
+  "${compile[@]}" "$1" "$folder/explore.o" "$root"/base/{bytes,error,sentence}.cpp -o "$folder/explore" || exit 2
   "$folder/explore" 0 "$schedules"
 }
 

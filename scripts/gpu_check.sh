@@ -43,7 +43,8 @@ link() { quietly gpu-check.log "Linking" "${CXX:-g++}" "$@"; }
 
 compile_program() {
   compile program tools/gpu_check/{gpu_check,gpu,bits,bits_digits,bits_largest,bits_products,speed}.cpp tools/perf/device_array.cpp \
-    lib/device/{cuda_driver,device_kernels,device_memory,device_stream}.cpp compress/kernels/reference.cpp base/error.cpp
+    lib/device/{cuda_driver,device_kernels,device_memory,device_stream}.cpp compress/kernels/reference.cpp \
+    base/{bytes,error,sentence}.cpp
   link program/*.o -ldl -o gpu_check
 }
 

@@ -37,8 +37,12 @@ list(FILTER together EXCLUDE REGEX "/memory_test[.]cpp$")
 add_executable(gossamer_tests ${alone} support/matrices.cpp)
 # Eigen's decompositions take long to optimise, and need not be compiled again when a precompiled header changes.
 set_source_files_properties(support/matrices.cpp PROPERTIES COMPILE_OPTIONS -Og SKIP_PRECOMPILE_HEADERS ON)
-gossamer_sources(gossamer_tests SOURCES ${together} FILES 12 PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} filesystem fstream
-  limits random set sstream thread doctest/doctest.h compress/codec.hpp topology/topology.hpp)
+# Most headers of lib/ include base/error.hpp. The tests that do without, such as those of the C API, have units of their
+# own. So a change to those headers does not compile them again.
+gossamer_take_includers(together inner base/error.hpp)
+gossamer_sources(gossamer_tests SOURCES ${inner} UNIT tests/inner FILES 15)
+gossamer_sources(gossamer_tests SOURCES ${together} UNIT tests/outer FILES 15 PRECOMPILE ${GOSSAMER_STANDARD_HEADERS}
+  filesystem fstream limits random set sstream thread doctest/doctest.h)
 target_link_libraries(gossamer_tests PRIVATE test_main gossamer_core Eigen3::Eigen)
 if(GOSSAMER_SANITIZE)
   # In the tests themselves only the address or the thread sanitizer: half the time to compile.

@@ -6,8 +6,6 @@
 #include <cmath>
 #include <numbers>
 
-#include "base/error.hpp"
-
 namespace gossamer {
 namespace {
 
@@ -19,9 +17,8 @@ using Eigen::VectorXd;
 // Most ranks for which an eigensolver is not too slow: it takes seconds above.
 constexpr std::size_t kDense = 512;
 constexpr std::size_t kDenseSymmetric = 1024;
-constexpr std::size_t kDenseLaplacian = 2048;  // symmetric, and solved only once
-constexpr double kExact = 1e-12;               // smaller values are 0 but for rounding
-constexpr double kSuspicious = 1e-3;           // an eigensolver may find such an eigenvalue where the true one is 0
+constexpr double kExact = 1e-12;      // smaller values are 0 but for rounding
+constexpr double kSuspicious = 1e-3;  // an eigensolver may find such an eigenvalue where the true one is 0
 
 // The eigenvalues besides 0 are p for a complete graph of p ranks, and 2 − 2·cos(2πk/p) for a ring. A ring of two ranks
 // is a complete graph: it has one edge, not two.
@@ -185,10 +182,6 @@ LaplacianRange laplacian_range(std::span<const Dimension> dimensions) {
 }
 
 LaplacianRange laplacian_range(const GossipGraph& graph) {
-  if (graph.size > kDenseLaplacian) {
-    fail(Status::argument, "weights=laplacian needs the eigenvalues of a graph of ", graph.size,
-         " ranks, and computes them for at most ", kDenseLaplacian, "; weights=metropolis has no limit");
-  }
   const auto size = static_cast<Index>(graph.size);
   if (size == 1) return {};
   MatrixXd laplacian = MatrixXd::Zero(size, size);

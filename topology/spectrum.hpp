@@ -22,7 +22,9 @@ struct LaplacianRange {
 
 /// Of a product of rings and complete graphs, in closed form.
 LaplacianRange laplacian_range(std::span<const Dimension> dimensions);
-/// Of the graph's first round, by an eigensolver. Throws `argument` above 2048 vertices.
+/// Above so many vertices the eigensolver of laplacian_range() is too slow.
+constexpr std::size_t kMostLaplacianVertices = 2048;
+/// Of the graph's first round, by an eigensolver.
 LaplacianRange laplacian_range(const GossipGraph& graph);
 
 /// Topology::spectral_gap() of a gossip graph, whose `rounds` are indexed by round and rank. `row_stochastic` true: the

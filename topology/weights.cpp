@@ -87,6 +87,10 @@ void set_weights(GossipGraph& graph, std::string_view rule, std::string_view spe
   MixingRound& round = graph.rounds.front();
   round.self_weights.clear();
   if (rule == "laplacian") {
+    if (graph.size > kMostLaplacianVertices) {
+      fail(Status::argument, "weights=laplacian needs the eigenvalues of a graph of ", graph.size,
+           " ranks, and computes them for at most ", kMostLaplacianVertices, "; weights=metropolis has no limit");
+    }
     const LaplacianRange range = laplacian_range(graph);
     for (Arc& arc : round.arcs) arc.weight = range.best_weight();
     return;

@@ -1,4 +1,3 @@
-#include <Eigen/Eigenvalues>
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -13,12 +12,13 @@
 #include "compress/low_rank/matrix_kernels.hpp"
 #include "compress/low_rank/matrix_options.hpp"
 #include "compress/low_rank/orthonormal.hpp"
+#include "compress/low_rank/small_eigen.hpp"
 #include "compress/payload/sparse_payload.hpp"
 
 namespace gossamer {
 namespace {
 
-constexpr double kLargest = std::numeric_limits<float>::max();
+constexpr double kLargestAtom = std::numeric_limits<float>::max();
 
 /// How many of `atoms` atoms are sent on average: at least one, so that short chunks are not left out.
 double budget_of(double share, std::size_t atoms) noexcept {
@@ -48,7 +48,7 @@ class EntryAtomo final : public Codec {
     const std::span<const float> values = chunk.floats();
     const double bound = certain_weight(values, budget_of(share_, values.size()));
     // Chosen values would be sent as ±bound, which exceeds the largest float.
-    if (bound > kLargest) return write_dense(values, ValueCoder::fp32, slot);
+    if (bound > kLargestAtom) return write_dense(values, ValueCoder::fp32, slot);
     chosen_.clear();
     append_proportional(chunk, static_cast<float>(bound), own_, chosen_);
     return write_sparse(chosen_, values.size(), {}, slot);
@@ -98,9 +98,7 @@ class SpectralAtomo final : public Codec {
 
  private:
   static constexpr std::size_t kHeader = 2 * sizeof(std::uint64_t);
-  static constexpr std::size_t kBlockRows = 32;
-  // Of bounded size, so that nothing is allocated.
-  using Gram = Eigen::Matrix<double, Eigen::Dynamic, Eigen::Dynamic, Eigen::ColMajor, kBlockRows, kBlockRows>;
+  static constexpr std::size_t kBlockRows = low_rank::SmallEigen::kMostRows;
 
   void encode_block(skinny::Matrix<const float> block, std::size_t first_element, ByteWriter& writer);
   /// Chooses atoms at random and writes them to left_ and right_. Returns how many, or nothing if one exceeds the range
@@ -110,26 +108,20 @@ class SpectralAtomo final : public Codec {
   std::size_t cols_;
   double share_;
   RandomStream own_;
-  Eigen::SelfAdjointEigenSolver<Gram> eigen_;
   std::vector<float> left_;   ///< chosen × rows
   std::vector<float> right_;  ///< chosen × cols
   mutable low_rank::BlockReader reader_;
 };
 
 std::optional<std::size_t> SpectralAtomo::choose_atoms(skinny::Matrix<const float> block, std::size_t first_element) {
-  const auto rows = static_cast<Eigen::Index>(block.rows);
-  Gram gram = Gram::Zero(rows, rows);
-  const auto row_of = [&](Eigen::Index i) {
-    return std::span(block.data + static_cast<std::size_t>(i) * cols_, cols_);
-  };
-  for (Eigen::Index i = 0; i < rows; ++i) {
-    for (Eigen::Index j = 0; j <= i; ++j) gram(i, j) = gram(j, i) = dot(row_of(i), row_of(j));
+  low_rank::SmallEigen::Matrix gram{};
+  const auto row_of = [&](std::size_t i) { return std::span(block.data + i * cols_, cols_); };
+  for (std::size_t i = 0; i < block.rows; ++i) {
+    for (std::size_t j = 0; j <= i; ++j) gram[i][j] = gram[j][i] = dot(row_of(i), row_of(j));
   }
-  eigen_.compute(gram);
+  const low_rank::SmallEigen eigen(gram, block.rows);
   std::array<double, kBlockRows> singular{};
-  for (Eigen::Index k = 0; k < rows; ++k) {
-    singular[static_cast<std::size_t>(k)] = std::sqrt(std::max(eigen_.eigenvalues()[k], 0.0));
-  }
+  for (std::size_t k = 0; k < block.rows; ++k) singular[k] = std::sqrt(std::max(eigen.values[k], 0.0));
   const std::span<const double> weights = std::span(singular).first(block.rows);
   const double bound = certain_weight(weights, budget_of(share_, std::min(block.rows, cols_)));
   std::array<std::uint32_t, kBlockRows> words{};
@@ -137,11 +129,9 @@ std::optional<std::size_t> SpectralAtomo::choose_atoms(skinny::Matrix<const floa
   std::size_t chosen = 0;
   for (std::size_t k = 0; k < block.rows; ++k) {
     if (!kernels::is_kept(weights[k], bound, words[k])) continue;
-    if (std::max(weights[k], bound) > kLargest) return std::nullopt;
+    if (std::max(weights[k], bound) > kLargestAtom) return std::nullopt;
     float* u = left_.data() + chosen * block.rows;
-    for (std::size_t i = 0; i < block.rows; ++i) {
-      u[i] = static_cast<float>(eigen_.eigenvectors()(static_cast<Eigen::Index>(i), static_cast<Eigen::Index>(k)));
-    }
+    for (std::size_t i = 0; i < block.rows; ++i) u[i] = static_cast<float>(eigen.vectors[k][i]);
     const std::span<float> right = std::span(right_).subspan(chosen * cols_, cols_);
     skinny::project_columns(block, {u, 1, block.rows}, {right.data(), 1, cols_, cols_});
     const auto inverse = static_cast<float>(std::max(1.0, bound / weights[k]));

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "base/bytes.hpp"
+#include "base/error.hpp"
 
 namespace gossamer {
 

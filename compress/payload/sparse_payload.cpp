@@ -6,6 +6,7 @@
 #include <numeric>
 
 #include "base/dtype.hpp"
+#include "base/error.hpp"
 #include "compress/kernels/kernels.hpp"
 
 namespace gossamer {

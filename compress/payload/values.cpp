@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "base/dtype.hpp"
+#include "base/error.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "compress/payload/packed_values.hpp"
 

@@ -1,3 +1,4 @@
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/projection/shared_choice.hpp"
 #include "compress/wire.hpp"

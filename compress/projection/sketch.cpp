@@ -2,6 +2,7 @@
 #include <limits>
 #include <numeric>
 
+#include "base/error.hpp"
 #include "compress/linear_codec.hpp"
 #include "compress/projection/count_sketch.hpp"
 #include "compress/projection/positions.hpp"

@@ -2,6 +2,7 @@
 #include <cmath>
 #include <limits>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/dense_codec.hpp"
 #include "compress/kernels/kernels.hpp"

@@ -1,5 +1,6 @@
 #include <limits>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/cuda/kernels.hpp"
 #include "compress/kernels/half.hpp"

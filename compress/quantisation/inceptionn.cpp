@@ -1,6 +1,7 @@
 #include <array>
 #include <cmath>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/dense_codec.hpp"
 #include "compress/quantisation/inceptionn_kernels.hpp"

@@ -3,6 +3,7 @@
 #include <array>
 #include <bit>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/dense_codec.hpp"
 #include "compress/kernels/kernels.hpp"

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <vector>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/payload/signed_counts.hpp"
 #include "compress/sparsification/sparse_codec.hpp"

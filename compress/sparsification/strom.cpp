@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/payload/signed_counts.hpp"
 #include "compress/sparsification/sparse_codec.hpp"

@@ -1,3 +1,4 @@
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/kernels/float_range.hpp"
 #include "compress/sparsification/sparse_codec.hpp"

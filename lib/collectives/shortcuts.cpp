@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/sentence.hpp"
 #include "topology/shape.hpp"
 
 namespace gossamer {

@@ -5,6 +5,7 @@
 #include <new>
 
 #include "base/bytes.hpp"
+#include "base/error.hpp"
 
 namespace gossamer {
 

@@ -9,6 +9,7 @@
 #include <mutex>
 #include <vector>
 
+#include "base/error.hpp"
 #include "lib/membership/net/socket.hpp"
 #include "lib/membership/short_text.hpp"
 

@@ -6,7 +6,7 @@
 #include <limits>
 #include <random>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 
 namespace gossamer::number_test {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 
 /// Bounds on decoded values, one for each codec's theory: functions of type Bound (codec_cases.hpp).
 namespace gossamer::bounds {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 
 /// Bounds of the low-rank family: functions of type Bound (codec_cases.hpp).
 namespace gossamer::bounds {

@@ -10,11 +10,14 @@ target_include_directories(convergence_parts SYSTEM PUBLIC ${DOCTEST_INCLUDE_DIR
 target_compile_definitions(convergence_parts PUBLIC DOCTEST_CONFIG_DISABLE)
 target_link_libraries(convergence_parts PUBLIC gossamer gossamer_errors Eigen3::Eigen Threads::Threads PRIVATE gossamer_warnings)
 
-add_executable(convergence_digits digits.cpp methods.cpp report.cpp training.cpp)
-add_executable(convergence_gossip gossip.cpp gossip_methods.cpp gossip_report.cpp gossip_training.cpp)
+add_executable(convergence_digits)
+gossamer_sources(convergence_digits SOURCES digits.cpp methods.cpp report.cpp training.cpp)
+add_executable(convergence_gossip)
+gossamer_sources(convergence_gossip SOURCES gossip.cpp gossip_methods.cpp gossip_report.cpp gossip_training.cpp)
 set(tests digits gossip)
 if(CLI11_FOUND)
-  add_executable(convergence_text language_model.cpp text.cpp text_data.cpp text_methods.cpp text_report.cpp
+  add_executable(convergence_text)
+  gossamer_sources(convergence_text SOURCES language_model.cpp text.cpp text_data.cpp text_methods.cpp text_report.cpp
     text_training.cpp)
   target_link_libraries(convergence_text PRIVATE CLI11::CLI11)
   list(APPEND tests text)

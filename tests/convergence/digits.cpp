@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "gossamer/gossamer.h"
 #include "tests/convergence/common.hpp"
 #include "tests/convergence/report.hpp"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "tests/convergence/common.hpp"
 #include "tests/convergence/gossip_report.hpp"
 #include "tests/convergence/statistics.hpp"

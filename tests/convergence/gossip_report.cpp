@@ -2,8 +2,8 @@
 
 #include <cstdio>
 
-#include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/sentence.hpp"
 #include "tests/convergence/statistics.hpp"
 #include "tools/table.hpp"
 

@@ -1,6 +1,6 @@
 #include "tests/convergence/methods.hpp"
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 
 namespace gossamer::convergence {
 namespace {

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/sentence.hpp"
 #include "tests/convergence/statistics.hpp"
 #include "tests/convergence/text_report.hpp"
 

@@ -5,8 +5,8 @@
 #include <limits>
 #include <tuple>
 
-#include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/sentence.hpp"
 #include "tests/convergence/codec_table.hpp"
 #include "tests/convergence/statistics.hpp"
 #include "tools/table.hpp"

@@ -12,11 +12,12 @@
 #include <cstring>
 #include <new>
 #include <random>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
 #include "base/deadline.hpp"
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "tests/support/stalls.hpp"
 
 /// The memory that the driver of a failure test shares with its workers. It outlives a killed worker, so that the
@@ -126,13 +127,13 @@ class SharedBoard {
 
  private:
   void map(int file, const char* path) {
-    if (file < 0) fail(Status::system, "cannot open ", path, ": ", std::strerror(errno));
+    if (file < 0) throw std::runtime_error(sentence("cannot open ", path, ": ", std::strerror(errno)));
     if (ftruncate(file, sizeof(Board)) == 0) {
       board_ = mmap(nullptr, sizeof(Board), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     }
     const int error = errno;
     close(file);
-    if (board_ == MAP_FAILED) fail(Status::system, "cannot map ", path, ": ", std::strerror(error));
+    if (board_ == MAP_FAILED) throw std::runtime_error(sentence("cannot map ", path, ": ", std::strerror(error)));
   }
 
   std::string path_;  // only the driver has it, and removes the file

@@ -1,5 +1,6 @@
 // Failures between far hosts (scripts/netlab.sh up 4 --rtt …), whose packets take long or are lost even when nothing
 // has failed.
+#include "base/error.hpp"
 #include "tests/failure/hosts.hpp"
 #include "tests/support/paths.hpp"
 

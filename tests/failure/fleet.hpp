@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <random>
+#include <stdexcept>
 #include <string>
 #include <thread>
 #include <vector>
@@ -35,7 +36,7 @@ class LoopbackPort {
       }
       close(socket_);
     }
-    fail(Status::system, "no free loopback port from 20000 to 31999");
+    throw std::runtime_error(sentence("no free loopback port from 20000 to 31999"));
   }
   ~LoopbackPort() { release(); }
   LoopbackPort(const LoopbackPort&) = delete;
@@ -92,7 +93,7 @@ class Fleet {
     }
     const int error = posix_spawn(&pid_of(rank), words.front().c_str(), nullptr, nullptr, pointers_to(words).data(),
                                   pointers_to(variables).data());
-    if (error != 0) fail(Status::system, "cannot start ", words.front(), ": ", std::strerror(error));
+    if (error != 0) throw std::runtime_error(sentence("cannot start ", words.front(), ": ", std::strerror(error)));
   }
   void start_all() {
     shared_.board().plan.gather = size();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdlib>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -27,7 +28,7 @@ inline std::string name_of_host(int host) {
 /// Runs a command in the network namespace `name`.
 inline void in_lab(const std::string& name, const std::string& command) {
   const std::string line = "ip netns exec " + name + " " + command;
-  if (std::system(line.c_str()) != 0) fail(Status::system, "'", line, "' failed");
+  if (std::system(line.c_str()) != 0) throw std::runtime_error(sentence("'", line, "' failed"));
 }
 
 /// Starts a rank on a host. `words`: in front of the worker's command line.

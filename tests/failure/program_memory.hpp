@@ -6,9 +6,10 @@
 #include <cerrno>
 #include <cstddef>
 #include <cstring>
+#include <stdexcept>
 #include <utility>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 
 namespace gossamer::failure {
 
@@ -18,7 +19,8 @@ class ProgramMemory {
  public:
   ProgramMemory(std::size_t count, float value) : bytes_(std::max<std::size_t>(count, 1) * sizeof(float)) {
     void* const pages = mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (pages == MAP_FAILED) fail(Status::system, "cannot map ", bytes_, " bytes: ", std::strerror(errno));
+    if (pages == MAP_FAILED)
+      throw std::runtime_error(sentence("cannot map ", bytes_, " bytes: ", std::strerror(errno)));
     data_ = static_cast<float*>(pages);
     std::fill_n(data_, count, value);
   }

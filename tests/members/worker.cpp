@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "base/deadline.hpp"
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "gossamer/gossamer.h"
 #include "tests/members/sudden_death.hpp"
 

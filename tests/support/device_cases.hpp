@@ -109,22 +109,22 @@ struct DeviceCase {
 using RankCall = std::function<goss_status(goss_comm* comm, goss_tensor* tensor, float* data)>;
 
 /// What a rank has after the calls.
-struct Outcome {
+struct DeviceOutcome {
   std::vector<float> result;
   std::vector<float> residual;
-  bool operator==(const Outcome&) const = default;
+  bool operator==(const DeviceOutcome&) const = default;
 };
 
 /// By rank. The data of call `i` of rank `r` are in device memory if `on_device(r, i)`.
-inline std::vector<Outcome> outcomes(const DeviceCase& job, const RankCall& call,
-                                     const std::function<bool(int rank, int i)>& on_device) {
+inline std::vector<DeviceOutcome> outcomes(const DeviceCase& job, const RankCall& call,
+                                           const std::function<bool(int rank, int i)>& on_device) {
   const std::size_t count = count_of(job.dims);
-  std::vector<Outcome> all(static_cast<std::size_t>(job.ranks));
+  std::vector<DeviceOutcome> all(static_cast<std::size_t>(job.ranks));
   ThreadGroup group(job.ranks);
   run_ranks(job.ranks, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0 " + job.config);
     const TensorHandle tensor = make_tensor(comm.get(), "w", job.dims, job.codec);
-    Outcome& mine = all[static_cast<std::size_t>(rank)];
+    DeviceOutcome& mine = all[static_cast<std::size_t>(rank)];
     for (int i = 0; i < 3; ++i) {
       Array<float> data(normal_values(7, rank, i, count), on_device(rank, i));
       ok(call(comm.get(), tensor.get(), data.data()), job.codec);
@@ -140,7 +140,7 @@ inline std::vector<Outcome> outcomes(const DeviceCase& job, const RankCall& call
 /// Compares data on the host with data on the device, on some ranks and in some calls on the device.
 inline void expect_same(const DeviceCase& job, const RankCall& call) {
   INFO("codec ", job.codec, ", ", job.ranks, " ranks, ", job.config, ", ", count_of(job.dims), " values, seed 7");
-  const std::vector<Outcome> expected = outcomes(job, call, [](int, int) { return false; });
+  const std::vector<DeviceOutcome> expected = outcomes(job, call, [](int, int) { return false; });
   const bool everywhere = outcomes(job, call, [](int, int) { return true; }) == expected;
   CHECK(everywhere);
   const bool on_some_ranks = outcomes(job, call, [](int rank, int) { return rank != 1; }) == expected;

@@ -63,6 +63,10 @@ SingularTriplets singular_triplets(const Eigen::MatrixXd& matrix) {
   return {svd.matrixU(), svd.singularValues(), svd.matrixV()};
 }
 
+double spectral_norm(const Eigen::MatrixXd& matrix) {
+  return singular_triplets(matrix).values[0];
+}
+
 double relative_error(const Values& got, const Eigen::MatrixXd& exact) {
   const Eigen::MatrixXd result =
       as_matrix(got, static_cast<std::size_t>(exact.rows()), static_cast<std::size_t>(exact.cols()));

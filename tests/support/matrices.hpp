@@ -37,6 +37,9 @@ struct SingularTriplets {
 };
 SingularTriplets singular_triplets(const Eigen::MatrixXd& matrix);
 
+/// The largest singular value.
+double spectral_norm(const Eigen::MatrixXd& matrix);
+
 /// In the Frobenius norm.
 double relative_error(const Values& got, const Eigen::MatrixXd& exact);
 

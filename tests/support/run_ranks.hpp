@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "base/deadline.hpp"
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "gossamer/gossamer.h"
 
 namespace gossamer::test {

@@ -2,7 +2,6 @@
 // connect to their neighbours only.
 #include <doctest/doctest.h>
 
-#include <Eigen/Eigenvalues>
 #include <array>
 #include <bit>
 #include <cmath>
@@ -10,6 +9,7 @@
 #include <sstream>
 
 #include "tests/support/library_cases.hpp"
+#include "tests/support/matrices.hpp"
 #include "tests/support/whole_product.hpp"
 #include "tests/topology/graphs_cases.hpp"
 
@@ -33,11 +33,6 @@ Eigen::MatrixXd dense(const Matrix& rows) {
   return Eigen::MatrixXd::NullaryExpr(
       static_cast<Eigen::Index>(rows.size()), static_cast<Eigen::Index>(rows.front().size()),
       [&](Eigen::Index i, Eigen::Index j) { return rows[static_cast<std::size_t>(i)][static_cast<std::size_t>(j)]; });
-}
-
-double spectral_norm(const Eigen::MatrixXd& matrix) {
-  const Eigen::SelfAdjointEigenSolver<Eigen::MatrixXd> squares(matrix.transpose() * matrix, Eigen::EigenvaluesOnly);
-  return std::sqrt(std::max(0.0, squares.eigenvalues().maxCoeff()));
 }
 
 /// The distance of the models from their mean, in the Frobenius norm.

@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "tools/codecs/gpu_bench.hpp"
 #include "tools/perf/input.hpp"

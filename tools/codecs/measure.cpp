@@ -2,6 +2,7 @@
 #include <cmath>
 
 #include "base/deadline.hpp"
+#include "base/error.hpp"
 #include "compress/common_codec.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "tools/codecs/bench.hpp"

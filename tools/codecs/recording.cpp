@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "base/bytes.hpp"
+#include "base/error.hpp"
 #include "compress/kernels/kernels.hpp"
 
 namespace gossamer::tools {

@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "base/philox.hpp"
+#include "base/sentence.hpp"
 #include "compress/codec.hpp"
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/input.hpp"

@@ -2,6 +2,7 @@
 
 #include <cerrno>
 
+#include "base/error.hpp"
 #include "base/philox.hpp"
 #include "base/token.hpp"
 

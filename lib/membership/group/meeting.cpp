@@ -7,6 +7,7 @@
 #include <random>
 #include <sstream>
 
+#include "base/error.hpp"
 #include "base/token.hpp"
 #include "lib/membership/job.hpp"
 #include "lib/membership/net/frame_stream.hpp"

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/error.hpp"
 #include "lib/membership/group/view.hpp"
 
 /// Messages as bytes. A message is an aggregate for which fields(message) ties its members together.

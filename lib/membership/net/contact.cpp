@@ -10,6 +10,7 @@
 #include <cstring>
 #include <memory>
 
+#include "base/error.hpp"
 #include "base/token.hpp"
 
 namespace gossamer {

@@ -2,6 +2,8 @@
 
 #include <cerrno>
 
+#include "base/error.hpp"
+
 namespace gossamer {
 
 std::optional<FrameStream> Dialer::step() {

@@ -8,6 +8,8 @@
 #include <cstring>
 #include <limits>
 
+#include "base/error.hpp"
+
 namespace gossamer {
 namespace {
 

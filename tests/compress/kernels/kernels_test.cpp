@@ -8,7 +8,7 @@
 #include <random>
 #include <vector>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "compress/kernels/half.hpp"
 #include "tests/support/every_target.hpp"
 

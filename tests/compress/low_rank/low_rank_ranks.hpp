@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "tests/support/matrices.hpp"
 #include "tests/support/vector_sums.hpp"
 

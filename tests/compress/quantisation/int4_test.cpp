@@ -1,5 +1,6 @@
 #include <doctest/doctest.h>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/kernels/int4_kernels.hpp"
 #include "tests/support/every_target.hpp"

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "compress/payload/indices.hpp"
 #include "compress/payload/sparse_payload.hpp"
 #include "compress/payload/values.hpp"

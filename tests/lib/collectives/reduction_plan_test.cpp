@@ -1,6 +1,7 @@
 // Reduction plans: the traffic predicted for them, which one reduce=auto takes, and that all-gathered payloads add up
 // to exactly the sum of what the ranks encoded.
 #include "lib/collectives/reduction_plan.hpp"
+#include "base/error.hpp"
 
 #include <doctest/doctest.h>
 

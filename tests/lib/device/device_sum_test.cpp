@@ -94,9 +94,9 @@ void expect_close(const DeviceCase& job) {
     for (std::size_t i = 0; i < a.size(); ++i) a[i] -= b[i];
     return length(a);
   };
-  const std::vector<Outcome> expected = outcomes(job, mean, [](int, int) { return false; });
+  const std::vector<DeviceOutcome> expected = outcomes(job, mean, [](int, int) { return false; });
   for (const int host_rank : {-1, 1}) {
-    const std::vector<Outcome> found =
+    const std::vector<DeviceOutcome> found =
         outcomes(job, host_rank < 0 ? mean_on_device : mean, [&](int rank, int) { return rank != host_rank; });
     for (std::size_t rank = 0; rank < found.size(); ++rank) {
       const bool same_on_all_ranks = found[rank].result == found[0].result;

@@ -4,6 +4,7 @@
 #include <limits>
 #include <numeric>
 
+#include "base/error.hpp"
 #include "lib/host/shared_region.hpp"
 #include "tests/support/device_cases.hpp"
 #include "tests/support/paths.hpp"

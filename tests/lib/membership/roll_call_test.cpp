@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 
 namespace gossamer::roll_call_test {
 namespace {

@@ -8,7 +8,7 @@
 #include <random>
 #include <stdexcept>
 
-#include "base/error.hpp"
+#include "base/sentence.hpp"
 #include "lib/membership/group/ballots.hpp"
 
 namespace gossamer::group::test {

@@ -24,7 +24,7 @@ endmacro()
 
 # Moves the sources whose paths match the pattern from `sources` to `taken`.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
-  base/*.cpp topology/*.cpp compress/*.cpp transport/*.cpp lib/*.cpp)
+  base/*.cpp net/*.cpp topology/*.cpp compress/*.cpp transport/*.cpp lib/*.cpp)
 macro(gossamer_take pattern)
   set(taken ${sources})
   list(FILTER taken INCLUDE REGEX "${pattern}")
@@ -77,7 +77,7 @@ gossamer_take_units(gossamer_hot transport "^(base|transport)/" 40)
 gossamer_part(gossamer_cold)
 gossamer_take_units(gossamer_cold topology "^topology/" 60)
 gossamer_take_units(gossamer_cold lib/membership/group "^lib/membership/group/" 40)
-gossamer_take_units(gossamer_cold lib/membership "^lib/membership/" 40)
+gossamer_take_units(gossamer_cold lib/membership "^(net|lib/bootstrap|lib/membership)/" 40)
 gossamer_reuse_headers(gossamer_cold gossamer_hot)
 target_compile_options(gossamer_cold PRIVATE $<$<CONFIG:Release>:-O1>)
 if(PMIX_FOUND)
@@ -89,14 +89,12 @@ endif()
 # gossamer_setup has what makes a communicator or changes its members, and needs the same headers.
 gossamer_part(gossamer_calls)
 gossamer_part(gossamer_setup)
-set(setup codec_choice config connections create fork_guard greeting launcher link_probe load network_endpoints
-  rdma_choice rdma_probe shared_memory)
-list(JOIN setup "|" setup)
-gossamer_take_units(gossamer_setup lib/communicator "^lib/communicator/(${setup})[.]cpp$" 40)
+gossamer_take_units(gossamer_setup lib/team "^lib/(config|team)/" 40)
 gossamer_take_units(gossamer_setup lib/communicator/steps "^lib/communicator/steps/" 40)
 gossamer_take_units(gossamer_calls lib/api "^lib/api/" 40)  # apart, since clang-tidy allows it more parameters
 gossamer_take_units(gossamer_calls lib/communicator "^lib/communicator/" 40)
-gossamer_take_units(gossamer_calls lib/tensor "^lib/tensor/" 24)
+gossamer_take_units(gossamer_calls lib/tensor "^lib/(state|tensor)/" 40)
+gossamer_take_units(gossamer_calls lib/plan "^lib/plan/" 40)
 gossamer_sources(gossamer_calls SOURCES ${sources} UNIT lib FILES 32
   PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} lib/communicator/communicator.hpp)
 target_compile_options(gossamer_calls PRIVATE

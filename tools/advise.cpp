@@ -14,7 +14,7 @@
 #include "compress/common_codec.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/collectives/reduction_plan.hpp"
-#include "lib/communicator/codec_work.hpp"
+#include "lib/team/codec_work.hpp"
 #include "tools/advise_outer.hpp"
 #include "tools/codecs/codecs.hpp"
 #include "tools/json.hpp"

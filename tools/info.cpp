@@ -8,7 +8,7 @@
 
 #include "base/quotes.hpp"
 #include "compress/codec.hpp"
-#include "lib/communicator/config.hpp"
+#include "lib/config/config.hpp"
 #include "lib/device/device_kernels.hpp"
 #include "lib/device/nccl.hpp"
 #include "lib/gossip/outer_optimiser.hpp"

@@ -1,7 +1,7 @@
 // How a goss_comm begins and ends.
 #include "lib/api/guard.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/communicator/steps/steps.hpp"
-#include "lib/membership/all_or_none.hpp"
 
 using namespace gossamer;
 

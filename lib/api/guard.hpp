@@ -7,7 +7,7 @@
 #include "base/error.hpp"
 #include "gossamer/gossamer.h"
 #include "lib/communicator/communicator.hpp"
-#include "lib/communicator/idle_keys.hpp"
+#include "lib/config/idle_keys.hpp"
 
 struct goss_comm {
   goss_comm();

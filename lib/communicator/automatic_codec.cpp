@@ -2,9 +2,9 @@
 // registered. Also how a tensor whose codec the library has chosen takes the state of another choice.
 #include <algorithm>
 
-#include "lib/communicator/codec_work.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/communicator/communicator.hpp"
-#include "lib/membership/all_or_none.hpp"
+#include "lib/team/codec_work.hpp"
 
 namespace gossamer {
 

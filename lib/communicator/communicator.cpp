@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "lib/communicator/launcher.hpp"
+#include "lib/config/launcher.hpp"
 #include "lib/gossip/survivors.hpp"
 
 namespace gossamer {

@@ -11,20 +11,20 @@
 #include "base/cores.hpp"
 #include "base/threads.hpp"
 #include "compress/common_codec.hpp"
+#include "lib/bootstrap/bootstrap.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
-#include "lib/communicator/codec_choice.hpp"
-#include "lib/communicator/config.hpp"
-#include "lib/communicator/fork_guard.hpp"
 #include "lib/communicator/stream_calls.hpp"
 #include "lib/communicator/unregistered.hpp"
+#include "lib/config/codec_choice.hpp"
+#include "lib/config/config.hpp"
 #include "lib/device/host_view.hpp"
 #include "lib/engine/engine.hpp"
 #include "lib/engine/trace.hpp"
 #include "lib/engine/turns.hpp"
 #include "lib/host/host_board.hpp"
-#include "lib/membership/bootstrap.hpp"
-#include "lib/membership/lifelines.hpp"
-#include "lib/tensor/groups/gpu_group.hpp"
+#include "lib/membership/failure_detector.hpp"
+#include "lib/plan/levels/gpu_group.hpp"
+#include "lib/team/fork_guard.hpp"
 #include "lib/tensor/model_group.hpp"
 #include "lib/tensor/tensor.hpp"
 #include "topology/topology.hpp"
@@ -277,7 +277,7 @@ class Communicator {
   Shortcuts shortcuts_;
   bool has_rdma_ = false;    // to some rank
   bool lacks_rdma_ = false;  // somewhere, of which rank 0 has warned
-  std::unique_ptr<Lifelines> lifelines_;
+  std::unique_ptr<FailureDetector> lifelines_;
   std::optional<ForkGuard> fork_guard_;
   std::unique_ptr<Trace> trace_;
   std::optional<Threads> threads_;

@@ -5,14 +5,14 @@
 #include <set>
 
 #include "base/token.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/communicator/communicator.hpp"
-#include "lib/communicator/connections.hpp"
-#include "lib/communicator/link_probe.hpp"
 #include "lib/communicator/steps/steps.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
-#include "lib/membership/all_or_none.hpp"
-#include "lib/tensor/groups/memory_sum.hpp"
+#include "lib/plan/levels/memory_sum.hpp"
+#include "lib/team/connections.hpp"
+#include "lib/team/link_probe.hpp"
 
 namespace gossamer {
 

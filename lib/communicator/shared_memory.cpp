@@ -1,12 +1,12 @@
 // Memory that the ranks of a host share.
 #include <algorithm>
 
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/communicator/communicator.hpp"
 #include "lib/device/cuda_driver.hpp"
 #include "lib/gossip/registry.hpp"
-#include "lib/membership/all_or_none.hpp"
+#include "lib/plan/levels/memory_sum.hpp"
 #include "lib/tensor/agreement_exchange.hpp"
-#include "lib/tensor/groups/memory_sum.hpp"
 
 namespace gossamer {
 

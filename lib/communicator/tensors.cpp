@@ -3,10 +3,10 @@
 #include <array>
 
 #include "lib/communicator/communicator.hpp"
+#include "lib/plan/levels/memory_sum.hpp"
+#include "lib/plan/sums/gathered_sum.hpp"
 #include "lib/tensor/fragments.hpp"
 #include "lib/tensor/groups/group_tensor.hpp"
-#include "lib/tensor/groups/memory_sum.hpp"
-#include "lib/tensor/sums/gathered_sum.hpp"
 
 namespace gossamer {
 namespace {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "lib/communicator/communicator.hpp"
-#include "lib/tensor/groups/lossy_host_sum.hpp"
+#include "lib/plan/sums/lossy_host_sum.hpp"
 
 namespace gossamer {
 namespace {

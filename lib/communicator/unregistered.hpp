@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "lib/engine/turns.hpp"
-#include "lib/tensor/sums/gathered_sum.hpp"
+#include "lib/plan/sums/gathered_sum.hpp"
 #include "lib/tensor/tensor.hpp"
 
 namespace gossamer {

@@ -29,7 +29,7 @@ void watch(int epoll, int fd) {
 
 }  // namespace
 
-Engine::Engine(Endpoint& endpoint, Lifelines* lifelines, const Options& options)
+Engine::Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& options)
     : endpoint_(endpoint),
       lifelines_(lifelines),
       options_(options),

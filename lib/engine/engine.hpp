@@ -16,7 +16,7 @@
 #include "lib/engine/flight.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
-#include "lib/membership/lifelines.hpp"
+#include "lib/membership/failure_detector.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer {
@@ -68,7 +68,7 @@ class Engine {
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
   };
   /// `endpoint` and `lifelines` outlive the engine. `lifelines` is null where ranks are threads of one process.
-  Engine(Endpoint& endpoint, Lifelines* lifelines, const Options& options);
+  Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& options);
   ~Engine();
   Engine(const Engine&) = delete;
   Engine& operator=(const Engine&) = delete;
@@ -189,7 +189,7 @@ class Engine {
   void blame_peer(const Wait& wait, Clock::time_point now);
 
   Endpoint& endpoint_;
-  Lifelines* lifelines_;
+  FailureDetector* lifelines_;
   Options options_;
 
   mutable std::mutex mutex_;                // guards the members up to failed_ranks_

@@ -30,12 +30,12 @@ std::string rest_of(ByteReader& reader) {
 }  // namespace
 
 std::string one_line(std::string_view text) {
-  return printable(text.substr(0, Lifelines::kLongestSentence));
+  return printable(text.substr(0, FailureDetector::kLongestSentence));
 }
 
 std::vector<std::byte> encode(const Failure& failure) {
   return joined(NewsHead{failure.rank, static_cast<std::int32_t>(failure.status)},
-                std::string_view(failure.sentence).substr(0, Lifelines::kLongestSentence));
+                std::string_view(failure.sentence).substr(0, FailureDetector::kLongestSentence));
 }
 
 std::vector<std::byte> encode(const Answer& answer) {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "lib/membership/lifelines.hpp"
+#include "lib/membership/failure_detector.hpp"
 
 /// What ranks say on their lifelines, as frames of a FrameStream.
 namespace gossamer::lifeline_wire {
@@ -35,7 +35,7 @@ struct ProgressReport {
   std::uint32_t age_milliseconds;  ///< of the call
 };
 
-constexpr std::size_t kLargestNews = 2 * sizeof(std::int32_t) + Lifelines::kLongestSentence;
+constexpr std::size_t kLargestNews = 2 * sizeof(std::int32_t) + FailureDetector::kLongestSentence;
 
 template <typename T>
 std::vector<std::byte> bytes_of(const T& value) {
@@ -43,7 +43,7 @@ std::vector<std::byte> bytes_of(const T& value) {
   return {bytes.begin(), bytes.end()};
 }
 
-/// `text` as ranks send, compare and log it: one line of at most Lifelines::kLongestSentence bytes.
+/// `text` as ranks send, compare and log it: one line of at most FailureDetector::kLongestSentence bytes.
 std::string one_line(std::string_view text);
 
 std::vector<std::byte> encode(const Failure& failure);

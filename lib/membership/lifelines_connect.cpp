@@ -8,10 +8,10 @@
 #include <map>
 #include <utility>
 
+#include "lib/membership/failure_detector.hpp"
 #include "lib/membership/lifeline_messages.hpp"
-#include "lib/membership/lifelines.hpp"
-#include "lib/membership/net/dialer.hpp"
-#include "lib/membership/net/open_files.hpp"
+#include "net/connector.hpp"
+#include "net/open_files.hpp"
 
 namespace gossamer {
 namespace {
@@ -23,19 +23,19 @@ void notice_vanished_host(int fd) {
   set(SOL_SOCKET, SO_KEEPALIVE, 1);
   set(IPPROTO_TCP, TCP_KEEPIDLE, 2);
   set(IPPROTO_TCP, TCP_KEEPINTVL, 1);  // several may be lost
-  set(IPPROTO_TCP, TCP_KEEPCNT, Lifelines::kVanishedSeconds - 2);
-  set(IPPROTO_TCP, TCP_USER_TIMEOUT, Lifelines::kVanishedSeconds * 1000);
+  set(IPPROTO_TCP, TCP_KEEPCNT, FailureDetector::kVanishedSeconds - 2);
+  set(IPPROTO_TCP, TCP_USER_TIMEOUT, FailureDetector::kVanishedSeconds * 1000);
 }
 
 }  // namespace
 
 /// The state of connect().
-struct Lifelines::Connecting {
+struct FailureDetector::Connecting {
   Deadline deadline;
   double timeout_seconds;
   std::span<const int> spares;
   std::map<int, Contact> missing{};         // neighbours and spares that are not connected yet
-  std::map<int, Dialer> dialers{};          // to missing neighbours of lower rank
+  std::map<int, Connector> dialers{};       // to missing neighbours of lower rank
   std::vector<FrameStream> strangers{};     // accepted, but yet to say hello
   std::string no_route{};                   // the error of the first neighbour that could not be reached
   std::optional<Deadline> give_up_after{};  // set with no_route
@@ -58,8 +58,8 @@ struct Lifelines::Connecting {
   }
 };
 
-void Lifelines::connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
-                        std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
+void FailureDetector::connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
+                              std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
   std::vector<int> ranks(neighbours.begin(), neighbours.end());
   ranks.insert(ranks.end(), spares.begin(), spares.end());
   make_room_for_files(ranks.size(), sentence("a rank with ", ranks.size(), " neighbours"));
@@ -70,9 +70,9 @@ void Lifelines::connect(std::span<const int> neighbours, std::span<const std::ve
     const Contact& contact = connecting.missing.emplace(rank, Contact::from_blob(addresses[index])).first->second;
     if (rank > rank_) continue;
     connecting.dialers.emplace(
-        rank, Dialer(contact.candidates(same_host[index] != 0),
-                     Frame{lifeline::hello, lifeline::bytes_of(lifeline::Hello{contact.token, rank_, 0})},
-                     Frame{lifeline::welcome, lifeline::bytes_of(self_.token)}));
+        rank, Connector(contact.candidates(same_host[index] != 0),
+                        Frame{lifeline::hello, lifeline::bytes_of(lifeline::Hello{contact.token, rank_, 0})},
+                        Frame{lifeline::welcome, lifeline::bytes_of(self_.token)}));
   }
   try {
     connect_all(connecting);
@@ -85,7 +85,7 @@ void Lifelines::connect(std::span<const int> neighbours, std::span<const std::ve
   meanwhile_ = {};
 }
 
-void Lifelines::connect_all(Connecting& connecting) {
+void FailureDetector::connect_all(Connecting& connecting) {
   while (!connecting.missing.empty()) {
     accept_neighbours(connecting);
     dial_neighbours(connecting);
@@ -110,7 +110,7 @@ void Lifelines::connect_all(Connecting& connecting) {
   }
 }
 
-void Lifelines::accept_neighbours(Connecting& connecting) {
+void FailureDetector::accept_neighbours(Connecting& connecting) {
   std::vector<FrameStream>& strangers = connecting.strangers;
   constexpr std::size_t kMostStrangers = 1024;  // more than neighbours that come at once: an attack
   for (Fd socket = accept_on(listener_); socket.valid(); socket = accept_on(listener_)) {
@@ -141,7 +141,7 @@ void Lifelines::accept_neighbours(Connecting& connecting) {
   }
 }
 
-void Lifelines::dial_neighbours(Connecting& connecting) {
+void FailureDetector::dial_neighbours(Connecting& connecting) {
   for (auto place = connecting.dialers.begin(); place != connecting.dialers.end();) {
     auto& [rank, dialer] = *place;
     if (std::optional<FrameStream> stream = dialer.step()) {
@@ -163,7 +163,7 @@ void Lifelines::dial_neighbours(Connecting& connecting) {
   }
 }
 
-void Lifelines::take_connection(Connecting& connecting, int rank, FrameStream stream) {
+void FailureDetector::take_connection(Connecting& connecting, int rank, FrameStream stream) {
   Neighbour reached{rank, connecting.missing.at(rank).host, std::move(stream)};
   connecting.missing.erase(rank);
   if (connecting.is_spare(rank)) {
@@ -173,13 +173,13 @@ void Lifelines::take_connection(Connecting& connecting, int rank, FrameStream st
   }
 }
 
-void Lifelines::keep_spares(std::span<const int> ranks) {
+void FailureDetector::keep_spares(std::span<const int> ranks) {
   for (Neighbour& spare : std::exchange(spares_, {})) {
     if (std::ranges::find(ranks, spare.rank) != ranks.end()) add_neighbour(std::move(spare));
   }
 }
 
-void Lifelines::add_neighbour(Neighbour neighbour) {
+void FailureDetector::add_neighbour(Neighbour neighbour) {
   FrameStream& stream = neighbour.stream;
   stream.accept_up_to(lifeline::kLargestNews);
   notice_vanished_host(stream.fd());

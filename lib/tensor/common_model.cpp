@@ -3,7 +3,7 @@
 #include <array>
 #include <cstring>
 
-#include "lib/tensor/staging.hpp"
+#include "lib/plan/staging.hpp"
 
 namespace gossamer {
 namespace {

@@ -3,7 +3,7 @@
 #include <array>
 
 #include "lib/engine/buffer.hpp"
-#include "lib/tensor/sums/summation.hpp"
+#include "lib/plan/sums/summation.hpp"
 
 namespace gossamer {
 

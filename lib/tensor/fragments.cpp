@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "lib/plan/staging.hpp"
 #include "lib/tensor/groups/group_tensor.hpp"
-#include "lib/tensor/staging.hpp"
 
 namespace gossamer {
 namespace {

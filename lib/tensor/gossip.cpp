@@ -5,7 +5,7 @@
 
 #include "lib/gossip/registry.hpp"
 #include "lib/tensor/fragments.hpp"
-#include "lib/tensor/groups/host_exchange.hpp"
+#include "lib/tensor/host_exchange.hpp"
 #include "lib/tensor/mean_exchange.hpp"
 #include "lib/tensor/neighbour_exchange.hpp"
 

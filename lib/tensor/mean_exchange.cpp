@@ -4,8 +4,8 @@
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/groups.hpp"
-#include "lib/tensor/sums/exact_sum.hpp"
-#include "lib/tensor/sums/gathered_sum.hpp"
+#include "lib/plan/sums/exact_sum.hpp"
+#include "lib/plan/sums/gathered_sum.hpp"
 
 namespace gossamer {
 

@@ -2,10 +2,10 @@
 
 #include <map>
 
+#include "lib/plan/sums/summation.hpp"
 #include "lib/tensor/agreement_exchange.hpp"
 #include "lib/tensor/common_model.hpp"
 #include "lib/tensor/gossip.hpp"
-#include "lib/tensor/sums/summation.hpp"
 
 /// Gossip rounds that are all-reduces.
 namespace gossamer {

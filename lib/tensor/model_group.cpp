@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "lib/gossip/registry.hpp"
-#include "lib/tensor/staging.hpp"
+#include "lib/plan/staging.hpp"
 
 namespace gossamer {
 namespace {

@@ -4,7 +4,7 @@
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/engine/agreement.hpp"
 #include "lib/gossip/survivors.hpp"
-#include "lib/tensor/staging.hpp"
+#include "lib/plan/staging.hpp"
 
 namespace gossamer {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
-#include "lib/tensor/device/device_sum.hpp"
+#include "lib/plan/device/device_sum.hpp"
 #include "lib/tensor/fragments.hpp"
 #include "lib/tensor/gossip.hpp"
 #include "lib/tensor/tensor.hpp"

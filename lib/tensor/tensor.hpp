@@ -8,10 +8,10 @@
 #include "compress/codec.hpp"
 #include "lib/engine/call.hpp"
 #include "lib/engine/trace.hpp"
+#include "lib/plan/sums/summation.hpp"
+#include "lib/state/carried_residual.hpp"
+#include "lib/state/loaded_states.hpp"
 #include "lib/tensor/agreement_exchange.hpp"
-#include "lib/tensor/states/carried_residual.hpp"
-#include "lib/tensor/states/loaded_states.hpp"
-#include "lib/tensor/sums/summation.hpp"
 #include "lib/tensor/world.hpp"
 
 namespace gossamer {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "lib/communicator/config.hpp"
+#include "lib/config/config.hpp"
 #include "tests/support/foreign_locale.hpp"
 #include "tests/support/library_cases.hpp"
 #include "topology/topology.hpp"

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "lib/membership/bootstrap.hpp"
-#include "lib/membership/net/socket.hpp"
+#include "lib/bootstrap/bootstrap.hpp"
+#include "net/socket.hpp"
 #include "tests/support/processes.hpp"
 
 /// Ranks that meet by environment variables. They are forked processes, since each needs an environment of its own.

@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "lib/membership/net/contact.hpp"
+#include "net/contact.hpp"
 #include "tests/transport/transport_conformance.hpp"
 #include "tests/transport/transport_failures.hpp"
 #include "tests/transport/transport_processes.hpp"

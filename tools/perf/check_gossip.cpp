@@ -3,7 +3,7 @@
 
 #include "base/deadline.hpp"
 #include "lib/api/guard.hpp"
-#include "lib/communicator/config.hpp"
+#include "lib/config/config.hpp"
 #include "lib/gossip/registry.hpp"
 #include "tools/perf/check.hpp"
 #include "tools/perf/input.hpp"

@@ -1,7 +1,7 @@
 #include "tools/perf/perf.hpp"
 
 #include "base/error.hpp"
-#include "lib/communicator/codec_choice.hpp"
+#include "lib/config/codec_choice.hpp"
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/explain.hpp"
 #include "tools/perf/measure.hpp"

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "lib/api/guard.hpp"
-#include "lib/communicator/config.hpp"
-#include "lib/membership/all_or_none.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
+#include "lib/config/config.hpp"
 #include "tools/perf/input.hpp"
 
 namespace gossamer::tools {

@@ -4,8 +4,8 @@
 #include <memory>
 #include <vector>
 
-#include "lib/communicator/connections.hpp"
 #include "lib/engine/call.hpp"
+#include "lib/team/connections.hpp"
 #include "tools/perf/rival.hpp"
 #include "tools/perf/session.hpp"
 #include "topology/topology.hpp"

@@ -1,4 +1,4 @@
-#include "lib/membership/net/device.hpp"
+#include "net/device.hpp"
 #include "transport/tcp/endpoint.hpp"
 
 namespace gossamer::tcp {

@@ -106,7 +106,7 @@ void Door::call(int peer, bool first, std::vector<SocketAddress> candidates) {
   const Hello hello{to.token, rank_, static_cast<std::uint32_t>(to.lines++)};
   calls_.push_back(
       {peer, first,
-       Dialer(std::move(candidates), Frame{kHello, bytes_of(hello)}, Frame{kWelcome, bytes_of(to.answer)})});
+       Connector(std::move(candidates), Frame{kHello, bytes_of(hello)}, Frame{kWelcome, bytes_of(to.answer)})});
 }
 
 std::vector<Arrival> Door::step() {

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "lib/membership/net/contact.hpp"
-#include "lib/membership/net/dialer.hpp"
+#include "net/connector.hpp"
+#include "net/contact.hpp"
 #include "transport/tcp/settings.hpp"
 
 namespace gossamer::tcp {
@@ -44,7 +44,7 @@ class Door {
   struct Call {
     int peer;
     bool first;
-    Dialer dialer;
+    Connector dialer;
   };
   struct Hello {
     std::uint64_t token;

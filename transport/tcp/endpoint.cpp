@@ -11,7 +11,7 @@
 #include <array>
 #include <cerrno>
 
-#include "lib/membership/net/open_files.hpp"
+#include "net/open_files.hpp"
 
 namespace gossamer::tcp {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/spec.hpp"
-#include "lib/membership/net/socket.hpp"
+#include "net/socket.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer::tcp {

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "lib/membership/net/socket.hpp"
+#include "net/socket.hpp"
 #include "transport/tcp/inbox.hpp"
 #include "transport/tcp/outbox.hpp"
 

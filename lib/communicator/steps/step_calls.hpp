@@ -7,7 +7,7 @@
 
 #include "lib/communicator/communicator.hpp"
 #include "lib/membership/group/packing.hpp"
-#include "lib/tensor/sums/sum_transcript.hpp"
+#include "lib/plan/sums/sum_transcript.hpp"
 
 namespace gossamer {
 

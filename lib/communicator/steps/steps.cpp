@@ -1,9 +1,9 @@
 // The steps of a member.
 #include "lib/communicator/steps/steps.hpp"
 
-#include "lib/communicator/rdma_choice.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/gossip/registry.hpp"
-#include "lib/membership/all_or_none.hpp"
+#include "lib/team/rdma_choice.hpp"
 #include "transport/tcp/settings.hpp"
 
 namespace gossamer {

@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
+#include "lib/bootstrap/job.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/peer_thread.hpp"
-#include "lib/membership/job.hpp"
 
 namespace gossamer::group {
 

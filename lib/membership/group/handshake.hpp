@@ -6,11 +6,11 @@
 #include <vector>
 
 #include "base/deadline.hpp"
+#include "lib/bootstrap/secret.hpp"
 #include "lib/membership/group/view.hpp"
-#include "lib/membership/net/closed_in_children.hpp"
-#include "lib/membership/net/contact.hpp"
-#include "lib/membership/net/frame_stream.hpp"
-#include "lib/membership/secret.hpp"
+#include "net/closed_in_children.hpp"
+#include "net/contact.hpp"
+#include "net/frame_stream.hpp"
 
 /// How two processes of a job come to know each other. The one that listens speaks first, so that nothing is ever sent
 /// to other programs: a challenge, which the caller answers by a hello, and that by a welcome. Both prove the Secret.

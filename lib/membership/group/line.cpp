@@ -6,8 +6,8 @@
 #include <cerrno>
 #include <string_view>
 
-#include "lib/membership/net/device.hpp"
-#include "lib/membership/net/round_trip.hpp"
+#include "net/device.hpp"
+#include "net/round_trip.hpp"
 
 namespace gossamer::group {
 namespace {

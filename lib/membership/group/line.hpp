@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "lib/membership/bootstrap.hpp"
+#include "lib/bootstrap/bootstrap.hpp"
 #include "lib/membership/group/ballots.hpp"
 #include "lib/membership/group/handshake.hpp"
 #include "lib/membership/group/packing.hpp"

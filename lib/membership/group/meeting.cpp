@@ -9,9 +9,9 @@
 
 #include "base/error.hpp"
 #include "base/token.hpp"
-#include "lib/membership/job.hpp"
-#include "lib/membership/net/frame_stream.hpp"
-#include "lib/membership/short_text.hpp"
+#include "lib/bootstrap/job.hpp"
+#include "lib/bootstrap/short_text.hpp"
+#include "net/frame_stream.hpp"
 
 namespace gossamer::group {
 namespace {

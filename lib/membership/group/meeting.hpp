@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "lib/membership/net/contact.hpp"
+#include "net/contact.hpp"
 
 namespace gossamer::group {
 

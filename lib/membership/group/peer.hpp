@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "lib/membership/alarm.hpp"
+#include "lib/bootstrap/alarm.hpp"
 #include "lib/membership/group/intake.hpp"
 #include "lib/membership/group/lines.hpp"
 #include "lib/membership/group/trials.hpp"

@@ -3,8 +3,8 @@
 #include <csignal>
 
 #include "base/token.hpp"
-#include "lib/membership/all_or_none.hpp"
-#include "lib/membership/net/open_files.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
+#include "net/open_files.hpp"
 
 namespace gossamer::group {
 namespace {

@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "base/function_ref.hpp"
-#include "lib/membership/bootstrap.hpp"
+#include "lib/bootstrap/bootstrap.hpp"
 #include "lib/membership/group/meeting.hpp"
 #include "lib/membership/group/peer.hpp"
 

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "lib/membership/group/packing.hpp"
-#include "lib/membership/net/closed_in_children.hpp"
-#include "lib/membership/net/contact.hpp"
-#include "lib/membership/net/dialer.hpp"
+#include "net/closed_in_children.hpp"
+#include "net/connector.hpp"
+#include "net/contact.hpp"
 
 namespace gossamer::group {
 
@@ -52,7 +52,7 @@ class Trials {
   };
   struct Trial {
     Contact contact{};
-    std::optional<Dialer> dialer{};
+    std::optional<Connector> dialer{};
     Clock::time_point begun{};
     std::string obstacle{};
     bool has_passed = false;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "lib/tensor/groups/host_sum.hpp"
+#include "lib/plan/sums/host_sum.hpp"
 
 namespace gossamer {
 namespace {

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "lib/device/host_view.hpp"
-#include "lib/tensor/groups/group_sum.hpp"
+#include "lib/plan/levels/group_sum.hpp"
 #include "lib/tensor/tensor.hpp"
 
 namespace gossamer {

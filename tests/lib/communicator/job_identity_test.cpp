@@ -4,7 +4,7 @@
 
 #include <functional>
 
-#include "lib/communicator/config.hpp"
+#include "lib/config/config.hpp"
 #include "tests/support/env_ranks.hpp"
 
 namespace gossamer::test::job_identity_test {

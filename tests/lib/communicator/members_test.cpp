@@ -4,7 +4,7 @@
 
 #include "base/token.hpp"
 #include "lib/api/guard.hpp"
-#include "lib/tensor/sums/sum_transcript.hpp"
+#include "lib/plan/sums/sum_transcript.hpp"
 #include "tests/support/world.hpp"
 
 namespace gossamer::test::members_test {

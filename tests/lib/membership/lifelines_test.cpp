@@ -1,4 +1,4 @@
-#include "lib/membership/lifelines.hpp"
+#include "lib/membership/failure_detector.hpp"
 
 #include <doctest/doctest.h>
 #include <unistd.h>
@@ -22,8 +22,8 @@ std::vector<int> ring_neighbours(int rank, int size) {
   return ranks;
 }
 
-std::unique_ptr<Lifelines> join_ring(int rank, Team& team) {
-  auto lifelines = std::make_unique<Lifelines>(rank, "");
+std::unique_ptr<FailureDetector> join_ring(int rank, Team& team) {
+  auto lifelines = std::make_unique<FailureDetector>(rank, "");
   const auto addresses = team.allgather(rank, lifelines->address());
   const std::vector<char> same_host(addresses.size(), 1);
   lifelines->connect(ring_neighbours(rank, team.size), addresses, same_host, 30);
@@ -32,7 +32,7 @@ std::unique_ptr<Lifelines> join_ring(int rank, Team& team) {
 }
 
 /// The next news within `seconds`. Sleeps on wait_fd() as the engine does.
-std::optional<Failure> await_news(Lifelines& lifelines, double seconds) {
+std::optional<Failure> await_news(FailureDetector& lifelines, double seconds) {
   const Deadline deadline = Deadline::in(seconds);
   for (;;) {
     if (std::optional<Failure> failure = lifelines.poll()) return failure;
@@ -48,7 +48,7 @@ std::string text_of(const std::optional<Failure>& failure) {
 }
 
 /// Says farewell and polls until all neighbours have done so, too. Returns any news that comes meanwhile.
-std::string leave(Lifelines& lifelines) {
+std::string leave(FailureDetector& lifelines) {
   lifelines.farewell();
   const Deadline deadline = Deadline::in(kHangSeconds);
   while (!deadline.expired()) {
@@ -116,7 +116,7 @@ TEST_CASE("news of several ranks is returned one by one, and long sentences are 
     }
     const auto first = await_news(*lifelines, kHangSeconds);
     const auto second = await_news(*lifelines, kHangSeconds);
-    if (text_of(first) != "0|6|" + std::string(Lifelines::kLongestSentence, 'x')) return text_of(first);
+    if (text_of(first) != "0|6|" + std::string(FailureDetector::kLongestSentence, 'x')) return text_of(first);
     if (text_of(second) != "-1|9|b c") return text_of(second);
     return leave(*lifelines);
   });
@@ -124,7 +124,7 @@ TEST_CASE("news of several ranks is returned one by one, and long sentences are 
 }
 
 /// Waits until another rank has answered the roll call, answers it, and polls until all ranks have. Returns the roll.
-std::string roll_of(Lifelines& lifelines, const std::string& own_call) {
+std::string roll_of(FailureDetector& lifelines, const std::string& own_call) {
   const Deadline deadline = Deadline::in(kHangSeconds);
   while (lifelines.roll().size() < static_cast<std::size_t>(lifelines.size()) && !deadline.expired()) {
     if (!lifelines.roll().empty()) lifelines.answer_roll(own_call);
@@ -239,7 +239,7 @@ std::string hello(std::uint64_t token, std::int32_t rank) {
 
 TEST_CASE("whatever strangers send to the listening port, the ranks connect") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) {
-    Lifelines lifelines(rank, "");
+    FailureDetector lifelines(rank, "");
     const auto addresses = team.allgather(rank, lifelines.address());
     const Contact contact = Contact::from_blob(addresses[0]);
     std::vector<Fd> strangers;
@@ -274,7 +274,7 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
   };
   for (const std::string& bytes : garbage) {
     const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
-      Lifelines lifelines(rank, "");
+      FailureDetector lifelines(rank, "");
       const auto addresses = team.allgather(rank, lifelines.address());
       if (rank == 1) {
         const Contact contact = Contact::from_blob(addresses[0]);
@@ -300,7 +300,7 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
 
 TEST_CASE("a connection that ends in the middle of a message is a death") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
-    Lifelines lifelines(rank, "");
+    FailureDetector lifelines(rank, "");
     const auto addresses = team.allgather(rank, lifelines.address());
     if (rank == 1) {
       const Contact contact = Contact::from_blob(addresses[0]);
@@ -319,7 +319,7 @@ TEST_CASE("a connection that ends in the middle of a message is a death") {
 
 TEST_CASE("a rank that never connects is named, also on ranks that would wait longer for it") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
-    Lifelines lifelines(rank, "");
+    FailureDetector lifelines(rank, "");
     const auto addresses = team.allgather(rank, lifelines.address());
     std::string said = "stayed away";
     if (rank != 2) {
@@ -341,7 +341,7 @@ TEST_CASE("a rank that never connects is named, also on ranks that would wait lo
 
 TEST_CASE("when there is no route to a rank, the sentence names it, its addresses and the error of each") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
-    auto lifelines = std::make_unique<Lifelines>(rank, "");
+    auto lifelines = std::make_unique<FailureDetector>(rank, "");
     const auto addresses = team.allgather(rank, lifelines->address());
     if (rank == 0) lifelines.reset();
     team.barrier();
@@ -355,8 +355,8 @@ TEST_CASE("when there is no route to a rank, the sentence names it, its addresse
 }
 
 TEST_CASE("lifelines connect ranks that are threads of one process") {
-  Lifelines zero(0, "");
-  Lifelines one(1, "");
+  FailureDetector zero(0, "");
+  FailureDetector one(1, "");
   const std::vector<std::vector<std::byte>> addresses = {zero.address(), one.address()};
   std::thread other([&] { one.connect(std::vector<int>{0}, addresses, std::vector<char>{1, 1}, 30); });
   zero.connect(std::vector<int>{1}, addresses, std::vector<char>{1, 1}, 30);
@@ -366,7 +366,7 @@ TEST_CASE("lifelines connect ranks that are threads of one process") {
 }
 
 TEST_CASE("a single rank has no news and no farewell to wait for") {
-  Lifelines alone(0, "");
+  FailureDetector alone(0, "");
   alone.connect({}, std::vector<std::vector<std::byte>>{alone.address()}, std::vector<char>{1}, 1);
   CHECK(!alone.poll());
   alone.farewell();

@@ -1,4 +1,4 @@
-#include "lib/tensor/sums/host_products.hpp"
+#include "lib/plan/sums/host_products.hpp"
 
 #include <doctest/doctest.h>
 

@@ -9,8 +9,8 @@
 #include <fstream>
 
 #include "base/token.hpp"
-#include "lib/communicator/config.hpp"
-#include "lib/membership/secret.hpp"
+#include "lib/bootstrap/secret.hpp"
+#include "lib/config/config.hpp"
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::group::meeting_test {

@@ -1,0 +1,79 @@
+#include "lib/config/codec_choice.hpp"
+
+#include <algorithm>
+#include <limits>
+#include <vector>
+
+#include "base/error.hpp"
+#include "base/number.hpp"
+#include "topology/prediction.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr double kAlike = 1.05;  // for less time than this nobody should give up accuracy
+
+std::string name_and_time(std::size_t candidate, const PredictedSeconds& seconds) {
+  return sentence(kCandidates[candidate].codec, ' ', general(seconds[candidate] * 1e3, 3), " ms");
+}
+
+}  // namespace
+
+std::string CodecCosts::work_text() const {
+  std::string text;
+  for (std::size_t i = 0; i < kCandidates.size(); ++i) {
+    text += sentence(i == 0 ? "" : ", ", kCandidates[i].codec, ' ', general(work_seconds[i] * 1e9, 2));
+  }
+  return text + " ns for each element";
+}
+
+CodecCosts costs_of_links(const Topology& topology, Links links) {
+  constexpr Link kCopies{0, std::numeric_limits<double>::infinity()};
+  constexpr double kBytes = 1 << 20;
+  std::vector<int> order;
+  for (int rank = 0; rank < topology.size(); ++rank) {
+    order.push_back(topology.rank_at(static_cast<std::size_t>(rank)));
+    for (const int other : topology.neighbours(rank)) {
+      if (links.first_of_host(other) == links.first_of_host(rank)) links.set(rank, other, kCopies);
+    }
+  }
+  const double latency = all_reduce_seconds(topology.dimensions(), order, links, 0);
+  const double seconds = all_reduce_seconds(topology.dimensions(), order, links, kBytes);
+  return {.latency_seconds = latency, .seconds_per_byte = (seconds - latency) / kBytes};
+}
+
+PredictedSeconds predicted_seconds(const CodecCosts& costs, DType type, std::size_t count) noexcept {
+  PredictedSeconds seconds{};
+  for (std::size_t i = 0; i < kCandidates.size(); ++i) {
+    const double bytes = kCandidates[i].bytes > 0 ? kCandidates[i].bytes : static_cast<double>(size_of(type));
+    const bool is_small = count > 0 && static_cast<double>(count) * bytes <= costs.shortcut_bytes;
+    seconds[i] = (is_small ? costs.shortcut_latency_seconds : costs.latency_seconds) +
+                 static_cast<double>(count) * (bytes * costs.seconds_per_byte + costs.work_seconds[i]);
+  }
+  return seconds;
+}
+
+std::size_t best_candidate(const PredictedSeconds& seconds) noexcept {
+  const double most = kAlike * *std::ranges::min_element(seconds);
+  const auto best = std::ranges::find_if(seconds, [most](double each) { return each <= most; });
+  return static_cast<std::size_t>(best - seconds.begin());
+}
+
+std::string explain_choice(const PredictedSeconds& seconds) {
+  const std::size_t best = best_candidate(seconds);
+  std::string text = name_and_time(best, seconds) + " predicted; others:";
+  for (std::size_t i = 0; i < kCandidates.size(); ++i) {
+    if (i != best) text += (text.back() == ':' ? " " : ", ") + name_and_time(i, seconds);
+  }
+  return text;
+}
+
+bool is_automatic(std::string_view spec) {
+  if (spec == "auto") return true;
+  if (spec.starts_with("auto:")) {
+    fail(Status::argument, "codec ", spec, ": auto takes no keys; it chooses among identity, bf16 and int8");
+  }
+  return false;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,294 @@
+#include "lib/config/config.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+
+#include "base/error.hpp"
+#include "base/number.hpp"
+#include "base/quotes.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr std::array<std::string_view, 3> kGranularities = {"tensor", "bundle", "model"};
+constexpr std::array<std::string_view, 3> kNodes = {"auto", "on", "off"};
+constexpr std::array<std::string_view, 2> kCaches = {"auto", "off"};
+
+constexpr std::array kKeys = {
+    Key{"topology", "ring", "who exchanges with whom, e.g. torus:4x8"},
+    Key{"shortcuts", "auto",
+        "of small calls between hosts, whatever the topology: near, a hypercube; far, direct exchanges; auto, by the "
+        "round trip; off: only neighbours connect"},
+    Key{"weights", "auto",
+        "of the edges in a gossip round: auto, metropolis, uniform, out-uniform, max-degree, laplacian, lazy, given"},
+    Key{"codec", "identity", "codec of tensors that name none, e.g. topk:ratio=0.01; auto chooses by links and cores"},
+    Key{"mixing", "average", "what goss_mix does with the neighbours' models, e.g. choco:gamma=auto"},
+    Key{"every", "1", "calls of goss_mix for one exchange, an integer from 1; in the others nothing is sent"},
+    Key{"every_from", "0", "calls of goss_mix that all exchange before every= counts (post-local); an integer from 0"},
+    Key{"fragments", "1",
+        "under mixing=mean: parts of a model that are exchanged in turn, each once in every= calls; 1 to 64"},
+    Key{"late", "0",
+        "under mixing=mean: calls of goss_mix during which an exchange goes on before its result is applied; 0 to "
+        "every / fragments"},
+    Key{"staleness", "none",
+        "pushes by which a rank may be ahead of those whose messages it receives: goss_pull waits for them; an integer "
+        "from 0, or none"},
+    Key{"outer", "none", "optimiser whose steps are exchanges: none, slowmo, bmuf, nesterov, e.g. slowmo:beta=0.5"},
+    Key{"transport", "auto", "auto, ucx or tcp for processes, inproc for ranks that are threads of one process"},
+    Key{"timeout", "30", "seconds without an answer from a peer after which a call fails; above 0, to 1000000"},
+    Key{"on_failure", "fail",
+        "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "
+        "others; shrink: steps (goss_step_begin) go on among the others, and processes may join"},
+    Key{"meet", "",
+        "under on_failure=shrink: where processes look for the group, as node1,node[2-4]:29600, or a file: your "
+        "own list, or a new file that members rewrite; empty: MASTER_ADDR and Slurm's nodes"},
+    Key{"patience", "0.1",
+        "under on_failure=shrink: seconds without a heartbeat after which a member is left out, 0.01 to 3600; more "
+        "on busy hosts and bad links"},
+    Key{"quorum", "half",
+        "under on_failure=shrink: who may go on; majority: more than half of the members; half: also exactly half, if "
+        "closed connections prove the others dead"},
+    Key{"secret_file", "",
+        "of mode 0600, with a text without which no process can take a rank's place or join; empty: GOSSAMER_SECRET, "
+        "if that is set"},
+    Key{"seed", "0", "of stochastic rounding, random indices, warm starts and random graphs; an integer from 0"},
+    Key{"progress", "thread", "thread: calls advance by themselves; polling: only inside goss_ calls"},
+    Key{"nonfinite", "error",
+        "NaN or Inf in the input: error refuses the call on every rank; pass lets uncompressed tensors carry it; "
+        "spread makes the whole result of an all-reduce NaN on every rank, which mixed-precision training skips"},
+    Key{"min_compress", "1024", "elements below which a tensor stays uncompressed; an integer from 0"},
+    Key{"message_kib", "256",
+        "KiB of the messages in which large tensors are all-reduced, 4 to 65536; the longer, the fewer kernels a GPU "
+        "runs"},
+    Key{"granularity", "tensor",
+        "what travels as one: tensor; bundle: all tensors of up to 4096 float32 elements that go uncompressed; model: "
+        "all tensors with the same lossy codec. Calls on the tensors of a bundle or model end together"},
+    Key{"node", "auto",
+        "how ranks of one host sum: on, exactly in shared memory, and only sums are compressed and sent to other "
+        "hosts; "
+        "off, as if each had a host of its own; auto, in shared memory what goes uncompressed and, where there are "
+        "several hosts, what is compressed; a number K, as on, but at most K ranks together"},
+    Key{"caches", "auto",
+        "which ranks of a host sum first, before their sums are summed: auto, those that share a cache, where the host "
+        "has more than 16 ranks; off, none; a number K, each K ranks"},
+    Key{"threads", "auto",
+        "threads that compress large tensors, the driving one included, 1 to 1024; auto: the cores that the host has "
+        "for each of its ranks, 8 at most"},
+    Key{"device", "auto", "data in device memory (CUDA): auto takes them, off refuses them on every rank"},
+    Key{"log", "warn", "what goes to stderr: error, warn, info, debug"},
+    Key{"trace", "",
+        "file for a timeline of all calls, one per rank (FILE.RANK.json, Chrome trace format); empty: none"},
+    Key{"job", "",
+        "name of the job where ranks meet by environment variables: ranks of another are turned away; empty: as "
+        "torchrun, Slurm or mpirun call it"},
+    Key{"bootstrap", "auto",
+        "how ranks meet by environment variables: pmix and pmi, by the launcher (Open MPI; MPICH); tcp, at "
+        "MASTER_ADDR; auto: tcp if MASTER_ADDR or RANK is set, else by the launcher"},
+    Key{"port", "",
+        "on which rank 0 listens where ranks meet by environment variables; empty: MASTER_PORT, under torchrun one "
+        "that follows from it"},
+    Key{"interface", "", "network device or RDMA port to use, e.g. eth0 or mlx5_0:1; empty: the library's choice"},
+};
+
+constexpr std::string_view kBlanks = " \t\r\n";
+
+// True if `word` ends where a spec or a configuration has a number: "timeout=", "topk:ratio=", "torus:4x".
+bool awaits_number(std::string_view word) {
+  if (word.ends_with('=') || word.ends_with(':') || word.ends_with(',')) return true;
+  return word.size() > 1 && word.ends_with('x') && word[word.size() - 2] >= '0' && word[word.size() - 2] <= '9';
+}
+
+// The words of a configuration. No word begins with a number: printf writes blanks before one in a field with a width.
+std::vector<std::string> words_of(std::string_view text) {
+  constexpr std::string_view begin_numbers = "0123456789+-.";
+  std::vector<std::string> words;
+  std::size_t end = 0;
+  for (std::size_t start = text.find_first_not_of(kBlanks); start < text.size();
+       start = text.find_first_not_of(kBlanks, end)) {
+    end = find_unquoted(text, kBlanks, start);
+    const std::string_view word = text.substr(start, end - start);
+    if (!words.empty() && awaits_number(words.back()) && begin_numbers.find(word.front()) != std::string_view::npos) {
+      words.back() += word;
+    } else {
+      words.push_back(is_quoted(word) ? unquoted(word) : std::string(word));
+    }
+  }
+  return words;
+}
+
+// Codecs, topologies and their like: their parts may have quotes of their own, which Spec::parse() reads.
+constexpr std::array<std::string_view, 5> kSpecs = {"topology", "codec", "mixing", "outer", "transport"};
+
+std::string without_quotes(std::string_view key, std::string_view value) {
+  const bool is_spec = std::ranges::find(kSpecs, key) != kSpecs.end();
+  return is_spec && !is_quoted(value) ? std::string(value) : unquoted(value);
+}
+
+Spec parse_words(std::string_view text) {
+  Spec spec;
+  for (const std::string& word : words_of(text)) {
+    check_quotes(word);
+    const std::size_t equals = word.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      fail(Status::argument, "configuration: '", word, "' is not of the form key=value");
+    }
+    if (!spec.values.emplace(word.substr(0, equals), word.substr(equals + 1)).second) {
+      fail(Status::argument, "configuration gives ", word.substr(0, equals), " twice");
+    }
+  }
+  return spec;
+}
+
+/// The value of a key that is a number of ranks; nothing if it is one of `words`.
+std::optional<std::size_t> number_of_ranks(const Options& options, std::string_view key,
+                                           std::span<const std::string_view> words) {
+  const std::string text = options.text(key);
+  if (std::ranges::find(words, text) != words.end()) return std::nullopt;
+  if (!parse_number<std::size_t>(text)) {
+    std::string valid;
+    for (const std::string_view word : words) valid += sentence(word, ", ");
+    options.refuse(key, valid + "or a number of ranks");
+  }
+  return static_cast<std::size_t>(options.integer(key, 1, INT32_MAX));
+}
+
+void read_node(const Options& options, Config& config) {
+  if (const std::optional<std::size_t> ranks = number_of_ranks(options, "node", kNodes)) {
+    config.node = Node::on;
+    config.ranks_of_node = *ranks;
+  } else {
+    config.node = static_cast<Node>(std::ranges::find(kNodes, options.text("node")) - kNodes.begin());
+  }
+  config.ranks_of_cache = number_of_ranks(options, "caches", kCaches);
+  if (options.text("caches") == "off") config.ranks_of_cache = 0;
+}
+
+void read_local_steps(const Options& options, Config& config) {
+  config.every = static_cast<std::uint64_t>(options.integer("every", 1, INT64_MAX));
+  config.every_from = static_cast<std::uint64_t>(options.integer("every_from", 0, INT64_MAX));
+  config.fragments = static_cast<std::uint64_t>(options.integer("fragments", 1, 64));
+  config.late = static_cast<std::uint64_t>(options.integer("late", 0, INT64_MAX));
+  if (config.gossip().in_fragments() && Spec::parse(config.mixing).name != "mean") {
+    fail(Status::argument, "configuration: fragments= and late= are for mixing=mean, not for mixing=", config.mixing);
+  }
+  if (config.fragments > config.every) options.refuse("fragments", sentence("1 to every=", config.every));
+  if (const std::uint64_t gap = config.every / config.fragments; config.late > gap) {
+    options.refuse("late", sentence("0 to ", gap, ", which is every / fragments: the next exchange begins then"));
+  }
+}
+
+void read_failures(const Options& options, Config& config) {
+  const std::size_t on_failure = options.choice("on_failure", {"fail", "continue", "shrink"});
+  config.survives = on_failure == 1;
+  config.shrinks = on_failure == 2;
+  config.meet = options.text("meet");
+  config.patience_seconds = options.real("patience", 0.01, 3600);
+  config.needs_majority = options.choice("quorum", {"half", "majority"}) == 1;
+  config.secret_file = options.text("secret_file");
+}
+
+/// The value of GOSSAMER_<KEY>, or null.
+const char* from_environment(std::string_view key) {
+  std::string variable = "GOSSAMER_";
+  // std::toupper() depends on the locale: in a Turkish one the capital of i is no I.
+  for (const char letter : key) variable += letter == '_' ? letter : static_cast<char>(letter - 'a' + 'A');
+  const char* const value = std::getenv(variable.c_str());
+  // A variable that a script has left empty by mistake must not take the program's secret away.
+  const bool opens_job =
+      key == "secret_file" && value != nullptr && unquoted(value).empty() && std::getenv("GOSSAMER_SECRET") == nullptr;
+  return opens_job ? nullptr : value;
+}
+
+/// Whether a value is from `key==value`, which the environment does not override.
+bool is_final(std::string_view value) noexcept {
+  return value.starts_with('=');
+}
+
+/// The values that are in force. Notes in `config` which keys they change.
+Spec with_environment(Spec spec, Config& config) {
+  for (const Key& key : kKeys) {
+    std::string& given = spec.values.try_emplace(std::string(key.name), key.fallback).first->second;
+    const char* const variable = is_final(given) ? nullptr : from_environment(key.name);
+    if (is_final(given)) given.erase(0, 1);
+    given = without_quotes(key.name, variable != nullptr ? variable : given);
+    if (given != key.fallback) config.changed.emplace(key.name, Config::Setting{given, variable != nullptr});
+  }
+  return spec;
+}
+
+}  // namespace
+
+std::span<const Key> config_keys() noexcept {
+  return kKeys;
+}
+
+Config Config::parse(std::string_view text) {
+  Config config;
+  const Options options("configuration", with_environment(parse_words(text), config), kKeys);
+  config.topology = options.text("topology");
+  static_cast<void>(options.choice("shortcuts", {"auto", "near", "far", "off"}));
+  config.shortcuts = options.text("shortcuts");
+  config.weights = options.text("weights");
+  config.codec = options.text("codec");
+  config.mixing = options.text("mixing");
+  read_local_steps(options, config);
+  if (options.text("staleness") != "none")
+    config.staleness = static_cast<std::uint64_t>(options.integer("staleness", 0, INT64_MAX));
+  config.outer = options.text("outer");
+  config.transport = options.text("transport");
+  config.timeout_seconds = options.real_above("timeout", 0, 1e6);
+  read_failures(options, config);
+  config.seed = static_cast<std::uint64_t>(options.integer("seed", 0, INT64_MAX));
+  config.progress_thread = options.choice("progress", {"thread", "polling"}) == 0;
+  const std::size_t nonfinite = options.choice("nonfinite", {"error", "pass", "spread"});
+  config.nonfinite_is_error = nonfinite != 1;
+  config.spreads_nonfinite = nonfinite == 2;
+  config.min_compress = static_cast<std::size_t>(options.integer("min_compress", 0, INT64_MAX));
+  config.message_bytes = static_cast<std::size_t>(options.integer("message_kib", 4, 65536)) * 1024;
+  config.granularity = static_cast<Granularity>(options.choice("granularity", {"tensor", "bundle", "model"}));
+  read_node(options, config);
+  if (options.text("threads") != "auto") config.threads = static_cast<std::size_t>(options.integer("threads", 1, 1024));
+  config.copies_device_memory = options.choice("device", {"auto", "off"}) == 0;
+  config.log = static_cast<LogLevel>(options.choice("log", {"error", "warn", "info", "debug"}));
+  config.trace = options.text("trace");
+  config.interface = options.text("interface");
+  static_cast<void>(options.choice("bootstrap", {"auto", "pmix", "pmi", "tcp"}));  // read by bootstrap_options()
+  return config;
+}
+
+std::string Config::value_of(std::string_view key, std::string_view text) {
+  const std::string start = sentence(key, "=");
+  std::string given;
+  for (const std::string& word : words_of(text)) {
+    if (word.starts_with(start)) given = word.substr(start.size());
+  }
+  if (is_final(given)) return unquoted(std::string_view(given).substr(1));
+  const char* value = from_environment(key);
+  return unquoted(value != nullptr ? value : given);
+}
+
+std::string Config::common() const {
+  return sentence(
+      "topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
+      " every_from=", every_from, " staleness=", staleness ? std::to_string(*staleness) : "none",
+      " outer=", as_word(outer), " codec=", as_word(codec), " transport=", as_word(transport), " on_failure=",
+      survives  ? "continue"
+      : shrinks ? "shrink"
+                : "fail",
+      " seed=", seed, " nonfinite=",
+      spreads_nonfinite    ? "spread"
+      : nonfinite_is_error ? "error"
+                           : "pass",
+      " min_compress=", min_compress, " message_kib=", message_bytes / 1024,
+      " node=", ranks_of_node > 0 ? std::to_string(ranks_of_node) : kNodes[static_cast<std::size_t>(node)], " caches=",
+      !ranks_of_cache        ? "auto"
+      : *ranks_of_cache == 0 ? "off"
+                             : std::to_string(*ranks_of_cache),
+      " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
+      shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
+      shrinks && needs_majority ? " quorum=majority" : "",
+      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
+}
+
+}  // namespace gossamer

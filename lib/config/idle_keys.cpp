@@ -1,0 +1,157 @@
+#include "lib/config/idle_keys.hpp"
+
+#include <array>
+#include <variant>
+
+#include "base/quotes.hpp"
+#include "lib/config/codec_choice.hpp"
+#include "lib/gossip/registry.hpp"
+#include "transport/transport.hpp"
+
+namespace gossamer {
+namespace {
+
+/// What the effect of a key depends on.
+struct KeyFacts {
+  const Config& config;
+  bool by_environment;
+  unsigned uses;
+
+  [[nodiscard]] bool has(Use use) const noexcept { return (uses & IdleKeys::bit(use)) != 0; }
+  template <typename Kind>
+  [[nodiscard]] bool mixing_is() const {
+    return std::holds_alternative<Kind>(find_gossip_method(config.mixing).kind);
+  }
+  [[nodiscard]] bool is_pairwise() const { return mixing_is<PairwiseAverages>(); }
+  /// Whether values go along the edges of the gossip graph, or the program looks at them.
+  [[nodiscard]] bool uses_graph() const {
+    return (has(Use::mix) && !mixing_is<MeanOfAll>()) || has(Use::push) || has(Use::graph);
+  }
+  [[nodiscard]] bool has_gossip_graph() const {
+    return std::holds_alternative<TopologyEntry::MakeGraph>(find_topology(Spec::parse(config.topology).name).make);
+  }
+  [[nodiscard]] bool has_network() const { return !find_transport(Spec::parse(config.transport).name).same_process; }
+};
+
+/// A GOSSAMER_ variable reaches all communicators of all programs in its shell, and may be meant for another one.
+enum class KeyVariables { count, are_excused };
+
+struct KeyRule {
+  std::array<std::string_view, 5> keys;
+  bool (*have_effect)(const KeyFacts& facts);
+  std::string_view why_not;
+  KeyVariables variables = KeyVariables::count;
+};
+
+// The first rule that a key breaks is named. Keys without a rule have an effect on every communicator, or one that
+// depends on hosts and data.
+constexpr std::array kKeyRules = {
+    KeyRule{{"meet", "patience", "quorum"},
+            [](const KeyFacts& facts) { return facts.config.shrinks; },
+            "on_failure=shrink is not set"},
+    KeyRule{{"job", "port", "secret_file"},
+            [](const KeyFacts& facts) { return facts.by_environment || facts.config.shrinks; },
+            "the ranks have met by the program's own means, not by goss_comm_create_env",
+            KeyVariables::are_excused},
+    KeyRule{{"bootstrap"},
+            [](const KeyFacts& facts) { return facts.by_environment; },
+            "the ranks have met by the program's own means, not by goss_comm_create_env",
+            KeyVariables::are_excused},
+    KeyRule{{"interface", "shortcuts"},
+            [](const KeyFacts& facts) { return facts.has_network(); },
+            "the ranks are threads, which use no network",
+            KeyVariables::are_excused},
+    KeyRule{{"caches"},
+            [](const KeyFacts& facts) { return facts.config.node != Node::off; },
+            "under node=off ranks do not sum in shared memory"},
+    KeyRule{{"every", "every_from", "outer"},
+            [](const KeyFacts& facts) { return !facts.is_pairwise(); },
+            "mixing=pairwise exchanges in every goss_push, and takes no outer steps"},
+    KeyRule{{"every_from"},
+            [](const KeyFacts& facts) { return facts.config.every > 1 || facts.config.late > 0; },
+            "all calls exchange anyway, since every= is not set"},
+    KeyRule{{"every", "every_from", "outer", "fragments", "late"},
+            [](const KeyFacts& facts) { return facts.has(Use::mix); },
+            "the program has not called goss_mix, and all-reduces and goss_push exchange in every call. Local steps "
+            "need goss_mix, or in Python Outer"},
+    KeyRule{{"mixing"},
+            [](const KeyFacts& facts) { return facts.has(facts.is_pairwise() ? Use::push : Use::mix); },
+            "the program has not made the call of this method: goss_mix, or goss_push for mixing=pairwise"},
+    KeyRule{{"staleness"},
+            [](const KeyFacts& facts) { return facts.has(Use::push); },
+            "the program has not called goss_push and goss_pull"},
+    KeyRule{{"topology"},
+            [](const KeyFacts& facts) { return facts.uses_graph() || !facts.has_gossip_graph(); },
+            "the graph is for gossip between neighbours; all-reduces and mixing=mean go along a ring instead"},
+    KeyRule{{"weights"},
+            [](const KeyFacts& facts) { return facts.is_pairwise() ? facts.has(Use::graph) : facts.uses_graph(); },
+            "all-reduces, mixing=mean and mixing=pairwise give the ranks equal weights"},
+    KeyRule{{"on_failure"},
+            [](const KeyFacts& facts) { return !facts.config.survives || facts.has(Use::mix) || facts.has(Use::push); },
+            "only gossip goes on without a rank. All-reduces need on_failure=shrink, and steps"},
+    KeyRule{{"on_failure"},
+            [](const KeyFacts& facts) { return !facts.config.shrinks || facts.has(Use::step); },
+            "the program has not called goss_step_begin, and calls outside of steps fail when a member does"},
+    KeyRule{{"nonfinite"},
+            [](const KeyFacts& facts) { return !facts.config.spreads_nonfinite || facts.has(Use::all_reduce); },
+            "only all-reduces spread NaN, and the program has made none"},
+    KeyRule{{"granularity", "message_kib"},
+            [](const KeyFacts& facts) { return facts.has(Use::all_reduce) || facts.has(Use::mix); },
+            "goss_push sends each tensor by itself, and whole"},
+    KeyRule{{"granularity"},
+            [](const KeyFacts& facts) {
+              return facts.config.granularity != Granularity::model || facts.has(Use::compression);
+            },
+            "no tensor is compressed. Uncompressed tensors travel together under granularity=bundle"},
+    KeyRule{{"codec"},
+            [](const KeyFacts& facts) { return is_automatic(facts.config.codec) || facts.has(Use::common_codec); },
+            "each tensor has a codec of its own, is smaller than min_compress, has a shape that this codec does not "
+            "compress, or is summed exactly within one host",
+            KeyVariables::are_excused},
+    KeyRule{{"min_compress"},
+            [](const KeyFacts& facts) { return facts.config.codec != "identity" || facts.has(Use::own_codec); },
+            "neither the configuration nor a tensor names a codec",
+            KeyVariables::are_excused},
+};
+
+}  // namespace
+
+IdleKeys::IdleKeys(Config config, bool by_environment, Log log)
+    : config_(std::move(config)), by_environment_(by_environment), log_(log) {
+  warn(~0U);  // the program may yet do anything
+}
+
+IdleKeys::~IdleKeys() {
+  try {
+    if ((uses_ & (bit(Use::all_reduce) | bit(Use::mix) | bit(Use::push))) != 0) warn(uses_);
+  } catch (const std::exception&) {
+    // A warning for which there is no memory is left out.
+  }
+}
+
+void IdleKeys::note_codec(std::string_view asked, std::string_view in_use) noexcept {
+  if (!asked.empty() && asked != "identity") note(Use::own_codec);
+  if (in_use == "identity") return;
+  note(Use::compression);
+  if (asked.empty()) note(Use::common_codec);
+}
+
+void IdleKeys::warn(unsigned uses) {
+  const std::lock_guard lock(mutex_);
+  const KeyFacts facts{config_, by_environment_, uses};
+  for (const KeyRule& rule : kKeyRules) {
+    std::string idle;
+    std::size_t count = 0;
+    for (const std::string_view key : rule.keys) {
+      const auto setting = config_.changed.find(key);
+      if (setting == config_.changed.end()) continue;
+      const bool is_excused = setting->second.is_from_environment && rule.variables == KeyVariables::are_excused;
+      if (is_excused || rule.have_effect(facts)) continue;
+      idle += sentence(count++ == 0 ? "" : " and ", key, "=", as_word(setting->second.value));
+      config_.changed.erase(setting);
+    }
+    if (count > 0) log_.warn(idle, count == 1 ? " has" : " have", " no effect: ", rule.why_not);
+  }
+}
+
+}  // namespace gossamer

@@ -1,0 +1,65 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+#include <string_view>
+
+#include "lib/config/config.hpp"
+
+namespace gossamer {
+
+/// What a program does with a communicator.
+enum class Use : unsigned {
+  all_reduce,
+  mix,
+  push,          ///< or pull
+  step,          ///< of a group
+  graph,         ///< it asks for neighbours or the spectral gap
+  compression,   ///< of some tensor
+  common_codec,  ///< compression of a tensor that names no codec
+  own_codec,     ///< a tensor names a codec other than identity
+};
+
+/// Finds the keys of a configuration that have no effect, and names each in one warning. Some keys contradict others,
+/// which shows at once. Others need calls that the program does not make, which shows when it has made many other
+/// calls, or at the end. For any thread.
+class IdleKeys {
+ public:
+  /// Warns of what shows at once. `by_environment`: the communicator is from goss_comm_create_env.
+  IdleKeys(Config config, bool by_environment, Log log);
+  /// Warns of the rest, unless the program has exchanged nothing.
+  ~IdleKeys();
+  IdleKeys(IdleKeys&&) = delete;
+
+  void note(Use use) noexcept {
+    if ((uses_.load(std::memory_order_relaxed) & bit(use)) == 0) uses_ |= bit(use);
+  }
+  /// The same for call number `call`, from 1, on a registered tensor.
+  void note(Use use, std::uint64_t call) {
+    note(use);
+    if (call == kCallsToJudge) warn(uses_ | of_later_tensors());
+  }
+  /// Of a tensor that has the codec `in_use`, where the program has `asked` for one, or for none.
+  void note_codec(std::string_view asked, std::string_view in_use) noexcept;
+
+  static constexpr unsigned bit(Use use) noexcept { return 1U << static_cast<unsigned>(use); }
+
+ private:
+  /// A training has gone round its loop by then, and so has made every kind of call that it makes.
+  static constexpr std::uint64_t kCallsToJudge = 16;
+
+  /// Only the end shows that no tensor will come with these.
+  static constexpr unsigned of_later_tensors() noexcept {
+    return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec);
+  }
+  void warn(unsigned uses);
+
+  Config config_;
+  bool by_environment_;
+  Log log_;
+  std::atomic<unsigned> uses_ = 0;
+  std::mutex mutex_;  // guards config_.changed, which keys leave when they are named
+};
+
+}  // namespace gossamer

@@ -1,0 +1,161 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "base/deadline.hpp"
+#include "lib/bootstrap/alarm.hpp"
+#include "lib/membership/roll_call.hpp"
+#include "net/contact.hpp"
+#include "net/frame_stream.hpp"
+
+namespace gossamer {
+
+/// A failure, as all ranks are told of it.
+struct Failure {
+  int rank = -1;                 ///< the rank that has failed; −1: no rank in particular
+  Status status = Status::peer;  ///< what calls return
+  std::string
+      sentence;  ///< what goss_last_error() says; of it at most FailureDetector::kLongestSentence bytes are sent
+};
+
+/// Plain TCP connections between neighbours in the graph, whatever the transport is, that show that a rank is alive and
+/// carry news of failures. When a process ends, by exit or kill −9, its neighbours notice at once, since its kernel
+/// closes the connections; when a host vanishes from the network, within 10 seconds (`kVanishedSeconds` of unanswered
+/// keepalives). They do not notice a process that is merely stopped, for which its kernel answers, nor the death of a
+/// process whose child, forked without exec, holds the connections open: see close_copies().
+///
+/// News floods the graph: every rank passes on news that is new to it, so that all ranks of a connected graph learn of
+/// a failure after at most as many hops as its diameter. For one thread at a time. Only connect() blocks.
+class FailureDetector {
+ public:
+  static constexpr std::size_t kLongestSentence = 500;
+  static constexpr int kVanishedSeconds = 8;
+
+  /// Opens a listening socket on all interfaces. `interface`: the network device whose addresses the neighbours are to
+  /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. Throws `system`.
+  FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr);
+  /// Closes the lifelines. Without a farewell() before, the neighbours report this rank as dead.
+  ~FailureDetector() = default;
+  FailureDetector(FailureDetector&&) = delete;
+
+  /// How neighbours reach this rank: Contact::kBlobBytes bytes for the bootstrap.
+  [[nodiscard]] std::vector<std::byte> address() const { return self_.blob(); }
+  /// Connects to the neighbours, each of which calls connect(), too. To be called once. `addresses` and `same_host` are
+  /// indexed by rank. Connections from anybody else are ignored. On failure the neighbours already connected are told,
+  /// and it throws `system` (no route to a rank; with the addresses tried and the error of each), `timeout` (names a
+  /// rank that did not come), or the failure that a neighbour reports. `spares`: other ranks, which name this
+  /// one as a spare, too. That one is not reached, seconds after the last neighbour, is no failure.
+  void connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
+               std::span<const char> same_host, double timeout_seconds, std::span<const int> spares = {});
+  /// connect() also calls `work` on each turn, and when `descriptor` is readable. It must not block. To
+  /// announce a failure of either is then left to the caller.
+  void while_connecting(int descriptor, std::function<void()> work) { meanwhile_ = {descriptor, std::move(work)}; }
+  /// Makes neighbours of the spares among `ranks`, and closes the connections to the other spares. Both ends decide
+  /// alike.
+  void keep_spares(std::span<const int> ranks);
+  /// Whether `rank` is a neighbour, or a spare that connect() has reached.
+  [[nodiscard]] bool has_reached(int rank) const noexcept { return find(rank) != nullptr; }
+
+  /// Reads and passes on what has arrived. Returns the next failure that is new to this rank, or nothing: only then may
+  /// the caller sleep on wait_fd(). Costs a system call.
+  std::optional<Failure> poll();
+  /// Tells all neighbours, unless there has been news of that rank before. This rank's own poll() does not return it.
+  void announce(const Failure& failure);
+  /// Readable when poll() has something to do.
+  [[nodiscard]] int wait_fd() const noexcept { return epoll_.get(); }
+
+  /// Tells all ranks that this one still receives bytes for a call that has `begun` long ago.
+  void report_progress(Clock::time_point begun);
+  /// When the oldest call began whose progress other ranks have reported since the last time, as far as poll() has
+  /// read.
+  std::optional<Clock::time_point> take_progress() noexcept { return std::exchange(progress_, std::nullopt); }
+
+  /// Begins a new roll call: all ranks forget the answers to the last one. The first roll call needs no call_roll().
+  void call_roll();
+  /// Tells all ranks which call this rank is in, whereupon those that are in a call answer, too. Does nothing if this
+  /// rank has answered this roll call before.
+  void answer_roll(std::string_view call);
+  /// The answers to the last roll call. If there are any, this rank should answer, too.
+  [[nodiscard]] const Roll& roll() const noexcept { return roll_; }
+  [[nodiscard]] int size() const noexcept { return size_; }
+  /// The network device by which this rank has reached a neighbour or spare, see local_device().
+  [[nodiscard]] std::string device_to(int rank) const;
+  /// To the neighbour that is farthest away, see round_trip_of().
+  [[nodiscard]] Clock::duration round_trip() const noexcept;
+
+  /// Tells the neighbours that this rank leaves in order: the end of its lifelines is then no failure.
+  void farewell();
+  /// In a forked child: closes its descriptors, and leaves the connections to the parent.
+  void close_copies() const noexcept;
+  /// Whether every neighbour has said farewell or is dead, as far as poll() has read.
+  [[nodiscard]] bool all_said_farewell() const noexcept;
+  /// When `rank` has said farewell, as far as poll() has read. Nothing if it has not, or is no neighbour.
+  [[nodiscard]] std::optional<Clock::time_point> farewell_of(int rank) const noexcept;
+
+ private:
+  struct Neighbour {
+    int rank;
+    std::string host;
+    FrameStream stream;
+    std::optional<Clock::time_point> farewell{};  ///< when it was read
+    bool closed = false;
+    bool watched_for_write = false;
+
+    [[nodiscard]] std::string name() const { return sentence("rank ", rank, " (host ", host, ")"); }
+  };
+
+  struct Meanwhile {
+    int descriptor = -1;
+    std::function<void()> work;
+  };
+
+  // lifelines_connect.cpp
+  struct Connecting;
+  void connect_all(Connecting& connecting);
+  void accept_neighbours(Connecting& connecting);
+  void dial_neighbours(Connecting& connecting);
+  void take_connection(Connecting& connecting, int rank, FrameStream stream);
+  void add_neighbour(Neighbour neighbour);
+
+  [[nodiscard]] const Neighbour* find(int rank) const noexcept;
+  void take_alarm();
+  void serve(Neighbour& neighbour);
+  void read_frames(Neighbour& neighbour);
+  void take_failure(const Failure& failure, const Neighbour& from);
+  void take_answer(Bytes payload, const Neighbour& from);
+  void take_report(Bytes payload, const Neighbour& from);
+  void send(Neighbour& neighbour, std::uint32_t kind, Bytes payload);
+  void send_to_all(std::uint32_t kind, Bytes payload, const Neighbour* except);
+  void watch(Neighbour& neighbour);
+  void close(Neighbour& neighbour);
+
+  int rank_;
+  int size_ = 0;
+  Fd listener_;
+  Fd epoll_;
+  Contact self_;
+  std::shared_ptr<Alarm> alarm_;
+  Meanwhile meanwhile_;
+  std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
+  std::vector<Neighbour> spares_;      // not read until keep_spares()
+  std::set<int> reported_;             // ranks of which there has been news
+  std::deque<Failure> news_;           // not yet returned by poll()
+  std::uint32_t roll_calls_ = 0;       // begun so far, by any rank
+  Roll roll_;
+  std::uint32_t reports_ = 0;  // of progress, by any rank
+  std::optional<Clock::time_point> progress_;
+};
+
+}  // namespace gossamer

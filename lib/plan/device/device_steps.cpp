@@ -1,0 +1,74 @@
+#include "lib/collectives/all_reduce.hpp"
+#include "lib/device/device_memory.hpp"
+#include "lib/plan/device/device_digits.hpp"
+#include "lib/plan/device/device_method.hpp"
+#include "lib/plan/device/device_selection.hpp"
+
+namespace gossamer {
+namespace {
+
+std::size_t slot_bytes(const World& world, const Shape& shape, Codec& codec) {
+  const auto none = [](const AllReducePlan&, Slots&) { return std::unique_ptr<Reducer>(); };  // tells the plan enough
+  return AllReducePlan(world.dimensions_for(codec, shape.count()), codec, shape,
+                       {.message_bytes = world.message_bytes, .make_device_reducer = none})
+      .slot_bytes;
+}
+
+/// Every step between neighbours has its work done on the device; only payloads travel through host memory.
+class DeviceSteps final : public DeviceMethod {
+ public:
+  DeviceSteps(const World& world, const Shape& shape, Codec& codec, const DeviceWork& work)
+      : exact_(codec.in_place() != nullptr),
+        nonfinite_is_error_(world.nonfinite_is_error),
+        messages_(slot_bytes(world, shape, codec), work.place),
+        slots_(messages_.bytes()) {
+    std::span<const std::uint8_t> digits;
+    if (IntegerSum* const integers = codec.sends_digits()) {
+      auto encoder = std::make_unique<DeviceDigits>(work, world, *integers, shape.count());
+      digits = encoder->digits();
+      encoder_ = std::move(encoder);
+    } else if (SendsLargest* const largest = codec.sends_largest()) {
+      encoder_ = std::make_unique<DeviceSelection>(work, *largest, shape.count());
+    }
+    const auto make = [&](const AllReducePlan& plan, Slots& slots) {
+      if (!encoder_) return make_device_reducer(work, *codec.device_format(), plan.longest, plan.framed);
+      if (digits.empty()) return make_device_merge_reducer(work, *codec.mergeable(), plan.reducer, slots);
+      return make_device_digit_reducer(work, *codec.sends_digits(), digits, plan.reducer, slots);
+    };
+    all_reduce_ = std::make_unique<AllReduce>(
+        world.engine, world.dimensions_for(codec, shape.count()), codec, shape,
+        AllReduceOptions{.message_bytes = world.message_bytes, .slots = &slots_, .make_device_reducer = make});
+  }
+
+  Task run(Call& call, cuda::Values values, float mean, StepContext context) override {
+    Operands operands;
+    operands.data = reinterpret_cast<std::byte*>(values.data);
+    operands.residual = values.residual;
+    if (exact_) {
+      operands.result_scale = mean;
+    } else {
+      operands.input_scale = mean;
+    }
+    operands.check_finite = !exact_ || nonfinite_is_error_;
+    if (encoder_) co_await encoder_->run(call, values, mean, context);
+    co_await all_reduce_->run(call, operands);
+  }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return messages_.bytes().size(); }
+
+ private:
+  bool exact_;               // the codec sends the values themselves
+  bool nonfinite_is_error_;  // in exact sums; lossy codecs know no other way
+  PinnedBuffer messages_;
+  Slots slots_;
+  std::unique_ptr<DeviceEncoder> encoder_;  // null if every step encodes values on the device
+  std::unique_ptr<AllReduce> all_reduce_;
+};
+
+}  // namespace
+
+std::unique_ptr<DeviceMethod> make_device_steps(const World& world, const Shape& shape, Codec& codec,
+                                                const DeviceWork& work) {
+  return std::make_unique<DeviceSteps>(world, shape, codec, work);
+}
+
+}  // namespace gossamer

@@ -1,0 +1,80 @@
+#include "lib/plan/device/device_sum.hpp"
+
+#include <limits>
+
+#include "lib/device/device_kernels.hpp"
+
+namespace gossamer {
+namespace {
+
+/// Whether part of the residual is found where sums are finished: only the processor can add it.
+bool keeps_rest_of_sums(const TensorMemory& memory) {
+  Codec* const codec = memory.codec().stepwise();
+  const bool finishes = codec != nullptr && codec->mergeable() != nullptr && codec->mergeable()->finishes();
+  return finishes && !memory.residual.empty();
+}
+
+}  // namespace
+
+bool DeviceSum::suits(const Shape& shape, const TensorMemory& memory) {
+  return shape.dtype == DType::float32 && shape.count() <= std::numeric_limits<std::uint32_t>::max() &&
+         memory.plans.size() == 1 && !memory.plans.front().gathered && memory.codec().works_on_device() &&
+         !keeps_rest_of_sums(memory) && DeviceKernels::get().functions != nullptr;
+}
+
+DeviceSum::DeviceSum(const World& world, const Shape& shape, TensorMemory& memory, const DeviceAllocation& place)
+    : count_(shape.count()),
+      exact_(memory.codec().stepwise() != nullptr && memory.codec().stepwise()->in_place() != nullptr),
+      memory_(memory),
+      stream_(place),
+      not_finite_(sizeof(std::uint32_t), place) {
+  stream_.run([](cuda::Stream) { return DeviceKernels::get().functions->load(); });
+  if (!memory.residual.empty()) residual_.emplace(count_ * sizeof(float), place);
+  const DeviceWork work{world.engine, *DeviceKernels::get().functions, place, clock_};
+  if (Codec* const codec = memory.codec().stepwise()) {
+    method_ = make_device_steps(world, shape, *codec, work);
+  } else {
+    method_ = make_device_factors(world, shape, *memory.codec().linear()->factors(), !memory.residual.empty(), work);
+  }
+}
+
+/// Reads the tensor once more than the sum needs: a refused call changes nothing, while the sum's steps change the
+/// values in place.
+bool DeviceSum::can_take(const std::byte* data) {
+  if (exact_) return true;  // NaN shows in the sum
+  auto* const not_finite = reinterpret_cast<std::uint32_t*>(not_finite_.bytes().data());
+  *not_finite = 0;
+  stream_.run([&](cuda::Stream stream) {
+    return DeviceKernels::get().functions->look(stream, reinterpret_cast<const float*>(data), count_, not_finite);
+  });
+  stream_.synchronise();
+  return *not_finite == 0;
+}
+
+Task DeviceSum::run(Call& call, std::byte* data, float mean, StepContext context) {
+  take_residual();
+  float* const residual = residual_ ? reinterpret_cast<float*>(residual_->data()) : nullptr;
+  clock_.take();
+  co_await method_->run(call, {reinterpret_cast<float*>(data), residual, count_}, mean, context);
+  call.time.device += clock_.take();
+}
+
+void DeviceSum::take_residual() {
+  if (!residual_ || has_residual_) return;
+  stream_.copy(residual_->data(), memory_.residual.data(), count_ * sizeof(float));
+  stream_.synchronise();
+  has_residual_ = true;
+}
+
+void DeviceSum::copy_residual(std::span<float> out) {
+  stream_.copy(out.data(), residual_->data(), count_ * sizeof(float));
+  stream_.synchronise();
+}
+
+void DeviceSum::return_residual() {
+  if (!has_residual_) return;
+  copy_residual(memory_.residual);
+  has_residual_ = false;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "lib/device/device_memory.hpp"
+#include "lib/device/device_stream.hpp"
+#include "lib/plan/device/device_method.hpp"
+#include "lib/tensor/memory.hpp"
+
+namespace gossamer {
+
+/// Sums of a tensor in device memory, most of whose work the device does. The other ranks need not do the same: the
+/// sums of tensors in host memory end with the same bits.
+class DeviceSum {
+ public:
+  /// Whether there are kernels for the codec, and for the tensor's type.
+  static bool suits(const Shape& shape, const TensorMemory& memory);
+
+  /// On the device, and in the CUDA context, of `place`. `memory` must outlive this object. Throws `unsupported` if the
+  /// device has too little memory.
+  DeviceSum(const World& world, const Shape& shape, TensorMemory& memory, const DeviceAllocation& place);
+
+  [[nodiscard]] const DeviceAllocation& place() const noexcept { return stream_.place(); }
+  /// Whether the codec can take the tensor's values: a lossy one takes no NaN and no infinity. Blocks. Throws
+  /// `unsupported` if the device cannot run the kernels.
+  [[nodiscard]] bool can_take(const std::byte* data);
+  /// Replaces `data` by the sum over the ranks times `mean`.
+  Task run(Call& call, std::byte* data, float mean, StepContext context);
+  /// Whether the residual is on the device, and not in host memory.
+  [[nodiscard]] bool has_residual() const noexcept { return has_residual_; }
+  void copy_residual(std::span<float> out);
+  /// Moves the residual to host memory if it is on the device.
+  void return_residual();
+
+  /// Bytes of host memory.
+  [[nodiscard]] std::size_t memory_bytes() const noexcept { return method_->memory_bytes(); }
+
+ private:
+  void take_residual();
+
+  std::size_t count_;
+  bool exact_;  // the codec sends the values themselves
+  TensorMemory& memory_;
+  DeviceStream stream_;
+  PinnedBuffer not_finite_;               // set by the kernel of can_take()
+  std::optional<DeviceBuffer> residual_;  // none without error feedback
+  bool has_residual_ = false;             // and not memory_
+  BusyClock clock_;
+  std::unique_ptr<DeviceMethod> method_;
+};
+
+}  // namespace gossamer

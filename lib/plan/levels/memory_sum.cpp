@@ -1,0 +1,233 @@
+#include "lib/plan/levels/memory_sum.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "compress/kernels/kernels.hpp"
+
+namespace gossamer {
+namespace {
+
+// Bytes of tensors that every rank sums by itself, and that it reads for that.
+constexpr std::size_t kSummedByAll = 8 * 1024;
+constexpr std::size_t kReadAtMost = 128 * 1024;
+constexpr std::size_t kLine = 64;
+// Slots of many tensors are to stay in the caches, but a step must be worth its waits.
+constexpr std::size_t kPartOfShare = 32 * 1024;
+constexpr std::size_t kShortestSlot = 64 * 1024;
+constexpr std::size_t kLongestSlot = 128 * 1024;
+
+}  // namespace
+
+// run() begins step i + 1 before it goes on with step i, so that nobody waits for the others' copies.
+struct MemorySum::Plans {
+  using M = MemorySum;
+  static constexpr Stage kWrite{&M::write_values, &TimeSplit::encode};
+  static constexpr Stage kSum{&M::sum_share, &TimeSplit::reduce};
+  static constexpr Stage kSumInCache{&M::sum_in_cache, &TimeSplit::reduce, Awaited::cache};
+  static constexpr Stage kSumOverCaches{&M::sum_over_caches, &TimeSplit::reduce, Awaited::counterparts};
+  static constexpr Stage kWriteSum{&M::write_sum, &TimeSplit::decode};
+  static constexpr Stage kFetch{&M::fetch_sums, &TimeSplit::decode, Awaited::counterparts};
+  static constexpr Stage kRead{&M::read_sums, &TimeSplit::decode, Awaited::cache};
+  static constexpr std::array kAllReduce{kWrite, kSum, kRead};
+  static constexpr std::array kAllReduceByCache{kWrite, kSumInCache, kSumOverCaches, kFetch, kRead};
+  static constexpr std::array kReduceScatter{kWrite, kSum};
+  static constexpr std::array kReduceScatterByCache{kWrite, kSumInCache, kSumOverCaches};
+  static constexpr std::array kAllGather{kWriteSum, kRead};
+  static constexpr std::array kAllGatherByCache{kWriteSum, kFetch, kRead};
+
+  static constexpr Stage kSumInPlace{&M::sum_share_in_place, &TimeSplit::reduce};
+  static constexpr Stage kSumInPlaceInCache{&M::sum_in_place_in_cache, &TimeSplit::reduce};
+  static constexpr Stage kSumInPlaceOverCaches{&M::sum_in_place_over_caches, &TimeSplit::reduce, Awaited::counterparts};
+  static constexpr Stage kPut{&M::put_sum, &TimeSplit::decode};
+  static constexpr Stage kSpread{&M::spread_sums, &TimeSplit::decode, Awaited::counterparts};
+  static constexpr Stage kSettle{&M::settle, &TimeSplit::decode};
+  static constexpr std::array kAllReduceInPlace{kSumInPlace, kSettle};
+  static constexpr std::array kAllReduceInPlaceByCache{kSumInPlaceInCache, kSumInPlaceOverCaches, kSpread, kSettle};
+  static constexpr std::array kReduceScatterInPlace{kSumInPlace};
+  static constexpr std::array kReduceScatterInPlaceByCache{kSumInPlaceInCache, kSumInPlaceOverCaches};
+  static constexpr std::array kAllGatherInPlace{kPut, kSpread, kSettle};
+
+  static constexpr Plan all_reduce{"all-reduce in shared memory", kAllReduce, kAllReduceByCache, kAllReduceInPlace,
+                                   kAllReduceInPlaceByCache};
+  static constexpr Plan reduce_scatter{"reduce-scatter in shared memory", kReduceScatter, kReduceScatterByCache,
+                                       kReduceScatterInPlace, kReduceScatterInPlaceByCache};
+  static constexpr Plan all_gather{"all-gather in shared memory", kAllGather, kAllGatherByCache, kAllGatherInPlace,
+                                   kAllGatherInPlace};
+  static_assert(kAllReduceByCache.size() <= HostBoard::kStages);
+};
+
+std::size_t MemorySum::slot_bytes(const HostGroup& group) noexcept {
+  const std::size_t bytes = std::clamp(group.sharing * kPartOfShare, kShortestSlot, kLongestSlot);
+  return group.sharing * kLine * std::max<std::size_t>(bytes / kLine / group.sharing, 1);
+}
+
+std::size_t MemorySum::slot_bytes(const HostGroup& group, const Shape& shape) noexcept {
+  const std::size_t longest = share_of(shape, group.sharing, group.sharing - 1).bytes();
+  const std::size_t lines = std::max<std::size_t>((longest + kLine - 1) / kLine, 1);
+  return std::min(group.sharing * kLine * lines, slot_bytes(group));
+}
+
+std::size_t MemorySum::slots(const HostGroup& group) noexcept {
+  return group.caches.size() > 1 ? Plans::kAllReduceByCache.size() : Plans::kAllReduce.size();
+}
+
+MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape)
+    : GroupSum(shape, board->group().sharing, board->group().ranks.digit),
+      board_(std::move(board)),
+      places_(board_->group(), size_of(shape.dtype) == 2),
+      part_elements_(board_->slot_bytes() / shares() / kLine * kLine / size_of(shape.dtype)) {
+  summands_.reserve(ranks());
+}
+
+bool MemorySum::summed_by_all() const noexcept {
+  return board_->group().hosts == 1 &&
+         bytes_of(count()) <= std::min({kSummedByAll, kReadAtMost / ranks(), board_->slot_bytes()});
+}
+
+Task MemorySum::prepare(Call& call, const std::byte* data) {
+  board_->begin_call();
+  values_ = {.in = data};
+  arrays_ = {};
+  if (summed_by_all()) {
+    if (!board_->may_begin_step(0)) return write_all_later(call);
+    write_all();
+    return {};
+  }
+  shown_ = board_->show(data, bytes_of(count()));
+  // Calls without a tensor share a board: in the last one all ranks may have read this slot.
+  return shown_ ? Task() : write_first_step(call, board_->all());
+}
+
+Task MemorySum::meet(Call& call) {
+  finite_ = true;
+  if (!shown_) return {};
+  arrays_ = board_->find_data(values_.in);
+  return arrays_.empty() ? write_first_step(call, places_.readers) : Task();
+}
+
+HostBoard::Places MemorySum::places_of(Awaited awaited) const noexcept {
+  switch (awaited) {
+    case Awaited::cache:
+      return places_.cache;
+    case Awaited::counterparts:
+      return places_.counterparts;
+    default:
+      return board_->all();
+  }
+}
+
+Task MemorySum::run(Call& call, const Plan& plan) {
+  const bool in_place = !arrays_.empty();
+  const Stages stages =
+      in_place ? (by_cache() ? plan.in_place_by_cache : plan.in_place) : (by_cache() ? plan.by_cache : plan.at_once);
+  const std::size_t steps = in_place ? 1 : steps_of_call();
+  // In the slots, the first stage of the first step has ended before.
+  for (std::size_t turn = in_place ? 0 : 1; turn + 1 < steps + stages.size(); ++turn) {
+    call.at(plan.phase, turn, steps + stages.size() - 1);
+    for (std::size_t i = 0; i < stages.size() && i <= turn; ++i) {
+      const std::size_t step = turn - i;
+      if (step >= steps) continue;
+      const Stage& stage = stages[i];
+      if (i == 0) {
+        co_await board_->begin_step(call, step, places_.readers);
+      } else {
+        co_await board_->reach(call, i - 1, step, places_of(stage.awaited));
+      }
+      {
+        const Stopwatch watch(call.time.*stage.clock);
+        (this->*stage.work)(step);
+      }
+      board_->end_stage(i + 1 < stages.size() ? i : HostBoard::kLast, step);
+    }
+  }
+  board_->end_call(steps);
+}
+
+Task MemorySum::reduce_scatter(Call& call, const std::byte* data, std::byte* share, bool mean) {
+  return reduce_scatter(call, data, share, mean ? 1 / static_cast<double>(ranks()) : 1.0);
+}
+
+Task MemorySum::reduce_scatter(Call& call, const std::byte* data, std::byte* share, double scale) {
+  co_await meet(call);
+  if (!arrays_.empty() && by_cache() && share != data + offset_of(own())) {
+    arrays_ = {};  // the sums of the caches would overwrite data that must stay as they are if the call is refused
+    co_await write_first_step(call, places_.readers);
+  }
+  values_ = {.in = data, .share = share, .scale = scale};
+  co_await run(call, Plans::reduce_scatter);
+}
+
+Task MemorySum::all_gather(Call& call, const std::byte* share, std::byte* data, bool finite) {
+  values_ = {.in = share, .sum = data};
+  finite_ = true;  // whatever reduce_scatter() has found: nonfinite=pass lets NaN through
+  const bool in_place = !arrays_.empty();
+  // All ranks hear of a sum that is not finite before any of them changes its data.
+  call.at("check of the sums in shared memory", 0, 1);
+  co_await board_->begin_step(call, 0, places_.readers);
+  if (!in_place) write_sum(0);
+  tell_finite(finite);
+  board_->end_stage(0, 0);
+  co_await board_->reach(call, 0, 0, board_->all());
+  const bool all_finite = board_->all_finite();
+  if (in_place || !all_finite) {
+    board_->end_stage(HostBoard::kLast, 0);
+    board_->end_call(1);
+  }
+  expect_finite(call, all_finite);
+  co_await run(call, Plans::all_gather);
+  std::byte* const own_data = data + offset_of(own());
+  if (!in_place && share != own_data) kernels::copy({share, bytes_of_share(own())}, own_data);
+}
+
+Task MemorySum::all_reduce(Call& call, std::byte* data, double scale, bool check) {
+  values_ = {.in = data, .share = data + offset_of(own()), .sum = data, .scale = scale};
+  if (!summed_by_all()) return all_reduce_by_shares(call, check);
+  call.traffic += traffic();
+  const bool finite = sum_all(data, scale);  // in less time than it takes to read the clock
+  board_->end_unawaited_stage(HostBoard::kLast, 0);
+  board_->end_call(1);
+  expect_finite(call, finite || !check);
+  return {};
+}
+
+Task MemorySum::all_reduce_by_shares(Call& call, bool check) {
+  co_await meet(call);
+  call.traffic += traffic();
+  co_await run(call, Plans::all_reduce);
+  expect_finite(call, !check || board_->all_finite());
+}
+
+Traffic MemorySum::traffic() const noexcept {
+  const std::size_t all = bytes_of(count());
+  if (summed_by_all()) return {all, (ranks() - 1) * all};
+  const std::size_t own_share = bytes_of_share(own());
+  std::size_t in_cache = 0;  // the shares that this rank sums over its cache
+  for (const std::size_t sharer : places_.counterparts) in_cache += bytes_of_share(sharer);
+  const std::size_t summed = (places_.cache.size() - 1) * in_cache + (places_.counterparts.size() - 1) * own_share;
+  const std::size_t theirs = in_cache - own_share;  // first their sums over this cache, then those over all caches
+  if (!arrays_.empty()) return {theirs + (places_.cache.size() - 1) * in_cache, summed + theirs};
+  return {all + theirs, summed + all - own_share};
+}
+
+// ---- Small tensors -------------------------------------------------------------------------------------------------
+
+void MemorySum::write_all() {
+  kernels::copy({values_.in, bytes_of(count())}, board_->slot(own(), 0));
+  board_->end_unawaited_stage(0, 0);
+}
+
+Task MemorySum::write_all_later(Call& call) {
+  co_await board_->begin_step(call, 0, board_->all());
+  write_all();
+}
+
+/// When the ranks have agreed, all have written. The result is the same on all, since all add in the same order.
+bool MemorySum::sum_all(std::byte* data, double scale) {
+  summands_.clear();
+  for (std::size_t place = 0; place < ranks(); ++place) summands_.push_back(board_->slot(place, 0));
+  return kernels::sum(share().dtype, summands_, scale, {data, bytes_of(count())}, nullptr);
+}
+
+}  // namespace gossamer

@@ -1,0 +1,27 @@
+#pragma once
+
+#include <memory>
+
+#include "lib/collectives/all_reduce.hpp"
+#include "lib/plan/sums/summation.hpp"
+
+namespace gossamer {
+
+/// The sum of uncompressed values, in the tensor's own type.
+class ExactSum final : public Summation {
+ public:
+  /// `dimensions` must outlive this object: the communicator's, or others whose peers may change between calls.
+  ExactSum(const World& world, const std::vector<RankDimension>& dimensions, const Shape& shape);
+
+  Task run(Call& call, std::byte* data, double mean, StepContext context) override;
+  [[nodiscard]] bool exact() const noexcept override { return true; }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return all_reduce_.held_bytes(); }
+
+ private:
+  DType dtype_;
+  bool nonfinite_is_error_;
+  std::unique_ptr<TensorCodec> identity_;
+  AllReduce all_reduce_;
+};
+
+}  // namespace gossamer

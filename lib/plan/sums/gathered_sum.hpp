@@ -1,0 +1,33 @@
+#pragma once
+
+#include "lib/plan/sums/summation.hpp"
+
+namespace gossamer {
+
+/// The sum of few uncompressed values between ranks that exchange messages. The values of all ranks come with the
+/// records by which they compare their calls, and every rank adds them up by itself: a call has no more waits than that
+/// comparison.
+class GatheredSum final : public Summation {
+ public:
+  /// Whether the ranks of this world should sum such a tensor so.
+  static bool suits(const World& world, const Shape& shape) noexcept;
+  /// The largest tensor that is small enough, in bytes.
+  static std::size_t most_bytes(int ranks) noexcept;
+
+  GatheredSum(const World& world, const Shape& shape);
+
+  [[nodiscard]] std::size_t shown_bytes() const noexcept override { return bytes_; }
+  void take_shown(std::span<const std::byte* const> values) override { values_.assign(values.begin(), values.end()); }
+  Task run(Call& call, std::byte* data, double mean, StepContext context) override;
+  [[nodiscard]] bool exact() const noexcept override { return true; }
+  [[nodiscard]] bool on_host() const noexcept override { return true; }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return values_.size() * bytes_; }
+
+ private:
+  DType dtype_;
+  std::size_t bytes_;
+  bool nonfinite_is_error_;
+  std::vector<const std::byte*> values_;  // of all ranks, in the order of their records
+};
+
+}  // namespace gossamer

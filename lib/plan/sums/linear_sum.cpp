@@ -1,0 +1,51 @@
+#include "lib/plan/sums/linear_sum.hpp"
+
+#include <algorithm>
+
+#include "lib/plan/sums/sum_transcript.hpp"
+
+namespace gossamer {
+
+LinearSum::LinearSum(const World& world, const Shape& shape, TensorMemory& memory)
+    : LossySum(shape, memory),
+      codec_(*memory.codec().linear()),
+      vectors_(world, shape_, codec_, !memory.residual.empty()) {
+  if (codec_.factors() != nullptr) products_.emplace(*codec_.factors());
+}
+
+Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
+  vectors_.begin(call, tensor, products_ ? &*products_ : nullptr);
+  vectors_.transcribe(memory_.transcript != nullptr ? &memory_.transcript->begin(context, mean).vectors : nullptr);
+  if (products_) {
+    products_->begin(tensor, memory_.residual);
+  } else {
+    add_residual(tensor, memory_.residual, 1);
+  }
+  co_await codec_.run(vectors_, {reinterpret_cast<std::byte*>(tensor.data()), tensor.size()}, context);
+  if (vectors_.tensor_summed()) {
+    std::ranges::fill(memory_.residual, 0.0F);
+    add_residual(tensor, {}, mean);
+  } else {
+    take_result(tensor, mean);
+  }
+  vectors_.end();
+}
+
+/// Writes the result into `tensor`. The residual becomes this rank's input minus its own part of the sum. So it stays
+/// bounded however much the ranks' inputs differ, which the input minus an equal share of the sum would not.
+void LinearSum::take_result(std::span<float> tensor, float mean) {
+  constexpr std::size_t kBlock = 16384;  // values at a time, which stay in the first-level cache
+  const std::span<float> residual(memory_.residual);
+  for (std::size_t start = 0; start < tensor.size(); start += kBlock) {
+    const std::span<float> values = tensor.subspan(start, std::min(kBlock, tensor.size() - start));
+    if (!residual.empty()) {
+      const std::span<float> kept = residual.subspan(start, values.size());
+      std::ranges::copy(values, kept.begin());
+      codec_.subtract_own_part(start, kept);
+    }
+    codec_.reconstruct(start, values);
+    add_residual(values, {}, mean);
+  }
+}
+
+}  // namespace gossamer

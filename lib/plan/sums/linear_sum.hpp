@@ -1,0 +1,29 @@
+#pragma once
+
+#include <optional>
+
+#include "lib/plan/sums/host_products.hpp"
+#include "lib/plan/sums/lossy_sum.hpp"
+#include "lib/plan/sums/vector_exchange.hpp"
+
+namespace gossamer {
+
+/// The sum of a LinearCodec.
+class LinearSum final : public LossySum {
+ public:
+  LinearSum(const World& world, const Shape& shape, TensorMemory& memory);
+
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override {
+    return LossySum::memory_bytes() + vectors_.memory_bytes() + (products_ ? products_->memory_bytes() : 0);
+  }
+
+ private:
+  Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
+  void take_result(std::span<float> tensor, float mean);
+
+  LinearCodec& codec_;
+  VectorExchange vectors_;
+  std::optional<HostProducts> products_;  // if the codec needs nothing else of the tensor
+};
+
+}  // namespace gossamer

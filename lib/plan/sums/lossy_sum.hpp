@@ -1,0 +1,36 @@
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "lib/plan/sums/summation.hpp"
+
+namespace gossamer {
+
+/// values = (values + residual) · scale; `residual` empty: none
+void add_residual(std::span<float> values, std::span<const float> residual, float scale) noexcept;
+
+/// Common part of the sums of lossy codecs. These work on float32: a tensor of another type is copied to float32 and
+/// back.
+class LossySum : public Summation {
+ public:
+  LossySum(const Shape& shape, TensorMemory& memory);
+
+  [[nodiscard]] bool can_take(const std::byte* data) final;
+  Task run(Call& call, std::byte* data, double mean, StepContext context) final;
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return staged_.size() * sizeof(float); }
+
+ protected:
+  /// A first look at a float32 tensor, for those who need one. Returns whether all values are known to be finite.
+  virtual bool look(std::span<const float> /*tensor*/) { return false; }
+  virtual Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) = 0;
+
+  Shape shape_;  ///< the tensor's dims, with float32 as type
+  TensorMemory& memory_;
+
+ private:
+  DType dtype_;                ///< the tensor's own
+  std::vector<float> staged_;  ///< the float32 copy; empty if the tensor is float32
+};
+
+}  // namespace gossamer

@@ -1,0 +1,23 @@
+#include "lib/plan/sums/maxima_exchange.hpp"
+
+#include "lib/collectives/maximum.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr int kRound = 1;  // the tensor's own all-reduce is round 0
+
+}  // namespace
+
+MaximaExchange::MaximaExchange(const World& world, std::size_t count)
+    : maximum_(make_maximum()),
+      all_reduce_(world.engine, world.dimensions_for(*maximum_, count), *maximum_, {DType::float32, {count}},
+                  {.round = kRound}) {}
+
+Task MaximaExchange::run(Call& call, std::span<float> maxima) {
+  Operands operands;
+  operands.data = reinterpret_cast<std::byte*>(maxima.data());
+  co_await all_reduce_.run(call, operands);
+}
+
+}  // namespace gossamer

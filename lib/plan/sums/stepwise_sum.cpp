@@ -1,0 +1,127 @@
+#include "lib/plan/sums/stepwise_sum.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include "lib/plan/sums/sum_transcript.hpp"
+
+namespace gossamer {
+namespace {
+
+// Only exact plans measure densities. After this number of calls under other plans, a call takes an exact one.
+constexpr std::uint32_t kStale = 32;
+
+std::size_t most_slots(const World& world, const Shape& shape, const std::vector<ReductionPlan>& plans) {
+  std::size_t most = 0;
+  for (const ReductionPlan& plan : plans) {
+    const AllReducePlan needs(world.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
+                              shape, {.gathered = plan.gathered, .message_bytes = world.message_bytes});
+    most = std::max(most, needs.slot_bytes);
+  }
+  return most;
+}
+
+}  // namespace
+
+StepwiseSum::StepwiseSum(const World& world, const Shape& shape, TensorMemory& memory)
+    : LossySum(shape, memory), dimensions_(world.summed()), slots_(most_slots(world, shape_, memory.plans)) {
+  for (const ReductionPlan& plan : memory_.plans) {
+    all_reduces_.push_back(std::make_unique<AllReduce>(
+        world.engine, world.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(), shape_,
+        AllReduceOptions{.gathered = plan.gathered, .message_bytes = world.message_bytes, .slots = &slots_}));
+  }
+  if (!codec().maxima().empty()) maxima_ = std::make_unique<MaximaExchange>(world, codec().maxima().size());
+  if (chooses()) choose({});
+}
+
+std::size_t StepwiseSum::memory_bytes() const noexcept {
+  return LossySum::memory_bytes() + slots_.size() + (maxima_ ? maxima_->memory_bytes() : 0);
+}
+
+/// A codec that sends the largest values gets them from here: so the sum of tensor and residual need not be stored
+/// before the result arrives.
+bool StepwiseSum::look(std::span<const float> tensor) {
+  const SendsLargest* const sender = codec().sends_largest();
+  largest_known_ = sender != nullptr && !memory_.residual.empty() &&
+                   selector_.choose_sums(tensor, memory_.residual, sender->number_of_largest(tensor.size()), largest_);
+  return largest_known_;
+}
+
+/// For a mean, inputs are divided before the sum, so that payloads of few bits do not overflow.
+Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
+  const Chunk chunk{reinterpret_cast<std::byte*>(tensor.data()), tensor.size()};
+  const std::span<float> residual(memory_.residual);
+  const auto complete = [&](Chunk part) {
+    add_residual(part.floats(), residual.empty() ? residual : residual.subspan(part.offset, part.count), mean);
+  };
+  Entries entries;
+  Operands operands;
+  operands.data = chunk.data;
+  operands.residual = residual.empty() ? nullptr : residual.data();
+  operands.input_scale = mean;
+  operands.check_finite = true;
+  operands.entries = chooses() ? &entries : nullptr;
+  context.input_scale = mean;
+  if (memory_.transcript != nullptr) operands.finished = &memory_.transcript->begin(context, mean).chunks;
+  {
+    const Stopwatch watch(call.time.encode);
+    memory_.codec().stepwise()->condition(chunk, context);  // the first plan's codec has the momentum for all plans
+    if (SendsLargest* const sender = largest_known_ ? codec().sends_largest() : nullptr) {
+      add_residual(largest_.values(), {}, mean);
+      sender->take_largest(largest_.indices(), largest_.values());
+      operands.sent = largest_.indices();
+    } else if (codec().surveys()) {
+      complete(chunk);
+      codec().begin(chunk, context);
+    } else {
+      codec().begin(chunk, context);
+      operands.loader = complete;
+    }
+  }
+  if (maxima_) co_await maxima_->run(call, codec().maxima());
+  co_await all_reduces_[taken_]->run(call, operands);
+  ++calls_;
+  if (chooses()) note_density(entries);
+  if (Balanced* balanced = codec().balanced()) {
+    const Stopwatch watch(call.time.decode);
+    balanced->learn(tensor);
+  }
+}
+
+void StepwiseSum::choose(const Measured& all) {
+  density_.reset();
+  if (all.own > 0 && all.sum > 0) density_ = {static_cast<double>(all.own), static_cast<double>(all.sum)};
+  std::vector<ReductionPlan>& plans = memory_.plans;
+  // There is no hysteresis, since changing costs nothing: the plans share their slots and the residual.
+  // Rounded to whole bytes, so that the ranks choose alike even if the mathematical functions of their hosts differ in
+  // the last digits.
+  for (ReductionPlan& plan : plans) plan.bytes = std::round(predicted_bytes(plan, shape_, dimensions_, density_));
+  const bool must_measure = all.age >= kStale || (all.age > 0 && !density_);
+  const ReductionPlan& best = cheapest(plans);
+  const ReductionPlan& plan = must_measure && !best.exact ? cheapest(plans, true) : best;
+  const auto taken = static_cast<std::size_t>(&plan - plans.data());
+  if (taken != taken_) since_ = calls_ + 1;
+  taken_ = taken;
+}
+
+/// Measures densities under exact plans only: the partial sums of an inexact plan do not show how dense exact ones
+/// would be.
+void StepwiseSum::note_density(const Entries& entries) noexcept {
+  ++memory_.measured.age;
+  if (!memory_.plans[taken_].exact) return;
+  const auto count = static_cast<float>(std::max<std::size_t>(shape_.count(), 1));
+  memory_.measured = {static_cast<float>(entries.own) / count, static_cast<float>(entries.sum) / count, 0};
+}
+
+std::string StepwiseSum::describe() const {
+  if (!chooses()) return "";
+  std::string text = sentence("takes ", memory_.plans[taken_].name, " since call ", since_);
+  if (density_) text += sentence(", by densities ", density_->own, " of a rank and ", density_->sum, " of the sum");
+  text += "; bytes predicted:";
+  for (const ReductionPlan& plan : memory_.plans) {
+    text += sentence(" ", plan.name, " ", static_cast<std::uint64_t>(plan.bytes), plan.exact ? "" : " (counts double)");
+  }
+  return text;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,47 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "compress/sparsification/topk_selector.hpp"
+#include "lib/collectives/all_reduce.hpp"
+#include "lib/plan/sums/lossy_sum.hpp"
+#include "lib/plan/sums/maxima_exchange.hpp"
+
+namespace gossamer {
+
+/// The sum of a lossy Codec: payloads are reduced hop by hop between neighbours.
+///
+/// Under reduce=auto there is an all-reduce for each plan. A call takes the plan with the least predicted traffic. All
+/// ranks predict from the same densities, which earlier calls have measured, and so take the same plan. The all-reduces
+/// use one block of memory in turn and keep nothing in it between calls: any plan may follow any other.
+class StepwiseSum final : public LossySum {
+ public:
+  StepwiseSum(const World& world, const Shape& shape, TensorMemory& memory);
+
+  [[nodiscard]] bool chooses() const noexcept override { return memory_.plans.size() > 1; }
+  void choose(const Measured& all) override;
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override;
+  [[nodiscard]] std::string describe() const override;
+
+ private:
+  bool look(std::span<const float> tensor) override;
+  Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
+  [[nodiscard]] Codec& codec() const noexcept { return *memory_.plans[taken_].codec->stepwise(); }
+  void note_density(const Entries& entries) noexcept;
+
+  std::vector<Dimension> dimensions_;
+  TopKSelector selector_;
+  SparseVector largest_;        // what this rank sends of the sum of tensor and residual
+  bool largest_known_ = false;  // whether look() has found it for the call under way
+  Slots slots_;
+  std::vector<std::unique_ptr<AllReduce>> all_reduces_;  // one for each plan
+  std::unique_ptr<MaximaExchange> maxima_;               // null unless the codec has maxima
+  std::size_t taken_ = 0;                                // number of the plan that calls take now
+  std::optional<Density> density_;                       // the densities behind the last choice
+  std::uint64_t calls_ = 0;
+  std::uint64_t since_ = 1;  // the first call that took this plan
+};
+
+}  // namespace gossamer

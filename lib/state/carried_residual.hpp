@@ -1,0 +1,46 @@
+#pragma once
+
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "base/dtype.hpp"
+#include "lib/device/host_view.hpp"
+#include "lib/state/element_range.hpp"
+
+namespace gossamer {
+
+/// The part of a loaded residual for which this rank has no place, since other ranks of its host compress those
+/// elements, or nobody does. It goes into the rank's next contribution to a sum: so nothing is lost, wherever the
+/// ranks are.
+class CarriedResidual {
+ public:
+  [[nodiscard]] bool empty() const noexcept { return values_.empty(); }
+  /// As many as the tensor has; none if empty().
+  [[nodiscard]] std::span<const float> values() const noexcept { return values_; }
+  void clear() noexcept {
+    values_ = {};
+    before_ = {};
+  }
+  /// These elements carry nothing.
+  void forget(ElementRange range) noexcept;
+  /// Adds floats to the elements from `offset` on, of `count` that the tensor has. Zeros are not carried.
+  void add(std::size_t count, std::size_t offset, Bytes floats);
+  /// To be called outside of calls if their data may be in device memory, at `place`.
+  void reserve(std::size_t bytes, const DeviceAllocation& place) { view_.reserve(bytes, place); }
+
+  /// Adds the residual to the data of a call, in any memory. The data stay as they were elsewhere, for take_back().
+  void give(const Shape& shape, std::byte* data);
+  /// After a call that has failed.
+  void take_back();
+
+ private:
+  std::vector<float> values_;
+  HostView view_;
+  MutableBytes data_;              // of the call under way, in host memory
+  std::vector<std::byte> before_;  // what they were
+};
+
+/// out += the floats in `in`, which need not be aligned.
+void add_floats(Bytes in, std::span<float> out) noexcept;
+
+}  // namespace gossamer

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "lib/state/saved_state.hpp"
+
+namespace gossamer {
+
+/// The saved states that a rank has loaded into a tensor since its last call.
+///
+/// Of m ranks that have saved states, the residual of rank s falls to rank s mod n of the n that load them. So on fewer
+/// ranks each loads several states, one after the other, whose residuals add up. On more ranks those from number m on
+/// take from any state what all ranks share.
+class LoadedStates {
+ public:
+  enum class Use {
+    all,              ///< the state replaces what the tensor has
+    residual_too,     ///< the state is another part of what this rank is to load: its residual is added
+    without_residual  ///< all but the residual, which falls to another rank
+  };
+
+  /// `rank` of `ranks` loads.
+  LoadedStates(int rank, int ranks) noexcept : rank_(rank), ranks_(ranks) {}
+
+  /// What to take from a state. `calls`: those that the tensor has made. Throws `mismatch` if another part is of
+  /// another step.
+  [[nodiscard]] Use use_of(const SavedState& state, const SavedState::Origin& origin, std::string_view tensor,
+                           std::uint64_t calls) const;
+  /// The state has been taken so.
+  void add(const SavedState& state, const SavedState::Origin& origin, Use use, std::uint64_t calls);
+  void forget() noexcept { loaded_.clear(); }
+
+  /// The rank to which the residual of this state falls, if it says whose it is.
+  [[nodiscard]] int heir_of(const SavedState::Origin& origin) const noexcept {
+    return origin.ranks > 0 ? origin.rank % ranks_ : rank_;
+  }
+
+ private:
+  /// Tells the states of a step from each other.
+  static std::uint64_t id_of(const SavedState& state, const SavedState::Origin& origin) noexcept {
+    return origin.ranks > 0 ? static_cast<std::uint64_t>(origin.rank) : state.checksum();
+  }
+
+  int rank_;
+  int ranks_;
+  std::vector<std::uint64_t> loaded_;  // the ids of the states; empty: none whose residual another one could add to
+  SavedState::Header header_;          // of the first of them
+  SavedState::Origin origin_;          // likewise
+  std::uint64_t calls_ = 0;            // that the tensor had made when the last of them was loaded
+};
+
+}  // namespace gossamer

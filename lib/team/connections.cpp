@@ -1,0 +1,332 @@
+#include "lib/team/connections.hpp"
+
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <set>
+
+#include "lib/bootstrap/all_or_none.hpp"
+#include "lib/engine/schedule.hpp"
+#include "lib/team/greeting.hpp"
+#include "lib/team/network_endpoints.hpp"
+#include "lib/team/rdma_probe.hpp"
+#include "transport/site.hpp"
+
+namespace gossamer {
+namespace {
+
+/// What a rank has found out by its lifelines.
+struct Findings {
+  static constexpr std::size_t kNameBytes = 16;  // IFNAMSIZ
+
+  std::array<std::array<char, kNameBytes>, 8> devices{};  ///< that lead to other hosts; the first few
+  bool sees_files = true;                                 ///< of its neighbours on this host
+  bool has_shortcuts = true;                              ///< has reached all their possible peers, by these devices
+  Clock::duration round_trip{};                           ///< to its farthest neighbour
+};
+
+class Wiring {
+ public:
+  Wiring(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers)
+      : bootstrap_(bootstrap),
+        config_(config),
+        places_(places),
+        members_(peers.members),
+        neighbours_(peers.neighbours.begin(), peers.neighbours.end()) {}
+
+  Connections connect(Reception reception);
+
+ private:
+  void find_ways(Reception reception);
+  std::vector<Findings> exchange_findings();
+  void connect_lifelines(std::span<const int> spares);
+  std::vector<std::byte> tell(const Findings& findings);
+  Findings explore();
+  void learn(const std::vector<Findings>& all);
+  void add_shortcuts(const std::vector<Findings>& all);
+  [[nodiscard]] std::vector<int> without_neighbours(std::vector<int> ranks) const;
+  void connect_endpoints();
+  void reach_neighbours();
+  void choose_rdma(RdmaReport own);
+  std::unique_ptr<Endpoint> open_endpoints();
+  std::unique_ptr<Endpoint> open_transport(const std::vector<int>& peers);
+
+  [[nodiscard]] std::uint64_t host_of(int rank) const { return places_[static_cast<std::size_t>(rank)].host; }
+  [[nodiscard]] bool is_near(int rank) const { return host_of(rank) == host_of(bootstrap_.rank()); }
+  [[nodiscard]] bool shares_no_host() const;
+  [[nodiscard]] bool may_use_rdma() const;
+  [[nodiscard]] std::string device_to(int rank) const;
+  [[nodiscard]] Clock::duration round_trip() const;
+  /// With devices and round trips known, lifelines connect beside the transport, which saves two round trips.
+  [[nodiscard]] bool knows_ways() const noexcept { return !ways_.empty(); }
+
+  Bootstrap& bootstrap_;
+  const Config& config_;
+  std::span<const Place> places_;
+  std::span<const int> members_;
+  std::vector<int> neighbours_;  // with the peers of shortcuts, once the ranks know that they have them
+  std::vector<Card> cards_;
+  std::vector<Way> ways_;  // see Bootstrap::ways()
+  Connections made_;
+  RdmaChoice rdma_;
+  std::vector<std::vector<std::byte>> addresses_;  // of the ranks' endpoints, once all have told them
+  bool several_networks_ = false;                  // some hosts have several that lead to other hosts
+};
+
+Connections Wiring::connect(Reception reception) {
+  made_.context = {.rank = bootstrap_.rank(),
+                   .size = bootstrap_.size(),
+                   .interface = without_rdma_ports(config_.interface),
+                   .survives = config_.survives || config_.shrinks,
+                   .timeout_seconds = config_.timeout_seconds};
+  if (!find_transport(Spec::parse(config_.transport).name).same_process) find_ways(std::move(reception));
+  connect_endpoints();
+  return std::move(made_);
+}
+
+void Wiring::find_ways(Reception reception) {
+  if (reception.cards.empty()) {
+    reception.cards = all_or_none<Card>(bootstrap_, [&](Card& mine) { mine = reception.open(bootstrap_, config_); });
+  }
+  cards_ = std::move(reception.cards);
+  ways_ = std::move(reception.ways);
+  made_.context.any_wants_ucx = std::ranges::any_of(cards_, &Card::wants_ucx);
+  made_.lifelines = std::move(reception.lifelines);
+  std::vector<Findings> all = exchange_findings();
+  if (knows_ways() && several_networks_) {
+    ways_.clear();  // the two ends of a link might choose different networks; one lifeline gives both the same
+    made_.endpoint.reset();
+    all = exchange_findings();
+  }
+  add_shortcuts(all);
+  if (may_use_rdma()) choose_rdma(std::move(reception.rdma));
+  if (shares_no_host() && !several_networks_) return;
+  made_.endpoint.reset();
+  addresses_.clear();
+}
+
+std::vector<Findings> Wiring::exchange_findings() {
+  const std::vector<std::vector<std::byte>> told = gather_blobs(bootstrap_, [&] { return tell(explore()); });
+  std::vector<Findings> all;
+  addresses_.clear();
+  for (const std::vector<std::byte>& blob : told) {
+    all.push_back(ByteReader(blob).get<Findings>());
+    addresses_.emplace_back(blob.begin() + sizeof(Findings), blob.end());
+  }
+  learn(all);
+  return all;
+}
+
+/// The findings. Then, to spare the ranks a round trip, the endpoint's address, if the other ranks' findings make no
+/// difference to it: where no ranks share a host, and no host has RDMA or several networks.
+std::vector<std::byte> Wiring::tell(const Findings& findings) {
+  std::vector<std::byte> blob(sizeof findings);
+  ByteWriter(blob).put(findings);
+  if (!shares_no_host() || may_use_rdma()) return blob;
+  std::vector<Findings> known(places_.size());
+  known[static_cast<std::size_t>(bootstrap_.rank())] = findings;
+  learn(known);
+  if (several_networks_) return blob;
+  made_.endpoint = open_endpoints();
+  const std::vector<std::byte> address = made_.endpoint->address();
+  blob.insert(blob.end(), address.begin(), address.end());
+  return blob;
+}
+
+bool Wiring::shares_no_host() const {
+  std::set<std::uint64_t> hosts;
+  return std::ranges::all_of(places_, [&](const Place& place) { return hosts.insert(place.host).second; });
+}
+
+bool Wiring::may_use_rdma() const {
+  const bool one_host = std::ranges::all_of(places_, [&](const Place& place) { return place.host == host_of(0); });
+  return std::ranges::any_of(cards_,
+                             [&](const Card& card) { return card.expects_rdma && !(one_host && card.allows_tcp); });
+}
+
+void Wiring::choose_rdma(RdmaReport own) {
+  const std::vector<RdmaReport> all = probe_rdma(bootstrap_, std::move(own), neighbours_, places_, made_.context);
+  rdma_ = RdmaChoice::of(bootstrap_.rank(), all, places_);
+  made_.context.rdma = rdma_.plan;
+  made_.rdma_warning = rdma_.warning;
+}
+
+void Wiring::connect_lifelines(std::span<const int> spares) {
+  std::vector<std::vector<std::byte>> addresses;
+  std::vector<char> same_host;
+  for (std::size_t rank = 0; rank < cards_.size(); ++rank) {
+    addresses.emplace_back(cards_[rank].lifeline.begin(), cards_[rank].lifeline.end());
+    same_host.push_back(is_near(static_cast<int>(rank)) ? 1 : 0);
+  }
+  made_.lifelines->connect(neighbours_, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
+}
+
+std::string Wiring::device_to(int rank) const {
+  return knows_ways() ? ways_[static_cast<std::size_t>(rank)].device : made_.lifelines->device_to(rank);
+}
+
+Clock::duration Wiring::round_trip() const {
+  if (!knows_ways()) return made_.lifelines->round_trip();
+  Clock::duration longest{};
+  for (const int rank : neighbours_) longest = std::max(longest, ways_[static_cast<std::size_t>(rank)].round_trip);
+  return longest;
+}
+
+Findings Wiring::explore() {
+  const std::vector<int> spares = without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank()));
+  if (!knows_ways()) connect_lifelines(spares);
+
+  Findings findings{.round_trip = round_trip()};
+  const auto is_known = [&](const std::string& device) {
+    return device.empty() ||
+           std::ranges::any_of(findings.devices, [&](const auto& name) { return device == name.data(); });
+  };
+  std::size_t found = 0;
+  const auto note = [&](const std::string& device) {
+    if (found == findings.devices.size() || is_known(device)) return;
+    device.copy(findings.devices[found++].data(), Findings::kNameBytes - 1);
+  };
+  for (const int neighbour : neighbours_) {
+    if (is_near(neighbour)) {
+      findings.sees_files &= cards_[static_cast<std::size_t>(neighbour)].file.is_visible();
+      continue;
+    }
+    note(device_to(neighbour));
+    if (knows_ways()) note(ways_[static_cast<std::size_t>(neighbour)].device_back);
+  }
+  // Another device may belong to a slow network for administration.
+  findings.has_shortcuts = std::ranges::all_of(spares, [&](int spare) {
+    return (knows_ways() || made_.lifelines->has_reached(spare)) && is_known(device_to(spare));
+  });
+  return findings;
+}
+
+std::vector<int> Wiring::without_neighbours(std::vector<int> ranks) const {
+  std::erase_if(ranks, [this](int rank) { return std::ranges::find(neighbours_, rank) != neighbours_.end(); });
+  return ranks;
+}
+
+void Wiring::add_shortcuts(const std::vector<Findings>& all) {
+  made_.round_trip = std::ranges::max_element(all, {}, &Findings::round_trip)->round_trip;
+  if (const auto without = std::ranges::find(all, false, &Findings::has_shortcuts); without != all.end()) {
+    made_.without_shortcut = static_cast<int>(without - all.begin());
+  } else {
+    const bool far = config_.shortcuts == "auto" ? made_.round_trip > Schedule::kFar : config_.shortcuts == "far";
+    made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far);
+  }
+  const std::vector<int> more = without_neighbours(made_.shortcuts.peers());
+  made_.lifelines->keep_spares(more);
+  neighbours_.insert(neighbours_.end(), more.begin(), more.end());
+}
+
+/// Ranks of a host use the same devices, also those without neighbours elsewhere: over two devices they might not reach
+/// each other.
+void Wiring::learn(const std::vector<Findings>& all) {
+  std::map<std::uint64_t, std::vector<std::string>> devices;  // by host
+  for (std::size_t rank = 0; rank < all.size(); ++rank) {
+    std::vector<std::string>& known = devices[places_[rank].host];
+    for (const auto& name : all[rank].devices) {
+      const std::string device = name.data();
+      if (!device.empty() && std::ranges::find(known, device) == known.end()) known.push_back(device);
+    }
+    if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files;
+  }
+  several_networks_ = std::ranges::any_of(devices, [](const auto& host) { return host.second.size() > 1; });
+  if (made_.context.interface.empty()) made_.context.devices = devices[host_of(bootstrap_.rank())];
+}
+
+std::unique_ptr<Endpoint> Wiring::open_endpoints() {
+  rdma_.expect_allowed();
+  std::vector<int> rest = neighbours_;
+  std::erase_if(rest, [this](int peer) { return std::ranges::binary_search(rdma_.plan.peers, peer); });
+  const auto near = [this](int other) { return is_near(other); };
+  made_.context.any_same_host = std::ranges::any_of(rest, near);
+  made_.context.any_other_host = !std::ranges::all_of(rest, near);
+  if (!rdma_.is_used) return open_transport(rest);
+  // Without peers `auto` opens nothing, but still describes its choice.
+  const bool is_needed = !rest.empty() || Spec::parse(config_.transport).name == "auto";
+  return with_rdma(made_.context, is_needed ? open_transport(rest) : nullptr);
+}
+
+/// An endpoint for each network if there are hosts with several: a transport would not know which leads where.
+std::unique_ptr<Endpoint> Wiring::open_transport(const std::vector<int>& peers) {
+  const Spec spec = Spec::parse(config_.transport);
+  const TransportEntry& entry = find_transport(spec.name);
+  const Options options("transport " + spec.name, spec, entry.keys);
+  if (!several_networks_) return entry.open(options, made_.context);
+
+  Routes routes;
+  const std::vector<std::string>& devices = made_.context.devices;
+  for (const int neighbour : peers) {
+    const auto device = std::ranges::find(devices, made_.lifelines->device_to(neighbour));
+    routes[neighbour] = device == devices.end() ? 0 : static_cast<std::size_t>(device - devices.begin());
+  }
+  std::vector<std::unique_ptr<Endpoint>> endpoints;
+  for (std::size_t i = 0; i < std::max<std::size_t>(devices.size(), 1); ++i) {
+    EndpointContext context = made_.context;
+    const auto leads_far = [&](int other) { return routes[other] == i && !is_near(other); };
+    context.any_same_host &= i == 0;
+    context.any_other_host = std::ranges::any_of(peers, leads_far);
+    if (!devices.empty()) context.devices = {devices[i]};
+    endpoints.push_back(entry.open(options, context));
+  }
+  return std::make_unique<NetworkEndpoints>(bootstrap_.rank(), std::move(endpoints), std::move(routes));
+}
+
+void Wiring::connect_endpoints() {
+  if (!made_.endpoint) {
+    addresses_ = gather_blobs(bootstrap_, [&] {
+      made_.endpoint = open_endpoints();
+      return made_.endpoint->address();
+    });
+  }
+  if (knows_ways()) return reach_neighbours();
+  all_or_none(bootstrap_, [this] { reach_neighbours(); });
+}
+
+void Wiring::reach_neighbours() {
+  Endpoint& endpoint = *made_.endpoint;
+  std::vector<int> peers = neighbours_;
+  std::ranges::copy(without_neighbours(rdma_.plan.peers), std::back_inserter(peers));  // the witnesses
+  try {
+    for (const int peer : peers) endpoint.connect(peer, addresses_[static_cast<std::size_t>(peer)], is_near(peer));
+    if (knows_ways()) {
+      made_.lifelines->while_connecting(endpoint.event_fd(), [&endpoint] {
+        while (endpoint.progress() || !endpoint.arm()) continue;
+      });
+      connect_lifelines({});
+    }
+    greet(made_, peers, kConnectingShare * config_.timeout_seconds);
+  } catch (const Error& error) {
+    // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
+    // calls already must not take this rank's timeout for their own.
+    if (made_.lifelines) made_.lifelines->announce({-1, knows_ways() ? Status::peer : error.status(), error.what()});
+    throw;
+  }
+}
+
+}  // namespace
+
+Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
+  Card card;
+  if (find_transport(Spec::parse(config.transport).name).same_process) return card;
+  lifelines = std::make_unique<FailureDetector>(
+      bootstrap.rank(), config.interface.empty() ? bootstrap.device() : config.interface, bootstrap.alarm);
+  std::ranges::copy(lifelines->address(), card.lifeline.begin());
+  witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  card.file = OpenFile::of(witness.get());
+  card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
+  rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
+  card.expects_rdma = rdma.offer.is_relevant();
+  card.allows_tcp = rdma.offer.allows_tcp;
+  return card;
+}
+
+Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
+                          Reception reception) {
+  return Wiring(bootstrap, config, places, peers).connect(std::move(reception));
+}
+
+}  // namespace gossamer

@@ -1,0 +1,73 @@
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "base/open_file.hpp"
+#include "lib/bootstrap/bootstrap.hpp"
+#include "lib/collectives/shortcuts.hpp"
+#include "lib/config/config.hpp"
+#include "lib/membership/failure_detector.hpp"
+#include "lib/team/rdma_choice.hpp"
+#include "net/contact.hpp"
+#include "topology/topology.hpp"
+#include "transport/transport.hpp"
+
+namespace gossamer {
+
+/// How a rank reaches its neighbours.
+struct Connections {
+  std::unique_ptr<FailureDetector> lifelines;  ///< null where ranks are threads of one process
+  std::unique_ptr<Endpoint> endpoint;
+  EndpointContext context;       ///< with which the endpoint has been opened
+  Clock::duration round_trip{};  ///< the longest between neighbours, of any rank
+  Shortcuts shortcuts;
+  int without_shortcut = -1;  ///< a rank that has not reached a peer of its shortcuts, so that no rank has any
+  std::string rdma_warning;   ///< see RdmaChoice
+};
+
+/// To whom a rank connects.
+struct Peers {
+  std::span<const int> neighbours;    ///< each of which names this rank, too
+  std::span<const int> members = {};  ///< between which Shortcuts are wanted, if the neighbours' network leads there
+};
+
+/// What a rank tells of itself before it connects.
+struct Card {
+  std::array<std::byte, Contact::kBlobBytes> lifeline{};
+  OpenFile file;              ///< that ranks see if they may open this rank's files
+  bool wants_ucx = false;     ///< see Site::reason_for_ucx
+  bool expects_rdma = false;  ///< see RdmaOffer::is_relevant()
+  bool allows_tcp = true;     ///< else ranks of one host may need RDMA, too
+};
+
+/// Where neighbours find this rank until they have connected.
+struct Reception {
+  /// Opens it, unless ranks are threads of one process. Throws `system`.
+  Card open(const Bootstrap& bootstrap, const Config& config);
+
+  std::unique_ptr<FailureDetector> lifelines;
+  Fd witness;               ///< the card's file
+  std::vector<Card> cards;  ///< of all ranks, once they have exchanged them
+  std::vector<Way> ways;    ///< see Bootstrap::ways()
+  RdmaReport rdma;          ///< this rank's, before the probe
+};
+
+/// The part of the timeout within which ranks must connect. A rank that fails to connect can then still say why before
+/// the ranks that wait for it in the bootstrap run into the timeout.
+constexpr double kConnectingShare = 0.8;
+
+/// Connects this rank to its peers. First by lifelines: they tell the transport over which network devices the ranks
+/// reach each other, and whether those of a host may share memory. Ranks with RDMA ports then try where these lead.
+/// Then by the configured transport, until a message has come from every neighbour. Collective and blocking. If it
+/// fails on one rank, all ranks throw.
+///
+/// `reception`: without cards the ranks open and exchange them here. With ways, both kinds connect at once, and a rank
+/// may return before another fails, which its lifelines then report.
+Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
+                          Reception reception = {});
+
+}  // namespace gossamer

@@ -1,0 +1,327 @@
+#include "lib/team/link_probe.hpp"
+
+#include <algorithm>
+#include <deque>
+#include <limits>
+#include <map>
+#include <memory>
+#include <utility>
+
+#include "lib/bootstrap/all_or_none.hpp"
+#include "lib/engine/call.hpp"
+#include "lib/team/connections.hpp"
+#include "transport/transport.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr std::size_t kMostRounds = 64;  // of a tournament
+
+constexpr std::size_t kPingBytes = 8;
+constexpr int kMostPings = 20;
+constexpr int kLeastPings = 5;
+constexpr double kPingSeconds = 10e-3;
+
+constexpr std::size_t kSmallestBytes = 4 * 1024;
+constexpr std::size_t kLargestBytes = 1024 * 1024;
+constexpr std::size_t kGrowth = 4;
+constexpr double kLongTripSeconds = 10e-3;
+constexpr double kGrowingSeconds = 60e-3;
+constexpr int kTrips = 4;  // of each size; the median counts, since a traffic shaper may let the first ones through
+
+// Over far links.
+constexpr std::size_t kStreamBytes = 32 * 1024;  // of a message
+constexpr std::size_t kFirstWindow = 8;          // messages under way
+constexpr double kIntervalTrips = 3;             // over which a rate is taken
+constexpr double kShortestInterval = 0.1;        // seconds
+
+// The first byte of every message.
+constexpr std::byte kMore{1};
+constexpr std::byte kLast{0};
+
+/// The link of a pair, measured by its lower rank.
+struct Measurement {
+  int rank;
+  int peer;
+  Link link;
+};
+
+/// Outlives the endpoint, which may write to the memory of messages after a failure.
+struct Probes {
+  std::vector<Measurement> found;
+  std::vector<std::byte> out = std::vector<std::byte>(kLargestBytes, kMore);
+  std::vector<std::byte> in = std::vector<std::byte>(kLargestBytes);
+};
+
+double median(std::vector<double> values) {
+  const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
+  std::nth_element(values.begin(), middle, values.end());
+  return *middle;
+}
+
+/// Finds the rate at which a stream settles, once congestion control has found the link's.
+class SettledRate {
+ public:
+  explicit SettledRate(double interval_seconds) noexcept : interval_seconds_(interval_seconds) {}
+
+  /// Bytes have arrived.
+  void add(std::size_t bytes) {
+    constexpr double kGrown = 1.15;
+    bytes_ += static_cast<double>(bytes);
+    const double seconds = seconds_since(begun_);
+    if (seconds < interval_seconds_) return;
+    // Of two intervals, since what has waited behind a lost packet in one arrives in the next.
+    const double rate = (last_bytes_ + bytes_) / (last_seconds_ + seconds);
+    steady_ = !settled() && rate > kGrown * best_ ? 0 : steady_ + 1;
+    best_ = std::max(best_, rate);
+    last_bytes_ = std::exchange(bytes_, 0);
+    last_seconds_ = seconds;
+    begun_ = Clock::now();
+  }
+  [[nodiscard]] bool settled() const noexcept { return steady_ >= 2; }
+  [[nodiscard]] double bytes_per_second() const noexcept { return best_; }
+
+ private:
+  double interval_seconds_;
+  Clock::time_point begun_ = Clock::now();  // the present interval
+  double bytes_ = 0;                        // in it
+  double last_bytes_ = 0;                   // of the interval before
+  double last_seconds_ = 0;
+  double best_ = 0;  // bytes a second
+  int steady_ = 0;   // intervals since the rate has last grown
+};
+
+/// Measures the links from this rank to its partners, one after the other. The tag of a message is its sender's rank.
+class Prober {
+ public:
+  Prober(Call& call, int rank, Probes& probes)
+      : call_(call), rank_(rank), probes_(probes), sending_(call.engine), receiving_(call.engine) {}
+  CoroutineHome& home() noexcept { return call_; }
+
+  Task run(const std::vector<int>& partners) {
+    for (std::size_t i = 0; i < partners.size(); ++i) {
+      const int peer = partners[i];
+      call_.at("pair", i, partners.size());
+      if (rank_ < peer) {
+        probes_.found.push_back({rank_, peer, {}});
+        co_await measure(peer, probes_.found.back().link);
+      } else {
+        co_await echo(peer);
+      }
+    }
+  }
+
+ private:
+  Task measure(int peer, Link& link) {
+    probes_.out[0] = kMore;
+    co_await round_trip(peer, kPingBytes);  // makes the connection
+    double shortest = std::numeric_limits<double>::infinity();
+    double spent = 0;
+    for (int ping = 0; ping < kMostPings && (ping < kLeastPings || spent < kPingSeconds); ++ping) {
+      co_await round_trip(peer, kPingBytes);
+      shortest = std::min(shortest, trip_seconds_);
+      spent += trip_seconds_;
+    }
+    link.latency_seconds = shortest / 2;
+    Task rate = Seconds(shortest) > Schedule::kFar ? rate_of_stream(peer, link) : rate_of_trips(peer, link);
+    co_await rate;
+    probes_.out[0] = kLast;
+    co_await round_trip(peer, kPingBytes);
+  }
+
+  Task rate_of_trips(int peer, Link& link) {
+    std::size_t bytes = kSmallestBytes;
+    double long_trip = 0;
+    double spent = 0;
+    while (true) {
+      std::vector<double> trips;
+      for (int trip = 0; trip < kTrips && spent < kGrowingSeconds; ++trip) {
+        co_await round_trip(peer, bytes);
+        trips.push_back(trip_seconds_);
+        spent += trip_seconds_;
+      }
+      long_trip = median(std::move(trips));
+      if (bytes == kLargestBytes || long_trip >= kLongTripSeconds || spent >= kGrowingSeconds) break;
+      bytes *= kGrowth;
+    }
+    // Where a long message seems to take little longer than a ping, something else has delayed the pings.
+    const double transfer = std::max(long_trip - 2 * link.latency_seconds, long_trip / 2);
+    link.bytes_per_second = 2 * static_cast<double>(bytes) / transfer;
+  }
+
+  /// Keeps more and more messages under way, until they wait for each other longer than for the trip.
+  Task rate_of_stream(int peer, Link& link) {
+    struct Sent {
+      explicit Sent(Engine& engine) : flight(engine) {}
+      Flight flight;
+      Clock::time_point time = Clock::now();
+    };
+    const double interval = std::max(kIntervalTrips * 2 * link.latency_seconds, kShortestInterval);
+    SettledRate rate(interval);
+    std::deque<Sent> under_way;
+    std::size_t window = kFirstWindow;
+    while (!rate.settled() || !under_way.empty()) {
+      receiving_.receive(peer, static_cast<std::uint64_t>(peer), probes_.in);
+      while (!rate.settled() && under_way.size() < window) {
+        Flight& flight = under_way.emplace_back(call_.engine).flight;
+        flight.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.out).first(kStreamBytes), call_.traffic);
+      }
+      const std::size_t bytes = co_await receiving_.done(call_);
+      co_await under_way.front().flight.done(call_);
+      rate.add(bytes);
+      const bool is_short = static_cast<double>(window * kStreamBytes) < 2 * interval * rate.bytes_per_second();
+      if (is_short || seconds_since(under_way.front().time) < interval) ++window;
+      under_way.pop_front();
+    }
+    link.bytes_per_second = rate.bytes_per_second();
+  }
+
+  Task round_trip(int peer, std::size_t bytes) {
+    const Clock::time_point start = Clock::now();
+    receiving_.receive(peer, static_cast<std::uint64_t>(peer), MutableBytes(probes_.in).first(bytes));
+    sending_.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.out).first(bytes), call_.traffic);
+    co_await sending_.done(call_);
+    co_await receiving_.done(call_);
+    trip_seconds_ = seconds_since(start);
+  }
+
+  /// The other end of measure().
+  Task echo(int peer) {
+    do {
+      receiving_.receive(peer, static_cast<std::uint64_t>(peer), probes_.in);
+      const std::size_t bytes = co_await receiving_.done(call_);
+      if (bytes < kPingBytes) fail(Status::corrupt, "rank ", peer, " sent a probe of ", bytes, " bytes");
+      sending_.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.in).first(bytes), call_.traffic);
+      co_await sending_.done(call_);
+    } while (probes_.in[0] != kLast);
+  }
+
+  Call& call_;
+  int rank_;
+  Probes& probes_;
+  Flight sending_;
+  Flight receiving_;
+  double trip_seconds_ = 0;  // of the last round trip
+};
+
+/// If `rank` is among `members`, which are ascending: adds its partners in their tournament.
+void add_partners(std::vector<int>& partners, const std::vector<int>& members, int rank) {
+  const auto place = std::lower_bound(members.begin(), members.end(), rank);
+  if (place == members.end() || *place != rank) return;
+  const auto member = static_cast<std::size_t>(place - members.begin());
+  for (std::size_t round = 0; round < std::min(members.size(), kMostRounds); ++round) {
+    if (const auto partner = tournament_partner(member, round, members.size())) partners.push_back(members[*partner]);
+  }
+}
+
+std::vector<int> partners_of(int rank, std::span<const Place> places, Pairs pairs) {
+  const Links hosts = Links::assumed(places);
+  std::vector<int> on_this_host;
+  std::vector<int> first_of_each_host;
+  for (int other = 0; other < static_cast<int>(places.size()); ++other) {
+    if (hosts.first_of_host(other) == hosts.first_of_host(rank)) on_this_host.push_back(other);
+    if (hosts.first_of_host(other) == other) first_of_each_host.push_back(other);
+  }
+  std::vector<int> partners;
+  if (pairs == Pairs::all) add_partners(partners, on_this_host, rank);
+  add_partners(partners, first_of_each_host, rank);
+  return partners;
+}
+
+Link median_link(const std::vector<Link>& links) {
+  std::vector<double> latencies;
+  std::vector<double> bandwidths;
+  for (const Link& link : links) {
+    latencies.push_back(link.latency_seconds);
+    bandwidths.push_back(link.bytes_per_second);
+  }
+  return {median(std::move(latencies)), median(std::move(bandwidths))};
+}
+
+/// Tells links apart: by the two NUMA nodes that they join within a host, or by the two hosts.
+using LinkKind = std::pair<std::pair<std::uint64_t, int>, std::pair<std::uint64_t, int>>;
+
+LinkKind kind_of(const Place& a, const Place& b) {
+  const bool near = a.host == b.host;
+  return std::minmax(std::pair(a.host, near ? a.numa : 0), std::pair(b.host, near ? b.numa : 0));
+}
+
+Link best_link(const std::vector<Link>& links) {
+  Link best = links.front();
+  for (const Link& link : links) {
+    best.latency_seconds = std::min(best.latency_seconds, link.latency_seconds);
+    best.bytes_per_second = std::max(best.bytes_per_second, link.bytes_per_second);
+  }
+  return best;
+}
+
+/// Each link counts as the best one measured of its kind, since disturbances can only make a measurement worse.
+Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured) {
+  const auto place = [&](int rank) -> const Place& { return places[static_cast<std::size_t>(rank)]; };
+  std::map<LinkKind, std::vector<Link>> kinds;
+  std::vector<Link> within;
+  std::vector<Link> between;
+  for (const Measurement& each : measured) {
+    const Place& a = place(each.rank);
+    const Place& b = place(each.peer);
+    kinds[kind_of(a, b)].push_back(each.link);
+    (a.host == b.host ? within : between).push_back(each.link);
+  }
+  std::map<LinkKind, Link> best;
+  for (const auto& [kind, links] : kinds) best.emplace(kind, best_link(links));
+  Links links(places, within.empty() ? kAssumedWithinHost : median_link(within),
+              between.empty() ? kAssumedBetweenHosts : median_link(between));
+  for (const Measurement& each : measured) {
+    links.set(each.rank, each.peer, best.at(kind_of(place(each.rank), place(each.peer))));
+  }
+  links.find_racks();
+  return links;
+}
+
+void measure_own_links(Endpoint& endpoint, const Engine::Options& options, const std::vector<int>& partners,
+                       Probes& probes) {
+  Engine engine(endpoint, nullptr, options);
+  Call call(engine, "all ranks");
+  call.begin("measuring the links", {});
+  Prober prober(call, options.rank, probes);
+  engine.run(call, prober.run(partners));
+}
+
+}  // namespace
+
+// With an even number of members the last one stays outside the circle. In round r those members of the circle meet
+// whose numbers add up to r, modulo its size. One of them would meet itself: it meets the last member or, if there is
+// none outside the circle, sits out.
+std::optional<std::size_t> tournament_partner(std::size_t member, std::size_t round, std::size_t members) {
+  const std::size_t circle = members % 2 == 0 ? members - 1 : members;
+  if (round >= circle) return std::nullopt;
+  if (member == circle) return round * ((circle + 1) / 2) % circle;  // round / 2, modulo the size of the circle
+  const std::size_t other = (round + circle - member) % circle;
+  if (other != member) return other;
+  return members == circle ? std::nullopt : std::optional(circle);
+}
+
+Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::uint64_t tag_salt,
+                    Pairs pairs) {
+  const auto on_first_host = [&](const Place& each) { return each.host == places.front().host; };
+  if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
+  const std::vector<int> partners = partners_of(bootstrap.rank(), places, pairs);
+  Probes probes;
+  const Connections connections = connect_ranks(bootstrap, config, places, {partners});
+  all_or_none(bootstrap, [&] {
+    const Engine::Options options{.rank = bootstrap.rank(),
+                                  .timeout_seconds = config.timeout_seconds,
+                                  .progress_thread = false,
+                                  .tag_salt = tag_salt};
+    measure_own_links(*connections.endpoint, options, partners, probes);
+  });
+  std::vector<Measurement> measured;
+  for (const std::vector<std::byte>& blob :
+       gather_blobs(bootstrap, std::as_bytes(std::span(std::as_const(probes.found))))) {
+    ByteReader reader(blob);
+    while (reader.remaining() > 0) measured.push_back(reader.get<Measurement>());
+  }
+  return links_of(places, measured);
+}
+
+}  // namespace gossamer

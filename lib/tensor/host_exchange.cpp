@@ -1,0 +1,95 @@
+#include "lib/tensor/host_exchange.hpp"
+
+#include "compress/kernels/kernels.hpp"
+#include "lib/engine/agreement.hpp"
+#include "lib/tensor/groups/group_tensor.hpp"
+
+namespace gossamer {
+namespace {
+
+/// Uncompressed values may be cut anywhere. Other methods and codecs need the rows of a matrix.
+Shape shape_to_cut(const Shape& shape, const GossipMethod& method) {
+  return std::get<NeighbourRounds>(method.kind).own_type ? Shape{shape.dtype, {shape.count()}} : shape;
+}
+
+}  // namespace
+
+HostExchange::HostExchange(Tensor& tensor, const GossipMethod& method, std::uint32_t fingerprint)
+    : tensor_(tensor),
+      board_(tensor.world().board),
+      sum_(board_, shape_to_cut(tensor.shape(), method)),
+      exchange_(
+          tensor, method, fingerprint,
+          {sum_.share(), GroupTensor::codec_of_shares(tensor.codec_spec(), tensor.shape(), board_->group().sharing),
+           board_->group().between}),
+      share_(sum_.share().bytes()),
+      before_(tensor.world().host_mixing->mixing_part() < 1 ? share_.size() : 0),
+      records_(board_->group().ranks.size * sizeof(Agreement)) {}
+
+Task HostExchange::run(Call& call, std::byte* data) {
+  std::optional<Culprit> culprit;
+  co_await sum_.prepare(call, data);
+  co_await agree(call, data, culprit);
+  if (!culprit) {
+    co_await sum_.reduce_scatter(call, data, share_.data(), true);
+    if (tensor_.exact()) call.traffic += sum_.traffic();
+    if (!before_.empty()) before_ = share_;
+  }
+  std::exception_ptr error;
+  try {
+    co_await exchange_.run(call, share_.data(), culprit);
+    if (!before_.empty()) take_part_of_mixed();
+  } catch (const DataError&) {
+    error = std::current_exception();
+  } catch (const Error& failure) {
+    if (failure.status() != Status::numeric) throw;
+    error = std::current_exception();
+  }
+  if (culprit) std::rethrow_exception(error);  // the other ranks of the host know of the culprit
+  try {
+    co_await sum_.all_gather(call, share_.data(), data, error == nullptr);
+  } catch (const Error&) {
+    if (error) std::rethrow_exception(error);
+    throw;
+  }
+}
+
+/// The share becomes the mean over all ranks of the host: those that have mixed, and the others (see HostMixing).
+void HostExchange::take_part_of_mixed() noexcept {
+  const double mixing = tensor_.world().host_mixing->mixing_part();
+  kernels::rescale(tensor_.shape().dtype, share_, mixing);
+  kernels::add_scaled(tensor_.shape().dtype, share_, before_, 1 - mixing);
+}
+
+Task HostExchange::agree(Call& call, const std::byte* data, std::optional<Culprit>& culprit) {
+  const World& world = tensor_.world();
+  const Shape& shape = tensor_.shape();
+  const Agreement mine{.rank = world.rank,
+                       .kind = Agreement::group_mean,
+                       .finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {data, shape.bytes()}),
+                       .refused = static_cast<std::uint8_t>(tensor_.refused()),
+                       .step = static_cast<std::uint32_t>(tensor_.progress().rounds)};
+  std::memcpy(records_.data() + board_->group().ranks.digit * sizeof mine, &mine, sizeof mine);
+  co_await board_->gather(call, records_);
+  ByteReader reader(records_);
+  for (std::size_t place = 0; place < board_->group().ranks.size; ++place) {
+    const auto other = reader.get<Agreement>();
+    if (!other.same_call(mine)) {
+      fail(Status::mismatch, "on '", call.name(), "' rank ", other.rank, " calls ", other.describe(), " while rank ",
+           mine.rank, " calls ", mine.describe());
+    }
+    expect_same_step(call.name(), mine.step_unit(), {other.rank, other.step}, {mine.rank, mine.step});
+    if (culprit) continue;
+    if (other.refused != 0) {
+      culprit = {other.rank, static_cast<Status>(other.refused)};
+    } else if (other.finite == 0) {
+      culprit = {other.rank, Status::numeric};
+    }
+  }
+}
+
+std::size_t HostExchange::memory_bytes() const noexcept {
+  return exchange_.memory_bytes() + share_.size() + before_.size();
+}
+
+}  // namespace gossamer

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <vector>
+
+#include "lib/plan/levels/memory_sum.hpp"
+#include "lib/tensor/neighbour_exchange.hpp"
+
+namespace gossamer {
+
+/// Gossip rounds between hosts: the ranks of a host take the mean of their models in shared memory, those with a share
+/// of the mean mix it with the ranks of their place on the neighbouring hosts, and all ranks of the host get the
+/// result.
+class HostExchange final : public ModelExchange {
+ public:
+  /// See NeighbourExchange.
+  HostExchange(Tensor& tensor, const GossipMethod& method, std::uint32_t fingerprint);
+
+  Task run(Call& call, std::byte* data) override;
+  [[nodiscard]] Mixer* mixer() const noexcept override { return exchange_.mixer(); }
+  [[nodiscard]] bool settled() const noexcept override { return exchange_.settled(); }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override;
+
+ private:
+  using Culprit = NeighbourExchange::Culprit;
+
+  /// Compares the calls of the host's ranks. Returns by `culprit` a rank whose model cannot be used, if there is one.
+  Task agree(Call& call, const std::byte* data, std::optional<Culprit>& culprit);
+  void take_part_of_mixed() noexcept;
+
+  Tensor& tensor_;
+  std::shared_ptr<HostBoard> board_;
+  MemorySum sum_;
+  NeighbourExchange exchange_;
+  std::vector<std::byte> share_;
+  std::vector<std::byte> before_;   // the share before the hosts mix; empty if all ranks of this host mix
+  std::vector<std::byte> records_;  // of the host's ranks
+};
+
+}  // namespace gossamer

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "net/socket.hpp"
+
+namespace gossamer {
+
+/// How other hosts reach a listening socket. Travels through the bootstrap as a blob of fixed size.
+struct Contact {
+  static constexpr std::size_t kBlobBytes = 256;
+
+  std::uint64_t token = 0;  ///< a process that connects must know it: only the bootstrap tells
+  std::uint16_t port = 0;
+  std::string host;                      ///< name, for messages
+  std::vector<SocketAddress> addresses;  ///< in the order in which to try them; without port
+
+  /// For a socket that listens on `port` of all interfaces of this host. The addresses of the network device
+  /// `interface` come first, if it is one with IP addresses. Link-local addresses are left out, and so is the loopback
+  /// unless `interface` names it.
+  static Contact of_listener(std::uint16_t port, std::string_view interface);
+  /// Throws `corrupt` for anything that blob() cannot return.
+  static Contact from_blob(Bytes blob);
+  [[nodiscard]] std::vector<std::byte> blob() const;
+  /// The addresses with the port. `same_host`: the loopback addresses come first.
+  [[nodiscard]] std::vector<SocketAddress> candidates(bool same_host) const;
+};
+
+}  // namespace gossamer

@@ -1,0 +1,93 @@
+#include "net/device.hpp"
+
+#include <ifaddrs.h>
+#include <linux/rtnetlink.h>
+#include <net/if.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <cstddef>
+#include <cstring>
+#include <memory>
+
+#include "net/socket.hpp"
+
+namespace gossamer {
+namespace {
+
+/// A question to the kernel: which route leads to this address?
+struct RouteRequest {
+  nlmsghdr header{};
+  rtmsg route{};
+  rtattr attribute{};
+  std::array<std::byte, sizeof(in6_addr)> address{};
+
+  explicit RouteRequest(const sockaddr_storage& to) {
+    const void* ip = &reinterpret_cast<const sockaddr_in&>(to).sin_addr;
+    std::size_t bytes = sizeof(in_addr);
+    route.rtm_family = AF_INET;
+    if (to.ss_family == AF_INET6) {
+      const in6_addr& wide = reinterpret_cast<const sockaddr_in6&>(to).sin6_addr;
+      const bool is_mapped = IN6_IS_ADDR_V4MAPPED(&wide);  // of IPv4, on a socket for both
+      ip = is_mapped ? &wide.s6_addr[sizeof wide - sizeof(in_addr)] : wide.s6_addr;
+      bytes = is_mapped ? sizeof(in_addr) : sizeof wide;
+      route.rtm_family = is_mapped ? AF_INET : AF_INET6;
+    }
+    route.rtm_dst_len = static_cast<unsigned char>(8 * bytes);
+    attribute.rta_type = RTA_DST;
+    attribute.rta_len = static_cast<unsigned short>(RTA_LENGTH(bytes));
+    std::memcpy(address.data(), ip, bytes);
+    header.nlmsg_type = RTM_GETROUTE;
+    header.nlmsg_flags = NLM_F_REQUEST;
+    header.nlmsg_len = static_cast<std::uint32_t>(NLMSG_LENGTH(sizeof route) + RTA_ALIGN(attribute.rta_len));
+  }
+};
+
+/// The number of the device by which packets go to an address. 0 if the kernel does not say.
+unsigned outgoing_device(const sockaddr_storage& to) {
+  const Fd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE));
+  const RouteRequest request(to);
+  if (::send(kernel.get(), &request, request.header.nlmsg_len, 0) < 0) return 0;
+  alignas(nlmsghdr) std::array<char, 4096> answer{};
+  const ssize_t length = ::recv(kernel.get(), answer.data(), answer.size(), 0);
+  auto* const header = reinterpret_cast<nlmsghdr*>(answer.data());
+  if (length < 0 || !NLMSG_OK(header, static_cast<std::size_t>(length)) || header->nlmsg_type != RTM_NEWROUTE) return 0;
+  auto left = static_cast<int>(RTM_PAYLOAD(header));
+  for (rtattr* each = RTM_RTA(NLMSG_DATA(header)); RTA_OK(each, left); each = RTA_NEXT(each, left)) {
+    if (each->rta_type != RTA_OIF) continue;
+    unsigned device = 0;
+    std::memcpy(&device, RTA_DATA(each), sizeof device);
+    return device;
+  }
+  return 0;
+}
+
+bool leads_out_with_address(const std::string& device) {
+  ifaddrs* list = nullptr;
+  if (getifaddrs(&list) != 0) return false;
+  const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, freeifaddrs);
+  for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
+    if (entry->ifa_addr == nullptr || (entry->ifa_flags & IFF_LOOPBACK) != 0) continue;
+    const int family = entry->ifa_addr->sa_family;
+    const auto& ipv6 = reinterpret_cast<const sockaddr_in6&>(*entry->ifa_addr);
+    const bool is_usable = family == AF_INET || (family == AF_INET6 && !IN6_IS_ADDR_LINKLOCAL(&ipv6.sin6_addr));
+    const std::string label = entry->ifa_name;  // of a second address perhaps "eth0:1"
+    if (is_usable && label.substr(0, label.find(':')) == device) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+std::string local_device(int socket) {
+  sockaddr_storage other{};
+  socklen_t length = sizeof other;
+  if (getpeername(socket, reinterpret_cast<sockaddr*>(&other), &length) != 0) return {};
+  if (other.ss_family != AF_INET && other.ss_family != AF_INET6) return {};
+  std::array<char, IF_NAMESIZE> name{};
+  if (if_indextoname(outgoing_device(other), name.data()) == nullptr) return {};
+  return leads_out_with_address(name.data()) ? name.data() : "";
+}
+
+}  // namespace gossamer

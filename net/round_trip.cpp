@@ -1,0 +1,20 @@
+#include "net/round_trip.hpp"
+
+#include <linux/tcp.h>  // newer than netinet/tcp.h, beside which it cannot be included
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <cstddef>
+
+namespace gossamer {
+
+Clock::duration round_trip_of(int fd) noexcept {
+  tcp_info info{};
+  socklen_t length = sizeof info;
+  constexpr std::size_t kNeeded = offsetof(tcp_info, tcpi_min_rtt) + sizeof info.tcpi_min_rtt;
+  if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0 || length < kNeeded) return {};
+  constexpr auto kUnknown = ~decltype(info.tcpi_min_rtt){};
+  return std::chrono::microseconds(info.tcpi_min_rtt == kUnknown ? 0 : info.tcpi_min_rtt);
+}
+
+}  // namespace gossamer

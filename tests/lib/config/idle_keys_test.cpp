@@ -1,0 +1,142 @@
+// Keys without effect are named, and keys with an effect are not.
+#include "lib/config/idle_keys.hpp"
+
+#include <doctest/doctest.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <set>
+
+#include "net/socket.hpp"
+#include "tests/support/library_cases.hpp"
+#include "tests/support/world.hpp"
+
+namespace gossamer::test::idle_keys_test {
+namespace {
+
+/// A file in memory that takes warnings.
+struct WarningsFile {
+  [[nodiscard]] std::string text() const {
+    std::string all(10'000, '\0');
+    all.resize(static_cast<std::size_t>(std::max<ssize_t>(pread(file.get(), all.data(), all.size(), 0), 0)));
+    return all;
+  }
+  Fd file{memfd_create("warnings", MFD_CLOEXEC)};
+};
+
+/// Of a communicator from goss_comm_create.
+std::string warnings_after(const std::string& config, const std::vector<Use>& uses) {
+  const WarningsFile warnings;
+  {
+    IdleKeys keys(Config::parse(config), false, Log(0, LogLevel::warn, warnings.file.get()));
+    for (const Use use : uses) keys.note(use);
+  }
+  return warnings.text();
+}
+
+struct IdleCase {
+  std::string setting;
+  std::string beside;
+  std::vector<Use> idle_under;
+  std::string cure;  ///< keys with which the setting has an effect, in place of `beside`
+  std::vector<Use> works_under;
+};
+
+std::vector<IdleCase> idle_cases() {
+  using enum Use;
+  return {{"every=8", "", {all_reduce}, "", {all_reduce, mix}},
+          {"every=8", "", {push}, "", {mix}},
+          {"every=8", "mixing=pairwise", {}, "mixing=mean", {mix}},
+          {"outer=nesterov", "mixing=pairwise", {}, "mixing=mean", {mix}},
+          {"outer=slowmo", "", {all_reduce}, "", {mix}},
+          {"every_from=5", "", {mix}, "every=2", {mix}},
+          {"fragments=2", "mixing=mean every=2", {all_reduce}, "mixing=mean every=2", {mix}},
+          {"late=1", "mixing=mean", {all_reduce}, "mixing=mean", {mix}},
+          {"mixing=choco", "", {push}, "", {mix}},
+          {"mixing=pairwise", "", {all_reduce}, "", {push}},
+          {"staleness=2", "", {mix}, "", {push}},
+          {"topology=exponential", "", {all_reduce}, "", {mix}},
+          {"topology=star", "mixing=mean", {mix}, "", {all_reduce, graph}},
+          {"weights=lazy", "mixing=mean", {mix}, "", {push}},
+          {"weights=lazy", "mixing=pairwise", {push}, "", {mix}},
+          {"on_failure=continue", "", {all_reduce}, "", {push}},
+          {"on_failure=shrink", "", {all_reduce}, "", {all_reduce, step}},
+          {"nonfinite=spread", "", {mix}, "", {all_reduce}},
+          {"granularity=bundle", "", {push}, "", {all_reduce}},
+          {"granularity=model", "", {all_reduce}, "", {all_reduce, compression}},
+          {"message_kib=64", "", {push}, "", {all_reduce}},
+          {"codec=int8", "", {all_reduce, compression, own_codec}, "", {all_reduce, compression, common_codec}},
+          {"min_compress=0", "", {all_reduce}, "", {all_reduce, own_codec}},
+          {"meet=node1", "", {}, "on_failure=shrink", {}},
+          {"patience=2", "", {}, "on_failure=shrink", {}},
+          {"quorum=majority", "", {}, "on_failure=shrink", {}},
+          {"job=melt", "", {}, "on_failure=shrink", {}},
+          {"port=29600", "", {}, "on_failure=shrink", {}},
+          {"secret_file=key", "", {}, "on_failure=shrink", {}},
+          {"interface=eth0", "transport=inproc", {}, "", {all_reduce}},
+          {"shortcuts=far", "transport=inproc", {}, "", {all_reduce}},
+          {"caches=4", "node=off", {}, "", {all_reduce}}};
+}
+
+TEST_CASE("a key is named once where it has no effect, and never where it has one") {
+  for (const IdleCase& each : idle_cases()) {
+    const std::string said = warnings_after(each.setting + " " + each.beside, each.idle_under);
+    INFO(each.setting, ": ", said);
+    const std::size_t first = said.find(" " + each.setting + " ");
+    REQUIRE(first != std::string::npos);
+    CHECK(said.find(each.setting + " ha", first + each.setting.size()) == std::string::npos);
+    CHECK(warnings_after(each.setting + " " + each.cure, each.works_under) == "");
+  }
+  CHECK(warnings_after("bootstrap=tcp", {}).find("bootstrap=tcp has no effect") != std::string::npos);
+}
+
+TEST_CASE("every key has a case, or is known to have an effect wherever hosts and data allow one") {
+  std::set<std::string> keys = {"bootstrap", "device",  "log",     "node",  "progress",
+                                "seed",      "threads", "timeout", "trace", "transport"};
+  for (const IdleCase& each : idle_cases()) keys.insert(each.setting.substr(0, each.setting.find('=')));
+  for (const Key& key : config_keys()) CHECK_MESSAGE(keys.contains(std::string(key.name)), key.name);
+}
+
+TEST_CASE("defaults are not named, nor variables that may be meant for another communicator") {
+  CHECK(warnings_after(Config::parse("").common(), {Use::push}) == "");
+  const EnvironmentVariable job("GOSSAMER_JOB", "melt");
+  const EnvironmentVariable codec("GOSSAMER_CODEC", "int8");
+  const EnvironmentVariable every("GOSSAMER_EVERY", "8");
+  const std::string said = warnings_after("", {Use::all_reduce});
+  CHECK(said.starts_with("gossamer[0] warn: every=8 has no effect"));
+  CHECK(std::ranges::count(said, '\n') == 1);
+}
+
+/// What two ranks write to stderr: while they still make calls, and in all.
+std::pair<std::string, std::string> warnings_of_program(const std::string& config, int sums, bool mixes) {
+  const WarningsFile warnings;
+  const Fd saved(dup(STDERR_FILENO));
+  dup2(warnings.file.get(), STDERR_FILENO);
+  std::string meanwhile;
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc " + config);
+    const TensorHandle loss = make_tensor(comm.get(), "loss", {1}, "");
+    const TensorHandle model = make_tensor(comm.get(), "model", {2048}, "");
+    std::vector<float> data(2048);
+    for (int call = 0; call < sums; ++call) {
+      ok(goss_allreduce(loss.get(), data.data(), GOSS_MEAN), "goss_allreduce");
+      if (mixes) ok(goss_mix(model.get(), data.data()), "goss_mix");
+    }
+    if (rank == 0) meanwhile = warnings.text();
+  });
+  dup2(saved.get(), STDERR_FILENO);
+  return {meanwhile, warnings.text()};
+}
+
+TEST_CASE("a program hears of every= under all-reduces once, after some calls or at its end") {
+  const auto [early, in_all] = warnings_of_program("every=8 codec=int4", 40, false);
+  CHECK(early.starts_with("gossamer[0] warn: every=8 has no effect: the program has not called goss_mix"));
+  CHECK(std::ranges::count(early, '\n') == 1);
+  CHECK(in_all == early);
+  CHECK(warnings_of_program("every=8 codec=int4", 2, false) == std::pair(std::string(), early));
+  CHECK(warnings_of_program("every=8 codec=int4 mixing=mean outer=nesterov", 40, true).second == "");
+}
+
+}  // namespace
+}  // namespace gossamer::test::idle_keys_test

@@ -1,64 +1,82 @@
 #include "net/connector.hpp"
 
+#include <algorithm>
 #include <cerrno>
 
 #include "base/error.hpp"
 
 namespace gossamer {
 
+void reset_connection(FrameStream& stream) noexcept {
+  const linger at_once{1, 0};
+  setsockopt(stream.fd(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+  stream.disconnect();
+}
+
+Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer)
+    : Connector(std::move(candidates), answer.payload.size(), [answer](Attempt&, const Frame& frame) {
+        return frame.kind == answer.kind && frame.payload == answer.payload ? Progress::succeeded : Progress::failed;
+      }) {
+  greeting_ = std::move(greeting);
+  is_persistent_ = false;
+}
+
 std::optional<FrameStream> Connector::step() {
-  constexpr double kApartSeconds = 0.25;
-  for (std::size_t i = 0; i < attempts_.size();) {
-    const Progress progress = advance(attempts_[i]);
-    if (progress == Progress::answered) return std::move(attempts_[i].stream);
-    if (progress == Progress::over) {
-      attempts_.erase(attempts_.begin() + static_cast<std::ptrdiff_t>(i));
-    } else {
-      ++i;
-    }
+  for (auto attempt = attempts_.begin(); attempt != attempts_.end();) {
+    const Progress progress = advance(*attempt);
+    if (progress == Progress::succeeded) return std::move(attempt->stream);
+    if (progress == Progress::failed && is_persistent_) reset_connection(attempt->stream);
+    attempt = progress == Progress::failed ? attempts_.erase(attempt) : std::next(attempt);
   }
-  while (begun_ < candidates_.size() && (attempts_.empty() || seconds_since(last_begun_) > kApartSeconds)) begin_next();
+  // The system would wait a second before it sends a lost first packet again, and then longer.
+  const Seconds apart{is_persistent_ ? 0.2 : 0.25};
+  const Clock::time_point now = Clock::now();
+  const auto has_next = [&] { return is_persistent_ ? !candidates_.empty() : begun_ < candidates_.size(); };
+  while (has_next() && ((attempts_.empty() && !failed()) || now - last_begun_ > apart)) begin_next(now);
   return std::nullopt;
 }
 
-void Connector::begin_next() {
-  const SocketAddress& candidate = candidates_[begun_++];
-  last_begun_ = Clock::now();
-  if (Fd socket = start_connect(candidate); socket.valid()) {
-    attempts_.push_back({FrameStream(std::move(socket), answer_.payload.size()), candidate.text()});
+void Connector::begin_next(Clock::time_point now) {
+  const std::size_t next = begun_++ % candidates_.size();
+  last_begun_ = now;
+  if (std::ranges::any_of(attempts_, [&](const auto& each) { return each.connected && each.candidate == next; }))
+    return;
+  if (Fd socket = start_connect(candidates_[next]); socket.valid()) {
+    attempts_.push_back({FrameStream(std::move(socket), frame_bytes_), next, now});
   } else {
-    failures_.push_back(candidate.text() + ": " + errno_text(errno));
+    note_failure(next, errno_text(errno));
   }
 }
 
 Connector::Progress Connector::advance(Attempt& attempt) {
-  const auto over = [&](const std::string& why) {
-    failures_.push_back(attempt.address + ": " + why);
-    return Progress::over;
-  };
+  const Seconds longest{attempt.connected ? kHandshakeSeconds : 2};
+  if (is_persistent_ && Clock::now() - attempt.since > longest) return note_failure(attempt.candidate, "no answer");
   if (!attempt.connected) {
     const int result = connect_result(attempt.stream.socket());
     if (result == EINPROGRESS) return Progress::none;
-    if (result != 0) return over(errno_text(result));
+    if (result != 0) return note_failure(attempt.candidate, errno_text(result));
     attempt.connected = true;
     if (greeting_) attempt.stream.send(greeting_->kind, greeting_->payload);
   }
   try {
     const std::optional<Frame> frame = attempt.stream.next();
-    if (frame && frame->kind == answer_.kind && frame->payload == answer_.payload) return Progress::answered;
-    if (frame) return over("somebody else answers there");
-  } catch (const Error&) {
-    return over("somebody else answers there");
+    if (!frame) return attempt.stream.ended() ? note_failure(attempt.candidate, "turned away") : Progress::none;
+    if (const Progress progress = handshake_(attempt, *frame); progress != Progress::failed) return progress;
+  } catch (const Error&) {  // Another program listens there.
   }
-  if (attempt.stream.ended()) return over("turned away");
-  return Progress::none;
+  return note_failure(attempt.candidate, "somebody else answers there");
+}
+
+Connector::Progress Connector::note_failure(std::size_t candidate, const std::string& why) {
+  if (!failed()) failures_.push_back(candidates_[candidate].text() + ": " + why);
+  return Progress::failed;
 }
 
 std::string Connector::report() const {
   std::string text;
   const auto add = [&](const std::string& part) { text += (text.empty() ? "" : "; ") + part; };
   for (const std::string& failure : failures_) add(failure);
-  for (const Attempt& attempt : attempts_) add(attempt.address + ": no answer");
+  for (const Attempt& attempt : attempts_) add(address_of(attempt).text() + ": no answer");
   return text.empty() ? "no address" : text;
 }
 

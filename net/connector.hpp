@@ -1,6 +1,6 @@
 #pragma once
 
-#include <cstddef>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -10,44 +10,58 @@
 
 namespace gossamer {
 
-/// Connects to a process that may be reached at any of several addresses, and that proves by its answer to a greeting
-/// to be the right one. Begins the attempts a little apart and gives none up before it has failed: a busy process may
-/// answer late, and to a process that has answered, a dropped connection would look like a death. No function blocks:
-/// call step() until it returns a stream or failed() is true.
+/// Closes a connection so that the other side does not take this process for dead.
+void reset_connection(FrameStream& stream) noexcept;
+
+/// A Connector reaches a process that listens at any of several addresses, and that proves by a handshake to be the
+/// right one. It begins its attempts a little apart. No function blocks: call step() until it returns a stream.
 class Connector {
  public:
-  /// Sends `greeting` on every connection, if there is one. The first on which a frame equal to `answer` comes is the
-  /// right one.
-  Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, Frame answer)
-      : candidates_(std::move(candidates)), greeting_(std::move(greeting)), answer_(std::move(answer)) {}
+  static constexpr double kHandshakeSeconds = 10;  ///< After this time a persistent connector gives an attempt up.
+
+  struct Attempt {
+    FrameStream stream;
+    std::size_t candidate;  ///< This is the index of the address.
+    Clock::time_point since;
+    bool connected = false;
+    std::vector<std::byte> transcript{};  ///< The handshake notes here what it must remember.
+  };
+  enum class Progress { none, succeeded, failed };
+  /// A handshake gets each frame that arrives. If it throws an Error, the attempt has failed.
+  using Handshake = std::function<Progress(Attempt&, const Frame&)>;
+
+  /// This connector tries each address once, sends `greeting` if there is one, and expects `answer`. It gives up no
+  /// attempt that has not failed: a busy process may answer late, and would take a dropped connection for a death.
+  Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer);
+  /// This connector is persistent: it tries the addresses again and again, and resets attempts that fail or stall.
+  Connector(std::vector<SocketAddress> candidates, std::size_t frame_bytes, Handshake handshake)
+      : candidates_(std::move(candidates)), frame_bytes_(frame_bytes), handshake_(std::move(handshake)) {}
 
   /// Continues all attempts. Returns the connection once there is one.
   std::optional<FrameStream> step();
-  /// Whether the attempts at all addresses have failed.
-  [[nodiscard]] bool failed() const noexcept { return attempts_.empty() && begun_ == candidates_.size(); }
-  /// "10.0.0.3:4242: Connection refused; [::1]:4242: no answer"
+  /// Says whether attempts have failed as often as there are addresses.
+  [[nodiscard]] bool failed() const noexcept { return failures_.size() == candidates_.size(); }
+  /// Returns a text like "10.0.0.3:4242: Connection refused; [::1]:4242: no answer".
   [[nodiscard]] std::string report() const;
+  [[nodiscard]] std::vector<Attempt>& attempts() noexcept { return attempts_; }
+  [[nodiscard]] const SocketAddress& address_of(const Attempt& attempt) const { return candidates_[attempt.candidate]; }
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const;
 
  private:
-  struct Attempt {
-    FrameStream stream;
-    std::string address;
-    bool connected = false;
-  };
-  enum class Progress { none, answered, over };
-
-  void begin_next();
+  void begin_next(Clock::time_point now);
   Progress advance(Attempt& attempt);
+  Progress note_failure(std::size_t candidate, const std::string& why);
 
   std::vector<SocketAddress> candidates_;
   std::optional<Frame> greeting_;
-  Frame answer_;
-  std::size_t begun_ = 0;  // candidates begun
+  std::size_t frame_bytes_;
+  Handshake handshake_;
+  bool is_persistent_ = true;
+  std::size_t begun_ = 0;
   Clock::time_point last_begun_{};
   std::vector<Attempt> attempts_;
-  std::vector<std::string> failures_;
+  std::vector<std::string> failures_;  // Only the first are kept, as many as there are addresses.
 };
 
 }  // namespace gossamer

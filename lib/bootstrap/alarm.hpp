@@ -11,8 +11,8 @@
 
 namespace gossamer {
 
-/// Ends a communicator from outside, also one that is still being made: its FailureDetector then report a failure. For
-/// any thread.
+/// Ends a communicator from outside, also one that is still being made: its FailureDetector then reports a failure.
+/// Any thread may use it.
 class Alarm {
  public:
   Alarm() : event_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {

@@ -18,12 +18,33 @@ namespace wire = rendezvous_wire;
 constexpr std::size_t kMostWarnings = 16;
 constexpr std::size_t kMostReported = 4;
 
+/// This is the transcript of a connection whose hello has come.
+struct ChallengedHello {
+  wire::Hello hello;
+  std::uint64_t challenge;  // It is random, so that a recorded handshake cannot take a rank's place.
+};
+
+Acceptor listen_as_root(const Rendezvous& rendezvous) {
+  const auto size = static_cast<std::size_t>(rendezvous.size);
+  make_room_for_files(size, sentence("rank 0 of ", rendezvous.size));
+  for (const std::uint16_t port : rendezvous.ports) {
+    Fd listener = listen_at(rendezvous.address, port);
+    // Only an attack or a port scan makes more connections that send nothing.
+    if (listener.valid()) return {std::move(listener), {64 + size, wire::kLargestHello, /*yields_descriptors=*/true}};
+    const int error = errno;
+    if (error == EADDRINUSE) continue;
+    fail(Status::system, "rank 0 cannot listen on port ", port, " of ", host_name(), ": ", errno_text(error));
+  }
+  fail(Status::system, "port ", rendezvous.ports.back(), " on ", host_name(), " is taken (", errno_text(EADDRINUSE),
+       "), maybe by the store of torch.distributed; set GOSSAMER_PORT to a free one on all ranks");
+}
+
 std::string words_of(const wire::Hello& hello) {
   const auto end = std::find(hello.job_words.begin(), hello.job_words.end(), '\0');
   return printable({hello.job_words.begin(), end});
 }
 
-/// Whether a member still waits to be welcomed: until then it sends nothing and keeps its connection.
+/// Says whether a member still waits to be welcomed: until then it sends nothing and keeps its connection.
 bool waits(const FrameStream& stream) {
   char byte = 0;
   const ssize_t seen = recv(stream.fd(), &byte, 1, MSG_PEEK | MSG_DONTWAIT);
@@ -45,81 +66,40 @@ RendezvousAcceptor::RendezvousAcceptor(const Rendezvous& rendezvous, const Log& 
     : rendezvous_(rendezvous),
       log_(log),
       members_(static_cast<std::size_t>(rendezvous.size)),
-      speaks_first_(rendezvous.ports.size() > 1) {
-  make_room_for_files(members_.size(), sentence("rank 0 of ", rendezvous.size));
-  listen();
-}
-
-void RendezvousAcceptor::listen() {
-  for (const std::uint16_t port : rendezvous_.ports) {
-    listener_ = listen_at(rendezvous_.address, port);
-    port_ = port;
-    if (listener_.valid()) return;
-    const int error = errno;
-    if (error == EADDRINUSE) continue;
-    fail(Status::system, "rank 0 cannot listen on port ", port, " of ", host_name(), ": ", errno_text(error));
-  }
-  fail(Status::system, "port ", port_, " on ", host_name(), " is taken (", errno_text(EADDRINUSE),
-       "), maybe by the store of torch.distributed; set GOSSAMER_PORT to a free one on all ranks");
-}
+      acceptor_(listen_as_root(rendezvous)) {}
 
 void RendezvousAcceptor::serve(double seconds) {
-  std::vector<pollfd> ready = {{listener_.get(), POLLIN, 0}};
-  for (const Connection& connection : connections_) ready.push_back({connection.stream.fd(), POLLIN, 0});
+  std::vector<pollfd> ready;
+  acceptor_.add_to(ready);
   for (const RendezvousMember& member : members_) {
     if (member.stream) ready.push_back({member.stream->fd(), POLLIN, 0});
   }
   wait_for(ready, seconds);
   remove_departed();
-  std::erase_if(connections_, [this](Connection& connection) { return settled(connection); });
-  accept_connections();
+  const auto handshake = [this](Connection& connection) { return settled(connection); };
+  acceptor_.serve(handshake);
+  acceptor_.accept(handshake, [this](Connection& connection) {
+    if (rendezvous_.ports.size() > 1) connection.stream.send(wire::ready, {});
+  });
 }
 
-// A rank sends its hello as soon as it is connected. Read at once, it identifies the connection before make_room() has
-// to choose one to close.
-void RendezvousAcceptor::accept_connections() {
-  // Only an attack or a port scan makes more connections that send nothing.
-  const std::size_t most_connections = 64 + members_.size();
-  for (std::size_t accepted = 0; accepted < most_connections; ++accepted) {
-    Fd socket = accept_on(listener_);
-    if (!socket.valid()) {
-      if (errno == EMFILE || errno == ENFILE) make_room();
-      return;
-    }
-    std::string address = peer_text(socket);
-    Connection connection{FrameStream(std::move(socket), wire::kLargestHello), std::move(address), std::nullopt,
-                          random_token()};
-    if (speaks_first_) connection.stream.send(wire::ready, {});
-    if (settled(connection)) continue;
-    if (connections_.size() == most_connections) make_room();
-    connections_.push_back(std::move(connection));
-  }
-}
-
-/// Closes the oldest connection without a hello; if all have sent theirs, the oldest.
-void RendezvousAcceptor::make_room() {
-  if (connections_.empty()) return;
-  const auto silent =
-      std::find_if(connections_.begin(), connections_.end(), [](const Connection& each) { return !each.hello; });
-  connections_.erase(silent == connections_.end() ? connections_.begin() : silent);
-}
-
-/// Reads what has come on a connection. True if that has settled it: admitted, turned away, or closed by the other
-/// side.
+/// Reads what has come. Returns true if the connection is then admitted, turned away, or closed by the other side.
 bool RendezvousAcceptor::settled(Connection& connection) {
   try {
     while (const std::optional<Frame> frame = connection.stream.next()) {
-      if (!connection.hello) {
-        connection.hello = checked_hello(connection, *frame);
-        connection.stream.send(wire::challenge, bytes_in(connection.challenge));
-      } else if (frame->kind == wire::response &&
-                 ByteReader(frame->payload).get<std::uint64_t>() == connection.challenge) {
-        check_secret(connection, frame->payload);
-        admit(connection);
-        return true;
-      } else {
+      if (connection.transcript.empty()) {
+        const ChallengedHello said{checked_hello(connection, *frame), random_token()};
+        connection.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
+        connection.stream.send(wire::challenge, bytes_in(said.challenge));
+        continue;
+      }
+      const auto [hello, challenge] = ByteReader(connection.transcript).get<ChallengedHello>();
+      if (frame->kind != wire::response || ByteReader(frame->payload).get<std::uint64_t>() != challenge) {
         fail(Status::corrupt, "a response arrived that is none to the challenge");
       }
+      check_secret(connection, hello, frame->payload);
+      admit(connection, hello.rank);
+      return true;
     }
     return connection.stream.ended();
   } catch (const Error& error) {
@@ -133,12 +113,12 @@ wire::Hello RendezvousAcceptor::checked_hello(const Connection& connection, cons
   ByteReader reader(frame.payload);
   if (frame.kind != wire::hello) fail(Status::corrupt, "a message arrived where a hello is due");
   if (reader.get<std::uint32_t>() != wire::kVersion) {
-    fail(Status::mismatch, connection.address, " runs another version of Gossamer than rank 0 on ", host_name());
+    fail(Status::mismatch, connection.address.text(), " runs another version of Gossamer than rank 0 on ", host_name());
   }
   const auto hello = ByteReader(frame.payload).get<wire::Hello>();
-  const std::string name = sentence("rank ", hello.rank, " (", connection.address, ")");
+  const std::string name = sentence("rank ", hello.rank, " (", connection.address.text(), ")");
   if (hello.job != rendezvous_.job.id) {
-    fail(Status::mismatch, "port ", port_, " on ", host_name(), " belongs to ", rendezvous_.job.words, "; ", name,
+    fail(Status::mismatch, "port ", port(), " on ", host_name(), " belongs to ", rendezvous_.job.words, "; ", name,
          " is of ", words_of(hello),
          ": give each job its own MASTER_PORT, or if they are one, all ranks the same GOSSAMER_JOB");
   }
@@ -151,38 +131,38 @@ wire::Hello RendezvousAcceptor::checked_hello(const Connection& connection, cons
 }
 
 /// Throws `mismatch` unless the member knows the secret, and then proves to it that the root does.
-void RendezvousAcceptor::check_secret(Connection& connection, Bytes response) const {
+void RendezvousAcceptor::check_secret(Connection& connection, const wire::Hello& hello, Bytes response) const {
   const Secret& secret = rendezvous_.secret;
   const auto refuse = [&](std::string_view what) {
-    fail(Status::mismatch, "rank ", connection.hello->rank, " (", connection.address, ") has ", what,
+    fail(Status::mismatch, "rank ", hello.rank, " (", connection.address.text(), ") has ", what,
          ": give all ranks the same secret_file= or GOSSAMER_SECRET");
   };
   const bool is_proven = response.size() == sizeof(wire::ProvenResponse);
   if (is_proven != secret.is_set()) refuse(is_proven ? "a secret, and rank 0 none" : "no secret, and rank 0 has one");
   if (!is_proven) return;
   const auto [challenge, nonce, proof] = ByteReader(response).get<wire::ProvenResponse>();
-  const auto said = {bytes_in(challenge), bytes_in(nonce), bytes_in(*connection.hello)};
+  const auto said = {bytes_in(challenge), bytes_in(nonce), bytes_in(hello)};
   if (!secret.confirms(proof, "member", said)) refuse("another secret than rank 0");
   connection.stream.send(wire::proof, secret.prove("root", said));
 }
 
-void RendezvousAcceptor::admit(Connection& connection) {
-  const int rank = connection.hello->rank;
+void RendezvousAcceptor::admit(Connection& connection, int rank) {
   RendezvousMember& member = members_[static_cast<std::size_t>(rank)];
   if (member.stream && waits(*member.stream)) {
     fail(Status::argument, "two processes say they are rank ", rank, " of ", rendezvous_.size, ": ", member.address,
-         " and ", connection.address,
+         " and ", connection.address.text(),
          "; give every process its own RANK, or if they are of two jobs, set GOSSAMER_JOB to another word in each");
   }
   connection.stream.accept_up_to(wire::kLargestBlob);
-  member = {std::move(connection.stream), std::move(connection.address)};
+  member = {std::move(connection.stream), connection.address.text()};
 }
 
 void RendezvousAcceptor::turn_away(Connection& connection, const Error& error) {
   send_failure(connection.stream, error.status(), error.what());
   if (error.status() == Status::corrupt) {
     if (++strangers_ > kMostWarnings) return;
-    log_.warn("turned away ", connection.address, ", which is no Gossamer rank, from port ", port_, ": ", error.what());
+    log_.warn("turned away ", connection.address.text(), ", which is no Gossamer rank, from port ", port(), ": ",
+              error.what());
   } else {
     report(sentence("turned away: ", error.what()));
   }
@@ -217,7 +197,7 @@ std::string RendezvousAcceptor::incidents() const {
 }
 
 std::vector<RendezvousMember> RendezvousAcceptor::take_members() {
-  listener_.reset();
+  acceptor_.close();
   return std::move(members_);
 }
 

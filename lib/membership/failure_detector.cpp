@@ -1,5 +1,7 @@
 #include "lib/membership/failure_detector.hpp"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
@@ -7,25 +9,87 @@
 #include <array>
 #include <cerrno>
 
-#include "lib/membership/lifeline_messages.hpp"
+#include "lib/membership/control_messages.hpp"
+#include "lib/membership/control_setup.hpp"
 #include "net/device.hpp"
+#include "net/open_files.hpp"
 #include "net/round_trip.hpp"
 
 namespace gossamer {
+namespace {
 
-namespace lifeline = lifeline_wire;
+constexpr std::uint64_t kAlarm = ~std::uint64_t{0};  // It stands in epoll's events in place of a neighbour's index.
+constexpr std::size_t kMostStrangers = 1024;         // Only an attack makes more connections at once.
 
-constexpr std::uint64_t kAlarm = ~std::uint64_t{0};  // in epoll's events, in place of a neighbour's index
+void notice_vanished_host(int fd) {
+  const auto set = [fd](int level, int option, int value) { setsockopt(fd, level, option, &value, sizeof value); };
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+  set(IPPROTO_TCP, TCP_KEEPIDLE, 2);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, 1);  // Several keepalives may be lost.
+  set(IPPROTO_TCP, TCP_KEEPCNT, FailureDetector::kVanishedSeconds - 2);
+  set(IPPROTO_TCP, TCP_USER_TIMEOUT, FailureDetector::kVanishedSeconds * 1000);
+}
+
+}  // namespace
 
 FailureDetector::FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm)
-    : rank_(rank), listener_(listen_on(0)), epoll_(epoll_create1(EPOLL_CLOEXEC)), alarm_(std::move(alarm)) {
-  if (!listener_.valid()) fail(Status::system, "cannot listen for lifelines: ", errno_text(errno));
+    : rank_(rank),
+      acceptor_(listen_on(0), {kMostStrangers, sizeof(RankHandshakes::Hello)}),
+      epoll_(epoll_create1(EPOLL_CLOEXEC)),
+      alarm_(std::move(alarm)) {
+  if (acceptor_.fd() < 0) fail(Status::system, "cannot listen for lifelines: ", errno_text(errno));
   if (!epoll_.valid()) fail(Status::system, "cannot create an epoll descriptor: ", errno_text(errno));
-  self_ = Contact::of_listener(local_port(listener_), interface);
+  self_ = Contact::of_listener(acceptor_.port(), interface);
   epoll_event event{.events = EPOLLIN | EPOLLONESHOT, .data = {.u64 = kAlarm}};
   if (alarm_ && epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, alarm_->descriptor(), &event) != 0) {
     fail(Status::system, "cannot watch an event descriptor: ", errno_text(errno));
   }
+}
+
+void FailureDetector::connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
+                              std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
+  const std::size_t count = neighbours.size() + spares.size();
+  make_room_for_files(count, sentence("a rank with ", count, " neighbours"));
+  size_ = static_cast<int>(addresses.size());
+  const auto work = [this] {
+    if (meanwhile_.work) meanwhile_.work();
+    if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
+  };
+  ControlSetup setup{rank_,     self_.token,     {},   spares,
+                     same_host, timeout_seconds, work, {wait_fd(), meanwhile_.descriptor}};
+  for (const std::span<const int> ranks : {neighbours, spares}) {
+    for (const int rank : ranks) setup.contacts[rank] = Contact::from_blob(addresses[static_cast<std::size_t>(rank)]);
+  }
+  try {
+    make_control_connections(acceptor_, setup, [&](int rank, FrameStream stream, bool is_spare) {
+      Neighbour reached{rank, setup.contacts.at(rank).host, std::move(stream)};
+      is_spare ? spares_.push_back(std::move(reached)) : add_neighbour(std::move(reached));
+    });
+  } catch (const Error& error) {
+    // poll() has passed on a failure that a neighbour reported. A failure of this rank is still to be told.
+    if (reported_.empty() && !meanwhile_.work) announce({-1, error.status(), error.what()});
+    throw;
+  }
+  acceptor_.close();
+  meanwhile_ = {};
+}
+
+void FailureDetector::keep_spares(std::span<const int> ranks) {
+  for (Neighbour& spare : std::exchange(spares_, {})) {
+    if (std::ranges::find(ranks, spare.rank) != ranks.end()) add_neighbour(std::move(spare));
+  }
+}
+
+void FailureDetector::add_neighbour(Neighbour neighbour) {
+  FrameStream& stream = neighbour.stream;
+  stream.accept_up_to(control_wire::kLargestNews);
+  notice_vanished_host(stream.fd());
+  epoll_event event{.events = EPOLLIN, .data = {.u64 = neighbours_.size()}};
+  if (epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, stream.fd(), &event) != 0) {
+    fail(Status::system, "cannot watch the lifeline to rank ", neighbour.rank, ": ", errno_text(errno));
+  }
+  neighbours_.push_back(std::move(neighbour));
+  serve(neighbours_.back());  // The stream may have read more than the hello, of which epoll does not tell.
 }
 
 // ---- News ----------------------------------------------------------------------------------------------------------
@@ -74,13 +138,13 @@ void FailureDetector::serve(Neighbour& neighbour) {
 
 void FailureDetector::read_frames(Neighbour& neighbour) {
   while (const std::optional<Frame> frame = neighbour.stream.next()) {
-    if (frame->kind == lifeline::news) {
-      take_failure(lifeline::decode_failure(frame->payload, size_), neighbour);
-    } else if (frame->kind == lifeline::farewell) {
+    if (frame->kind == control_wire::news) {
+      take_failure(control_wire::decode_failure(frame->payload, size_), neighbour);
+    } else if (frame->kind == control_wire::farewell) {
       neighbour.farewell = Clock::now();
-    } else if (frame->kind == lifeline::answer) {
+    } else if (frame->kind == control_wire::answer) {
       take_answer(frame->payload, neighbour);
-    } else if (frame->kind == lifeline::progress) {
+    } else if (frame->kind == control_wire::progress) {
       take_report(frame->payload, neighbour);
     } else {
       fail(Status::corrupt, "a message of kind ", frame->kind);
@@ -92,28 +156,28 @@ void FailureDetector::read_frames(Neighbour& neighbour) {
 void FailureDetector::take_failure(const Failure& failure, const Neighbour& from) {
   if (!reported_.insert(failure.rank).second) return;
   news_.push_back(failure);
-  send_to_all(lifeline::news, lifeline::encode(failure), &from);
+  send_to_all(control_wire::news, control_wire::encode(failure), &from);
 }
 
 void FailureDetector::announce(const Failure& failure) {
   if (!reported_.insert(failure.rank).second) return;
-  send_to_all(lifeline::news, lifeline::encode(failure), nullptr);
+  send_to_all(control_wire::news, control_wire::encode(failure), nullptr);
 }
 
 void FailureDetector::report_progress(Clock::time_point begun) {
   const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun);
-  const lifeline::ProgressReport report{++reports_, static_cast<std::uint32_t>(age.count())};
-  send_to_all(lifeline::progress, lifeline::bytes_of(report), nullptr);
+  const control_wire::ProgressReport report{++reports_, static_cast<std::uint32_t>(age.count())};
+  send_to_all(control_wire::progress, std::as_bytes(std::span(&report, 1)), nullptr);
 }
 
 /// Reports that ranks make at the same time have the same number: each rank passes on one of them.
 void FailureDetector::take_report(Bytes payload, const Neighbour& from) {
-  const auto report = ByteReader(payload).get<lifeline::ProgressReport>();
+  const auto report = ByteReader(payload).get<control_wire::ProgressReport>();
   if (report.number <= reports_) return;
   reports_ = report.number;
   const Clock::time_point begun = Clock::now() - std::chrono::milliseconds(report.age_milliseconds);
   progress_ = std::min(progress_.value_or(begun), begun);
-  send_to_all(lifeline::progress, payload, &from);
+  send_to_all(control_wire::progress, payload, &from);
 }
 
 void FailureDetector::call_roll() {
@@ -122,17 +186,18 @@ void FailureDetector::call_roll() {
 }
 
 void FailureDetector::answer_roll(std::string_view call) {
-  const auto [own, is_first] = roll_.emplace(rank_, lifeline::one_line(call));
-  if (is_first)
-    send_to_all(lifeline::answer, lifeline::encode(lifeline::Answer{roll_calls_, rank_, own->second}), nullptr);
+  const auto [own, is_first] = roll_.emplace(rank_, control_wire::one_line(call));
+  if (!is_first) return;
+  send_to_all(control_wire::answer, control_wire::encode(control_wire::Answer{roll_calls_, rank_, own->second}),
+              nullptr);
 }
 
 void FailureDetector::take_answer(Bytes payload, const Neighbour& from) {
-  const lifeline::Answer answer = lifeline::decode_answer(payload, size_);
+  const control_wire::Answer answer = control_wire::decode_answer(payload, size_);
   if (answer.roll_call < roll_calls_) return;
   if (answer.roll_call > roll_calls_) roll_.clear();
   roll_calls_ = answer.roll_call;
-  if (roll_.emplace(answer.rank, answer.call).second) send_to_all(lifeline::answer, payload, &from);
+  if (roll_.emplace(answer.rank, answer.call).second) send_to_all(control_wire::answer, payload, &from);
 }
 
 void FailureDetector::send_to_all(std::uint32_t kind, Bytes payload, const Neighbour* except) {
@@ -187,14 +252,14 @@ Clock::duration FailureDetector::round_trip() const noexcept {
 void FailureDetector::farewell() {
   for (Neighbour& neighbour : neighbours_) {
     if (neighbour.closed) continue;
-    neighbour.stream.send(lifeline::farewell, {});
+    neighbour.stream.send(control_wire::farewell, {});
     watch(neighbour);
   }
 }
 
 void FailureDetector::close_copies() const noexcept {
   for (const Neighbour& neighbour : neighbours_) ::close(neighbour.stream.fd());
-  ::close(listener_.get());
+  ::close(acceptor_.fd());
   ::close(epoll_.get());
 }
 

@@ -17,24 +17,23 @@
 #include "base/deadline.hpp"
 #include "lib/bootstrap/alarm.hpp"
 #include "lib/membership/roll_call.hpp"
+#include "net/acceptor.hpp"
 #include "net/contact.hpp"
-#include "net/frame_stream.hpp"
 
 namespace gossamer {
 
-/// A failure, as all ranks are told of it.
+/// All ranks are told of a failure in this form.
 struct Failure {
-  int rank = -1;                 ///< the rank that has failed; −1: no rank in particular
-  Status status = Status::peer;  ///< what calls return
-  std::string
-      sentence;  ///< what goss_last_error() says; of it at most FailureDetector::kLongestSentence bytes are sent
+  int rank = -1;                 ///< This rank has failed; −1 stands for no rank in particular.
+  Status status = Status::peer;  ///< Calls return this status.
+  std::string sentence;          ///< goss_last_error() says this. At most kLongestSentence bytes of it are sent.
 };
 
-/// Plain TCP connections between neighbours in the graph, whatever the transport is, that show that a rank is alive and
-/// carry news of failures. When a process ends, by exit or kill −9, its neighbours notice at once, since its kernel
-/// closes the connections; when a host vanishes from the network, within 10 seconds (`kVanishedSeconds` of unanswered
-/// keepalives). They do not notice a process that is merely stopped, for which its kernel answers, nor the death of a
-/// process whose child, forked without exec, holds the connections open: see close_copies().
+/// A FailureDetector keeps control connections to the neighbours in the graph. They are plain TCP for any transport,
+/// show that a rank is alive, and carry news of failures. When a process ends, by exit or kill −9, its neighbours
+/// notice at once, since its kernel closes the connections; when a host vanishes, within 10 seconds (`kVanishedSeconds`
+/// of unanswered keepalives). They do not notice a process that is merely stopped, for which its kernel answers, nor
+/// the death of a process whose child, forked without exec, holds the connections open: see close_copies().
 ///
 /// News floods the graph: every rank passes on news that is new to it, so that all ranks of a connected graph learn of
 /// a failure after at most as many hops as its diameter. For one thread at a time. Only connect() blocks.
@@ -46,7 +45,7 @@ class FailureDetector {
   /// Opens a listening socket on all interfaces. `interface`: the network device whose addresses the neighbours are to
   /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. Throws `system`.
   FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr);
-  /// Closes the lifelines. Without a farewell() before, the neighbours report this rank as dead.
+  /// Closes the connections. Without a farewell() before, the neighbours report this rank as dead.
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;
 
@@ -95,7 +94,7 @@ class FailureDetector {
   /// To the neighbour that is farthest away, see round_trip_of().
   [[nodiscard]] Clock::duration round_trip() const noexcept;
 
-  /// Tells the neighbours that this rank leaves in order: the end of its lifelines is then no failure.
+  /// Tells the neighbours that this rank leaves in order: the end of its connections is then no failure.
   void farewell();
   /// In a forked child: closes its descriptors, and leaves the connections to the parent.
   void close_copies() const noexcept;
@@ -121,14 +120,7 @@ class FailureDetector {
     std::function<void()> work;
   };
 
-  // lifelines_connect.cpp
-  struct Connecting;
-  void connect_all(Connecting& connecting);
-  void accept_neighbours(Connecting& connecting);
-  void dial_neighbours(Connecting& connecting);
-  void take_connection(Connecting& connecting, int rank, FrameStream stream);
   void add_neighbour(Neighbour neighbour);
-
   [[nodiscard]] const Neighbour* find(int rank) const noexcept;
   void take_alarm();
   void serve(Neighbour& neighbour);
@@ -143,7 +135,7 @@ class FailureDetector {
 
   int rank_;
   int size_ = 0;
-  Fd listener_;
+  Acceptor acceptor_;
   Fd epoll_;
   Contact self_;
   std::shared_ptr<Alarm> alarm_;

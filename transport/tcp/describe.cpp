@@ -6,7 +6,7 @@ namespace gossamer::tcp {
 std::string TcpEndpoint::describe() const {
   const std::lock_guard lock(description_mutex_);
   if (halted_) return last_description_;
-  std::string text = sentence("transport tcp: port ", door_.port(), "; ", settings_.text(), '\n');
+  std::string text = sentence("transport tcp: port ", handshakes_.port(), "; ", settings_.text(), '\n');
   for (const auto& peer : peers_) {
     if (peer == nullptr || !peer->connected) continue;
     text += sentence("  rank ", peer->rank, ": ");

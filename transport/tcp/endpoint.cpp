@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::uint32_t kReadable = EPOLLIN;
 constexpr std::uint32_t kWritable = EPOLLOUT;
-constexpr std::uint64_t kDoor = ~std::uint64_t{0};  // the key of descriptors that the door waits for
+constexpr std::uint64_t kHandshake = ~std::uint64_t{0};  // This is the key of the handshakes' descriptors.
 
 /// One stream takes messages whole, but for the longest.
 constexpr Batch kNear = {std::size_t{1} << 20, std::size_t{1} << 20};
@@ -37,10 +37,10 @@ TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
     : rank_(context.rank),
       settings_(options, context),
       events_(::epoll_create1(EPOLL_CLOEXEC)),
-      door_(context.rank, context.size, settings_.ports, settings_.devices),
+      handshakes_(context.rank, context.size, settings_.ports, settings_.devices),
       peers_(static_cast<std::size_t>(context.size)) {
   if (!events_.valid()) fail(Status::system, "transport tcp: no descriptor for events: ", errno_text(errno));
-  for (const pollfd& each : door_.waits_for()) watch(each.fd, kReadable, kDoor);
+  for (const pollfd& each : handshakes_.waits_for()) watch(each.fd, kReadable, kHandshake);
 }
 
 TcpEndpoint::Peer& TcpEndpoint::peer_at(int rank) {
@@ -63,7 +63,7 @@ void TcpEndpoint::connect(int peer, Bytes address, bool same_host) {
   // All peers so far may be far away, and have their further connections yet to come.
   const std::size_t peers = connected_ + 1;
   make_room_for_files(1, "a connection of transport tcp", peers * settings_.connections_for(same_host ? 0 : 1, peers));
-  door_.dial(peer, address, same_host);
+  handshakes_.connect(peer, address, same_host);
   {
     const std::lock_guard lock(description_mutex_);
     Peer& to = peer_at(peer);
@@ -76,30 +76,30 @@ void TcpEndpoint::connect(int peer, Bytes address, bool same_host) {
 
 /// Goes on with connections that are yet to be made.
 bool TcpEndpoint::meet() {
-  std::vector<Arrival> arrivals = door_.step();
-  for (Arrival& arrival : arrivals) add_stream(std::move(arrival));
-  for (const pollfd& each : door_.waits_for()) {
-    watch(each.fd, (each.events & POLLOUT) != 0 ? kWritable : kReadable, kDoor);
+  std::vector<RankHandshakes::Outcome> outcomes = handshakes_.step();
+  for (RankHandshakes::Outcome& outcome : outcomes) add_stream(std::move(outcome));
+  for (const pollfd& each : handshakes_.waits_for()) {
+    watch(each.fd, (each.events & POLLOUT) != 0 ? kWritable : kReadable, kHandshake);
   }
-  return !arrivals.empty();
+  return !outcomes.empty();
 }
 
-void TcpEndpoint::add_stream(Arrival arrival) {
+void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
   const std::lock_guard lock(description_mutex_);
-  Peer& peer = peer_at(arrival.peer);
+  Peer& peer = peer_at(outcome.rank);
   if (peer.failed) return;
-  if (!arrival.no_route.empty()) {
-    if (!arrival.first) return;  // those that there are will do
-    peer.no_route = arrival.no_route;
+  if (!outcome.no_route.empty()) {
+    if (!outcome.is_first_outgoing) return;  // those that there are will do
+    peer.no_route = outcome.no_route;
     peer.broken = any_broken_ = true;
     return;
   }
-  auto [socket, rest] = arrival.stream.release();
+  auto [socket, rest] = outcome.stream.release();
   settings_.apply(socket);
   Stream& stream = *peer.streams.emplace_back(std::make_unique<Stream>(std::move(socket)));
-  if (arrival.first) {
+  if (outcome.is_first_outgoing) {
     const std::size_t wanted = settings_.connections_for(round_trip_seconds(stream.socket()), connected_);
-    for (std::size_t i = 1; i < wanted; ++i) door_.dial_again(peer.rank, stream.socket());
+    for (std::size_t i = 1; i < wanted; ++i) handshakes_.connect_again(peer.rank, stream.socket());
   }
   if (peer.streams.size() == 2) limit_unsent(*peer.streams.front());
   if (peer.streams.size() >= 2) limit_unsent(stream);
@@ -155,17 +155,17 @@ bool TcpEndpoint::progress() {
   bool moved = false;
   std::array<epoll_event, 16> events;
   const int count = ::epoll_wait(events_.get(), events.data(), static_cast<int>(events.size()), 0);
-  bool knocked = door_.is_dialling();
+  bool has_handshakes = handshakes_.is_connecting();
   for (int i = 0; i < count; ++i) {
     const epoll_event& event = events[static_cast<std::size_t>(i)];
-    if (event.data.u64 == kDoor) {
-      knocked = true;
+    if (event.data.u64 == kHandshake) {
+      has_handshakes = true;
       continue;
     }
     Peer& peer = *peers_[event.data.u64 >> 32];
     if (!peer.failed) moved |= serve(peer, *peer.streams[event.data.u64 & 0xFFFFFFFF], event.events);
   }
-  if (knocked) moved |= meet();
+  if (has_handshakes) moved |= meet();
   if (any_broken_) {
     fail_broken();
     moved = true;

@@ -5,7 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "transport/tcp/door.hpp"
+#include "transport/tcp/handshake.hpp"
+#include "transport/tcp/settings.hpp"
 #include "transport/tcp/stream.hpp"
 
 namespace gossamer::tcp {
@@ -21,7 +22,7 @@ class TcpEndpoint final : public Endpoint {
   TcpEndpoint(const TcpEndpoint&) = delete;
   TcpEndpoint& operator=(const TcpEndpoint&) = delete;
 
-  [[nodiscard]] std::vector<std::byte> address() const override { return door_.address(); }
+  [[nodiscard]] std::vector<std::byte> address() const override { return handshakes_.address(); }
   void connect(int peer, Bytes address, bool same_host) override;
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) override;
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) override;
@@ -52,7 +53,7 @@ class TcpEndpoint final : public Endpoint {
   Peer& peer_at(int rank);
   Peer& connected_peer(int rank);
   bool meet();
-  void add_stream(Arrival arrival);
+  void add_stream(RankHandshakes::Outcome outcome);
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);
@@ -66,7 +67,7 @@ class TcpEndpoint final : public Endpoint {
   int rank_;
   Settings settings_;
   Fd events_;
-  Door door_;
+  Handshakes handshakes_;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null until either side connects
   std::size_t connected_ = 0;
   bool any_broken_ = false;

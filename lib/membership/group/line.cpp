@@ -50,26 +50,26 @@ void Line::prefer(const SocketAddress& address) {
   addresses_.insert(addresses_.begin(), address);
 }
 
-void Line::take_incoming(Met met) {
+void Line::take_incoming(ProvenConnection connection) {
   if (has_died_) return;
-  introduce(met.contact);
-  prefer(Contact{0, met.contact.port, {}, {peer_address(met.stream.socket())}}.candidates(false).front());
-  if (dial_ && dial_->has_failed()) dial_.reset();  // the way may be open again
+  introduce(connection.contact);
+  prefer(Contact{0, connection.contact.port, {}, {peer_address(connection.stream.socket())}}.candidates(false).front());
+  if (handshake_ && handshake_->has_failed()) handshake_.reset();  // the way may be open again
   has_gap_ |= in_.has_value();
-  in_ = std::move(met.stream);
+  in_ = std::move(connection.stream);
   in_->accept_up_to(kLongestFrame);
   device_in_ = local_device(in_->fd());
   has_spoken_ = false;
-  end_is_proof_ = met.is_direct && self_.trusts_closes;
+  end_is_proof_ = connection.is_direct && self_.trusts_closes;
   long_in_.clear();
   heard_ = Clock::now();
 }
 
-void Line::take_outgoing(Met met) {
-  dial_.reset();
-  introduce(met.contact);
-  prefer(peer_address(met.stream.socket()));
-  out_ = std::make_unique<Outgoing>(std::move(met.stream));
+void Line::take_outgoing(ProvenConnection connection) {
+  handshake_.reset();
+  introduce(connection.contact);
+  prefer(peer_address(connection.stream.socket()));
+  out_ = std::make_unique<Outgoing>(std::move(connection.stream));
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
   device_out_ = local_device(out_->stream.fd());
@@ -78,7 +78,7 @@ void Line::take_outgoing(Met met) {
 }
 
 void Line::give_up() noexcept {
-  dial_.reset();
+  handshake_.reset();
   long_out_.clear();
   waiting_.clear();
   if (!out_) return;
@@ -90,8 +90,8 @@ void Line::give_up() noexcept {
 
 void Line::dial() {
   if (has_died_ || addresses_.empty()) return;
-  if (!dial_) dial_.emplace(self_, other_, addresses_);
-  if (std::optional<Met> met = dial_->step()) take_outgoing(std::move(*met));
+  if (!handshake_) handshake_.emplace(self_, other_, addresses_);
+  if (std::optional<ProvenConnection> connection = handshake_->step()) take_outgoing(std::move(*connection));
 }
 
 Way Line::way() const {
@@ -211,7 +211,8 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   if (const bool hears = in_ && silence(now) <= patience; std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
   const bool is_up = out_ && hears_ && is_heard_;
-  const bool is_down = !is_up && (reach_ || now - begun_ > kFirstConnections || (dial_ && dial_->has_failed()));
+  const bool is_down =
+      !is_up && (reach_ || now - begun_ > kFirstConnections || (handshake_ && handshake_->has_failed()));
   std::vector<Reach> changes;
   if ((std::exchange(has_gap_, false) || is_down) && reach_ != Reach::lost) {
     changes.push_back(*(reach_ = Reach::lost));
@@ -221,7 +222,7 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
 }
 
 void Line::add_to(std::vector<pollfd>& ready) const {
-  if (dial_) dial_->add_to(ready);
+  if (handshake_) handshake_->add_to(ready);
   if (in_) ready.push_back({in_->fd(), POLLIN, 0});
   if (!out_) return;
   const bool has_more = out_->stream.wants_write() || !long_out_.empty();

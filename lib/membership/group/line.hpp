@@ -31,7 +31,7 @@ class Line {
 
   /// Says where the other process listens, if that is not known yet.
   void introduce(const Contact& contact);
-  void take_incoming(Met met);
+  void take_incoming(ProvenConnection connection);
   /// The other process listens at this address.
   void prefer(const SocketAddress& address);
   /// Ends the outgoing connection in a way that proves nothing.
@@ -63,8 +63,8 @@ class Line {
   [[nodiscard]] bool is_due(const std::vector<int>& ready) const noexcept;
   /// Whether the line works, and the other process says that it is a member.
   [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::found && says_member_; }
-  /// See Dial::refusal().
-  [[nodiscard]] std::string refusal() const { return dial_ ? dial_->refusal() : ""; }
+  /// See OutgoingHandshake::refusal().
+  [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
   [[nodiscard]] bool can_send() const noexcept { return out_ != nullptr; }
   /// Whether the system has all that was to be sent, or the line is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
@@ -90,7 +90,7 @@ class Line {
     std::size_t sent = 0;
   };
 
-  void take_outgoing(Met met);
+  void take_outgoing(ProvenConnection connection);
   void dial();
   void write_long();
   void take(Frame frame, std::vector<Frame>& frames);
@@ -100,7 +100,7 @@ class Line {
   Name other_;
   std::optional<Contact> contact_;
   std::vector<SocketAddress> addresses_;  // that which has worked first
-  std::optional<Dial> dial_;
+  std::optional<OutgoingHandshake> handshake_;
   std::unique_ptr<Outgoing> out_;
   std::optional<FrameStream> in_;
   // On in_, after the handshake. A reset before may look like an end in order: sending the welcome takes the error.

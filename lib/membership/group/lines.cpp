@@ -9,7 +9,7 @@ constexpr Seconds kUntilForgotten{10};  // a process outside the group can call 
 }  // namespace
 
 Lines::Lines(Identity self, Fd listener, std::string_view interface, double patience_seconds)
-    : self_(std::move(self)), door_(self_, std::move(listener)), patience_(patience_seconds) {
+    : self_(std::move(self)), handshakes_(self_, std::move(listener)), patience_(patience_seconds) {
   prefer_device(interface);
 }
 
@@ -27,7 +27,7 @@ void Lines::set_members(const std::vector<Name>& members) {
 }
 
 void Lines::serve_scout(Clock::time_point now) {
-  for (const SocketAddress& address : door_.take_cards()) scout_.follow_card(address);
+  for (const SocketAddress& address : handshakes_.take_cards()) scout_.follow_card(address);
   if (is_first_) scout_.keep_in_touch(members_, now);
   for (const Sighting& member : scout_.step(now)) {
     if (member.affiliation.group == self_.affiliation.group) to(member.name).prefer(member.address);
@@ -36,7 +36,7 @@ void Lines::serve_scout(Clock::time_point now) {
 
 std::vector<pollfd> Lines::waits_for() const {
   std::vector<pollfd> ready;
-  door_.add_to(ready);
+  handshakes_.add_to(ready);
   scout_.add_to(ready);
   for (const auto& [other, line] : lines_) line.add_to(ready);
   return ready;
@@ -67,10 +67,10 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::ranges::sort(ready);
   Names called;  // their streams may have read more than the hello
-  for (Met& met : door_.step(ready)) {
-    called.insert(met.name);
-    Line& line = to(met.name);
-    line.take_incoming(std::move(met));
+  for (ProvenConnection& connection : handshakes_.step(ready)) {
+    called.insert(connection.name);
+    Line& line = to(connection.name);
+    line.take_incoming(std::move(connection));
   }
   serve_scout(now);
   const bool beats = now >= next_beat_;

@@ -9,7 +9,7 @@
 
 namespace gossamer::group {
 
-/// A Line to every process of the group that this one knows, and the door at which others find it. For one thread at a
+/// A Line to every process of the group that this one knows, and the port at which others find it. For one thread at a
 /// time. No function blocks.
 class Lines {
  public:
@@ -23,7 +23,7 @@ class Lines {
 
   [[nodiscard]] const Identity& self() const noexcept { return self_; }
   /// Lets others try the addresses of this network device first.
-  void prefer_device(std::string_view device) { self_.contact = Contact::of_listener(door_.port(), device); }
+  void prefer_device(std::string_view device) { self_.contact = Contact::of_listener(handshakes_.port(), device); }
   /// Made if there is none.
   Line& to(Name other);
   [[nodiscard]] const std::map<Name, Line>& all() const noexcept { return lines_; }
@@ -50,7 +50,7 @@ class Lines {
   void serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events);
 
   Identity self_;
-  Door door_;
+  IncomingHandshakes handshakes_;
   Patience patience_;
   std::map<Name, Line> lines_;
   Names members_;

@@ -46,12 +46,12 @@ std::vector<Sighting> Scout::step(Clock::time_point now) {
   std::vector<Sighting> found;
   for (auto each = calls_.begin(); each != calls_.end();) {
     auto& [address, call] = *each;
-    call.dial.step();
-    if (!call.dial.refusal().empty()) refusal_ = call.dial.refusal();
-    const std::optional<Sighting>& seen = call.dial.seen();
+    call.handshake.step();
+    if (!call.handshake.refusal().empty()) refusal_ = call.handshake.refusal();
+    const std::optional<Sighting>& seen = call.handshake.seen();
     if (seen && !call.is_of_card) residents_[address] = seen->name;
     if (seen && seen->affiliation.group != 0 && seen->name != self_.name) found.push_back(*seen);
-    const bool is_over = seen || call.dial.has_failed() || now - call.since > kLongestCall;
+    const bool is_over = seen || call.handshake.has_failed() || now - call.since > kLongestCall;
     each = is_over ? calls_.erase(each) : std::next(each);
   }
   for (const Sighting& member : found) {
@@ -68,7 +68,7 @@ std::vector<Sighting> Scout::step(Clock::time_point now) {
 }
 
 void Scout::add_to(std::vector<pollfd>& ready) const {
-  for (const auto& [address, call] : calls_) call.dial.add_to(ready);
+  for (const auto& [address, call] : calls_) call.handshake.add_to(ready);
 }
 
 bool Scout::may_be_called() const {

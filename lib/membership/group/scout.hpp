@@ -43,7 +43,7 @@ class Scout {
   [[nodiscard]] bool may_be_called() const;
   /// The members of other groups that have answered this member since the last call, one of each group.
   [[nodiscard]] std::map<std::uint64_t, Sighting> take_other_groups() noexcept { return std::exchange(others_, {}); }
-  /// See Dial::refusal(); since search().
+  /// See OutgoingHandshake::refusal(); since search().
   [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
 
   /// Between two calls of keep_in_touch().
@@ -51,9 +51,9 @@ class Scout {
 
  private:
   struct Call {
-    Call(const Identity& self, const MeetingPlace& place, bool of_card) : dial(self, 0, place), is_of_card(of_card) {}
+    Call(const Identity& self, const MeetingPlace& place, bool card) : handshake(self, 0, place), is_of_card(card) {}
 
-    Dial dial;
+    OutgoingHandshake handshake;
     bool is_of_card;
     Clock::time_point since = Clock::now();
   };

@@ -13,7 +13,9 @@ Frame trial_answer(const Contact& listener) {
 }  // namespace
 
 Trials::Listener::Listener(Fd listening, std::string_view interface)
-    : socket(std::move(listening)), guard(socket.get()), contact(Contact::of_listener(local_port(socket), interface)) {}
+    : acceptor(std::move(listening), {kMostMembers, 0}),
+      guard(acceptor.fd()),
+      contact(Contact::of_listener(acceptor.port(), interface)) {}
 
 Blob Trials::contact(const PortRange& ports, std::string_view interface) {
   if (!listener_) {
@@ -42,34 +44,34 @@ void Trials::close() noexcept {
 }
 
 void Trials::step() {
-  for (std::size_t accepted = 0; listener_ && accepted < kMostMembers; ++accepted) {
-    Fd socket = accept_on(listener_->socket);
-    if (!socket.valid()) break;
+  const auto say_token = [this](Acceptor::Connection& connection) {
     const Frame answer = trial_answer(listener_->contact);
-    FrameStream(std::move(socket), 0).send(answer.kind, answer.payload);
-  }
+    connection.stream.send(answer.kind, answer.payload);
+    return true;
+  };
+  if (listener_) listener_->acceptor.accept(say_token);
   const Clock::time_point now = Clock::now();
   for (auto& [other, trial] : trials_) trial.step(now);
 }
 
 void Trials::Trial::step(Clock::time_point now) {
   constexpr Seconds kApart{0.5};
-  constexpr Seconds kLongest{4};  // enough to try eight addresses, or to send a lost first packet twice more
-  if (!dialer && !has_passed && now - begun > kApart) {
-    dialer.emplace(contact.candidates(contact.host == host_name()), std::nullopt, trial_answer(contact));
+  constexpr Seconds kLongest{4};  // This is enough to try eight addresses, or to send a lost first packet twice more.
+  if (!connector && !has_passed && now - begun > kApart) {
+    connector.emplace(contact.candidates(contact.host == host_name()), std::nullopt, trial_answer(contact));
     begun = now;
   }
-  if (!dialer) return;
-  has_passed = dialer->step().has_value();
-  if (!has_passed && !dialer->failed() && now - begun < kLongest) return;
-  obstacle = has_passed ? "" : dialer->report();
-  dialer.reset();
+  if (!connector) return;
+  has_passed = connector->step().has_value();
+  if (!has_passed && !connector->failed() && now - begun < kLongest) return;
+  obstacle = has_passed ? "" : connector->report();
+  connector.reset();
 }
 
 void Trials::add_to(std::vector<pollfd>& ready) const {
-  if (listener_) ready.push_back({listener_->socket.get(), POLLIN, 0});
+  if (listener_) listener_->acceptor.add_to(ready);
   for (const auto& [other, trial] : trials_) {
-    if (trial.dialer) trial.dialer->add_to(ready);
+    if (trial.connector) trial.connector->add_to(ready);
   }
 }
 

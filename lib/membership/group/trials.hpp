@@ -6,22 +6,23 @@
 #include <vector>
 
 #include "lib/membership/group/packing.hpp"
+#include "net/acceptor.hpp"
 #include "net/closed_in_children.hpp"
 #include "net/connector.hpp"
 #include "net/contact.hpp"
 
 namespace gossamer::group {
 
-/// Connections between a newcomer and each member, made as a view would make them, before the newcomer is let in. That
-/// lines work proves too little: they use other ports, and dial back to where a call came from, also through NAT. A
-/// member dials a newcomer's data port, and the newcomer dials the member's port for lifelines.
+/// Before a newcomer is let in, it and each member try to connect as a view would. That lines work proves too little:
+/// they use other ports, and connect back to where a call came from, also through NAT. A member connects to a
+/// newcomer's data port, and the newcomer to the member's port for control connections.
 ///
-/// The side that listens says its token, and the side that dials says nothing: it may reach UCX by mistake, which ends
+/// The side that listens says its token, and the other side says nothing: it may reach UCX by mistake, which ends
 /// a process that gets bytes it does not expect. No function blocks.
 class Trials {
  public:
-  /// The Contact at which others try this process. Begins to listen on one of `ports`, unless it listens already.
-  /// `interface`: see Contact::of_listener(). Throws `system`.
+  /// Returns the Contact at which others try this process. Begins to listen on one of `ports`, unless it listens
+  /// already. `interface`: see Contact::of_listener(). Throws `system`.
   Blob contact(const PortRange& ports, std::string_view interface);
   /// Tries the other process again and again, until a trial passes. Throws `corrupt` for what is no Contact.
   void begin(Name other, Bytes contact);
@@ -35,24 +36,24 @@ class Trials {
   void step();
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const;
-  /// Whether step() is due from time to time, even if no descriptor is ready.
+  /// Says whether step() is due from time to time, even if no descriptor is ready.
   [[nodiscard]] bool is_trying() const noexcept;
 
   [[nodiscard]] bool has_passed(Name other) const;
-  /// What the addresses of the other process have answered in the last trial; empty unless that has failed.
+  /// Says what the addresses of the other process have answered in the last trial, if that has failed.
   [[nodiscard]] std::string obstacle(Name other) const;
 
  private:
   struct Listener {
     Listener(Fd listening, std::string_view interface);
 
-    Fd socket;
+    Acceptor acceptor;
     ClosedInChildren guard;
     Contact contact;
   };
   struct Trial {
     Contact contact{};
-    std::optional<Connector> dialer{};
+    std::optional<Connector> connector{};
     Clock::time_point begun{};
     std::string obstacle{};
     bool has_passed = false;

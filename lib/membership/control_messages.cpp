@@ -1,6 +1,6 @@
-#include "lib/membership/lifeline_messages.hpp"
+#include "lib/membership/control_messages.hpp"
 
-namespace gossamer::lifeline_wire {
+namespace gossamer::control_wire {
 namespace {
 
 struct NewsHead {
@@ -60,4 +60,4 @@ Answer decode_answer(Bytes payload, int size) {
   return {head.roll_call, head.rank, rest_of(reader)};
 }
 
-}  // namespace gossamer::lifeline_wire
+}  // namespace gossamer::control_wire

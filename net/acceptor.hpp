@@ -1,0 +1,51 @@
+#pragma once
+
+#include <functional>
+#include <list>
+#include <vector>
+
+#include "base/deadline.hpp"
+#include "net/frame_stream.hpp"
+
+namespace gossamer {
+
+/// An Acceptor owns a listening socket, and holds the accepted connections until their handshakes end. To make room it
+/// closes the oldest connection without a transcript, or else the oldest. No function blocks.
+class Acceptor {
+ public:
+  struct Connection {
+    FrameStream stream;
+    SocketAddress address;
+    Clock::time_point since = Clock::now();
+    std::vector<std::byte> transcript{};  ///< The handshake notes here what it must remember.
+  };
+  struct Limits {
+    std::size_t connections;          ///< So many are held at most, and so many are accepted by one call.
+    std::size_t frame_bytes;          ///< This is the largest payload that a handshake receives.
+    bool yields_descriptors = false;  ///< If set, room is also made when the process cannot open another file.
+  };
+  /// A handshake reads what has arrived, and may take the stream. It returns true when it has ended, well or badly.
+  using Handshake = std::function<bool(Connection&)>;
+
+  Acceptor(Fd listener, const Limits& limits) noexcept : listener_(std::move(listener)), limits_(limits) {}
+
+  [[nodiscard]] int fd() const noexcept { return listener_.get(); }
+  [[nodiscard]] std::uint16_t port() const { return local_port(listener_); }
+  /// Continues the handshakes of the connections that are held, oldest first.
+  void serve(const Handshake& handshake) { pending_.remove_if(std::cref(handshake)); }
+  /// Accepts the connections that wait, and begins their handshakes. If this side speaks first, `greet` does that.
+  void accept(const Handshake& handshake, const std::function<void(Connection&)>& greet = {});
+  /// Appends the descriptors that serve() and accept() wait for.
+  void add_to(std::vector<pollfd>& ready) const;
+  /// Closes the listening socket and the connections that are held.
+  void close() noexcept { *this = Acceptor({}, limits_); }
+
+ private:
+  void make_room();
+
+  Fd listener_;
+  Limits limits_;
+  std::list<Connection> pending_;  // The oldest comes first.
+};
+
+}  // namespace gossamer

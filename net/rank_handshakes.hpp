@@ -1,0 +1,56 @@
+#pragma once
+
+#include <set>
+
+#include "net/acceptor.hpp"
+#include "net/connector.hpp"
+
+namespace gossamer {
+
+/// These are the handshakes by which one rank connects to others. The side that connects says a token that only the
+/// bootstrap tells, and the other side answers by another one. Anybody else is turned away. No function blocks.
+class RankHandshakes {
+ public:
+  struct Hello {
+    std::uint64_t token;  ///< This is the token of the rank that listens.
+    std::int32_t rank;    ///< This rank connects.
+    std::uint32_t index;  ///< The connections of two ranks are numbered from 0.
+  };
+  struct Outcome {
+    int rank;
+    FrameStream stream;
+    bool is_first_outgoing = false;
+    std::string no_route = {};  ///< If the rank was not reached, this says what its addresses have answered.
+  };
+  /// An admission gets each hello with the right token. It returns the answer, or nothing to turn the hello away.
+  using Admission = std::function<std::optional<std::uint64_t>(int rank, std::uint32_t index)>;
+
+  /// `acceptor` must outlive this object, and take frames of the size of a Hello. Others must say `token`.
+  RankHandshakes(Acceptor& acceptor, std::uint64_t token) : acceptor_(acceptor), token_(token) {}
+
+  /// Begins to connect to `rank`, which must reply to `hello` by the token `answer`.
+  void connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer);
+  /// Continues all handshakes, and returns those that have ended. The accepted connections come first.
+  std::vector<Outcome> step(const Admission& admit);
+  /// While this is true, step() is due from time to time even if no descriptor is ready.
+  [[nodiscard]] bool is_connecting() const noexcept { return !outgoing_.empty(); }
+  /// Returns Connector::report() for `rank`, or an empty text if this rank is not connecting to it.
+  [[nodiscard]] std::string report(int rank) const;
+  /// Returns the descriptors that step() waits for.
+  [[nodiscard]] std::vector<pollfd> waits_for() const;
+
+ private:
+  struct Outgoing {
+    int rank;
+    bool is_first;
+    Connector connector;
+  };
+  bool answer_hello(FrameStream& stream, const Admission& admit, std::vector<Outcome>& outcomes);
+
+  Acceptor& acceptor_;
+  std::uint64_t token_;
+  std::list<Outgoing> outgoing_;
+  std::set<std::pair<int, std::uint32_t>> answered_;  // These are the ranks and indices of the admitted hellos.
+};
+
+}  // namespace gossamer

@@ -1,0 +1,103 @@
+#include "transport/tcp/handshake.hpp"
+
+#include <ifaddrs.h>
+#include <netinet/in.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <memory>
+
+#include "base/error.hpp"
+#include "base/token.hpp"
+
+namespace gossamer::tcp {
+namespace {
+
+constexpr std::uint64_t kMagic = 0x7063746D'61736F67;  // "gosamtcp"
+constexpr std::uint32_t kHelloIndices = 64;
+
+Acceptor listen_in(const PortRange& ports, int size) {
+  // The limit is above the number of connections that all peers make at once.
+  const Acceptor::Limits limits{64 + 16 * static_cast<std::size_t>(std::min(size, 64)), sizeof(RankHandshakes::Hello)};
+  if (Fd listener = listen_within(ports); listener.valid()) return {std::move(listener), limits};
+  fail(Status::system, "transport tcp: cannot listen on a port from ", ports.first, " to ", ports.second, ": ",
+       errno_text(errno));
+}
+
+bool is_equal(const SocketAddress& one, const sockaddr* other) {
+  if (other == nullptr || other->sa_family != one.storage.ss_family) return false;
+  if (other->sa_family == AF_INET6) {
+    return std::memcmp(&reinterpret_cast<const sockaddr_in6&>(one.storage).sin6_addr,
+                       &reinterpret_cast<const sockaddr_in6*>(other)->sin6_addr, sizeof(in6_addr)) == 0;
+  }
+  return reinterpret_cast<const sockaddr_in&>(one.storage).sin_addr.s_addr ==
+         reinterpret_cast<const sockaddr_in*>(other)->sin_addr.s_addr;
+}
+
+/// Keeps the addresses that one of the network devices has.
+void keep_addresses_of(const std::vector<std::string>& devices, std::vector<SocketAddress>& addresses) {
+  ifaddrs* list = nullptr;
+  if (devices.empty() || getifaddrs(&list) != 0) return;
+  const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, freeifaddrs);
+  std::erase_if(addresses, [&](const SocketAddress& address) {
+    for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
+      const std::string label = entry->ifa_name;  // A second address may have a label like "eth0:1".
+      const bool is_chosen = std::ranges::find(devices, label.substr(0, label.find(':'))) != devices.end();
+      if (is_chosen && is_equal(address, entry->ifa_addr)) return false;
+    }
+    return true;
+  });
+}
+
+}  // namespace
+
+Handshakes::Handshakes(int rank, int size, const PortRange& ports, const std::vector<std::string>& devices)
+    : rank_(rank),
+      acceptor_(listen_in(ports, size)),
+      self_(Contact::of_listener(acceptor_.port(), devices.empty() ? "" : devices.front())),
+      answer_(random_token()),
+      peers_(static_cast<std::size_t>(size)) {
+  keep_addresses_of(devices, self_.addresses);
+  if (!devices.empty() && self_.addresses.empty()) {
+    fail(Status::argument, "transport tcp: ", devices.front(), " is no network device of this host with an IP address");
+  }
+}
+
+std::vector<std::byte> Handshakes::address() const {
+  std::vector<std::byte> bytes(2 * sizeof(std::uint64_t) + Contact::kBlobBytes);
+  ByteWriter writer(bytes);
+  writer.put(kMagic);
+  writer.put(answer_);
+  writer.put_bytes(self_.blob());
+  return bytes;
+}
+
+void Handshakes::connect(int peer, Bytes address, bool same_host) {
+  ByteReader reader(address);
+  if (address.size() != 2 * sizeof(std::uint64_t) + Contact::kBlobBytes || reader.get<std::uint64_t>() != kMagic) {
+    fail(Status::argument, "transport tcp: rank ", peer, " sent ", address.size(),
+         " bytes that are no tcp address; all ranks must use the same transport");
+  }
+  const auto answer = reader.get<std::uint64_t>();
+  const Contact contact = Contact::from_blob(reader.take(Contact::kBlobBytes));
+  if (peer < rank_) return;
+  const Peer& to = peers_.at(static_cast<std::size_t>(peer)) = {{contact.token, rank_, 0}, answer};
+  ranks_.connect(peer, contact.candidates(same_host), to.hello, to.answer);
+}
+
+void Handshakes::connect_again(int peer, const Fd& socket) {
+  const SocketAddress other = peer_address(socket);
+  if (other.length == 0) return;
+  Peer& to = peers_[static_cast<std::size_t>(peer)];
+  ++to.hello.index;
+  ranks_.connect(peer, {other}, to.hello, to.answer);
+}
+
+std::vector<RankHandshakes::Outcome> Handshakes::step() {
+  return ranks_.step([this](int peer, std::uint32_t index) {
+    return peer >= 0 && peer < rank_ && index < kHelloIndices ? std::optional(answer_) : std::nullopt;
+  });
+}
+
+}  // namespace gossamer::tcp

@@ -13,6 +13,8 @@ pkg_check_modules(HWLOC IMPORTED_TARGET hwloc)
 gossamer_require(HWLOC_FOUND libhwloc-dev)
 pkg_check_modules(HWY IMPORTED_TARGET libhwy)
 gossamer_require(HWY_FOUND libhwy-dev)
+pkg_check_modules(PUGIXML IMPORTED_TARGET pugixml)
+gossamer_require(PUGIXML_FOUND libpugixml-dev)
 pkg_check_modules(PMIX pmix)  # only its header, and only if it is there: the library is opened at run time
 find_package(Boost QUIET)
 gossamer_require(Boost_FOUND libboost-graph-dev)

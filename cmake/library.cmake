@@ -4,7 +4,8 @@
 # What every source that sees the library's internals is compiled with.
 add_library(gossamer_internals INTERFACE)
 target_include_directories(gossamer_internals INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
-target_link_libraries(gossamer_internals INTERFACE PkgConfig::UCX PkgConfig::HWLOC PkgConfig::HWY Threads::Threads)
+target_link_libraries(gossamer_internals INTERFACE PkgConfig::UCX PkgConfig::HWLOC PkgConfig::HWY PkgConfig::PUGIXML
+  Threads::Threads)
 # Processors whose best instruction set is SSSE3 take the scalar kernels.
 set(unused_targets HWY_SSSE3)
 if(GOSSAMER_SANITIZE)

@@ -34,6 +34,7 @@ requirements:
     - libhwloc
     - libhwy
     - ${{ mpi }}
+    - pugixml
     - ucx
 
 tests:

@@ -29,6 +29,7 @@ class Gossamer(CMakePackage, CudaPackage):
     depends_on("ucx+verbs+rc+ud+cma", when="+rdma")  # Spack's default knows TCP and shared memory only
     depends_on("hwloc@2:")
     depends_on("highway")
+    depends_on("pugixml@1.11:")
     depends_on("mpi", when="+mpi")
     depends_on("cuda@12:", when="+cuda")
 

@@ -251,6 +251,18 @@ TEST_CASE("GraphML: defaults, directions, keys by name, nested graphs, prefixes"
         "0>1");
 }
 
+TEST_CASE("XML that a strict parser would refuse is read, as long as its tags are in order") {
+  const std::string edge = "<edge source='0' target='1'/>";
+  for (const std::string& text :
+       {"\n\n<?xml version='1.0' encoding='UTF-16'?><graph>" + edge, "<graph label='R&D <1> &nbsp;'>a & b" + edge,
+        "<?xml version='1.0' encoding='UTF-8'?><graph label='caf\xE9'>" + edge,
+        "<graph a='1' a='2'><!-- a -- b -->" + edge, "<!DOCTYPE graph SYSTEM 'absent.dtd'><graph>" + edge,
+        "<graph>" + std::string(1, '\0') + edge}) {
+    INFO(text);
+    CHECK(edges_in(".xgmml", text + "</graph>") == "0-1");
+  }
+}
+
 TEST_CASE("XML that is broken, or says more than is read, is refused by its line") {
   const auto graphml = [](const std::string& inside) {
     return refusal(".graphml", "<graphml>\n<graph edgedefault='undirected'>" + inside + "</graph></graphml>");
@@ -259,7 +271,12 @@ TEST_CASE("XML that is broken, or says more than is read, is refused by its line
   CHECK(graphml("<edge source='0' target='1' directed='yes'/>") == ", line 2: directed is 'yes'; it is true or false");
   CHECK(graphml("<edge></graph>") == ", line 2: this is not XML: </graph> closes no element");
   CHECK(graphml("</graph><graph edgedefault='directed'>") == ", line 2: a second graph begins here");
-  CHECK(graphml("<edge source='0") == ", line 2: this is not XML: a tag does not end");
+  CHECK(graphml("<edge source='0").starts_with(", line 2: this is not XML: a tag does not end"));
+  CHECK(graphml("\n<edge source='0' target='1' weight=0.5/>").starts_with(", line 3: this is not XML: a tag does"));
+  CHECK(refusal(".gexf", "<gexf/>\n<gexf/>") == ", line 2: this is not XML: there is a second root element");
+  CHECK(refusal(".gexf", "<gexf/>\nx") == ", line 2: this is not XML: there is text outside of all elements");
+  CHECK(refusal(".gexf", "\n<!DOCTYPE gexf [<!ENTITY a 'b'><!ENTITY c '&a;&a;'>]><gexf>&c;</gexf>") ==
+        ", line 2: a document type of its own is not read");
   std::string deep;
   for (int i = 0; i < 100'000; ++i) deep += "<node>";
   CHECK(graphml(deep) == ", line 2: this is not XML: </graph> closes no element");

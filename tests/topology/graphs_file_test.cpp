@@ -160,7 +160,7 @@ TEST_CASE("broken files are refused with the place and the reason") {
   CHECK(file_refusal(".dot", "hello", 2) ==
         "FILE, line 1: this is not Graphviz's language: expected 'graph' or 'digraph', found 'hello'");
   CHECK(file_refusal(".dot", "graph {\n a -- b }", 2) == "FILE, line 2: 'a' is not a rank; ranks are 0 to 1");
-  CHECK(file_refusal(".graphml", "<graphml><graph>", 2) == "FILE, line 1: this is not XML: <graph> is not closed");
+  CHECK(file_refusal(".graphml", "<graphml><graph>", 2) == "FILE, line 1: this is not XML: <graphml> is not closed");
   CHECK(file_refusal(".graphml", "<xml/>", 2).starts_with("FILE has no graph in its element <xml>. Graphs are read "));
   CHECK(file_refusal(".graphml", "<graphml/>", 2) == "FILE has no element <graphml><graph>");
   CHECK(file_refusal(".graphml", "<graphml><graph/></graphml>", 2) ==

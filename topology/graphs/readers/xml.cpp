@@ -1,8 +1,12 @@
+// pugixml parses the XML. Unlike a strict parser it takes what hand-made files have: a bare ampersand, bytes that are
+// not of the declared encoding, blank lines before the declaration. It opens no file and expands no entity that a
+// document defines, and it does not recurse, so that elements may nest to any depth.
 #include "topology/graphs/readers/xml.hpp"
 
 #include <algorithm>
 #include <array>
-#include <utility>
+#include <new>
+#include <pugixml.hpp>
 
 namespace gossamer {
 namespace {
@@ -18,7 +22,8 @@ void trim(std::string& text) {
   text.erase(0, std::min(text.find_first_not_of(kXmlBlanks), text.size()));
 }
 
-// Replaces the five entities of XML. Others, such as &#233;, stay as they are: no number and no rank has them.
+// Replaces the five entities of XML. pugixml would also replace references such as &#49;, which could turn labels into
+// ranks and so change the graph of an existing file.
 std::string plain(std::string_view text) {
   constexpr std::array<std::pair<std::string_view, char>, 5> entities = {
       {{"&lt;", '<'}, {"&gt;", '>'}, {"&quot;", '"'}, {"&apos;", '\''}, {"&amp;", '&'}}};
@@ -33,140 +38,100 @@ std::string plain(std::string_view text) {
   return result;
 }
 
-/// Takes the next attribute off `text`. False if there is none, or what is there is no attribute.
-bool next_attribute(std::string_view& text, std::string_view& key, std::string_view& value) {
-  text.remove_prefix(std::min(text.find_first_not_of(kXmlBlanks), text.size()));
-  const std::size_t equals = text.find('=');
-  if (equals == std::string_view::npos) return false;
-  key = text.substr(0, std::min(text.find_first_of(kXmlBlanks), equals));
-  const std::size_t open = text.find_first_not_of(kXmlBlanks, equals + 1);
-  if (open == std::string_view::npos || (text[open] != '"' && text[open] != '\'')) return false;
-  const std::size_t close = text.find(text[open], open + 1);
-  if (close == std::string_view::npos) return false;
-  value = text.substr(open + 1, close - open - 1);
-  text.remove_prefix(close + 1);
-  return !key.empty();
-}
-
-class XmlParser {
+/// pugixml parses a copy of the text in place and converts nothing. So each of its strings has the same offset in the
+/// copy as in the file, which gives its line and a view that outlives the tree.
+class XmlTree : private pugi::xml_tree_walker {
  public:
-  explicit XmlParser(const GraphText& file) : file_(file), rest_(file.text) {}
+  explicit XmlTree(const GraphText& file) : file_(file), copy_(file.text) {
+    constexpr unsigned kKept = pugi::parse_cdata | pugi::parse_ws_pcdata | pugi::parse_doctype | pugi::parse_fragment;
+    std::ranges::replace(copy_, '\0', '?');  // pugixml would take a zero for the end.
+    result_ = document_.load_buffer_inplace(copy_.data(), copy_.size() + 1, kKept, pugi::encoding_utf8);
+    if (result_.status == pugi::status_out_of_memory) throw std::bad_alloc();
+  }
 
-  /// Parses until the document, or with `root_only` the first tag, ends.
-  std::vector<XmlElement> parse(bool root_only) {
-    while (!rest_.empty() && !(root_only && !elements_.empty())) {
-      if (!rest_.starts_with('<')) {
-        add_text(take(std::min(rest_.find('<'), rest_.size())), true);
-      } else if (rest_.starts_with("<!--")) {
-        take_until("-->");
-      } else if (rest_.starts_with("<![CDATA[")) {
-        const std::string_view data = take_until("]]>");
-        add_text(data.substr(9, data.size() - 12), false);
-      } else if (rest_.starts_with("<?")) {
-        take_until("?>");
-      } else if (rest_.starts_with("<!")) {
-        document_type();
-      } else if (rest_.starts_with("</")) {
-        close(take_until(">"));
-      } else {
-        open();
-      }
-    }
-    if (elements_.empty()) refuse("it has no element");
-    if (!root_only && !open_.empty()) refuse(sentence("<", elements_[open_.back()].name, "> is not closed"));
+  /// Returns the root's name, even if there is a mistake after it, or "" if there is no root.
+  [[nodiscard]] std::string_view root() const { return without_prefix(in_file(document_.document_element().name())); }
+
+  std::vector<XmlElement> elements() {
+    document_.traverse(*this);  // After a mistake the tree has what came before it.
+    if (!result_) refuse(std::min(static_cast<std::size_t>(result_.offset), copy_.size()), mistake());
+    if (elements_.empty()) refuse(copy_.size(), "it has no element");
+    for (XmlElement& element : elements_) trim(element.text);
     return std::move(elements_);
   }
 
  private:
-  [[noreturn]] void refuse(const std::string& reason) const { file_.refuse(line_, "this is not XML: ", reason); }
-
-  std::string_view take(std::size_t size) {
-    const std::string_view part = rest_.substr(0, size);
-    line_ += static_cast<std::size_t>(std::count(part.begin(), part.end(), '\n'));
-    rest_.remove_prefix(size);
-    return part;
-  }
-
-  std::string_view take_until(std::string_view end) {
-    const std::size_t place = rest_.find(end);
-    if (place == std::string_view::npos) refuse(sentence("'", end, "' is missing"));
-    return take(place + end.size());
-  }
-
-  void document_type() {
-    const std::string_view declaration = rest_.substr(0, rest_.find('>'));
-    if (declaration.find('[') != std::string_view::npos) file_.refuse(line_, "a document type of its own is not read");
-    take_until(">");
-  }
-
-  void add_text(std::string_view text, bool has_entities) {
-    if (!open_.empty()) {
-      elements_[open_.back()].text += has_entities ? plain(text) : std::string(text);
-    } else if (text.find_first_not_of(kXmlBlanks) != std::string_view::npos) {
-      refuse("there is text outside of all elements");
-    }
-  }
-
-  void open() {
-    if (open_.empty() && !elements_.empty()) refuse("there is a second root element");
-    const std::size_t line = line_;
-    std::string_view tag = take(end_of_tag());
-    const bool empty = tag.ends_with("/>");
-    tag = tag.substr(1, tag.size() - (empty ? 3 : 2));
-    const std::size_t end = std::min(tag.find_first_of(kXmlBlanks), tag.size());
-    if (end == 0) refuse("'<' begins no element");
-    const std::size_t index = elements_.size();
-    elements_.push_back({.name = without_prefix(tag.substr(0, end)),
-                         .attributes = tag.substr(end),
-                         .text = {},
-                         .parent = open_.empty() ? index : open_.back(),
-                         .line = line});
-    open_.push_back(index);
-    if (empty) close_last();
-  }
-
-  // Checks the attributes of the tag that begins here: their values may have a '>'.
-  [[nodiscard]] std::size_t end_of_tag() const {
-    char quote = 0;
-    for (std::size_t at = 0; at < rest_.size(); ++at) {
-      const char letter = rest_[at];
-      if (quote != 0) {
-        if (letter == quote) quote = 0;
-      } else if (letter == '"' || letter == '\'') {
-        quote = letter;
-      } else if (letter == '>') {
-        return at + 1;
+  bool for_each(pugi::xml_node& node) override {
+    open_.resize(static_cast<std::size_t>(depth()));
+    const auto offset = static_cast<std::size_t>(node.offset_debug());
+    const std::string_view text = in_file(node.value());
+    if (node.type() == pugi::node_element) {
+      add_element(node, offset);
+    } else if (node.type() == pugi::node_doctype) {
+      if (text.substr(0, text.find('>')).find('[') != std::string_view::npos) {
+        file_.refuse(line_at(offset), "a document type of its own is not read");
       }
+    } else if (!open_.empty()) {
+      elements_[open_.back()].text += node.type() == pugi::node_cdata ? std::string(text) : plain(text);
+    } else if (const std::size_t first = text.find_first_not_of(kXmlBlanks); first != std::string_view::npos) {
+      refuse(offset + first, "there is text outside of all elements");
     }
-    refuse("a tag does not end");
+    return true;
   }
 
-  void close(std::string_view tag) {
-    tag = tag.substr(2, tag.size() - 3);
-    tag = without_prefix(tag.substr(0, tag.find_first_of(kXmlBlanks)));
-    if (open_.empty() || elements_[open_.back()].name != tag) refuse(sentence("</", tag, "> closes no element"));
-    close_last();
+  void add_element(const pugi::xml_node& node, std::size_t offset) {
+    if (open_.empty() && !elements_.empty()) refuse(offset, "there is a second root element");
+    XmlElement& element = elements_.emplace_back();
+    element.name = without_prefix(in_file(node.name()));
+    element.parent = open_.empty() ? 0 : open_.back();
+    element.line = line_at(offset);
+    for (const pugi::xml_attribute& attribute : node.attributes()) {
+      element.attributes.emplace_back(in_file(attribute.name()), in_file(attribute.value()));
+    }
+    open_.push_back(elements_.size() - 1);
   }
 
-  void close_last() {
-    trim(elements_[open_.back()].text);
-    open_.pop_back();
+  [[nodiscard]] std::string mistake() const {
+    if (result_.status == pugi::status_bad_attribute || result_.status == pugi::status_bad_start_element) {
+      return "a tag does not end, or is not of the form <name key=\"value\" …>";
+    }
+    if (result_.status == pugi::status_unrecognized_tag) return "'<' begins no element";
+    if (result_.status != pugi::status_end_element_mismatch) return in_small_letters(result_.description());
+    const std::string_view text = file_.text;
+    const auto offset = static_cast<std::size_t>(result_.offset);
+    if (!text.substr(0, offset).ends_with("</")) return sentence("<", root(), "> is not closed");
+    return sentence("</", text.substr(offset, text.find_first_of("> \t\n", offset) - offset), "> closes no element");
+  }
+
+  [[nodiscard]] std::string_view in_file(std::string_view in_copy) const {
+    if (in_copy.empty()) return {};
+    return std::string_view(file_.text).substr(static_cast<std::size_t>(in_copy.data() - copy_.data()), in_copy.size());
+  }
+
+  /// Counts on from the last call, since the offsets ascend.
+  std::size_t line_at(std::size_t offset) {
+    for (; counted_ < offset; ++counted_) line_ += file_.text[counted_] == '\n' ? 1U : 0U;
+    return line_;
+  }
+
+  [[noreturn]] void refuse(std::size_t offset, const std::string& reason) {
+    file_.refuse(line_at(offset), "this is not XML: ", reason);
   }
 
   const GraphText& file_;
-  std::string_view rest_;
+  std::string copy_;
+  pugi::xml_document document_;
+  pugi::xml_parse_result result_;
+  std::size_t counted_ = 0;
   std::size_t line_ = 1;
   std::vector<XmlElement> elements_;
-  std::vector<std::size_t> open_;
+  std::vector<std::size_t> open_;  // These elements are around the present node.
 };
 
 }  // namespace
 
 std::string XmlElement::attribute(std::string_view key) const {
-  std::string_view rest = attributes;
-  std::string_view found;
-  std::string_view value;
-  while (next_attribute(rest, found, value)) {
+  for (const auto& [found, value] : attributes) {
     if (without_prefix(found) == key) return plain(value);
   }
   return {};
@@ -174,21 +139,20 @@ std::string XmlElement::attribute(std::string_view key) const {
 
 void XmlElement::add_attributes(UnusedData& unused, std::string_view owners,
                                 std::initializer_list<std::string_view> used) const {
-  std::string_view rest = attributes;
-  std::string_view key;
-  std::string_view value;
-  while (next_attribute(rest, key, value)) {
+  for (const auto& [key, value] : attributes) {
     const bool is_used = key.starts_with("xmlns") || std::ranges::find(used, without_prefix(key)) != used.end();
     if (!is_used) unused.add(owners, key, value, line);
   }
 }
 
 std::vector<XmlElement> parse_xml(const GraphText& file) {
-  return XmlParser(file).parse(false);
+  return XmlTree(file).elements();
 }
 
 std::string xml_root(const GraphText& file) {
-  return std::string(XmlParser(file).parse(true).front().name);
+  XmlTree tree(file);
+  return std::string(tree.root().empty() ? tree.elements().front().name
+                                         : tree.root());  // elements() says what is wrong.
 }
 
 }  // namespace gossamer

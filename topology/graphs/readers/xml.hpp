@@ -4,6 +4,7 @@
 #include <initializer_list>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "topology/graphs/readers/graph_file.hpp"
@@ -13,9 +14,9 @@ namespace gossamer {
 /// An element of an XML document. Names are without the prefixes of namespaces.
 struct XmlElement {
   std::string_view name;
-  std::string_view attributes;  ///< as they stand in the document: a='1' b="2"
-  std::string text;             ///< its own, without that of the elements in it, and without blanks around it
-  std::size_t parent = 0;       ///< the index of the element around it; its own for the root
+  std::vector<std::pair<std::string_view, std::string_view>> attributes;  ///< keys and values, as in the document
+  std::string text;        ///< its own, without that of the elements in it, and without blanks around it
+  std::size_t parent = 0;  ///< the index of the element around it; its own for the root
   std::size_t line = 0;
 
   /// The value of an attribute, or "" if there is none.

@@ -51,15 +51,16 @@ std::vector<std::size_t> disconnected_vertices(const GossipGraph& graph) {
   return disconnected_from_first(arcs);
 }
 
-bool Topology::connected() const {
-  return disconnected_from_first(arcs_of(*this)).empty();
+bool is_connected(const Topology& topology) {
+  return disconnected_from_first(arcs_of(topology)).empty();
 }
 
-int Topology::diameter() const {
-  const Arcs graph = arcs_of(*this);
+int diameter_of(const Topology& topology) {
+  const Arcs graph = arcs_of(topology);
+  const auto ranks = static_cast<std::size_t>(topology.size());
   int longest = 0;
-  for (std::size_t start = 0; start < order_.size(); ++start) {
-    std::vector<int> distance(order_.size(), 0);
+  for (std::size_t start = 0; start < ranks; ++start) {
+    std::vector<int> distance(ranks, 0);
     const auto distances = boost::make_iterator_property_map(distance.begin(), get(boost::vertex_index, graph));
     boost::breadth_first_search(
         graph, start,

@@ -104,7 +104,7 @@ Diagnosis diagnose(const Topology& topology, const GossipJob& job) {
   for (int rank = 0; rank < topology.size(); ++rank) {
     result.connections = std::max(result.connections, topology.neighbours(rank).size());
   }
-  result.diameter = topology.diameter();
+  result.diameter = diameter_of(topology);
   count_rounds(topology, job, result);
   count_steps(topology, job, result);
   result.seconds = result.rounds * result.round_seconds;

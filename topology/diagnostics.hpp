@@ -38,7 +38,7 @@ struct Diagnosis {
   double all_reduce_seconds = 0;     ///< of an exact all-reduce of payload_bytes
 };
 
-/// Takes the time of Topology::spectral_gap() and diameter(); on exact graphs it also simulates up to n · period
+/// Takes the time of Topology::spectral_gap() and diameter_of(); on exact graphs it also simulates up to n · period
 /// rounds.
 Diagnosis diagnose(const Topology& topology, const GossipJob& job);
 

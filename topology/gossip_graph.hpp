@@ -72,6 +72,18 @@ std::size_t ceil_log2(std::size_t size) noexcept;
 GossipGraph random_connected_graph(const Layout& layout, std::string_view hint,
                                    const std::function<GossipGraph(Random&)>& make);
 
+/// The mixing matrices of a gossip graph. Topology's functions of the same names explain the members.
+struct MixingMatrices {
+  std::vector<std::vector<Neighbourhood>> rounds;  ///< The indices are the round and the rank.
+  std::uint64_t fingerprint = 0;
+  bool symmetric = true;
+  bool row_stochastic = true;
+  bool column_stochastic = true;
+};
+/// `rank_of` has the rank of each vertex. Throws `argument`, naming `spec`, if the ranks cannot reach one value.
+MixingMatrices mixing_matrices(GossipGraph graph, std::span<const int> rank_of, std::string_view weights,
+                               std::string_view spec);
+
 /// The vertices outside the strong component of vertex 0, over all rounds together; empty if the graph is connected.
 std::vector<std::size_t> disconnected_vertices(const GossipGraph& graph);
 

@@ -86,24 +86,26 @@ std::string own_weights_text(const Topology& topology, std::string_view arrow) {
 
 }  // namespace
 
-std::string Topology::to_dot(std::span<const Place> places) const {
-  if (places.size() != order_.size()) {
-    fail(Status::argument, "to_dot: ", places.size(), " places are given for ", order_.size(), " ranks");
+std::string to_dot(const Topology& topology, std::span<const Place> places) {
+  if (places.size() != static_cast<std::size_t>(topology.size())) {
+    fail(Status::argument, "to_dot: ", places.size(), " places are given for ", topology.size(), " ranks");
   }
-  const std::map<std::pair<int, int>, std::string> rounds = rounds_by_arc(*this);
-  const bool both_ways = all_both_ways(rounds) && (symmetric() || period() > 1);
-  std::string text = sentence(both_ways ? "graph" : "digraph", " gossamer {\n  label=", gossamer::quoted(spec()),
-                              ";\n  node [shape=circle];\n", hosts_text(*this, places));
+  const std::map<std::pair<int, int>, std::string> rounds = rounds_by_arc(topology);
+  const bool both_ways = all_both_ways(rounds) && (topology.symmetric() || topology.period() > 1);
+  std::string text =
+      sentence(both_ways ? "graph" : "digraph", " gossamer {\n  label=", gossamer::quoted(topology.spec()),
+               ";\n  node [shape=circle];\n", hosts_text(topology, places));
   const std::string_view arrow = both_ways ? " -- " : " -> ";
-  const auto weights = period() > 1 ? std::map<std::pair<int, int>, double>() : own_weights(*this, both_ways);
+  const auto weights =
+      topology.period() > 1 ? std::map<std::pair<int, int>, double>() : own_weights(topology, both_ways);
   for (const auto& [arc, label] : rounds) {
     if (both_ways && arc.first > arc.second) continue;
     text += sentence("  ", arc.first, arrow, arc.second);
-    if (period() > 1) text += sentence(" [label=", gossamer::quoted(label), "]");
+    if (topology.period() > 1) text += sentence(" [label=", gossamer::quoted(label), "]");
     if (!weights.empty()) text += sentence(" [weight=", general(weights.at(arc), 17), "]");
     text += ";\n";
   }
-  return text + (weights.empty() ? "" : own_weights_text(*this, arrow)) + "}\n";
+  return text + (weights.empty() ? "" : own_weights_text(topology, arrow)) + "}\n";
 }
 
 }  // namespace gossamer

@@ -102,32 +102,31 @@ std::string list_ranks(std::span<const std::size_t> vertices, std::span<const in
 
 }  // namespace
 
-void Topology::set_graph(GossipGraph graph, std::string_view weights) {
-  warning_ = graph.warning;
-  std::vector<int> rank_of = order_;
-  if (graph.on_ranks) std::sort(rank_of.begin(), rank_of.end());
+MixingMatrices mixing_matrices(GossipGraph graph, std::span<const int> rank_of, std::string_view weights,
+                               std::string_view spec) {
   sort_and_merge_arcs(graph);
   if (const std::vector<std::size_t> lost = disconnected_vertices(graph); !lost.empty()) {
-    fail(Status::argument, "topology ", spec_, " is not connected: ", list_ranks(lost, rank_of), " and rank ",
+    fail(Status::argument, "topology ", spec, " is not connected: ", list_ranks(lost, rank_of), " and rank ",
          rank_of[0], " cannot all hear from each other");
   }
-  fingerprint_ = fingerprint_of(graph);
-  set_weights(graph, weights, spec_);
+  MixingMatrices matrices{.rounds = {}, .fingerprint = fingerprint_of(graph)};
+  set_weights(graph, weights, spec);
   Excess row;
   Excess column;
   for (const MixingRound& round : graph.rounds) {
-    rounds_.push_back(by_rank(round, rank_of));
-    symmetric_ = symmetric_ && is_symmetric(rounds_.back());
-    if (!row) row = find_excess(rounds_.back(), &Neighbourhood::in);
-    if (!column) column = find_excess(rounds_.back(), &Neighbourhood::out);
+    matrices.rounds.push_back(by_rank(round, rank_of));
+    matrices.symmetric = matrices.symmetric && is_symmetric(matrices.rounds.back());
+    if (!row) row = find_excess(matrices.rounds.back(), &Neighbourhood::in);
+    if (!column) column = find_excess(matrices.rounds.back(), &Neighbourhood::out);
   }
-  row_stochastic_ = !row;
-  column_stochastic_ = !column;
+  matrices.row_stochastic = !row;
+  matrices.column_stochastic = !column;
   if (row && column) {
-    fail(Status::argument, "topology ", spec_, ": what rank ", row.rank, " takes in sums to ", row.sum,
+    fail(Status::argument, "topology ", spec, ": what rank ", row.rank, " takes in sums to ", row.sum,
          " and what rank ", column.rank, " gives sums to ", column.sum,
          "; of a mixing matrix all rows or all columns sum to 1");
   }
+  return matrices;
 }
 
 }  // namespace gossamer

@@ -131,6 +131,18 @@ void Topology::set_dimensions(std::span<const Dimension> dimensions, std::string
   if (weights == "lazy") edge_weight_ /= 2;
 }
 
+void Topology::set_graph(GossipGraph graph, std::string_view weights) {
+  warning_ = graph.warning;
+  std::vector<int> rank_of = order_;
+  if (graph.on_ranks) std::sort(rank_of.begin(), rank_of.end());
+  MixingMatrices matrices = mixing_matrices(std::move(graph), rank_of, weights, spec_);
+  rounds_ = std::move(matrices.rounds);
+  fingerprint_ = matrices.fingerprint;
+  symmetric_ = matrices.symmetric;
+  row_stochastic_ = matrices.row_stochastic;
+  column_stochastic_ = matrices.column_stochastic;
+}
+
 std::vector<int> Topology::dimension_neighbours(int rank) const {
   std::vector<int> ranks;
   for (const Dimension& dimension : dimensions_) {

@@ -123,17 +123,9 @@ class Topology {
   /// graphs of up to 1024 ranks. An eigenvalue clearly below 0 makes differences between ranks change their signs from
   /// round to round, which momentum does not tolerate.
   [[nodiscard]] std::optional<double> least_eigenvalue() const;
-  /// True if, over enough rounds, the values of every rank reach every other rank.
-  [[nodiscard]] bool connected() const;
-  /// The longest of the shortest paths between two ranks, in edges, in the graph that has the edges of all rounds.
-  [[nodiscard]] int diameter() const;
   /// A hash by which ranks find out whether all have the same topology: of the gossip graph, or of dimensions and order
   /// where these were chosen by links; 0 for products that follow from the spec and the places alone.
   [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
-  /// The gossip graph in Graphviz's language, one cluster per host, which the topology `file` reads. If there are
-  /// several rounds, each edge is labelled with its rounds. If not, edges have their weights, unless `file` finds the
-  /// same ones by itself; an edge from a rank to itself has the rank's own weight, where the row does not sum to 1.
-  [[nodiscard]] std::string to_dot(std::span<const Place> places) const;
 
  private:
   void place_ranks(std::vector<int> order);
@@ -155,6 +147,15 @@ class Topology {
   bool column_stochastic_ = true;
   std::uint64_t fingerprint_ = 0;
 };
+
+/// Returns whether, over enough rounds, the values of every rank reach every other rank.
+[[nodiscard]] bool is_connected(const Topology& topology);
+/// Returns the edges of the longest shortest path between two ranks, in the graph that has the edges of all rounds.
+[[nodiscard]] int diameter_of(const Topology& topology);
+/// Writes the gossip graph in Graphviz's language, one cluster per host, which the topology `file` reads. If there are
+/// several rounds, each edge is labelled with its rounds. If not, edges have their weights, unless `file` finds the
+/// same ones by itself; an edge from a rank to itself has the rank's own weight, where the row does not sum to 1.
+[[nodiscard]] std::string to_dot(const Topology& topology, std::span<const Place> places);
 
 /// One line of the registry.
 struct TopologyEntry {

@@ -1,19 +1,50 @@
 #include "lib/engine/engine.hpp"
 
+#include <sched.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
+#include <utility>
 
-#include "lib/engine/agreement.hpp"
+#include "lib/engine/call.hpp"
 
 namespace gossamer {
 namespace {
 
-// The part of the timeout for which a call may wait for more urgent ones. Other ranks wait for it meanwhile.
+// A call may wait for more urgent ones for this part of the timeout. Other ranks wait for it meanwhile.
 constexpr double kPatience = 0.1;
-constexpr auto kStartingTime = std::chrono::microseconds(100);  // for which a turn starts jobs
+constexpr auto kStartingTime = std::chrono::microseconds(100);  // A turn starts jobs for so long.
+
+// After so many turns without work the driving thread begins to yield its core, and then to sleep. Spinning is ruinous
+// where ranks share cores, so it is short; a yield costs a third of a microsecond when no other thread wants the core.
+// A network is slower than waking up, and polling it takes time from the kernel's work on the packets: where all
+// neighbours are on other hosts, the thread sleeps early, and at once where they are far.
+constexpr unsigned kSpinTurns = 16;
+constexpr unsigned kSpinTurnsOnSharedCore = 2;
+constexpr unsigned kYieldTurns = 4000;
+constexpr unsigned kRemoteYieldTurns = 64;
+// A rank to which the core is yielded gives it back within microseconds. A program that computes keeps it for a time
+// slice of some milliseconds, in which hundreds of small messages could have come: beside such a program the thread
+// spins longer. Two ranks on one core that both spin longer return to the short spin, since kSpinBesideOthers is less
+// than kLongestYieldToARank.
+constexpr auto kSpinBesideOthers = std::chrono::microseconds(200);
+constexpr auto kShortestYieldToARank = std::chrono::microseconds(2);
+constexpr auto kLongestYieldToARank = std::chrono::milliseconds(1);
+constexpr auto kLongYield = std::chrono::milliseconds(10);
+constexpr auto kShortestCrowd = std::chrono::milliseconds(20);
+constexpr auto kLongestCrowd = std::chrono::seconds(1);
+constexpr int kSleepMilliseconds = 5;
+constexpr auto kSleepBetweenPolls = std::chrono::microseconds(20);  // It applies while a handler must poll.
+
+constexpr auto kCheckInterval = std::chrono::milliseconds(5);
+// The lifelines may take so long to say why a connection was lost.
+constexpr auto kDoubtInterval = std::chrono::milliseconds(500);
+// The last messages of a rank that has said farewell may take so long.
+constexpr auto kLastMessages = std::chrono::seconds(3);
 
 int checked(int result, const char* call) {
   if (result < 0) fail(Status::system, call, " failed: ", std::strerror(errno));
@@ -33,12 +64,12 @@ Engine::Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& op
     : endpoint_(endpoint),
       lifelines_(lifelines),
       options_(options),
-      schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))) {
+      schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))),
+      timeouts_(options.rank, options.timeout_seconds, endpoint, lifelines, waiting_) {
   epoll_ = checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1");
   watch(epoll_, options_.sleeper->descriptor());
   watch(epoll_, endpoint_.event_fd());
   if (lifelines_ != nullptr) watch(epoll_, lifelines_->wait_fd());
-  last_driven_ = timeouts_from_ = Clock::now();
   if (options_.progress_thread) progress_ = std::thread([this] { progress_loop(); });
 }
 
@@ -52,7 +83,7 @@ Engine::~Engine() {
     options_.sleeper->wake();
     progress_.join();
   }
-  if (has_failed_.load()) halt_endpoint();  // which would else wait for peers that are gone
+  if (has_failed_.load()) halt_endpoint();  // Else it would wait for peers that are gone.
   close(epoll_);
 }
 
@@ -66,13 +97,13 @@ bool Job::notify(std::function<void(Status)> tell) {
   return true;
 }
 
-/// To be called when the job has ended, before its owner hears of it.
+/// The engine calls this when the job has ended, before its owner hears of it.
 void Job::tell() {
   if (notified_.exchange(Notified::ended, std::memory_order_acq_rel) == Notified::somebody) tell_(status);
 }
 
 Task Engine::run_job(CoroutineHome&, Job& job, Task body) {
-  bool all_know = false;  // whether the other ranks notice the failure by themselves
+  bool all_know = false;  // The other ranks notice the failure by themselves.
   try {
     co_await body;
     job.status = Status::ok;
@@ -169,7 +200,7 @@ bool Engine::publish_finished() {
     Job* next = job->next;
     active_jobs_.fetch_sub(1);
     job->tell();
-    job->done.store(true, std::memory_order_release);  // from here on its owner may destroy the job
+    job->done.store(true, std::memory_order_release);  // From here on its owner may destroy the job.
     job = next;
   }
   if (callers_waiting_.load()) {
@@ -179,7 +210,8 @@ bool Engine::publish_finished() {
   return true;
 }
 
-/// Before a caller hears that its call has failed, since it may then free the call's buffers.
+/// The endpoint halts before a caller hears that its call has failed, since the caller may then free the call's
+/// buffers.
 void Engine::halt_endpoint() noexcept {
   if (!std::exchange(halted_, true)) endpoint_.halt();
 }
@@ -211,6 +243,343 @@ bool Engine::resume_ready() {
     wait->waiter_.resume();
   }
   return true;
+}
+
+// ---- Turns of the driving thread -----------------------------------------------------------------------------------
+
+bool Engine::turn() {
+  bool busy = start_submitted();
+  if (!halted_ && endpoint_.progress()) {
+    busy = true;
+    silent_ = false;
+  }
+  busy |= call_handlers();
+  busy |= resume_ready();
+  busy |= publish_finished();
+  return busy;
+}
+
+bool Engine::call_handlers() {
+  bool busy = false;
+  for (std::size_t i = 0; i < handlers_.size() && !has_failed_.load(std::memory_order_relaxed); ++i)
+    busy |= handlers_[i]->on_progress();
+  return busy;
+}
+
+template <typename Predicate>
+void Engine::drive(Predicate&& finished) {
+  Idleness idleness;
+  unsigned busy_turns = 0;
+  while (!finished()) {
+    if (turn()) {
+      idleness = {};
+      if (++busy_turns % 16 == 0) check_peers(Clock::now());
+    } else {
+      idle(idleness);
+    }
+  }
+}
+
+void Engine::idle(Idleness& idleness) {
+  if (!options_.shares_host && schedule_.is_far()) {
+    check_peers(Clock::now());
+    if (ready_first_ == nullptr) sleep();
+    return;
+  }
+  const unsigned spins = options_.has_core ? kSpinTurns : kSpinTurnsOnSharedCore;
+  if (++idleness.turns < spins) return;
+  const Clock::time_point now = Clock::now();
+  check_peers(now);
+  if (idleness.turns == spins) idleness.since = now;
+  // The progress thread never spins longer: the program that computes on its core may be this rank's own.
+  if (callers_waiting_.load() && now - idleness.since < longer_spin_) return;
+  // After a long yield, programs that compute are on these cores. The scheduler then serves a thread that yields later
+  // than one that sleeps (Linux 6.18, 8 busy processes on 2 cores: 4000 yields took 26 s, waking up from epoll 10 ms).
+  // But perhaps it was a rank that had something else to do once: so the thread sleeps for a short time first, and each
+  // time for twice as long.
+  if (std::exchange(idleness.yielded_long, false)) {
+    if (now > crowded_until_ + kLongestCrowd) crowded_for_ = {};
+    crowded_for_ = std::clamp<Clock::duration>(2 * crowded_for_, kShortestCrowd, kLongestCrowd);
+    crowded_until_ = now + crowded_for_;
+  }
+  const unsigned yields = options_.shares_host ? kYieldTurns : kRemoteYieldTurns;
+  if (now < crowded_until_ || idleness.turns > yields) return sleep();
+  sched_yield();
+  const Clock::duration away = Clock::now() - now;
+  idleness.yielded_long = away > kLongYield;
+  if (away > kLongestYieldToARank && options_.shares_host && options_.has_core) {
+    longer_spin_ = kSpinBesideOthers;
+  } else if (away > kShortestYieldToARank) {
+    longer_spin_ = {};
+  }
+}
+
+void Engine::sleep() {
+  options_.sleeper->begin();
+  if (!any_submitted_.load() && !call_handlers() && (halted_ || endpoint_.arm())) {
+    std::array<epoll_event, 4> events;
+    const bool polls = std::ranges::any_of(handlers_, &ProgressHandler::must_poll);
+    if (polls) std::this_thread::sleep_for(kSleepBetweenPolls);
+    epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+  }
+  options_.sleeper->end();
+}
+
+// ---- Who drives ----------------------------------------------------------------------------------------------------
+
+void Engine::wait(Job& job) {
+  if (job.done.load(std::memory_order_acquire)) return;
+  std::unique_lock lock(mutex_);
+  ++callers_;
+  callers_waiting_.store(true);
+  while (!job.done.load(std::memory_order_acquire)) {
+    if (is_driven_) {
+      options_.sleeper->wake();  // The progress thread stops driving when a caller can.
+      driver_left_.wait(lock);
+      continue;
+    }
+    is_driven_ = true;
+    lock.unlock();
+    drive([&job] { return job.done.load(std::memory_order_acquire); });
+    lock.lock();
+    is_driven_ = false;
+    driver_left_.notify_all();
+  }
+  --callers_;
+  callers_waiting_.store(callers_ > 0);
+  const bool more = callers_ == 0 && active_jobs_.load() > 0;
+  lock.unlock();
+  if (more) work_available_.notify_one();
+}
+
+bool Engine::try_to_drive() {
+  std::lock_guard lock(mutex_);
+  return !std::exchange(is_driven_, true);
+}
+
+void Engine::stop_driving() {
+  std::lock_guard lock(mutex_);
+  is_driven_ = false;
+  driver_left_.notify_all();
+  work_available_.notify_one();  // Jobs may have been submitted meanwhile.
+}
+
+void Engine::progress() {
+  if (!try_to_drive()) return;
+  turn();
+  check_peers(Clock::now());
+  stop_driving();
+}
+
+void Engine::poll_failures() {
+  if (lifelines_ == nullptr || !try_to_drive()) return;
+  read_lifelines();
+  stop_driving();
+}
+
+void Engine::hold() {
+  active_jobs_.fetch_add(1);
+  const std::lock_guard lock(mutex_);
+  if (callers_ == 0 && !is_driven_) work_available_.notify_one();
+}
+
+void Engine::release() noexcept {
+  active_jobs_.fetch_sub(1);
+}
+
+void Engine::linger(double seconds, const std::function<bool()>& finished) {
+  const Deadline deadline = Deadline::in(seconds);
+  {
+    std::unique_lock lock(mutex_);
+    ++callers_;
+    driver_left_.wait(lock, [this] { return !is_driven_; });
+    is_driven_ = true;
+  }
+  drive([&] { return finished() || has_failed_.load() || deadline.expired(); });
+  {
+    std::lock_guard lock(mutex_);
+    --callers_;
+  }
+  stop_driving();
+}
+
+void Engine::progress_loop() {
+  std::unique_lock lock(mutex_);
+  while (!stopping_) {
+    work_available_.wait(lock,
+                         [this] { return stopping_ || (active_jobs_.load() > 0 && !is_driven_ && callers_ == 0); });
+    if (stopping_) return;
+    is_driven_ = true;
+    lock.unlock();
+    drive([this] { return active_jobs_.load() == 0 || callers_waiting_.load() || stopping_; });
+    lock.lock();
+    is_driven_ = false;
+    driver_left_.notify_all();
+  }
+}
+
+// ---- Failures ------------------------------------------------------------------------------------------------------
+
+void Engine::check_peers(Clock::time_point now) {
+  if (now - last_check_ < kCheckInterval) return;
+  last_check_ = now;
+  timeouts_.on_driven(now);
+  schedule_.check(now, std::exchange(silent_, true));
+  if (lifelines_ != nullptr) read_lifelines();
+  if (!halted_) timeouts_.look_for_long_messages(now);
+  timeouts_.count_answers(now);
+  end_doubts(now);
+  if (lifelines_ != nullptr) check_lost_peers(now);
+  if (lifelines_ != nullptr) check_farewells(now);
+  if (has_failed_.load(std::memory_order_relaxed)) return;
+  if (const auto failure = timeouts_.check(now, with_delays(Timeouts::kRollCallInterval))) fail_all(*failure);
+}
+
+/// Adds to the time that news take without delay the time for some hops on which packets have to be sent again.
+Clock::duration Engine::with_delays(Clock::duration interval) const noexcept {
+  constexpr int kRoundTrips = 10;
+  return interval + kRoundTrips * schedule_.round_trip();
+}
+
+/// Once the communicator has failed, only the lifelines tell which ranks die: all ranks then close their connections of
+/// the transport.
+void Engine::read_lifelines() {
+  while (const std::optional<Failure> failure = lifelines_->poll()) {
+    const bool is_death = failure->status == Status::peer && is_other_rank(failure->rank);
+    if (has_failed_.load(std::memory_order_relaxed) && is_death) {
+      std::lock_guard lock(mutex_);
+      failed_ranks_.push_back(failure->rank);
+    }
+    on_failure(*failure);
+  }
+}
+
+/// A communicator survives the deaths of other ranks only. It does not survive being cut off from its neighbours, who
+/// then report this rank as dead, nor a rank that does not answer, which may come back.
+void Engine::on_failure(const Failure& failure) {
+  if (has_failed_.load(std::memory_order_relaxed)) return;  // The other ranks now leave, which is no death.
+  if (options_.survives && failure.status == Status::peer && is_other_rank(failure.rank)) {
+    mark_failed(failure);
+  } else {
+    fail_all(failure);
+  }
+}
+
+void Engine::mark_failed(const Failure& failure) {
+  if (failed(failure.rank)) return;
+  {
+    std::lock_guard lock(mutex_);
+    failures_.push_back(failure);
+    failed_ranks_.push_back(failure.rank);
+  }
+  any_failed_.store(true, std::memory_order_release);
+  endpoint_.forget(failure.rank);
+  if (lifelines_ != nullptr) lifelines_->announce(failure);
+  for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+    if (awaits_failed_rank(*wait)) make_ready(*wait);
+  }
+}
+
+void Engine::fail_all(const Failure& failure) {
+  {
+    std::lock_guard lock(mutex_);
+    if (fatal_failure_) return;
+    fatal_failure_ = failure;
+    has_failed_.store(true);
+    if (failure.status == Status::peer && failure.rank >= 0) failed_ranks_.insert(failed_ranks_.begin(), failure.rank);
+  }
+  if (lifelines_ != nullptr) lifelines_->announce(failure);
+  for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) make_ready(*wait);
+}
+
+std::optional<Failure> Engine::fatal_failure() const {
+  std::lock_guard lock(mutex_);
+  return fatal_failure_;
+}
+
+std::vector<Failure> Engine::failures() const {
+  std::lock_guard lock(mutex_);
+  return failures_;
+}
+
+std::vector<int> Engine::failed_ranks() const {
+  std::lock_guard lock(mutex_);
+  return failed_ranks_;
+}
+
+bool Engine::failed(int rank) const noexcept {
+  return std::ranges::find(failures_, rank, &Failure::rank) != failures_.end();
+}
+
+void Engine::expect_all_ranks(const Call& call) const {
+  if (failures_.empty() || !call.needs_all_ranks()) return;
+  fail(Status::peer, failures_.front().sentence, "; this rank was in ", call.describe(), ", which needs all ranks");
+}
+
+/// Returns whether the peer of the wait has failed, or any rank of a call that needs all.
+bool Engine::awaits_failed_rank(const Wait& wait) const noexcept {
+  return !failures_.empty() && (wait.call_.needs_all_ranks() || failed(wait.transfer_.peer));
+}
+
+// ---- Lost connections ----------------------------------------------------------------------------------------------
+
+/// Returns whether a transfer has failed for a reason that only the lifelines can tell. A lost connection does not say
+/// which rank is to blame: a survivor that gives up because another rank has died closes its connections, too. Nor does
+/// an error of the system: the shared memory of a rank that has died can no longer be opened.
+bool Engine::in_doubt(const Transfer& transfer) const noexcept {
+  const bool may_be_a_death = transfer.status == Status::peer || transfer.status == Status::system;
+  return transfer.state == Transfer::State::done && may_be_a_death && lifelines_ != nullptr &&
+         !has_failed_.load(std::memory_order_relaxed) && !failed(transfer.peer);
+}
+
+/// Both ends of a connection notice its loss at about the same time. The higher rank waits longer, so that the two do
+/// not report each other as dead.
+bool Engine::is_doubt_over(int peer, Clock::duration waited) const noexcept {
+  const int turns = options_.survives && peer < options_.rank ? 3 : 1;
+  return waited > turns * with_delays(kDoubtInterval) && endpoint_.link() != OwnLink::in_doubt;
+}
+
+void Engine::end_doubts(Clock::time_point now) {
+  for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+    if (in_doubt(wait->transfer_) && is_doubt_over(wait->transfer_.peer, now - wait->since_)) make_ready(*wait);
+  }
+}
+
+/// The peer may wait for a message that was lost, while this rank waits for a third rank.
+void Engine::check_lost_peers(Clock::time_point now) {
+  if (has_failed_.load(std::memory_order_relaxed)) return;
+  while (const std::optional<int> peer = endpoint_.take_lost_peer()) lost_peers_.emplace_back(*peer, now);
+  for (int rank = 0; !lost_peers_.empty() && rank < lifelines_->size(); ++rank) {
+    if (lifelines_->farewell_of(rank)) endpoint_.forget(rank);
+  }
+  std::erase_if(lost_peers_, [this](const auto& lost) {
+    return failed(lost.first) || !lifelines_->has_reached(lost.first) || lifelines_->farewell_of(lost.first);
+  });
+  for (const auto& [peer, since] : lost_peers_) {
+    if (is_doubt_over(peer, now - since)) return on_failure(failure_of_connection(peer, Status::peer));
+  }
+}
+
+/// The ranks that go on must not take the word of a rank that is cut off itself.
+Failure Engine::failure_of_connection(int peer, Status status) const {
+  if (!halted_ && !failed(peer) && endpoint_.link() == OwnLink::down) {
+    return {rank(), Status::peer, sentence("rank ", rank(), ": connection lost, since its RDMA link is down")};
+  }
+  const char* const what = status == Status::peer ? ": connection lost" : ": transfer failed";
+  return {peer, status, sentence("rank ", peer, what, ", as rank ", rank(), " reports")};
+}
+
+/// A rank that has destroyed its communicator joins no further call.
+void Engine::check_farewells(Clock::time_point now) {
+  for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+    if (!wait->call_.awaits_ranks() || !wait->call_.needs_all_ranks() || wait->queued_) continue;
+    const std::optional<Clock::time_point> farewell = lifelines_->farewell_of(wait->transfer_.peer);
+    const Clock::time_point since = std::max(wait->since_, timeouts_.counted_from());
+    if (!farewell || now - std::max(*farewell, since) < with_delays(kLastMessages)) continue;
+    return on_failure({wait->transfer_.peer, Status::peer,
+                       sentence("rank ", wait->transfer_.peer, " has destroyed its communicator, and rank ",
+                                options_.rank, " waits for it in ", wait->call_.describe())});
+  }
 }
 
 }  // namespace gossamer

@@ -16,6 +16,7 @@
 #include "lib/engine/flight.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
+#include "lib/engine/timeouts.hpp"
 #include "lib/membership/failure_detector.hpp"
 #include "transport/transport.hpp"
 
@@ -132,15 +133,14 @@ class Engine {
   friend class Signal;
   friend class Schedule;
 
-  /// How long the driving thread has had nothing to do.
+  /// This says how long the driving thread has had nothing to do.
   struct Idleness {
     unsigned turns = 0;
-    Clock::time_point since{};  // when the short spin ended
-    bool yielded_long = false;  // in the turn before
+    Clock::time_point since{};  // The short spin ended then.
+    bool yielded_long = false;  // The turn before had a long yield.
   };
 
-  // engine.cpp: jobs, and coroutines that wait
-  Task run_job(CoroutineHome& home, Job& job, Task body);  // `home` keeps the coroutine's frame
+  Task run_job(CoroutineHome& home, Job& job, Task body);  // `home` keeps the coroutine's frame.
   bool start_submitted();
   bool take_submitted();
   bool publish_finished();
@@ -149,7 +149,6 @@ class Engine {
   void make_ready(Wait& wait) noexcept;
   bool resume_ready();
 
-  // driving.cpp: which thread drives, and how it idles
   template <typename Predicate>
   void drive(Predicate&& finished);
   bool turn();
@@ -160,7 +159,6 @@ class Engine {
   void stop_driving();
   void progress_loop();
 
-  // failures.cpp: failed ranks and lost connections
   void check_peers(Clock::time_point now);
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;
   void read_lifelines();
@@ -175,64 +173,44 @@ class Engine {
   [[nodiscard]] Failure failure_of_connection(int peer, Status status) const;
   void check_farewells(Clock::time_point now);
 
-  // timeouts.cpp: answers, and ranks that give none
-  [[nodiscard]] Clock::duration timeout() const noexcept;
-  void on_answer(int peer, const Call& call);
-  void look_for_long_messages(Clock::time_point now);
-  void count_answers(Clock::time_point now);
-  void report_progress(Clock::time_point begun, Clock::time_point now);
-  void count_progress(Clock::time_point begun, Clock::time_point now) noexcept;
-  void check_timeouts(Clock::time_point now);
-  void call_roll(const Wait* overdue, Clock::time_point now);
-  [[nodiscard]] std::string longest_call() const;
-  [[nodiscard]] std::string time_waited(const Wait& wait, Clock::time_point now) const;
-  void blame_peer(const Wait& wait, Clock::time_point now);
-
   Endpoint& endpoint_;
   FailureDetector* lifelines_;
   Options options_;
 
-  mutable std::mutex mutex_;                // guards the members up to failed_ranks_
-  std::condition_variable driver_left_;     // for callers that wait for their job, or to drive
-  std::condition_variable work_available_;  // for the progress thread
+  mutable std::mutex mutex_;                // It guards the members up to failed_ranks_.
+  std::condition_variable driver_left_;     // Callers wait here for their job, or to drive.
+  std::condition_variable work_available_;  // The progress thread waits here.
   bool is_driven_ = false;
-  int callers_ = 0;  // threads in wait() and linger(), the driving one included
+  int callers_ = 0;  // So many threads are in wait() and linger(), the driving one included.
   std::atomic<bool> stopping_{false};
-  Job* submitted_ = nullptr;  // newest first
+  Job* submitted_ = nullptr;  // The newest job is the first.
   std::optional<Failure> fatal_failure_;
-  std::vector<Failure> failures_;  // only the driving thread writes them, and so may read them without the lock
+  std::vector<Failure> failures_;  // Only the driving thread writes them, so it may read them without the lock.
   std::vector<int> failed_ranks_;
 
   std::atomic<std::uint32_t> numbers_{0};
   std::atomic<bool> any_submitted_{false};
   std::atomic<bool> callers_waiting_{false};
-  std::atomic<int> active_jobs_{0};      // and calls of hold() without their release()
-  std::atomic<bool> has_failed_{false};  // fatal_failure_ is set
-  std::atomic<bool> any_failed_{false};  // failures_ is not empty
+  std::atomic<int> active_jobs_{0};      // Each hold() counts as a job until its release().
+  std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.
+  std::atomic<bool> any_failed_{false};  // failures_ is not empty.
 
-  // The driving thread's own.
-  Job* to_start_ = nullptr;  // submitted, oldest first
-  Wait* waiting_ = nullptr;  // newest first
+  // Only the driving thread uses these members.
+  Job* to_start_ = nullptr;  // The oldest job is the first.
+  Wait* waiting_ = nullptr;  // The newest wait is the first.
   Wait* ready_first_ = nullptr;
   Wait* ready_last_ = nullptr;
   Job* finished_ = nullptr;
   std::vector<ProgressHandler*> handlers_;
   Schedule schedule_;
-  bool halted_ = false;                     // the endpoint has, since the communicator has failed
-  bool silent_ = true;                      // no message has moved since last_check_
-  Clock::time_point last_check_{};          // of the peers
-  std::vector<Clock::time_point> answers_;  // by rank: when the oldest call began that got a message since last_check_
-  bool any_answer_ = false;
-  std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // that are in doubt, and since when
-  Clock::time_point last_look_{};                              // for long messages
-  Clock::time_point reported_at_{};     // when some rank last reported the progress of a long call
-  Clock::time_point reported_begun_{};  // when that call began
-  Clock::duration longer_spin_{};       // before the thread yields its core
-  Clock::time_point crowded_until_{};   // until then yielding takes too long, and the thread sleeps instead
-  Clock::duration crowded_for_{};       // from a long yield to crowded_until_; doubles each time
-  Clock::time_point last_driven_{};
-  Clock::time_point roll_answered_{};  // when this rank last told the others which call it is in
-  Clock::time_point timeouts_from_{};  // timeouts do not count the time before, when no thread drove
+  bool halted_ = false;             // The endpoint has halted, since the communicator has failed.
+  bool silent_ = true;              // No message has moved since last_check_.
+  Clock::time_point last_check_{};  // check_peers() last did its work then.
+  std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.
+  Timeouts timeouts_;
+  Clock::duration longer_spin_{};      // The thread spins for so long before it yields its core.
+  Clock::time_point crowded_until_{};  // Until then yielding takes too long, and the thread sleeps instead.
+  Clock::duration crowded_for_{};      // This time from a long yield to crowded_until_ doubles each time.
 
   int epoll_ = -1;
   std::thread progress_;

@@ -20,6 +20,10 @@ void Wait::await_suspend(std::coroutine_handle<> waiter) noexcept {
     engine_.make_ready(*this);
 }
 
+bool Wait::in_doubt() const noexcept {
+  return engine_.in_doubt(transfer_);
+}
+
 void Wait::leave_list() noexcept {
   if (!waiter_) return;
   transfer_.context = nullptr;
@@ -38,7 +42,7 @@ std::optional<std::size_t> Wait::conclude() {
   leave_list();
   const bool ended = transfer_.state != Transfer::State::pending;
   if (ended && transfer_.status != Status::ok) engine_.on_failure(failure_of_transfer());
-  if (ended && transfer_.status == Status::ok && waiter_) engine_.on_answer(transfer_.peer, call_);
+  if (ended && transfer_.status == Status::ok && waiter_) engine_.timeouts_.on_answer(transfer_.peer, call_);
   if (engine_.has_failed_.load(std::memory_order_relaxed)) {
     const Failure failure = *engine_.fatal_failure();
     fail(failure.status, failure.sentence, "; this rank was in ", call_.describe());

@@ -43,6 +43,8 @@ class Wait {
  private:
   friend class Engine;
   friend class Signal;
+  friend class Timeouts;
+  [[nodiscard]] bool in_doubt() const noexcept;
   void leave_list() noexcept;
   [[nodiscard]] Failure failure_of_transfer() const;
 

@@ -106,11 +106,11 @@ TEST_CASE("graphs are read and drawn alike under every locale") {
   const ScratchFile edges(".txt");
   std::ofstream(edges.path()) << "0 1 0.25\n1 2 0.25\n2 0 0.25\n";
   const std::vector<Place> many(1200);
-  const std::string drawn = Topology::from_spec("ring", many).to_dot(many);
+  const std::string drawn = to_dot(Topology::from_spec("ring", many), many);
   under_foreign_locales([&] {
     const std::vector<Place> three(3);
     CHECK(Topology::from_spec("file:" + edges.path(), three).at(0, 0).self_weight == doctest::Approx(0.5));
-    const bool drawn_alike = Topology::from_spec("ring", many).to_dot(many) == drawn;
+    const bool drawn_alike = to_dot(Topology::from_spec("ring", many), many) == drawn;
     CHECK(drawn_alike);
   });
 }

@@ -84,22 +84,22 @@ TEST_CASE("exponential: the gap of its paper, at 64 ranks from at most 12 neighb
   CHECK(std::abs(graph("exponential", 9).spectral_gap() - .558) <= 5e-4);
   CHECK(std::abs(graph("exponential", 25).spectral_gap() - .489) <= 5e-4);
   for (int rank = 0; rank < 64; ++rank) CHECK(graph("exponential", 64).neighbours(rank).size() <= 12);
-  CHECK(graph("exponential", 64).diameter() == 6);
+  CHECK(diameter_of(graph("exponential", 64)) == 6);
 }
 
 TEST_CASE("star, path, barbell and grid: edges and diameters known by hand") {
-  CHECK(graph("star", 9).diameter() == 2);
+  CHECK(diameter_of(graph("star", 9)) == 2);
   CHECK(graph("star", 9).at(0, 0).in.size() == 8);
   CHECK(graph("star", 9).at(5, 0).in.size() == 1);
-  CHECK(graph("path", 9).diameter() == 8);
+  CHECK(diameter_of(graph("path", 9)) == 8);
   CHECK(graph("path", 9).at(0, 0).in.size() == 1);
-  CHECK(graph("barbell", 9).diameter() == 3);
+  CHECK(diameter_of(graph("barbell", 9)) == 3);
   CHECK(graph("barbell", 9).at(0, 0).in.size() == 3);
   CHECK(graph("barbell", 9).at(8, 0).in.size() == 4);
-  CHECK(graph("grid", 12).diameter() == 5);  // 3 x 4
-  CHECK(graph("grid", 13).diameter() == 12);
-  CHECK(graph("grid:2x6", 12).diameter() == 6);
-  CHECK(graph("grid:2x2x3", 12).diameter() == 4);
+  CHECK(diameter_of(graph("grid", 12)) == 5);  // 3 x 4
+  CHECK(diameter_of(graph("grid", 13)) == 12);
+  CHECK(diameter_of(graph("grid:2x6", 12)) == 6);
+  CHECK(diameter_of(graph("grid:2x2x3", 12)) == 4);
   CHECK(graph_refusal("grid:5x2", 12) == "grid:5x2 has 10 places but there are 12 ranks");
   CHECK(graph_refusal("grid:12", 12).starts_with("'grid:12' is not a grid; write grid:AxB"));
 }

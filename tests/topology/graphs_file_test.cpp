@@ -170,11 +170,11 @@ TEST_CASE("broken files are refused with the place and the reason") {
 TEST_CASE("what to_dot writes can be read again") {
   const std::vector<Place> places = scattered_places(9, 3, 1, 5);
   const Topology ring = Topology::from_spec("ring", places);
-  const TemporaryGraph file(".dot", ring.to_dot(places));
+  const TemporaryGraph file(".dot", to_dot(ring, places));
   const Topology again = Topology::from_spec(file.spec(), places);
   CHECK(largest_difference(mixing_matrix(again), mixing_matrix(ring)) <= 1e-15);
   const Topology exponential = Topology::from_spec("exponential", places);
-  const TemporaryGraph directed(".gv", exponential.to_dot(places));
+  const TemporaryGraph directed(".gv", to_dot(exponential, places));
   CHECK(largest_difference(mixing_matrix(Topology::from_spec(directed.spec(), places)), mixing_matrix(exponential)) <=
         1e-15);
   const TemporaryGraph own(".txt", "0 0 0.5\n1 1 0.1\n0 1 0.5\n1 0 0.9\n");
@@ -182,7 +182,7 @@ TEST_CASE("what to_dot writes can be read again") {
     for (const char* rule : {"auto", "lazy", "max-degree", "out-uniform"}) {
       const std::size_t size = spec.starts_with("file") ? 2 : 5;
       const Topology weighted = graph(spec, size, {rule, 0});
-      const TemporaryGraph drawn(".dot", weighted.to_dot(std::vector<Place>(size)));
+      const TemporaryGraph drawn(".dot", to_dot(weighted, std::vector<Place>(size)));
       INFO(spec, " with weights=", rule);
       CHECK(largest_difference(mixing_matrix(graph(drawn.spec(), size)), mixing_matrix(weighted)) <= 1e-15);
     }

@@ -42,7 +42,7 @@ TEST_CASE("random-regular: everybody has the degree that was asked for, dense or
     for (std::uint64_t seed = 0; seed < 5; ++seed) {
       const Topology topology = graph("random-regular:degree=" + std::to_string(degree), size, {"auto", seed});
       for (int rank = 0; rank < topology.size(); ++rank) CHECK(topology.at(rank, 0).in.size() == degree);
-      CHECK(topology.connected());
+      CHECK(is_connected(topology));
     }
   }
   CHECK(graph_refusal("random-regular:degree=3", 5) ==
@@ -96,7 +96,7 @@ TEST_CASE("erdos-renyi: as many edges as p says, and drawn again until connected
   double arcs = 0;
   for (std::uint64_t seed = 0; seed < 50; ++seed) {
     const Topology topology = graph("erdos-renyi:p=0.4", 30, {"auto", seed});
-    CHECK(topology.connected());
+    CHECK(is_connected(topology));
     for (int rank = 0; rank < 30; ++rank) arcs += static_cast<double>(topology.at(rank, 0).in.size()) / 2;
   }
   const double pairs = 50 * 30 * 29 / 2.0;

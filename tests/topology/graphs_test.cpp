@@ -135,7 +135,7 @@ TEST_CASE("neighbours are those of any round and those on the ring of the exact 
 
 TEST_CASE("rounds repeat after the period") {
   for_every_graph(13, [](const Topology& topology) {
-    CHECK(topology.connected());
+    CHECK(is_connected(topology));
     for (std::uint64_t round = 0; round < topology.period(); ++round) {
       const std::uint64_t later = round + topology.period() * 1000003;
       CHECK(mixing_matrix(topology, round) == mixing_matrix(topology, later));
@@ -197,7 +197,7 @@ TEST_CASE("the mixing matrix of one rank is 1") {
     CHECK(topology.at(0, 3).self_weight == 1);
     CHECK(topology.neighbours(0).empty());
     CHECK(topology.spectral_gap() == 1);
-    CHECK(topology.diameter() == 0);
+    CHECK(diameter_of(topology) == 0);
   });
 }
 

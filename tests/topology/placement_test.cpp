@@ -139,7 +139,7 @@ TEST_CASE("dot text has one cluster per host and every edge once") {
     const Topology topology = Topology::from_spec(spec, places);
     std::size_t degrees = 0;
     for (int rank = 0; rank < 12; ++rank) degrees += topology.neighbours(rank).size();
-    const std::string dot = topology.to_dot(places);
+    const std::string dot = to_dot(topology, places);
     CHECK(count(dot, "subgraph cluster_") == hosts.size());
     CHECK(count(dot, "--") == degrees / 2);
     CHECK(std::count(dot.begin(), dot.end(), '{') == std::count(dot.begin(), dot.end(), '}'));
@@ -149,7 +149,7 @@ TEST_CASE("dot text has one cluster per host and every edge once") {
 
 TEST_CASE("dot text refuses a placement of another size") {
   const Topology topology = Topology::from_spec("ring", std::vector<Place>(3));
-  CHECK_THROWS_WITH_AS(topology.to_dot(std::vector<Place>(2)), "to_dot: 2 places are given for 3 ranks", Error);
+  CHECK_THROWS_WITH_AS(to_dot(topology, std::vector<Place>(2)), "to_dot: 2 places are given for 3 ranks", Error);
 }
 
 TEST_CASE("this_place is the same each time, and names a NUMA node") {

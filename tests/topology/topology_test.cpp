@@ -241,7 +241,7 @@ TEST_CASE("gossip contracts towards the mean at least as fast as the gap says, a
 
 TEST_CASE("every product is connected") {
   for_every_topology([](const Topology& topology) {
-    CHECK(topology.connected());
+    CHECK(is_connected(topology));
     std::vector<int> reached{0};
     std::set<int> seen{0};
     for (std::size_t i = 0; i < reached.size(); ++i) {

@@ -69,7 +69,7 @@ Links links_of(const TopologyOptions& options) {
 
 void draw(const Topology& topology, const TopologyOptions& options) {
   if (options.svg.empty() && options.dot.empty()) return;
-  const std::string dot = topology.to_dot(places_of(options));
+  const std::string dot = to_dot(topology, places_of(options));
   if (!options.dot.empty() && !(std::ofstream(options.dot) << dot)) {
     fail(Status::system, "cannot write '", options.dot, "'");
   }

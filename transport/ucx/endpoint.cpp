@@ -1,24 +1,31 @@
 #include "transport/ucx/endpoint.hpp"
 
 #include <fcntl.h>
+#include <sched.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdio>
+#include <cstdlib>
 #include <cstring>
+#include <exception>
+#include <sstream>
 #include <utility>
 
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
+#include "transport/ucx/tls.hpp"
 
 namespace gossamer::ucx {
 namespace {
 
 /// Stands before UCX's bytes in an address, because UCX does not check them.
 constexpr std::uint64_t kMagic = 0x7863756D'61736F67;  // "gosamucx"
+constexpr double kCloseSeconds = 0.5;                  // Closing waits so long for messages, and again for connections.
 
 Status outcome_of(ucs_status_t status) noexcept {
   switch (status) {
@@ -74,6 +81,29 @@ void settle(Transfer& transfer, Status status, std::size_t bytes) noexcept {
   transfer.bytes = bytes;
   transfer.handle = nullptr;
   transfer.state = Transfer::State::done;
+}
+
+/// Returns the devices of a UCX endpoint. UCX only prints them, in lines such as
+/// "lane[0]:  1:sysv/memory.0 md[1] -> … am am_bw#0".
+std::string lanes_of(ucp_ep_h ep) {
+  char* text = nullptr;
+  std::size_t size = 0;
+  std::FILE* const stream = ::open_memstream(&text, &size);
+  if (stream == nullptr) return "unknown";
+  ucp_ep_print_info(ep, stream);
+  std::fclose(stream);
+  std::istringstream lines(std::string(text, size));
+  std::free(text);
+  std::string lanes;
+  for (std::string line; std::getline(lines, line);) {
+    const std::size_t lane = line.find("lane[");
+    const std::size_t colon = lane == std::string::npos ? lane : line.find(':', line.find("]:") + 2);
+    if (colon == std::string::npos) continue;
+    const std::string device = line.substr(colon + 1, line.find(' ', colon) - colon - 1);
+    if (lanes.find(device) != std::string::npos) continue;
+    lanes += (lanes.empty() ? "" : " ") + device;
+  }
+  return lanes.empty() ? "not connected yet" : lanes;
 }
 
 }  // namespace
@@ -176,6 +206,8 @@ void UcxEndpoint::refuse_route(int peer, bool same_host, ucs_status_t status) co
   fail(Status::system, status_sentence(sentence("no route to rank ", peer, " with UCX_TLS=", tls_, over), status),
        advice);
 }
+
+// ---- Messages ------------------------------------------------------------------------------------------------------
 
 UcxEndpoint::Peer& UcxEndpoint::peer_at(int peer) {
   const auto index = static_cast<std::size_t>(peer);
@@ -356,6 +388,169 @@ bool UcxEndpoint::arm() {
   // Verbs promise an event only for completions after the arming, and UCX does not look for earlier completions.
   if (purpose_ == Purpose::memory_and_tcp) return true;
   return ucp_worker_progress(worker_) == 0 && !operations_.any_completed() && !any_failure_unreported_;
+}
+
+// ---- The description -----------------------------------------------------------------------------------------------
+
+std::string UcxEndpoint::describe() const {
+  const std::lock_guard lock(description_mutex_);
+  return sentence("transport ucx: UCX ", ucp_get_version_string(), ", TLS ", tls_,
+                  devices_.empty() ? "" : ", devices " + devices_, "\n  settings: ", suggestions_, '\n',
+                  worker_ == nullptr ? last_routes_ : routes());
+}
+
+/// Says in a line for each peer how this rank reaches it.
+std::string UcxEndpoint::routes() const {
+  std::string text;
+  for (std::size_t rank = 0; rank < peers_.size(); ++rank) {
+    if (peers_[rank] == nullptr) continue;
+    const Peer& peer = *peers_[rank];
+    text += sentence("  rank ", rank, ": ", peer.failed ? "failed" : lanes_of(peer.ep),
+                     peer.same_host ? ", same host" : ", other host", '\n');
+  }
+  return text;
+}
+
+// ---- The end -------------------------------------------------------------------------------------------------------
+
+void UcxEndpoint::cancel_receives() noexcept {
+  for (Operation* operation = operations_.in_use(); operation != nullptr;) {
+    Operation& current = *operation;
+    operation = current.next;
+    current.transfer = nullptr;
+    if (current.request != nullptr) ucp_request_cancel(worker_, current.request);
+  }
+}
+
+bool UcxEndpoint::has_operations(const Peer& peer) const noexcept {
+  for (const Operation* operation = operations_.in_use(); operation != nullptr; operation = operation->next) {
+    if (peers_[static_cast<std::size_t>(operation->peer)].get() == &peer) return true;
+  }
+  return false;
+}
+
+/// A peer is stuck if it has not answered the request for an RDMA connection. Before UCX 1.22 an assertion ends the
+/// process when such a connection is closed, or its worker destroyed.
+bool UcxEndpoint::is_stuck(const Peer& peer) noexcept {
+  return peer.set_up != nullptr && ucp_request_check_status(peer.set_up) == UCS_INPROGRESS && !is_at_least(1, 22);
+}
+
+bool UcxEndpoint::any_stuck() const noexcept {
+  return std::ranges::any_of(peers_, [](const auto& peer) { return peer != nullptr && is_stuck(*peer); });
+}
+
+/// A worker with a connection that is stuck is left to the end of the process. Without progress it touches no buffer.
+void UcxEndpoint::release() noexcept {
+  link_check_.end();
+  if (!any_stuck()) {
+    for (const auto& peer : peers_) {
+      if (peer != nullptr && peer->set_up != nullptr) ucp_request_free(peer->set_up);
+    }
+    if (worker_ != nullptr) ucp_worker_destroy(worker_);
+    if (context_ != nullptr) ucp_cleanup(context_);
+  }
+  worker_ = nullptr;
+  context_ = nullptr;
+}
+
+/// Closing a connection flushes it, which hands buffered bytes to a peer that still makes progress. Peers that do not
+/// answer before the deadline lose theirs.
+void UcxEndpoint::close_connections(const Deadline& deadline) noexcept {
+  std::vector<void*> closing;
+  closing.reserve(peers_.size());
+  for (const auto& peer : peers_) {
+    if (peer == nullptr || is_stuck(*peer)) continue;
+    ucp_request_param_t params{};
+    // Only force ends a rendezvous with a peer that has gone without a trace.
+    if (peer->watched && (peer->failed || (purpose_ == Purpose::rdma && has_operations(*peer)))) {
+      params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
+      params.flags = UCP_EP_CLOSE_FLAG_FORCE;
+    }
+    void* const request = ucp_ep_close_nbx(peer->ep, &params);
+    if (UCS_PTR_IS_PTR(request)) closing.push_back(request);
+  }
+  for (void* const request : closing) {
+    await(request, deadline);
+    ucp_request_free(request);
+  }
+}
+
+/// Receives, and throws away, messages without a posted receive. UCX would warn about messages that are left, and their
+/// senders may be waiting.
+void UcxEndpoint::discard_unexpected(const Deadline& deadline) noexcept {
+  ucp_tag_recv_info_t info{};
+  while (ucp_recv_desc* const message = ucp_tag_probe_nb(worker_, 0, 0, 1, &info)) {
+    const ucp_request_param_t params{};
+    void* const request = ucp_tag_msg_recv_nbx(worker_, nullptr, 0, message, &params);
+    if (!UCS_PTR_IS_PTR(request)) continue;
+    await(request, deadline);
+    ucp_request_free(request);
+  }
+}
+
+void UcxEndpoint::await(void* request, const Deadline& deadline) noexcept {
+  while (ucp_request_check_status(request) == UCS_INPROGRESS && !deadline.expired()) {
+    if (ucp_worker_progress(worker_) == 0) ::sched_yield();
+  }
+}
+
+/// Ends the receives that copy from another rank's memory, in the middle of which UCX 1.13 cannot destroy the worker.
+/// cancel_receives() comes first.
+void UcxEndpoint::end_copies(const Deadline& deadline) noexcept {
+  const auto any_receive = [this] {
+    const Operation* operation = operations_.in_use();
+    while (operation != nullptr && operation->is_send) operation = operation->next;
+    return operation != nullptr;
+  };
+  while (any_receive() && !deadline.expired()) {
+    if (ucp_worker_progress(worker_) == 0) ::sched_yield();
+  }
+}
+
+/// Closes the connections without a word to the peers. UCX 1.13 ends the process if the worker is destroyed during a
+/// rendezvous with a peer that it watches.
+void UcxEndpoint::drop_connections() noexcept {
+  ucp_request_param_t params{};
+  params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
+  params.flags = UCP_EP_CLOSE_FLAG_FORCE;
+  for (const auto& peer : peers_) {
+    if (peer == nullptr || !peer->watched || is_stuck(*peer)) continue;
+    void* const request = ucp_ep_close_nbx(peer->ep, &params);
+    if (UCS_PTR_IS_PTR(request)) ucp_request_free(request);
+  }
+}
+
+/// Only progress and the network's hardware touch buffers: destroying the worker ends both.
+void UcxEndpoint::halt() noexcept {
+  const std::lock_guard lock(description_mutex_);
+  try {
+    last_routes_ = routes();
+  } catch (const std::exception&) {  // Memory has run out.
+  }
+  cancel_receives();
+  if (includes_single_copy(tls_)) end_copies(Deadline::in(kCloseSeconds));
+  drop_connections();
+  release();
+}
+
+UcxEndpoint::~UcxEndpoint() {
+  if (worker_ == nullptr) return;
+  if (purpose_ == Purpose::probe) {
+    halt();
+    return;
+  }
+  const Deadline deadline = Deadline::in(kCloseSeconds);
+  cancel_receives();
+  do {
+    discard_unexpected(deadline);
+    // A send by rendezvous is done when the receiver takes the message, or discards it while closing its own endpoint.
+    if (ucp_worker_progress(worker_) == 0) ::sched_yield();
+  } while ((operations_.in_use() != nullptr || any_stuck()) && !deadline.expired());
+  const Deadline last = Deadline::in(kCloseSeconds);
+  close_connections(last);
+  discard_unexpected(last);
+  while (Operation* const operation = operations_.take_completed()) operations_.give_back(*operation);
+  release();
 }
 
 }  // namespace gossamer::ucx

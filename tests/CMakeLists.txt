@@ -217,6 +217,14 @@ foreach(headers ${released_headers})
   set_tests_properties(released.program.${version} PROPERTIES LABELS processes TIMEOUT 60)
 endforeach()
 
+# Result bits and saved bytes stay as they were recorded. Some of the combinations need TCP.
+if(NOT GOSSAMER_SANITIZE)
+  add_executable(combinations compat/combinations.cpp)
+  target_link_libraries(combinations PRIVATE gossamer gossamer_warnings Threads::Threads)
+  add_test(NAME combinations COMMAND combinations ${CMAKE_CURRENT_SOURCE_DIR}/compat/combinations.txt)
+  set_tests_properties(combinations PROPERTIES LABELS inproc TIMEOUT 300)
+endif()
+
 # The gossamer command. --check makes perf a test: agreement, conservation, error bounds.
 if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.info COMMAND gossamer_command info)

@@ -14,7 +14,7 @@ library=(
 developers=(
   ucx-utils                                                    # what UCX finds on this machine
   qemu-system-x86 cpio kmod xz-utils ibverbs-providers         # rdmalab.sh
-  clang-format clang-tidy shellcheck                           # format.sh, lint.sh and lint_scripts.sh
+  clang-format clang-tidy-22 shellcheck                        # format.sh, lint.sh and lint_scripts.sh
   doctest-dev nlohmann-json3-dev iproute2 nftables locales     # libraries, emulated hosts and locales of the tests
   graphviz valgrind                                            # graphs: pictures, files to compare; memory, by hand
   mpich libmpich-dev                                           # the other MPI, for tests, examples and bindings

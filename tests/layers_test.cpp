@@ -49,11 +49,19 @@ std::vector<std::string_view> with_codec_parts(std::string_view own, std::string
           besides};
 }
 
+// What a team is made of, the team itself, and `more`.
+std::vector<std::string_view> over_team(std::vector<std::string_view> more) {
+  more.insert(more.end(), {"base/", "compress/", "topology/", "lib/device/", "lib/engine/", "lib/gossip/",
+                           "lib/collectives/", "lib/host/", "lib/config/", "lib/team/"});
+  return more;
+}
+
 // The most particular folder first: a file obeys the first rule that fits.
 const std::vector<Rule>& rules() {
   static const std::vector<Rule> kRules = {
       {"include/", {"gossamer/"}},
       {"base/", {"base/"}},
+      {"net/", {"base/", "net/"}},
       {"topology/", {"base/", "topology/"}},
       {"compress/kernels/", {"base/", "compress/kernels/"}},
       {"compress/cuda/", {"base/philox.hpp", "compress/cuda/", "compress/kernels/"}},
@@ -65,32 +73,33 @@ const std::vector<Rule>& rules() {
       {"compress/projection/", with_codec_parts("compress/projection/")},
       // atomo draws singular vectors as wangni draws values.
       {"compress/low_rank/", with_codec_parts("compress/low_rank/", "compress/sparsification/proportional.hpp")},
+      {"compress/staging.hpp", {"base/", "compress/kernels/"}},
       {"compress/",
        {"base/", "compress/codec.hpp", "compress/common_codec.hpp", "compress/dense_codec.hpp",
         "compress/linear_codec.hpp", "compress/local_sums.hpp"}},
       {"transport/inproc/", {"base/", "transport/transport.hpp", "transport/match_table.hpp", "transport/inproc/"}},
-      // The sockets of the lifelines.
       {"transport/tcp/",
        {"base/", "transport/transport.hpp", "transport/match_table.hpp", "transport/site.hpp", "transport/tcp/",
-        "lib/membership/net/"}},
+        "net/"}},
       {"transport/ucx/",
        {"base/", "transport/transport.hpp", "transport/rdma.hpp", "transport/site.hpp", "transport/ucx/"}},
       {"transport/",
        {"base/", "transport/transport.hpp", "transport/rdma.hpp", "transport/routed_endpoint.hpp",
         "transport/site.hpp"}},
-      {"lib/membership/net/", {"base/", "lib/membership/net/"}},
-      {"lib/membership/", {"base/", "gossamer/", "lib/membership/"}},
+      {"lib/bootstrap/", {"base/", "gossamer/", "net/", "lib/bootstrap/"}},
+      {"lib/membership/", {"base/", "gossamer/", "net/", "lib/bootstrap/", "lib/membership/"}},
       {"lib/device/", {"base/", "compress/cuda/kernels.hpp", "compress/kernels/kernels.hpp", "lib/device/"}},
       {"lib/engine/", {"base/", "transport/", "lib/membership/", "lib/engine/"}},
       {"lib/gossip/", {"base/", "compress/", "topology/", "lib/engine/", "lib/gossip/"}},
       {"lib/collectives/", {"base/", "compress/", "topology/", "lib/device/", "lib/engine/", "lib/collectives/"}},
       {"lib/host/", {"base/", "topology/", "lib/engine/", "lib/collectives/", "lib/host/"}},
-      {"lib/tensor/",
-       {"base/", "compress/", "topology/", "lib/device/", "lib/engine/", "lib/gossip/", "lib/collectives/", "lib/host/",
-        "lib/tensor/"}},
-      {"lib/communicator/",
-       {"base/", "compress/", "topology/", "transport/", "lib/membership/", "lib/engine/", "lib/collectives/",
-        "lib/device/", "lib/gossip/", "lib/host/", "lib/tensor/", "lib/communicator/"}},
+      {"lib/config/", {"base/", "compress/", "topology/", "transport/", "lib/gossip/", "lib/config/"}},
+      {"lib/state/", {"base/", "compress/", "lib/device/", "lib/gossip/", "lib/collectives/", "lib/state/"}},
+      {"lib/team/", over_team({"gossamer/", "net/", "transport/", "lib/bootstrap/", "lib/membership/"})},
+      {"lib/plan/", over_team({"lib/state/", "lib/plan/"})},
+      {"lib/tensor/", over_team({"lib/state/", "lib/plan/", "lib/tensor/"})},
+      {"lib/communicator/", over_team({"transport/", "lib/bootstrap/", "lib/membership/", "lib/state/", "lib/plan/",
+                                       "lib/tensor/", "lib/communicator/"})},
       {"lib/", {"base/", "compress/", "topology/", "transport/", "gossamer/", "lib/"}},
   };
   return kRules;
@@ -173,7 +182,7 @@ std::string own_test_cases() {
 }  // namespace
 
 TEST_CASE("layers include downwards only") {
-  for (const char* folder : {"include", "base", "topology", "compress", "transport", "lib"}) {
+  for (const char* folder : {"include", "base", "net", "topology", "compress", "transport", "lib"}) {
     const std::vector<std::string> files = sources_below(folder);
     CHECK_FALSE(files.empty());
     for (const std::string& path : files) {
@@ -204,7 +213,7 @@ TEST_CASE("no two headers define a class of the same name in the same namespace"
   static const std::regex kNamespace(R"re(^namespace ([a-z:_]+) \{)re");
   static const std::regex kClass(R"re(^(?:class|struct|enum class) (\w+)(?: final)?(?: : [^;]*)? \{)re");
   std::map<std::string, std::string> first;
-  for (const char* folder : {"base", "topology", "compress", "transport", "lib", "tools"}) {
+  for (const char* folder : {"base", "net", "topology", "compress", "transport", "lib", "tools"}) {
     for (const std::string& path : sources_below(folder)) {
       if (!path.ends_with(".hpp")) continue;
       std::ifstream file(source_dir() / path);
@@ -247,7 +256,7 @@ TEST_CASE("the include check knows right from wrong") {
 }
 
 TEST_CASE("only base/number.hpp reads numbers and writes real ones") {
-  for (const char* folder : {"base", "topology", "compress", "transport", "lib", "tools"}) {
+  for (const char* folder : {"base", "net", "topology", "compress", "transport", "lib", "tools"}) {
     for (const std::string& path : sources_below(folder)) {
       INFO(path);
       std::ifstream file(source_dir() / path);

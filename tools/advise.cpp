@@ -135,9 +135,9 @@ Machine supposed_machine(const AdviseOptions& options) {
 }
 
 Machine machine_of(const Session& session) {
-  const Communicator& comm = comm_of(session.comm());
-  Machine machine(comm.links_text(), comm.topology(), comm.codec_costs().value());
-  if (const HostGroup* group = comm.host_group(); group != nullptr && group->hosts > 1) {
+  const Team& team = comm_of(session.comm()).team();
+  Machine machine(team.links_text, *team.topology, team.codec_costs.value());
+  if (const HostGroup* group = team.host ? &team.host->group() : nullptr; group != nullptr && group->hosts > 1) {
     machine.messages.assign(group->between.begin(), group->between.end());
     machine.sharing = static_cast<double>(group->sharing);
   }

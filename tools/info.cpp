@@ -8,7 +8,7 @@
 
 #include "base/quotes.hpp"
 #include "compress/codec.hpp"
-#include "lib/config/config.hpp"
+#include "lib/config/rules.hpp"
 #include "lib/device/device_kernels.hpp"
 #include "lib/device/nccl.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
@@ -195,6 +195,19 @@ void write_items(JsonWriter& out, std::string_view name, const std::vector<Item>
   out.close();
 }
 
+void write_rules(JsonWriter& out) {
+  out.open_array("rules");
+  for (const Rule& rule : rules()) {
+    out.open_object();
+    out.text("refuses", name_of(rule.refused));
+    out.text("first", rule.first);
+    out.text("second", rule.second);
+    out.text("message", rule.message);
+    out.close();
+  }
+  out.close();
+}
+
 void print_json() {
   JsonWriter out;
   out.open_object();
@@ -209,6 +222,7 @@ void print_json() {
   write_items(out, "outer_optimisers", items_of(outer_optimisers()));
   write_items(out, "transports", items_of(transports()));
   write_keys(out, "configuration", config_keys());
+  write_rules(out);
   out.open_object("in_use");
   for (const TransportEntry& entry : transports()) out.text(entry.name, devices_of(entry));
   out.text("rdma", describe_rdma());

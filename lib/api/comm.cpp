@@ -3,6 +3,10 @@
 
 #include "lib/api/guard.hpp"
 #include "lib/communicator/steps/steps.hpp"
+#include "lib/config/launcher.hpp"
+#include "lib/team/byte_collectives.hpp"
+#include "lib/team/shared_memory.hpp"
+#include "lib/tensor/state_part.hpp"
 
 using namespace gossamer;
 
@@ -34,20 +38,27 @@ void check_struct_size(const goss_stats& stats) {
 
 }  // namespace
 
+void gossamer::check_launcher(const Team& team, bool in_mpi) {
+  const Config& config = team.config;
+  if (!(config.survives || config.shrinks) || team.rank != 0) return;
+  const std::string warning = launcher_warning(in_mpi, config.survives ? "on_failure=continue" : "on_failure=shrink");
+  if (!warning.empty()) team.log.warn(warning);
+}
+
 goss_status goss_comm_check_launcher(const goss_comm* comm) {
-  return guard([&] { comm_of(comm).check_launcher(true); });
+  return guard([&] { check_launcher(comm_of(comm).team(), true); });
 }
 
 int goss_comm_rank(const goss_comm* comm) {
-  return comm == nullptr ? -1 : comm->steps ? comm->steps->rank() : comm->communicator->rank();
+  return comm == nullptr ? -1 : comm->steps ? comm->steps->rank() : comm->communicator->team().rank;
 }
 int goss_comm_size(const goss_comm* comm) {
-  return comm == nullptr ? -1 : comm->steps ? comm->steps->size() : comm->communicator->size();
+  return comm == nullptr ? -1 : comm->steps ? comm->steps->size() : comm->communicator->team().size;
 }
 
 goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity) {
   return guard([&] {
-    const std::string words = comm_of(comm).describe();
+    const std::string words = comm_of(comm).team().describe() + comm_of(comm).tensors().describe();
     if (capacity == 0) fail(Status::argument, "capacity is 0");
     required(text, "text");
     const std::size_t length = std::min(words.size(), capacity - 1);
@@ -63,7 +74,7 @@ goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ran
     required(count, "count");
     if (capacity < 0) fail(Status::argument, "capacity is ", capacity);
     comm->idle_keys->note(Use::graph);
-    const Neighbourhood around = communicator.mixing(round);
+    const Neighbourhood around = communicator.team().mixing(round);
     const std::size_t written = std::min(around.in.size(), static_cast<std::size_t>(capacity));
     for (std::size_t i = 0; i < written; ++i) {
       if (ranks != nullptr) ranks[i] = around.in[i].rank;
@@ -76,14 +87,16 @@ goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ran
 
 goss_status goss_comm_spectral_gap(const goss_comm* comm, double* gap) {
   return guard([&] {
-    required(gap, "gap") = comm_of(comm).spectral_gap();
+    required(gap, "gap") = comm_of(comm).team().spectral_gap();
     comm->idle_keys->note(Use::graph);
   });
 }
 
 goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int capacity, int* count) {
   return guard([&] {
-    const std::vector<int> failed = comm_of(comm).failed_ranks();
+    Engine& engine = *comm_of(comm).team().engine;
+    engine.poll_failures();
+    const std::vector<int> failed = engine.failed_ranks();
     required(count, "count");
     if (capacity < 0) fail(Status::argument, "capacity is ", capacity);
     const std::size_t written = std::min(failed.size(), static_cast<std::size_t>(capacity));
@@ -93,38 +106,42 @@ goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int capacity, in
 }
 
 goss_status goss_barrier(goss_comm* comm) {
-  return guard([&] { comm_between_steps(comm, "goss_barrier").barrier(); });
+  return guard([&] {
+    Communicator& communicator = comm_between_steps(comm, "goss_barrier");
+    communicator.tensors().add_traffic(barrier(communicator.team()));
+  });
 }
 
 goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root) {
-  return guard([&] { comm_between_steps(comm, "goss_comm_broadcast").broadcast(data, bytes, root); });
+  return guard([&] {
+    Communicator& communicator = comm_between_steps(comm, "goss_comm_broadcast");
+    communicator.tensors().add_traffic(broadcast_bytes(communicator.team(), data, bytes, root));
+  });
 }
 
 goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
                                 size_t* sizes) {
   return guard([&] {
-    const std::vector<std::size_t> given =
-        comm_between_steps(comm, "goss_comm_allgather").all_gather(mine, bytes, all, capacity);
+    Communicator& communicator = comm_between_steps(comm, "goss_comm_allgather");
+    std::vector<std::size_t> given;
+    communicator.tensors().add_traffic(all_gather_bytes(communicator.team(), {mine, bytes, all, capacity}, given));
     if (sizes != nullptr) std::ranges::copy(given, sizes);
   });
 }
 
 goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory) {
   return guard([&] {
-    Communicator& communicator = comm_of(comm);
+    const Team& team = comm_of(comm).team();
     required(memory, "memory");
-    if (comm->steps) {
-      fail(Status::unsupported,
-           "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there");
-    }
-    *memory = communicator.allocate(bytes);
+    expect_allowed(Refused::alloc, {team.config});
+    *memory = allocate_shared(team, bytes);
   });
 }
 
 goss_status goss_free(goss_comm* comm, void* memory) {
   return guard([&] {
-    Communicator& communicator = comm_of(comm);
-    if (memory != nullptr) communicator.free_memory(static_cast<const std::byte*>(memory));
+    const Team& team = comm_of(comm).team();
+    if (memory != nullptr) free_shared(team, static_cast<const std::byte*>(memory));
   });
 }
 
@@ -132,7 +149,7 @@ goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats) {
   return guard([&] {
     const Communicator& communicator = comm_of(comm);
     check_struct_size(required(stats, "stats"));
-    fill(*stats, communicator.totals(), communicator.residual_norm());
+    fill(*stats, communicator.tensors().totals(), communicator.tensors().residual_norm());
   });
 }
 
@@ -140,7 +157,7 @@ goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* stats) {
   return guard([&] {
     const TensorSlot& slot = slot_of(tensor);
     check_struct_size(required(stats, "stats"));
-    slot.comm->expect_idle(slot);
-    fill(*stats, slot.tensor->totals(), slot.tensor->residual_norm());
+    slot.comm->tensors().expect_idle(slot);
+    fill(*stats, slot.tensor->plan().totals(), residual_norm(*slot.tensor));
   });
 }

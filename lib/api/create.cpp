@@ -2,6 +2,7 @@
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/communicator/steps/steps.hpp"
+#include "lib/team/team_builder.hpp"
 
 using namespace gossamer;
 
@@ -19,9 +20,13 @@ EnvBootstrapOptions bootstrap_options(std::string_view config) {
     options.timeout_seconds = whole.timeout_seconds;
     options.log = whole.log;
   } catch (const Error&) {
-    // Communicator::create() throws it again on all ranks. The defaults do until then.
+    // build_team() throws it again on all ranks. The defaults do until then.
   }
   return options;
+}
+
+std::unique_ptr<Communicator> make_communicator(Bootstrap& bootstrap, std::string_view config) {
+  return std::make_unique<Communicator>(build_team(bootstrap, [&] { return Config::parse(config); }));
 }
 
 bool shrinks(std::string_view config) {
@@ -35,14 +40,14 @@ Belonging job_of(std::string_view config) {
 void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
                std::unique_ptr<group::Attendance> attendance) {
   const Config config = Config::parse(text);
-  Steps::expect_changeable(config);
+  expect_allowed(Refused::communicator, {config});
   comm.steps = std::make_unique<Steps>(comm.communicator, config, job, std::move(attendance));
 }
 
 /// With all ranks of the bootstrap. `comm` has steps if the ranks have looked for a living group already.
 void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const Belonging& job) {
   bootstrap.alarm = std::make_shared<Alarm>();
-  comm.communicator = Communicator::create(bootstrap, config);
+  comm.communicator = make_communicator(bootstrap, config);
   const bool has_looked = comm.steps != nullptr;
   // Some ranks may be in more groups than others.
   const std::size_t number = std::ranges::max(all_or_none<std::size_t>(bootstrap, [&](std::size_t& mine) {
@@ -81,13 +86,13 @@ void join_or_found(goss_comm& comm, std::string_view config) {
   const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(finder, options, job.ranks) : nullptr;
   if (!founders) return comm.steps->become_newcomer();
   found_group(comm, *founders, config, job);
-  comm.communicator->check_launcher(false);
+  check_launcher(comm.communicator->team(), false);
 }
 
 /// Only rank 0 warns, since the ranks have the same keys and make the same calls.
 void watch_keys(goss_comm& comm, bool by_environment) {
-  const Config& config = comm.communicator->config();
-  const int rank = comm.communicator->rank();
+  const Config& config = comm.communicator->team().config;
+  const int rank = comm.communicator->team().rank;
   comm.idle_keys =
       std::make_unique<IdleKeys>(config, by_environment, Log(rank, rank == 0 ? config.log : LogLevel::error));
 }
@@ -105,7 +110,7 @@ goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config
     if (shrinks(text_of(config))) {
       found_group(*made, *ranks, text_of(config), job_of(text_of(config)));
     } else {
-      made->communicator = Communicator::create(*ranks, text_of(config));
+      made->communicator = make_communicator(*ranks, text_of(config));
     }
     watch_keys(*made, false);
     *comm = made.release();
@@ -119,8 +124,8 @@ goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
     if (shrinks(text_of(config))) {
       join_or_found(*made, text_of(config));
     } else {
-      made->communicator = Communicator::create(*env_bootstrap(bootstrap_options(text_of(config))), text_of(config));
-      made->communicator->check_launcher(false);
+      made->communicator = make_communicator(*env_bootstrap(bootstrap_options(text_of(config))), text_of(config));
+      check_launcher(made->communicator->team(), false);
     }
     watch_keys(*made, true);
     *comm = made.release();

@@ -14,7 +14,8 @@ struct goss_comm {
   ~goss_comm();
 
   std::unique_ptr<gossamer::Communicator> communicator;
-  std::unique_ptr<gossamer::Steps> steps;  ///< null unless on_failure=shrink; replaces the communicator with each view
+  std::unique_ptr<gossamer::Steps>
+      steps;  ///< null unless on_failure=shrink; gives the communicator a team for each view
   std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
 };
 
@@ -81,6 +82,10 @@ inline TensorSlot& slot_of(const goss_tensor* tensor) {
   own(*slot.comm);
   return slot;
 }
+
+/// If the ranks are to survive a death, rank 0 warns of a launcher that is known to end all ranks then. `in_mpi` says
+/// that MPI_Init has been called.
+void check_launcher(const Team& team, bool in_mpi);
 
 /// Throws `argument` for an unknown dtype, NULL dims, or a size that overflows.
 Shape shape_of(goss_dtype dtype, int ndim, const size_t* dims);

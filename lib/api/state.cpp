@@ -1,6 +1,10 @@
 // Functions on tensors and codecs in which no other rank takes part.
+#include <algorithm>
+#include <cmath>
+
 #include "lib/api/codec_apply.hpp"
 #include "lib/api/guard.hpp"
+#include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/fragments.hpp"
 
 using namespace gossamer;
@@ -12,20 +16,32 @@ float* floats_at(HostView& view, const float* data, std::size_t count) {
   return reinterpret_cast<float*>(view.open(const_cast<float*>(data), count * sizeof(float)));
 }
 
+void set_residual(Tensor& tensor, std::span<const float> values) {
+  tensor.expect_allowed(Refused::set_residual);
+  const auto wrong = std::ranges::find_if_not(values, [](float value) { return std::isfinite(value); });
+  if (wrong != values.end()) {
+    fail(Status::argument, "element ", wrong - values.begin(), " of the residual for '", tensor.name(), "' is ",
+         *wrong);
+  }
+  const StatePart part(tensor);
+  part.forget_residual();
+  part.place_residual(std::as_bytes(values), {0, values.size()}, false);
+}
+
 }  // namespace
 
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     const std::size_t count = slot.tensor->shape().count();
     if (count == 0) return;
     HostView view;
     const std::span<float> residual(floats_at(view, &required(out, "out"), count), count);
     slot.tensor->wait_for_exchange();
-    slot.tensor->copy_residual(residual);
+    copy_residual(*slot.tensor, residual);
     if (const Fragments* const parts = slot.tensor->fragments())
-      parts->add_residual(residual, slot.tensor->saved().first);
+      parts->add_residual(residual, StatePart(*slot.tensor).elements.offset);
     view.write_back();
   });
 }
@@ -33,11 +49,11 @@ goss_status goss_tensor_residual(goss_tensor* tensor, float* out) {
 goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     const std::size_t count = slot.tensor->shape().count();
     if (count == 0) return;
     HostView view;
-    slot.tensor->set_residual({floats_at(view, &required(residual, "residual"), count), count});
+    set_residual(*slot.tensor, {floats_at(view, &required(residual, "residual"), count), count});
   });
 }
 
@@ -45,14 +61,15 @@ goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity,
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
     required(bytes, "bytes");
-    slot.comm->expect_idle(slot);
-    const std::size_t needed = slot.tensor->saved_bytes();
+    slot.comm->tensors().expect_idle(slot);
+    const Checkpoint checkpoint(*slot.tensor);
+    const std::size_t needed = checkpoint.bytes();
     if (buffer != nullptr) {
       if (capacity < needed)
         fail(Status::argument, "capacity is ", capacity, " bytes; the state of '", slot.tensor->name(), "' has ",
              needed);
       HostView view;
-      slot.tensor->save({view.open(buffer, needed), needed});
+      checkpoint.save({view.open(buffer, needed), needed});
       view.write_back();
     }
     *bytes = needed;
@@ -71,19 +88,20 @@ goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t byt
 goss_status goss_tensor_reset(goss_tensor* tensor) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
-    slot.tensor->reset();
+    slot.comm->tensors().expect_idle(slot);
+    Checkpoint(*slot.tensor).reset();
   });
 }
 
 goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     const std::size_t count = slot.tensor->shape().count();
     if (count > 0) required(moments, "moments");
     HostView view;
-    slot.tensor->take_second_moments({floats_at(view, moments, count), count});
+    slot.tensor->expect_allowed(Refused::second_moments);
+    slot.tensor->plan().take_second_moments({floats_at(view, moments, count), count});
   });
 }
 

@@ -26,11 +26,11 @@ Op op_of(goss_op op) {
 std::byte* usable(TensorSlot& slot, std::byte* data, FunctionRef<bool(const DeviceAllocation&)> stays = {},
                   HostView::Order order = HostView::Order::by_host) {
   const std::size_t bytes = slot.tensor->shape().bytes();
-  if (slot.tensor->refused() != Status::ok) return slot.data.blank(bytes);
+  if (slot.tensor->plan().refused() != Status::ok) return slot.data.blank(bytes);
   try {
     return slot.data.open(data, bytes, stays, order);
   } catch (const Error& error) {
-    slot.tensor->refuse(error);
+    slot.tensor->plan().refuse(error);
     return slot.data.blank(bytes);
   }
 }
@@ -70,7 +70,7 @@ void start_sum(TensorSlot& slot, std::byte* values, Op operation, Form form) {
     slot.tensor->wait_for_exchange();
     std::byte* const place = usable(slot, values, stays, order);
     Task call = slot.tensor->all_reduce(place, operation);
-    if (!slot.comm->spreads_nonfinite()) return call;
+    if (!slot.comm->team().config.spreads_nonfinite) return call;
     return spread_nonfinite(*slot.tensor, slot.data, place, std::move(call));
   });
 }
@@ -108,12 +108,12 @@ goss_tensor* start_unregistered(TensorSlot& slot, const Arrays& arrays, goss_op 
     if (slot.tensor->shape().count() > 0) required(static_cast<const std::byte*>(arrays.in), "in");
     slot.data.copy(arrays.out, arrays.in, slot.tensor->shape().bytes());
   } catch (const Error& error) {
-    slot.tensor->refuse(error);
+    slot.tensor->plan().refuse(error);
   }
   try {
     start_all_reduce(tensor, arrays.out, op, form);
   } catch (...) {
-    slot.comm->release(slot);
+    slot.comm->tensors().release(slot);
     throw;
   }
   return tensor;
@@ -124,7 +124,7 @@ void start_mix(goss_tensor* tensor, void* data, Form form) {
   std::byte* values = data_of(slot, data);
   note_call(slot, Use::mix);
   const auto start = [&slot, values](Form how) {
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     slot.tensor->prepare_gossip();
     slot.comm->start(slot, "gossip", how, [&] { return slot.tensor->mix(usable(slot, values)); });
   };
@@ -134,12 +134,12 @@ void start_mix(goss_tensor* tensor, void* data, Form form) {
 void start_broadcast(goss_tensor* tensor, void* data, int root) {
   TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");
   std::byte* values = data_of(slot, data);
-  if (root < 0 || root >= slot.comm->size()) {
-    fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->size() - 1);
+  if (root < 0 || root >= slot.comm->team().size) {
+    fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->team().size - 1);
   }
   slot.comm->start(slot, "broadcast", Form::blocking, [&] {
     slot.tensor->wait_for_exchange();
-    return slot.tensor->broadcast(usable(slot, values), root);
+    return slot.tensor->plan().broadcast(usable(slot, values), root);
   });
 }
 
@@ -164,8 +164,8 @@ goss_tensor* tensor_of(goss_request* request) {
 goss_status goss_tensor_set_priority(goss_tensor* tensor, int priority) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
-    slot.tensor->set_priority(priority);
+    slot.comm->tensors().expect_idle(slot);
+    slot.tensor->plan().call().urgency.priority = priority;
   });
 }
 
@@ -208,9 +208,9 @@ goss_status goss_allreduce_on(goss_tensor* tensor, void* data, goss_op op, void*
     TensorSlot& slot = slot_between_steps(tensor, "goss_allreduce_on");
     std::byte* values = data_of(slot, data);
     op_of(op);
-    slot.comm->expect_working();
-    slot.tensor->expect_independent();
-    if (slot.on_streams == 0) slot.comm->expect_idle(slot);
+    slot.comm->team().expect_working();
+    slot.tensor->expect_allowed(Refused::stream);
+    if (slot.on_streams == 0) slot.comm->tensors().expect_idle(slot);
     slot.comm->stream_calls().put(slot, values, stream, [=] { start_all_reduce(tensor, data, op, Form::on_stream); });
   });
 }
@@ -240,15 +240,15 @@ goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request) {
 goss_status goss_mix_flush(goss_tensor* tensor) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
-    slot.tensor->flush_next_mix();
+    slot.comm->tensors().expect_idle(slot);
+    slot.tensor->set_flush(true);
   });
 }
 
 goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
   return guard([&] {
     const TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     required(due, "due") = slot.tensor->mix_is_due() ? 1 : 0;
   });
 }
@@ -264,7 +264,7 @@ goss_status goss_push(goss_tensor* tensor, void* data) {
   return guard([&] {
     TensorSlot& slot = slot_between_steps(tensor, "goss_push");
     std::byte* model = data_of(slot, data);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     slot.tensor->prepare_mailbox();
     note_call(slot, Use::push);
     slot.comm->start(slot, "push", Form::blocking, [&] { return slot.tensor->push(usable(slot, model)); });
@@ -276,7 +276,7 @@ goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
   return guard([&] {
     TensorSlot& slot = slot_between_steps(tensor, "goss_pull");
     std::byte* model = data_of(slot, data);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     slot.tensor->prepare_mailbox();
     note_call(slot, Use::push);
     int count = 0;
@@ -289,7 +289,7 @@ goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
 goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight) {
   return guard([&] {
     const TensorSlot& slot = slot_of(tensor);
-    slot.comm->expect_idle(slot);
+    slot.comm->tensors().expect_idle(slot);
     required(weight, "weight") = slot.tensor->weight();
   });
 }

@@ -17,6 +17,12 @@ std::vector<RankDimension> dimensions_of(const Topology& topology, int rank) {
   return dimensions;
 }
 
+std::vector<std::size_t> digits_of(const Topology& topology, int rank) {
+  std::vector<std::size_t> digits;
+  for (const Dimension& dimension : topology.dimensions()) digits.push_back(topology.digit(rank, dimension));
+  return digits;
+}
+
 std::vector<int> owners_of(const Topology& topology) {
   std::vector<int> owners(static_cast<std::size_t>(topology.size()));
   for (int rank = 0; rank < topology.size(); ++rank) {

@@ -20,6 +20,8 @@ struct RankDimension : Dimension {
 
 /// The dimensions of `topology` as `rank` sees them, in the order in which an all-reduce uses them.
 std::vector<RankDimension> dimensions_of(const Topology& topology, int rank);
+/// The digit of `rank` in each dimension of `topology`.
+std::vector<std::size_t> digits_of(const Topology& topology, int rank);
 /// All ranks of `topology`, in the order of the chunks that they own, which is that of their records.
 std::vector<int> owners_of(const Topology& topology);
 /// How many ranks the dimensions join.

@@ -4,7 +4,7 @@
 #include <exception>
 #include <new>
 
-#include "lib/engine/agreement.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 

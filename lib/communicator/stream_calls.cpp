@@ -63,7 +63,7 @@ void StreamCalls::prepare(TensorSlot& slot, Queue& queue, const ProgramStream& s
   while_idle([&] {
     if (!queue.gate) queue.gate.emplace(stream.place());
     if (!data) return;
-    const bool stays = slot.tensor->prepare_device(*data) && !slot.tensor->begins_uncompressed();
+    const bool stays = slot.tensor->plan().prepare_device(*data);
     slot.data.reserve(stays ? 0 : slot.tensor->shape().bytes(), *data);
     queue.prepared = data;
   });
@@ -142,7 +142,7 @@ bool StreamCalls::advance(TensorSlot& slot, Queue& queue) {
     } catch (const Error& error) {
       call.refusal = error;  // the stream has failed, but the other ranks wait for the call
     }
-    if (call.refusal) slot.tensor->refuse(*call.refusal);
+    if (call.refusal) slot.tensor->plan().refuse(*call.refusal);
     call.start();
     call.started = true;
   } catch (const Error& error) {

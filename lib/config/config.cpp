@@ -169,9 +169,6 @@ void read_local_steps(const Options& options, Config& config) {
   config.every_from = static_cast<std::uint64_t>(options.integer("every_from", 0, INT64_MAX));
   config.fragments = static_cast<std::uint64_t>(options.integer("fragments", 1, 64));
   config.late = static_cast<std::uint64_t>(options.integer("late", 0, INT64_MAX));
-  if (config.gossip().in_fragments() && Spec::parse(config.mixing).name != "mean") {
-    fail(Status::argument, "configuration: fragments= and late= are for mixing=mean, not for mixing=", config.mixing);
-  }
   if (config.fragments > config.every) options.refuse("fragments", sentence("1 to every=", config.every));
   if (const std::uint64_t gap = config.every / config.fragments; config.late > gap) {
     options.refuse("late", sentence("0 to ", gap, ", which is every / fragments: the next exchange begins then"));

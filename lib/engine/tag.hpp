@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "base/error.hpp"
+#include "base/philox.hpp"
 
 namespace gossamer {
 
@@ -36,6 +38,11 @@ struct Tag {
 
   std::uint64_t base = 0;  ///< tensor and call
 
+  /// The field `tensor` for a tensor's name. The empty name stands for the collective calls that have no tensor.
+  static std::uint32_t id_of(std::string_view name) noexcept {
+    const std::uint64_t hash = fnv1a(name.data(), name.size());
+    return static_cast<std::uint32_t>(hash ^ (hash >> 32)) % kFirstUnregistered;
+  }
   static Tag of_call(std::uint32_t tensor, std::uint64_t call) noexcept {
     return {std::uint64_t{tensor} << 32 | (call % 64) << 26};
   }

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <utility>
 
-#include "lib/engine/agreement.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 namespace {

@@ -6,6 +6,14 @@
 
 namespace gossamer {
 
+/// One call of goss_mix.
+struct MixStep {
+  std::uint64_t number = 0;  ///< The number of earlier calls, without flushes.
+  bool flushes = false;
+
+  bool operator==(const MixStep&) const = default;
+};
+
 /// What the configuration says of gossip.
 struct GossipChoice {
   std::string_view mixing = "average";  ///< spec of a GossipMethod

@@ -52,26 +52,6 @@ Options options_of(const Spec& spec, const GossipMethod& method) {
   return {"mixing " + spec.name, spec, method.keys};
 }
 
-/// Whether goss_mix takes compressed tensors.
-bool takes_codecs(const GossipMethod& method) noexcept {
-  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
-  return rounds != nullptr ? rounds->compresses : std::holds_alternative<MeanOfAll>(method.kind);
-}
-
-bool survives(const GossipMethod& method) noexcept {
-  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
-  return rounds != nullptr && rounds->survives;
-}
-
-/// "choco, deepsqueeze": the methods of which `predicate` is true.
-std::string names_of(bool (*predicate)(const GossipMethod&) noexcept) {
-  std::vector<std::string_view> names;
-  for (const GossipMethod& method : gossip_methods()) {
-    if (predicate(method)) names.push_back(method.name);
-  }
-  return join(names);
-}
-
 /// A row or a column of the mixing matrix.
 struct Line {
   std::string_view name;  ///< "row" or "column"
@@ -121,25 +101,6 @@ void check_graph(std::string_view who, const GraphNeeds& needs, const Topology& 
   }
   expect_stochastic(who, needs.sums, topology);
   if (needs.groups) expect_groups(who, topology);
-}
-
-void expect_rounds(const GossipMethod& method, const Topology& topology) {
-  if (std::holds_alternative<PairwiseAverages>(method.kind)) {
-    fail(Status::unsupported, "mixing=", method.name, " has no rounds for goss_mix: call goss_push and goss_pull");
-  }
-  check_graph(sentence("mixing=", method.name), method.graph, topology);
-}
-
-void expect_compression(std::string_view mixing, std::string_view tensor, std::string_view codec) {
-  if (takes_codecs(find_gossip_method(mixing))) return;
-  fail(Status::unsupported, "'", tensor, "' has codec ", codec, ", and mixing=", mixing,
-       " takes uncompressed tensors: register it with codec identity, or choose mixing= ", names_of(takes_codecs));
-}
-
-void expect_survival(const GossipMethod& method) {
-  if (survives(method)) return;
-  fail(Status::argument, "mixing=", method.name,
-       " cannot go on without a rank that dies, as on_failure=continue asks; these can: ", names_of(survives));
 }
 
 std::unique_ptr<Mixer> make_mixer(std::string_view text, const MixerSetup& setup) {

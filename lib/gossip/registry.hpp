@@ -71,14 +71,6 @@ const GossipMethod& find_gossip_method(std::string_view spec);
 /// needs, in the error's words: "mixing=choco".
 void check_graph(std::string_view who, const GraphNeeds& needs, const Topology& topology);
 
-/// Throws `unsupported` if the method has no rounds for goss_mix, `argument` if the graph does not suit its rounds.
-void expect_rounds(const GossipMethod& method, const Topology& topology);
-/// Throws `unsupported` if goss_mix takes only uncompressed tensors under the method that the spec `mixing` names.
-/// `tensor` and `codec`, the name and the codec of a compressed tensor, go into the error.
-void expect_compression(std::string_view mixing, std::string_view tensor, std::string_view codec);
-/// Throws `argument` if the method cannot go on without ranks that fail, naming the methods that can.
-void expect_survival(const GossipMethod& method);
-
 /// The Mixer of a method with NeighbourRounds.
 std::unique_ptr<Mixer> make_mixer(std::string_view spec, const MixerSetup& setup);
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 
 namespace gossamer {
 namespace {

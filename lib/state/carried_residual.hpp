@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -15,8 +16,10 @@ namespace gossamer {
 class CarriedResidual {
  public:
   [[nodiscard]] bool empty() const noexcept { return values_.empty(); }
-  /// As many as the tensor has; none if empty().
-  [[nodiscard]] std::span<const float> values() const noexcept { return values_; }
+  /// Adds to `out` what the elements from number `first` on carry.
+  void add_into(std::span<float> out, std::size_t first) const noexcept {
+    if (!empty()) std::ranges::transform(out, std::span(values_).subspan(first), out.begin(), std::plus<>());
+  }
   void clear() noexcept {
     values_ = {};
     before_ = {};

@@ -5,8 +5,8 @@
 
 #include "base/philox.hpp"
 #include "lib/collectives/reduction_plan.hpp"
-#include "lib/plan/levels/group_sum.hpp"
 #include "lib/state/saved_state.hpp"
+#include "lib/state/shares.hpp"
 
 namespace gossamer {
 namespace {
@@ -32,7 +32,7 @@ std::uint64_t end_hash(const StateOwner& owner, std::uint64_t begun) {
 /// The part of a rank's share that lies in the tensor.
 ElementRange share_in_tensor(const StateOwner& owner, std::size_t shares, std::size_t place) {
   const std::uint64_t count = owner.shape.count();
-  const ElementRange share = GroupSum::range_of(owner.summed(), shares, place);
+  const ElementRange share = share_range(owner.summed(), shares, place);
   const std::uint64_t first = std::clamp(share.offset, owner.first, owner.first + count);
   const std::uint64_t last = std::clamp(share.end(), first, owner.first + count);
   return {first - owner.first, last - first};
@@ -47,8 +47,7 @@ std::optional<ElementRange> find_share(const SavedState::Header& header, const S
       const std::array<std::uint64_t, 2> hashed = {share.offset, share.count};
       if (end_hash(owner, continued_hash(std::as_bytes(std::span(hashed)), begun)) == header.owner) return share;
     }
-    if (GroupSum::range_of(owner.summed(), shares, 0).count == 0)
-      break;  // the last rank has all, as among more of them
+    if (share_range(owner.summed(), shares, 0).count == 0) break;  // the last rank has all, as among more of them
   }
   return std::nullopt;
 }

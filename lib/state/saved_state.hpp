@@ -10,7 +10,7 @@
 #include "base/dtype.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/state/element_range.hpp"
-#include "lib/tensor/memory.hpp"
+#include "lib/state/tensor_state.hpp"
 
 namespace gossamer {
 

@@ -3,9 +3,10 @@
 #include <vector>
 
 #include "base/deadline.hpp"
+#include "compress/codec.hpp"
 #include "compress/kernels/kernels.hpp"
+#include "compress/staging.hpp"
 #include "lib/collectives/reducer.hpp"
-#include "lib/plan/sums/lossy_sum.hpp"
 
 namespace gossamer {
 namespace {

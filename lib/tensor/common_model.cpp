@@ -3,7 +3,7 @@
 #include <array>
 #include <cstring>
 
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 
 namespace gossamer {
 namespace {

@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "lib/plan/staging.hpp"
-#include "lib/tensor/groups/group_tensor.hpp"
+#include "compress/staging.hpp"
 
 namespace gossamer {
 namespace {
@@ -30,35 +29,29 @@ Task arrive(CoroutineHome& /*home*/, std::optional<Task>& under_way) {
 }  // namespace
 
 // The states of fragments have a momentum under outer=none, too.
-Fragments::Fragments(Tensor& tensor)
-    : tensor_(tensor),
-      common_(tensor.shape(), outer_rule(tensor.world().gossip.outer, tensor.world().size).value_or(OuterRule())) {
-  const World& world = tensor.world();
-  const Shape shape{common_.precision(), tensor.shape().dims};
-  const std::size_t count = world.gossip.fragments;
-  const std::string codec = GroupTensor::codec_of_shares(tensor.codec_spec(), shape, count);
+Fragments::Fragments(Plan& plan)
+    : plan_(plan), common_(plan.shape(), outer_rule(plan.team().gossip.outer, plan.team().size).value_or(OuterRule())) {
+  const Team& team = plan.team();
+  const Shape shape{common_.precision(), plan.shape().dims};
+  const std::size_t count = team.gossip.fragments;
+  const std::string codec = codec_of_shares(plan.codec_spec(), shape, count);
   for (std::size_t i = 0; i < count; ++i) {
-    const Shape part = GroupSum::share_of(shape, count, i);
-    CodecChoice choice = make_codec(codec, part);
-    if (choice.dense_calls > 0) {
-      fail(Status::unsupported, "'", tensor.name(), "' has codec ", codec,
-           ", and fragments= and late= do not count calls for dense_calls=: leave it out");
-    }
-    fragments_.push_back({GroupSum::range_of(shape, count, i),
-                          world.make_tensor({name_of(tensor.name(), i)}, part, std::move(choice), world.board)});
-    memory_bytes_ += fragments_.back().tensor->memory_bytes();
+    const Shape part = share_shape(shape, count, i);
+    PlanSpec spec{name_of(plan.name(), i), part, make_codec(codec, part), plan.board()};
+    fragments_.push_back({share_range(shape, count, i), std::make_unique<Plan>(team, std::move(spec))});
+    memory_bytes_ += fragments_.back().plan->memory_bytes();
   }
   values_.resize(fragments_.back().range.count * size_of(shape.dtype) / sizeof(float));  // the last is the longest
-  if (world.gossip.late > 0) correction_.resize(values_.size());
+  if (team.gossip.late > 0) correction_.resize(values_.size());
   memory_bytes_ += common_.memory_bytes() + (values_.size() + correction_.size()) * sizeof(float);
 }
 
-std::string Fragments::name_of(const std::string& tensor, std::size_t fragment) {
-  return sentence(tensor, ", fragment ", fragment);
+std::string Fragments::name_of(const std::string& model, std::size_t fragment) {
+  return sentence(model, ", fragment ", fragment);
 }
 
 MutableBytes Fragments::part_of(std::byte* data, const Fragment& fragment) const noexcept {
-  const std::size_t each = size_of(tensor_.shape().dtype);
+  const std::size_t each = size_of(plan_.shape().dtype);
   return {data + fragment.range.offset * each, fragment.range.count * each};
 }
 
@@ -69,8 +62,8 @@ CommonModel::Part Fragments::part_of(std::vector<float>& memory, const Fragment&
 }
 
 Task Fragments::run(Call& call, std::byte* data) {
-  const GossipChoice& choice = tensor_.world().gossip;
-  const std::uint64_t number = tensor_.progress().mixes - 1;
+  const GossipChoice& choice = plan_.team().gossip;
+  const std::uint64_t number = plan_.progress().mixes - 1;
   co_await apply(call, data);
   if (choice.exchanges(number)) {
     const std::optional<std::uint64_t> due = choice.fragment_of(number);
@@ -82,7 +75,7 @@ Task Fragments::run(Call& call, std::byte* data) {
       begin(call, data, *due);
     }
   }
-  tensor_.expect_usable();
+  plan_.expect_usable();
 }
 
 Task Fragments::flush(Call& call, std::byte* data) {
@@ -96,17 +89,17 @@ Task Fragments::flush(Call& call, std::byte* data) {
 void Fragments::prepare(Call& call, const Fragment& fragment, Bytes model) {
   const Stopwatch watch(call.time.encode);
   const CommonModel::Part values = part_of(values_, fragment);
-  copy_widened(tensor_.shape().dtype, model, values);
+  copy_widened(plan_.shape().dtype, model, values);
   if (common_.is_known()) common_.subtract_from(values);
-  Tensor& part = *fragment.tensor;
-  part.progress() = part.saved().memory.progress = {.calls = tensor_.progress().rounds++};
-  if (tensor_.refusal()) part.refuse(*tensor_.refusal());
+  Plan& part = *fragment.plan;
+  part.progress() = {.calls = plan_.progress().rounds++};
+  if (plan_.refusal()) part.refuse(*plan_.refusal());
 }
 
 /// After prepare(): moves the fragment of the common model. The first exchange is the uncompressed mean of the models.
 Task Fragments::exchange(const Fragment& fragment, Step step) {
   const CommonModel::Part values = part_of(values_, fragment);
-  Tensor& part = *fragment.tensor;
+  Plan& part = *fragment.plan;
   if (step == Step::flush) part.mark_flush();
   if (common_.is_known()) {
     co_await part.all_reduce(values.values.data(), Op::mean_of_changes);
@@ -121,8 +114,8 @@ Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragme
   for (const Fragment& fragment : fragments) {
     prepare(call, fragment, part_of(data, fragment));
     co_await exchange(fragment, step);
-    call.add(fragment.tensor->last_call());
-    common_.get({tensor_.shape().dtype, part_of(data, fragment), fragment.range.offset});
+    call.add(fragment.plan->call());
+    common_.get({plan_.shape().dtype, part_of(data, fragment), fragment.range.offset});
   }
   common_.mark_known();
 }
@@ -132,15 +125,15 @@ Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragme
 void Fragments::begin(Call& call, std::byte* data, std::size_t number) {
   const Fragment& fragment = fragments_[number];
   prepare(call, fragment, part_of(data, fragment));
-  if (!tensor_.refusal()) copy_widened(tensor_.shape().dtype, part_of(data, fragment), part_of(correction_, fragment));
-  uncounted_ = &fragment.tensor->last_call();
+  if (!plan_.refusal()) copy_widened(plan_.shape().dtype, part_of(data, fragment), part_of(correction_, fragment));
+  uncounted_ = &fragment.plan->call();
   under_way_.emplace(exchange_late(number)).start();
 }
 
 /// Outlives the call that starts it, so no job of the engine sees its failure.
 Task Fragments::exchange_late(std::size_t number) {
   const Fragment& fragment = fragments_[number];
-  Engine& engine = tensor_.world().engine;
+  Engine& engine = *plan_.team().engine;
   engine.hold();
   try {
     co_await exchange(fragment, Step::outer);
@@ -166,7 +159,7 @@ void Fragments::wait() {
   if (!under_way_) return;
   // Not in home_, where the driving thread may be making frames.
   CoroutineHome home;
-  tensor_.world().engine.run(home, arrive(home, under_way_));
+  plan_.team().engine->run(home, arrive(home, under_way_));
 }
 
 /// If there is anything to apply. What a failed exchange should have carried is still part of x − a.
@@ -174,15 +167,15 @@ Task Fragments::apply(Call& call, std::byte* data) {
   co_await arrive(call, under_way_);
   if (uncounted_ != nullptr) call.add(*std::exchange(uncounted_, nullptr));
   if (failure_) std::rethrow_exception(std::exchange(failure_, nullptr));
-  if (tensor_.refusal()) co_return;  // `data` is not the model: a later call applies the correction
+  if (plan_.refusal()) co_return;  // `data` is not the model: a later call applies the correction
   const float arrived = std::exchange(arrived_, 0.0F);
   if (!(arrived >= 1 && arrived <= static_cast<float>(fragments_.size())) || correction_.empty()) co_return;
   const Stopwatch watch(call.time.decode);
   const Fragment& fragment = fragments_[static_cast<std::size_t>(arrived) - 1];
   const CommonModel::Part values = part_of(values_, fragment);
-  copy_widened(tensor_.shape().dtype, part_of(data, fragment), values);
+  copy_widened(plan_.shape().dtype, part_of(data, fragment), values);
   kernels::add_scaled(values.type, values.values, part_of(correction_, fragment).values, 1);
-  copy_narrowed(values, tensor_.shape().dtype, part_of(data, fragment));
+  copy_narrowed(values, plan_.shape().dtype, part_of(data, fragment));
 }
 
 // ---- State ---------------------------------------------------------------------------------------------------------
@@ -190,9 +183,9 @@ Task Fragments::apply(Call& call, std::byte* data) {
 std::vector<std::span<float>> Fragments::state() {
   std::vector<std::span<float>> all;
   for (const Fragment& fragment : fragments_) {
-    const Tensor::Saved saved = fragment.tensor->saved();
-    const std::span<float> measured(reinterpret_cast<float*>(&saved.memory.measured), sizeof(Measured) / sizeof(float));
-    all.insert(all.end(), {saved.residual, saved.codec, measured});
+    TensorState& state = fragment.plan->state();
+    const std::span<float> measured(reinterpret_cast<float*>(&state.measured), sizeof(Measured) / sizeof(float));
+    all.insert(all.end(), {state.residual, state.codec().state(), measured});
   }
   all.insert(all.end(), {correction_, std::span(&arrived_, 1), common_.state()});
   return all;
@@ -200,10 +193,10 @@ std::vector<std::span<float>> Fragments::state() {
 
 void Fragments::add_residual(std::span<float> out, std::size_t first) const {
   for (const Fragment& fragment : fragments_) {
-    const Tensor::Saved saved = fragment.tensor->saved();
-    const std::size_t offset = fragment.range.offset + saved.share.value_or(ElementRange()).offset;
-    const std::size_t end = std::min(offset + saved.residual.size(), first + out.size());
-    for (std::size_t i = std::max(offset, first); i < end; ++i) out[i - first] += saved.residual[i - offset];
+    const std::vector<float>& residual = fragment.plan->state().residual;
+    const std::size_t offset = fragment.range.offset + fragment.plan->share().value_or(ElementRange()).offset;
+    const std::size_t end = std::min(offset + residual.size(), first + out.size());
+    for (std::size_t i = std::max(offset, first); i < end; ++i) out[i - first] += residual[i - offset];
   }
 }
 

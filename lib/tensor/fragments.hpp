@@ -10,17 +10,17 @@ namespace gossamer {
 
 /// The exchanges of mixing=mean under fragments= and late=. Parts of the model take turns, and one at a time is under
 /// way while the program makes its next steps (Douillard et al., "Streaming DiLoCo with overlapping communication",
-/// 2025). Each fragment is a tensor of its own, with a codec and a residual. With the common model a, in its precision:
+/// 2025). Each fragment has a plan of its own, with a codec and a residual. With the common model a, in its precision:
 ///
 ///   begin   m = mean of the ranks' x − a, through the codec;  x' = x
 ///   arrive  a <- the outer optimiser's step from a by m: the same bits on all ranks
 ///   apply   x <- x + (a − x'), which keeps what this rank has learnt since the beginning
 class Fragments final : public ModelExchange {
  public:
-  /// `tensor` must outlive this object.
-  explicit Fragments(Tensor& tensor);
-  /// Of the tensor of a fragment.
-  static std::string name_of(const std::string& tensor, std::size_t fragment);
+  /// `plan` must outlive this object.
+  explicit Fragments(Plan& plan);
+  /// The name of a fragment's plan.
+  static std::string name_of(const std::string& model, std::size_t fragment);
 
   /// Does what is due in the call of goss_mix that the tensor has just counted.
   Task run(Call& call, std::byte* data) override;
@@ -35,7 +35,7 @@ class Fragments final : public ModelExchange {
   [[nodiscard]] std::vector<std::span<float>> state() override;
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
-  [[nodiscard]] bool settled() const noexcept override { return !tensor_.world().engine.any_failed(); }
+  [[nodiscard]] bool settled() const noexcept override { return !plan_.team().engine->any_failed(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return memory_bytes_; }
   /// Forgets the failure of an exchange whose state is replaced.
   void forget_failure() noexcept { failure_ = nullptr; }
@@ -45,7 +45,7 @@ class Fragments final : public ModelExchange {
  private:
   struct Fragment {
     ElementRange range;
-    std::unique_ptr<Tensor> tensor;
+    std::unique_ptr<Plan> plan;
   };
   using Step = CommonModel::Step;
 
@@ -60,7 +60,7 @@ class Fragments final : public ModelExchange {
   Task apply(Call& call, std::byte* data);
 
   CoroutineHome home_;
-  Tensor& tensor_;
+  Plan& plan_;
   std::vector<Fragment> fragments_;
   CommonModel common_;
   // Both hold numbers of the common model's precision, for the longest fragment.
@@ -70,7 +70,7 @@ class Fragments final : public ModelExchange {
   std::optional<Task> under_way_;
   const Call* uncounted_ = nullptr;  // the last late exchange, until a call has counted its traffic
   std::exception_ptr failure_;       // of that exchange
-  std::mutex waiting_;               // the tensors of a ModelGroup may wait in several threads
+  std::mutex waiting_;               // the tensors of a Bucket may wait in several threads
   std::size_t memory_bytes_ = 0;
 };
 

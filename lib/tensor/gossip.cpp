@@ -29,68 +29,51 @@ class NotesOnly final : public Mixer {
   std::size_t capacity_;
 };
 
-/// Throws `unsupported` for codecs that cannot carry how far models have moved.
-void expect_sizes(const Tensor& tensor, TensorCodec& codec) {
-  const Spec spec = Spec::parse(tensor.codec_spec());
-  const CodecEntry& entry = find_codec(spec.name);
-  if (!entry.for_each_rank) return;
-  const auto refuse = [&](std::string_view why, std::string_view instead) {
-    fail(Status::unsupported, "'", tensor.name(), "' has codec ", tensor.codec_spec(), ", which ", why,
-         ": of use for gradients, but not for the models of mixing=", tensor.world().gossip.mixing, ". Take ", instead);
-  };
-  const MergeableCodec* const sums = codec.stepwise() == nullptr ? nullptr : codec.stepwise()->mergeable();
-  if (sums != nullptr && sums->finishes()) refuse("sends signs without a size", "efsign or onebit");
-  const std::vector<Key> keys = keys_of(entry);
-  if (std::ranges::find(keys, "momentum", &Key::name) == keys.end()) return;
-  if (Options(spec.name, spec, keys).real("momentum", 0, 1) > 0) refuse("has momentum", "momentum=0, or topk");
-}
-
-std::unique_ptr<ModelExchange> make_exchange(Tensor& tensor, std::uint32_t fingerprint) {
-  const World& world = tensor.world();
-  const GossipMethod& method = find_gossip_method(world.gossip.mixing);
-  expect_rounds(method, world.mixing_graph().topology);
-  if (!tensor.exact()) expect_compression(world.gossip.mixing, tensor.name(), tensor.codec_spec());
+std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerprint) {
+  const Team& team = plan.team();
+  const GossipMethod& method = find_gossip_method(team.gossip.mixing);
+  check_graph(sentence("mixing=", method.name), method.graph, mixing_graph_of(plan).topology);
   if (std::holds_alternative<NeighbourRounds>(method.kind)) {
-    if (world.host_mixing != nullptr) return std::make_unique<HostExchange>(tensor, method, fingerprint);
+    if (plan.host_mixing() != nullptr) return std::make_unique<HostExchange>(plan, method, fingerprint);
     return std::make_unique<NeighbourExchange>(
-        tensor, method, fingerprint, NeighbourExchange::Values{tensor.shape(), tensor.codec_spec(), world.dimensions});
+        plan, method, fingerprint, NeighbourExchange::Values{plan.shape(), plan.codec_spec(), team.dimensions});
   }
-  if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(tensor);
-  if (!tensor.exact()) expect_sizes(tensor, tensor.saved().memory.codec());
-  if (world.gossip.in_fragments()) return std::make_unique<Fragments>(tensor);
-  const std::optional<OuterRule> rule = outer_rule(world.gossip.outer, world.size);
-  const bool loses_nothing = tensor.exact() && size_of(tensor.shape().dtype) > 2;
-  if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(tensor);
-  return std::make_unique<MeanOfChanges>(tensor, rule);
+  if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(plan);
+  if (team.gossip.in_fragments()) return std::make_unique<Fragments>(plan);
+  const std::optional<OuterRule> rule = outer_rule(team.gossip.outer, team.size);
+  const bool loses_nothing = plan.exact() && size_of(plan.shape().dtype) > 2;
+  if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(plan);
+  return std::make_unique<MeanOfChanges>(plan, rule);
 }
 
 }  // namespace
 
-Gossip::Gossip(Tensor& tensor) : tensor_(tensor), exchange_(make_exchange(tensor, fingerprint())) {
-  const std::optional<OuterRule> rule = outer_rule(tensor.world().gossip.outer, tensor.world().size);
-  if (rule && !exchange_->takes_outer_steps()) common_.emplace(tensor.shape(), rule);
+Gossip::Gossip(Plan& plan, GossipRounds& rounds)
+    : plan_(plan), rounds_(rounds), exchange_(make_exchange(plan, fingerprint())) {
+  const std::optional<OuterRule> rule = outer_rule(plan.team().gossip.outer, plan.team().size);
+  if (rule && !exchange_->takes_outer_steps()) common_.emplace(plan.shape(), rule);
 }
 
 Fragments* Gossip::fragments() const noexcept {
   return dynamic_cast<Fragments*>(exchange_.get());
 }
 
-std::uint32_t Gossip::fingerprint_of(const World& world) noexcept {
-  const std::uint64_t parts[] = {fnv1a(world.gossip.mixing.data(), world.gossip.mixing.size()),
-                                 fnv1a(world.gossip.outer.data(), world.gossip.outer.size()),
-                                 world.topology.fingerprint(), static_cast<std::uint64_t>(world.size),
-                                 world.survives ? 1U : 0U};
+std::uint32_t Gossip::fingerprint_of(const Team& team) noexcept {
+  const std::uint64_t parts[] = {fnv1a(team.gossip.mixing.data(), team.gossip.mixing.size()),
+                                 fnv1a(team.gossip.outer.data(), team.gossip.outer.size()),
+                                 team.topology->fingerprint(), static_cast<std::uint64_t>(team.size),
+                                 team.config.survives ? 1U : 0U};
   std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(parts), sizeof parts);
-  if (world.gossip.in_fragments()) {
-    const std::uint64_t turns[] = {world.gossip.fragments, world.gossip.late > 0 ? 1U : 0U};
+  if (team.gossip.in_fragments()) {
+    const std::uint64_t turns[] = {team.gossip.fragments, team.gossip.late > 0 ? 1U : 0U};
     hash = fnv1a(reinterpret_cast<const char*>(turns), sizeof turns, hash);
   }
   return static_cast<std::uint32_t>(hash);
 }
 
 std::uint32_t Gossip::state_fingerprint() const noexcept {
-  if (fragments() != nullptr) return fingerprint() ^ static_cast<std::uint32_t>(tensor_.placement());
-  const HostMixing* const hosts = tensor_.world().host_mixing;
+  if (fragments() != nullptr) return fingerprint() ^ static_cast<std::uint32_t>(plan_.placement());
+  const HostMixing* const hosts = plan_.host_mixing();
   if (hosts == nullptr || !has_mixer()) return fingerprint();
   const std::span<const int> partners = hosts->partners();
   const std::string& graph = hosts->hosts().spec();
@@ -99,24 +82,21 @@ std::uint32_t Gossip::state_fingerprint() const noexcept {
   return static_cast<std::uint32_t>(hash ^ hash >> 32);
 }
 
-Task Gossip::mix(Call& call, std::byte* data) {
-  const World& world = tensor_.world();
-  const std::optional<MixStep> step = tensor_.count_mix();
-  if (!step) co_return;
-  if (fragments() == nullptr) {  // fragments are tensors of their own, which number their calls themselves
-    if (!std::exchange(tensor_.rounds_compared(), true) && world.mixing_graph().topology.period() > 1) {
-      call.tag = tensor_.next_round_tag();
+Task Gossip::mix(Call& call, std::byte* data, MixStep step) {
+  if (fragments() == nullptr) {  // fragments have plans of their own, which number their calls themselves
+    if (!std::exchange(rounds_.are_compared, true) && mixing_graph_of(plan_).topology.period() > 1) {
+      call.tag = next_round_tag();
       co_await compare_rounds(call);
     }
-    call.tag = has_mixer() ? tensor_.next_round_tag() : tensor_.next_tag();
-    if (step->flushes) tensor_.mark_flush();
+    call.tag = has_mixer() ? next_round_tag() : plan_.next_tag();
+    if (step.flushes) plan_.mark_flush();
   }
-  Task exchange = step->flushes ? exchange_->flush(call, data) : exchange_->run(call, data);
+  Task exchange = step.flushes ? exchange_->flush(call, data) : exchange_->run(call, data);
   co_await exchange;
   if (!common_) co_return;
   const Stopwatch watch(call.time.reduce);
-  const Shape& shape = tensor_.shape();
-  common_->follow(step->flushes ? CommonModel::Step::flush : CommonModel::Step::outer,
+  const Shape& shape = plan_.shape();
+  common_->follow(step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer,
                   {shape.dtype, {data, shape.bytes()}});
 }
 
@@ -124,22 +104,22 @@ Task Gossip::mix(Call& call, std::byte* data) {
 /// as this rank. On a graph that changes, ranks in different rounds could otherwise wait for messages that nobody
 /// sends.
 Task Gossip::compare_rounds(Call& call) {
-  const World& world = tensor_.world();
-  const MixingGraph graph = world.mixing_graph();
+  const Team& team = plan_.team();
+  const MixingGraph graph = mixing_graph_of(plan_);
   Neighbourhood around;
   for (const int vertex : graph.neighbours()) around.in.push_back({vertex, 0});
   around = graph.ranks_of(std::move(around));
-  std::erase_if(around.in, [&](const Edge& edge) { return world.engine.failed(edge.rank); });
+  std::erase_if(around.in, [&](const Edge& edge) { return team.engine->failed(edge.rank); });
   around.out = around.in;
   NotesOnly notes(has_mixer() ? exchange_->mixer()->capacity() : 0);
-  MessageSlots& slots = comparisons_.emplace_back(world.engine, notes);
-  const Note note{.method = fingerprint(), .round = static_cast<std::uint32_t>(tensor_.progress().rounds)};
+  MessageSlots& slots = comparisons_.emplace_back(*team.engine, notes);
+  const Note note{.method = fingerprint(), .round = static_cast<std::uint32_t>(plan_.progress().rounds)};
   co_await slots.exchange(call, around, notes, note);
   if (slots.settled()) comparisons_.pop_back();
 }
 
 bool Gossip::settled() const noexcept {
-  return !tensor_.world().engine.fatal_failure() && exchange_->settled() && comparisons_.empty();
+  return !plan_.team().engine->fatal_failure() && exchange_->settled() && comparisons_.empty();
 }
 
 std::optional<double> Gossip::given_to(int rank) const noexcept {
@@ -148,7 +128,7 @@ std::optional<double> Gossip::given_to(int rank) const noexcept {
 
 std::string Gossip::describe() const {
   const std::string method = has_mixer() ? exchange_->mixer()->describe() : "";
-  return method.empty() ? "" : sentence("mixing=", tensor_.world().gossip.mixing, ", ", method);
+  return method.empty() ? "" : sentence("mixing=", plan_.team().gossip.mixing, ", ", method);
 }
 
 std::size_t Gossip::memory_bytes() const noexcept {

@@ -8,9 +8,11 @@
 
 #include "lib/gossip/exchange.hpp"
 #include "lib/tensor/common_model.hpp"
-#include "lib/tensor/tensor.hpp"
+#include "lib/tensor/mixing_graph.hpp"
 
 namespace gossamer {
+
+class Fragments;
 
 /// The exchange that goss_mix makes. There is a subclass for each kind of gossip method.
 class ModelExchange {
@@ -36,16 +38,22 @@ class ModelExchange {
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept = 0;
 };
 
+/// What a tensor knows of its gossip rounds even after it has forgotten its Gossip.
+struct GossipRounds {
+  /// Rounds have their own numbers in tags, because a failure may leave ranks with different numbers of collectives.
+  std::uint64_t made = 0;
+  /// This rank has compared its round with all its neighbours of any round, since it last loaded a state.
+  bool are_compared = false;
+};
+
 /// The gossip rounds of a tensor.
 class Gossip {
  public:
-  /// Throws `argument` if the communicator's graph does not suit its gossip method, `unsupported` if the tensor does
-  /// not suit the method. `tensor` must outlive this object.
-  explicit Gossip(Tensor& tensor);
+  /// Throws `argument` if the team's graph does not suit the gossip method. Both arguments must outlive the calls.
+  Gossip(Plan& plan, GossipRounds& rounds);
 
-  /// One call of goss_mix. Under every=, most calls are local steps and exchange nothing. The others make an exchange,
-  /// after which the outer optimiser, if there is one, makes its step.
-  Task mix(Call& call, std::byte* data);
+  /// Makes the exchange of a call of goss_mix that is due. Then the outer optimiser, if there is one, makes its step.
+  Task mix(Call& call, std::byte* data, MixStep step);
 
   /// Whether rounds are messages between neighbours, not all-reduces.
   [[nodiscard]] bool has_mixer() const noexcept { return exchange_->mixer() != nullptr; }
@@ -62,16 +70,18 @@ class Gossip {
   // What goes into goss_tensor_save.
   /// Hash of the method, the graph, the outer optimiser, the turns of fragments, and whether the communicator survives
   /// failures. State that was saved under one fingerprint is of no use under another.
-  [[nodiscard]] std::uint32_t fingerprint() const noexcept { return fingerprint_of(tensor_.world()); }
-  static std::uint32_t fingerprint_of(const World& world) noexcept;
+  [[nodiscard]] std::uint32_t fingerprint() const noexcept { return fingerprint_of(plan_.team()); }
+  static std::uint32_t fingerprint_of(const Team& team) noexcept;
   /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
   [[nodiscard]] std::uint32_t state_fingerprint() const noexcept;
   [[nodiscard]] std::vector<std::span<float>> state();
 
  private:
   Task compare_rounds(Call& call);
+  Tag next_round_tag() noexcept { return Tag::of_call(Tag::id_of(plan_.name()), rounds_.made++ % 63); }
 
-  Tensor& tensor_;
+  Plan& plan_;
+  GossipRounds& rounds_;
   std::unique_ptr<ModelExchange> exchange_;
   std::optional<CommonModel> common_;    // for an outer optimiser after an exchange that takes no outer steps itself
   std::list<MessageSlots> comparisons_;  // for compare_rounds(); kept if messages may still arrive

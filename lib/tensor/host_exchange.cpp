@@ -1,8 +1,6 @@
 #include "lib/tensor/host_exchange.hpp"
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/engine/agreement.hpp"
-#include "lib/tensor/groups/group_tensor.hpp"
 
 namespace gossamer {
 namespace {
@@ -14,17 +12,16 @@ Shape shape_to_cut(const Shape& shape, const GossipMethod& method) {
 
 }  // namespace
 
-HostExchange::HostExchange(Tensor& tensor, const GossipMethod& method, std::uint32_t fingerprint)
-    : tensor_(tensor),
-      board_(tensor.world().board),
-      sum_(board_, shape_to_cut(tensor.shape(), method)),
-      exchange_(
-          tensor, method, fingerprint,
-          {sum_.share(), GroupTensor::codec_of_shares(tensor.codec_spec(), tensor.shape(), board_->group().sharing),
-           board_->group().between}),
+HostExchange::HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint)
+    : plan_(plan),
+      board_(plan.board()),
+      sum_(board_, shape_to_cut(plan.shape(), method)),
+      exchange_(plan, method, fingerprint,
+                {sum_.share(), codec_of_shares(plan.codec_spec(), plan.shape(), board_->group().sharing),
+                 board_->group().between}),
       share_(sum_.share().bytes()),
-      before_(tensor.world().host_mixing->mixing_part() < 1 ? share_.size() : 0),
-      records_(board_->group().ranks.size * sizeof(Agreement)) {}
+      before_(plan.host_mixing()->mixing_part() < 1 ? share_.size() : 0),
+      records_(board_->group().ranks.size * sizeof(CallHeader)) {}
 
 Task HostExchange::run(Call& call, std::byte* data) {
   std::optional<Culprit> culprit;
@@ -32,7 +29,7 @@ Task HostExchange::run(Call& call, std::byte* data) {
   co_await agree(call, data, culprit);
   if (!culprit) {
     co_await sum_.reduce_scatter(call, data, share_.data(), true);
-    if (tensor_.exact()) call.traffic += sum_.traffic();
+    if (plan_.exact()) call.traffic += sum_.traffic();
     if (!before_.empty()) before_ = share_;
   }
   std::exception_ptr error;
@@ -56,33 +53,30 @@ Task HostExchange::run(Call& call, std::byte* data) {
 
 /// The share becomes the mean over all ranks of the host: those that have mixed, and the others (see HostMixing).
 void HostExchange::take_part_of_mixed() noexcept {
-  const double mixing = tensor_.world().host_mixing->mixing_part();
-  kernels::rescale(tensor_.shape().dtype, share_, mixing);
-  kernels::add_scaled(tensor_.shape().dtype, share_, before_, 1 - mixing);
+  const double mixing = plan_.host_mixing()->mixing_part();
+  kernels::rescale(plan_.shape().dtype, share_, mixing);
+  kernels::add_scaled(plan_.shape().dtype, share_, before_, 1 - mixing);
 }
 
 Task HostExchange::agree(Call& call, const std::byte* data, std::optional<Culprit>& culprit) {
-  const World& world = tensor_.world();
-  const Shape& shape = tensor_.shape();
-  const Agreement mine{.rank = world.rank,
-                       .kind = Agreement::group_mean,
-                       .finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {data, shape.bytes()}),
-                       .refused = static_cast<std::uint8_t>(tensor_.refused()),
-                       .step = static_cast<std::uint32_t>(tensor_.progress().rounds)};
+  const Team& team = plan_.team();
+  const Shape& shape = plan_.shape();
+  const CallHeader mine{
+      .rank = team.rank,
+      .kind = CallHeader::Kind::gossip,
+      .refusal = static_cast<std::uint8_t>(plan_.refused()),
+      .is_finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {data, shape.bytes()}),
+      .step = static_cast<std::uint32_t>(plan_.progress().rounds)};
   std::memcpy(records_.data() + board_->group().ranks.digit * sizeof mine, &mine, sizeof mine);
   co_await board_->gather(call, records_);
   ByteReader reader(records_);
   for (std::size_t place = 0; place < board_->group().ranks.size; ++place) {
-    const auto other = reader.get<Agreement>();
-    if (!other.same_call(mine)) {
-      fail(Status::mismatch, "on '", call.name(), "' rank ", other.rank, " calls ", other.describe(), " while rank ",
-           mine.rank, " calls ", mine.describe());
-    }
-    expect_same_step(call.name(), mine.step_unit(), {other.rank, other.step}, {mine.rank, mine.step});
+    const auto other = reader.get<CallHeader>();
+    expect_same_call(call.name(), other, mine);
     if (culprit) continue;
-    if (other.refused != 0) {
-      culprit = {other.rank, static_cast<Status>(other.refused)};
-    } else if (other.finite == 0) {
+    if (other.refusal != 0) {
+      culprit = {other.rank, static_cast<Status>(other.refusal)};
+    } else if (!other.is_finite) {
       culprit = {other.rank, Status::numeric};
     }
   }

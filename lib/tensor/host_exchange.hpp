@@ -13,7 +13,7 @@ namespace gossamer {
 class HostExchange final : public ModelExchange {
  public:
   /// See NeighbourExchange.
-  HostExchange(Tensor& tensor, const GossipMethod& method, std::uint32_t fingerprint);
+  HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint);
 
   Task run(Call& call, std::byte* data) override;
   [[nodiscard]] Mixer* mixer() const noexcept override { return exchange_.mixer(); }
@@ -27,7 +27,7 @@ class HostExchange final : public ModelExchange {
   Task agree(Call& call, const std::byte* data, std::optional<Culprit>& culprit);
   void take_part_of_mixed() noexcept;
 
-  Tensor& tensor_;
+  Plan& plan_;
   std::shared_ptr<HostBoard> board_;
   MemorySum sum_;
   NeighbourExchange exchange_;

@@ -12,9 +12,9 @@ namespace gossamer {
 namespace {
 
 /// A small tensor comes with the records by which the members compare their calls.
-std::unique_ptr<Summation> make_sum(const Tensor& tensor, const std::vector<RankDimension>& ring) {
-  if (tensor.record_extras().shown_bytes > 0) return std::make_unique<GatheredSum>(tensor.world(), tensor.shape());
-  return std::make_unique<ExactSum>(tensor.world(), ring, tensor.shape());
+std::unique_ptr<Summation> make_sum(const Plan& plan, const std::vector<RankDimension>& ring) {
+  if (plan.header_extras().shown_bytes > 0) return std::make_unique<GatheredSum>(plan.team(), plan.shape());
+  return std::make_unique<ExactSum>(plan.team(), ring, plan.shape());
 }
 
 }  // namespace
@@ -24,73 +24,73 @@ Task MeanOfChanges::exchange(Call& call, std::byte* data, CommonModel::Step step
   Task work = common_.is_known() ? move(call, model, Op::mean_of_changes, step) : begin(call, model);
   co_await work;
   const Stopwatch watch(call.time.decode);
-  common_.get({tensor_.shape().dtype, model});
+  common_.get({plan_.shape().dtype, model});
 }
 
 Task MeanOfChanges::begin(Call& call, Bytes model) {
-  const DType type = tensor_.shape().dtype;
-  const Op uncompressed = tensor_.exact() ? Op::mean : Op::mean_of_models;
+  const DType type = plan_.shape().dtype;
+  const Op uncompressed = plan_.exact() ? Op::mean : Op::mean_of_models;
   std::ranges::copy(model, changes_.begin());
-  co_await tensor_.reduce(changes_.data(), uncompressed);
+  co_await plan_.reduce(changes_.data(), uncompressed);
   common_.set({type, changes_});
   if (type != common_.precision()) {
     // A sum of 16-bit floats is rounded in every hop, so that even equal models have another mean. The mean of the
     // models' distances from that mean corrects it.
-    call.tag = tensor_.next_tag();
+    call.tag = plan_.next_tag();
     co_await move(call, model, uncompressed, CommonModel::Step::flush);
   }
   common_.mark_known();
 }
 
 Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step) {
-  const CommonModel::Part changes{tensor_.shape().dtype, changes_};
+  const CommonModel::Part changes{plan_.shape().dtype, changes_};
   {
     const Stopwatch watch(call.time.encode);
     std::ranges::copy(model, changes_.begin());
     common_.subtract_from(changes);
   }
-  co_await tensor_.reduce(changes_.data(), op);
+  co_await plan_.reduce(changes_.data(), op);
   const Stopwatch watch(call.time.reduce);
   common_.take(step, changes);
 }
 
-GroupMean::Group::Group(const Tensor& tensor, std::size_t size)
+GroupMean::Group::Group(const Plan& plan, std::size_t size)
     : ring(size > 1 ? 1 : 0, RankDimension{{.size = size}, 0, 1, 0, {}}),
-      agreement(ring, tensor.record_extras()),
-      sum(make_sum(tensor, ring)) {}
+      headers(ring, plan.header_extras()),
+      sum(make_sum(plan, ring)) {}
 
-GroupMean::GroupMean(Tensor& tensor) : tensor_(tensor) {
-  const World& world = tensor.world();
-  for (std::uint64_t round = 0; round < world.topology.period(); ++round) {
-    const std::size_t size = group_of(world.topology, world.rank, round).size();
-    by_size_.try_emplace(size, tensor, size);
+GroupMean::GroupMean(Plan& plan) : plan_(plan) {
+  const Team& team = plan.team();
+  for (std::uint64_t round = 0; round < team.topology->period(); ++round) {
+    const std::size_t size = group_of(*team.topology, team.rank, round).size();
+    by_size_.try_emplace(size, plan, size);
   }
 }
 
 GroupMean::Group& GroupMean::in_round(std::uint64_t round) {
-  const World& world = tensor_.world();
-  std::vector<int> group = group_of(world.topology, world.rank, round);
+  const Team& team = plan_.team();
+  std::vector<int> group = group_of(*team.topology, team.rank, round);
   Group& found = by_size_.at(group.size());
   if (found.ring.empty()) return found;
   RankDimension& dimension = found.ring.front();
-  dimension.digit = static_cast<std::size_t>(std::ranges::find(group, world.rank) - group.begin());
+  dimension.digit = static_cast<std::size_t>(std::ranges::find(group, team.rank) - group.begin());
   dimension.peers = std::move(group);
   return found;
 }
 
 Task GroupMean::run(Call& call, std::byte* data) {
-  const World& world = tensor_.world();
-  const Shape& shape = tensor_.shape();
-  const std::uint64_t round = tensor_.progress().rounds++;
+  const Team& team = plan_.team();
+  const Shape& shape = plan_.shape();
+  const std::uint64_t round = plan_.progress().rounds++;
   Group& group = in_round(round);
-  const bool finite = !world.nonfinite_is_error || kernels::all_finite(shape.dtype, {data, shape.bytes()});
-  const Agreement mine{.rank = world.rank,
-                       .kind = Agreement::group_mean,
-                       .finite = finite,
-                       .refused = static_cast<std::uint8_t>(tensor_.refused()),
-                       .step = static_cast<std::uint32_t>(round)};
-  co_await group.agreement.run(call, mine, {}, {data, group.sum->shown_bytes()});
-  group.sum->take_shown(group.agreement.shown());
+  const bool finite = !team.config.nonfinite_is_error || kernels::all_finite(shape.dtype, {data, shape.bytes()});
+  const CallHeader mine{.rank = team.rank,
+                        .kind = CallHeader::Kind::gossip,
+                        .refusal = static_cast<std::uint8_t>(plan_.refused()),
+                        .is_finite = finite,
+                        .step = static_cast<std::uint32_t>(round)};
+  co_await group.headers.run(call, mine, {}, {data, group.sum->shown_bytes()});
+  group.sum->take_shown(group.headers.shown());
   const std::size_t ranks = group.ring.empty() ? 1 : group.ring.front().size;
   co_await group.sum->run(call, data, 1.0 / static_cast<double>(ranks), {});
 }

@@ -2,8 +2,8 @@
 
 #include <map>
 
+#include "lib/plan/header_exchange.hpp"
 #include "lib/plan/sums/summation.hpp"
-#include "lib/tensor/agreement_exchange.hpp"
 #include "lib/tensor/common_model.hpp"
 #include "lib/tensor/gossip.hpp"
 
@@ -14,12 +14,12 @@ namespace gossamer {
 /// tensors of 32 or 64 bits without an outer optimiser.
 class MeanOfAllRanks final : public ModelExchange {
  public:
-  explicit MeanOfAllRanks(Tensor& tensor) noexcept : tensor_(tensor) {}
-  Task run(Call& /*call*/, std::byte* data) override { return tensor_.reduce(data, Op::mean); }
+  explicit MeanOfAllRanks(Plan& plan) noexcept : plan_(plan) {}
+  Task run(Call& /*call*/, std::byte* data) override { return plan_.reduce(data, Op::mean); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 0; }
 
  private:
-  Tensor& tensor_;
+  Plan& plan_;
 };
 
 /// The mean of how far the ranks' models have moved since the last exchange, and the outer step by that mean. The first
@@ -27,8 +27,8 @@ class MeanOfAllRanks final : public ModelExchange {
 /// ranks go on from the same model.
 class MeanOfChanges final : public ModelExchange {
  public:
-  MeanOfChanges(Tensor& tensor, const std::optional<OuterRule>& rule)
-      : tensor_(tensor), common_(tensor.shape(), rule), changes_(tensor.shape().bytes()) {}
+  MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule)
+      : plan_(plan), common_(plan.shape(), rule), changes_(plan.shape().bytes()) {}
   Task run(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::outer); }
   Task flush(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::flush); }
   [[nodiscard]] bool takes_outer_steps() const noexcept override { return true; }
@@ -40,7 +40,7 @@ class MeanOfChanges final : public ModelExchange {
   Task begin(Call& call, Bytes model);
   Task move(Call& call, Bytes model, Op op, CommonModel::Step step);
 
-  Tensor& tensor_;
+  Plan& plan_;
   CommonModel common_;
   std::vector<std::byte> changes_;  // the caller's model stays as it is if the call fails
 };
@@ -49,21 +49,21 @@ class MeanOfChanges final : public ModelExchange {
 /// round and have finite models.
 class GroupMean final : public ModelExchange {
  public:
-  explicit GroupMean(Tensor& tensor);
+  explicit GroupMean(Plan& plan);
   Task run(Call& call, std::byte* data) override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:
   /// The all-reduce of a group of `size` ranks. in_round() enters the members before each call.
   struct Group {
-    Group(const Tensor& tensor, std::size_t size);
+    Group(const Plan& plan, std::size_t size);
     std::vector<RankDimension> ring;
-    AgreementExchange agreement;
+    HeaderExchange headers;
     std::unique_ptr<Summation> sum;
   };
   [[nodiscard]] Group& in_round(std::uint64_t round);
 
-  Tensor& tensor_;
+  Plan& plan_;
   std::map<std::size_t, Group> by_size_;
 };
 

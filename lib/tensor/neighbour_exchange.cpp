@@ -1,50 +1,40 @@
 #include "lib/tensor/neighbour_exchange.hpp"
 
 #include "compress/kernels/kernels.hpp"
+#include "compress/staging.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
-#include "lib/engine/agreement.hpp"
+#include "lib/engine/data_error.hpp"
 #include "lib/gossip/survivors.hpp"
-#include "lib/plan/staging.hpp"
 
 namespace gossamer {
 namespace {
 
-std::unique_ptr<Mixer> mixer_of(const World& world, const NeighbourExchange::Values& values,
-                                const GossipMethod& method) {
-  const MixingGraph graph = world.mixing_graph();
-  std::unique_ptr<Mixer> mixer =
-      make_mixer(world.gossip.mixing, {values.shape, values.codec, graph.topology, graph.vertex, world.survives});
-  if (world.survives && mixer->proposal()) {
-    fail(Status::argument, "mixing=", world.gossip.mixing,
-         " has all ranks agree on a step size, which they cannot once one has died: under on_failure=continue give it "
-         "as a number, as in ",
-         method.name, ":", method.keys.front().name, "=0.3");
-  }
-  return mixer;
+std::unique_ptr<Mixer> mixer_of(const Team& team, const MixingGraph& graph, const NeighbourExchange::Values& values) {
+  return make_mixer(team.gossip.mixing,
+                    {values.shape, values.codec, graph.topology, graph.vertex, team.config.survives});
 }
 
 }  // namespace
 
-NeighbourExchange::NeighbourExchange(Tensor& tensor, const GossipMethod& method, std::uint32_t fingerprint,
-                                     Values values)
-    : tensor_(tensor),
+NeighbourExchange::NeighbourExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint, Values values)
+    : plan_(plan),
       values_(std::move(values)),
-      graph_(tensor.world().mixing_graph()),
+      graph_(mixing_graph_of(plan)),
       sums_(method.graph.sums),
       fingerprint_(fingerprint),
-      mixer_(mixer_of(tensor.world(), values_, method)),
-      slots_(tensor.world().engine, *mixer_),
+      mixer_(mixer_of(plan.team(), graph_, values_)),
+      slots_(*plan.team().engine, *mixer_),
       dtype_(std::get<NeighbourRounds>(method.kind).own_type ? values_.shape.dtype : DType::float32),
-      nonfinite_may_pass_(std::get<NeighbourRounds>(method.kind).own_type && !tensor.world().nonfinite_is_error),
+      nonfinite_may_pass_(std::get<NeighbourRounds>(method.kind).own_type && !plan.team().config.nonfinite_is_error),
       staged_(dtype_ == values_.shape.dtype ? 0 : values_.shape.count()),
       proposals_(static_cast<std::size_t>(graph_.topology.size())) {}
 
 Neighbourhood NeighbourExchange::neighbours(std::uint64_t round) {
-  const World& world = tensor_.world();
+  const Team& team = plan_.team();
   Neighbourhood around = graph_.at(round);
-  if (!world.engine.any_failed()) return around;
+  if (!team.engine->any_failed()) return around;
   return among_survivors(around, sums_, [&](int rank) {
-    const bool failed = world.engine.failed(rank);
+    const bool failed = team.engine->failed(rank);
     if (failed) missing_since_.emplace(rank, round);
     return failed;
   });
@@ -52,7 +42,7 @@ Neighbourhood NeighbourExchange::neighbours(std::uint64_t round) {
 
 Task NeighbourExchange::run(Call& call, std::byte* data) {
   std::optional<Culprit> culprit;
-  if (tensor_.refused() != Status::ok) culprit = {tensor_.world().rank, tensor_.refused()};
+  if (plan_.refused() != Status::ok) culprit = {plan_.team().rank, plan_.refused()};
   return run(call, data, culprit);
 }
 
@@ -61,12 +51,12 @@ Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> 
   const MutableBytes own(data, shape.bytes());
   if (!staged_.empty()) stage_in(shape.dtype, own, staged_);
   const MutableBytes model = staged_.empty() ? own : std::as_writable_bytes(std::span(staged_));
-  const std::uint64_t number = tensor_.progress().rounds++;
+  const std::uint64_t number = plan_.progress().rounds++;
   const Neighbourhood around = neighbours(number);
-  StepContext context = tensor_.context(number + 1);
+  StepContext context = plan_.random().at(number + 1);
   context.ranks = 1;
   if (!culprit && !nonfinite_may_pass_ && !kernels::all_finite(shape.dtype, own)) {
-    culprit = {tensor_.world().rank, Status::numeric};
+    culprit = {plan_.team().rank, Status::numeric};
   }
   const GossipRound round{around, {model.data(), shape.count()}, context, !culprit};
   {
@@ -94,15 +84,15 @@ Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> 
 /// `own`: the culprit whom this rank has told the others about.
 void NeighbourExchange::expect_finite(Bytes model, const std::optional<Culprit>& own) const {
   if (const std::optional<Culprit> culprit = own ? own : slots_.culprit()) {
-    if (culprit->status != Status::numeric) fail_for_data(tensor_.name(), culprit->rank, culprit->status);
-    const bool of_host = !own && tensor_.world().host_mixing != nullptr && culprit->rank != tensor_.world().rank;
+    if (culprit->status != Status::numeric) fail_for_data(plan_.name(), culprit->rank, culprit->status);
+    const bool of_host = !own && plan_.host_mixing() != nullptr && culprit->rank != plan_.team().rank;
     fail(Status::numeric, "the input of ", of_host ? "a rank on the host of rank " : "rank ", culprit->rank, " to '",
-         tensor_.name(), "' has NaN or Inf");
+         plan_.name(), "' has NaN or Inf");
   }
   if (nonfinite_may_pass_) return;
   const std::optional<bool> finite = mixer_->result_finite();
   if (finite ? *finite : kernels::all_finite(dtype_, model)) return;
-  fail(Status::numeric, "the round has made NaN or Inf of '", tensor_.name(), "' on rank ", tensor_.world().rank,
+  fail(Status::numeric, "the round has made NaN or Inf of '", plan_.name(), "' on rank ", plan_.team().rank,
        ": its step size is too large, or a neighbour sends nonsense");
 }
 

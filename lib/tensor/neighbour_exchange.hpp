@@ -24,7 +24,7 @@ class NeighbourExchange final : public ModelExchange {
 
   /// `method` is of the kind NeighbourRounds. `fingerprint`: Gossip::fingerprint(), which neighbours must have in
   /// common.
-  NeighbourExchange(Tensor& tensor, const GossipMethod& method, std::uint32_t fingerprint, Values values);
+  NeighbourExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint, Values values);
 
   Task run(Call& call, std::byte* data) override;
   /// The same, for a share of what several ranks have. `culprit`: one of them whose model keeps `data` from being used.
@@ -43,7 +43,7 @@ class NeighbourExchange final : public ModelExchange {
   Task settle_proposals(Call& call);
   void expect_finite(Bytes model, const std::optional<Culprit>& own) const;
 
-  Tensor& tensor_;
+  Plan& plan_;
   Values values_;
   MixingGraph graph_;
   Stochastic sums_;

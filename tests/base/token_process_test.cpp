@@ -19,7 +19,7 @@ namespace {
 Outcome tokens_under_filter(std::uint32_t action) {
   return run_processes(
              1, kHangSeconds,
-             [action](int, Team&) {
+             [action](int, ForkedRanks&) {
                std::array<sock_filter, 4> rules = {{{BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)},
                                                     {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, SYS_getrandom},
                                                     {BPF_RET | BPF_K, 0, 0, action},

@@ -27,7 +27,7 @@ int number_from(const char* variable) {
 }
 
 /// Compares results through a file in memory, which takes no time of the network.
-class FileTeam final : public Team {
+class FileTeam final : public ForkedRanks {
  public:
   explicit FileTeam(const char* path) : rank_(number_from("RANK")), size_(number_from("WORLD_SIZE")) {
     const int file = open(path, O_RDWR | O_CLOEXEC);

@@ -14,7 +14,7 @@
 namespace gossamer::laws {
 namespace {
 
-class MpiTeam final : public Team {
+class MpiTeam final : public ForkedRanks {
  public:
   MpiTeam() {
     MPI_Comm_rank(MPI_COMM_WORLD, &rank_);

@@ -34,7 +34,7 @@ void check_gossip(const Setting& setting) {
 
 /// Runs `checks` on a communicator of this configuration.
 template <typename Checks>
-void with_communicator(Team& team, const std::string& config, const Checks& checks) {
+void with_communicator(ForkedRanks& team, const std::string& config, const Checks& checks) {
   goss_comm* comm = nullptr;
   ok(team.connect(config.c_str(), &comm), config);
   const auto start = std::chrono::steady_clock::now();
@@ -44,7 +44,7 @@ void with_communicator(Team& team, const std::string& config, const Checks& chec
   if (team.rank() == 0) std::printf("%6.2f s  %s\n", seconds, config.c_str());
 }
 
-void check_all(Team& team, Extent extent) {
+void check_all(ForkedRanks& team, Extent extent) {
   for (const std::string transport : {"ucx", "ucx:tls=tcp+self"}) {
     const std::string config = "min_compress=0 transport=" + transport + " topology=";
     for (const std::string& topology : topologies_for(team.size())) {
@@ -80,7 +80,7 @@ std::vector<std::string> every_topology(int ranks) {
   return specs;
 }
 
-void check_every_topology(Team& team) {
+void check_every_topology(ForkedRanks& team) {
   for (const std::string& topology : every_topology(team.size())) {
     with_communicator(team, "min_compress=0 topology=" + topology, [](const Setting& setting) {
       check_connections(setting);
@@ -92,7 +92,7 @@ void check_every_topology(Team& team) {
 
 /// All codecs, many calls at once and gossip on one communicator; again until the time is over, and then also with more
 /// bytes under way than a bad link carries within the timeout.
-void check_far(Team& team, double seconds) {
+void check_far(ForkedRanks& team, double seconds) {
   const bool again = seconds > 0;
   with_communicator(team, again ? "min_compress=0 timeout=10" : "min_compress=0", [&](const Setting& setting) {
     const auto start = std::chrono::steady_clock::now();
@@ -110,7 +110,7 @@ void check_far(Team& team, double seconds) {
 }
 
 template <typename Checks>
-int outcome_of(const Team& team, const Checks& checks) {
+int outcome_of(const ForkedRanks& team, const Checks& checks) {
   try {
     checks();
     return 0;
@@ -122,15 +122,15 @@ int outcome_of(const Team& team, const Checks& checks) {
 
 }  // namespace
 
-int run_all(Team& team, Extent extent) {
+int run_all(ForkedRanks& team, Extent extent) {
   return outcome_of(team, [&] { check_all(team, extent); });
 }
 
-int run_far(Team& team, double seconds) {
+int run_far(ForkedRanks& team, double seconds) {
   return outcome_of(team, [&] { check_far(team, seconds); });
 }
 
-int run_every_topology(Team& team) {
+int run_every_topology(ForkedRanks& team) {
   return outcome_of(team, [&] { check_every_topology(team); });
 }
 

@@ -13,9 +13,9 @@
 namespace gossamer::laws {
 
 /// Lets the ranks of a test compare their results without the library that they test.
-class Team {
+class ForkedRanks {
  public:
-  virtual ~Team() = default;
+  virtual ~ForkedRanks() = default;
   [[nodiscard]] virtual int rank() const noexcept = 0;
   [[nodiscard]] virtual int size() const noexcept = 0;
   /// Copies the `mine` of every rank into `all`, in rank order. All have the same size.
@@ -48,7 +48,7 @@ inline void ok(goss_status status, const std::string& what) {
 
 /// A communicator to check, and its name in error messages.
 struct Setting {
-  Team& team;
+  ForkedRanks& team;
   goss_comm* comm;
   std::string name;  ///< configuration
 };
@@ -100,13 +100,13 @@ void check_barrier(const Setting& setting);
 void check_connections(const Setting& setting);
 
 /// All-reduces, a few rounds of gossip and the connections, on every topology there is. Returns the exit code.
-int run_every_topology(Team& team);
+int run_every_topology(ForkedRanks& team);
 
 /// Every codec, many calls at once and gossip, for so many seconds, but once at least. Returns the exit code.
-int run_far(Team& team, double seconds);
+int run_far(ForkedRanks& team, double seconds);
 
 /// All checks above for all transports and the topologies that suit this number of ranks. With Extent::reduced only one
 /// of these gets all checks, the others some. Rank 0 prints what was checked. Returns the exit code.
-int run_all(Team& team, Extent extent);
+int run_all(ForkedRanks& team, Extent extent);
 
 }  // namespace gossamer::laws

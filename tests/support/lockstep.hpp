@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "lib/engine/call.hpp"
+#include "tests/support/bare_team.hpp"
 #include "tests/support/run_ranks.hpp"
 #include "transport/transport.hpp"
 
@@ -105,27 +105,26 @@ class LockstepEndpoint final : public Endpoint {
 /// The engines of all ranks.
 class Lockstep {
  public:
-  explicit Lockstep(int size) {
-    for (int rank = 0; rank < size; ++rank) {
-      endpoints_.push_back(std::make_unique<LockstepEndpoint>(network_, rank));
-      const Engine::Options options{.rank = rank, .timeout_seconds = 60, .progress_thread = false};
-      engines_.push_back(std::make_unique<Engine>(*endpoints_.back(), nullptr, options));
+  explicit Lockstep(const Topology& topology) {
+    for (int rank = 0; rank < topology.size(); ++rank) {
+      teams_.push_back(bare_team(topology, rank, std::make_unique<LockstepEndpoint>(network_, rank), 60));
     }
   }
-  [[nodiscard]] Engine& engine(int rank) noexcept { return *engines_[static_cast<std::size_t>(rank)]; }
+  [[nodiscard]] Team& team(int rank) noexcept { return *teams_[static_cast<std::size_t>(rank)]; }
+  [[nodiscard]] Engine& engine(int rank) noexcept { return *team(rank).engine; }
   [[nodiscard]] std::size_t stray_messages() const noexcept { return network_.stray_messages(); }
 
   /// Runs `body(rank)` on all ranks, whose frames live in `homes`. Returns how many ticks that took.
   std::size_t run(const std::vector<std::unique_ptr<Call>>& homes, const std::function<Task(int rank)>& body) {
     const std::size_t before = network_.ticks();
-    std::deque<Job> jobs(engines_.size());
+    std::deque<Job> jobs(teams_.size());
     for (std::size_t i = 0; i < jobs.size(); ++i) {
-      engines_[i]->submit(jobs[i], *homes[i], body(static_cast<int>(i)), false);
+      teams_[i]->engine->submit(jobs[i], *homes[i], body(static_cast<int>(i)), false);
     }
     const auto all_done = [&] { return std::ranges::all_of(jobs, [](const Job& job) { return job.done.load(); }); };
     while (true) {
       do {
-        for (const auto& engine : engines_) engine->progress();
+        for (const auto& each : teams_) each->engine->progress();
       } while (network_.busy());
       if (all_done()) break;
       expect(network_.ticks() - before < 10000, "the ranks wait for each other");
@@ -140,8 +139,7 @@ class Lockstep {
 
  private:
   LockstepNetwork network_;
-  std::vector<std::unique_ptr<LockstepEndpoint>> endpoints_;
-  std::vector<std::unique_ptr<Engine>> engines_;
+  std::vector<std::unique_ptr<Team>> teams_;
 };
 
 }  // namespace gossamer::test

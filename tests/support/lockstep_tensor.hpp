@@ -2,7 +2,7 @@
 
 #include <deque>
 
-#include "lib/tensor/tensor.hpp"
+#include "lib/tensor/checkpoint.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/lockstep.hpp"
 
@@ -30,20 +30,15 @@ class LockstepTensor {
 
   LockstepTensor(const Network& network, const Dims& dims, const std::string& codec)
       : count_(count_of(dims)),
-        lockstep_(network.ranks),
-        topology_(Topology::from_spec(network.topology, hosts_of(network.ranks), {.links = network.links})) {
+        topology_(Topology::from_spec(network.topology, hosts_of(network.ranks), {.links = network.links})),
+        lockstep_(topology_) {
     const Shape shape{DType::float32, dims};
     const std::vector<int> members = network.shortcuts ? owners_of(topology_) : std::vector<int>();
     for (int rank = 0; rank < network.ranks; ++rank) {
       Engine& engine = lockstep_.engine(rank);
       engine.schedule().set_round_trip(network.round_trip);
-      const gossamer::World world{.engine = engine,
-                                  .topology = topology_,
-                                  .dimensions = dimensions_.emplace_back(dimensions_of(topology_, rank)),
-                                  .shortcuts = shortcuts_.emplace_back(members, rank, engine.schedule().is_far()),
-                                  .rank = rank,
-                                  .size = network.ranks};
-      tensors.emplace_back(world, TensorIdentity{"w"}, shape, make_codec(codec, shape));
+      lockstep_.team(rank).shortcuts = Shortcuts(members, rank, engine.schedule().is_far());
+      tensors.emplace_back(lockstep_.team(rank), PlanSpec{"w", shape, make_codec(codec, shape)}, Tensor::Role());
       homes_.push_back(std::make_unique<Call>(engine, ""));
     }
     ops.resize(tensors.size(), Op::sum);
@@ -60,8 +55,9 @@ class LockstepTensor {
     return lockstep_.run(homes_, [this](int rank) { return attempt(static_cast<std::size_t>(rank)); });
   }
   std::vector<std::byte> state(std::size_t rank) {
-    std::vector<std::byte> bytes(tensors[rank].saved_bytes());
-    tensors[rank].save(bytes);
+    const Checkpoint checkpoint(tensors[rank]);
+    std::vector<std::byte> bytes(checkpoint.bytes());
+    checkpoint.save(bytes);
     return bytes;
   }
   [[nodiscard]] bool all_return(Status status) const {
@@ -81,10 +77,8 @@ class LockstepTensor {
   }
 
   std::size_t count_;
-  Lockstep lockstep_;
   Topology topology_;
-  std::deque<std::vector<RankDimension>> dimensions_;
-  std::deque<Shortcuts> shortcuts_;
+  Lockstep lockstep_;
   std::vector<std::unique_ptr<Call>> homes_;
 
  public:  // by rank
@@ -105,7 +99,7 @@ inline void expect_laws_of_first_call(LockstepTensor& tensor) {
   for (std::size_t rank = 0; rank < inputs.size(); ++rank) {
     expect(same_bits(tensor.data[rank], tensor.data.front()), "rank ", rank, " has other bits than rank 0");
     std::vector<float> residual(lost.size());
-    tensor.tensors[rank].copy_residual(residual);
+    copy_residual(tensor.tensors[rank], residual);
     for (std::size_t i = 0; i < lost.size(); ++i) lost[i] += residual[i] - inputs[rank][i];
   }
   for (const float each : lost) expect(std::abs(each) < 1e-4F, each, " of a sum is lost");

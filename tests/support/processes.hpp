@@ -34,7 +34,7 @@ struct Outcome {
 };
 
 /// Shared by the processes of one run: their ids, a barrier and an all-gather through shared memory.
-class Team {
+class ForkedRanks {
  public:
   static constexpr int kMostRanks = 16;
   static constexpr std::size_t kMostBytes = 64 * 1024;
@@ -53,7 +53,7 @@ class Team {
   }
 
  private:
-  friend std::vector<Outcome> run_processes(int, double, const std::function<std::string(int, Team&)>&);
+  friend std::vector<Outcome> run_processes(int, double, const std::function<std::string(int, ForkedRanks&)>&);
 
   struct Said {
     bool whole;
@@ -61,7 +61,7 @@ class Team {
     char text[1024];
   };
 
-  explicit Team(int ranks) : size(ranks) {
+  explicit ForkedRanks(int ranks) : size(ranks) {
     pthread_barrierattr_t attributes;
     pthread_barrierattr_init(&attributes);
     pthread_barrierattr_setpshared(&attributes, PTHREAD_PROCESS_SHARED);
@@ -82,10 +82,10 @@ class Team {
 /// Runs body(rank, team) in `ranks` forked processes and returns their outcomes. Processes that are not done after
 /// `deadline_seconds` are killed. To be called while this process has only one thread.
 inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
-                                          const std::function<std::string(int, Team&)>& body) {
-  void* memory = mmap(nullptr, sizeof(Team), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+                                          const std::function<std::string(int, ForkedRanks&)>& body) {
+  void* memory = mmap(nullptr, sizeof(ForkedRanks), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) fail(Status::memory, "no shared memory for ", ranks, " processes");
-  Team& team = *new (memory) Team(ranks);
+  ForkedRanks& team = *new (memory) ForkedRanks(ranks);
   for (int rank = 0; rank < ranks; ++rank) {
     const pid_t child = fork();
     if (child == 0) {
@@ -110,7 +110,7 @@ inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
       if (over) kill(team.pid[rank], SIGKILL);
       int status = 0;
       if (waitpid(team.pid[rank], &status, over ? 0 : WNOHANG) != team.pid[rank]) continue;
-      const Team::Said& said = team.said_[rank];
+      const ForkedRanks::Said& said = team.said_[rank];
       outcomes[static_cast<std::size_t>(rank)] = {!over, WIFSIGNALED(status) ? WTERMSIG(status) : 0, said.status,
                                                   said.whole ? said.text : "(said nothing)"};
       team.pid[rank] = 0;
@@ -118,7 +118,7 @@ inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
-  munmap(memory, sizeof(Team));
+  munmap(memory, sizeof(ForkedRanks));
   return outcomes;
 }
 

@@ -12,7 +12,7 @@ namespace gossamer::test {
 
 /// Gives goss_comm_create() the all-gather of the team.
 struct Member {
-  Team& team;
+  ForkedRanks& team;
   int rank;
 
   static int gather(void* context, const void* mine, void* all, std::size_t bytes) {
@@ -26,7 +26,7 @@ struct Member {
   }
 };
 
-inline CommHandle meet(Team& team, int rank, const std::string& config) {
+inline CommHandle meet(ForkedRanks& team, int rank, const std::string& config) {
   Member member{team, rank};
   const goss_bootstrap bootstrap{rank, team.size, Member::gather, &member};
   goss_comm* comm = nullptr;

@@ -4,7 +4,6 @@
 #include <atomic>
 
 #include "lib/engine/tag.hpp"
-#include "lib/tensor/tensor.hpp"
 #include "tests/support/world.hpp"
 #include "transport/transport.hpp"
 
@@ -42,7 +41,7 @@ void forge_message(Bytes address) {
                                    {.rank = 1, .size = 2, .any_same_host = false, .interface = {}});
   stranger->connect(0, address, false);
   const std::vector<float> forged(kCount / 2, kForged);
-  const Tag tag = Tag::of_call(Tensor::id_of("w"), 0);
+  const Tag tag = Tag::of_call(Tag::id_of("w"), 0);
   Transfer transfer;
   stranger->send(0, tag.at(Phase::reduce_scatter, 0, 0, 0, 0), std::as_bytes(std::span(forged)), transfer);
   const Deadline deadline = Deadline::in(20);

@@ -34,7 +34,7 @@ class GossipLaws {
   GossipLaws(Session& session, const CaseTensors& tensors, const PerfOptions& options)
       : session_(session),
         tensors_(tensors),
-        comm_(comm_of(session.comm())),
+        team_(comm_of(session.comm()).team()),
         config_(Config::parse(options.communicator_config())),
         method_(find_gossip_method(config_.mixing)),
         dtype_(options.dtype),
@@ -64,7 +64,7 @@ class GossipLaws {
   /// error over all ranks.
   double check_rows(const Snapshot& before, const Snapshot& after, std::uint64_t round,
                     std::vector<std::string>& broken) const {
-    const Neighbourhood around = comm_.mixing(round);
+    const Neighbourhood around = team_.mixing(round);
     const double roundings = 2 * static_cast<double>(around.in.size() + 3) * unit_;
     double squares[2] = {0, 0};
     double excess = 0;
@@ -119,13 +119,13 @@ class GossipLaws {
 
   /// False for `dcd` and `ecd`, whose replicas have errors that are never corrected.
   [[nodiscard]] bool keep_sums() const noexcept { return method_.name != "dcd" && method_.name != "ecd"; }
-  [[nodiscard]] std::uint64_t period() const noexcept { return comm_.mixing_period(); }
+  [[nodiscard]] std::uint64_t period() const noexcept { return team_.mixing_period(); }
   [[nodiscard]] double timeout_seconds() const noexcept { return config_.timeout_seconds; }
 
  private:
   Session& session_;
   const CaseTensors& tensors_;
-  const Communicator& comm_;
+  const Team& team_;
   Config config_;
   const GossipMethod& method_;
   goss_dtype dtype_;

@@ -32,7 +32,7 @@ class SessionBootstrap final : public Bootstrap {
 }  // namespace
 
 PlainMessages::PlainMessages(Session& session, const PerfOptions& options)
-    : topology_(comm_of(session.comm()).topology()), rank_(session.rank()) {
+    : topology_(*comm_of(session.comm()).team().topology), rank_(session.rank()) {
   const Config config = Config::parse(options.communicator_config());
   SessionBootstrap bootstrap(session);
   const std::vector<Place> places = all_or_none<Place>(bootstrap, [](Place& mine) { mine = this_place(); });

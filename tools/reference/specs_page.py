@@ -28,6 +28,11 @@ codec=topk:ratio=0.05,values=fp16 topology=hypercube timeout=60
 CONFIGURATION = """The environment variable `GOSSAMER_<KEY>` overrides the same key in a program's configuration.
 [Configuration](../configuration.md) says which keys must be the same on all ranks."""
 
+RULES_HEADING = "Features that do not go together"
+RULES = """Two keys that can never work together make `goss_comm_create` fail with `GOSS_ERR_ARGUMENT`. The other rules
+refuse only one kind of call, with `GOSS_ERR_UNSUPPORTED`, and the same tensor still takes the other calls. A refused call
+sends nothing and changes nothing. In the messages, a word in braces stands for your value."""
+
 REGISTRIES = [
     Registry(
         "codecs", "Codecs", "`codec=` takes these specs, or [`auto`](../auto.md). [Codecs](../codecs.md) compares them."
@@ -88,11 +93,16 @@ def registry_parts(registry: Registry, entries: list[Entry], anchors: markup.Anc
             yield key_table(own)
 
 
+def rule_table(rules: list[dict[str, str]]) -> str:
+    rows = [[f"`{rule['refuses']}`", *(markup.escaped(rule[key]) for key in ("first", "second", "message"))] for rule in rules]
+    return markup.table(["refused call", "feature", "other feature", "message"], rows)
+
+
 def parts(gossamer: pathlib.Path) -> Iterator[str]:
     info = json.loads(subprocess.run([gossamer, "info", "--json"], check=True, stdout=subprocess.PIPE).stdout)
     yield "# Specs and keys"
     yield INTRODUCTION
-    headings = ["Configuration", *(registry.heading for registry in REGISTRIES)]
+    headings = ["Configuration", *(registry.heading for registry in REGISTRIES), RULES_HEADING]
     yield "\n".join(f"- [{heading}]({markup.anchor(heading)})" for heading in headings)
     yield "## Configuration"
     yield CONFIGURATION
@@ -100,3 +110,6 @@ def parts(gossamer: pathlib.Path) -> Iterator[str]:
     anchors = markup.Anchors()
     for registry in REGISTRIES:
         yield from registry_parts(registry, info[registry.member], anchors)
+    yield f"## {RULES_HEADING}"
+    yield markup.paragraph(RULES.replace("\n", " "))
+    yield rule_table(info["rules"])

@@ -1,5 +1,7 @@
 #include "lib/communicator/steps/feeds.hpp"
 
+#include "lib/tensor/checkpoint.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -9,7 +11,7 @@ constexpr std::uint64_t kMostPutOff = 8;  // steps
 
 /// Each tensor's state comes from one member.
 std::vector<group::Blob> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm) {
-  const std::vector<TensorSlot*> slots = comm.registered();
+  const std::vector<TensorSlot*> slots = comm.tensors().registered();
   std::vector<group::Blob> states;
   group::Blob own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
@@ -120,12 +122,12 @@ group::Blob Feeds::results_in(std::span<const group::Share> shares) {
 }
 
 void Feeds::load_tensors(std::span<const group::Share> shares, const Communicator& comm) {
-  const std::vector<TensorSlot*> slots = comm.registered();
+  const std::vector<TensorSlot*> slots = comm.tensors().registered();
   for (std::size_t i = 0; i < slots.size(); ++i) {
     const std::optional<std::vector<group::Blob>>& states = shares[i % shares.size()].tensors;
     Tensor& tensor = *slots[i]->tensor;
     if (!states || i / shares.size() >= states->size()) fail(Status::corrupt, "no state of '", tensor.name(), "' came");
-    tensor.take_over(SavedState((*states)[i / shares.size()], tensor.name()));
+    Checkpoint(tensor).take_over(SavedState((*states)[i / shares.size()], tensor.name()));
   }
 }
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "lib/tensor/checkpoint.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -28,8 +30,9 @@ Bytes replay(const CallResult& result, const Shape& shape, MutableBytes values) 
 }  // namespace
 
 void save_state(Tensor& tensor, group::Blob& state) {
-  state.resize(tensor.saved_bytes());
-  tensor.save(state, SavedState::Checksum::without);
+  const Checkpoint checkpoint(tensor);
+  state.resize(checkpoint.bytes());
+  checkpoint.save(state, SavedState::Checksum::without);
 }
 
 SavedState state_in(const group::Blob& state, const Tensor& tensor) {
@@ -47,7 +50,7 @@ void StepCalls::begin(bool transcribes) {
 /// Of all tensors at once: those of a model share a codec, which works as soon as the last of them is posted.
 void StepCalls::save_states(const Communicator& comm) {
   if (has_states_) return;
-  for (TensorSlot* const slot : comm.registered()) save_state(*slot->tensor, copies_[slot].state);
+  for (TensorSlot* const slot : comm.tensors().registered()) save_state(*slot->tensor, copies_[slot].state);
   has_states_ = true;
 }
 
@@ -90,12 +93,12 @@ void StepCalls::post(Wanted wanted, Communicator::Form form, Fate fate) {
 void StepCalls::start(Posted& call, Communicator::Form form) const {
   Tensor& tensor = *call.wanted.slot.tensor;
   call.transcript = {};
-  tensor.transcribe(transcribes_ && !call.wanted.is_mix ? &call.transcript : nullptr);
+  tensor.plan().transcribe(transcribes_ && !call.wanted.is_mix ? &call.transcript : nullptr);
   try {
     call.wanted.start(form);
     call.is_running = true;
   } catch (const Error& error) {
-    tensor.transcribe(nullptr);
+    tensor.plan().transcribe(nullptr);
     call.error = error;
   }
 }
@@ -107,7 +110,7 @@ void StepCalls::finish(Posted& call, ProgramStream* stream) {
   } catch (const Error& error) {
     call.error = error;
   }
-  slot.tensor->transcribe(nullptr);
+  slot.tensor->plan().transcribe(nullptr);
 }
 
 void StepCalls::collect(TensorSlot& slot, ProgramStream* stream) {
@@ -134,10 +137,10 @@ void StepCalls::expect_results(const Communicator& comm) const {
   const auto is_cut_short = [](const Posted& call) { return call.error && call.error->status() != Status::numeric; };
   const auto call = std::ranges::find_if(calls_, is_cut_short);
   if (call == calls_.end()) return;
-  const std::optional<Failure> failure = comm.failure();
+  const std::optional<Failure> failure = comm.team().failure();
   if (!failure) throw Error(*call->error);
   const bool is_of_all = failure->status == Status::mismatch || failure->status == Status::timeout;
-  const bool is_of_other = !is_of_all && failure->rank != comm.rank();
+  const bool is_of_other = !is_of_all && failure->rank != comm.team().rank;
   throw Error(is_of_other ? Status::peer : failure->status, failure->sentence);
 }
 
@@ -148,10 +151,11 @@ std::optional<Error> StepCalls::common_error() const {
 
 // ---- Among other members -------------------------------------------------------------------------------------------
 
-void StepCalls::move_tensors(Communicator& old, Communicator& next) {
-  save_states(old);
+void StepCalls::change_team(Communicator& comm, std::unique_ptr<Team> team) {
+  save_states(comm);
   for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
-  next.take_over(old, [this](const TensorSlot& slot) { return state_in(copies_.at(&slot).state, *slot.tensor); });
+  comm.change_team(std::move(team),
+                   [this](const TensorSlot& slot) { return state_in(copies_.at(&slot).state, *slot.tensor); });
 }
 
 void StepCalls::restore() {
@@ -167,7 +171,7 @@ void StepCalls::repeat() {
   restore();
   for (Posted& call : calls_) {
     Tensor& tensor = *call.wanted.slot.tensor;
-    if (call.flushes) tensor.flush_next_mix();
+    if (call.flushes) tensor.set_flush(true);
     if (call.exchanges) {
       start(call, Communicator::Form::non_blocking);
     } else {

@@ -42,8 +42,8 @@ class StepCalls {
   /// After that: the `numeric` that a call has on all ranks.
   [[nodiscard]] std::optional<Error> common_error() const;
 
-  /// Moves the tensors into `next`, as they were before this step's exchanges. See Communicator::take_over().
-  void move_tensors(Communicator& old, Communicator& next);
+  /// Moves the tensors to another team, as they were before this step's exchanges. See Communicator::change_team().
+  void change_team(Communicator& comm, std::unique_ptr<Team> team);
   /// After that: makes all calls again.
   void repeat();
   /// Puts the inputs back.

@@ -10,8 +10,8 @@
 
 namespace gossamer {
 
-/// The steps of a program under on_failure=shrink. A Communicator serves one view of the group: when the members
-/// change, the end of the step makes a new one, moves the tensors there, and repeats the step's calls. For one thread
+/// The steps of a program under on_failure=shrink. A Team serves one view of the group. When the members
+/// change, the end of the step builds a new team, plans the tensors anew, and repeats the step's calls. For one thread
 /// at a time. Functions throw Error.
 class Steps {
  public:
@@ -23,14 +23,12 @@ class Steps {
     int size;
   };
 
-  /// Begins to listen for other processes. `comm`: must outlive this object, which puts communicators there.
-  /// `attendance`: not null.
+  /// Begins to listen for other processes. `comm`: must outlive this object, which puts a newcomer's communicator
+  /// there. `attendance`: not null.
   Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Belonging& job,
         std::unique_ptr<group::Attendance> attendance);
   ~Steps();
   Steps(Steps&&) = delete;
-  /// Throws `argument` for a configuration with which members cannot change.
-  static void expect_changeable(const Config& config);
 
   /// See Attendance.
   [[nodiscard]] std::size_t group_number() const noexcept { return attendance_->number(); }
@@ -41,7 +39,7 @@ class Steps {
 
   /// Founds a group of the ranks for which `founders` has made the communicator, with an alarm. Collective.
   void found(Bootstrap& founders);
-  /// When finder() has found a group. This process has a communicator of its own until its first step ends.
+  /// When finder() has found a group. This process has a team of its own until its first step ends.
   void become_newcomer();
 
   // ---- The program's calls -----------------------------------------------------------------------------------------
@@ -72,7 +70,7 @@ class Steps {
     double blocked_seconds = 0;  // for which a trial has failed
   };
 
-  // steps.cpp: members
+  // These functions are for members.
   template <typename Work>
   auto or_leave(Work&& work);
   [[nodiscard]] Standing standing();
@@ -84,7 +82,7 @@ class Steps {
   void await_sums(const Standing& now);
   void await_view(const Standing& now);
 
-  // joining.cpp: newcomers
+  // These functions are for newcomers.
   bool join();
   bool take_state(group::Peer& peer, std::vector<group::Share>& shares);
   void end_as_follower();
@@ -110,7 +108,7 @@ class Steps {
   bool in_step_ = false;
   bool is_described_ = false;  // the program, to peer_
   bool has_mixed_ = false;
-  std::uint64_t entered_ = 0;  // the number of the view that comm_ serves
+  std::uint64_t entered_ = 0;  // the number of the view that comm_'s team serves
   std::optional<Joining> joining_;
   bool may_have_siblings_ = false;        // groups of other ranks of the founders' run
   std::set<std::uint64_t> other_groups_;  // that a warning has named

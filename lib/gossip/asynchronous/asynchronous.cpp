@@ -11,19 +11,11 @@ namespace {
 
 std::unique_ptr<Asynchronous> make_pairwise(const AsynchronousSetup& setup, const GossipMethod& method) {
   check_graph(sentence("mixing=", method.name), method.graph, setup.topology);
-  if (setup.gossip.staleness) {
-    fail(Status::unsupported, "staleness=", *setup.gossip.staleness, " is of push-sum; mixing=", method.name,
-         " has no need of it: nobody is asked for more than one exchange at a time");
-  }
   return std::make_unique<Pairwise>(setup);
 }
 
-std::unique_ptr<Asynchronous> make_push_sum(const AsynchronousSetup& setup, const GossipMethod& method) {
+std::unique_ptr<Asynchronous> make_push_sum(const AsynchronousSetup& setup) {
   check_graph("goss_push", {.sums = Stochastic::columns}, setup.topology);
-  if (method.graph.sums == Stochastic::columns) {
-    fail(Status::unsupported, "mixing=", method.name,
-         " has weights of its own; goss_push and goss_pull go with another mixing=");
-  }
   if (setup.gossip.staleness) {
     check_graph(sentence("staleness=", *setup.gossip.staleness), {.constant = true}, setup.topology);
   }
@@ -33,13 +25,8 @@ std::unique_ptr<Asynchronous> make_push_sum(const AsynchronousSetup& setup, cons
 }  // namespace
 
 std::unique_ptr<Asynchronous> make_asynchronous(const AsynchronousSetup& setup) {
-  if (setup.compressed) {
-    fail(Status::unsupported, "'", setup.tensor, "' has codec ", setup.codec,
-         "; goss_push and goss_pull take uncompressed tensors: register it with codec identity");
-  }
   const GossipMethod& method = find_gossip_method(setup.gossip.mixing);
-  return std::holds_alternative<PairwiseAverages>(method.kind) ? make_pairwise(setup, method)
-                                                               : make_push_sum(setup, method);
+  return std::holds_alternative<PairwiseAverages>(method.kind) ? make_pairwise(setup, method) : make_push_sum(setup);
 }
 
 std::vector<int> neighbours_of(const Topology& topology, int rank, std::vector<Edge> Neighbourhood::*side) {

@@ -56,16 +56,13 @@ struct AsynchronousSetup {
   const GossipChoice& gossip;
   std::string_view tensor;  ///< its name, for errors
   const Shape& shape;
-  std::string_view codec;  ///< the spec of the tensor's codec, for errors
-  bool compressed;         ///< false with codec `identity`
-  Tag models;              ///< of messages that carry models; nothing else has this tag
-  Tag answers;             ///< of the answers to these messages; nothing else has this tag
-  RandomStream random;     ///< this rank's own, for the choice of neighbours
+  Tag models;           ///< of messages that carry models; nothing else has this tag
+  Tag answers;          ///< of the answers to these messages; nothing else has this tag
+  RandomStream random;  ///< this rank's own, for the choice of neighbours
 };
 
-/// What the configured gossip method does without rounds: pairwise averages, or else push-sum. Throws `unsupported` if
-/// the tensor is compressed or the configuration asks for what the method does not have, `argument` if the graph does
-/// not suit the method.
+/// What the configured gossip method does without rounds: pairwise averages, or else push-sum. Throws `argument` if the
+/// graph does not suit the method.
 std::unique_ptr<Asynchronous> make_asynchronous(const AsynchronousSetup& setup);
 
 /// All ranks that are this rank's neighbours in any round, ascending: the ranks that it receives from (`side` is

@@ -13,13 +13,13 @@ std::size_t parts(std::size_t count, std::size_t length) noexcept {
 
 }  // namespace
 
-DeviceDigits::DeviceDigits(const DeviceWork& work, const World& world, IntegerSum& codec, std::size_t count)
+DeviceDigits::DeviceDigits(const DeviceWork& work, const SumRanks& ranks, IntegerSum& codec, std::size_t count)
     : kernels_(work.kernels),
       codec_(codec),
       count_(count),
       tile_(codec.format().block == 0 ? kTile : codec.format().block),
       moments_(codec.maxima().size()),
-      maxima_(moments_.empty() ? nullptr : std::make_unique<MaximaExchange>(world, moments_.size())),
+      maxima_(moments_.empty() ? nullptr : std::make_unique<MaximaExchange>(ranks, moments_.size())),
       stream_(work.place),
       tiles_(parts(count, tile_) * sizeof(cuda::TileSums), work.place),
       units_(std::max<std::size_t>(moments_.size(), 1) * sizeof(float), work.place),

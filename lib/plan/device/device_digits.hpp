@@ -13,7 +13,7 @@ namespace gossamer {
 class DeviceDigits final : public DeviceEncoder {
  public:
   /// `count`: elements of the tensor.
-  DeviceDigits(const DeviceWork& work, const World& world, IntegerSum& codec, std::size_t count);
+  DeviceDigits(const DeviceWork& work, const SumRanks& ranks, IntegerSum& codec, std::size_t count);
 
   Task run(Call& call, cuda::Values values, float scale, StepContext context) override;
   /// Of the last run, one for each element, in host memory.

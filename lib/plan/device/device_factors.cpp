@@ -12,12 +12,13 @@ namespace {
 /// they are summed in host memory, and go to the device afterwards either way.
 class DeviceFactors final : public DeviceMethod, private TensorProducts {
  public:
-  DeviceFactors(const World& world, const Shape& shape, FactorCodec& codec, bool keeps_residual, const DeviceWork& work)
+  DeviceFactors(const SumRanks& ranks, const Shape& shape, FactorCodec& codec, bool keeps_residual,
+                const DeviceWork& work)
       : kernels_(work.kernels),
         codec_(codec),
         rows_(codec.sides().rows),
         cols_(codec.sides().cols),
-        vectors_(world, shape, codec, keeps_residual),
+        vectors_(ranks, shape, codec, keeps_residual),
         stream_(work.place),
         pinned_(2 * factor_floats() * sizeof(float), work.place),
         on_device_(pinned_.bytes().size(), work.place),
@@ -106,9 +107,9 @@ class DeviceFactors final : public DeviceMethod, private TensorProducts {
 
 }  // namespace
 
-std::unique_ptr<DeviceMethod> make_device_factors(const World& world, const Shape& shape, FactorCodec& codec,
+std::unique_ptr<DeviceMethod> make_device_factors(const SumRanks& ranks, const Shape& shape, FactorCodec& codec,
                                                   bool keeps_residual, const DeviceWork& work) {
-  return std::make_unique<DeviceFactors>(world, shape, codec, keeps_residual, work);
+  return std::make_unique<DeviceFactors>(ranks, shape, codec, keeps_residual, work);
 }
 
 }  // namespace gossamer

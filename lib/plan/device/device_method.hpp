@@ -5,7 +5,7 @@
 #include "compress/low_rank/factor_codec.hpp"
 #include "lib/collectives/device_reducer.hpp"
 #include "lib/engine/call.hpp"
-#include "lib/tensor/world.hpp"
+#include "lib/plan/sum_ranks.hpp"
 
 namespace gossamer {
 
@@ -21,11 +21,11 @@ class DeviceMethod {
 };
 
 /// For a Codec that works on devices.
-std::unique_ptr<DeviceMethod> make_device_steps(const World& world, const Shape& shape, Codec& codec,
+std::unique_ptr<DeviceMethod> make_device_steps(const SumRanks& ranks, const Shape& shape, Codec& codec,
                                                 const DeviceWork& work);
 
 /// `keeps_residual`: whether there will be one.
-std::unique_ptr<DeviceMethod> make_device_factors(const World& world, const Shape& shape, FactorCodec& codec,
+std::unique_ptr<DeviceMethod> make_device_factors(const SumRanks& ranks, const Shape& shape, FactorCodec& codec,
                                                   bool keeps_residual, const DeviceWork& work);
 
 }  // namespace gossamer

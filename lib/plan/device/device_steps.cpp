@@ -7,24 +7,24 @@
 namespace gossamer {
 namespace {
 
-std::size_t slot_bytes(const World& world, const Shape& shape, Codec& codec) {
+std::size_t slot_bytes(const SumRanks& ranks, const Shape& shape, Codec& codec) {
   const auto none = [](const AllReducePlan&, Slots&) { return std::unique_ptr<Reducer>(); };  // tells the plan enough
-  return AllReducePlan(world.dimensions_for(codec, shape.count()), codec, shape,
-                       {.message_bytes = world.message_bytes, .make_device_reducer = none})
+  return AllReducePlan(ranks.dimensions_for(codec, shape.count()), codec, shape,
+                       {.message_bytes = ranks.team.config.message_bytes, .make_device_reducer = none})
       .slot_bytes;
 }
 
 /// Every step between neighbours has its work done on the device; only payloads travel through host memory.
 class DeviceSteps final : public DeviceMethod {
  public:
-  DeviceSteps(const World& world, const Shape& shape, Codec& codec, const DeviceWork& work)
+  DeviceSteps(const SumRanks& ranks, const Shape& shape, Codec& codec, const DeviceWork& work)
       : exact_(codec.in_place() != nullptr),
-        nonfinite_is_error_(world.nonfinite_is_error),
-        messages_(slot_bytes(world, shape, codec), work.place),
+        nonfinite_is_error_(ranks.team.config.nonfinite_is_error),
+        messages_(slot_bytes(ranks, shape, codec), work.place),
         slots_(messages_.bytes()) {
     std::span<const std::uint8_t> digits;
     if (IntegerSum* const integers = codec.sends_digits()) {
-      auto encoder = std::make_unique<DeviceDigits>(work, world, *integers, shape.count());
+      auto encoder = std::make_unique<DeviceDigits>(work, ranks, *integers, shape.count());
       digits = encoder->digits();
       encoder_ = std::move(encoder);
     } else if (SendsLargest* const largest = codec.sends_largest()) {
@@ -36,8 +36,9 @@ class DeviceSteps final : public DeviceMethod {
       return make_device_digit_reducer(work, *codec.sends_digits(), digits, plan.reducer, slots);
     };
     all_reduce_ = std::make_unique<AllReduce>(
-        world.engine, world.dimensions_for(codec, shape.count()), codec, shape,
-        AllReduceOptions{.message_bytes = world.message_bytes, .slots = &slots_, .make_device_reducer = make});
+        *ranks.team.engine, ranks.dimensions_for(codec, shape.count()), codec, shape,
+        AllReduceOptions{
+            .message_bytes = ranks.team.config.message_bytes, .slots = &slots_, .make_device_reducer = make});
   }
 
   Task run(Call& call, cuda::Values values, float mean, StepContext context) override {
@@ -66,9 +67,9 @@ class DeviceSteps final : public DeviceMethod {
 
 }  // namespace
 
-std::unique_ptr<DeviceMethod> make_device_steps(const World& world, const Shape& shape, Codec& codec,
+std::unique_ptr<DeviceMethod> make_device_steps(const SumRanks& ranks, const Shape& shape, Codec& codec,
                                                 const DeviceWork& work) {
-  return std::make_unique<DeviceSteps>(world, shape, codec, work);
+  return std::make_unique<DeviceSteps>(ranks, shape, codec, work);
 }
 
 }  // namespace gossamer

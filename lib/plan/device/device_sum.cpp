@@ -8,33 +8,33 @@ namespace gossamer {
 namespace {
 
 /// Whether part of the residual is found where sums are finished: only the processor can add it.
-bool keeps_rest_of_sums(const TensorMemory& memory) {
-  Codec* const codec = memory.codec().stepwise();
+bool keeps_rest_of_sums(const TensorState& state) {
+  Codec* const codec = state.codec().stepwise();
   const bool finishes = codec != nullptr && codec->mergeable() != nullptr && codec->mergeable()->finishes();
-  return finishes && !memory.residual.empty();
+  return finishes && !state.residual.empty();
 }
 
 }  // namespace
 
-bool DeviceSum::suits(const Shape& shape, const TensorMemory& memory) {
+bool DeviceSum::suits(const Shape& shape, const TensorState& state) {
   return shape.dtype == DType::float32 && shape.count() <= std::numeric_limits<std::uint32_t>::max() &&
-         memory.plans.size() == 1 && !memory.plans.front().gathered && memory.codec().works_on_device() &&
-         !keeps_rest_of_sums(memory) && DeviceKernels::get().functions != nullptr;
+         state.plans.size() == 1 && !state.plans.front().gathered && state.codec().works_on_device() &&
+         !keeps_rest_of_sums(state) && DeviceKernels::get().functions != nullptr;
 }
 
-DeviceSum::DeviceSum(const World& world, const Shape& shape, TensorMemory& memory, const DeviceAllocation& place)
+DeviceSum::DeviceSum(const SumRanks& ranks, const Shape& shape, TensorState& state, const DeviceAllocation& place)
     : count_(shape.count()),
-      exact_(memory.codec().stepwise() != nullptr && memory.codec().stepwise()->in_place() != nullptr),
-      memory_(memory),
+      exact_(state.codec().stepwise() != nullptr && state.codec().stepwise()->in_place() != nullptr),
+      state_(state),
       stream_(place),
       not_finite_(sizeof(std::uint32_t), place) {
   stream_.run([](cuda::Stream) { return DeviceKernels::get().functions->load(); });
-  if (!memory.residual.empty()) residual_.emplace(count_ * sizeof(float), place);
-  const DeviceWork work{world.engine, *DeviceKernels::get().functions, place, clock_};
-  if (Codec* const codec = memory.codec().stepwise()) {
-    method_ = make_device_steps(world, shape, *codec, work);
+  if (!state.residual.empty()) residual_.emplace(count_ * sizeof(float), place);
+  const DeviceWork work{*ranks.team.engine, *DeviceKernels::get().functions, place, clock_};
+  if (Codec* const codec = state.codec().stepwise()) {
+    method_ = make_device_steps(ranks, shape, *codec, work);
   } else {
-    method_ = make_device_factors(world, shape, *memory.codec().linear()->factors(), !memory.residual.empty(), work);
+    method_ = make_device_factors(ranks, shape, *state.codec().linear()->factors(), !state.residual.empty(), work);
   }
 }
 
@@ -61,7 +61,7 @@ Task DeviceSum::run(Call& call, std::byte* data, float mean, StepContext context
 
 void DeviceSum::take_residual() {
   if (!residual_ || has_residual_) return;
-  stream_.copy(residual_->data(), memory_.residual.data(), count_ * sizeof(float));
+  stream_.copy(residual_->data(), state_.residual.data(), count_ * sizeof(float));
   stream_.synchronise();
   has_residual_ = true;
 }
@@ -73,7 +73,7 @@ void DeviceSum::copy_residual(std::span<float> out) {
 
 void DeviceSum::return_residual() {
   if (!has_residual_) return;
-  copy_residual(memory_.residual);
+  copy_residual(state_.residual);
   has_residual_ = false;
 }
 

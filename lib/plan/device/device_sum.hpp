@@ -6,7 +6,7 @@
 #include "lib/device/device_memory.hpp"
 #include "lib/device/device_stream.hpp"
 #include "lib/plan/device/device_method.hpp"
-#include "lib/tensor/memory.hpp"
+#include "lib/state/tensor_state.hpp"
 
 namespace gossamer {
 
@@ -15,11 +15,11 @@ namespace gossamer {
 class DeviceSum {
  public:
   /// Whether there are kernels for the codec, and for the tensor's type.
-  static bool suits(const Shape& shape, const TensorMemory& memory);
+  static bool suits(const Shape& shape, const TensorState& state);
 
-  /// On the device, and in the CUDA context, of `place`. `memory` must outlive this object. Throws `unsupported` if the
+  /// On the device, and in the CUDA context, of `place`. `state` must outlive this object. Throws `unsupported` if the
   /// device has too little memory.
-  DeviceSum(const World& world, const Shape& shape, TensorMemory& memory, const DeviceAllocation& place);
+  DeviceSum(const SumRanks& ranks, const Shape& shape, TensorState& state, const DeviceAllocation& place);
 
   [[nodiscard]] const DeviceAllocation& place() const noexcept { return stream_.place(); }
   /// Whether the codec can take the tensor's values: a lossy one takes no NaN and no infinity. Blocks. Throws
@@ -41,11 +41,11 @@ class DeviceSum {
 
   std::size_t count_;
   bool exact_;  // the codec sends the values themselves
-  TensorMemory& memory_;
+  TensorState& state_;
   DeviceStream stream_;
   PinnedBuffer not_finite_;               // set by the kernel of can_take()
   std::optional<DeviceBuffer> residual_;  // none without error feedback
-  bool has_residual_ = false;             // and not memory_
+  bool has_residual_ = false;             // and not state_
   BusyClock clock_;
   std::unique_ptr<DeviceMethod> method_;
 };

@@ -4,7 +4,7 @@
 
 #include "base/dtype.hpp"
 #include "lib/engine/call.hpp"
-#include "lib/state/element_range.hpp"
+#include "lib/state/shares.hpp"
 
 namespace gossamer {
 
@@ -17,11 +17,6 @@ class GroupSum {
   virtual ~GroupSum() = default;
   GroupSum(const GroupSum&) = delete;
   GroupSum& operator=(const GroupSum&) = delete;
-
-  /// Of a tensor of this shape, the share of the rank with this number.
-  static Shape share_of(const Shape& shape, std::size_t shares, std::size_t place);
-  /// The elements of this share.
-  static ElementRange range_of(const Shape& shape, std::size_t shares, std::size_t place);
 
   [[nodiscard]] const Shape& share() const noexcept { return share_; }
   /// Elements before the share in the tensor.

@@ -68,7 +68,7 @@ std::size_t MemorySum::slot_bytes(const HostGroup& group) noexcept {
 }
 
 std::size_t MemorySum::slot_bytes(const HostGroup& group, const Shape& shape) noexcept {
-  const std::size_t longest = share_of(shape, group.sharing, group.sharing - 1).bytes();
+  const std::size_t longest = share_shape(shape, group.sharing, group.sharing - 1).bytes();
   const std::size_t lines = std::max<std::size_t>((longest + kLine - 1) / kLine, 1);
   return std::min(group.sharing * kLine * lines, slot_bytes(group));
 }

@@ -11,7 +11,7 @@ namespace gossamer {
 class ExactSum final : public Summation {
  public:
   /// `dimensions` must outlive this object: the communicator's, or others whose peers may change between calls.
-  ExactSum(const World& world, const std::vector<RankDimension>& dimensions, const Shape& shape);
+  ExactSum(const Team& team, const std::vector<RankDimension>& dimensions, const Shape& shape);
 
   Task run(Call& call, std::byte* data, double mean, StepContext context) override;
   [[nodiscard]] bool exact() const noexcept override { return true; }

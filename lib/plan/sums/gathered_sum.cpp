@@ -1,7 +1,7 @@
 #include "lib/plan/sums/gathered_sum.hpp"
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/engine/agreement.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 namespace {
@@ -15,14 +15,8 @@ std::size_t GatheredSum::most_bytes(int ranks) noexcept {
   return kMostBytes / static_cast<std::size_t>(ranks);
 }
 
-bool GatheredSum::suits(const World& world, const Shape& shape) noexcept {
-  const bool by_messages = world.board == nullptr || world.board->group().hosts > 1;
-  const std::size_t most = world.shown_bytes.value_or(most_bytes(world.size));
-  return by_messages && world.all_dimensions == nullptr && world.size > 1 && shape.bytes() <= most;
-}
-
-GatheredSum::GatheredSum(const World& world, const Shape& shape)
-    : dtype_(shape.dtype), bytes_(shape.bytes()), nonfinite_is_error_(world.nonfinite_is_error) {}
+GatheredSum::GatheredSum(const Team& team, const Shape& shape)
+    : dtype_(shape.dtype), bytes_(shape.bytes()), nonfinite_is_error_(team.config.nonfinite_is_error) {}
 
 /// All ranks add in the same order, and so get the same bits.
 Task GatheredSum::run(Call& call, std::byte* data, double mean, StepContext /*context*/) {

@@ -9,12 +9,10 @@ namespace gossamer {
 /// comparison.
 class GatheredSum final : public Summation {
  public:
-  /// Whether the ranks of this world should sum such a tensor so.
-  static bool suits(const World& world, const Shape& shape) noexcept;
   /// The largest tensor that is small enough, in bytes.
   static std::size_t most_bytes(int ranks) noexcept;
 
-  GatheredSum(const World& world, const Shape& shape);
+  GatheredSum(const Team& team, const Shape& shape);
 
   [[nodiscard]] std::size_t shown_bytes() const noexcept override { return bytes_; }
   void take_shown(std::span<const std::byte* const> values) override { values_.assign(values.begin(), values.end()); }

@@ -10,9 +10,10 @@ Shape flat(const Shape& shape) {
 
 }  // namespace
 
-HostSum::HostSum(const World& world, const std::vector<RankDimension>& between, const Shape& shape)
-    : board_(world.board), sum_(board_, flat(shape)), nonfinite_is_error_(world.nonfinite_is_error) {
-  if (!between.empty()) between_.emplace(world, world.shortcuts.for_sum(between, sum_.share().bytes()), sum_.share());
+HostSum::HostSum(const Team& team, std::shared_ptr<HostBoard> board, const Shape& shape)
+    : board_(std::move(board)), sum_(board_, flat(shape)), nonfinite_is_error_(team.config.nonfinite_is_error) {
+  const std::vector<RankDimension>& between = board_->group().between;
+  if (!between.empty()) between_.emplace(team, team.shortcuts.for_sum(between, sum_.share().bytes()), sum_.share());
 }
 
 Task HostSum::run(Call& call, std::byte* data, double mean, StepContext /*context*/) {

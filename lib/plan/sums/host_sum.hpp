@@ -11,8 +11,7 @@ namespace gossamer {
 /// hosts by messages.
 class HostSum final : public Summation {
  public:
-  /// `between`: the dimensions between the hosts, which must outlive this object.
-  HostSum(const World& world, const std::vector<RankDimension>& between, const Shape& shape);
+  HostSum(const Team& team, std::shared_ptr<HostBoard> board, const Shape& shape);
 
   Task prepare(Call& call, const std::byte* data) override { return sum_.prepare(call, data); }
   Task run(Call& call, std::byte* data, double mean, StepContext context) override;

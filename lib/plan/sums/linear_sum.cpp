@@ -6,24 +6,24 @@
 
 namespace gossamer {
 
-LinearSum::LinearSum(const World& world, const Shape& shape, TensorMemory& memory)
-    : LossySum(shape, memory),
-      codec_(*memory.codec().linear()),
-      vectors_(world, shape_, codec_, !memory.residual.empty()) {
+LinearSum::LinearSum(const SumRanks& ranks, const Shape& shape, TensorState& state)
+    : LossySum(shape, state),
+      codec_(*state.codec().linear()),
+      vectors_(ranks, shape_, codec_, !state.residual.empty()) {
   if (codec_.factors() != nullptr) products_.emplace(*codec_.factors());
 }
 
 Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
   vectors_.begin(call, tensor, products_ ? &*products_ : nullptr);
-  vectors_.transcribe(memory_.transcript != nullptr ? &memory_.transcript->begin(context, mean).vectors : nullptr);
+  vectors_.transcribe(state_.transcript != nullptr ? &state_.transcript->begin(context, mean).vectors : nullptr);
   if (products_) {
-    products_->begin(tensor, memory_.residual);
+    products_->begin(tensor, state_.residual);
   } else {
-    add_residual(tensor, memory_.residual, 1);
+    add_residual(tensor, state_.residual, 1);
   }
   co_await codec_.run(vectors_, {reinterpret_cast<std::byte*>(tensor.data()), tensor.size()}, context);
   if (vectors_.tensor_summed()) {
-    std::ranges::fill(memory_.residual, 0.0F);
+    std::ranges::fill(state_.residual, 0.0F);
     add_residual(tensor, {}, mean);
   } else {
     take_result(tensor, mean);
@@ -35,7 +35,7 @@ Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, Step
 /// bounded however much the ranks' inputs differ, which the input minus an equal share of the sum would not.
 void LinearSum::take_result(std::span<float> tensor, float mean) {
   constexpr std::size_t kBlock = 16384;  // values at a time, which stay in the first-level cache
-  const std::span<float> residual(memory_.residual);
+  const std::span<float> residual(state_.residual);
   for (std::size_t start = 0; start < tensor.size(); start += kBlock) {
     const std::span<float> values = tensor.subspan(start, std::min(kBlock, tensor.size() - start));
     if (!residual.empty()) {

@@ -11,7 +11,7 @@ namespace gossamer {
 /// The sum of a LinearCodec.
 class LinearSum final : public LossySum {
  public:
-  LinearSum(const World& world, const Shape& shape, TensorMemory& memory);
+  LinearSum(const SumRanks& ranks, const Shape& shape, TensorState& state);
 
   [[nodiscard]] std::size_t memory_bytes() const noexcept override {
     return LossySum::memory_bytes() + vectors_.memory_bytes() + (products_ ? products_->memory_bytes() : 0);

@@ -1,7 +1,6 @@
 #include "lib/plan/sums/lossy_host_sum.hpp"
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/tensor/groups/group_tensor.hpp"
 
 namespace gossamer {
 
@@ -12,13 +11,15 @@ CodecChoice without_memory(CodecChoice choice) noexcept {
   return choice;
 }
 
-LossyHostSum::LossyHostSum(const World& world, const Shape& shape, const std::string& codec)
-    : world_(between_groups(world, world.board->group().between)),
+LossyHostSum::LossyHostSum(const Team& team, std::shared_ptr<HostBoard> board, const Shape& shape,
+                           const std::string& codec)
+    : board_(std::move(board)),
+      ranks_{team, board_->group().between},
       bytes_(shape.bytes()),
-      sum_(world.board, shape),
+      sum_(board_, shape),
       choice_(without_memory(make_codec(codec, sum_.share()))),
-      memory_(sum_.share(), choice_, world_.summed()),
-      between_(make_summation(world_, sum_.share(), memory_)),
+      state_(sum_.share(), choice_, ranks_.summed()),
+      between_(make_summation(ranks_, nullptr, sum_.share(), state_, 0)),
       values_(sum_.share().bytes()) {}
 
 bool LossyHostSum::can_take(const std::byte* data) {
@@ -26,12 +27,12 @@ bool LossyHostSum::can_take(const std::byte* data) {
 }
 
 Task LossyHostSum::run(Call& call, std::byte* data, double mean, StepContext context) {
-  context.ranks = world_.size;  // summands between the hosts, by which codecs scale and clip
-  memory_.reset_codec();
+  context.ranks = ranks_.size();  // summands between the hosts, by which codecs scale and clip
+  state_.reset_codec();
   co_await sum_.reduce_scatter(call, data, values_.data(), mean);
   bool finite = true;
   try {
-    if (!world_.dimensions.empty()) co_await between_->run(call, values_.data(), 1, context);
+    if (!ranks_.dimensions.empty()) co_await between_->run(call, values_.data(), 1, context);
   } catch (const Error& error) {
     if (error.status() != Status::numeric) throw;
     finite = false;  // perhaps only in the shares of this place: the other ranks of the host must hear of it

@@ -18,21 +18,22 @@ CodecChoice without_memory(CodecChoice choice) noexcept;
 class LossyHostSum final : public Summation {
  public:
   /// `codec`: a spec that takes the shape of every share.
-  LossyHostSum(const World& world, const Shape& shape, const std::string& codec);
+  LossyHostSum(const Team& team, std::shared_ptr<HostBoard> board, const Shape& shape, const std::string& codec);
 
   [[nodiscard]] bool can_take(const std::byte* data) override;
   Task prepare(Call& call, const std::byte* data) override { return sum_.prepare(call, data); }
   Task run(Call& call, std::byte* data, double mean, StepContext context) override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override {
-    return world_.board->memory_bytes() + between_->memory_bytes() + values_.size();
+    return board_->memory_bytes() + between_->memory_bytes() + values_.size();
   }
 
  private:
-  World world_;  // between the hosts
+  std::shared_ptr<HostBoard> board_;
+  SumRanks ranks_;  // between the hosts
   std::size_t bytes_;
   MemorySum sum_;
   CodecChoice choice_;
-  TensorMemory memory_;
+  TensorState state_;
   std::unique_ptr<Summation> between_;
   std::vector<std::byte> values_;  // of the share: the caller's stay as they are if the sum is refused
 };

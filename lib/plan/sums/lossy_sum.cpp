@@ -1,21 +1,13 @@
 #include "lib/plan/sums/lossy_sum.hpp"
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 
 namespace gossamer {
 
-void add_residual(std::span<float> values, std::span<const float> residual, float scale) noexcept {
-  if (!residual.empty()) {
-    kernels::add_and_scale(values, residual, scale);
-  } else if (scale != 1) {
-    kernels::rescale(DType::float32, std::as_writable_bytes(values), scale);
-  }
-}
-
-LossySum::LossySum(const Shape& shape, TensorMemory& memory)
+LossySum::LossySum(const Shape& shape, TensorState& state)
     : shape_{DType::float32, shape.dims},
-      memory_(memory),
+      state_(state),
       dtype_(shape.dtype),
       staged_(shape.dtype == DType::float32 ? 0 : shape.count()) {}
 

@@ -3,18 +3,16 @@
 #include <span>
 #include <vector>
 
+#include "compress/staging.hpp"
 #include "lib/plan/sums/summation.hpp"
 
 namespace gossamer {
-
-/// values = (values + residual) · scale; `residual` empty: none
-void add_residual(std::span<float> values, std::span<const float> residual, float scale) noexcept;
 
 /// Common part of the sums of lossy codecs. These work on float32: a tensor of another type is copied to float32 and
 /// back.
 class LossySum : public Summation {
  public:
-  LossySum(const Shape& shape, TensorMemory& memory);
+  LossySum(const Shape& shape, TensorState& state);
 
   [[nodiscard]] bool can_take(const std::byte* data) final;
   Task run(Call& call, std::byte* data, double mean, StepContext context) final;
@@ -26,7 +24,7 @@ class LossySum : public Summation {
   virtual Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) = 0;
 
   Shape shape_;  ///< the tensor's dims, with float32 as type
-  TensorMemory& memory_;
+  TensorState& state_;
 
  private:
   DType dtype_;                ///< the tensor's own

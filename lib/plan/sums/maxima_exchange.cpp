@@ -9,9 +9,9 @@ constexpr int kRound = 1;  // the tensor's own all-reduce is round 0
 
 }  // namespace
 
-MaximaExchange::MaximaExchange(const World& world, std::size_t count)
+MaximaExchange::MaximaExchange(const SumRanks& ranks, std::size_t count)
     : maximum_(make_maximum()),
-      all_reduce_(world.engine, world.dimensions_for(*maximum_, count), *maximum_, {DType::float32, {count}},
+      all_reduce_(*ranks.team.engine, ranks.dimensions_for(*maximum_, count), *maximum_, {DType::float32, {count}},
                   {.round = kRound}) {}
 
 Task MaximaExchange::run(Call& call, std::span<float> maxima) {

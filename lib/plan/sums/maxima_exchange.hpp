@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "lib/collectives/all_reduce.hpp"
-#include "lib/tensor/world.hpp"
+#include "lib/plan/sum_ranks.hpp"
 
 namespace gossamer {
 
@@ -11,7 +11,7 @@ namespace gossamer {
 class MaximaExchange {
  public:
   /// `count`: of the maxima.
-  MaximaExchange(const World& world, std::size_t count);
+  MaximaExchange(const SumRanks& ranks, std::size_t count);
 
   Task run(Call& call, std::span<float> maxima);
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return all_reduce_.held_bytes(); }

@@ -11,11 +11,11 @@ namespace {
 // Only exact plans measure densities. After this number of calls under other plans, a call takes an exact one.
 constexpr std::uint32_t kStale = 32;
 
-std::size_t most_slots(const World& world, const Shape& shape, const std::vector<ReductionPlan>& plans) {
+std::size_t most_slots(const SumRanks& ranks, const Shape& shape, const std::vector<ReductionPlan>& plans) {
   std::size_t most = 0;
   for (const ReductionPlan& plan : plans) {
-    const AllReducePlan needs(world.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
-                              shape, {.gathered = plan.gathered, .message_bytes = world.message_bytes});
+    const AllReducePlan needs(ranks.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
+                              shape, {.gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes});
     most = std::max(most, needs.slot_bytes);
   }
   return most;
@@ -23,14 +23,16 @@ std::size_t most_slots(const World& world, const Shape& shape, const std::vector
 
 }  // namespace
 
-StepwiseSum::StepwiseSum(const World& world, const Shape& shape, TensorMemory& memory)
-    : LossySum(shape, memory), dimensions_(world.summed()), slots_(most_slots(world, shape_, memory.plans)) {
-  for (const ReductionPlan& plan : memory_.plans) {
+StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state)
+    : LossySum(shape, state), dimensions_(ranks.summed()), slots_(most_slots(ranks, shape_, state.plans)) {
+  for (const ReductionPlan& plan : state_.plans) {
     all_reduces_.push_back(std::make_unique<AllReduce>(
-        world.engine, world.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(), shape_,
-        AllReduceOptions{.gathered = plan.gathered, .message_bytes = world.message_bytes, .slots = &slots_}));
+        *ranks.team.engine, ranks.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
+        shape_,
+        AllReduceOptions{
+            .gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes, .slots = &slots_}));
   }
-  if (!codec().maxima().empty()) maxima_ = std::make_unique<MaximaExchange>(world, codec().maxima().size());
+  if (!codec().maxima().empty()) maxima_ = std::make_unique<MaximaExchange>(ranks, codec().maxima().size());
   if (chooses()) choose({});
 }
 
@@ -42,15 +44,15 @@ std::size_t StepwiseSum::memory_bytes() const noexcept {
 /// before the result arrives.
 bool StepwiseSum::look(std::span<const float> tensor) {
   const SendsLargest* const sender = codec().sends_largest();
-  largest_known_ = sender != nullptr && !memory_.residual.empty() &&
-                   selector_.choose_sums(tensor, memory_.residual, sender->number_of_largest(tensor.size()), largest_);
+  largest_known_ = sender != nullptr && !state_.residual.empty() &&
+                   selector_.choose_sums(tensor, state_.residual, sender->number_of_largest(tensor.size()), largest_);
   return largest_known_;
 }
 
 /// For a mean, inputs are divided before the sum, so that payloads of few bits do not overflow.
 Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
   const Chunk chunk{reinterpret_cast<std::byte*>(tensor.data()), tensor.size()};
-  const std::span<float> residual(memory_.residual);
+  const std::span<float> residual(state_.residual);
   const auto complete = [&](Chunk part) {
     add_residual(part.floats(), residual.empty() ? residual : residual.subspan(part.offset, part.count), mean);
   };
@@ -62,10 +64,10 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, St
   operands.check_finite = true;
   operands.entries = chooses() ? &entries : nullptr;
   context.input_scale = mean;
-  if (memory_.transcript != nullptr) operands.finished = &memory_.transcript->begin(context, mean).chunks;
+  if (state_.transcript != nullptr) operands.finished = &state_.transcript->begin(context, mean).chunks;
   {
     const Stopwatch watch(call.time.encode);
-    memory_.codec().stepwise()->condition(chunk, context);  // the first plan's codec has the momentum for all plans
+    state_.codec().stepwise()->condition(chunk, context);  // the first plan's codec has the momentum for all plans
     if (SendsLargest* const sender = largest_known_ ? codec().sends_largest() : nullptr) {
       add_residual(largest_.values(), {}, mean);
       sender->take_largest(largest_.indices(), largest_.values());
@@ -91,7 +93,7 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, St
 void StepwiseSum::choose(const Measured& all) {
   density_.reset();
   if (all.own > 0 && all.sum > 0) density_ = {static_cast<double>(all.own), static_cast<double>(all.sum)};
-  std::vector<ReductionPlan>& plans = memory_.plans;
+  std::vector<ReductionPlan>& plans = state_.plans;
   // There is no hysteresis, since changing costs nothing: the plans share their slots and the residual.
   // Rounded to whole bytes, so that the ranks choose alike even if the mathematical functions of their hosts differ in
   // the last digits.
@@ -107,18 +109,18 @@ void StepwiseSum::choose(const Measured& all) {
 /// Measures densities under exact plans only: the partial sums of an inexact plan do not show how dense exact ones
 /// would be.
 void StepwiseSum::note_density(const Entries& entries) noexcept {
-  ++memory_.measured.age;
-  if (!memory_.plans[taken_].exact) return;
+  ++state_.measured.age;
+  if (!state_.plans[taken_].exact) return;
   const auto count = static_cast<float>(std::max<std::size_t>(shape_.count(), 1));
-  memory_.measured = {static_cast<float>(entries.own) / count, static_cast<float>(entries.sum) / count, 0};
+  state_.measured = {static_cast<float>(entries.own) / count, static_cast<float>(entries.sum) / count, 0};
 }
 
 std::string StepwiseSum::describe() const {
   if (!chooses()) return "";
-  std::string text = sentence("takes ", memory_.plans[taken_].name, " since call ", since_);
+  std::string text = sentence("takes ", state_.plans[taken_].name, " since call ", since_);
   if (density_) text += sentence(", by densities ", density_->own, " of a rank and ", density_->sum, " of the sum");
   text += "; bytes predicted:";
-  for (const ReductionPlan& plan : memory_.plans) {
+  for (const ReductionPlan& plan : state_.plans) {
     text += sentence(" ", plan.name, " ", static_cast<std::uint64_t>(plan.bytes), plan.exact ? "" : " (counts double)");
   }
   return text;

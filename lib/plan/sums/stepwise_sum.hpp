@@ -18,9 +18,9 @@ namespace gossamer {
 /// use one block of memory in turn and keep nothing in it between calls: any plan may follow any other.
 class StepwiseSum final : public LossySum {
  public:
-  StepwiseSum(const World& world, const Shape& shape, TensorMemory& memory);
+  StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state);
 
-  [[nodiscard]] bool chooses() const noexcept override { return memory_.plans.size() > 1; }
+  [[nodiscard]] bool chooses() const noexcept override { return state_.plans.size() > 1; }
   void choose(const Measured& all) override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
   [[nodiscard]] std::string describe() const override;
@@ -28,7 +28,7 @@ class StepwiseSum final : public LossySum {
  private:
   bool look(std::span<const float> tensor) override;
   Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
-  [[nodiscard]] Codec& codec() const noexcept { return *memory_.plans[taken_].codec->stepwise(); }
+  [[nodiscard]] Codec& codec() const noexcept { return *state_.plans[taken_].codec->stepwise(); }
   void note_density(const Entries& entries) noexcept;
 
   std::vector<Dimension> dimensions_;

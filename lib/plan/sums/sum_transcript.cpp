@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "compress/linear_codec.hpp"
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 #include "lib/plan/sums/lossy_sum.hpp"
 
 namespace gossamer {

@@ -5,8 +5,9 @@
 
 #include "compress/codec.hpp"
 #include "lib/engine/call.hpp"
-#include "lib/tensor/memory.hpp"
-#include "lib/tensor/world.hpp"
+#include "lib/host/host_board.hpp"
+#include "lib/plan/sum_ranks.hpp"
+#include "lib/state/tensor_state.hpp"
 
 namespace gossamer {
 
@@ -34,7 +35,7 @@ class Summation {
   [[nodiscard]] virtual bool on_host() const noexcept { return false; }
   /// Whether there are several plans, of which each call takes the one that choose() has found.
   [[nodiscard]] virtual bool chooses() const noexcept { return false; }
-  /// Chooses the plan of the next call. `all`: AgreementExchange::all_measured().
+  /// Chooses the plan of the next call. `all`: HeaderExchange::all_measured().
   virtual void choose(const Measured& /*all*/) {}
 
   /// Bytes of slots and staging.
@@ -43,9 +44,12 @@ class Summation {
   [[nodiscard]] virtual std::string describe() const { return {}; }
 };
 
-/// The sum of uncompressed values, without shown_bytes().
-std::unique_ptr<Summation> make_exact_sum(const World& world, const Shape& shape);
-/// `memory` must outlive the sum, and has at least one plan.
-std::unique_ptr<Summation> make_summation(const World& world, const Shape& shape, TensorMemory& memory);
+/// The sum of uncompressed values, without shown_bytes(). `board` is null where ranks share no memory.
+std::unique_ptr<Summation> make_exact_sum(const SumRanks& ranks, const std::shared_ptr<HostBoard>& board,
+                                          const Shape& shape);
+/// The sum that suits the state's codec. `state` must outlive the sum. Up to `most_shown` uncompressed bytes travel
+/// with the call's header.
+std::unique_ptr<Summation> make_summation(const SumRanks& ranks, const std::shared_ptr<HostBoard>& board,
+                                          const Shape& shape, TensorState& state, std::size_t most_shown);
 
 }  // namespace gossamer

@@ -4,21 +4,21 @@
 
 namespace gossamer {
 
-VectorExchange::VectorExchange(const World& world, const Shape& shape, LinearCodec& codec, bool keeps_parts) {
+VectorExchange::VectorExchange(const SumRanks& ranks, const Shape& shape, LinearCodec& codec, bool keeps_parts) {
   if (codec.sums_tensors()) {
     identity_ = make_codec("identity", shape).codec;
     // Has the same message tags as the first vector's all-reduce: a call makes only one of the two. Such calls are
     // rare, and so get little memory.
-    all_tensors_ = std::make_unique<AllReduce>(world.engine, world.dimensions, *identity_->stepwise(), shape,
+    all_tensors_ = std::make_unique<AllReduce>(*ranks.team.engine, ranks.dimensions, *identity_->stepwise(), shape,
                                                AllReduceOptions{.budget = 4});
   }
   std::size_t longest = 0;
   for (const std::size_t floats : codec.vectors()) {
     const Shape vector{DType::float32, {floats}};
     std::unique_ptr<TensorCodec> wire = make_codec(codec.wire(), vector).codec;
-    auto all_reduce =
-        std::make_unique<AllReduce>(world.engine, world.dimensions_for(*wire->stepwise(), floats), *wire->stepwise(),
-                                    vector, AllReduceOptions{.round = static_cast<int>(vectors_.size())});
+    auto all_reduce = std::make_unique<AllReduce>(*ranks.team.engine, ranks.dimensions_for(*wire->stepwise(), floats),
+                                                  *wire->stepwise(), vector,
+                                                  AllReduceOptions{.round = static_cast<int>(vectors_.size())});
     vectors_.push_back({std::vector<float>(floats), std::move(wire), std::move(all_reduce)});
     longest = std::max(longest, floats);
   }

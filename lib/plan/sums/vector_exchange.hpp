@@ -5,7 +5,7 @@
 
 #include "compress/linear_codec.hpp"
 #include "lib/collectives/all_reduce.hpp"
-#include "lib/tensor/world.hpp"
+#include "lib/plan/sum_ranks.hpp"
 
 namespace gossamer {
 
@@ -13,7 +13,7 @@ namespace gossamer {
 class VectorExchange final : public VectorSums {
  public:
   /// `keeps_parts`: whether own_part() is needed.
-  VectorExchange(const World& world, const Shape& shape, LinearCodec& codec, bool keeps_parts);
+  VectorExchange(const SumRanks& ranks, const Shape& shape, LinearCodec& codec, bool keeps_parts);
 
   /// Before LinearCodec::run(). `tensor` is for sum_tensor(), `products` for products(). From here until end(), but for
   /// the sums, the codec's time is counted as encoding, and after the first sum as decoding.

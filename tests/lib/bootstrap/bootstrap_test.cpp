@@ -24,7 +24,7 @@ TEST_CASE("env bootstrap: every rank gets all blobs in rank order") {
   for (int size : {1, 2, 3, 8}) {
     CAPTURE(size);
     const std::uint16_t port = free_port();
-    const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, Team&) {
+    const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks&) {
       set_ranks(rank, size, port, rank % 2 == 0 ? "127.0.0.1" : "localhost");
       return exchange_twice(*meet_within(kPatienceSeconds), 300'000);
     });
@@ -34,7 +34,7 @@ TEST_CASE("env bootstrap: every rank gets all blobs in rank order") {
 
 TEST_CASE("env bootstrap: ranks wait for a rank 0 that starts last") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 3, port);
     if (rank == 0) usleep(300'000);
     return exchange_twice(*meet_within(kPatienceSeconds), 1);
@@ -44,7 +44,7 @@ TEST_CASE("env bootstrap: ranks wait for a rank 0 that starts last") {
 
 TEST_CASE("env bootstrap: every rank names the ranks that do not arrive") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 4, port);
     return exchange_twice(*meet_within(2), 1);
   });
@@ -54,7 +54,7 @@ TEST_CASE("env bootstrap: every rank names the ranks that do not arrive") {
 
 TEST_CASE("env bootstrap: a rank that does not find rank 0 says at which address it tried") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     set_ranks(1, 2, port);
     return exchange_twice(*meet_within(0.3), 1);
   });
@@ -64,7 +64,7 @@ TEST_CASE("env bootstrap: a rank that does not find rank 0 says at which address
 
 TEST_CASE("env bootstrap: if the port of rank 0 is taken, the sentence says so and how to choose another") {
   const Fd taken = listen_on(0);
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     set_ranks(0, 2, local_port(taken));
     return exchange_twice(*meet_within(kPatienceSeconds), 1);
   });
@@ -75,7 +75,7 @@ TEST_CASE("env bootstrap: if the port of rank 0 is taken, the sentence says so a
 TEST_CASE("rank 0 takes the port of port= instead of MASTER_PORT") {
   const Fd taken = listen_on(0);
   const std::uint16_t port = local_port(taken);
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     set_ranks(0, 2, static_cast<std::uint16_t>(port - 1));
     EnvBootstrapOptions options;
     options.port = std::to_string(port);
@@ -86,7 +86,7 @@ TEST_CASE("rank 0 takes the port of port= instead of MASTER_PORT") {
 
 TEST_CASE("a rank that dies between exchanges is named on all ranks") {
   const std::uint16_t port = free_port();
-  auto outcomes = run_processes(4, kHangSeconds, [&](int rank, Team&) -> std::string {
+  auto outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     set_ranks(rank, 4, port);
     const std::unique_ptr<Bootstrap> bootstrap = meet_within(kPatienceSeconds);
     bootstrap->allgather(blob_of(rank, 8));
@@ -101,7 +101,7 @@ TEST_CASE("a rank that dies between exchanges is named on all ranks") {
 
 TEST_CASE("when rank 0 dies, all other ranks name it") {
   const std::uint16_t port = free_port();
-  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team&) -> std::string {
+  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     set_ranks(rank, 3, port);
     const std::unique_ptr<Bootstrap> bootstrap = meet_within(kPatienceSeconds);
     if (rank == 0) kill(getpid(), SIGKILL);
@@ -114,7 +114,7 @@ TEST_CASE("when rank 0 dies, all other ranks name it") {
 
 TEST_CASE("a rank that stays away from an exchange is named on all ranks that wait") {
   const std::uint16_t port = free_port();
-  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     set_ranks(rank, 3, port);
     const std::unique_ptr<Bootstrap> bootstrap = meet_within(3);
     const Error error = rank == 1 ? Error(Status::ok, "") : error_of([&] { bootstrap->allgather(blob_of(rank, 8)); });
@@ -129,7 +129,7 @@ TEST_CASE("a rank that stays away from an exchange is named on all ranks that wa
 
 TEST_CASE("blobs of different sizes are refused on all ranks") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team&) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     set_ranks(rank, 3, port);
     meet_within(kPatienceSeconds)->allgather(blob_of(rank, rank == 2 ? 9 : 8));
     return "nothing noticed";
@@ -164,7 +164,7 @@ TEST_CASE("rank and size come from RANK and WORLD_SIZE or else from the variable
   };
   for (const Case& expected : cases) {
     CAPTURE(expected.text);
-    const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+    const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
       set_variables(expected.variables);
       const std::unique_ptr<Bootstrap> bootstrap = meet_within(1);
       return sentence(bootstrap->rank(), " of ", bootstrap->size());

@@ -26,7 +26,7 @@ namespace gossamer::test::late_name_process_test {
 
 TEST_CASE("ranks wait for the name in MASTER_ADDR as they wait for rank 0") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) {
     lookups_until_known = 3 * rank;
     set_ranks(rank, 3, port, kLate);
     return meet();
@@ -35,7 +35,7 @@ TEST_CASE("ranks wait for the name in MASTER_ADDR as they wait for rank 0") {
 }
 
 TEST_CASE("a name that stays unknown is an error of the name when the timeout ends") {
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     lookups_until_known = 1 << 30;
     set_ranks(1, 2, 1, kLate);
     return meet(0.3);

@@ -115,7 +115,7 @@ TEST_CASE("every request to the launcher fits what Slurm reads at once, however 
   for (const std::size_t letters : {std::size_t{6}, std::size_t{255}}) {
     CAPTURE(letters);
     PmiJob job(3, std::string(letters, '7'));
-    const auto outcomes = run_processes(4, kHangSeconds, [&](int process, Team&) {
+    const auto outcomes = run_processes(4, kHangSeconds, [&](int process, ForkedRanks&) {
       if (process == 3) return job.serve();
       job.enter(process);
       std::string said = exchange_twice(*meet_within(kPatienceSeconds), 5000);
@@ -133,7 +133,7 @@ TEST_CASE("if the ranks cannot meet without the launcher either, the sentence is
   const Fd socket(ends[1]);
   const std::string refusal = "cmd=response_to_init rc=-1 pmi_version=2 pmi_subversion=0\n";
   REQUIRE(write(launcher.get(), refusal.data(), refusal.size()) > 0);
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     set_variables(
         {{"PMI_RANK", "0"}, {"PMI_SIZE", "2"}, {"MPI_LOCALNRANKS", "2"}, {"PMI_FD", std::to_string(socket.get())}});
     return meet(1);
@@ -143,7 +143,7 @@ TEST_CASE("if the ranks cannot meet without the launcher either, the sentence is
 
 TEST_CASE("a rank that never comes to the launcher's barrier is a timeout, and no later answer is taken for another") {
   PmiJob job(2, "4711.0");
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int process, Team&) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
     if (process == 2) return job.serve();
     job.enter(process);
     if (process == 1) {

@@ -57,7 +57,7 @@ TEST_CASE("two torchruns with neighbouring ports: each job meets, and touches ne
     second = listen_on(static_cast<std::uint16_t>(local_port(first) + 1));
   }
   const std::uint16_t port = local_port(first);
-  const auto outcomes = run_processes(4, kHangSeconds, [&](int process, Team&) {
+  const auto outcomes = run_processes(4, kHangSeconds, [&](int process, ForkedRanks&) {
     return meet_under_torchrun(process / 2, static_cast<std::uint16_t>(port + process % 2));
   });
   check_all(outcomes, Status::ok, {"ok"});
@@ -71,7 +71,7 @@ TEST_CASE("where rank 0 may choose its port, the others find it behind whatever 
     const Fd taken = listen_on(0);
     const std::vector<std::uint16_t> ports = {local_port(taken), free_port()};
     const Gate met;
-    const auto outcomes = run_processes(3, kHangSeconds, [&](int process, Team&) -> std::string {
+    const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
       if (process == 2) return serve(taken, kind, met);
       std::string said = meet_on(ports, process);
       if (process == 1) met.open();
@@ -84,7 +84,7 @@ TEST_CASE("where rank 0 may choose its port, the others find it behind whatever 
 TEST_CASE("where rank 0 may choose its port, a rank that finds only another job's is told of both jobs") {
   const std::vector<std::uint16_t> ports = {free_port(), free_port()};
   const Gate refused;
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int process, Team&) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
     if (process == 1) refused.pass();
     if (process < 2) return meet_on(ports, process);
     try {
@@ -105,7 +105,7 @@ TEST_CASE("a rank that meets a stranger on the only port says so, and what to se
   for (const Stranger kind : {Stranger::silent, Stranger::closes, Stranger::chats}) {
     CAPTURE(static_cast<int>(kind));
     const Gate given_up;
-    const auto outcomes = run_processes(2, kHangSeconds, [&](int process, Team&) -> std::string {
+    const auto outcomes = run_processes(2, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
       if (process == 0) return serve(taken, kind, given_up);
       set_ranks(1, 2, port);
       try {
@@ -121,7 +121,7 @@ TEST_CASE("a rank that meets a stranger on the only port says so, and what to se
 }
 
 TEST_CASE("ranks on one host need an address if their job's name may be that of several launches") {
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_variables({{"PMI_RANK", std::to_string(rank)},
                    {"PMI_SIZE", "2"},
                    {"MPI_LOCALNRANKS", "2"},
@@ -140,7 +140,7 @@ TEST_CASE("ranks that a launcher has started on one host need no address") {
     CAPTURE(here);
     const std::string name = sentence("test", getpid());
     for (const bool all_here : {true, false}) {
-      const auto outcomes = run_processes(all_here ? 2 : 1, kHangSeconds, [&](int rank, Team&) {
+      const auto outcomes = run_processes(all_here ? 2 : 1, kHangSeconds, [&](int rank, ForkedRanks&) {
         set_variables({{rank_name, std::to_string(rank)}, {size, "2"}, {here, all_here ? "2" : "1"}, {job, name}});
         EnvBootstrapOptions options;
         options.way = "tcp";

@@ -98,7 +98,7 @@ void wait_until_turned_away(const Fd& socket) {
 
 TEST_CASE("a rank with another WORLD_SIZE is refused at once, and the others name it when their timeout ends") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, rank == 2 ? 8 : 3, port);
     return meet(rank == 2 ? kPatienceSeconds : 5);
   });
@@ -112,7 +112,7 @@ TEST_CASE("a rank with another WORLD_SIZE is refused at once, and the others nam
 
 TEST_CASE("of two processes with one rank the second is refused at once; the others name it when their timeout ends") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int process, Team&) {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) {
     set_ranks(std::min(process, 1), 3, port);
     return meet(5);
   });
@@ -128,7 +128,7 @@ TEST_CASE("of two processes with one rank the second is refused at once; the oth
 TEST_CASE("whatever strangers send to the port, the ranks of the job meet") {
   const std::uint16_t port = free_port();
   const Gate gate;
-  const auto outcomes = run_processes(4, kHangSeconds, [&](int process, Team&) {
+  const auto outcomes = run_processes(4, kHangSeconds, [&](int process, ForkedRanks&) {
     if (process < 3) {
       if (process > 0) gate.pass();
       set_ranks(process, 3, port);
@@ -172,7 +172,7 @@ void stop(pid_t process) {
 
 TEST_CASE("a flood of connections does not push out a rank that has sent its hello") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     if (rank == 0) {
       set_ranks(0, 2, port);
       meet_within(kPatienceSeconds);
@@ -197,7 +197,7 @@ TEST_CASE("a flood of connections does not push out a rank that has sent its hel
 
 TEST_CASE("a rank whose connection ends before all ranks have met connects again") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 2, port);
     if (rank == 0) accept_one(listen_on(port));
     return meet();

@@ -15,15 +15,14 @@ class Calls {
  public:
   Calls(const std::string& topology, int ranks, std::size_t count, const std::string& codec,
         std::chrono::milliseconds round_trip = {})
-      : ranks_(ranks), shape_{DType::float32, {count}}, lockstep_(ranks) {
-    const std::vector<Place> places(static_cast<std::size_t>(ranks));
-    const Topology graph = Topology::from_spec(topology, places);
+      : ranks_(ranks),
+        shape_{DType::float32, {count}},
+        lockstep_(Topology::from_spec(topology, std::vector<Place>(static_cast<std::size_t>(ranks)))) {
     for (int rank = 0; rank < ranks; ++rank) {
-      dimensions_.push_back(std::make_unique<std::vector<RankDimension>>(dimensions_of(graph, rank)));
       lockstep_.engine(rank).schedule().set_round_trip(round_trip);
       codecs_.push_back(make_codec(codec, shape_).codec);
       calls_.push_back(std::make_unique<Call>(lockstep_.engine(rank), "w"));
-      all_reduces_.push_back(std::make_unique<AllReduce>(lockstep_.engine(rank), *dimensions_.back(),
+      all_reduces_.push_back(std::make_unique<AllReduce>(lockstep_.engine(rank), lockstep_.team(rank).dimensions,
                                                          *codecs_.back()->stepwise(), shape_, AllReduceOptions{}));
     }
   }
@@ -49,7 +48,6 @@ class Calls {
   int ranks_;
   Shape shape_;
   Lockstep lockstep_;
-  std::vector<std::unique_ptr<std::vector<RankDimension>>> dimensions_;
   std::vector<std::shared_ptr<TensorCodec>> codecs_;
   std::vector<std::unique_ptr<Call>> calls_;
   std::vector<std::unique_ptr<AllReduce>> all_reduces_;

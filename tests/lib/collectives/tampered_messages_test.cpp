@@ -8,7 +8,7 @@
 #include <set>
 
 #include "lib/collectives/all_reduce.hpp"
-#include "lib/tensor/tensor.hpp"
+#include "tests/support/bare_team.hpp"
 #include "tests/support/inproc.hpp"
 #include "tests/support/library_cases.hpp"
 #include "transport/transport.hpp"
@@ -137,18 +137,16 @@ struct Outcome {
 void run_rank(ThreadGroup& group, int rank, const Scenario& scenario, std::atomic<bool>& over, Outcome& outcome) {
   const std::vector<Place> places(static_cast<std::size_t>(scenario.ranks));
   const Topology topology = Topology::from_spec(scenario.topology, places);
-  const std::vector<RankDimension> dimensions = dimensions_of(topology, rank);
-  std::unique_ptr<Tensor> tensor;  // must outlive the endpoint, which may still write into the slots
+  std::unique_ptr<Plan> tensor;  // must outlive the endpoint, which may still write into the slots
   std::vector<float> data = normal_values(5, rank, 0, scenario.shape.count());
 
-  TamperingEndpoint endpoint(open_inproc(rank, scenario.ranks), rank == 1 ? scenario.plan : TamperingEndpoint::Plan{},
-                             over);
+  const TamperingEndpoint::Plan harm = rank == 1 ? scenario.plan : TamperingEndpoint::Plan{};
+  const auto team =
+      bare_team(topology, rank, std::make_unique<TamperingEndpoint>(open_inproc(rank, scenario.ranks), harm, over));
+  auto& endpoint = static_cast<TamperingEndpoint&>(*team->endpoint);
   connect_neighbours(endpoint, topology, group, rank);
-  Engine engine(endpoint, nullptr, {rank, 20, false});
-  const Shortcuts none;
-  const World world{engine, topology, dimensions, none, rank, scenario.ranks, 1, true};
-  tensor =
-      std::make_unique<Tensor>(world, TensorIdentity{"t"}, scenario.shape, make_codec(scenario.codec, scenario.shape));
+  Engine& engine = *team->engine;
+  tensor = std::make_unique<Plan>(*team, PlanSpec{"t", scenario.shape, make_codec(scenario.codec, scenario.shape)});
   group.barrier();
   Job job;
   engine.submit(job, tensor->home(), tensor->all_reduce(reinterpret_cast<std::byte*>(data.data()), Op::sum), true);

@@ -29,10 +29,10 @@ TEST_CASE("a host with a tenth of the others' rate sends and receives little mor
   for (const std::string& spec : {kByRates, std::string("auto")}) {
     LockstepTensor tensor({.topology = spec, .links = &links}, {kCount}, "identity");
     expect_laws_of_first_call(tensor);
-    const Traffic& traffic = tensor.tensors[2].totals().traffic;
+    const Traffic& traffic = tensor.tensors[2].plan().totals().traffic;
     CHECK(static_cast<double>(traffic.sent) == doctest::Approx(kTimes * 4 * kCount).epsilon(0.03));
     CHECK(static_cast<double>(traffic.received) == doctest::Approx(kTimes * 4 * kCount).epsilon(0.03));
-    const Topology& topology = tensor.tensors[2].world().topology;
+    const Topology& topology = *tensor.tensors[2].team().topology;
     CHECK(all_reduce_seconds(topology.dimensions(), owners_of(topology), links, 1e6) == doctest::Approx(kTimes));
   }
 }

@@ -93,6 +93,9 @@ TEST_CASE("one rank's mistake is an error on all, changes nothing, and the commu
     fails(wrong ? goss_comm_broadcast(comm, data.data(), 4, 0)
                 : goss_comm_allgather(comm, "four", 4, data.data(), 12, nullptr),
           GOSS_ERR_MISMATCH, {"goss_comm_broadcast", "goss_comm_allgather"}, "calls");
+    void* memory = nullptr;
+    fails(wrong ? goss_comm_broadcast(comm, data.data(), 4, 0) : goss_alloc(comm, 64, &memory), GOSS_ERR_MISMATCH,
+          {"goss_comm_broadcast", "goss_alloc"}, "kinds");
     expect(data == text_of(rank, 30), "the data have changed");
     gather(comm, [](int each) { return static_cast<std::size_t>(each); });
   });

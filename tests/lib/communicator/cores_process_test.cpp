@@ -34,7 +34,7 @@ TEST_CASE("as many threads compress as a rank has cores for itself") {
       const std::size_t expected = static_cast<std::size_t>(std::clamp((bound ? 1 : usable) / ranks, 1, 8));
       CAPTURE(ranks);
       CAPTURE(bound);
-      const auto outcomes = run_processes(ranks, kHangSeconds, [&](int rank, Team& team) {
+      const auto outcomes = run_processes(ranks, kHangSeconds, [&](int rank, ForkedRanks& team) {
         if (bound) use_first_core_only();
         std::size_t threads = 0;
         for (const char* const config : {"threads=1", ""}) {

@@ -7,10 +7,10 @@ namespace gossamer::test::fork_process_test {
 namespace {
 
 constexpr std::size_t kCount = 1000;
-constexpr int kChild = Team::kMostRanks - 1;  // where a forked child leaves its id in Team::pid
+constexpr int kChild = ForkedRanks::kMostRanks - 1;  // where a forked child leaves its id in ForkedRanks::pid
 
 /// Forks a child that runs `body` and then, with `stays`, sleeps until it is killed. Returns its exit status.
-int in_child(Team& team, bool stays, const std::function<void()>& body) {
+int in_child(ForkedRanks& team, bool stays, const std::function<void()>& body) {
   const pid_t child = fork();
   if (child == 0) {
     int status = 0;
@@ -36,7 +36,7 @@ int in_child(Team& team, bool stays, const std::function<void()>& body) {
 }  // namespace
 
 TEST_CASE("a forked child is refused in words, and its end changes nothing for the parent") {
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     CommHandle comm = meet(team, rank, "timeout=10");
     TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
     std::vector<float> data(kCount, 1.0F);
@@ -66,7 +66,7 @@ TEST_CASE("a forked child is refused in words, and its end changes nothing for t
 }
 
 TEST_CASE("a death is noticed although a forked child lives on") {
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const CommHandle comm = meet(team, rank, "timeout=40");
     const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
     std::vector<float> data(kCount, 1.0F);

@@ -26,7 +26,7 @@ std::string first_step_of(goss_comm* comm, float value) {
 
 TEST_CASE("a process is in two groups at once, and in a third while another rank is still in the first") {
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 2, port);
     CommHandle first = group_by_environment("");
     const CommHandle second = group_by_environment("");
@@ -57,7 +57,7 @@ TEST_CASE("runs that the rendezvous tells apart found a group each, and a rank o
     INFO(each.differs);
     const std::string port = std::to_string(free_port());
     // Processes 0 and 1 are the first run, 2 and 3 the second, and 4 is rank 1 of the second again.
-    const auto outcomes = run_processes(5, kHangSeconds, [&](int process, Team& team) {
+    const auto outcomes = run_processes(5, kHangSeconds, [&](int process, ForkedRanks& team) {
       Variables variables = {{each.numbering[0], process == 4 ? "1" : std::to_string(process % 2)},
                              {each.numbering[1], "2"},
                              {"MASTER_ADDR", "127.0.0.1"},

@@ -32,7 +32,7 @@ std::vector<Outcome> meet_beside(const std::function<std::string(int, std::uint1
                                  const std::function<std::string(std::uint16_t)>& other) {
   const std::uint16_t port = free_port();
   const Gate gate;
-  return run_processes(3, kHangSeconds, [&](int process, Team&) {
+  return run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) {
     if (process == 1) gate.pass();
     if (process < 2) return ours(process, port);
     try {
@@ -122,7 +122,7 @@ TEST_CASE("jobs of different users are different, unless the users have named th
                             }),
                 {"of user 0 ", "of user 65534 "});
   const std::uint16_t port = free_port();
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team&) {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     if (rank == 1) become_nobody();
     return meet_as("melt", rank, port);
   });
@@ -145,7 +145,7 @@ TEST_CASE("ranks of one job meet although some variables of their launchers diff
   for (const Case& expected : cases) {
     CAPTURE(expected.first.front().first);
     const std::uint16_t port = free_port();
-    const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team&) {
+    const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
       Launch{.job = rank == 0 ? expected.first : expected.second}.set(rank, port);
       return meet();
     });
@@ -158,7 +158,7 @@ TEST_CASE("job and port are read from the environment, or from a configuration t
   CHECK(Config::value_of("job", text) == "melt");
   CHECK(Config::value_of("port", text) == "29501");
   CHECK(Config::value_of("job", "").empty());
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     setenv("GOSSAMER_JOB", "freeze", 1);
     return Config::value_of("job", text);
   });
@@ -167,7 +167,7 @@ TEST_CASE("job and port are read from the environment, or from a configuration t
 }
 
 TEST_CASE("the environment goes before key=value, and key==value before the environment") {
-  const auto outcomes = run_processes(1, kHangSeconds, [&](int, Team&) {
+  const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     setenv("GOSSAMER_TIMEOUT", "4", 1);
     setenv("GOSSAMER_JOB", "freeze", 1);
     return sentence(Config::parse("timeout=7").timeout_seconds, " ", Config::parse("timeout==7").timeout_seconds, " ",

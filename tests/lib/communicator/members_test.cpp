@@ -127,7 +127,7 @@ TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives th
       const TensorHandle handle = make_tensor(comm.get(), "w", {kRows, kColumns}, codec);
       Tensor& tensor = *slot_of(handle.get()).tensor;
       SumTranscript transcript;
-      tensor.transcribe(&transcript);
+      tensor.plan().transcribe(&transcript);
       std::vector<float> data;
       for (std::uint64_t call = 0; call < 3; ++call) {
         data = gradient_of(3 * call + static_cast<std::uint64_t>(rank));

@@ -320,12 +320,9 @@ TEST_CASE("a step size on which all ranks have to agree is refused where ranks m
   for (const char* mixing : {"choco", "deepsqueeze:eta=auto"}) {
     ThreadGroup group(2);
     run_ranks(2, [&](int rank) {
-      const CommHandle comm =
-          make_comm(group, rank, std::string("transport=inproc on_failure=continue mixing=") + mixing);
-      const TensorHandle tensor = make_tensor(comm.get(), "w", {4}, "identity");
-      std::vector<float> model(4, 1);
-      fails(goss_mix(tensor.get(), model.data()), GOSS_ERR_ARGUMENT, {mixing, "step size", "=0.3"}, mixing);
-      ok(goss_allreduce(tensor.get(), model.data(), GOSS_SUM), "an all-reduce after a refusal");
+      const std::string config = std::string("transport=inproc on_failure=continue mixing=") + mixing;
+      fails(try_comm(group, rank, config), GOSS_ERR_ARGUMENT, {mixing, "on_failure=continue", "step size", "=0.3"},
+            mixing);
     });
   }
 }

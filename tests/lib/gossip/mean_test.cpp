@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <limits>
 
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 #include "tests/compress/codec_cases.hpp"
 #include "tests/lib/gossip/gossip_cases.hpp"
 

@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <cstring>
 
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::test::outer_optimiser_test {

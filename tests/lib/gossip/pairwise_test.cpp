@@ -236,7 +236,8 @@ TEST_CASE("pairwise: rounds, directed graphs, codecs, staleness and NaN are refu
       group.barrier();
     };
     refused("topology=exponential", "identity", GOSS_ERR_ARGUMENT, {"pairwise", "both ways"});
-    refused("staleness=1", "identity", GOSS_ERR_UNSUPPORTED, {"pairwise", "staleness=1"});
+    fails(try_comm(group, rank, "transport=inproc mixing=pairwise staleness=1"), GOSS_ERR_ARGUMENT,
+          {"pairwise", "staleness=1"}, "staleness");
     refused("topology=ring", "int8", GOSS_ERR_UNSUPPORTED, {"'w'", "int8"});
     const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=pairwise");
     const TensorHandle tensor = make_tensor(comm.get(), "w", {5000}, "identity");

@@ -27,7 +27,7 @@ void forbid_memfd(unsigned error) {
 
 TEST_CASE("ranks that can share no memory exchange messages, unless node=on wants them to share it") {
   for (const unsigned error : {ENOSYS, EPERM}) {
-    const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+    const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
       if (rank == 0) forbid_memfd(error);  // the first rank makes the memory
       const CommHandle comm = meet(team, rank, "timeout=20");
       void* memory = nullptr;

@@ -8,7 +8,7 @@ namespace gossamer::test::users_process_test {
 
 TEST_CASE("ranks of two users on one host sum") {
   if (getuid() != 0) return;  // only root can change its user
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     if (rank == 1) expect(setuid(65534) == 0, "cannot be user 65534");
     const CommHandle comm = meet(team, rank, "timeout=20");
     float value = static_cast<float>(rank + 1);

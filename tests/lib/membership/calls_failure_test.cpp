@@ -27,7 +27,7 @@ void check_all_said(const std::vector<Outcome>& outcomes, goss_status status, co
 TEST_CASE("a rank in another call than the others is named with its call") {
   for (const std::string topology : {"ring", "hypercube", "complete"}) {
     CAPTURE(topology);
-    const auto outcomes = run_processes(8, kHangSeconds, [&](int rank, Team& team) {
+    const auto outcomes = run_processes(8, kHangSeconds, [&](int rank, ForkedRanks& team) {
       const CommHandle comm = meet(team, rank, "timeout=2 topology=" + topology);
       const TensorHandle tensor = make_tensor(comm.get(), "layer1", {kCount}, "identity");
       if (rank == 5) return said(goss_barrier(comm.get()));
@@ -41,7 +41,7 @@ TEST_CASE("a rank in another call than the others is named with its call") {
 TEST_CASE("a rank that has left in order is named, long before the timeout") {
   for (const std::string topology : {"ring", "complete"}) {
     CAPTURE(topology);
-    const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, Team& team) -> std::string {
+    const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
       CommHandle comm = meet(team, rank, "timeout=600 topology=" + topology);
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
       std::vector<float> data(kCount);
@@ -54,7 +54,7 @@ TEST_CASE("a rank that has left in order is named, long before the timeout") {
 }
 
 TEST_CASE("a rank that is killed during a late exchange is named in a later mix") {
-  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const CommHandle comm = meet(team, rank, "timeout=600 mixing=mean every=4 late=3 codec=int4 min_compress=0");
     const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
     std::vector<float> model(kCount);
@@ -71,7 +71,7 @@ TEST_CASE("a rank that is killed during a late exchange is named in a later mix"
 }
 
 TEST_CASE("under on_failure=continue, gossip goes on without a rank that has left in order") {
-  const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const CommHandle comm = meet(team, rank, "timeout=600 topology=complete on_failure=continue log=error");
     const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
     std::vector<float> model(kCount);
@@ -91,7 +91,7 @@ TEST_CASE("after an earlier delay all ranks are told the current calls, not thos
   std::vector<Outcome> outcomes;
   const auto gave_up = [](const Outcome& outcome) { return outcome.said.starts_with("too late"); };
   for (int attempt = 0; attempt < 10 && (attempt == 0 || std::ranges::any_of(outcomes, gave_up)); ++attempt) {
-    outcomes = run_processes(4, kHangSeconds, [&](int rank, Team& team) -> std::string {
+    outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
       const CommHandle comm = meet(team, rank, "timeout=3 topology=complete");
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
       std::vector<float> data(kCount);
@@ -104,7 +104,7 @@ TEST_CASE("after an earlier delay all ranks are told the current calls, not thos
 }
 
 TEST_CASE("under granularity=model, a rank that has not posted all tensors of the model is named with its call") {
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) {
     const CommHandle comm = meet(team, rank, "timeout=2 granularity=model min_compress=0");
     std::vector<TensorHandle> tensors;
     std::vector<goss_request*> requests(3, nullptr);
@@ -121,7 +121,7 @@ TEST_CASE("under granularity=model, a rank that has not posted all tensors of th
 TEST_CASE("when only one rank has loaded a saved state, gossip fails with MISMATCH on all ranks, whatever the graph") {
   for (const std::string graph : {"ring", "one-peer-exponential", "base"}) {
     CAPTURE(graph);
-    const auto outcomes = run_processes(8, kHangSeconds, [&](int rank, Team& team) {
+    const auto outcomes = run_processes(8, kHangSeconds, [&](int rank, ForkedRanks& team) {
       const CommHandle comm = meet(team, rank, "timeout=20 topology=" + graph);
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
       std::vector<float> data(kCount);
@@ -149,7 +149,7 @@ TEST_CASE("a rank killed in its first call is reported as dead, though its share
   constexpr int kVictim = 5;
   const std::size_t count = 3'000'000;
   for (int attempt = 0; attempt < 8; ++attempt) {
-    auto outcomes = run_processes(8, kHangSeconds, [&](int rank, Team& team) {
+    auto outcomes = run_processes(8, kHangSeconds, [&](int rank, ForkedRanks& team) {
       const CommHandle comm = meet(team, rank, "timeout=20 topology=torus:2x4");
       const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "int8");
       std::vector<float> data(count, 1.0F);

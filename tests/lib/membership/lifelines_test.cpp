@@ -22,7 +22,7 @@ std::vector<int> ring_neighbours(int rank, int size) {
   return ranks;
 }
 
-std::unique_ptr<FailureDetector> join_ring(int rank, Team& team) {
+std::unique_ptr<FailureDetector> join_ring(int rank, ForkedRanks& team) {
   auto lifelines = std::make_unique<FailureDetector>(rank, "");
   const auto addresses = team.allgather(rank, lifelines->address());
   const std::vector<char> same_host(addresses.size(), 1);
@@ -76,7 +76,7 @@ TEST_CASE("all survivors of a ring learn which rank was killed, even if each exi
     const int victim = static_cast<int>(random() % static_cast<unsigned>(size));
     CAPTURE(size);
     CAPTURE(victim);
-    auto outcomes = run_processes(size, kHangSeconds, [&](int rank, Team& team) {
+    auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks& team) {
       const auto lifelines = join_ring(rank, team);
       if (rank == victim) kill(getpid(), SIGKILL);
       return text_of(await_news(*lifelines, kNewsSeconds));
@@ -90,7 +90,7 @@ TEST_CASE("all survivors of a ring learn which rank was killed, even if each exi
 
 TEST_CASE("a failure that a rank announces reaches every other rank once, with its sentence") {
   constexpr int size = 7;
-  auto outcomes = run_processes(size, kHangSeconds, [&](int rank, Team& team) {
+  auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks& team) {
     const auto lifelines = join_ring(rank, team);
     if (rank == 0) lifelines->announce({3, Status::timeout, "rank 3 did not answer in hop 2 of 6"});
     const std::string first = rank == 0 ? "" : text_of(await_news(*lifelines, kHangSeconds));
@@ -107,7 +107,7 @@ TEST_CASE("a failure that a rank announces reaches every other rank once, with i
 
 TEST_CASE("news of several ranks is returned one by one, and long sentences are cut") {
   const std::string tale(2000, 'x');
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const auto lifelines = join_ring(rank, team);
     if (rank == 0) {
       lifelines->announce({0, Status::corrupt, tale});
@@ -137,7 +137,7 @@ std::string roll_of(FailureDetector& lifelines, const std::string& own_call) {
 
 TEST_CASE("a roll call tells every rank which call each rank is in, and a new roll call forgets the old one") {
   constexpr int size = 6;
-  const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, Team& team) {
+  const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks& team) {
     const auto lifelines = join_ring(rank, team);
     if (rank == 2) lifelines->answer_roll("call 2");
     const std::string first = roll_of(*lifelines, sentence("call ", rank));
@@ -156,7 +156,7 @@ TEST_CASE("a roll call tells every rank which call each rank is in, and a new ro
 }
 
 TEST_CASE("a rank that leaves after its farewell is no failure") {
-  const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     auto lifelines = join_ring(rank, team);
     if (rank == 2) {
       lifelines->farewell();
@@ -176,7 +176,7 @@ TEST_CASE("a rank that leaves after its farewell is no failure") {
 }
 
 TEST_CASE("a stopped rank is no failure, and learns what it has missed when it goes on") {
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const auto lifelines = join_ring(rank, team);
     if (rank == 1) raise(SIGSTOP);
     if (rank == 1) return text_of(await_news(*lifelines, kHangSeconds));
@@ -190,7 +190,7 @@ TEST_CASE("a stopped rank is no failure, and learns what it has missed when it g
 }
 
 TEST_CASE("wait_fd() becomes readable when there is news, and not before") {
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const auto lifelines = join_ring(rank, team);
     if (rank == 1) {
       team.barrier();
@@ -238,7 +238,7 @@ std::string hello(std::uint64_t token, std::int32_t rank) {
 }
 
 TEST_CASE("whatever strangers send to the listening port, the ranks connect") {
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
     FailureDetector lifelines(rank, "");
     const auto addresses = team.allgather(rank, lifelines.address());
     const Contact contact = Contact::from_blob(addresses[0]);
@@ -273,7 +273,7 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
       "GSM1" + packed(std::uint32_t{3}, ~std::uint32_t{0}),  // news of 4 GiB
   };
   for (const std::string& bytes : garbage) {
-    const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+    const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
       FailureDetector lifelines(rank, "");
       const auto addresses = team.allgather(rank, lifelines.address());
       if (rank == 1) {
@@ -299,7 +299,7 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
 }
 
 TEST_CASE("a connection that ends in the middle of a message is a death") {
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     FailureDetector lifelines(rank, "");
     const auto addresses = team.allgather(rank, lifelines.address());
     if (rank == 1) {
@@ -318,7 +318,7 @@ TEST_CASE("a connection that ends in the middle of a message is a death") {
 }
 
 TEST_CASE("a rank that never connects is named, also on ranks that would wait longer for it") {
-  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     FailureDetector lifelines(rank, "");
     const auto addresses = team.allgather(rank, lifelines.address());
     std::string said = "stayed away";
@@ -340,7 +340,7 @@ TEST_CASE("a rank that never connects is named, also on ranks that would wait lo
 }
 
 TEST_CASE("when there is no route to a rank, the sentence names it, its addresses and the error of each") {
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, Team& team) -> std::string {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     auto lifelines = std::make_unique<FailureDetector>(rank, "");
     const auto addresses = team.allgather(rank, lifelines->address());
     if (rank == 0) lifelines.reset();

@@ -14,7 +14,7 @@
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/team/connections.hpp"
-#include "lib/tensor/tensor.hpp"
+#include "tests/support/bare_team.hpp"
 #include "tests/support/inproc.hpp"
 #include "tests/support/library_cases.hpp"
 
@@ -53,16 +53,13 @@ RankRun run_rank(ThreadGroup& group, int rank, const std::string& codec, const S
   for (std::size_t other = 0; other < places.size(); ++other) places[other].host = other + 1;
   const Links links = racks(places);
   const Topology topology = Topology::from_spec("ring:order=measured", places, {"auto", 0, &links});
-  const std::vector<RankDimension> dimensions = dimensions_of(topology, rank);
-  std::unique_ptr<Tensor> tensor;  // outlives the endpoint, which may still write to its memory
+  std::unique_ptr<Plan> tensor;  // outlives the endpoint, which may still write to its memory
 
   expect(group.size() < 4 || topology.neighbours(rank).size() == 2, "a ring has two neighbours");
-  const std::unique_ptr<Endpoint> endpoint = open_inproc(rank, group.size());
-  connect_neighbours(*endpoint, topology, group, rank);
-  Engine engine(*endpoint, nullptr, {rank, 20, false});
-  const Shortcuts none;
-  tensor = std::make_unique<Tensor>(World{engine, topology, dimensions, none, rank, group.size(), 1, true},
-                                    TensorIdentity{"t"}, shape, make_codec(codec, shape));
+  const std::unique_ptr<Team> team = bare_team(topology, rank, open_inproc(rank, group.size()));
+  connect_neighbours(*team->endpoint, topology, group, rank);
+  Engine& engine = *team->engine;
+  tensor = std::make_unique<Plan>(*team, PlanSpec{"t", shape, make_codec(codec, shape)});
   const std::vector<float> input = normal_values(kSeed, rank, 0, shape.count());
   RankRun run{input, input, std::vector<float>(shape.count())};
   Job job;

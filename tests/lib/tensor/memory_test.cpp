@@ -10,7 +10,7 @@
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 #include "lib/collectives/all_reduce.hpp"
-#include "lib/tensor/tensor.hpp"
+#include "tests/support/bare_team.hpp"
 #include "tests/support/inproc.hpp"
 #include "tests/support/library_cases.hpp"
 
@@ -177,15 +177,11 @@ TEST_CASE("a call of a warm tensor of another type allocates nothing") {
 }
 
 TEST_CASE("slots take at most a quarter of a tensor of some MiB, for every codec and topology") {
-  const std::unique_ptr<Endpoint> endpoint = open_inproc(0, 1);
-  Engine engine(*endpoint, nullptr, {0, 1, false});
   for (int ranks = 1; ranks <= 8; ++ranks) {
     for (const std::string& topology_spec : topologies_of(ranks)) {
       const std::vector<Place> places(static_cast<std::size_t>(ranks));
       const Topology topology = Topology::from_spec(topology_spec, places);
-      const std::vector<RankDimension> dimensions = dimensions_of(topology, 0);
-      const Shortcuts none;
-      const World world{engine, topology, dimensions, none, 0, ranks, 0, true};
+      const std::unique_ptr<Team> team = bare_team(topology, 0, open_inproc(0, 1));
       for (const std::string& codec : every_codec()) {
         for (const Dims& dims : {Dims{1024, 1024}, Dims{1009, 1013}}) {
           for (const DType dtype : {DType::float32, DType::float16}) {
@@ -194,7 +190,7 @@ TEST_CASE("slots take at most a quarter of a tensor of some MiB, for every codec
             const bool lossy = codec != "identity";
             const std::size_t residual = lossy && choice.error_feedback ? shape.count() * sizeof(float) : 0;
             const std::size_t staged = lossy && dtype != DType::float32 ? shape.count() * sizeof(float) : 0;
-            const Tensor tensor(world, {"w"}, shape, std::move(choice));
+            const Plan tensor(*team, {"w", shape, std::move(choice)});
             const std::size_t slots = tensor.memory_bytes() - residual - staged;
             // Where a tensor has a float32 copy, the copy is partitioned and sent.
             const std::size_t whole = std::max(staged, shape.bytes());

@@ -279,4 +279,21 @@ TEST_CASE("a call that waits for a tensor of the model that is never posted is a
   });
 }
 
+TEST_CASE("a state with outer steps of its own is refused by a tensor that is not the first of its model") {
+  ThreadGroup group(1);
+  run_ranks(1, [&](int rank) {
+    const std::string config = "transport=inproc mixing=mean outer=nesterov codec=int8";
+    const CommHandle alone = make_comm(group, rank, config);
+    const TensorHandle saver = make_tensor(alone.get(), "b", {2000}, "");
+    std::vector<float> model(2000, 1);
+    ok(goss_mix(saver.get(), model.data()), "goss_mix");
+    const std::vector<std::byte> state = save(saver.get());
+    const CommHandle together = make_comm(group, rank, config + " granularity=model");
+    const TensorHandle first = make_tensor(together.get(), "a", {2000}, "");
+    const TensorHandle second = make_tensor(together.get(), "b", {2000}, "");
+    fails(goss_tensor_load(second.get(), state.data(), state.size()), GOSS_ERR_MISMATCH, {"'b'", "granularity="},
+          "load");
+  });
+}
+
 }  // namespace gossamer::test::model_group_test

@@ -2,7 +2,7 @@
 // on any finite input whose sum is a float.
 #include <doctest/doctest.h>
 
-#include "lib/plan/staging.hpp"
+#include "compress/staging.hpp"
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/every_target.hpp"
 #include "tests/support/library_cases.hpp"

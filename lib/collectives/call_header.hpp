@@ -1,0 +1,73 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/dtype.hpp"
+
+namespace gossamer {
+
+/// What an all-reduce makes of the ranks' values. The first two have the values of `goss_op`.
+enum class Op : std::uint8_t {
+  sum,
+  mean,
+  mean_of_models,   ///< The first exchange of outer steps. It is uncompressed, whatever the tensor's codec is.
+  mean_of_changes,  ///< A later exchange, of how far the models have moved.
+};
+[[nodiscard]] constexpr bool is_mean(Op op) noexcept {
+  return op != Op::sum;
+}
+
+/// Describes the collective call that a rank is about to make. The ranks exchange and compare their headers before any
+/// data change.
+struct CallHeader {
+  enum class Kind : std::uint8_t {
+    // These are calls on a tensor.
+    all_reduce,
+    broadcast,
+    gossip,
+    unregistered_all_reduce,
+    // These are calls of the whole team.
+    barrier,
+    registration,
+    allocation,
+    broadcast_of_bytes,
+    all_gather_of_bytes,
+    all_gather_of_sizes,
+  };
+
+  std::int32_t rank = 0;
+  Kind kind = Kind::all_reduce;
+  Op op = Op::sum;
+  std::uint8_t refusal = 0;   ///< The Status with which the rank's data or arguments are refused; 0 if they are not.
+  bool is_finite : 1 = true;  ///< The rank's input has neither NaN nor Inf.
+  bool by_nccl : 1 = false;   ///< The data are in device memory, and NCCL sums them first.
+  bool flushes : 1 = false;   ///< No outer step follows this all-reduce.
+  bool has_other_owner : 1 = false;  ///< The rank has loaded a residual in place of the rank in `argument`.
+  bool resets_codec : 1 = false;     ///< The rank could not load the codec's memory, so all ranks reset theirs.
+  bool is_speculative : 1 = false;   ///< The rank has begun its sum already; see SpeculativeSum.
+  std::uint8_t dtype : 2 = 0;        ///< The DType of an all-reduce without a tensor.
+  /// The root of a broadcast, the hash of an all-reduce's layout, or the count of an all-reduce without a tensor.
+  std::int32_t argument = 0;
+  /// The calls or gossip rounds that the rank's state has seen. A call without a tensor has a hash of count and codec.
+  std::uint32_t step = 0;
+
+  /// For an all-reduce without a tensor, whose ranks have compared neither shape nor codec before.
+  static CallHeader of_unregistered(Op op, const Shape& shape, std::string_view codec) noexcept;
+
+  /// The rank whose residual this rank has. Each saved residual must be loaded by only one rank.
+  [[nodiscard]] std::int32_t residual_owner() const noexcept { return has_other_owner ? argument : rank; }
+  /// "all-reduce (mean)"
+  [[nodiscard]] std::string describe() const;
+};
+static_assert(sizeof(CallHeader) == 16);
+
+/// "all-reduce", "goss_alloc"
+[[nodiscard]] std::string_view name_of(CallHeader::Kind kind) noexcept;
+
+/// Throws `mismatch` unless both ranks make the same call, with states of the same step. `tensor` is empty for a call
+/// of the whole team.
+void expect_same_call(std::string_view tensor, const CallHeader& theirs, const CallHeader& mine);
+
+}  // namespace gossamer

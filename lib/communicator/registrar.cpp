@@ -1,0 +1,167 @@
+#include "lib/communicator/registrar.hpp"
+
+#include "compress/common_codec.hpp"
+#include "lib/plan/sums/lossy_host_sum.hpp"
+#include "lib/team/automatic_codec.hpp"
+#include "lib/team/shared_memory.hpp"
+#include "lib/tensor/fragments.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr std::size_t kLongestBundled = 4096;  // To copy more elements takes as long as messages of their own.
+
+std::vector<std::shared_ptr<HostBoard>> boards_for(TeamCall& call, const std::vector<Registration>& wanted) {
+  if (!call.team().host || wanted.empty()) return std::vector<std::shared_ptr<HostBoard>>(wanted.size());
+  std::vector<HostBoard::Layout> layouts;
+  for (const Registration& each : wanted) layouts.push_back(board_layout(call.team(), each.shape, each.choice));
+  return open_boards(call, sentence("'", wanted.front().name, wanted.size() == 1 ? "'" : "' and others"), layouts);
+}
+
+}  // namespace
+
+Registrar::Registrar(const Team& team) : team_(team), turns_(*team.engine) {
+  if (!team.host) return;
+  TeamCall call(team, CallHeader::Kind::registration);
+  unregistered_board_ = open_boards(call, "calls without a tensor", {unregistered_board_layout(team)}).front();
+}
+
+// ---- Names
+// -----------------------------------------------------------------------------------------------------------
+
+/// Returns the tensor's own name, and the names that its fragments would have.
+std::vector<std::string> Registrar::names_of(const std::string& name) const {
+  std::vector<std::string> names = {name};
+  for (std::size_t i = 0; team_.gossip.in_fragments() && i < team_.gossip.fragments; ++i) {
+    names.push_back(Fragments::name_of(name, i));
+  }
+  return names;
+}
+
+void Registrar::check_name(const std::string& name) const {
+  if (name.empty()) fail(Status::argument, "a tensor needs a name of at least one character");
+  const std::lock_guard lock(mutex_);
+  for (const std::string& each : names_of(name)) {
+    const auto place = names_.find(Tag::id_of(each));
+    if (place == names_.end()) continue;
+    if (place->second == each) fail(Status::argument, "a tensor named '", each, "' exists already");
+    fail(Status::argument, "the names '", each, "' and '", place->second, "' have the same 32-bit hash; rename one");
+  }
+}
+
+/// The caller has locked mutex_.
+void Registrar::take_name(const std::string& name) {
+  for (const std::string& each : names_of(name)) names_.emplace(Tag::id_of(each), each);
+}
+
+void Registrar::free_name(const std::string& name) {
+  const std::lock_guard lock(mutex_);
+  for (const std::string& each : names_of(name)) names_.erase(Tag::id_of(each));
+}
+
+// ---- Registered tensors
+// ----------------------------------------------------------------------------------------------
+
+std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std::vector<Registration>& wanted,
+                                                             bool are_alike) {
+  try {
+    for (Registration& each : wanted) prepare(each);
+    are_alike ? expect_no_refusal(wanted) : compare_registrations(call, wanted);
+    std::vector<std::shared_ptr<HostBoard>> boards = boards_for(call, wanted);
+    std::vector<std::unique_ptr<Tensor>> tensors;
+    for (std::size_t i = 0; i < wanted.size(); ++i) tensors.push_back(make_tensor(wanted[i], std::move(boards[i])));
+    return tensors;
+  } catch (...) {
+    for (const Registration& each : wanted) {
+      if (each.has_name) free_name(each.name);
+    }
+    throw;
+  }
+}
+
+/// Takes the name and chooses the codec, or notes why this rank cannot register the tensor.
+void Registrar::prepare(Registration& wanted) {
+  if (!wanted.refusal.empty()) return;
+  const Config& config = team_.config;
+  // Released versions compressed all that the codec takes. An uncompressed tensor opens their states only if it can be
+  // made anew; see load_state().
+  const bool is_alone = !team_.sums_by_nccl() && config.granularity == Granularity::tensor;
+  const Leaves leaves = is_alone ? Leaves::not_shrunk : Leaves::refused;
+  try {
+    check_name(wanted.name);
+    const std::string_view spec = choose_codec(team_, wanted.codec, wanted.shape, &wanted.reason);
+    wanted.choice = wanted.codec.empty()
+                        ? make_common_codec(spec, wanted.shape, config.min_compress, leaves, &wanted.reason)
+                        : make_codec(spec, wanted.shape, config.min_compress);
+  } catch (const Error& error) {
+    if (error.status() != Status::argument) throw;
+    wanted.refusal = error.what();
+    return;
+  }
+  const std::lock_guard lock(mutex_);
+  take_name(wanted.name);
+  wanted.has_name = true;
+}
+
+std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared_ptr<HostBoard> board) {
+  const std::string codec = wanted.choice.spec;
+  if (!wanted.reason.empty()) team_.log.info("codec ", codec, " for '", wanted.name, "': ", wanted.reason);
+  PlanSpec spec{wanted.name, wanted.shape, std::move(wanted.choice), std::move(board)};
+  const std::lock_guard lock(mutex_);
+  Tensor::Role role{.generation = generations_[Tag::id_of(wanted.name)]++};
+  if (belongs_in_bucket(spec.shape, codec)) join_bucket(spec, role);
+  if (role.bucket) {
+    spec.codec = make_codec("identity", spec.shape);
+    spec.codec.spec = codec;
+    spec.board = nullptr;  // Only the bucket's vector sums, and takes a board for that.
+  }
+  return std::make_unique<Tensor>(team_, std::move(spec), std::move(role));
+}
+
+bool Registrar::belongs_in_bucket(const Shape& shape, const std::string& codec) const {
+  if (team_.config.granularity == Granularity::tensor) return false;
+  if (team_.config.granularity == Granularity::bundle) {
+    return codec == "identity" && shape.dtype == DType::float32 && shape.count() <= kLongestBundled;
+  }
+  const bool is_exact = compresses_sums(team_, codec) && team_.host->group().hosts == 1;
+  return !is_exact && make_codec(codec, {DType::float32, {std::max<std::size_t>(shape.count(), 1)}}).spec != "identity";
+}
+
+/// Leaves `role` as it is if the bucket has had its first call. The caller has locked mutex_.
+void Registrar::join_bucket(const PlanSpec& spec, Tensor::Role& role) {
+  std::shared_ptr<Bucket>& bucket = buckets_[spec.codec.spec];
+  if (!bucket) {
+    bucket = std::make_shared<Bucket>(team_, spec.codec.spec);
+    take_name(bucket->name());
+  }
+  const bool was_rounding = !bucket->cause_of_rounding().empty();
+  role.member = bucket->add(spec);
+  if (role.member != nullptr) role.bucket = bucket;
+  if (const std::string cause = bucket->cause_of_rounding(); !cause.empty() && !was_rounding && team_.rank == 0) {
+    team_.log.warn("goss_mix rounds the float64 tensors to float32, since under granularity=model they travel with '",
+                   cause, "', which is not float64: give that tensor another codec, or leave granularity= out");
+  }
+}
+
+// ---- All-reduces without a tensor
+// ------------------------------------------------------------------------------------
+
+std::unique_ptr<Tensor> Registrar::make_unregistered(const Shape& shape, std::string_view codec) {
+  // Random streams depend on the name, which is therefore the same on all ranks that make the same call.
+  PlanSpec spec{sentence(shape.count(), " ", name_of(shape.dtype), " by ", codec), shape,
+                without_memory(make_codec(codec, shape, team_.config.min_compress)), unregistered_board_};
+  const bool is_lossy = !is_uncompressed(*spec.codec.codec);
+  const bool of_sums = compresses_sums(team_, codec);
+  if (is_lossy && of_sums) {
+    // The summation has the codec. A single host compresses nothing.
+    const std::string lossy = std::exchange(spec.codec, make_codec("identity", shape)).spec;
+    if (team_.host->group().hosts > 1) {
+      spec.codec.spec = lossy;
+      spec.sum = std::make_unique<LossyHostSum>(team_, unregistered_board_, shape, lossy);
+    }
+  }
+  spec.unregistered.emplace(team_.host ? &turns_ : nullptr, team_.host && (!is_lossy || of_sums));
+  return std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role());
+}
+
+}  // namespace gossamer

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "lib/communicator/registration.hpp"
+#include "lib/tensor/tensor.hpp"
+
+namespace gossamer {
+
+/// Makes the tensors of one team: it keeps their names apart, and chooses their codecs, boards and buckets. Any thread
+/// may call the member functions.
+class Registrar {
+ public:
+  /// Collective. The team must outlive this object, and must have disconnected when this object is destroyed.
+  explicit Registrar(const Team& team);
+
+  /// Throws `argument` if the name is empty or in use.
+  void check_name(const std::string& name) const;
+  void free_name(const std::string& name);
+  /// Collective. Makes all tensors or, if it throws, none. `are_alike` says that the ranks need not compare their
+  /// tensors.
+  std::vector<std::unique_ptr<Tensor>> make_tensors(TeamCall& call, std::vector<Registration>& wanted,
+                                                    bool are_alike = false);
+
+  /// Makes a tensor for all-reduces without a registered tensor. Throws `argument` for a wrong codec.
+  std::unique_ptr<Tensor> make_unregistered(const Shape& shape, std::string_view codec);
+  /// Numbers these all-reduces. All ranks must make them in the same order.
+  std::uint64_t next_unregistered() noexcept { return unregistered_calls_.fetch_add(1, std::memory_order_relaxed); }
+
+ private:
+  [[nodiscard]] std::vector<std::string> names_of(const std::string& name) const;
+  void take_name(const std::string& name);
+  void prepare(Registration& wanted);
+  [[nodiscard]] bool belongs_in_bucket(const Shape& shape, const std::string& codec) const;
+  void join_bucket(const PlanSpec& spec, Tensor::Role& role);
+  std::unique_ptr<Tensor> make_tensor(Registration& wanted, std::shared_ptr<HostBoard> board);
+
+  const Team& team_;
+  std::shared_ptr<HostBoard> unregistered_board_;  // It is null where ranks share no memory.
+  Turns turns_;                                    // Calls take these turns on that board.
+  std::atomic<std::uint64_t> unregistered_calls_ = 0;
+
+  mutable std::mutex mutex_;                                // This mutex guards the next fields.
+  std::map<std::uint32_t, std::string> names_;              // The key is the tensor's id in tags.
+  std::map<std::uint32_t, std::uint64_t> generations_;      // This map counts the registrations of each id.
+  std::map<std::string, std::shared_ptr<Bucket>> buckets_;  // The key is the codec's spec.
+};
+
+}  // namespace gossamer

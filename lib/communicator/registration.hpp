@@ -1,0 +1,30 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "compress/codec.hpp"
+#include "lib/team/team_call.hpp"
+
+namespace gossamer {
+
+/// A tensor that the program wants to register.
+struct Registration {
+  std::string name;
+  Shape shape;
+  std::string codec{};    ///< It is empty for the configuration's codec.
+  std::string refusal{};  ///< It says why this rank cannot register the tensor, and is empty if this rank can.
+  // The Registrar fills in the next fields.
+  CodecChoice choice{};
+  std::string reason{};  ///< It explains the choice, if the library has made the choice.
+  bool has_name = false;
+};
+
+/// Throws `argument` for the first tensor that this rank cannot register.
+void expect_no_refusal(const std::vector<Registration>& wanted);
+
+/// Collective. Returns if all ranks register the same tensors, and can do so. Otherwise all ranks throw, and the
+/// message names the first difference.
+void compare_registrations(TeamCall& call, const std::vector<Registration>& wanted);
+
+}  // namespace gossamer

@@ -1,0 +1,159 @@
+#include "lib/communicator/tensor_table.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include "lib/tensor/state_part.hpp"
+
+namespace gossamer {
+namespace {
+
+bool is_in_use(const TensorSlot& slot) noexcept {
+  return slot.busy || slot.on_streams > 0;
+}
+
+void expect_not_in_use(const TensorSlot& slot) {
+  if (is_in_use(slot)) fail(Status::argument, "a call on '", slot.tensor->name(), "' is under way; wait for it first");
+}
+
+}  // namespace
+
+// ---- Slots
+// -----------------------------------------------------------------------------------------------------------
+
+TensorSlot& TensorTable::add(std::unique_ptr<TensorSlot> slot) {
+  slot->memory_bytes = slot->tensor->memory_bytes();
+  const std::lock_guard lock(mutex_);
+  return *slots_.emplace_back(std::move(slot));
+}
+
+std::unique_ptr<TensorSlot> TensorTable::remove(TensorSlot& slot) {
+  const std::lock_guard lock(mutex_);
+  return extract(slot);
+}
+
+/// The caller has locked mutex_.
+std::unique_ptr<TensorSlot> TensorTable::extract(TensorSlot& slot) {
+  past_.add(slot.tensor->plan().totals());
+  const auto place = std::ranges::find(slots_, &slot, &std::unique_ptr<TensorSlot>::get);
+  std::unique_ptr<TensorSlot> owned = std::move(*place);
+  slots_.erase(place);
+  return owned;
+}
+
+std::unique_ptr<Tensor> TensorTable::replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor) {
+  tensor->plan().totals() = slot.tensor->plan().totals();
+  tensor->plan().call().urgency.priority = slot.tensor->plan().call().urgency.priority;
+  const std::lock_guard lock(mutex_);
+  slot.memory_bytes = tensor->memory_bytes();
+  return std::exchange(slot.tensor, std::move(tensor));
+}
+
+std::vector<TensorSlot*> TensorTable::registered() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<TensorSlot*> slots;
+  for (const auto& slot : slots_) {
+    if (slot->is_registered) slots.push_back(slot.get());
+  }
+  return slots;
+}
+
+TensorSlot* TensorTable::take_free(const Shape& shape, std::string_view codec) {
+  const std::lock_guard lock(mutex_);
+  const auto place = std::ranges::find_if(free_, [&](const TensorSlot* slot) {
+    return shape.dtype == slot->tensor->shape().dtype && shape.dims == slot->tensor->shape().dims &&
+           codec == slot->codec;
+  });
+  if (place == free_.end()) return nullptr;
+  TensorSlot* const slot = *place;
+  free_.erase(place);
+  return slot;
+}
+
+void TensorTable::release(TensorSlot& slot) {
+  const std::lock_guard lock(mutex_);
+  free_.push_back(&slot);
+}
+
+TensorTable::Slots TensorTable::remove_free(std::size_t kept) {
+  const std::lock_guard lock(mutex_);
+  Slots removed;
+  for (; free_.size() > kept; free_.erase(free_.begin())) removed.push_back(extract(*free_.front()));
+  return removed;
+}
+
+// ---- Calls
+// -----------------------------------------------------------------------------------------------------------
+
+void TensorTable::begin_call(TensorSlot& slot, bool is_on_stream) {
+  const std::lock_guard lock(mutex_);
+  if (!is_on_stream) expect_not_in_use(slot);
+  slot.busy = true;
+}
+
+void TensorTable::cancel_call(TensorSlot& slot) {
+  const std::lock_guard lock(mutex_);
+  slot.busy = false;
+}
+
+void TensorTable::end_call(TensorSlot& slot) {
+  const std::lock_guard lock(mutex_);
+  slot.totals = slot.tensor->plan().totals();
+  slot.memory_bytes = slot.tensor->memory_bytes() + slot.data.memory_bytes();
+  slot.busy = false;
+  if (!slot.is_registered) free_.push_back(&slot);
+}
+
+void TensorTable::expect_idle(const TensorSlot& slot) const {
+  const std::lock_guard lock(mutex_);
+  expect_not_in_use(slot);
+}
+
+void TensorTable::expect_no_calls() const {
+  const std::lock_guard lock(mutex_);
+  for (const auto& slot : slots_) expect_not_in_use(*slot);
+}
+
+// ---- Reports
+// ---------------------------------------------------------------------------------------------------------
+
+void TensorTable::add_traffic(const Traffic& traffic) {
+  const std::lock_guard lock(mutex_);
+  past_.traffic += traffic;
+}
+
+TensorTotals TensorTable::totals() const {
+  const std::lock_guard lock(mutex_);
+  TensorTotals sum = past_;
+  for (const auto& slot : slots_) sum.add(slot->totals);  // A call may be changing the tensor's own totals.
+  return sum;
+}
+
+double TensorTable::residual_norm() const {
+  const std::lock_guard lock(mutex_);
+  double squares = 0;
+  for (const auto& slot : slots_) {
+    const double norm = is_in_use(*slot) ? 0 : gossamer::residual_norm(*slot->tensor);
+    squares += norm * norm;
+  }
+  return std::sqrt(squares);
+}
+
+std::string TensorTable::describe() const {
+  const std::lock_guard lock(mutex_);
+  std::string text;
+  for (const auto& slot : slots_) {
+    const Tensor& tensor = *slot->tensor;
+    const bool in_use = is_in_use(*slot);
+    std::string details = in_use ? "a call under way" : tensor.describe();
+    if (const std::string copies = in_use ? "" : slot->data.describe(); !copies.empty()) {
+      details += (details.empty() ? "" : ", ") + copies;
+    }
+    text += sentence("tensor '", tensor.name(), "': ", tensor.shape().count(), " ", name_of(tensor.shape().dtype),
+                     ", codec ", tensor.codec_spec(), slot->chosen.empty() ? "" : " (chosen: " + slot->chosen + ")",
+                     ", ", slot->memory_bytes, " bytes held", details.empty() ? "" : ", ", details, "\n");
+  }
+  return text;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,96 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "lib/device/host_view.hpp"
+#include "lib/tensor/tensor.hpp"
+
+namespace gossamer {
+
+class Communicator;
+class IdleKeys;
+class Steps;
+
+/// A goss_tensor, or the tensor of an all-reduce without one, together with its call. A slot keeps its address when the
+/// communicator changes its team; only `tensor` is replaced.
+struct TensorSlot {
+  TensorSlot(Communicator& owner, std::unique_ptr<Tensor> own)
+      : comm(&owner), tensor(std::move(own)), data(tensor->team().config.copies_device_memory) {}
+
+  Communicator* comm;
+  std::unique_ptr<Tensor> tensor;
+  bool is_registered = true;
+  std::string codec;   ///< The program has asked for this spec.
+  std::string chosen;  ///< It says why the tensor has its codec, and is empty if the program has named the codec.
+
+  // Only a registered tensor has the next fields.
+  Steps* steps = nullptr;  ///< It is null unless on_failure=shrink.
+  IdleKeys* idle_keys = nullptr;
+  std::atomic<std::uint64_t> calls = 0;  ///< `idle_keys` has been told of so many calls.
+
+  // The next fields belong to the call under way.
+  HostView data;
+  Job job;
+  const char* operation = "";
+  Clock::time_point started;
+  std::atomic<int> on_streams = 0;  ///< StreamCalls has not ended so many calls yet.
+
+  // The table's mutex guards the next fields.
+  bool busy = false;             ///< It is true from the start of a call until the caller has collected the call.
+  TensorTotals totals;           ///< These are the totals of the collected calls.
+  std::size_t memory_bytes = 0;  ///< The tensor held so many bytes after its last call.
+};
+
+/// Owns the slots of a communicator, and knows which slots have a call under way. Any thread may call the member
+/// functions.
+class TensorTable {
+ public:
+  using Slots = std::vector<std::unique_ptr<TensorSlot>>;
+
+  TensorSlot& add(std::unique_ptr<TensorSlot> slot);
+  /// The slot's totals stay in the table.
+  std::unique_ptr<TensorSlot> remove(TensorSlot& slot);
+  /// Gives the slot another tensor, which goes on with the totals and the priority. Returns the old tensor.
+  std::unique_ptr<Tensor> replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor);
+  /// In the order of their registration.
+  [[nodiscard]] std::vector<TensorSlot*> registered() const;
+
+  /// Takes a free slot whose last all-reduce without a tensor was like this one. Returns null if there is none.
+  TensorSlot* take_free(const Shape& shape, std::string_view codec);
+  /// Makes such a slot free, if its call could not be started.
+  void release(TensorSlot& slot);
+  /// Removes the slots that have been free for longest, until `kept` free slots are left.
+  Slots remove_free(std::size_t kept);
+
+  /// Throws `argument` if the slot is busy, unless the call `is_on_stream` and has waited for its turn there.
+  void begin_call(TensorSlot& slot, bool is_on_stream);
+  /// For a call that could not be started.
+  void cancel_call(TensorSlot& slot);
+  void end_call(TensorSlot& slot);
+  /// Throws `argument` if the slot has a call under way.
+  void expect_idle(const TensorSlot& slot) const;
+  /// Throws `argument` if any slot has a call under way.
+  void expect_no_calls() const;
+
+  /// Counts the traffic of a call that has no tensor.
+  void add_traffic(const Traffic& traffic);
+  [[nodiscard]] TensorTotals totals() const;
+  /// Leaves out the tensors that have a call under way.
+  [[nodiscard]] double residual_norm() const;
+  /// A line for each tensor.
+  [[nodiscard]] std::string describe() const;
+
+ private:
+  std::unique_ptr<TensorSlot> extract(TensorSlot& slot);
+
+  mutable std::mutex mutex_;
+  Slots slots_;
+  std::vector<TensorSlot*> free_;  // These slots have neither a registration nor a call. The first is free for longest.
+  TensorTotals past_;              // These are the totals of removed slots, and of calls that have no tensor.
+};
+
+}  // namespace gossamer

@@ -1,0 +1,239 @@
+#include "lib/config/rules.hpp"
+
+#include <algorithm>
+#include <variant>
+#include <vector>
+
+#include "compress/codec.hpp"
+#include "lib/config/codec_choice.hpp"
+#include "lib/gossip/registry.hpp"
+#include "transport/transport.hpp"
+
+namespace gossamer {
+namespace {
+
+const GossipMethod& method_of(const Combination& given) {
+  return find_gossip_method(given.config.mixing);
+}
+
+template <typename Kind>
+bool method_is(const Combination& given) {
+  return std::holds_alternative<Kind>(method_of(given).kind);
+}
+
+bool takes_codecs(const GossipMethod& method) noexcept {
+  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
+  return rounds != nullptr ? rounds->compresses : std::holds_alternative<MeanOfAll>(method.kind);
+}
+
+bool survives(const GossipMethod& method) noexcept {
+  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
+  return rounds != nullptr && rounds->survives;
+}
+
+/// "choco, deepsqueeze": the methods for which `predicate` is true.
+std::string methods_that(bool (*predicate)(const GossipMethod&) noexcept) {
+  std::vector<std::string_view> names;
+  for (const GossipMethod& method : gossip_methods()) {
+    if (predicate(method)) names.push_back(method.name);
+  }
+  return join(names);
+}
+
+/// A method that measures its step size has that size as its first key.
+bool measures_step_size(const Combination& given) {
+  const std::span<const Key> keys = method_of(given).keys;
+  if (keys.empty() || keys.front().fallback != "auto") return false;
+  return Options("mixing", Spec::parse(given.config.mixing), keys).text(keys.front().name) == "auto";
+}
+
+bool has_momentum(const TensorFacts& tensor) {
+  const Spec spec = Spec::parse(tensor.codec);
+  const CodecEntry& entry = find_codec(spec.name);
+  const std::vector<Key> keys = keys_of(entry);
+  if (!entry.for_each_rank || std::ranges::find(keys, "momentum", &Key::name) == keys.end()) return false;
+  return Options(spec.name, spec, keys).real("momentum", 0, 1) > 0;
+}
+
+/// Why the topology does not exist for some small number of ranks; empty if it exists for all.
+std::string obstacle_to_resizing(const Config& config) {
+  for (const std::size_t ranks : {1, 2, 3, 5}) {
+    std::vector<Place> places(ranks);
+    for (std::size_t i = 0; i < ranks; ++i) places[i].host = i;
+    try {
+      Topology::from_spec(config.topology, places, {config.weights, config.seed});
+    } catch (const Error& error) {
+      return error.what();
+    }
+  }
+  return "";
+}
+
+bool is_in_bucket(const Combination& given) {
+  return given.tensor.is_in_bucket;
+}
+
+/// The codec of a bucket's tensors belongs to the bucket's vector, which has verdicts of its own.
+bool compresses_alone(const Combination& given) {
+  return given.tensor.is_compressed && !given.tensor.is_in_bucket;
+}
+
+constexpr std::array kRules = {
+    Rule{Refused::communicator, "fragments=, late=", "mixing= other than mean",
+         [](const Combination& given) { return given.config.gossip().in_fragments() && !method_is<MeanOfAll>(given); },
+         "configuration: fragments= and late= are for mixing=mean, not for mixing={mixing}"},
+    Rule{Refused::communicator, "on_failure=continue", "a mixing= that needs every rank",
+         [](const Combination& given) { return given.config.survives && !survives(method_of(given)); },
+         "mixing={method} cannot go on without a rank that dies, as on_failure=continue asks; these can: {surviving}"},
+    Rule{Refused::communicator, "on_failure=continue", "a mixing= with the step size auto",
+         [](const Combination& given) { return given.config.survives && measures_step_size(given); },
+         "mixing={mixing} has all ranks agree on a step size, which they cannot once one has died: under "
+         "on_failure=continue give it as a number, as in {method}:{step_size}=0.3"},
+    Rule{Refused::communicator, "on_failure=shrink", "codec=auto",
+         [](const Combination& given) { return given.config.shrinks && is_automatic(given.config.codec); },
+         "on_failure=shrink does not go with codec=auto, by which newcomers would choose otherwise: name a codec"},
+    Rule{Refused::communicator, "on_failure=shrink", "fragments=, late=",
+         [](const Combination& given) { return given.config.shrinks && given.config.gossip().in_fragments(); },
+         "on_failure=shrink does not go with fragments= and late=: an exchange is one of the whole model, in a step"},
+    Rule{Refused::communicator, "on_failure=shrink", "transport=inproc",
+         [](const Combination& given) {
+           return given.config.shrinks && find_transport(Spec::parse(given.config.transport).name).same_process;
+         },
+         "on_failure=shrink does not go with transport={transport}"},
+    Rule{Refused::communicator, "on_failure=shrink", "a topology= of a fixed size",
+         [](const Combination& given) { return given.config.shrinks && !obstacle_to_resizing(given.config).empty(); },
+         "on_failure=shrink does not go with a topology for certain numbers of ranks: {obstacle}"},
+    Rule{Refused::communicator, "inside=nccl", "granularity=",
+         [](const Combination& given) { return given.sums_by_nccl && given.config.granularity != Granularity::tensor; },
+         "topology={topology} sums each tensor by itself: it takes granularity=tensor only"},
+    Rule{Refused::communicator, "mixing=pairwise", "staleness=",
+         [](const Combination& given) { return given.config.staleness && method_is<PairwiseAverages>(given); },
+         "staleness={staleness} is of push-sum; mixing={method} has no need of it: nobody is asked for more than one "
+         "exchange at a time"},
+    Rule{Refused::alloc, "on_failure=shrink", "shared arrays",
+         [](const Combination& given) { return given.config.shrinks; },
+         "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there"},
+    Rule{Refused::mix, "inside=nccl", "gossip",
+         [](const Combination& given) { return given.sums_by_nccl && given.tensor.has_local_level; },
+         "'{tensor}' is summed by groups (topology={topology}), which serves all-reduces only; for gossip leave "
+         "inside=nccl out"},
+    Rule{Refused::mix, "mixing=pairwise", "rounds", method_is<PairwiseAverages>,
+         "mixing={method} has no rounds for goss_mix: call goss_push and goss_pull"},
+    // A vector of float32 would take the rounding of a 16-bit tensor for a change, and would lose small changes.
+    Rule{Refused::mix, "granularity=", "mixing= other than mean, or 16-bit types",
+         [](const Combination& given) {
+           return is_in_bucket(given) && (!method_is<MeanOfAll>(given) || size_of(given.tensor.dtype) <= 2);
+         },
+         "'{tensor}' is {bucket}, which goss_mix takes only under mixing=mean, as float32 or float64: leave "
+         "granularity= out"},
+    Rule{Refused::mix, "a lossy codec", "a mixing= that does not compress",
+         [](const Combination& given) { return compresses_alone(given) && !takes_codecs(method_of(given)); },
+         "'{tensor}' has codec {codec}, and mixing={mixing} takes uncompressed tensors: register it with codec "
+         "identity, or choose mixing= {compressing}"},
+    Rule{Refused::mix, "a codec that votes on signs", "mixing=mean",
+         [](const Combination& given) { return given.tensor.sends_signs && method_is<MeanOfAll>(given); },
+         "'{tensor}' has codec {codec}, which sends signs without a size: of use for gradients, but not for the models "
+         "of mixing={mixing}. Take efsign or onebit"},
+    Rule{Refused::mix, "a codec with momentum", "mixing=mean",
+         [](const Combination& given) {
+           return compresses_alone(given) && method_is<MeanOfAll>(given) && has_momentum(given.tensor);
+         },
+         "'{tensor}' has codec {codec}, which has momentum: of use for gradients, but not for the models of "
+         "mixing={mixing}. Take momentum=0, or topk"},
+    Rule{Refused::mix, "dense_calls=", "fragments=, late=",
+         [](const Combination& given) { return given.tensor.dense_calls > 0 && given.config.gossip().in_fragments(); },
+         "'{tensor}' has codec {codec}, and fragments= and late= do not count calls for dense_calls=: leave it out"},
+    Rule{Refused::mix, "dense_calls=", "a mixing= between neighbours",
+         [](const Combination& given) {
+           return given.tensor.dense_calls > 0 && !given.tensor.has_local_level && method_is<NeighbourRounds>(given);
+         },
+         "'{tensor}' has codec {codec}, and mixing={mixing} makes no all-reduces, which dense_calls={dense_calls} "
+         "counts: leave it out"},
+    Rule{Refused::mix_in_step, "a step of on_failure=shrink", "mixing= other than mean",
+         [](const Combination& given) { return given.config.shrinks && !method_is<MeanOfAll>(given); },
+         "in a step goss_mix takes mixing=mean only; mixing={mixing} goes on after a death under on_failure=continue"},
+    Rule{Refused::push, "granularity=", "gossip without rounds", is_in_bucket,
+         "'{tensor}' is {bucket}; goss_push and goss_pull take uncompressed tensors that travel alone: leave "
+         "granularity= out"},
+    Rule{Refused::push, "a lossy codec", "gossip without rounds", compresses_alone,
+         "'{tensor}' has codec {codec}; goss_push and goss_pull take uncompressed tensors: register it with codec "
+         "identity"},
+    Rule{Refused::push, "a mixing= with push-sum weights", "gossip without rounds",
+         [](const Combination& given) { return method_of(given).graph.sums == Stochastic::columns; },
+         "mixing={method} has weights of its own; goss_push and goss_pull go with another mixing="},
+    Rule{Refused::stream, "granularity=", "CUDA streams", is_in_bucket,
+         "'{tensor}' is {bucket}, whose all-reduces end together; a CUDA stream would run them one after the other. "
+         "goss_iallreduce takes them"},
+    Rule{Refused::set_residual, "fragments=, late=", "a given residual",
+         [](const Combination& given) { return given.config.gossip().in_fragments(); },
+         "'{tensor}' is mixed in fragments, which have residuals of their own: save and load its state instead"},
+    Rule{Refused::second_moments, "granularity=", "second moments", is_in_bucket,
+         "'{tensor}' has codec {codec} as {bucket}, which takes no second moments"},
+};
+
+std::string value_of(std::string_view word, const Combination& given) {
+  const Config& config = given.config;
+  if (word == "tensor") return given.tensor.name;
+  if (word == "codec") return given.tensor.codec;
+  if (word == "dense_calls") return std::to_string(given.tensor.dense_calls);
+  if (word == "mixing") return config.mixing;
+  if (word == "method") return std::string(method_of(given).name);
+  if (word == "step_size") return std::string(method_of(given).keys.front().name);
+  if (word == "staleness") return std::to_string(config.staleness.value_or(0));
+  if (word == "topology") return config.topology;
+  if (word == "transport") return config.transport;
+  if (word == "obstacle") return obstacle_to_resizing(config);
+  if (word == "surviving") return methods_that(survives);
+  if (word == "compressing") return methods_that(takes_codecs);
+  if (word != "bucket") fail(Status::internal, "a rule's message has the unknown word {", word, "}");
+  return config.granularity == Granularity::bundle ? "part of a bundle (granularity=bundle)"
+                                                   : "part of a model (granularity=model)";
+}
+
+[[noreturn]] void refuse_by(const Rule& rule, const Combination& given) {
+  std::string text;
+  std::string_view rest = rule.message;
+  for (std::size_t open = rest.find('{'); open != std::string_view::npos; open = rest.find('{')) {
+    const std::size_t close = rest.find('}');
+    text += sentence(rest.substr(0, open), value_of(rest.substr(open + 1, close - open - 1), given));
+    rest.remove_prefix(close + 1);
+  }
+  fail(rule.refused == Refused::communicator ? Status::argument : Status::unsupported, text, rest);
+}
+
+}  // namespace
+
+std::span<const Rule> rules() noexcept {
+  return kRules;
+}
+
+std::string_view name_of(Refused refused) noexcept {
+  constexpr std::array<std::string_view, 8> kNames = {"goss_comm_create",
+                                                      "goss_alloc",
+                                                      "goss_mix",
+                                                      "goss_mix",
+                                                      "goss_push",
+                                                      "goss_allreduce_on",
+                                                      "goss_tensor_set_residual",
+                                                      "goss_tensor_second_moments"};
+  return kNames[static_cast<std::size_t>(refused)];
+}
+
+void expect_allowed(Refused what, const Combination& combination) {
+  for (const Rule& rule : kRules) {
+    if (rule.refused == what && rule.applies(combination)) refuse_by(rule, combination);
+  }
+}
+
+Verdicts::Verdicts(Combination combination) : combination_(std::move(combination)) {
+  for (const Rule& rule : kRules) {
+    const Rule*& refusing = refusing_[static_cast<std::size_t>(rule.refused)];
+    if (rule.refused != Refused::communicator && refusing == nullptr && rule.applies(combination_)) refusing = &rule;
+  }
+}
+
+void Verdicts::refuse(const Rule& rule) const {
+  refuse_by(rule, combination_);
+}
+
+}  // namespace gossamer

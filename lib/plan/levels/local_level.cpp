@@ -1,0 +1,86 @@
+#include "lib/plan/levels/local_level.hpp"
+
+#include "lib/plan/levels/gpu_sum.hpp"
+#include "lib/plan/levels/memory_sum.hpp"
+
+namespace gossamer {
+namespace {
+
+std::unique_ptr<GroupSum> make_group_sum(const Team& team, const std::shared_ptr<HostBoard>& board,
+                                         const Shape& shape) {
+  if (team.sums_by_nccl()) return std::make_unique<GpuSum>(*team.gpus, shape);
+  return std::make_unique<MemorySum>(board, shape);
+}
+
+std::unique_ptr<Summation> make_host_data_sum(const Team& team, const Shape& shape) {
+  if (!team.sums_by_nccl()) return nullptr;
+  if (shape.bytes() <= GatheredSum::most_bytes(team.size)) return std::make_unique<GatheredSum>(team, shape);
+  return make_exact_sum({team, team.dimensions}, nullptr, shape);
+}
+
+}  // namespace
+
+LocalLevel::LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> board, const Shape& shape)
+    : team_(team),
+      call_(call),
+      board_(std::move(board)),
+      between_(team.sums_by_nccl() ? std::vector(team.dimensions.begin() + 1, team.dimensions.end())
+                                   : board_->group().between),
+      sum_(make_group_sum(team, board_, shape)),
+      host_data_sum_(make_host_data_sum(team, shape)),
+      headers_(team, board_, {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0}) {}
+
+void LocalLevel::stack_on(NetworkLevel& network) {
+  network_ = &network;
+  const std::size_t bytes = share_shape().bytes();
+  if (gpu() == nullptr) {
+    if (!network.exact()) on_host_.resize(bytes);
+    return;
+  }
+  on_gpu_.emplace(std::max<std::size_t>(bytes, 1), *gpu());
+  const bool stays = network.prepare_device(*gpu()) && network.dense_calls() == 0;
+  view_.reserve(stays ? 0 : bytes, *gpu());
+}
+
+Task LocalLevel::reduce_scatter(std::byte* data, Op op) {
+  if (on_gpu_) {
+    values_ = on_gpu_->data();
+  } else {
+    values_ = network_->exact() ? data + sum_->offset() * size_of(share_shape().dtype) : on_host_.data();
+  }
+  return sum_->reduce_scatter(call_, data, values_, is_mean(op) && network_->exact());
+}
+
+std::byte* LocalLevel::open_share(std::optional<Error>& error) {
+  if (!on_gpu_) return values_;
+  const auto stays = [this](const DeviceAllocation& place) { return network_->take_from_device(values_, place); };
+  try {
+    return view_.open(values_, share_shape().bytes(), stays, HostView::Order::by_stream);
+  } catch (const Error& failure) {
+    error = failure;
+    return view_.blank(share_shape().bytes());
+  }
+}
+
+void LocalLevel::close_share() {
+  if (on_gpu_) view_.write_back();
+}
+
+Task LocalLevel::sum_host_data(std::byte* data, CallHeader header, TensorState& state) {
+  co_await headers_.run(call_, header, {}, {data, host_data_sum_->shown_bytes()});
+  state.mark_told(headers_.any_resets_codec());
+  host_data_sum_->take_shown(headers_.shown());
+  co_await host_data_sum_->run(call_, data, is_mean(header.op) ? 1.0 / team_.size : 1.0, {});
+}
+
+std::string LocalLevel::describe() const {
+  const std::string copies = view_.describe();
+  return sentence("this rank's share has ", share().count, " elements from number ", share().offset, " on",
+                  copies.empty() ? "" : ", ", copies);
+}
+
+std::size_t LocalLevel::memory_bytes() const noexcept {
+  return (board_ ? board_->memory_bytes() : host_data_sum_->memory_bytes()) + view_.memory_bytes() + on_host_.size();
+}
+
+}  // namespace gossamer

@@ -1,0 +1,215 @@
+#include "lib/plan/levels/network_level.hpp"
+
+#include <cmath>
+
+#include "compress/kernels/kernels.hpp"
+#include "lib/engine/data_error.hpp"
+#include "lib/plan/device/device_sum.hpp"
+#include "lib/plan/speculative_sum.hpp"
+
+namespace gossamer {
+namespace {
+
+std::size_t most_shown(const NetworkLevel::Setup& setup) noexcept {
+  const int ranks = setup.ranks.team.size;
+  return setup.unregistered != nullptr ? UnregisteredCalls::shown_bytes(ranks) : GatheredSum::most_bytes(ranks);
+}
+
+}  // namespace
+
+RandomStreams::RandomStreams(const Team& team, std::string_view name, int ranks) noexcept
+    : seed_(fnv1a(reinterpret_cast<const char*>(&team.config.seed), sizeof team.config.seed,
+                  fnv1a(name.data(), name.size()))),
+      own_(static_cast<std::uint32_t>(team.rank) + 1),
+      ranks_(ranks) {}
+
+// A level above has divided exact values by its own ranks already. For a lossy codec that level hands on plain sums, so
+// that residuals always have the unit of the ranks' values.
+NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup, std::unique_ptr<Summation> sum)
+    : call_(call),
+      state_(state),
+      setup_(std::move(setup)),
+      sum_(sum ? std::move(sum) : make_summation(setup_.ranks, setup_.board, setup_.shape, state, most_shown(setup_))),
+      headers_(setup_.ranks.team, setup_.board,
+               {sum_->chooses(), setup_.unregistered != nullptr ? most_shown(setup_) : sum_->shown_bytes()}),
+      mean_(1.0 / (exact() ? setup_.ranks.size() : setup_.ranks.team.size)) {
+  if (exact()) setup_.dense_calls = 0;
+}
+
+NetworkLevel::~NetworkLevel() = default;
+
+// ---- An all-reduce
+// ---------------------------------------------------------------------------------------------------
+
+Task NetworkLevel::all_reduce(std::byte* data, CallHeader header) {
+  if (device_data_finite_) {
+    header.is_finite = *device_data_finite_;
+  } else if (!exact()) {
+    return_residual();
+    const Stopwatch watch(call_.time.encode);
+    header.is_finite = sum_->can_take(data);
+  }
+  Summation& sum = next_sum(header.op);
+  if (!device_data_finite_) co_await sum.prepare(call_, data);
+  const double mean = is_mean(header.op) ? mean_ : 1.0;
+  if (call_.engine.schedule().is_far() && &sum == sum_.get() && can_speculate()) {
+    bool summed = false;
+    co_await compare_while_summing(header, data, mean, summed);
+    if (summed) co_return;
+  } else {
+    co_await compare(header, data);
+  }
+  const StepContext step = sum_context();
+  if (device_data_finite_) {
+    co_await device_sum_->run(call_, data, static_cast<float>(mean), step);
+    co_return;
+  }
+  co_await sum.run(call_, data, mean, step);
+  if (&sum != sum_.get() && ++state_.progress.dense >= setup_.dense_calls) uncompressed_.reset();
+}
+
+Task NetworkLevel::compare(CallHeader header, const std::byte* data) {
+  co_await exchange_headers(header, data);
+  follow_headers(header);
+  if (data != nullptr && sum_->shown_bytes() > 0) sum_->take_shown(headers_.shown());
+  if (setup_.unregistered != nullptr) setup_.unregistered->on_compared();
+}
+
+Task NetworkLevel::exchange_headers(const CallHeader& header, const std::byte* data) {
+  ++state_.progress.calls;
+  return headers_.run(call_, header, state_.measured, {data, data == nullptr ? 0 : sum_->shown_bytes()});
+}
+
+/// Does what the headers of the other ranks ask for.
+void NetworkLevel::follow_headers(const CallHeader& mine) {
+  if (mine.kind == CallHeader::Kind::all_reduce) state_.mark_told(headers_.any_resets_codec());
+  if (sum_->chooses()) sum_->choose(headers_.all_measured());
+}
+
+Summation& NetworkLevel::next_sum(Op op) {
+  if (state_.progress.dense >= setup_.dense_calls && op != Op::mean_of_models) return *sum_;
+  if (!uncompressed_) uncompressed_ = make_exact_sum(setup_.ranks, setup_.board, setup_.shape);
+  return *uncompressed_;
+}
+
+/// The codec does not count uncompressed calls, which would use up its warm-up.
+StepContext NetworkLevel::sum_context() const noexcept {
+  return setup_.random.at(state_.progress.calls - state_.progress.dense);
+}
+
+// ---- Between far hosts, a call that is like the last call sums while the ranks compare their headers ----------------
+
+/// Returns whether the sums can be undone. The answer is the same on all ranks.
+bool NetworkLevel::can_speculate() const noexcept {
+  const SumRanks& ranks = setup_.ranks;
+  const bool by_messages =
+      setup_.board == nullptr && ranks.are_all() && !ranks.dimensions.empty() && !ranks.team.sums_by_nccl();
+  const bool needs_records = sum_->chooses() || sum_->shown_bytes() > 0;
+  // A codec's state does not say whether second moments have been given.
+  return by_messages && setup_.unregistered == nullptr && !needs_records &&
+         dynamic_cast<TakesSecondMoments*>(&state_.codec()) == nullptr;
+}
+
+/// Each rank decides for itself. All ranks that speculate make the same sum, namely the sum that follows their last.
+bool NetworkLevel::speculates(const CallHeader& mine, const std::byte* data) const noexcept {
+  const bool as_last_time =
+      last_sum_ && last_sum_->op == mine.op && last_sum_->flushes == mine.flushes && last_sum_->step + 1 == mine.step;
+  const bool has_news = !mine.is_finite || mine.refusal != 0 || mine.has_other_owner || mine.resets_codec;
+  return as_last_time && !has_news && !device_data_finite_ &&
+         call_.engine.schedule().may_copy(SpeculativeSum::bytes_for({data, setup_.shape.bytes()}, state_));
+}
+
+/// Sets `summed` if the sum has been made meanwhile. If the headers call a speculative sum off, all ranks make that sum
+/// to its end, so that none of its messages is left. Then they undo the sum.
+Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed) {
+  std::optional<SpeculativeSum> speculation;
+  if (speculates(mine, data)) speculation.emplace(call_, MutableBytes(data, setup_.shape.bytes()), state_);
+  last_sum_.reset();
+  mine.is_speculative = speculation.has_value();
+  Task comparison = exchange_headers(mine, nullptr);
+  comparison.start();
+  if (speculation) speculation->start(sum_->run(call_, data, mean, sum_context()));
+  std::exception_ptr error;
+  bool all_go_on = true;
+  try {
+    co_await comparison.joined();
+  } catch (const DataError&) {
+    error = std::current_exception();
+  } catch (const Error& failure) {
+    error = std::current_exception();
+    all_go_on = failure.status() == Status::numeric;
+    call_.engine.tell_others(failure.status(), failure.what());  // That ends the sum.
+  }
+  const bool called_off = error || headers_.any_resets_codec();
+  if (called_off && speculation) co_await speculation->undo();
+  if (called_off && !speculation && all_go_on && headers_.any_is_speculative()) co_await join_with_zeros(mean);
+  if (error) std::rethrow_exception(error);
+  follow_headers(mine);
+  last_sum_ = mine;
+  summed = speculation && !called_off;
+  if (summed) co_await speculation->keep();
+  if (called_off && !device_data_finite_) static_cast<void>(sum_->can_take(data));  // A sum uses up these findings.
+}
+
+/// Adds zeros to the sum that other ranks have begun.
+Task NetworkLevel::join_with_zeros(double mean) {
+  std::vector<std::byte> zeros(setup_.shape.bytes());
+  SpeculativeSum sum(call_, {}, state_);
+  static_cast<void>(sum_->can_take(zeros.data()));
+  sum.start(sum_->run(call_, zeros.data(), mean, sum_context()));
+  co_await sum.undo();
+}
+
+// ---- Data in device memory
+// -------------------------------------------------------------------------------------------
+
+bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
+  const bool on_host = sum_->on_host() || (setup_.unregistered != nullptr && setup_.unregistered->sums_on_board());
+  // After a rank's death its messages may still arrive in the memory of a DeviceSum, which must not be replaced.
+  if (on_host || device_sum_failed_ || call_.engine.any_failed() || !DeviceSum::suits(setup_.shape, state_))
+    return false;
+  try {
+    if (device_sum_ && !device_sum_->place().shares_context(place)) {
+      return_residual();
+      device_sum_.reset();
+    }
+    if (!device_sum_) device_sum_ = std::make_unique<DeviceSum>(setup_.ranks, setup_.shape, state_, place);
+  } catch (const Error&) {
+    device_sum_failed_ = true;  // The device has too little memory, or the kernels are for other devices.
+  }
+  return !device_sum_failed_;
+}
+
+bool NetworkLevel::take_from_device(const std::byte* data, const DeviceAllocation& place) {
+  device_data_finite_.reset();
+  if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return false;
+  try {
+    device_data_finite_ = device_sum_->can_take(data);
+  } catch (const Error&) {
+    device_sum_failed_ = true;
+  }
+  return device_data_finite_.has_value();
+}
+
+void NetworkLevel::return_residual() {
+  if (device_sum_) device_sum_->return_residual();
+}
+
+void NetworkLevel::copy_residual(std::span<float> out) {
+  if (device_sum_ && device_sum_->has_residual()) return device_sum_->copy_residual(out);
+  std::ranges::copy(state_.residual, out.begin());
+}
+
+double NetworkLevel::residual_norm() {
+  if (!device_sum_ || !device_sum_->has_residual()) return std::sqrt(kernels::sum_of_squares(state_.residual));
+  std::vector<float> copy(state_.residual.size());
+  device_sum_->copy_residual(copy);
+  return std::sqrt(kernels::sum_of_squares(copy));
+}
+
+std::size_t NetworkLevel::memory_bytes() const noexcept {
+  return sum_->memory_bytes() + (device_sum_ ? device_sum_->memory_bytes() : 0) +
+         (uncompressed_ ? uncompressed_->memory_bytes() : 0);
+}
+
+}  // namespace gossamer

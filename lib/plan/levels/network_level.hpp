@@ -1,0 +1,93 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "lib/plan/header_exchange.hpp"
+#include "lib/plan/sums/summation.hpp"
+#include "lib/plan/unregistered_calls.hpp"
+
+namespace gossamer {
+
+struct DeviceAllocation;
+class DeviceSum;
+
+/// The random streams of a tensor's calls. The same seed and name give the same streams in every version.
+class RandomStreams {
+ public:
+  RandomStreams(const Team& team, std::string_view name, int ranks) noexcept;
+  /// The streams of all-reduce or round number `number`.
+  [[nodiscard]] StepContext at(std::uint64_t number) const noexcept {
+    const auto call = static_cast<std::uint32_t>(number);
+    return {{seed_, call, 0}, {seed_, call, own_}, ranks_};
+  }
+
+ private:
+  std::uint64_t seed_;
+  std::uint32_t own_;
+  int ranks_;
+};
+
+/// The lowest level of a plan. The ranks compare their headers, and sum through the codec in one fused pipeline.
+class NetworkLevel {
+ public:
+  struct Setup {
+    SumRanks ranks;
+    Shape shape;  ///< The shape of the tensor, or of this rank's share.
+    std::shared_ptr<HostBoard> board;
+    RandomStreams random;
+    std::uint32_t dense_calls = 0;              ///< So many all-reduces go uncompressed before a lossy codec begins.
+    UnregisteredCalls* unregistered = nullptr;  ///< Null for a registered tensor.
+  };
+  /// `call` and `state` must outlive this object. `sum` is null for the summation that suits the state's codec.
+  NetworkLevel(Call& call, TensorState& state, Setup setup, std::unique_ptr<Summation> sum);
+  ~NetworkLevel();
+
+  /// These two functions are parts of a call that has begun. Each counts a call in the state.
+  Task all_reduce(std::byte* data, CallHeader header);
+  Task compare(CallHeader header, const std::byte* data = nullptr);
+  /// To be called when a call has ended, however it has ended.
+  void end_call() noexcept { device_data_finite_.reset(); }
+
+  /// Allocates what the level needs to sum data at `place` on the device. Returns whether compressed all-reduces can
+  /// do that. Other all-reduces need a copy in host memory.
+  bool prepare_device(const DeviceAllocation& place);
+  /// Says that the data of the next all-reduce are in device memory. Returns whether that call can sum them there.
+  bool take_from_device(const std::byte* data, const DeviceAllocation& place);
+  /// Moves the residual to the state, if the device has it.
+  void return_residual();
+  /// Copies the residual from wherever it is. Leaves `out` alone if there is no error feedback.
+  void copy_residual(std::span<float> out);
+  [[nodiscard]] double residual_norm();
+
+  [[nodiscard]] bool exact() const noexcept { return sum_->exact(); }
+  [[nodiscard]] std::uint32_t dense_calls() const noexcept { return setup_.dense_calls; }
+  [[nodiscard]] HeaderExchange::Extras extras() const noexcept { return headers_.extras(); }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept;
+  [[nodiscard]] std::string describe() const { return sum_->describe(); }
+  [[nodiscard]] CoroutineHome& home() noexcept { return call_; }
+
+ private:
+  Task exchange_headers(const CallHeader& header, const std::byte* data);
+  void follow_headers(const CallHeader& mine);
+  [[nodiscard]] Summation& next_sum(Op op);
+  [[nodiscard]] StepContext sum_context() const noexcept;
+  [[nodiscard]] bool can_speculate() const noexcept;
+  [[nodiscard]] bool speculates(const CallHeader& mine, const std::byte* data) const noexcept;
+  Task compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed);
+  Task join_with_zeros(double mean);
+
+  Call& call_;
+  TensorState& state_;
+  Setup setup_;
+  std::unique_ptr<Summation> sum_;
+  HeaderExchange headers_;
+  double mean_;                              // A mean is the sum times this number.
+  std::unique_ptr<Summation> uncompressed_;  // It exists only while all-reduces go uncompressed.
+  std::unique_ptr<DeviceSum> device_sum_;    // It is null before the first data in device memory.
+  bool device_sum_failed_ = false;           // Data are then copied to the host instead.
+  std::optional<bool> device_data_finite_;   // It is set only while the data of an all-reduce are in device memory.
+  std::optional<CallHeader> last_sum_;       // Between far hosts, all ranks have agreed on this call last.
+};
+
+}  // namespace gossamer

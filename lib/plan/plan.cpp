@@ -1,0 +1,270 @@
+#include "lib/plan/plan.hpp"
+
+#include <algorithm>
+
+#include "lib/collectives/gather_broadcast.hpp"
+#include "lib/plan/levels/memory_sum.hpp"
+
+namespace gossamer {
+namespace {
+
+HostBoard::Layout layout_with(const HostGroup& group, std::size_t slot_bytes, std::size_t shown_bytes) {
+  return {HeaderExchange::board_bytes(group.hosts, shown_bytes), slot_bytes, MemorySum::slots(group)};
+}
+
+}  // namespace
+
+// ---- Planning
+// --------------------------------------------------------------------------------------------------------
+
+bool compresses_sums(const Team& team, std::string_view codec) {
+  if (!team.host) return false;
+  return team.config.node == Node::on ||
+         (team.host->group().hosts > 1 && !find_codec(Spec::parse(codec).name).for_each_rank);
+}
+
+HostBoard::Layout board_layout(const Team& team, const Shape& shape, const CodecChoice& codec) {
+  const HostGroup& group = team.host->group();
+  const bool sums =
+      is_uncompressed(*codec.codec) || codec.dense_calls > 0 || compresses_sums(team, codec.spec) || team.host_mixing;
+  const std::size_t most_shown = GatheredSum::most_bytes(team.size);
+  // A bucket takes the board of its first tensor, and fragments take the board of their model.
+  const bool is_alone = team.config.granularity == Granularity::tensor && !team.gossip.in_fragments();
+  if (!is_alone) return layout_with(group, sums ? MemorySum::slot_bytes(group) : 0, most_shown);
+  return layout_with(group, sums ? MemorySum::slot_bytes(group, shape) : 0,
+                     shape.bytes() <= most_shown ? shape.bytes() : 0);
+}
+
+HostBoard::Layout unregistered_board_layout(const Team& team) {
+  const HostGroup& group = team.host->group();
+  return layout_with(group, MemorySum::slot_bytes(group), UnregisteredCalls::shown_bytes(team.size));
+}
+
+Plan::Plan(const Team& team, PlanSpec spec)
+    : team_(team),
+      call_(*team.engine, std::move(spec.name)),
+      id_(Tag::id_of(name())),
+      shape_(std::move(spec.shape)),
+      bytes_(shape_.bytes()),
+      board_(std::move(spec.board)),
+      layout_(spec.layout),
+      is_between_ranks_(spec.is_between_ranks),
+      registered_codec_(spec.codec.spec),
+      codec_(spec.codec.spec),
+      random_(team, name(), team.size),
+      unregistered_(spec.unregistered),
+      local_(choose_levels(spec)),
+      state_(local_ ? local_->share_shape() : shape_, spec.codec, network_ranks().summed()),
+      network_(call_, state_, network_setup(spec.codec.dense_calls), std::move(spec.sum)) {
+  if (local_) local_->stack_on(network_);
+}
+
+/// Returns the local level, or null. Replaces `spec.codec` and codec_ by the codec of the network level.
+std::unique_ptr<LocalLevel> Plan::choose_levels(PlanSpec& spec) {
+  if (is_between_ranks_ || unregistered_) return nullptr;
+  const bool by_nccl = team_.sums_by_nccl();
+  if (!by_nccl && (is_uncompressed(*spec.codec.codec) || !compresses_sums(team_, codec_))) return nullptr;
+  const bool has_one_host = by_nccl ? team_.dimensions.size() == 1 : team_.host->group().hosts == 1;
+  const std::size_t shares = by_nccl ? team_.dimensions.front().size : team_.host->group().sharing;
+  codec_ = has_one_host ? "identity" : codec_of_shares(codec_, shape_, shares);
+  // The network level's own exact sum uses shared memory, and needs only one comparison of headers.
+  auto level = by_nccl || codec_ != "identity" ? std::make_unique<LocalLevel>(team_, call_, board_, shape_) : nullptr;
+  spec.codec = make_codec(codec_, level ? level->share_shape() : shape_);
+  return level;
+}
+
+SumRanks Plan::network_ranks() const noexcept {
+  return local_ ? local_->ranks_below() : SumRanks{team_, team_.dimensions};
+}
+
+NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
+  const SumRanks ranks = network_ranks();
+  if (!local_) return {ranks, shape_, board_, random_, dense_calls, unregistered_ ? &*unregistered_ : nullptr};
+  // Released versions seed a share's streams with these words.
+  return {ranks, local_->share_shape(), board_, {team_, name() + ", summed over a group", ranks.size()}, dense_calls};
+}
+
+// ---- An all-reduce
+// ---------------------------------------------------------------------------------------------------
+
+Task Plan::all_reduce(std::byte* data, Op op) {
+  call_.begin("all-reduce", next_tag());
+  return counted(unregistered_ ? unregistered_->in_turn(call_, sum(data, op)) : reduce(data, op));
+}
+
+Task Plan::reduce(std::byte* data, Op op) {
+  return state_.carried.empty() ? sum(data, op) : sum_with_carried(data, op);
+}
+
+Task Plan::sum_with_carried(std::byte* data, Op op) {
+  state_.carried.give(shape_, data);
+  try {
+    co_await sum(data, op);
+  } catch (...) {
+    state_.carried.take_back();
+    throw;
+  }
+  state_.carried.clear();
+}
+
+Task Plan::sum(std::byte* data, Op op) {
+  if (!local_) return network_.all_reduce(data, header_of(op));
+  if (local_->gpu() != nullptr && !has_device_data_) return local_->sum_host_data(data, header_of(op), state_);
+  return sum_by_levels(data, op);
+}
+
+Task Plan::sum_by_levels(std::byte* data, Op op) {
+  CallHeader header = header_of(op);
+  header.by_nccl = local_->gpu() != nullptr;
+  co_await local_->prepare(data);
+  co_await local_->headers().run(call_, header);
+  state_.mark_told(local_->headers().any_resets_codec());
+  co_await local_->reduce_scatter(data, op);
+  const Tag tag = std::exchange(call_.tag, next_tag());
+  std::exception_ptr error;
+  try {
+    co_await sum_share(op);
+  } catch (const Error& failure) {
+    if (failure.status() != Status::numeric) throw;
+    error = std::current_exception();  // Perhaps only this rank has the error, and the others of its host wait for it.
+  }
+  call_.tag = tag;
+  try {
+    co_await local_->all_gather(data, error == nullptr);
+  } catch (const Error&) {
+    if (error) std::rethrow_exception(error);
+    throw;
+  }
+}
+
+Task Plan::sum_share(Op op) {
+  std::optional<Error> error;
+  std::byte* const share = local_->open_share(error);
+  if (error) refuse(*error);
+  co_await network_.all_reduce(share, header_of(op));
+  local_->close_share();
+}
+
+CallHeader Plan::header_of(Op op) const noexcept {
+  CallHeader header;
+  if (unregistered_) {
+    header = CallHeader::of_unregistered(op, shape_, codec_);
+  } else {
+    header.op = op;
+    header.flushes = flushes_;
+    header.has_other_owner = state_.residual_owner.has_value();
+    header.resets_codec = state_.resets_codec;
+    header.argument = state_.residual_owner.value_or(static_cast<std::int32_t>(layout_ >> 1));
+    header.step = static_cast<std::uint32_t>(state_.progress.calls);
+  }
+  header.rank = team_.rank;
+  header.refusal = static_cast<std::uint8_t>(refused());
+  return header;
+}
+
+Task Plan::counted(Task body) {
+  const Progress before = state_.progress;
+  std::exception_ptr error;
+  {
+    const Stopwatch watch(call_.time.total);
+    try {
+      co_await body;
+    } catch (const DataError&) {
+      error = refusal_ ? std::make_exception_ptr(*refusal_) : std::current_exception();
+    } catch (const Error& failure) {
+      error = std::current_exception();
+      // A call counts for the state's progress if all ranks have made it, even if all have ended it with `numeric`.
+      if (failure.status() != Status::numeric) state_.progress = before;
+    } catch (...) {
+      error = std::current_exception();
+    }
+  }
+  refusal_.reset();
+  flushes_ = has_device_data_ = false;
+  network_.end_call();
+  totals_.add({1, bytes_, call_.traffic, call_.time});
+  if (error) std::rethrow_exception(error);
+}
+
+// ---- A broadcast
+// -----------------------------------------------------------------------------------------------------
+
+Task Plan::broadcast(std::byte* data, int root) {
+  call_.begin("broadcast", next_tag());
+  return counted(broadcast_from(data, root));
+}
+
+/// The state of a share counts only all-reduces. So with a local level a broadcast has no step.
+Task Plan::broadcast_from(std::byte* data, int root) {
+  const CallHeader header{.rank = team_.rank,
+                          .kind = CallHeader::Kind::broadcast,
+                          .refusal = static_cast<std::uint8_t>(refused()),
+                          .argument = root,
+                          .step = local_ ? 0 : static_cast<std::uint32_t>(state_.progress.calls)};
+  Task comparison = local_ ? local_->headers().run(call_, header) : network_.compare(header);
+  co_await comparison;
+  co_await gossamer::broadcast(call_, team_.dimensions, digits_of(*team_.topology, root), {data, bytes_});
+}
+
+// ---- Between calls
+// ---------------------------------------------------------------------------------------------------
+
+void Plan::begin_unregistered(std::uint64_t number) {
+  if (state_.progress.calls > 0) state_.reset_codec();
+  state_.progress = {.calls = number};
+  unregistered_->set_number(number);
+}
+
+bool Plan::prepare_device(const DeviceAllocation& place) {
+  return local_ ? local_->gpu() != nullptr : network_.prepare_device(place) && dense_calls() == 0;
+}
+
+bool Plan::take_from_device(const std::byte* data, const DeviceAllocation& place) {
+  if (!local_) return state_.carried.empty() && network_.take_from_device(data, place);
+  const DeviceAllocation* const gpu = local_->gpu();
+  if (gpu != nullptr && !place.shares_context(*gpu)) {
+    fail(Status::argument, "the data are in memory of device ", place.device, ", and NCCL sums on device ", gpu->device,
+         ", which was the current one when the communicator was made");
+  }
+  has_device_data_ = gpu != nullptr;
+  return has_device_data_;
+}
+
+void Plan::take_second_moments(std::span<const float> moments) {
+  // Only one codec uses second moments, so the Codec interface does not mention them.
+  auto* const taker = dynamic_cast<TakesSecondMoments*>(&state_.codec());
+  if (taker == nullptr)
+    fail(Status::unsupported, "'", name(), "' has codec ", codec_, ", which takes no second moments");
+  taker->second_moments(local_ ? moments.subspan(local_->share().offset, local_->share().count) : moments);
+}
+
+void Plan::prepare_to_carry() {
+  if (local_ && local_->gpu() != nullptr) state_.carried.reserve(bytes_, *local_->gpu());
+}
+
+void Plan::copy_residual(std::span<float> out) {
+  std::ranges::fill(out, 0.0F);
+  network_.copy_residual(local_ ? out.subspan(local_->share().offset, local_->share().count) : out);
+  state_.carried.add_into(out, 0);
+}
+
+std::uint64_t Plan::placement() const noexcept {
+  const std::string& topology = team_.topology->spec();
+  if (board_ == nullptr) return team_.sums_by_nccl() ? fnv1a(topology.data(), topology.size()) : 0;
+  std::uint64_t hash = 0;
+  for (const std::vector<int>& ranks : board_->group().ranks_of) {
+    hash = fnv1a(reinterpret_cast<const char*>(ranks.data()), ranks.size() * sizeof(int), hash ^ ranks.size());
+  }
+  return hash;
+}
+
+std::size_t Plan::memory_bytes() const noexcept {
+  return state_.residual.size() * sizeof(float) + network_.memory_bytes() + (local_ ? local_->memory_bytes() : 0);
+}
+
+std::string Plan::describe() const {
+  const std::string below = network_.describe();
+  return local_ ? sentence(local_->describe(), below.empty() ? "" : ", ", below) : below;
+}
+
+}  // namespace gossamer

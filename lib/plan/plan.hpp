@@ -1,0 +1,188 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "lib/engine/data_error.hpp"
+#include "lib/plan/levels/local_level.hpp"
+#include "lib/plan/levels/network_level.hpp"
+
+namespace gossamer {
+
+/// The running totals of a tensor's calls.
+struct TensorTotals {
+  std::uint64_t calls = 0;
+  std::uint64_t dense_bytes = 0;
+  Traffic traffic;
+  TimeSplit time;
+
+  void add(const TensorTotals& other) noexcept {
+    calls += other.calls;
+    dense_bytes += other.dense_bytes;
+    traffic += other.traffic;
+    time += other.time;
+  }
+};
+
+/// What a plan is made from. The array is a tensor, the vector of a bucket, or a fragment.
+struct PlanSpec {
+  std::string name;  ///< The name gives the tags of the messages, and seeds the random streams.
+  Shape shape;
+  CodecChoice codec;
+  std::shared_ptr<HostBoard> board{};  ///< It is null where ranks share no memory.
+  std::uint32_t layout = 0;            ///< The ranks compare this hash in each all-reduce.
+  bool is_between_ranks = false;       ///< Each rank compresses and mixes its own values, even if it shares memory.
+  std::optional<UnregisteredCalls> unregistered{};
+  std::unique_ptr<Summation>
+      sum{};  ///< The network level takes this summation instead of the codec's, unless it is null.
+};
+
+/// Whether the lossy codec compresses the sums of a host's ranks, and not each rank's values. A single host then
+/// compresses nothing.
+bool compresses_sums(const Team& team, std::string_view codec);
+
+/// How one array is summed on one team. An all-reduce goes down the levels and up again: a LocalLevel, if there is one,
+/// reduce-scatters, the NetworkLevel all-reduces this rank's share, and the LocalLevel all-gathers. A plan has all the
+/// memory that its calls need, and serves one call at a time.
+class Plan {
+ public:
+  /// Chooses the levels. The team must outlive the plan's calls.
+  Plan(const Team& team, PlanSpec spec);
+
+  // ---- Whole calls. `data` has the plan's shape, and stays valid until the coroutine ends
+  // ----------------------------
+
+  Task all_reduce(std::byte* data, Op op);
+  Task broadcast(std::byte* data, int root);
+
+  // ---- What comes before a call
+  // --------------------------------------------------------------------------------------
+
+  /// Says why the data of the next call cannot be used. The call must be made all the same, with other data, since the
+  /// other ranks wait for it. The call changes nothing, and fails on all ranks with the status of `error`.
+  void refuse(const Error& error) { refusal_.emplace(error.status(), error.what()); }
+  /// Says that the next all-reduce belongs to a flush.
+  void mark_flush() noexcept { flushes_ = true; }
+  /// For a plan of calls without a tensor. The next call has this number, and is like the first call on a new tensor.
+  void begin_unregistered(std::uint64_t number);
+  /// Allocates what all-reduces of data at `place` need. Returns whether all of them can sum the data on the device.
+  bool prepare_device(const DeviceAllocation& place);
+  /// Says that the data of the next all-reduce are in device memory. Returns whether that call can sum them there.
+  bool take_from_device(const std::byte* data, const DeviceAllocation& place);
+  /// Passes the second moments of the next all-reduce's gradient to the codec.
+  void take_second_moments(std::span<const float> moments);
+  /// The following all-reduces write into `transcript` how their results come about, if they can. Null ends that.
+  void transcribe(SumTranscript* transcript) noexcept { state_.transcript = local_ ? nullptr : transcript; }
+
+  // ---- The parts from which gossip and buckets make their own calls
+  // --------------------------------------------------
+
+  [[nodiscard]] Call& call() noexcept { return call_; }
+  /// Calls are numbered from the registration on, whatever states are loaded, so that all ranks give a call the same
+  /// tag. A tag has 64 call numbers, and number 63 belongs to the registration.
+  Tag next_tag() noexcept { return unregistered_ ? unregistered_->tag() : Tag::of_call(id_, collectives_++ % 63); }
+  /// Runs a call that has begun and adds it to the totals, however it ends.
+  Task counted(Task body);
+  /// An all-reduce as a part of a call that has begun. If it fails, `data` stay as they were.
+  Task reduce(std::byte* data, Op op);
+  [[nodiscard]] const std::optional<DataError>& refusal() const noexcept { return refusal_; }
+  /// The status of refusal(), or `ok`.
+  [[nodiscard]] Status refused() const noexcept { return refusal_ ? refusal_->status() : Status::ok; }
+  /// Throws refusal(), if there is one. That suits calls in which no other rank takes part.
+  void expect_usable() const {
+    if (refusal_) throw DataError(*refusal_);
+  }
+  /// The random streams of a gossip round.
+  [[nodiscard]] const RandomStreams& random() const noexcept { return random_; }
+  /// Calls that compare their headers by other means must have the same extras as the plan's own calls.
+  [[nodiscard]] HeaderExchange::Extras header_extras() const noexcept {
+    return local_ ? local_->headers().extras() : network_.extras();
+  }
+
+  // ---- The state, between calls
+  // --------------------------------------------------------------------------------------
+
+  /// First moves the residual to host memory, if a device has it.
+  [[nodiscard]] TensorState& state() {
+    network_.return_residual();
+    return state_;
+  }
+  [[nodiscard]] Progress& progress() noexcept { return state_.progress; }
+  /// The elements to which the state's codec and residual belong; empty if they belong to all elements.
+  [[nodiscard]] std::optional<ElementRange> share() const noexcept {
+    return local_ ? std::optional(local_->share()) : std::nullopt;
+  }
+  /// To be called when the state has begun to carry a residual.
+  void prepare_to_carry();
+  /// Writes a value for each element, including the carried residual.
+  void copy_residual(std::span<float> out);
+  [[nodiscard]] double residual_norm() { return network_.residual_norm(); }
+
+  // ---- Facts
+  // ---------------------------------------------------------------------------------------------------------
+
+  [[nodiscard]] const Team& team() const noexcept { return team_; }
+  [[nodiscard]] const std::string& name() const noexcept { return call_.name(); }
+  [[nodiscard]] const Shape& shape() const noexcept { return shape_; }
+  [[nodiscard]] const std::shared_ptr<HostBoard>& board() const noexcept { return board_; }
+  /// Null if gossip goes between all ranks.
+  [[nodiscard]] const HostMixing* host_mixing() const noexcept {
+    return team_.host_mixing && !is_between_ranks_ ? &*team_.host_mixing : nullptr;
+  }
+  /// The spec of the codec in use. It is "identity" if the requested codec leaves the array uncompressed.
+  [[nodiscard]] const std::string& codec_spec() const noexcept { return codec_; }
+  /// Differs from codec_spec() where the ranks sum in a way that needs no codec.
+  [[nodiscard]] const std::string& registered_codec() const noexcept { return registered_codec_; }
+  [[nodiscard]] bool exact() const noexcept { return network_.exact(); }
+  [[nodiscard]] std::uint32_t dense_calls() const noexcept { return network_.dense_calls(); }
+  /// A hash of which ranks sum together before they compress anything.
+  [[nodiscard]] std::uint64_t placement() const noexcept;
+  [[nodiscard]] TensorTotals& totals() noexcept { return totals_; }
+  /// The bytes of slots, staging and residual.
+  [[nodiscard]] std::size_t memory_bytes() const noexcept;
+  /// May be empty.
+  [[nodiscard]] std::string describe() const;
+  [[nodiscard]] CoroutineHome& home() noexcept { return call_; }
+
+ private:
+  [[nodiscard]] std::unique_ptr<LocalLevel> choose_levels(PlanSpec& spec);
+  [[nodiscard]] SumRanks network_ranks() const noexcept;
+  [[nodiscard]] NetworkLevel::Setup network_setup(std::uint32_t dense_calls);
+  [[nodiscard]] CallHeader header_of(Op op) const noexcept;
+  Task sum(std::byte* data, Op op);
+  Task sum_with_carried(std::byte* data, Op op);
+  Task sum_by_levels(std::byte* data, Op op);
+  Task sum_share(Op op);
+  Task broadcast_from(std::byte* data, int root);
+
+  const Team& team_;
+  Call call_;
+  std::uint32_t id_;
+  Shape shape_;
+  std::size_t bytes_;
+  std::shared_ptr<HostBoard> board_;
+  std::uint32_t layout_;
+  bool is_between_ranks_;
+  std::string registered_codec_;
+  std::string codec_;
+  RandomStreams random_;
+  std::optional<UnregisteredCalls> unregistered_;
+  std::unique_ptr<LocalLevel> local_;  // It may be null.
+  TensorState state_;
+  NetworkLevel network_;
+
+  std::uint64_t collectives_ = 0;  // The plan has made so many collective calls.
+  TensorTotals totals_;
+  // These fields belong to the call under way.
+  std::optional<DataError> refusal_;
+  bool flushes_ = false;
+  bool has_device_data_ = false;
+};
+
+/// The memory that the ranks of a host need for the calls on a tensor.
+HostBoard::Layout board_layout(const Team& team, const Shape& shape, const CodecChoice& codec);
+/// The same for all calls without a tensor.
+HostBoard::Layout unregistered_board_layout(const Team& team);
+
+}  // namespace gossamer

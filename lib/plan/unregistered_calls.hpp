@@ -1,0 +1,55 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "lib/engine/turns.hpp"
+#include "lib/plan/sums/gathered_sum.hpp"
+
+namespace gossamer {
+
+/// What a plan needs to serve all-reduces without a registered tensor. The ranks need not take the same plan for such a
+/// call, since the call's number tells which messages belong to it. All these calls share one board, and take turns
+/// there.
+class UnregisteredCalls {
+ public:
+  /// `turns` is null where ranks share no memory, and else must outlive this object. `sums_on_board` is false if the
+  /// calls need the board only for their headers.
+  UnregisteredCalls(Turns* turns, bool sums_on_board) noexcept : turns_(turns), sums_on_board_(sums_on_board) {}
+
+  /// Every such call has room for so many bytes of data in its record, whatever its size. That is enough for losses and
+  /// metrics.
+  static std::size_t shown_bytes(int ranks) noexcept {
+    return std::min<std::size_t>(GatheredSum::most_bytes(ranks), 256);
+  }
+
+  /// To be called before each call, with its number among the team's calls without a tensor.
+  void set_number(std::uint64_t number) noexcept { number_ = number; }
+  [[nodiscard]] Tag tag() const noexcept {
+    return Tag::of_call(static_cast<std::uint32_t>(Tag::kFirstUnregistered + number_ / 63 % Tag::kUnregistered),
+                        number_ % 63);
+  }
+  [[nodiscard]] bool sums_on_board() const noexcept { return sums_on_board_; }
+
+  /// Runs `sum` when the earlier calls need the board no more.
+  Task in_turn(Call& call, Task sum) {
+    return turns_ == nullptr ? std::move(sum) : after_earlier_calls(call, std::move(sum));
+  }
+  /// The ranks have compared their headers. Messages do the rest, unless the sum is formed on the board.
+  void on_compared() noexcept {
+    if (!sums_on_board_) pass_turn();
+  }
+
+ private:
+  Task after_earlier_calls(Call& call, Task sum);
+  void pass_turn() noexcept {
+    if (std::exchange(has_turn_, false)) turns_->pass();
+  }
+
+  Turns* turns_;
+  bool sums_on_board_;
+  bool has_turn_ = false;
+  std::uint64_t number_ = 0;
+};
+
+}  // namespace gossamer

@@ -1,0 +1,59 @@
+#include "lib/team/automatic_codec.hpp"
+
+#include <algorithm>
+
+#include "lib/bootstrap/all_or_none.hpp"
+#include "lib/team/codec_work.hpp"
+
+namespace gossamer {
+
+/// All ranks measure at once, since they share memory and cores. The slowest rank's work counts: the others wait for
+/// it.
+CodecCosts measure_codecs(Bootstrap& bootstrap, const Team& team, const Links& links) {
+  CodecCosts costs = costs_of_links(*team.topology, links);
+  double sharing = 1;  // ranks that sum uncompressed first, and then share the work of the codec
+  if (team.sums_by_nccl()) sharing = static_cast<double>(team.dimensions.front().size);
+  if (team.host && team.host->group().hosts > 1) {
+    const HostGroup& host = team.host->group();
+    const std::vector<int> leaders = host.leaders();
+    costs = costs_of_links(sum_graph_of_hosts(*team.topology, leaders, links), links.among(leaders));
+    sharing = static_cast<double>(host.sharing);
+  }
+  if (team.shortcuts.most_payload_bytes() > 0) {
+    const std::vector<RankDimension>& usual = team.host ? team.host->group().between : team.dimensions;
+    costs.shortcut_bytes = sharing * static_cast<double>(team.shortcuts.most_payload_bytes());
+    costs.shortcut_latency_seconds = costs.latency_seconds *
+                                     static_cast<double>(steps_of(team.shortcuts.for_sum(usual, 0))) /
+                                     static_cast<double>(steps_of(usual));
+  }
+  const double ranks_per_core =
+      std::max(1.0, static_cast<double>(team.ranks_on_cores) / static_cast<double>(team.cores.count));
+  using Work = decltype(costs.work_seconds);
+  for (const Work& theirs : all_or_none<Work>(bootstrap, [&](Work& mine) {
+         for (std::size_t i = 0; i < mine.size(); ++i) {
+           mine[i] = work_per_element(kCandidates[i].codec) * ranks_per_core / sharing;
+         }
+       })) {
+    std::ranges::transform(costs.work_seconds, theirs, costs.work_seconds.begin(),
+                           [](double a, double b) { return std::max(a, b); });
+  }
+  return costs;
+}
+
+std::string_view choose_codec(const Team& team, std::string_view spec, const Shape& shape, std::string* reason) {
+  if (spec.empty()) spec = team.config.codec;
+  if (!is_automatic(spec)) return spec;
+  if (!team.codec_costs) {
+    fail(Status::argument, "codec auto goes by what is measured when the communicator is made, and only with ",
+         "codec=auto in its configuration; tensors may still name other codecs");
+  }
+  if (shape.count() < team.config.min_compress) {
+    if (reason != nullptr) *reason = sentence("fewer than min_compress=", team.config.min_compress, " elements");
+    return kCandidates.front().codec;
+  }
+  const PredictedSeconds seconds = predicted_seconds(*team.codec_costs, shape.dtype, shape.count());
+  if (reason != nullptr) *reason = explain_choice(seconds);
+  return kCandidates[best_candidate(seconds)].codec;
+}
+
+}  // namespace gossamer

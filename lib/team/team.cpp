@@ -1,0 +1,124 @@
+#include "lib/team/team.hpp"
+
+#include <algorithm>
+#include <iterator>
+
+#include "gossamer/gossamer.h"
+#include "lib/gossip/survivors.hpp"
+
+namespace gossamer {
+namespace {
+
+std::string list_of(const std::vector<int>& ranks) {
+  std::string text;
+  for (const int rank : ranks) text += sentence(" ", rank);
+  return text;
+}
+
+}  // namespace
+
+Team::Team(Config configuration, int own_rank, int ranks)
+    : config(std::move(configuration)), rank(own_rank), size(ranks), log(rank, config.log) {}
+
+void Team::disconnect() noexcept {
+  if (engine && failure_detector) {
+    failure_detector->farewell();
+    // Neighbours may still need messages of this rank. So this rank stays until they have said farewell, too.
+    const double seconds = std::min(config.timeout_seconds, 5.0);
+    if (!engine->fatal_failure()) engine->linger(seconds, [this] { return failure_detector->all_said_farewell(); });
+  }
+  if (nccl && engine && engine->fatal_failure()) nccl->abort();  // NCCL would wait for the rank that has failed.
+  engine.reset();
+  endpoint.reset();
+}
+
+void Team::retire(std::shared_ptr<void> memory) const {
+  const std::lock_guard lock(mutex_);
+  retired_.push_back(std::move(memory));
+}
+
+void Team::expect_working() const {
+  if (const std::optional<Failure> fatal = engine->fatal_failure()) {
+    fail(fatal->status, "the communicator has failed: ", fatal->sentence);
+  }
+}
+
+std::optional<Failure> Team::failure() const {
+  engine->poll_failures();
+  return engine->fatal_failure();
+}
+
+/// Returns the ranks with which this rank no longer mixes, because all paths to them lead through failed ranks.
+std::vector<int> Team::ranks_cut_off() const {
+  const std::vector<Failure> failures = engine->failures();
+  if (failures.empty()) return {};
+  return cut_off_from(rank, *topology,
+                      [&](int other) { return std::ranges::find(failures, other, &Failure::rank) != failures.end(); });
+}
+
+void Team::log_survived_failures() const {
+  if (!engine->any_failed()) return;
+  const std::vector<Failure> failures = engine->failures();
+  {
+    const std::lock_guard lock(mutex_);
+    if (logged_failures_ >= failures.size()) return;
+    for (; logged_failures_ < failures.size(); ++logged_failures_) {
+      log.warn(failures[logged_failures_].sentence, "; gossip goes on without it");
+    }
+  }
+  if (const std::vector<int> ranks = ranks_cut_off(); !ranks.empty()) {
+    log.warn("deaths have cut this rank off from others, with which it no longer mixes:", list_of(ranks));
+  }
+}
+
+bool Team::is_on_this_host(int other) const noexcept {
+  return places[static_cast<std::size_t>(other)].host == places[static_cast<std::size_t>(rank)].host;
+}
+
+std::vector<int> Team::neighbours() const {
+  std::vector<int> ranks = topology->neighbours(rank);
+  if (host) {
+    for (const RankDimension& dimension : host->group().between) {
+      std::ranges::copy(dimension.peers, std::back_inserter(ranks));
+    }
+  }
+  if (host_mixing && !host_mixing->partners().empty()) {
+    for (const int other : host_mixing->hosts().neighbours(host_mixing->host())) {
+      ranks.push_back(host_mixing->partners()[static_cast<std::size_t>(other)]);
+    }
+  }
+  std::erase(ranks, rank);
+  std::ranges::sort(ranks);
+  ranks.erase(std::unique(ranks.begin(), ranks.end()), ranks.end());
+  return ranks;
+}
+
+std::string Team::describe() const {
+  std::string text =
+      sentence("gossamer ", goss_version(), ", rank ", rank, " of ", size, "\n", "config: ", config.common(),
+               " timeout=", config.timeout_seconds, " progress=", config.progress_thread ? "thread" : "polling", "\n");
+  text += "topology: " + topology->spec();
+  for (const Dimension& dimension : topology->dimensions()) text += " " + dimension.describe();
+  text += sentence(", spectral gap ", topology->spectral_gap());
+  if (!links_text.empty()) text += "\nlinks: " + links_text;
+  if (codec_costs) text += "\ncodecs: " + codec_costs->work_text();
+  if (!topology->reason().empty()) text += "\nchosen: " + topology->reason();
+  if (host) text += "\nall-reduces: " + host->group().describe();
+  if (const std::string words = shortcuts.describe(); !words.empty()) text += "\nshortcuts: " + words;
+  if (host_mixing) {
+    text += sentence("\ngossip: the ", host->group().ranks.size, " ranks of a host take their mean, then ",
+                     host->group().hosts, " hosts mix, spectral gap ", host_mixing->spectral_gap());
+  }
+  text += "\nneighbours:";
+  for (const int neighbour : neighbours()) {
+    text += sentence(" ", neighbour, is_on_this_host(neighbour) ? " (same host)" : " (other host)");
+  }
+  text += "\n" + endpoint->describe() + "\n";
+  for (const Failure& each : engine->failures()) text += "failed: " + each.sentence + "\n";
+  if (const std::vector<int> ranks = ranks_cut_off(); !ranks.empty()) {
+    text += sentence("cut off by deaths, no longer mixed with:", list_of(ranks), "\n");
+  }
+  return text;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,110 @@
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/cores.hpp"
+#include "base/threads.hpp"
+#include "lib/collectives/shortcuts.hpp"
+#include "lib/config/codec_choice.hpp"
+#include "lib/config/config.hpp"
+#include "lib/engine/engine.hpp"
+#include "lib/engine/trace.hpp"
+#include "lib/host/host_mixing.hpp"
+#include "lib/host/host_ranks.hpp"
+#include "lib/team/fork_guard.hpp"
+#include "lib/team/gpu_group.hpp"
+
+namespace gossamer {
+
+/// One set of connected ranks. build_team() fills the fields, and afterwards they never change: when members come or
+/// go, the communicator gets another team. Any thread may call the member functions.
+class Team {
+ public:
+  Team(Config configuration, int own_rank, int ranks);
+  ~Team() { disconnect(); }
+  Team(Team&&) = delete;
+
+  /// Says farewell to the neighbours, and destroys the engine and the endpoint. Afterwards no message arrives, so the
+  /// tensors' memory may be freed.
+  void disconnect() noexcept;
+  /// Keeps memory in which messages may still arrive, until the team has disconnected.
+  void retire(std::shared_ptr<void> memory) const;
+
+  /// Throws the failure that has ended the team, if there is one.
+  void expect_working() const;
+  /// Reads the news of failures, and returns the failure that has ended the team.
+  [[nodiscard]] std::optional<Failure> failure() const;
+  /// Logs the new failures that the team survives, since no call returns them.
+  void log_survived_failures() const;
+
+  [[nodiscard]] bool sums_by_nccl() const noexcept {
+    return !dimensions.empty() && dimensions.front().summed_by == SummedBy::nccl;
+  }
+  [[nodiscard]] bool is_on_this_host(int other) const noexcept;
+  /// All ranks to which this rank sends messages, in ascending order.
+  [[nodiscard]] std::vector<int> neighbours() const;
+  /// This rank's row and column of the mixing matrix in a round of goss_mix.
+  [[nodiscard]] Neighbourhood mixing(std::uint64_t round) const {
+    return host_mixing ? host_mixing->at(round) : topology->at(rank, round);
+  }
+  /// The rounds of goss_mix after which the mixing matrices repeat.
+  [[nodiscard]] std::uint64_t mixing_period() const noexcept {
+    return (host_mixing ? host_mixing->hosts() : *topology).period();
+  }
+  [[nodiscard]] double spectral_gap() const {
+    return host_mixing ? host_mixing->spectral_gap() : topology->spectral_gap();
+  }
+  /// The lines of goss_comm_describe that come before the tensors.
+  [[nodiscard]] std::string describe() const;
+
+  const Config config;
+  const GossipChoice gossip = config.gossip();
+  const int rank;
+  const int size;
+  const Log log;
+
+  std::vector<Place> places;
+  Cores cores = Cores::usable();
+  std::size_t ranks_on_cores = 0;         ///< The ranks that share these cores, including this rank.
+  std::string links_text;                 ///< The measured links in words; empty if none were measured.
+  std::optional<CodecCosts> codec_costs;  ///< Only under codec=auto.
+
+  std::unique_ptr<Topology> topology;
+  std::vector<RankDimension> dimensions;
+  std::vector<int> owners;  ///< All ranks, in the order of their records in a gather.
+  Shortcuts shortcuts;
+  bool has_rdma = false;    ///< This rank reaches some rank by RDMA.
+  bool lacks_rdma = false;  ///< Some ranks do without RDMA, and rank 0 has warned of that.
+
+  std::unique_ptr<FailureDetector> failure_detector;  ///< Null if the ranks are threads of one process.
+  std::optional<ForkGuard> fork_guard;
+  std::unique_ptr<Trace> trace;
+  std::optional<Threads> threads;
+
+  std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();
+  mutable SharedArrays arrays;
+  std::unique_ptr<HostRanks> host;        ///< Null unless the ranks of some host sum in shared memory.
+  std::optional<HostMixing> host_mixing;  ///< Empty if gossip goes between all ranks.
+  std::unique_ptr<Nccl> nccl;             ///< Null unless sums_by_nccl().
+  std::unique_ptr<GpuGroup> gpus;
+
+  std::unique_ptr<Endpoint> endpoint;
+  std::unique_ptr<Engine> engine;
+
+ private:
+  friend class TeamCall;
+
+  [[nodiscard]] std::vector<int> ranks_cut_off() const;
+
+  mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.
+  mutable std::uint64_t team_calls_ = 0;
+  mutable std::mutex mutex_;  // This mutex guards the next two fields.
+  mutable std::size_t logged_failures_ = 0;
+  mutable std::vector<std::shared_ptr<void>> retired_;
+};
+
+}  // namespace gossamer

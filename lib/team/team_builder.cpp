@@ -1,0 +1,313 @@
+#include "lib/team/team_builder.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+
+#include "base/token.hpp"
+#include "lib/bootstrap/all_or_none.hpp"
+#include "lib/config/rules.hpp"
+#include "lib/device/cuda_driver.hpp"
+#include "lib/device/program_stream.hpp"
+#include "lib/gossip/outer_optimiser.hpp"
+#include "lib/gossip/registry.hpp"
+#include "lib/team/automatic_codec.hpp"
+#include "lib/team/connections.hpp"
+#include "lib/team/link_probe.hpp"
+
+namespace gossamer {
+namespace {
+
+/// What each rank tells all others first.
+struct Introduction {
+  std::array<char, 16> version{};
+  std::uint64_t config = 0;  // hash of Config::common()
+  std::array<char, 512> config_text{};
+  Place place;
+  std::uint64_t cores = 0;  // Cores::pool
+  Card card;
+  std::uint64_t tag_salt = 0;  // random; the communicator has the XOR of all ranks' salts
+  int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
+};
+
+/// Cores that each of the host's ranks can use, but no more than read memory much faster than fewer.
+std::size_t cores_for_each(const Cores& cores, std::size_t ranks) {
+  constexpr std::size_t kMost = 8;
+  return std::clamp<std::size_t>(cores.count / ranks, 1, kMost);
+}
+
+Config checked(Config config) {
+  find_transport(Spec::parse(config.transport).name);
+  if (!is_automatic(config.codec)) static_cast<void>(make_codec(config.codec, Shape{DType::float32, {0, 0}}));
+  find_gossip_method(config.mixing);
+  expect_allowed(Refused::communicator, {config});
+  outer_rule(config.outer, 1);
+  return config;
+}
+
+/// Fills a Team, in steps that succeed on all ranks or on none; but see connect_ranks(). Each exchange by the bootstrap
+/// takes a round trip, and so does each answer that a rank waits for.
+class TeamBuilder {
+ public:
+  TeamBuilder(Bootstrap& bootstrap, Team& team) noexcept : bootstrap_(bootstrap), team_(team), config_(team.config) {}
+
+  /// This is the first step, in which no other rank takes part.
+  void introduce(Introduction& mine, const Place& place);
+  /// These are all other steps. `all` has the introductions by rank.
+  void build(const std::vector<Introduction>& all, Reception reception);
+
+ private:
+  void compare_configurations(const std::vector<Introduction>& all);
+  void open_traces(const std::vector<Introduction>& all);
+  void make_topology(const Links* links);
+  Links choose_topology();
+  void share_memory(const Links& links);
+  void mix_by_hosts(const Links& links);
+  [[nodiscard]] std::vector<int> shortcut_members() const;
+  void connect(Reception reception);
+  void start_engine(const std::vector<int>& neighbours);
+  void connect_gpus();
+
+  Bootstrap& bootstrap_;
+  Team& team_;
+  const Config& config_;
+  std::uint64_t tag_salt_ = 0;  // To forge a message that a call accepts, an attacker would have to guess this number.
+};
+
+void TeamBuilder::build(const std::vector<Introduction>& all, Reception reception) {
+  compare_configurations(all);
+  open_traces(all);
+  for (const Introduction& each : all) reception.cards.push_back(each.card);
+  reception.ways = bootstrap_.ways();
+  const Links links = choose_topology();
+  share_memory(links);
+  connect(std::move(reception));
+  if (is_automatic(config_.codec)) team_.codec_costs = measure_codecs(bootstrap_, team_, links);
+  connect_gpus();
+}
+
+void TeamBuilder::introduce(Introduction& mine, const Place& place) {
+  const std::string common = config_.common();
+  std::string_view(goss_version()).copy(mine.version.data(), mine.version.size() - 1);
+  mine.config = fnv1a(common.data(), common.size());
+  common.copy(mine.config_text.data(), mine.config_text.size() - 1);
+  mine.place = place;
+  mine.cores = team_.cores.pool;
+  mine.tag_salt = random_token();
+  if (config_.trace.empty()) return;
+  if (team_.rank == 0) team_.trace = std::make_unique<Trace>(config_.trace, team_.rank);
+  mine.trace = team_.trace ? team_.trace->number() : 1;
+}
+
+/// The other ranks follow rank 0, so that the files of one communicator have the same number.
+void TeamBuilder::open_traces(const std::vector<Introduction>& all) {
+  if (std::ranges::all_of(all, [](const Introduction& each) { return each.trace == 0; })) return;
+  all_or_none(bootstrap_, [&] {
+    if (team_.trace || config_.trace.empty()) return;
+    team_.trace = std::make_unique<Trace>(config_.trace, team_.rank, std::max(all.front().trace, 1));
+  });
+}
+
+void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
+  for (std::size_t rank = 0; rank < all.size(); ++rank) {
+    if (all[rank].version != all.front().version) {
+      fail(Status::mismatch, "rank ", rank, " runs gossamer ", all[rank].version.data(), ", rank 0 ",
+           all.front().version.data());
+    }
+    if (all[rank].config != all.front().config) {
+      fail(Status::mismatch, "rank ", rank, " has ", all[rank].config_text.data(), " where rank 0 has ",
+           all.front().config_text.data());
+    }
+    team_.places.push_back(all[rank].place);
+    const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
+    if (all[rank].place.host == own.place.host && all[rank].cores == own.cores) ++team_.ranks_on_cores;
+    tag_salt_ ^= all[rank].tag_salt;
+  }
+}
+
+/// Makes the same topology on all ranks, or throws on all ranks.
+void TeamBuilder::make_topology(const Links* links) {
+  const auto make = [&] {
+    const GraphChoice choice{config_.weights, config_.seed, links};
+    team_.topology = std::make_unique<Topology>(Topology::from_spec(config_.topology, team_.places, choice));
+  };
+  try {
+    make();
+    if (team_.topology->fingerprint() == 0) return;  // on all ranks: it follows from what they have compared
+  } catch (const Error&) {
+    // It is thrown again below: a graph may come from a file, of which each host may have another version or none.
+  }
+  const std::vector<std::uint64_t> graphs = all_or_none<std::uint64_t>(bootstrap_, [&](std::uint64_t& mine) {
+    if (!team_.topology) make();
+    mine = team_.topology->fingerprint();
+  });
+  for (std::size_t rank = 0; rank < graphs.size(); ++rank) {
+    if (graphs[rank] != graphs.front()) {
+      fail(Status::mismatch, "topology ", config_.topology, " is another graph on rank ", rank, " than on rank 0");
+    }
+  }
+}
+
+/// Returns the links between the ranks, measured if the topology or codecs are chosen by them.
+Links TeamBuilder::choose_topology() {
+  std::optional<Links> links;
+  const bool by_links = Topology::wants_links(config_.topology);
+  if (team_.size > 1 && (by_links || is_automatic(config_.codec))) {
+    const Clock::time_point start = Clock::now();
+    links = measure_links(bootstrap_, config_, team_.places, tag_salt_, by_links ? Pairs::all : Pairs::between_hosts);
+    if (links->measured()) team_.links_text = sentence(links->text(), ", measured in ", seconds_since(start), " s");
+  }
+  make_topology(links ? &*links : nullptr);
+  if (team_.rank == 0 && !team_.topology->warning().empty()) team_.log.warn(team_.topology->warning());
+  team_.dimensions = dimensions_of(*team_.topology, team_.rank);
+  team_.owners = owners_of(*team_.topology);
+  if (team_.sums_by_nccl()) expect_allowed(Refused::communicator, {config_, true});
+  return links ? std::move(*links) : Links::assumed(team_.places);
+}
+
+/// The ranks between which small calls take Shortcuts: those that sum by messages, if each has a host of its own.
+std::vector<int> TeamBuilder::shortcut_members() const {
+  if (config_.shortcuts == "off" || (team_.host && !team_.host->group().even())) return {};
+  std::set<std::uint64_t> hosts;
+  for (const Place& place : team_.places) hosts.insert(place.host);
+  std::vector<int> members = team_.host ? team_.host->group().owners : team_.owners;
+  if (members.size() != hosts.size() || members.size() < 3) members.clear();
+  return members;
+}
+
+void TeamBuilder::connect(Reception reception) {
+  const std::vector<int> neighbours = team_.neighbours();
+  const std::vector<int> members = shortcut_members();
+  Connections connections =
+      connect_ranks(bootstrap_, config_, team_.places, {neighbours, members}, std::move(reception));
+  if (connections.without_shortcut == team_.rank) {
+    team_.log.warn(
+        "small calls follow the topology, since the network of this rank's neighbours does not lead to all other ",
+        "hosts; shortcuts=off spares the attempt");
+  }
+  const bool has_warned = std::exchange(team_.lacks_rdma, !connections.rdma_warning.empty());
+  if (team_.lacks_rdma && !has_warned && team_.rank == 0) team_.log.warn(connections.rdma_warning);
+  team_.has_rdma = !connections.context.rdma.peers.empty();
+  team_.shortcuts = std::move(connections.shortcuts);
+  team_.failure_detector = std::move(connections.lifelines);
+  team_.endpoint = std::move(connections.endpoint);
+  team_.fork_guard.emplace(team_.failure_detector.get());
+  start_engine(neighbours);
+  team_.engine->schedule().set_round_trip(connections.round_trip);
+  team_.log.debug("connected to ", neighbours.size(), " neighbours by ", config_.transport);
+}
+
+void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
+  team_.threads.emplace(config_.threads > 0 ? config_.threads : cores_for_each(team_.cores, team_.ranks_on_cores));
+  const Engine::Options options{
+      .rank = team_.rank,
+      .timeout_seconds = config_.timeout_seconds,
+      .progress_thread = config_.progress_thread,
+      .shares_host = std::ranges::any_of(neighbours, [this](int other) { return team_.is_on_this_host(other); }),
+      .has_core = team_.ranks_on_cores <= team_.cores.count,
+      .survives = config_.survives,
+      .tag_salt = tag_salt_,
+      .sleeper = team_.sleeper};
+  team_.engine = std::make_unique<Engine>(*team_.endpoint, team_.failure_detector.get(), options);
+}
+
+void TeamBuilder::connect_gpus() {
+  if (!team_.sums_by_nccl()) return;
+  const RankDimension& group = team_.dimensions.front();
+  Nccl::Member me{static_cast<int>(group.size), static_cast<int>(group.digit)};
+  const std::vector<Nccl::Id> ids = all_or_none<Nccl::Id>(bootstrap_, [&](Nccl::Id& id) {
+    if (!CudaDriver::is_loaded()) {
+      fail(Status::unsupported, "topology=", config_.topology, " sums on GPUs, and the program has not loaded CUDA");
+    }
+    me.gpu = ProgramStream(nullptr, std::nullopt).place();  // of the current device
+    if (group.digit == 0) id = Nccl::new_id();
+  });
+  all_or_none(bootstrap_, [&] {
+    team_.nccl = std::make_unique<Nccl>(ids[static_cast<std::size_t>(group.peers.front())], me,
+                                        kConnectingShare / 2 * config_.timeout_seconds);  // it waits twice at most
+  });
+  team_.gpus = std::make_unique<GpuGroup>(*team_.engine, group, *team_.nccl);
+}
+
+/// Lets the ranks of each host share memory. Under node=auto they do not if some rank cannot, or if some rank uses
+/// GPUs: then each GPU compresses its own tensors.
+void TeamBuilder::share_memory(const Links& links) {
+  if (config_.node == Node::off || team_.sums_by_nccl()) return;
+  HostGroup group =
+      HostGroup::of(team_.rank, *team_.topology, team_.places, links, {config_.ranks_of_node, config_.ranks_of_cache});
+  if (group.largest == 1) return;
+  struct MemoryContact {
+    HostRanks::Contact contact;
+    bool has_gpu = false;
+  };
+  const std::vector<MemoryContact> all = all_or_none<MemoryContact>(bootstrap_, [&](MemoryContact& mine) {
+    team_.host = std::make_unique<HostRanks>(std::move(group), team_.sleeper, team_.arrays);
+    mine = {team_.host->contact(), CudaDriver::is_loaded()};
+  });
+  const bool must = config_.node == Node::on;
+  std::string refusal = !must && std::ranges::any_of(all, &MemoryContact::has_gpu) ? "the program uses GPUs" : "";
+  std::vector<HostRanks::Contact> contacts;
+  for (const MemoryContact& each : all) contacts.push_back(each.contact);
+  const std::vector<char> refused = all_or_none<char>(bootstrap_, [&](char& mine) {
+    try {
+      if (refusal.empty()) team_.host->join(contacts);
+    } catch (const Error& error) {
+      if (must) throw;
+      refusal = error.what();
+    }
+    mine = refusal.empty() ? 0 : 1;
+  });
+  if (std::ranges::count(refused, 0) == team_.size) {
+    team_.host->hide();
+    return mix_by_hosts(links);
+  }
+  team_.log.info("ranks of a host exchange messages: ", refusal.empty() ? "another rank cannot share memory" : refusal);
+  team_.sleeper = std::make_shared<Sleeper>();  // the old one may show in the memory that goes now
+  team_.host.reset();
+}
+
+/// Lets gossip go between hosts, if the method allows that and the graph exists for so many hosts.
+void TeamBuilder::mix_by_hosts(const Links& links) {
+  const HostGroup& group = team_.host->group();
+  const GossipMethod& method = find_gossip_method(config_.mixing);
+  const auto* const rounds = std::get_if<NeighbourRounds>(&method.kind);
+  if (group.hosts == 1 || config_.survives || rounds == nullptr) return;
+  std::string obstacle;
+  if (!group.even() && rounds->wants_even_hosts) {
+    obstacle = sentence("mixing=", method.name, " needs the same number of ranks on each host");
+  } else {
+    try {
+      Topology hosts = graph_of_hosts(config_.topology, group.leaders(), {config_.weights, config_.seed, &links});
+      check_graph("gossip between hosts", method.graph, hosts);
+      team_.host_mixing.emplace(std::move(hosts), group);
+    } catch (const Error& error) {
+      if (error.status() != Status::argument) throw;
+      obstacle = error.what();
+    }
+  }
+  if (team_.host_mixing && config_.node != Node::on && !team_.host_mixing->keeps_up_with(*team_.topology)) {
+    team_.host_mixing.reset();
+    obstacle = "hosts of different sizes might come together more slowly; node=on lets them mix";
+  }
+  if (!team_.host_mixing) team_.log.info("gossip goes between all ranks, not between hosts: ", obstacle);
+}
+
+}  // namespace
+
+std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> configuration, const Team* before) {
+  std::unique_ptr<Team> team;
+  std::optional<TeamBuilder> builder;
+  Reception reception;
+  reception.rdma.had_rdma = before != nullptr && before->has_rdma;
+  const std::vector<Introduction> all = all_or_none<Introduction>(bootstrap, [&](Introduction& mine) {
+    team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
+    team->lacks_rdma = before != nullptr && before->lacks_rdma;
+    builder.emplace(bootstrap, *team);
+    builder->introduce(mine, before ? before->places[static_cast<std::size_t>(before->rank)] : this_place());
+    mine.card = reception.open(bootstrap, team->config);
+  });
+  builder->build(all, std::move(reception));
+  return team;
+}
+
+}  // namespace gossamer

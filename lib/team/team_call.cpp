@@ -1,0 +1,76 @@
+#include "lib/team/team_call.hpp"
+
+#include <algorithm>
+
+#include "lib/collectives/gather_broadcast.hpp"
+
+namespace gossamer {
+
+TeamCall::TeamCall(const Team& team, CallHeader::Kind kind)
+    : team_(team), one_at_a_time_(team.team_call_mutex_), kind_(kind), call_(*team.engine, "") {
+  team.expect_working();
+  call_.begin(name_of(kind), next_tag());
+}
+
+TeamCall::TeamCall(const Team& team, const std::string& tensor)
+    : team_(team), kind_(CallHeader::Kind::registration), call_(*team.engine, tensor) {
+  team.expect_working();
+  call_.begin("registration", Tag::of_call(Tag::id_of(tensor), 63));
+}
+
+/// A barrier's records are shorter than those of other calls, and must not be taken for them. So barriers have the tags
+/// of a name that no C string can have.
+Tag TeamCall::next_tag() const noexcept {
+  const std::string_view name = kind_ == CallHeader::Kind::barrier ? std::string_view("\0", 1) : "";
+  return Tag::of_call(Tag::id_of(name), team_.team_calls_++);
+}
+
+std::vector<TeamCall::Entry> TeamCall::compare_entries(Entry mine, const std::optional<Error>& refusal,
+                                                       std::string_view trouble) {
+  mine.header = {.rank = team_.rank, .kind = kind_};
+  if (refusal) mine.header.refusal = static_cast<std::uint8_t>(refusal->status());
+  std::vector<Entry> all = gather(mine);
+  if (refusal) throw Error(*refusal);
+  for (const Entry& each : all) {
+    const CallHeader& theirs = each.header;
+    if (theirs.refusal == 0) continue;
+    const std::string what = trouble.empty() ? sentence("cannot make ", name_of(theirs.kind)) : std::string(trouble);
+    fail(trouble.empty() ? Status::argument : static_cast<Status>(theirs.refusal), "rank ", theirs.rank, " ", what,
+         "; its goss_last_error() says why");
+  }
+  for (const Entry& each : all) expect_same_call(call_.name(), each.header, mine.header);
+  return all;
+}
+
+void TeamCall::gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t, Bytes)> take) {
+  std::vector<std::byte> records(team_.owners.size() * each);
+  std::ranges::copy(mine, &records[own_record(team_.dimensions) * each]);
+  try {
+    team_.engine->run(
+        call_, gather_records(call_, team_.shortcuts.for_records(team_.dimensions), Phase::agree, {records, each}));
+  } catch (...) {
+    team_.retire(std::make_shared<std::vector<std::byte>>(std::move(records)));
+    throw;
+  }
+  call_.all_joined();
+  for (std::size_t i = 0; i < team_.owners.size(); ++i) {
+    take(static_cast<std::size_t>(team_.owners[i]), Bytes(records).subspan(i * each, each));
+  }
+}
+
+void TeamCall::broadcast(MutableBytes data, int root) {
+  if (data.empty()) return;
+  call_.tag = next_tag();
+  team_.engine->run(call_, gossamer::broadcast(call_, team_.dimensions, digits_of(*team_.topology, root), data));
+}
+
+std::optional<Error> error_of(FunctionRef<void()> work) {
+  try {
+    work();
+  } catch (const Error& error) {
+    return error;
+  }
+  return std::nullopt;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,151 @@
+#include "lib/tensor/bucket.hpp"
+
+#include <algorithm>
+
+#include "compress/staging.hpp"
+#include "lib/gossip/registry.hpp"
+#include "lib/tensor/tensor.hpp"
+
+namespace gossamer {
+namespace {
+
+bool is_of_doubles(const Bucket::Member& member) noexcept {
+  return member.shape.dtype == DType::float64;
+}
+
+std::span<float> floats_of(MutableBytes bytes) noexcept {
+  return {reinterpret_cast<float*>(bytes.data()), bytes.size() / sizeof(float)};
+}
+
+}  // namespace
+
+Bucket::Bucket(const Team& team, std::string codec) : team_(team), codec_(std::move(codec)) {}
+
+Bucket::~Bucket() = default;
+
+Bucket::Member* Bucket::add(const PlanSpec& spec) {
+  const std::lock_guard lock(mutex_);
+  return vector_ ? nullptr : &members_.emplace_back(*team_.engine, spec);
+}
+
+bool Bucket::takes_outer_steps() const {
+  return std::holds_alternative<MeanOfAll>(find_gossip_method(team_.gossip.mixing).kind);
+}
+
+std::string Bucket::cause_of_rounding() {
+  const std::lock_guard lock(mutex_);
+  const auto narrow = std::ranges::find_if_not(members_, is_of_doubles);
+  const bool rounds = takes_outer_steps() && narrow != members_.end() && std::ranges::any_of(members_, is_of_doubles);
+  return rounds ? narrow->name : "";
+}
+
+void Bucket::remove(const Member& member) {
+  const std::lock_guard lock(mutex_);
+  if (!vector_) members_.remove_if([&](const Member& each) { return &each == &member; });
+}
+
+Tensor& Bucket::vector() {
+  const std::lock_guard lock(mutex_);
+  if (!vector_) seal();
+  return *vector_;
+}
+
+bool Bucket::is_sealed() {
+  const std::lock_guard lock(mutex_);
+  return vector_ != nullptr;
+}
+
+void Bucket::seal() {
+  for (Member& member : members_) order_.push_back(&member);
+  // By name, because ranks may have registered the tensors in different orders.
+  std::sort(order_.begin(), order_.end(), [](const Member* a, const Member* b) { return a->name < b->name; });
+  std::size_t count = 0;
+  std::uint64_t identity = fnv1a(codec_.data(), codec_.size());
+  for (Member* member : order_) {
+    member->offset = count;
+    count += member->shape.count();
+    identity = fnv1a(member->name.data(), member->name.size() + 1, identity);
+  }
+  const bool keeps_doubles = takes_outer_steps() && std::ranges::all_of(members_, is_of_doubles);
+  const Shape shape{keeps_doubles ? DType::float64 : DType::float32, {count}};
+  values_.resize(shape.bytes());
+  const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
+  PlanSpec spec{name(), shape, make_codec(codec_, shape), order_.front()->board, members_hash};
+  vector_ = std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role{.is_vector = true});
+}
+
+void Bucket::prepare_gossip() {
+  Tensor& all = vector();
+  const std::lock_guard lock(mutex_);
+  all.prepare_gossip();
+}
+
+/// The vector hears only of the mixes that are due.
+Task Bucket::run(Request request) {
+  std::byte* const values = values_.data();
+  const MixStep* const step = std::get_if<MixStep>(&request);
+  if (step == nullptr) return vector_->all_reduce(values, std::get<Op>(request));
+  vector_->plan().progress().mixes = step->number;
+  if (step->flushes) vector_->set_flush(true);
+  return vector_->mix(values);
+}
+
+Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request request) {
+  Call& call = plan.call();
+  Tensor& all = vector();
+  if (arrived_ == 0) request_ = request;
+  if (request != request_) {
+    fail(Status::argument, "'", member.name, "' is to be ",
+         std::holds_alternative<Op>(request) ? "all-reduced by another op" : "mixed, in another call",
+         " than the rest of its model");
+  }
+  const std::size_t width = size_of(all.shape().dtype);
+  const MutableBytes mine = std::span(values_).subspan(member.offset * width, member.shape.count() * width);
+  const MutableBytes bytes(data, member.shape.bytes());
+  const bool is_converted = member.shape.dtype != all.shape().dtype;
+  if (is_converted) {
+    stage_in(member.shape.dtype, bytes, floats_of(mine));
+  } else {
+    std::ranges::copy(bytes, mine.begin());
+  }
+  if (plan.refusal()) all.plan().refuse(*plan.refusal());
+  if (++arrived_ < members_.size()) {
+    call.at("waiting for the rest of the model, tensor", arrived_ - 1, members_.size());
+    member.done.expect();
+    co_await member.done.raised(call);
+  } else {
+    arrived_ = 0;
+    error_ = nullptr;
+    try {
+      co_await run(request);
+    } catch (...) {
+      error_ = std::current_exception();
+    }
+    for (Member* each : order_) {
+      if (each != &member) each->done.raise();
+    }
+  }
+  // A mix that fails may have applied some fragments, and leaves the other values as they were.
+  const bool in_fragments = std::holds_alternative<MixStep>(request) && team_.gossip.in_fragments();
+  if (error_ && !in_fragments) std::rethrow_exception(error_);
+  if (is_converted) {
+    stage_out(member.shape.dtype, floats_of(mine), bytes);
+  } else {
+    std::ranges::copy(mine, bytes.begin());
+  }
+  if (error_) std::rethrow_exception(error_);
+  share_costs(call, member);
+}
+
+void Bucket::share_costs(Call& call, const Member& member) const {
+  if (values_.empty()) return;
+  const Call& all = vector_->plan().call();
+  const double part = static_cast<double>(member.shape.count()) / static_cast<double>(vector_->shape().count());
+  call.traffic.sent = static_cast<std::uint64_t>(static_cast<double>(all.traffic.sent) * part);
+  call.traffic.received = static_cast<std::uint64_t>(static_cast<double>(all.traffic.received) * part);
+  call.time.encode = all.time.encode * part;
+  call.time.reduce = all.time.reduce * part;
+  call.time.decode = all.time.decode * part;
+}
+
+}  // namespace gossamer

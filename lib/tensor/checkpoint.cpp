@@ -1,0 +1,312 @@
+#include "lib/tensor/checkpoint.hpp"
+
+#include <algorithm>
+
+#include "lib/tensor/fragments.hpp"
+
+namespace gossamer {
+namespace {
+
+using Feedback = SavedState::Feedback;
+
+std::size_t floats_in(const std::vector<std::span<float>>& spans) noexcept {
+  std::size_t floats = 0;
+  for (const std::span<float> each : spans) floats += each.size();
+  return floats;
+}
+
+void copy_floats(Bytes from, std::span<float> to) noexcept {
+  if (!to.empty()) std::memcpy(to.data(), from.data(), to.size_bytes());
+}
+
+std::uint64_t hash_of(std::string_view text) noexcept {
+  return fnv1a(text.data(), text.size());
+}
+
+Feedback feedback_of(const TensorState& state) noexcept {
+  if (is_uncompressed(state.codec())) return Feedback::exact;
+  return state.error_feedback ? Feedback::on : Feedback::off;
+}
+
+/// Hash of the outer optimiser and the fragments; 0 without both.
+std::uint64_t outer_of(const Team& team) noexcept {
+  const GossipChoice& choice = team.gossip;
+  if (choice.in_fragments()) return hash_of(choice.outer) + 2 * choice.fragments + (choice.late > 0 ? 1 : 0);
+  return choice.outer.empty() || choice.outer == "none" ? 0 : hash_of(choice.outer);
+}
+
+/// The same, and whether their memory holds doubles. Earlier versions kept floats for tensors of every type, and for a
+/// model's vector also without an outer optimiser.
+std::uint64_t outer_of(const Tensor& tensor) noexcept {
+  const std::uint64_t hash = outer_of(tensor.team());
+  return (hash != 0 || tensor.role().is_vector) && tensor.shape().dtype == DType::float64 ? ~hash : hash;
+}
+
+/// How many spans at the end of gossip's memory are of use among any ranks.
+std::size_t portable_spans(const Tensor& tensor) {
+  return tensor.fragments() != nullptr ? Fragments::kPortableSpans : 1;
+}
+
+/// The memory into which the end of a saved gossip state is loaded.
+struct GossipMemory {
+  GossipMemory(std::vector<std::span<float>> memory, const Tensor& tensor, const SavedState::Origin& from)
+      : spans(std::move(memory)) {
+    const bool has_doubles = outer_of(tensor) != outer_of(tensor.team());
+    if (has_doubles && from.outer != outer_of(tensor)) narrow_spans = portable_spans(tensor);
+  }
+
+  std::vector<std::span<float>> spans;
+  /// So many of the last spans begin with doubles that the state has as floats. Such a span ends with at most one
+  /// float.
+  std::size_t narrow_spans = 0;
+
+  [[nodiscard]] std::size_t narrowed_in(std::size_t span) const noexcept {
+    return span + narrow_spans < spans.size() ? 0 : spans[span].size() / 2;
+  }
+  [[nodiscard]] std::size_t saved_floats() const noexcept {
+    std::size_t floats = floats_in(spans);
+    for (std::size_t i = 0; i < spans.size(); ++i) floats -= narrowed_in(i);
+    return floats;
+  }
+  void fill_from(Bytes gossip) const {
+    ByteReader reader(gossip.last(saved_floats() * sizeof(float)));
+    for (std::size_t i = 0; i < spans.size(); ++i) {
+      ByteWriter writer(std::as_writable_bytes(spans[i]));
+      for (std::size_t left = narrowed_in(i); left > 0; --left) writer.put(static_cast<double>(reader.get<float>()));
+      const std::span<float> rest = spans[i].subspan(2 * narrowed_in(i));
+      copy_floats(reader.take(rest.size_bytes()), rest);
+    }
+  }
+};
+
+Tensor& after_exchange(Tensor& tensor) {
+  tensor.wait_for_exchange();
+  return tensor;
+}
+
+}  // namespace
+
+Checkpoint::Checkpoint(Tensor& tensor)
+    : tensor_(after_exchange(tensor)),
+      team_(tensor.team()),
+      part_(tensor),
+      mixed_(part_.owns_codec ? part_.summed : tensor) {}
+
+std::span<float> Checkpoint::codec_memory() const {
+  return part_.owns_codec ? part_.state.codec().state() : std::span<float>();
+}
+
+std::vector<std::span<float>> Checkpoint::gossip_memory() const {
+  return mixed_.gossip() != nullptr ? mixed_.gossip()->state() : std::vector<std::span<float>>();
+}
+
+// ---- Saving
+// ----------------------------------------------------------------------------------------------------------
+
+std::size_t Checkpoint::bytes() const {
+  const std::size_t residual = part_.state.carried.empty() ? part_.residual.size() : part_.elements.count;
+  return SavedState::bytes_for(residual + codec_memory().size() + floats_in(gossip_memory()));
+}
+
+void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
+  const TensorState& state = part_.state;
+  Plan& plan = tensor_.plan();
+  std::vector<float> with_carried;
+  if (!state.carried.empty()) {
+    with_carried.resize(part_.elements.count);
+    copy_residual(tensor_, with_carried);
+  }
+  std::vector<std::span<const float>> floats = {with_carried.empty() ? part_.residual : with_carried, codec_memory()};
+  const std::vector<std::span<float>> of_gossip = gossip_memory();
+  floats.insert(floats.end(), of_gossip.begin(), of_gossip.end());
+  const Gossip* const gossip = mixed_.gossip();
+  const SavedState::Header header{
+      .owner = SavedState::fingerprint({.name = plan.name(), .shape = plan.shape(), .codec = plan.registered_codec()}),
+      .calls = state.progress.calls,
+      .measured = state.measured,
+      .dense = state.progress.dense,
+      .mixes = plan.progress().mixes,
+      .rounds = mixed_.plan().progress().rounds,
+      .mailbox = tensor_.mailbox() != nullptr ? tensor_.mailbox()->state() : Asynchronous::State(),
+      .residual_count = floats.front().size(),
+      .codec_count = codec_memory().size(),
+      .gossip_count = floats_in(of_gossip),
+      .gossip = gossip != nullptr ? gossip->state_fingerprint() : 0};
+  // What the other ranks have yet to hear of a loaded state is saved, too. Gossip's memory is always this rank's own.
+  const Origin origin{.rank = gossip != nullptr ? team_.rank : state.residual_owner.value_or(team_.rank),
+                      .ranks = team_.size,
+                      .placement = plan.placement(),
+                      .share = part_.share.value_or(ElementRange{0, part_.elements.count}),
+                      .layout = state.resets_codec ? 0 : hash_of(state.codec().name()),
+                      .grouped = part_.share ? 1U : 0U,
+                      .feedback = feedback_of(state),
+                      .outer = gossip != nullptr ? outer_of(mixed_) : 0};
+  SavedState::write(out, header, origin, floats, checksum);
+}
+
+// ---- Loading
+// ---------------------------------------------------------------------------------------------------------
+
+void Checkpoint::load(const SavedState& saved) {
+  const Origin from = origin_of(saved);
+  const std::uint64_t calls = tensor_.plan().totals().calls;
+  const LoadedStates::Use use = tensor_.loaded_states().use_of(saved, from, tensor_.name(), calls);
+  if (use != LoadedStates::Use::residual_too) {
+    const GossipMemory gossip(gossip_memory_for(saved, from), mixed_, from);
+    if (Fragments* const parts = tensor_.fragments()) parts->forget_failure();
+    take_progress(saved, from);
+    take_codec_memory(saved, from);
+    gossip.fill_from(saved.gossip());
+    part_.forget_residual();
+  }
+  if (use != LoadedStates::Use::without_residual) take_residual(saved, from, use == LoadedStates::Use::residual_too);
+  tensor_.loaded_states().add(saved, from, use, calls);
+}
+
+void Checkpoint::take_over(const SavedState& saved) {
+  Origin from = origin_of(saved);
+  from.rank = team_.rank;
+  from.ranks = team_.size;
+  take_progress(saved, from);
+  take_codec_memory(saved, from);
+  part_.forget_residual();
+  take_residual(saved, from, false);
+  tensor_.set_flush(false);
+  mixed_.forget_gossip();
+  if (saved.header().gossip_count == 0) return;
+  mixed_.prepare_gossip();
+  const std::vector<std::span<float>> all = gossip_memory();
+  if (!mixed_.gossip()->has_mixer() && all.size() == 1 && all.front().size() == saved.header().gossip_count) {
+    copy_floats(saved.gossip(), all.front());
+  }
+}
+
+void Checkpoint::reset() {
+  part_.forget_residual();
+  tensor_.loaded_states().forget();
+  tensor_.expect_round(0);
+  part_.state.progress.calls = part_.state.progress.dense = 0;
+  tensor_.plan().progress().mixes = mixed_.plan().progress().rounds = 0;
+  if (part_.owns_codec) {
+    part_.state.reset_codec();
+    part_.state.measured = {};
+  }
+  if (tensor_.mailbox() != nullptr) tensor_.mailbox()->restore({});
+  mixed_.forget_gossip();
+}
+
+/// Throws `mismatch` if the state is not this tensor's.
+SavedState::Origin Checkpoint::origin_of(const SavedState& saved) const {
+  const Plan& plan = tensor_.plan();
+  const std::size_t count = part_.elements.count;
+  StateOwner owner{.name = plan.name(), .shape = plan.shape(), .codec = plan.registered_codec()};
+  if (&part_.summed != &tensor_) {
+    owner.vector = &part_.summed.shape();
+    owner.first = part_.elements.offset;
+  }
+  std::optional<Origin> from = saved.origin_for(owner);
+  if (!from && plan.registered_codec() != plan.codec_spec()) {
+    owner.codec = plan.codec_spec();
+    from = saved.origin_for(owner);
+  }
+  if (!from) {
+    fail(Status::mismatch, "the saved state belongs to a tensor of another name, type, shape or codec than '",
+         plan.name(), "' with ", plan.registered_codec());
+  }
+  const std::uint64_t residuals = saved.header().residual_count;
+  if (from->share.offset > count || from->share.count > count - from->share.offset ||
+      (residuals > 0 && residuals != from->share.count && residuals != count)) {
+    fail(Status::corrupt, "the saved state of '", plan.name(), "' has a residual of ", residuals, " elements");
+  }
+  const Feedback now = feedback_of(part_.state);
+  if (from->feedback != now && from->feedback != Feedback::exact && now != Feedback::exact) {
+    const bool was_on = from->feedback == Feedback::on;
+    fail(Status::mismatch, "the state of '", plan.name(), "' was saved ", was_on ? "with" : "without",
+         " error feedback: register the tensor with ef=", was_on ? "on" : "off", ", not with ", plan.codec_spec());
+  }
+  return *from;
+}
+
+void Checkpoint::take_progress(const SavedState& saved, const Origin& from) {
+  const SavedState::Header& header = saved.header();
+  Asynchronous::State mailbox = header.mailbox;
+  if (from.ranks > 0 && from.ranks != team_.size) mailbox.weight = 1;  // All weights add up to the number of ranks.
+  if (mailbox.pushes > 0 || mailbox.weight != 1) tensor_.prepare_mailbox();  // This comes first, since it may throw.
+  if (tensor_.mailbox() != nullptr) tensor_.mailbox()->restore(mailbox);
+  tensor_.expect_round(header.rounds);
+  tensor_.plan().progress().mixes = header.mixes;
+  mixed_.plan().progress().rounds = header.rounds;
+  part_.state.progress.calls = header.calls;
+  part_.state.progress.dense = header.dense;
+  part_.state.measured = header.measured;
+}
+
+/// All ranks that compress something together must have the same memory. So if this rank cannot take the saved memory,
+/// it tells the others in the next all-reduce, and all reset theirs.
+void Checkpoint::take_codec_memory(const SavedState& saved, const Origin& from) const {
+  if (!part_.owns_codec) return;
+  const bool same_place = from.ranks == 0 || from.placement == tensor_.plan().placement();
+  const bool same_share =
+      part_.share ? from.grouped != 0 && same_place && from.share == *part_.share : from.grouped == 0;
+  const bool fits = same_share && from.layout == hash_of(part_.state.codec().name()) &&
+                    saved.codec().size() == codec_memory().size_bytes();
+  if (fits) {
+    copy_floats(saved.codec(), codec_memory());
+  } else {
+    part_.state.reset_codec();
+  }
+  part_.state.resets_codec = !fits;
+}
+
+void Checkpoint::take_residual(const SavedState& saved, const Origin& from, bool adds) const {
+  const Bytes floats = saved.residual();
+  const std::uint64_t count = floats.size() / sizeof(float);
+  part_.place_residual(floats, count == from.share.count ? from.share : ElementRange{0, count}, adds);
+  const int owner = tensor_.loaded_states().heir_of(from);
+  const bool matters = std::ranges::any_of(floats, [](std::byte each) { return each != std::byte{0}; });
+  if (matters && owner != team_.rank) part_.state.residual_owner = owner;
+}
+
+/// Returns the memory into which the end of the saved gossip state is to be loaded. That is all of gossip's memory or,
+/// if the neighbours are others now, only the outer optimiser's. The method then begins anew on all ranks. If no gossip
+/// was saved, the tensor forgets its own.
+std::vector<std::span<float>> Checkpoint::gossip_memory_for(const SavedState& saved, const Origin& from) {
+  const SavedState::Header& header = saved.header();
+  if (header.gossip_count == 0) {
+    mixed_.forget_gossip();
+    return {};
+  }
+  mixed_.prepare_gossip();
+  if (mixed_.gossip() == nullptr) {
+    fail(Status::mismatch, "the saved state of '", tensor_.name(), "' has outer steps of its own, or of a model of ",
+         "other tensors: load it with the granularity= and the tensors with which it was saved");
+  }
+  GossipMemory all(gossip_memory(), mixed_, from);
+  const bool has_mixer = mixed_.gossip()->has_mixer();
+  const bool same = mixed_.gossip()->state_fingerprint() == header.gossip && all.saved_floats() == header.gossip_count;
+  const bool own = from.ranks == 0 || from.rank == team_.rank || (!has_mixer && mixed_.fragments() == nullptr);
+  if (same && own) return all.spans;
+  if (same || (from.ranks == team_.size && from.placement == mixed_.plan().placement())) {
+    if (!own) {
+      fail(Status::mismatch, "the saved state of '", mixed_.name(), "' is that of rank ", from.rank, ", which has ",
+           has_mixer ? "other neighbours for gossip" : "other residuals", ": load on rank ", team_.rank,
+           " the state that it has saved itself");
+    }
+    const GossipChoice& choice = team_.gossip;
+    fail(Status::mismatch, "the saved state of '", mixed_.name(),
+         "' is of another gossip method, outer optimiser or graph than mixing=", choice.mixing, " outer=", choice.outer,
+         " on ", team_.topology->spec(), ", or of other fragments than fragments=", choice.fragments,
+         " late=", choice.late);
+  }
+  mixed_.forget_gossip();
+  if (from.outer == 0 || (from.outer != outer_of(team_) && from.outer != outer_of(mixed_))) return {};
+  mixed_.prepare_gossip();
+  all.spans = gossip_memory();
+  all.spans.erase(all.spans.begin(), all.spans.end() - static_cast<std::ptrdiff_t>(portable_spans(mixed_)));
+  if (all.saved_floats() > header.gossip_count) {
+    fail(Status::corrupt, "the saved state of '", mixed_.name(), "' lacks a part of the outer optimiser's memory");
+  }
+  return all.spans;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,44 @@
+#pragma once
+
+#include "lib/state/saved_state.hpp"
+#include "lib/tensor/state_part.hpp"
+
+namespace gossamer {
+
+/// Saves and restores all that a tensor remembers: its part of the sums' state, and the memory of its gossip. The first
+/// tensor of a bucket also has the gossip of the bucket's vector. Make an object for each use, between the tensor's
+/// calls.
+class Checkpoint {
+ public:
+  /// Waits for a late exchange, and seals the tensor's bucket.
+  explicit Checkpoint(Tensor& tensor);
+
+  [[nodiscard]] std::size_t bytes() const;
+  void save(MutableBytes out, SavedState::Checksum checksum = SavedState::Checksum::with) const;
+  /// Restores a state, whoever has saved it and wherever the ranks were; see LoadedStates and CarriedResidual. Throws
+  /// `mismatch` if the state is another tensor's, and then nothing has changed.
+  void load(const SavedState& saved);
+  /// Restores a state that was saved on another team, as this rank's own. Of gossip's memory only that of mixing=mean
+  /// is of use there. Throws like load().
+  void take_over(const SavedState& saved);
+  /// Restores the state of a new tensor.
+  void reset();
+
+ private:
+  using Origin = SavedState::Origin;
+
+  [[nodiscard]] std::span<float> codec_memory() const;
+  [[nodiscard]] std::vector<std::span<float>> gossip_memory() const;
+  [[nodiscard]] Origin origin_of(const SavedState& saved) const;
+  void take_progress(const SavedState& saved, const Origin& from);
+  void take_codec_memory(const SavedState& saved, const Origin& from) const;
+  void take_residual(const SavedState& saved, const Origin& from, bool adds) const;
+  std::vector<std::span<float>> gossip_memory_for(const SavedState& saved, const Origin& from);
+
+  Tensor& tensor_;
+  const Team& team_;
+  StatePart part_;
+  Tensor& mixed_;  // The checkpoint has the gossip of this tensor.
+};
+
+}  // namespace gossamer

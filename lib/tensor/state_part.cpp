@@ -1,0 +1,70 @@
+#include "lib/tensor/state_part.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include "compress/kernels/kernels.hpp"
+
+namespace gossamer {
+
+StatePart::StatePart(Tensor& tensor)
+    : summed(tensor.role().bucket ? tensor.role().bucket->vector() : tensor),
+      state(summed.plan().state()),
+      elements{0, tensor.shape().count()},
+      share(summed.plan().share()),
+      residual(state.residual) {
+  if (&summed == &tensor) return;
+  elements.offset = tensor.role().member->offset;
+  owns_codec = tensor.role().bucket->is_first(*tensor.role().member);
+  // Where the ranks of a host sum first, this rank has only the elements that lie in its share of the vector.
+  const ElementRange kept = share.value_or(ElementRange{0, summed.shape().count()});
+  const std::uint64_t first = std::clamp(kept.offset, elements.offset, elements.end());
+  const std::uint64_t last = std::clamp(kept.end(), first, elements.end());
+  residual =
+      last > first && !residual.empty() ? residual.subspan(first - kept.offset, last - first) : std::span<float>();
+  if (share) share = {first - elements.offset, last - first};
+}
+
+void StatePart::forget_residual() const {
+  std::ranges::fill(residual, 0.0F);
+  state.carried.forget(elements);
+  state.residual_owner.reset();
+}
+
+void StatePart::place_residual(Bytes floats, ElementRange range, bool adds) const {
+  const ElementRange kept =
+      residual.empty() ? ElementRange{range.offset, 0} : share.value_or(ElementRange{0, elements.count});
+  const std::uint64_t first = std::clamp(kept.offset, range.offset, range.end());
+  const std::uint64_t last = std::clamp(kept.end(), first, range.end());
+  const auto floats_between = [&](std::uint64_t begin, std::uint64_t end) {
+    return floats.subspan((begin - range.offset) * sizeof(float), (end - begin) * sizeof(float));
+  };
+  if (last > first) {
+    const std::span<float> place = residual.subspan(first - kept.offset, last - first);
+    if (adds) {
+      add_floats(floats_between(first, last), place);
+    } else {
+      std::ranges::copy(floats_between(first, last), std::as_writable_bytes(place).begin());  // A copy keeps −0.
+    }
+  }
+  const std::size_t all = summed.shape().count();
+  state.carried.add(all, elements.offset + range.offset, floats_between(range.offset, first));
+  state.carried.add(all, elements.offset + last, floats_between(last, range.end()));
+  if (!state.carried.empty()) summed.plan().prepare_to_carry();
+}
+
+void copy_residual(Tensor& tensor, std::span<float> out) {
+  if (!tensor.role().bucket) return tensor.plan().copy_residual(out);
+  std::ranges::fill(out, 0.0F);
+  if (!tensor.role().bucket->is_sealed()) return;
+  const StatePart part(tensor);
+  std::ranges::copy(part.residual, out.subspan(part.share.value_or(ElementRange()).offset).begin());
+  part.state.carried.add_into(out, part.elements.offset);
+}
+
+double residual_norm(Tensor& tensor) {
+  if (!tensor.role().bucket) return tensor.plan().residual_norm();
+  return tensor.role().bucket->is_sealed() ? std::sqrt(kernels::sum_of_squares(StatePart(tensor).residual)) : 0;
+}
+
+}  // namespace gossamer

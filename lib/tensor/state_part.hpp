@@ -1,0 +1,37 @@
+#pragma once
+
+#include <optional>
+#include <span>
+
+#include "lib/tensor/tensor.hpp"
+
+namespace gossamer {
+
+/// The part of a TensorState that belongs to one tensor. A tensor that travels alone has all of its plan's state. A
+/// tensor in a bucket has the residual of its own elements, and the bucket's first tensor also has the memory of the
+/// codec.
+struct StatePart {
+  /// Seals the tensor's bucket, and moves the residual to host memory. The part is valid until the next call.
+  explicit StatePart(Tensor& tensor);
+
+  /// The tensor's elements have no residual afterwards.
+  void forget_residual() const;
+  /// Stores the residual of the elements `range`, or adds it. The codec's own residual takes what it has room for. The
+  /// rest is carried into this rank's next contribution.
+  void place_residual(Bytes floats, ElementRange range, bool adds) const;
+
+  Tensor& summed;  ///< The tensor itself, or its bucket's vector.
+  TensorState& state;
+  ElementRange elements;              ///< The tensor's elements in `summed`.
+  std::optional<ElementRange> share;  ///< The tensor's elements to which `residual` belongs; empty for all of them.
+  std::span<float> residual;
+  bool owns_codec = true;
+};
+
+// The next functions do not seal a bucket, which has no residual before its first call.
+
+/// Writes a value for each element: what the tensor's all-reduces have kept or carry.
+void copy_residual(Tensor& tensor, std::span<float> out);
+double residual_norm(Tensor& tensor);
+
+}  // namespace gossamer

@@ -28,7 +28,7 @@ enum class Status : int {
 /// rank that caused the failure.
 class Error : public std::runtime_error {
  public:
-  Error(Status status, const std::string& sentence) : std::runtime_error(sentence), status_(status) {}
+  Error(Status status, const std::string& message) : std::runtime_error(message), status_(status) {}
   [[nodiscard]] Status status() const noexcept { return status_; }
 
  private:

@@ -63,6 +63,7 @@ class [[nodiscard]] Task {
     static void* operator new(std::size_t bytes, Arguments&... arguments) {
       return home_of(arguments...).frames.allocate(bytes);
     }
+    // NOLINTNEXTLINE(misc-new-delete-overloads): the template above is the matching operator new
     static void operator delete(void* frame, std::size_t bytes) noexcept { FramePool::release(frame, bytes); }
 
     Task get_return_object() noexcept { return Task(std::coroutine_handle<promise_type>::from_promise(*this)); }

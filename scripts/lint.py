@@ -16,7 +16,8 @@ from pathlib import Path
 
 from units import BUILD, ROOT, Unit, all_units
 
-TIDY = ["clang-tidy", "--quiet", "--checks=-bugprone-suspicious-include"]  # a unit includes sources on purpose
+# Version 22 skips the headers of the system, and takes less than half the time of Debian's default version.
+TIDY = ["clang-tidy-22", "--quiet", "--checks=-bugprone-suspicious-include"]  # a unit includes sources on purpose
 # The functions of the C API, and those of MPI, may have up to 8 parameters.
 C_INTERFACES = ("lib/api/", "bindings/mpi/")
 MORE_PARAMETERS = {"key": "readability-function-size.ParameterThreshold", "value": "8"}
@@ -47,7 +48,7 @@ def units_of(files: set[str], units: list[Unit]) -> list[Unit]:
 
 @functools.cache
 def rules() -> bytes:
-    version = subprocess.check_output(["clang-tidy", "--version"]).partition(b"Default target")[0]
+    version = subprocess.check_output([TIDY[0], "--version"]).partition(b"Default target")[0]
     return version + (ROOT / ".clang-tidy").read_bytes() + Path(__file__).read_bytes()
 
 
@@ -59,12 +60,18 @@ def fingerprint(unit: Unit) -> str:
     return digest.hexdigest()
 
 
+@functools.cache
+def gcc_headers() -> str:
+    """The folder with GCC's own headers. It has those of the sanitizers, which clang has only in another package."""
+    return subprocess.check_output(["c++", "-print-file-name=include"], text=True).strip()
+
+
 def clang_options(unit: Unit) -> list[str]:
     """clang knows neither all warnings of GCC nor its vectoriser's options. Nor can clang read GCC's precompiled
     headers, which it ignores after another -include."""
     words = shlex.split(unit.command)
     options = [word for word in words[1 : words.index("-o")] if not word.startswith("-fvect-cost-model")]
-    return ["-include", "/dev/null", *options, "-Wno-error", "-Wno-unknown-warning-option"]
+    return ["-include", "/dev/null", *options, "-Wno-error", "-Wno-unknown-warning-option", "-idirafter", gcc_headers()]
 
 
 def findings(unit: Unit, verdicts: Path) -> list[str]:
@@ -80,8 +87,6 @@ def findings(unit: Unit, verdicts: Path) -> list[str]:
     found = re.split(r"^(?=.*: (?:warning|error): )", run.stdout.replace(f"{ROOT}/", ""), flags=re.M)[1:]
     if run.returncode != 0 and not found:
         return [f"{unit.path}: error: clang-tidy ended without a result\n{run.stdout}{run.stderr[-2000:]}"]
-    # Before version 16 clang does not know that lambdas may use structured bindings.
-    found = [each for each in found if "reference to local binding" not in each.partition("\n")[0]]
     if not found:
         clean.touch()
     return found

@@ -33,6 +33,7 @@ std::optional<Minority> minority_of(const Roll& roll, int ranks) {
   }
   if (parties.size() < 2) return std::nullopt;
   const auto largest = std::ranges::max_element(parties, {}, [](const Party& party) { return party.ranks.size(); });
+  // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): the next line erases the original
   const Party majority = *largest;
   parties.erase(largest);
 

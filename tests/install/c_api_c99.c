@@ -252,6 +252,7 @@ static void not_a_number(goss_comm* comm) {
   const float zero = 0;
   goss_tensor* tensor = tensor_of(comm, "nan", GOSS_FLOAT32, "int8");
   fill(data);
+  /* NOLINTNEXTLINE(misc-redundant-expression): that makes NaN */
   if (rank == size - 1) data[COUNT / 2] = zero / zero;
   memcpy(before, data, sizeof data);
   EXPECT(GOSS_ERR_NUMERIC, goss_allreduce(tensor, data, GOSS_MEAN)), SAYS("nan");
@@ -346,6 +347,7 @@ static void codec_alone(void) {
   REFUSED(goss_codec_apply("bf16", in, NULL, 2, dims, 1, &bytes));
   REFUSED(goss_codec_apply("bf16", in, out, 2, NULL, 1, &bytes));
   REFUSED(goss_codec_apply("bf16", in, out, 2, dims, 1, NULL));
+  /* NOLINTNEXTLINE(misc-redundant-expression): that makes NaN */
   in[1] = zero / zero;
   EXPECT(GOSS_ERR_NUMERIC, goss_codec_apply("bf16", in, out, 2, dims, 1, &bytes));
 }

@@ -41,8 +41,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, FunctionRef<SavedStat
   team_ = std::move(team);
 }
 
-// ---- Tensors
-// ---------------------------------------------------------------------------------------------------------
+// ---- Tensors --------------------------------------------------------------------------------------------------------
 
 TensorSlot& Communicator::create_tensor(std::string name, const Shape& shape, std::string_view codec) {
   TeamCall call(*team_, name);
@@ -90,9 +89,7 @@ void Communicator::dispose(std::unique_ptr<TensorSlot> slot) {
 void Communicator::load(TensorSlot& slot, Bytes state) {
   tensors_.expect_idle(slot);
   std::unique_ptr<Tensor> anew = load_state(*slot.tensor, SavedState(state, slot.tensor->name()), !slot.chosen.empty());
-  if (!anew) return;
-  tensors_.replace(slot, std::move(anew));
-  if (!slot.chosen.empty()) slot.chosen = "by the run that saved its state";
+  if (anew) tensors_.replace(slot, std::move(anew), "by the run that saved its state");
 }
 
 TensorSlot& Communicator::take_unregistered(const Shape& shape, std::string_view codec) {
@@ -111,8 +108,7 @@ TensorSlot& Communicator::take_unregistered(const Shape& shape, std::string_view
   return *slot;
 }
 
-// ---- Calls on tensors
-// ------------------------------------------------------------------------------------------------
+// ---- Calls on tensors -----------------------------------------------------------------------------------------------
 
 bool Communicator::poll(TensorSlot& slot) {
   if (!slot.job.done.load(std::memory_order_acquire)) team_->engine->progress();

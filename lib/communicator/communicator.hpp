@@ -32,8 +32,7 @@ class Communicator {
   /// thread may use the communicator meanwhile.
   void change_team(std::unique_ptr<Team> team, FunctionRef<SavedState(const TensorSlot&)> state_of);
 
-  // ---- Tensors
-  // -------------------------------------------------------------------------------------------------------
+  // ---- Tensors ------------------------------------------------------------------------------------------------------
 
   /// Collective. An empty `codec` stands for the configuration's codec.
   TensorSlot& create_tensor(std::string name, const Shape& shape, std::string_view codec);
@@ -46,8 +45,7 @@ class Communicator {
   /// TensorTable::release(). All ranks must call this function in the same order.
   TensorSlot& take_unregistered(const Shape& shape, std::string_view codec);
 
-  // ---- Calls on tensors
-  // ----------------------------------------------------------------------------------------------
+  // ---- Calls on tensors ---------------------------------------------------------------------------------------------
 
   /// A blocking caller calls collect() right after start(). A non-blocking caller computes meanwhile.
   enum class Form { blocking, non_blocking, on_stream };

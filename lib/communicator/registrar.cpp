@@ -26,8 +26,7 @@ Registrar::Registrar(const Team& team) : team_(team), turns_(*team.engine) {
   unregistered_board_ = open_boards(call, "calls without a tensor", {unregistered_board_layout(team)}).front();
 }
 
-// ---- Names
-// -----------------------------------------------------------------------------------------------------------
+// ---- Names ----------------------------------------------------------------------------------------------------------
 
 /// Returns the tensor's own name, and the names that its fragments would have.
 std::vector<std::string> Registrar::names_of(const std::string& name) const {
@@ -59,8 +58,7 @@ void Registrar::free_name(const std::string& name) {
   for (const std::string& each : names_of(name)) names_.erase(Tag::id_of(each));
 }
 
-// ---- Registered tensors
-// ----------------------------------------------------------------------------------------------
+// ---- Registered tensors ---------------------------------------------------------------------------------------------
 
 std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std::vector<Registration>& wanted,
                                                              bool are_alike) {
@@ -143,8 +141,7 @@ void Registrar::join_bucket(const PlanSpec& spec, Tensor::Role& role) {
   }
 }
 
-// ---- All-reduces without a tensor
-// ------------------------------------------------------------------------------------
+// ---- All-reduces without a tensor -----------------------------------------------------------------------------------
 
 std::unique_ptr<Tensor> Registrar::make_unregistered(const Shape& shape, std::string_view codec) {
   // Random streams depend on the name, which is therefore the same on all ranks that make the same call.

@@ -18,8 +18,7 @@ void expect_not_in_use(const TensorSlot& slot) {
 
 }  // namespace
 
-// ---- Slots
-// -----------------------------------------------------------------------------------------------------------
+// ---- Slots ----------------------------------------------------------------------------------------------------------
 
 TensorSlot& TensorTable::add(std::unique_ptr<TensorSlot> slot) {
   slot->memory_bytes = slot->tensor->memory_bytes();
@@ -41,11 +40,13 @@ std::unique_ptr<TensorSlot> TensorTable::extract(TensorSlot& slot) {
   return owned;
 }
 
-std::unique_ptr<Tensor> TensorTable::replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor) {
+std::unique_ptr<Tensor> TensorTable::replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor,
+                                             std::string_view reason) {
   tensor->plan().totals() = slot.tensor->plan().totals();
   tensor->plan().call().urgency.priority = slot.tensor->plan().call().urgency.priority;
   const std::lock_guard lock(mutex_);
   slot.memory_bytes = tensor->memory_bytes();
+  if (!slot.chosen.empty() && !reason.empty()) slot.chosen = reason;
   return std::exchange(slot.tensor, std::move(tensor));
 }
 
@@ -82,8 +83,7 @@ TensorTable::Slots TensorTable::remove_free(std::size_t kept) {
   return removed;
 }
 
-// ---- Calls
-// -----------------------------------------------------------------------------------------------------------
+// ---- Calls ----------------------------------------------------------------------------------------------------------
 
 void TensorTable::begin_call(TensorSlot& slot, bool is_on_stream) {
   const std::lock_guard lock(mutex_);
@@ -114,8 +114,7 @@ void TensorTable::expect_no_calls() const {
   for (const auto& slot : slots_) expect_not_in_use(*slot);
 }
 
-// ---- Reports
-// ---------------------------------------------------------------------------------------------------------
+// ---- Reports --------------------------------------------------------------------------------------------------------
 
 void TensorTable::add_traffic(const Traffic& traffic) {
   const std::lock_guard lock(mutex_);

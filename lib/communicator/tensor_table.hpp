@@ -54,8 +54,9 @@ class TensorTable {
   TensorSlot& add(std::unique_ptr<TensorSlot> slot);
   /// The slot's totals stay in the table.
   std::unique_ptr<TensorSlot> remove(TensorSlot& slot);
-  /// Gives the slot another tensor, which goes on with the totals and the priority. Returns the old tensor.
-  std::unique_ptr<Tensor> replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor);
+  /// Gives the slot another tensor, which goes on with the totals and the priority. Returns the old tensor. If the
+  /// library has chosen the codec, a `reason` that is not empty replaces the old reason.
+  std::unique_ptr<Tensor> replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor, std::string_view reason = {});
   /// In the order of their registration.
   [[nodiscard]] std::vector<TensorSlot*> registered() const;
 

@@ -14,8 +14,7 @@ HostBoard::Layout layout_with(const HostGroup& group, std::size_t slot_bytes, st
 
 }  // namespace
 
-// ---- Planning
-// --------------------------------------------------------------------------------------------------------
+// ---- Planning -------------------------------------------------------------------------------------------------------
 
 bool compresses_sums(const Team& team, std::string_view codec) {
   if (!team.host) return false;
@@ -84,8 +83,7 @@ NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
   return {ranks, local_->share_shape(), board_, {team_, name() + ", summed over a group", ranks.size()}, dense_calls};
 }
 
-// ---- An all-reduce
-// ---------------------------------------------------------------------------------------------------
+// ---- An all-reduce --------------------------------------------------------------------------------------------------
 
 Task Plan::all_reduce(std::byte* data, Op op) {
   call_.begin("all-reduce", next_tag());
@@ -186,8 +184,7 @@ Task Plan::counted(Task body) {
   if (error) std::rethrow_exception(error);
 }
 
-// ---- A broadcast
-// -----------------------------------------------------------------------------------------------------
+// ---- A broadcast ----------------------------------------------------------------------------------------------------
 
 Task Plan::broadcast(std::byte* data, int root) {
   call_.begin("broadcast", next_tag());
@@ -206,8 +203,7 @@ Task Plan::broadcast_from(std::byte* data, int root) {
   co_await gossamer::broadcast(call_, team_.dimensions, digits_of(*team_.topology, root), {data, bytes_});
 }
 
-// ---- Between calls
-// ---------------------------------------------------------------------------------------------------
+// ---- Between calls --------------------------------------------------------------------------------------------------
 
 void Plan::begin_unregistered(std::uint64_t number) {
   if (state_.progress.calls > 0) state_.reset_codec();

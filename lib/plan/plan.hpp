@@ -50,14 +50,12 @@ class Plan {
   /// Chooses the levels. The team must outlive the plan's calls.
   Plan(const Team& team, PlanSpec spec);
 
-  // ---- Whole calls. `data` has the plan's shape, and stays valid until the coroutine ends
-  // ----------------------------
+  // ---- Whole calls. `data` has the plan's shape, and stays valid until the coroutine ends ---------------------------
 
   Task all_reduce(std::byte* data, Op op);
   Task broadcast(std::byte* data, int root);
 
-  // ---- What comes before a call
-  // --------------------------------------------------------------------------------------
+  // ---- What comes before a call -------------------------------------------------------------------------------------
 
   /// Says why the data of the next call cannot be used. The call must be made all the same, with other data, since the
   /// other ranks wait for it. The call changes nothing, and fails on all ranks with the status of `error`.
@@ -75,8 +73,7 @@ class Plan {
   /// The following all-reduces write into `transcript` how their results come about, if they can. Null ends that.
   void transcribe(SumTranscript* transcript) noexcept { state_.transcript = local_ ? nullptr : transcript; }
 
-  // ---- The parts from which gossip and buckets make their own calls
-  // --------------------------------------------------
+  // ---- The parts from which gossip and buckets make their own calls -------------------------------------------------
 
   [[nodiscard]] Call& call() noexcept { return call_; }
   /// Calls are numbered from the registration on, whatever states are loaded, so that all ranks give a call the same
@@ -100,8 +97,7 @@ class Plan {
     return local_ ? local_->headers().extras() : network_.extras();
   }
 
-  // ---- The state, between calls
-  // --------------------------------------------------------------------------------------
+  // ---- The state, between calls -------------------------------------------------------------------------------------
 
   /// First moves the residual to host memory, if a device has it.
   [[nodiscard]] TensorState& state() {
@@ -119,8 +115,7 @@ class Plan {
   void copy_residual(std::span<float> out);
   [[nodiscard]] double residual_norm() { return network_.residual_norm(); }
 
-  // ---- Facts
-  // ---------------------------------------------------------------------------------------------------------
+  // ---- Facts --------------------------------------------------------------------------------------------------------
 
   [[nodiscard]] const Team& team() const noexcept { return team_; }
   [[nodiscard]] const std::string& name() const noexcept { return call_.name(); }

@@ -100,8 +100,7 @@ std::vector<std::span<float>> Checkpoint::gossip_memory() const {
   return mixed_.gossip() != nullptr ? mixed_.gossip()->state() : std::vector<std::span<float>>();
 }
 
-// ---- Saving
-// ----------------------------------------------------------------------------------------------------------
+// ---- Saving ---------------------------------------------------------------------------------------------------------
 
 std::size_t Checkpoint::bytes() const {
   const std::size_t residual = part_.state.carried.empty() ? part_.residual.size() : part_.elements.count;
@@ -144,8 +143,7 @@ void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
   SavedState::write(out, header, origin, floats, checksum);
 }
 
-// ---- Loading
-// ---------------------------------------------------------------------------------------------------------
+// ---- Loading --------------------------------------------------------------------------------------------------------
 
 void Checkpoint::load(const SavedState& saved) {
   const Origin from = origin_of(saved);
@@ -175,6 +173,7 @@ void Checkpoint::take_over(const SavedState& saved) {
   mixed_.forget_gossip();
   if (saved.header().gossip_count == 0) return;
   mixed_.prepare_gossip();
+  if (mixed_.gossip() == nullptr) return;  // The tensor travelled alone on the other team, and is in a bucket now.
   const std::vector<std::span<float>> all = gossip_memory();
   if (!mixed_.gossip()->has_mixer() && all.size() == 1 && all.front().size() == saved.header().gossip_count) {
     copy_floats(saved.gossip(), all.front());
@@ -186,7 +185,7 @@ void Checkpoint::reset() {
   tensor_.loaded_states().forget();
   tensor_.expect_round(0);
   part_.state.progress.calls = part_.state.progress.dense = 0;
-  tensor_.plan().progress().mixes = mixed_.plan().progress().rounds = 0;
+  tensor_.plan().progress().mixes = part_.state.progress.rounds = 0;
   if (part_.owns_codec) {
     part_.state.reset_codec();
     part_.state.measured = {};

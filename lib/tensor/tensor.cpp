@@ -19,6 +19,9 @@ Tensor::~Tensor() {
 TensorFacts Tensor::facts() {
   Codec* const codec = plan_.state().codec().stepwise();
   const bool finishes = codec != nullptr && codec->mergeable() != nullptr && codec->mergeable()->finishes();
+  // Fragments whose shape the codec refuses go uncompressed in every call.
+  const bool mixes_uncompressed = plan_.dense_calls() > 0 && team().gossip.in_fragments() &&
+                                  codec_of_shares(codec_spec(), shape(), team().gossip.fragments) == "identity";
   return {.name = name(),
           .codec = codec_spec(),
           .dtype = shape().dtype,
@@ -26,7 +29,7 @@ TensorFacts Tensor::facts() {
           .is_in_bucket = role_.bucket != nullptr,
           .has_local_level = plan_.share().has_value(),
           .sends_signs = finishes && find_codec(Spec::parse(codec_spec()).name).for_each_rank,
-          .dense_calls = plan_.dense_calls()};
+          .dense_calls = mixes_uncompressed ? 0 : plan_.dense_calls()};
 }
 
 Task Tensor::all_reduce(std::byte* data, Op op) {
@@ -35,8 +38,7 @@ Task Tensor::all_reduce(std::byte* data, Op op) {
   return plan_.counted(role_.bucket->exchange(plan_, *role_.member, data, op));
 }
 
-// ---- Gossip in rounds
-// ------------------------------------------------------------------------------------------------
+// ---- Gossip in rounds -----------------------------------------------------------------------------------------------
 
 void Tensor::prepare_gossip() {
   if (gossip_) return;
@@ -78,7 +80,7 @@ Fragments* Tensor::fragments() const {
   return gossip_ ? gossip_->fragments() : nullptr;
 }
 
-void Tensor::wait_for_exchange() {
+void Tensor::wait_for_exchange() const {
   if (team().gossip.late == 0) return;
   if (Fragments* const parts = fragments()) parts->wait();
 }
@@ -88,8 +90,7 @@ void Tensor::forget_gossip() {
   gossip_.reset();
 }
 
-// ---- Gossip without rounds
-// -------------------------------------------------------------------------------------------
+// ---- Gossip without rounds ------------------------------------------------------------------------------------------
 
 void Tensor::prepare_mailbox() {
   if (mailbox_) return;
@@ -158,8 +159,7 @@ void Tensor::end_gossip() noexcept {
   team().engine->wait(job);
 }
 
-// ---- Between calls
-// ---------------------------------------------------------------------------------------------------
+// ---- Between calls --------------------------------------------------------------------------------------------------
 
 double Tensor::weight() const noexcept {
   if (mailbox_) return mailbox_->weight();

@@ -39,8 +39,7 @@ class Tensor {
   void expect_allowed(Refused call) const { verdicts_.expect_allowed(call); }
   [[nodiscard]] CoroutineHome& home() noexcept { return plan_.home(); }
 
-  // ---- All-reduces. In all calls `data` has the tensor's shape, and stays valid until the coroutine ends
-  // -------------
+  // ---- All-reduces. In all calls `data` has the tensor's shape, and stays valid until the coroutine ends ------------
 
   Task all_reduce(std::byte* data, Op op);
   /// See Plan::take_from_device(). A bucket's vector is in host memory.
@@ -48,8 +47,7 @@ class Tensor {
     return !role_.bucket && plan_.take_from_device(data, place);
   }
 
-  // ---- Gossip in rounds
-  // ----------------------------------------------------------------------------------------------
+  // ---- Gossip in rounds ---------------------------------------------------------------------------------------------
 
   /// Must be called before mix(). Throws if a rule refuses goss_mix, or if the graph does not suit the gossip method.
   void prepare_gossip();
@@ -62,7 +60,7 @@ class Tensor {
   std::optional<MixStep> count_mix();
   /// Blocks while an exchange is under way that an earlier mix has left behind. This function must be called before any
   /// call other than a mix, and before the state is read or changed.
-  void wait_for_exchange();
+  void wait_for_exchange() const;
   /// Null before prepare_gossip(), and for a tensor in a bucket.
   [[nodiscard]] Gossip* gossip() const noexcept { return gossip_.get(); }
   /// Null unless this tensor, or its bucket's vector, is mixed in fragments.
@@ -71,8 +69,7 @@ class Tensor {
   /// Says that a load or a reset is about to move the tensor to this round.
   void expect_round(std::uint64_t round) noexcept { rounds_.are_compared &= round == plan_.progress().rounds; }
 
-  // ---- Gossip without rounds
-  // -----------------------------------------------------------------------------------------
+  // ---- Gossip without rounds ----------------------------------------------------------------------------------------
 
   /// Must be called before push() and pull(). Throws like prepare_gossip().
   void prepare_mailbox();
@@ -83,8 +80,7 @@ class Tensor {
   /// Ends all that goes on between calls. Blocks. This function must be called while the team is connected.
   void end_gossip() noexcept;
 
-  // ---- Between calls
-  // -------------------------------------------------------------------------------------------------
+  // ---- Between calls ------------------------------------------------------------------------------------------------
 
   [[nodiscard]] LoadedStates& loaded_states() noexcept { return loaded_; }
   /// The push-sum weight of this rank's model. The weights of all n ranks add up to n. Other methods give 1.

@@ -38,8 +38,7 @@ NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup, std::uni
 
 NetworkLevel::~NetworkLevel() = default;
 
-// ---- An all-reduce
-// ---------------------------------------------------------------------------------------------------
+// ---- An all-reduce --------------------------------------------------------------------------------------------------
 
 Task NetworkLevel::all_reduce(std::byte* data, CallHeader header) {
   if (device_data_finite_) {
@@ -160,8 +159,7 @@ Task NetworkLevel::join_with_zeros(double mean) {
   co_await sum.undo();
 }
 
-// ---- Data in device memory
-// -------------------------------------------------------------------------------------------
+// ---- Data in device memory ------------------------------------------------------------------------------------------
 
 bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
   const bool on_host = sum_->on_host() || (setup_.unregistered != nullptr && setup_.unregistered->sums_on_board());

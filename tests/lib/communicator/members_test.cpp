@@ -86,6 +86,26 @@ TEST_CASE("while members leave, the others have the same bits, and keep what the
   }
 }
 
+TEST_CASE("tensors that travel alone on one host go on as a model when only one member is left") {
+  const std::string config = shrinking("codec=int8 node=on granularity=model mixing=mean outer=nesterov");
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, config);
+    const std::array tensors = {make_tensor(comm.get(), "a", {kCount}, ""), make_tensor(comm.get(), "b", {kCount}, "")};
+    const std::vector<float> start = gradient_of(0);
+    std::array models = {start, start};
+    for (int step = 0; step < 2 * (rank + 1); ++step) {
+      begin(comm.get());
+      std::array<goss_request*, 2> requests{};
+      for (std::size_t i = 0; i < 2; ++i) ok(goss_imix(tensors[i].get(), models[i].data(), &requests[i]), "goss_imix");
+      ok(goss_wait_all(2, requests.data()), "goss_wait_all");
+      ok(goss_step_end(comm.get()), "goss_step_end");
+      expect(models[0] == start && models[1] == start, "models that nobody trains have moved in step ", step);
+    }
+    expect(goss_comm_size(comm.get()) == 2 - rank, goss_comm_size(comm.get()), " members are left");
+  });
+}
+
 TEST_CASE("a newcomer gets kept memory of any length, and follows the members") {
   constexpr std::size_t kLarge = 70001;
   const std::string config = shrinking("codec=int8 node=off");

@@ -7,7 +7,7 @@
 
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::test::model_group_test {
+namespace gossamer::test::bucket_test {
 namespace {
 
 constexpr std::uint64_t kSeed = 4711;
@@ -296,4 +296,4 @@ TEST_CASE("a state with outer steps of its own is refused by a tensor that is no
   });
 }
 
-}  // namespace gossamer::test::model_group_test
+}  // namespace gossamer::test::bucket_test

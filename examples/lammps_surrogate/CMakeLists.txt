@@ -17,9 +17,10 @@ check_cxx_source_runs(
 unset(CMAKE_REQUIRED_FLAGS)
 
 # The sources that the program and its test share.
-add_library(surrogate_parts OBJECT adam.cpp archive.cpp dataset.cpp descriptors.cpp exchange.cpp mlp.cpp network.cpp
+add_library(surrogate_parts OBJECT)
+gossamer_sources(surrogate_parts SOURCES adam.cpp archive.cpp dataset.cpp descriptors.cpp exchange.cpp mlp.cpp network.cpp
   recorder.cpp replica.cpp report.cpp simulation.cpp)
-target_include_directories(surrogate_parts PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
+target_include_directories(surrogate_parts PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} PRIVATE ${PROJECT_SOURCE_DIR})
 target_include_directories(surrogate_parts SYSTEM PUBLIC ${LAMMPS_INCLUDE_DIR})
 target_compile_definitions(surrogate_parts PUBLIC LAMMPS_SMALLBIG)
 target_compile_options(surrogate_parts PUBLIC $<$<BOOL:${SURROGATE_HAS_AVX2}>:-march=x86-64-v3>)

@@ -30,8 +30,8 @@ CONFIGURATION = """The environment variable `GOSSAMER_<KEY>` overrides the same 
 
 RULES_HEADING = "Features that do not go together"
 RULES = """Two keys that can never work together make `goss_comm_create` fail with `GOSS_ERR_ARGUMENT`. The other rules
-refuse only one kind of call, with `GOSS_ERR_UNSUPPORTED`, and the same tensor still takes the other calls. A refused call
-sends nothing and changes nothing. In the messages, a word in braces stands for your value."""
+refuse only one kind of call, with `GOSS_ERR_UNSUPPORTED`, and the same tensor still takes the other calls. A refused
+call sends nothing and changes nothing. In the messages, a word in braces stands for your value."""
 
 REGISTRIES = [
     Registry(
@@ -94,7 +94,8 @@ def registry_parts(registry: Registry, entries: list[Entry], anchors: markup.Anc
 
 
 def rule_table(rules: list[dict[str, str]]) -> str:
-    rows = [[f"`{rule['refuses']}`", *(markup.escaped(rule[key]) for key in ("first", "second", "message"))] for rule in rules]
+    texts = ("first", "second", "message")
+    rows = [[f"`{rule['refuses']}`", *(markup.escaped(rule[key]) for key in texts)] for rule in rules]
     return markup.table(["refused call", "feature", "other feature", "message"], rows)
 
 

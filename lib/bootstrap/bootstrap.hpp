@@ -16,6 +16,8 @@
 
 namespace gossamer {
 
+class Carrier;
+
 /// How this rank has reached another.
 struct Way {
   std::string device;       ///< see local_device()
@@ -39,6 +41,8 @@ class Bootstrap {
 
   /// Ends the communicator that is made by this bootstrap; null: nothing does.
   std::shared_ptr<Alarm> alarm;
+  /// Carries the communicator's messages in place of the configured transport. Null on all ranks or on none.
+  std::shared_ptr<Carrier> carrier;
 };
 
 /// Exchanges blobs by the caller's function, which must stay callable as long as the Bootstrap lives.

@@ -12,6 +12,7 @@
 #include "lib/team/greeting.hpp"
 #include "lib/team/network_endpoints.hpp"
 #include "lib/team/rdma_probe.hpp"
+#include "transport/carrier.hpp"
 #include "transport/site.hpp"
 
 namespace gossamer {
@@ -39,12 +40,14 @@ class Wiring {
   Connections connect(Reception reception);
 
  private:
+  void connect_by_carrier(Carrier& carrier);
   void find_ways(Reception reception);
   std::vector<Findings> exchange_findings();
   void connect_lifelines(std::span<const int> spares);
   std::vector<std::byte> tell(const Findings& findings);
   Findings explore();
   void learn(const std::vector<Findings>& all);
+  void make_shortcuts();
   void add_shortcuts(const std::vector<Findings>& all);
   [[nodiscard]] std::vector<int> without_neighbours(std::vector<int> ranks) const;
   void connect_endpoints();
@@ -81,9 +84,23 @@ Connections Wiring::connect(Reception reception) {
                    .interface = without_rdma_ports(config_.interface),
                    .survives = config_.survives || config_.shrinks,
                    .timeout_seconds = config_.timeout_seconds};
-  if (!find_transport(Spec::parse(config_.transport).name).same_process) find_ways(std::move(reception));
-  connect_endpoints();
+  if (bootstrap_.carrier) {
+    connect_by_carrier(*bootstrap_.carrier);
+  } else {
+    if (!find_transport(Spec::parse(config_.transport).name).same_process) find_ways(std::move(reception));
+    connect_endpoints();
+  }
   return std::move(made_);
+}
+
+void Wiring::connect_by_carrier(Carrier& carrier) {
+  made_.round_trip = carrier.round_trip();
+  make_shortcuts();
+  std::ranges::copy(without_neighbours(made_.shortcuts.peers()), std::back_inserter(neighbours_));
+  all_or_none(bootstrap_, [&] {
+    made_.endpoint = carrier.open(made_.context);
+    for (const int peer : neighbours_) made_.endpoint->connect(peer, {}, is_near(peer));
+  });
 }
 
 void Wiring::find_ways(Reception reception) {
@@ -208,13 +225,17 @@ std::vector<int> Wiring::without_neighbours(std::vector<int> ranks) const {
   return ranks;
 }
 
+void Wiring::make_shortcuts() {
+  const bool far = config_.shortcuts == "auto" ? made_.round_trip > Schedule::kFar : config_.shortcuts == "far";
+  made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far);
+}
+
 void Wiring::add_shortcuts(const std::vector<Findings>& all) {
   made_.round_trip = std::ranges::max_element(all, {}, &Findings::round_trip)->round_trip;
   if (const auto without = std::ranges::find(all, false, &Findings::has_shortcuts); without != all.end()) {
     made_.without_shortcut = static_cast<int>(without - all.begin());
   } else {
-    const bool far = config_.shortcuts == "auto" ? made_.round_trip > Schedule::kFar : config_.shortcuts == "far";
-    made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far);
+    make_shortcuts();
   }
   const std::vector<int> more = without_neighbours(made_.shortcuts.peers());
   made_.lifelines->keep_spares(more);
@@ -311,7 +332,7 @@ void Wiring::reach_neighbours() {
 
 Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
-  if (find_transport(Spec::parse(config.transport).name).same_process) return card;
+  if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
   lifelines = std::make_unique<FailureDetector>(
       bootstrap.rank(), config.interface.empty() ? bootstrap.device() : config.interface, bootstrap.alarm);
   std::ranges::copy(lifelines->address(), card.lifeline.begin());

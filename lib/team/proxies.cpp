@@ -12,7 +12,7 @@ namespace {
 /// Exchanges blobs over the connections that the team has.
 class TeamBootstrap final : public Bootstrap {
  public:
-  explicit TeamBootstrap(TeamCall& call) noexcept : call_(call) {}
+  explicit TeamBootstrap(TeamCall& call) noexcept : call_(call) { carrier = call.team().carrier; }
   [[nodiscard]] int rank() const noexcept override { return call_.team().rank; }
   [[nodiscard]] int size() const noexcept override { return call_.team().size; }
   [[nodiscard]] std::string device() const override { return call_.team().device; }

@@ -20,6 +20,8 @@
 
 namespace gossamer {
 
+class Carrier;
+
 /// One set of connected ranks. build_team() fills the fields, and afterwards the ranks never change: when members come
 /// or go, the communicator gets another team. Any thread may call the member functions.
 class Team {
@@ -80,7 +82,7 @@ class Team {
   bool has_rdma = false;    ///< This rank reaches some rank by RDMA.
   bool lacks_rdma = false;  ///< Some ranks do without RDMA, and rank 0 has warned of that.
 
-  std::unique_ptr<FailureDetector> failure_detector;  ///< Null if the ranks are threads of one process.
+  std::unique_ptr<FailureDetector> failure_detector;  ///< Null between threads, and over a carrier.
   std::optional<ForkGuard> fork_guard;
   std::unique_ptr<Trace> trace;
   std::optional<Threads> threads;
@@ -92,6 +94,7 @@ class Team {
   std::unique_ptr<Nccl> nccl;             ///< Null unless sums_by_nccl().
   std::unique_ptr<GpuGroup> gpus;
 
+  std::shared_ptr<Carrier> carrier;  ///< See Bootstrap::carrier.
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().
   /// Only connect_proxies() uses these two fields. The endpoint is null if `endpoint` reaches all ranks that are

@@ -14,6 +14,7 @@
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/connections.hpp"
 #include "lib/team/link_probe.hpp"
+#include "transport/carrier.hpp"
 
 namespace gossamer {
 namespace {
@@ -34,6 +35,12 @@ struct Introduction {
 std::size_t cores_for_each(const Cores& cores, std::size_t ranks) {
   constexpr std::size_t kMost = 8;
   return std::clamp<std::size_t>(cores.count / ranks, 1, kMost);
+}
+
+Place own_place(const Bootstrap& bootstrap, const Team* before) {
+  if (before != nullptr) return before->places[static_cast<std::size_t>(before->rank)];
+  const std::optional<std::uint64_t> host = bootstrap.carrier ? bootstrap.carrier->simulated_host() : std::nullopt;
+  return host ? Place{.host = *host} : this_place();
 }
 
 Config checked(Config config) {
@@ -80,6 +87,7 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Reception receptio
   for (const Introduction& each : all) reception.cards.push_back(each.card);
   reception.ways = bootstrap_.ways();
   team_.device = bootstrap_.device();
+  team_.carrier = bootstrap_.carrier;
   const Links links = choose_topology();
   share_memory(links);
   connect(std::move(reception));
@@ -310,7 +318,7 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
     team->lacks_rdma = before != nullptr && before->lacks_rdma;
     builder.emplace(bootstrap, *team);
-    builder->introduce(mine, before ? before->places[static_cast<std::size_t>(before->rank)] : this_place());
+    builder->introduce(mine, own_place(bootstrap, before));
     mine.card = reception.open(bootstrap, team->config);
   });
   builder->build(all, std::move(reception));

@@ -75,12 +75,15 @@ gossamer_take_units(gossamer_hot transport/ucx "^transport/ucx/" 40)
 gossamer_take_units(gossamer_hot transport "^(base|transport)/" 40)
 
 # What runs while a communicator is made, or waits for the network.
+gossamer_part(gossamer_graphs)
+gossamer_take_units(gossamer_graphs topology "^topology/" 60)
+gossamer_reuse_headers(gossamer_graphs gossamer_hot)
+target_compile_options(gossamer_graphs PRIVATE $<$<CONFIG:Release>:-O1>)
 gossamer_part(gossamer_cold)
-gossamer_take_units(gossamer_cold topology "^topology/" 60)
 gossamer_take_units(gossamer_cold lib/membership/group "^lib/membership/group/" 40)
 gossamer_take_units(gossamer_cold lib/membership "^(net|lib/bootstrap|lib/membership)/" 40)
 gossamer_reuse_headers(gossamer_cold gossamer_hot)
-target_compile_options(gossamer_cold PRIVATE $<$<CONFIG:Release>:-O1>)
+target_compile_options(gossamer_cold PRIVATE $<$<CONFIG:Release>:-Og>)
 if(PMIX_FOUND)
   target_include_directories(gossamer_cold SYSTEM PRIVATE ${PMIX_INCLUDE_DIRS})
   target_compile_definitions(gossamer_cold PRIVATE GOSSAMER_PMIX)
@@ -101,7 +104,11 @@ gossamer_sources(gossamer_calls SOURCES ${sources} UNIT lib FILES 32
 target_compile_options(gossamer_calls PRIVATE
   "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-fvect-cost-model=dynamic>>")
 gossamer_reuse_headers(gossamer_setup gossamer_calls)
-target_compile_options(gossamer_setup PRIVATE $<$<CONFIG:Release>:-O1>)
+target_compile_options(gossamer_setup PRIVATE $<$<CONFIG:Release>:-Og>)
+
+# Of a template that several objects have, the linker keeps the first copy. So the least optimised parts come last.
+list(REMOVE_ITEM gossamer_parts gossamer_graphs gossamer_cold)
+list(APPEND gossamer_parts gossamer_graphs gossamer_cold)
 
 # With its internals reachable: what the tests and the gossamer command link. Never installed.
 add_library(gossamer_core STATIC)

@@ -69,6 +69,7 @@ foreach(speed quick slow)
   gossamer_sources(${speed}_cases SOURCES ${inner} UNIT tests/inner FILES 20)
   gossamer_sources(${speed}_cases SOURCES ${${speed}_sources} UNIT tests/outer FILES 20)
   target_link_libraries(${speed}_cases PRIVATE test_main gossamer_internals Eigen3::Eigen)
+  target_compile_options(${speed}_cases PRIVATE "$<$<CONFIG:Release>:-Og>")
   if(GOSSAMER_SANITIZE)
     # In the tests themselves only the address or the thread sanitizer: half the time to compile.
     target_compile_options(${speed}_cases PRIVATE -fno-sanitize=undefined)

@@ -12,7 +12,7 @@ gossamer_sources(gossamer_tool SOURCES ${tool_sources} UNIT tools)
 gossamer_reuse_headers(gossamer_tool gossamer_calls)
 target_link_libraries(gossamer_tool PRIVATE Boost::headers)  # for the macros that the precompiled headers have
 target_link_libraries(gossamer_tool PUBLIC gossamer_core PRIVATE CLI11::CLI11 gossamer_warnings)
-target_compile_options(gossamer_tool PRIVATE $<$<CONFIG:Release>:-O1>)  # what the command times is in the library
+target_compile_options(gossamer_tool PRIVATE $<$<CONFIG:Release>:-Og>)  # what the command times is in the library
 target_compile_definitions(gossamer_tool PRIVATE GOSSAMER_LIBRARIES="../${CMAKE_INSTALL_LIBDIR}/gossamer")
 gossamer_build_facts(gossamer_tool)
 # main.cpp only reads the command line, and optimising CLI11 would take half a minute.

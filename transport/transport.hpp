@@ -84,6 +84,8 @@ class Endpoint {
   /// The caller has learnt that `peer` is dead, or has ended. The silence of that peer says nothing about this rank's
   /// link.
   virtual void forget(int /*peer*/) noexcept {}
+  /// Why transfers fail with `system` through no fault of their peers, and the cure. Empty if there is no such reason.
+  [[nodiscard]] virtual std::string_view failure() const noexcept { return {}; }
 
   /// A descriptor to sleep on. After arm() has returned true it becomes readable when progress() has something to do.
   /// It stays the same from the last connect() on.
@@ -126,6 +128,7 @@ struct TransportEntry {
   std::string_view name;
   std::string_view summary;
   std::span<const Key> keys;
+  /// Null if only a Carrier opens the transport's endpoints.
   std::unique_ptr<Endpoint> (*open)(const Options& options, const EndpointContext& context);
   bool same_process;  ///< ranks are threads of one process
 };

@@ -123,6 +123,46 @@ typedef struct goss_bootstrap {
  * RDMA was asked for by name and does not work), TIMEOUT, MEMORY. */
 GOSS_API goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm);
 
+/* Which threads may call the functions of a goss_messages. The words are those of MPI's thread levels. */
+typedef enum goss_threads {
+  GOSS_THREAD_FUNNELED = 0,   /* only the thread that makes the communicator */
+  GOSS_THREAD_SERIALIZED = 1, /* any thread of the program, while it is inside a goss_ function */
+  GOSS_THREAD_MULTIPLE = 2    /* the library's own threads too */
+} goss_threads;
+
+/* The caller's MPI, as a table of functions for transport=mpi. gossamer_mpi.h and the bindings fill this table.
+ *
+ * Peers have the numbers of the bootstrap. Tags are from 0 to 32767, and a message has less than 1 MiB. Messages of one
+ * sender with one tag must keep their order. The library provides the memory of each request, and may move that memory.
+ * It calls one function of a channel at a time. A function returns 0, or else an error that ends the communicator. */
+typedef struct goss_messages {
+  size_t struct_size;   /* the caller sets it to sizeof(goss_messages): later versions only append */
+  size_t request_bytes; /* the size of one request in an array of requests */
+  goss_threads threads;
+  int is_simulated; /* 1 if time is virtual, as under SimGrid: each rank is then a host, and `any` is asked to block */
+  void* context;    /* for `open` only */
+  /* Sets *channel, whose messages meet no other messages. Collective. If the caller's MPI ends before the library has
+   * called `close`, the caller must call end(library) first. That call ends the channel's traffic, and calls `close`.
+   */
+  int (*open)(void* context, void (*end)(void* library), void* library, void** channel);
+  int (*isend)(void* channel, int peer, int tag, const void* data, size_t bytes, void* request);
+  int (*irecv)(void* channel, int peer, int tag, void* data, size_t bytes, void* request);
+  /* Ends one of `count` requests that has completed, and sets *index to its place. Without such a request, `any` leaves
+   * *index alone, or waits for one if `block` is 1. */
+  int (*any)(void* channel, int count, void* requests, int block, int* index);
+  /* Gives up a receive without waiting. Only `end` calls this, and only for a peer that has not ended in time. */
+  int (*cancel)(void* channel, void* request);
+  void (*close)(void* channel);
+} goss_messages;
+
+/* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
+ * calls `messages->open` only if the ranks take transport=mpi. It copies `messages`, whose functions must stay callable
+ * until `close`. All ranks must call this function, and none goss_comm_create instead. Collective and blocking.
+ *
+ * Errors: those of goss_comm_create, and SYSTEM (`open` has failed). */
+GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages,
+                                           const char* config, goss_comm** comm);
+
 /* Makes a communicator without MPI, from the variables that torchrun sets: RANK, WORLD_SIZE, MASTER_ADDR and
  * MASTER_PORT. Rank and size may also come from PMI_*, OMPI_COMM_WORLD_* or SLURM_*. If neither RANK nor MASTER_ADDR is
  * set, the ranks meet through their launcher: Open MPI's, MPICH's, or Slurm's with PMIx or PMI.

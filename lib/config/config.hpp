@@ -47,6 +47,7 @@ struct Config {
   std::string secret_file;
   std::uint64_t seed = 0;
   bool progress_thread = true;
+  bool own_threads_send = true;    ///< False if the caller's MPI takes no calls from the library's threads.
   bool nonfinite_is_error = true;  ///< not nonfinite=pass
   bool spreads_nonfinite = false;  ///< nonfinite=spread: an all-reduce gives NaN instead of the error
   std::size_t min_compress = 1024;

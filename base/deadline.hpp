@@ -3,9 +3,20 @@
 #include <chrono>
 #include <ctime>
 
+#include "base/virtual_time.hpp"
+
 namespace gossamer {
 
-using Clock = std::chrono::steady_clock;
+/// The system's steady clock, or the time of simulated ranks.
+struct Clock {
+  using duration = std::chrono::steady_clock::duration;
+  using time_point = std::chrono::steady_clock::time_point;
+
+  static time_point now() noexcept {
+    const VirtualTime* const simulated = VirtualTime::active();
+    return simulated != nullptr ? simulated->now() : std::chrono::steady_clock::now();
+  }
+};
 using Seconds = std::chrono::duration<double>;
 
 inline double seconds_since(Clock::time_point start) noexcept {

@@ -66,6 +66,7 @@ Engine::Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& op
       options_(options),
       schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))),
       timeouts_(options.rank, options.timeout_seconds, lifelines, waiting_) {
+  if (VirtualTime::active() != nullptr) return;  // A simulated rank has no descriptors and no threads.
   epoll_ = checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1");
   watch(epoll_, options_.sleeper->descriptor());
   watch(epoll_, endpoint_->event_fd());
@@ -84,7 +85,7 @@ Engine::~Engine() {
     progress_.join();
   }
   if (has_failed_.load()) halt_endpoint();  // Else it would wait for peers that are gone.
-  close(epoll_);
+  if (epoll_ >= 0) close(epoll_);
 }
 
 void Engine::switch_to(Endpoint& endpoint) {
@@ -286,7 +287,8 @@ void Engine::drive(Predicate&& finished) {
 }
 
 void Engine::idle(Idleness& idleness) {
-  if (!options_.shares_host && schedule_.is_far()) {
+  // A simulated rank that spins keeps all other ranks from running.
+  if ((!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr) {
     check_peers(Clock::now());
     if (ready_first_ == nullptr) sleep();
     return;
@@ -322,10 +324,14 @@ void Engine::idle(Idleness& idleness) {
 void Engine::sleep() {
   options_.sleeper->begin();
   if (!any_submitted_.load() && !call_handlers() && (halted_ || endpoint_->arm())) {
-    std::array<epoll_event, 4> events;
-    const bool polls = std::ranges::any_of(handlers_, &ProgressHandler::must_poll);
-    if (polls) std::this_thread::sleep_for(kSleepBetweenPolls);
-    epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+    if (VirtualTime* const simulated = VirtualTime::active()) {
+      simulated->sleep(std::chrono::milliseconds(kSleepMilliseconds), options_.sleeper->asleep());
+    } else {
+      std::array<epoll_event, 4> events;
+      const bool polls = std::ranges::any_of(handlers_, &ProgressHandler::must_poll);
+      if (polls) std::this_thread::sleep_for(kSleepBetweenPolls);
+      epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+    }
   }
   options_.sleeper->end();
 }

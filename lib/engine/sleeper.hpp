@@ -27,11 +27,13 @@ class Sleeper {
     std::atomic_thread_fence(std::memory_order_seq_cst);  // with those of RemoteSleeper's users
   }
   void end() noexcept;
+  /// True from begin() on, until somebody wakes the thread.
+  [[nodiscard]] const std::atomic<bool>& asleep() const noexcept { return *asleep_; }
   /// For other threads, when they have given the thread something to do.
   void wake() noexcept;
 
  private:
-  int bell_[2];  // a pipe's end to read from, and its end to write to
+  int bell_[2] = {-1, -1};  // a pipe's end to read from, and its end to write to; simulated ranks have none
   std::atomic<bool> own_asleep_{false};
   std::atomic<bool>* asleep_ = &own_asleep_;
 };

@@ -1,8 +1,7 @@
 // Which vertices of a graph reach which others, and how far apart they are.
 #include <algorithm>
-#include <boost/graph/adjacency_list.hpp>
-#include <boost/graph/breadth_first_search.hpp>
-#include <boost/graph/strong_components.hpp>
+#include <cstdint>
+#include <numeric>
 #include <set>
 #include <vector>
 
@@ -12,30 +11,56 @@
 namespace gossamer {
 namespace {
 
-using Arcs = boost::adjacency_list<boost::vecS, boost::vecS, boost::directedS>;
+constexpr int kUnreached = -1;
 
-// The vertices outside the strong component of vertex 0.
-std::vector<std::size_t> disconnected_from_first(const Arcs& graph) {
-  std::vector<int> component(boost::num_vertices(graph));
-  boost::strong_components(graph,
-                           boost::make_iterator_property_map(component.begin(), get(boost::vertex_index, graph)));
-  std::vector<std::size_t> apart;
-  for (std::size_t vertex = 1; vertex < component.size(); ++vertex) {
-    if (component[vertex] != component[0]) apart.push_back(vertex);
+// The arcs of all rounds, as a list of successors for each vertex. Every rank makes these lists, so they take only four
+// bytes for an arc.
+class Successors {
+ public:
+  // With `tail` &Arc::to and `head` &Arc::from, paths go against the arcs.
+  Successors(const GossipGraph& graph, std::size_t Arc::*tail, std::size_t Arc::*head) : first_(graph.size + 1) {
+    for (const MixingRound& round : graph.rounds) {
+      for (const Arc& arc : round.arcs) ++first_[arc.*tail + 1];
+    }
+    std::partial_sum(first_.begin(), first_.end(), first_.begin());
+    heads_.resize(first_.back());
+    std::vector<std::size_t> next = first_;
+    for (const MixingRound& round : graph.rounds) {
+      for (const Arc& arc : round.arcs) heads_[next[arc.*tail]++] = static_cast<std::uint32_t>(arc.*head);
+    }
   }
-  return apart;
-}
+
+  // By vertex: the arcs of the shortest path from `start`, or kUnreached.
+  [[nodiscard]] std::vector<int> distances_from(std::size_t start) const {
+    std::vector<int> distances(first_.size() - 1, kUnreached);
+    distances[start] = 0;
+    std::vector<std::size_t> reached = {start};
+    for (std::size_t visited = 0; visited < reached.size(); ++visited) {
+      const std::size_t vertex = reached[visited];
+      for (std::size_t i = first_[vertex]; i < first_[vertex + 1]; ++i) {
+        if (distances[heads_[i]] != kUnreached) continue;
+        distances[heads_[i]] = distances[vertex] + 1;
+        reached.push_back(heads_[i]);
+      }
+    }
+    return distances;
+  }
+
+ private:
+  std::vector<std::size_t> first_;  // by vertex: where its successors begin in heads_
+  std::vector<std::uint32_t> heads_;
+};
 
 // A graph of the ranks, with an arc from a rank to every rank that it sends to in some round.
-Arcs arcs_of(const Topology& topology) {
-  Arcs graph(static_cast<std::size_t>(topology.size()));
+GossipGraph arcs_of(const Topology& topology) {
+  GossipGraph graph{.size = static_cast<std::size_t>(topology.size()), .rounds = {{}}, .directed = true};
   for (int rank = 0; rank < topology.size(); ++rank) {
     std::set<int> receivers;
     for (std::uint64_t round = 0; round < topology.period(); ++round) {
       for (const Edge& edge : topology.at(rank, round).out) receivers.insert(edge.rank);
     }
     for (const int other : receivers) {
-      boost::add_edge(static_cast<std::size_t>(rank), static_cast<std::size_t>(other), graph);
+      graph.rounds[0].arcs.push_back({static_cast<std::size_t>(rank), static_cast<std::size_t>(other)});
     }
   }
   return graph;
@@ -44,28 +69,24 @@ Arcs arcs_of(const Topology& topology) {
 }  // namespace
 
 std::vector<std::size_t> disconnected_vertices(const GossipGraph& graph) {
-  Arcs arcs(graph.size);
-  for (const MixingRound& round : graph.rounds) {
-    for (const Arc& arc : round.arcs) boost::add_edge(arc.from, arc.to, arcs);
+  const std::vector<int> there = Successors(graph, &Arc::from, &Arc::to).distances_from(0);
+  const std::vector<int> back = Successors(graph, &Arc::to, &Arc::from).distances_from(0);
+  std::vector<std::size_t> apart;
+  for (std::size_t vertex = 1; vertex < graph.size; ++vertex) {
+    if (there[vertex] == kUnreached || back[vertex] == kUnreached) apart.push_back(vertex);
   }
-  return disconnected_from_first(arcs);
+  return apart;
 }
 
 bool is_connected(const Topology& topology) {
-  return disconnected_from_first(arcs_of(topology)).empty();
+  return disconnected_vertices(arcs_of(topology)).empty();
 }
 
 int diameter_of(const Topology& topology) {
-  const Arcs graph = arcs_of(topology);
-  const auto ranks = static_cast<std::size_t>(topology.size());
+  const Successors successors(arcs_of(topology), &Arc::from, &Arc::to);
   int longest = 0;
-  for (std::size_t start = 0; start < ranks; ++start) {
-    std::vector<int> distance(ranks, 0);
-    const auto distances = boost::make_iterator_property_map(distance.begin(), get(boost::vertex_index, graph));
-    boost::breadth_first_search(
-        graph, start,
-        boost::visitor(boost::make_bfs_visitor(boost::record_distances(distances, boost::on_tree_edge()))));
-    longest = std::max(longest, *std::max_element(distance.begin(), distance.end()));
+  for (std::size_t start = 0; start < static_cast<std::size_t>(topology.size()); ++start) {
+    longest = std::max(longest, std::ranges::max(successors.distances_from(start)));
   }
   return longest;
 }

@@ -86,11 +86,7 @@ void count_steps(const Topology& topology, const GossipJob& job, Diagnosis& resu
   for (const Dimension& dimension : topology.dimensions()) {
     result.all_reduce_steps += 2 * (dimension.direct ? 1 : dimension.size - 1);
   }
-  std::vector<int> order;
-  for (std::size_t position = 0; position < static_cast<std::size_t>(topology.size()); ++position) {
-    order.push_back(topology.rank_at(position));
-  }
-  result.all_reduce_seconds = all_reduce_seconds(topology.dimensions(), order, job.links, job.payload_bytes);
+  result.all_reduce_seconds = all_reduce_seconds(topology.dimensions(), topology.order(), job.links, job.payload_bytes);
 }
 
 }  // namespace

@@ -21,6 +21,7 @@ std::vector<MixingRound> average_by_digits(std::span<const std::size_t> members,
   std::size_t stride = 1;
   for (const std::size_t factor : factors) {
     MixingRound& round = rounds.emplace_back();
+    round.arcs.reserve(members.size() * (factor - 1));
     std::vector<std::size_t> group(factor);
     for (std::size_t first = 0; first < members.size(); ++first) {
       if (first / stride % factor != 0) continue;

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -44,6 +45,7 @@ struct GossipGraph {
   bool weighted = false;            ///< false: one round, whose arcs get their weights by a rule of weights.hpp
   bool on_ranks = false;            ///< vertices are ranks, not positions
   std::string warning{};            ///< see Topology::warning()
+  bool is_repeatable = true;        ///< false: making it again might give another graph, so ranks keep all its rows
 };
 
 /// What an entry of the registry makes its topology from. Positions are numbered host by host.
@@ -74,15 +76,17 @@ GossipGraph random_connected_graph(const Layout& layout, std::string_view hint,
 
 /// The mixing matrices of a gossip graph. Topology's functions of the same names explain the members.
 struct MixingMatrices {
-  std::vector<std::vector<Neighbourhood>> rounds;  ///< The indices are the round and the rank.
+  std::vector<std::vector<Neighbourhood>> rounds;  ///< Each round has the rows that are kept, ascending by rank.
   std::uint64_t fingerprint = 0;
-  bool symmetric = true;
-  bool row_stochastic = true;
-  bool column_stochastic = true;
+  MatrixFacts facts{};
 };
-/// `rank_of` has the rank of each vertex. Throws `argument`, naming `spec`, if the ranks cannot reach one value.
+/// `rank_of` has the rank of each vertex. Keeps the row of the rank `kept`, or else all rows. Throws `argument`, naming
+/// `spec`, if the ranks cannot reach one value.
 MixingMatrices mixing_matrices(GossipGraph graph, std::span<const int> rank_of, std::string_view weights,
-                               std::string_view spec);
+                               std::string_view spec, std::optional<int> kept);
+/// Whether a rank with this neighbourhood takes the mean of its own value and its neighbours', and sends to the same
+/// neighbours as it receives from.
+bool takes_mean(const Neighbourhood& around);
 
 /// The vertices outside the strong component of vertex 0, over all rounds together; empty if the graph is connected.
 std::vector<std::size_t> disconnected_vertices(const GossipGraph& graph);

@@ -1,6 +1,7 @@
 #include "topology/links.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <map>
 #include <unordered_set>
 #include <utility>
@@ -55,7 +56,8 @@ Links Links::assumed(std::span<const Place> places) {
 
 Links::Links(std::span<const Place> places, const Link& same_host, const Link& other_host)
     : same_host_(same_host), other_host_(other_host) {
-  std::unordered_map<std::uint64_t, int> first;
+  std::unordered_map<std::uint64_t, int> first(places.size());
+  first_of_host_.reserve(places.size());
   for (const Place& place : places) {
     const auto rank = static_cast<int>(first_of_host_.size());
     first_of_host_.push_back(first.try_emplace(place.host, rank).first->second);
@@ -69,19 +71,6 @@ std::uint64_t Links::key(int a, int b) const noexcept {
   }
   const auto [low, high] = std::minmax(a, b);
   return std::uint64_t{static_cast<std::uint32_t>(high)} << 32 | static_cast<std::uint32_t>(low);
-}
-
-Links Links::among(std::span<const int> ranks) const {
-  std::vector<Place> places;
-  for (std::size_t i = 0; i < ranks.size(); ++i) places.push_back({.host = i});
-  Links some(places, same_host_, other_host_);
-  for (std::size_t a = 0; a < ranks.size(); ++a) {
-    for (std::size_t b = a + 1; b < ranks.size(); ++b) {
-      some.set(static_cast<int>(a), static_cast<int>(b), between(ranks[a], ranks[b]));
-    }
-  }
-  some.find_racks();
-  return some;
 }
 
 void Links::set(int a, int b, const Link& link) {
@@ -100,6 +89,40 @@ void Links::visit_hosts(const Visitor& visitor) const {
   visit([&](int low, int high, const Link& link) {
     if (first_of_host(low) != first_of_host(high)) visitor(low, high, link);
   });
+}
+
+// Pairs of hosts whose link was never set are not visited, so that this takes no n² time.
+Links Links::among(std::span<const int> ranks) const {
+  std::vector<Place> places;
+  std::unordered_map<int, std::vector<int>> numbers;  // by host
+  for (std::size_t i = 0; i < ranks.size(); ++i) {
+    places.push_back({.host = i});
+    numbers[first_of_host(ranks[i])].push_back(static_cast<int>(i));
+  }
+  Links some(places, same_host_, other_host_);
+  const auto copy = [&](int a, int b) {
+    some.set(a, b, between(ranks[static_cast<std::size_t>(a)], ranks[static_cast<std::size_t>(b)]));
+  };
+  const auto copy_all = [&](const std::vector<int>& these, const std::vector<int>& those) {
+    for (const int a : these) {
+      for (const int b : those) {
+        if (a != b) copy(a, b);
+      }
+    }
+  };
+  for (const auto& [host, here] : numbers) copy_all(here, here);
+  visit_hosts([&](int a, int b, const Link& /*link*/) { copy_all(numbers[a], numbers[b]); });
+  some.find_racks();
+  return some;
+}
+
+Links Links::free_within_hosts() const {
+  Links links = *this;
+  links.same_host_ = {0, std::numeric_limits<double>::infinity()};
+  visit([&](int a, int b, const Link& /*link*/) {
+    if (first_of_host(a) == first_of_host(b)) links.set_.erase(key(a, b));
+  });
+  return links;
 }
 
 // The order in which the hash table is visited does not matter: all that is kept are maxima and minima.

@@ -33,6 +33,8 @@ class Links {
   Links(std::span<const Place> places, const Link& same_host, const Link& other_host);
   /// Those between some of the ranks, of different hosts. The first of `ranks` gets number 0, and so on.
   [[nodiscard]] Links among(std::span<const int> ranks) const;
+  /// The same links between hosts, while messages within a host take no time.
+  [[nodiscard]] Links free_within_hosts() const;
 
   /// Sets the link between ranks a and b. If they are on two hosts, all other pairs of ranks of these hosts get it too.
   void set(int a, int b, const Link& link);

@@ -1,6 +1,8 @@
 // Turns a gossip graph into the mixing matrix of each round, by rank, and checks the matrices.
 #include <algorithm>
 #include <cmath>
+#include <numeric>
+#include <optional>
 #include <tuple>
 
 #include "base/error.hpp"
@@ -19,15 +21,16 @@ void sort_and_merge_arcs(GossipGraph& graph) {
   for (MixingRound& round : graph.rounds) {
     std::sort(round.arcs.begin(), round.arcs.end(),
               [](const Arc& a, const Arc& b) { return std::tie(a.to, a.from) < std::tie(b.to, b.from); });
-    std::vector<Arc> once;
-    for (const Arc& arc : round.arcs) {
-      if (!once.empty() && once.back().to == arc.to && once.back().from == arc.from) {
-        once.back().weight += arc.weight;
+    std::vector<Arc>& arcs = round.arcs;
+    std::size_t merged = 0;
+    for (const Arc arc : arcs) {
+      if (merged > 0 && arcs[merged - 1].to == arc.to && arcs[merged - 1].from == arc.from) {
+        arcs[merged - 1].weight += arc.weight;
       } else {
-        once.push_back(arc);
+        arcs[merged++] = arc;
       }
     }
-    round.arcs = std::move(once);
+    arcs.resize(merged);
   }
 }
 
@@ -46,48 +49,99 @@ std::uint64_t fingerprint_of(const GossipGraph& graph) {
   return sum;
 }
 
-std::vector<Neighbourhood> by_rank(const MixingRound& round, std::span<const int> rank_of) {
-  std::vector<Neighbourhood> ranks(rank_of.size());
-  for (const Arc& arc : round.arcs) {
-    const int from = rank_of[arc.from];
-    const int to = rank_of[arc.to];
-    ranks[static_cast<std::size_t>(to)].in.push_back({from, arc.weight});
-    ranks[static_cast<std::size_t>(from)].out.push_back({to, arc.weight});
+// Reads the row and the column of one rank after the other from a round's sorted arcs. The rows of all ranks together
+// would take more memory than the arcs do.
+class RowReader {
+ public:
+  RowReader(const MixingRound& round, std::span<const int> rank_of)
+      : round_(round),
+        rank_of_(rank_of),
+        vertex_of_(rank_of.size()),
+        first_in_(rank_of.size() + 1),
+        first_out_(rank_of.size() + 1),
+        by_sender_(round.arcs.size()) {
+    for (std::size_t vertex = 0; vertex < rank_of.size(); ++vertex) {
+      vertex_of_[static_cast<std::size_t>(rank_of[vertex])] = vertex;
+    }
+    for (const Arc& arc : round.arcs) {
+      ++first_in_[arc.to + 1];
+      ++first_out_[arc.from + 1];
+    }
+    std::partial_sum(first_in_.begin(), first_in_.end(), first_in_.begin());
+    std::partial_sum(first_out_.begin(), first_out_.end(), first_out_.begin());
+    std::vector<std::size_t> next = first_out_;
+    for (std::size_t i = 0; i < round.arcs.size(); ++i) by_sender_[next[round.arcs[i].from]++] = i;
   }
-  const auto ascending = [](const Edge& a, const Edge& b) { return a.rank < b.rank; };
-  for (std::size_t vertex = 0; vertex < rank_of.size(); ++vertex) {
-    Neighbourhood& around = ranks[static_cast<std::size_t>(rank_of[vertex])];
+
+  // Overwrites `around`, whose memory thereby serves all ranks.
+  void read(int rank, Neighbourhood& around) const {
+    const std::size_t vertex = vertex_of_[static_cast<std::size_t>(rank)];
+    around.in.clear();
+    around.out.clear();
+    for (std::size_t i = first_in_[vertex]; i < first_in_[vertex + 1]; ++i) {
+      around.in.push_back({rank_of_[round_.arcs[i].from], round_.arcs[i].weight});
+    }
+    for (std::size_t i = first_out_[vertex]; i < first_out_[vertex + 1]; ++i) {
+      const Arc& arc = round_.arcs[by_sender_[i]];
+      around.out.push_back({rank_of_[arc.to], arc.weight});
+    }
+    const auto ascending = [](const Edge& a, const Edge& b) { return a.rank < b.rank; };
     std::sort(around.in.begin(), around.in.end(), ascending);
     std::sort(around.out.begin(), around.out.end(), ascending);
     double rest = 1;
     for (const Edge& edge : around.in) rest -= edge.weight;
-    around.self_weight = round.self_weights.empty() ? rest : round.self_weights[vertex];
+    around.self_weight = round_.self_weights.empty() ? rest : round_.self_weights[vertex];
   }
-  return ranks;
-}
 
-// A rank whose row or column of a mixing matrix sums to `sum`. Converts to true if `sum` is not 1.
-struct Excess {
-  std::size_t rank = 0;
-  double sum = 1;
-
-  explicit operator bool() const { return std::abs(sum - 1) > kRounding; }
+ private:
+  const MixingRound& round_;
+  std::span<const int> rank_of_;
+  std::vector<std::size_t> vertex_of_;  // by rank
+  std::vector<std::size_t> first_in_;   // by vertex: where the arcs to it begin in the round
+  std::vector<std::size_t> first_out_;  // by vertex: where the arcs from it begin in by_sender_
+  std::vector<std::size_t> by_sender_;  // the numbers of the arcs
 };
 
-Excess find_excess(const std::vector<Neighbourhood>& round, std::vector<Edge> Neighbourhood::*edges) {
-  for (std::size_t rank = 0; rank < round.size(); ++rank) {
-    Excess excess{rank, round[rank].self_weight};
-    for (const Edge& edge : round[rank].*edges) excess.sum += edge.weight;
-    if (excess) return excess;
-  }
-  return {};
+std::optional<MatrixFacts::Line> if_unbalanced(int rank, double self_weight, std::span<const Edge> edges) {
+  MatrixFacts::Line line{rank, self_weight};
+  for (const Edge& edge : edges) line.sum += edge.weight;
+  return std::abs(line.sum - 1) > kRounding ? std::optional(line) : std::nullopt;
 }
 
-bool is_symmetric(const std::vector<Neighbourhood>& round) {
-  return std::all_of(round.begin(), round.end(), [](const Neighbourhood& around) {
-    return std::equal(around.in.begin(), around.in.end(), around.out.begin(), around.out.end(),
-                      [](const Edge& a, const Edge& b) { return a.rank == b.rank && a.weight == b.weight; });
-  });
+bool is_symmetric(const Neighbourhood& around) {
+  return std::equal(around.in.begin(), around.in.end(), around.out.begin(), around.out.end(),
+                    [](const Edge& a, const Edge& b) { return a.rank == b.rank && a.weight == b.weight; });
+}
+
+// Ranks form a group if each takes a mean, and agrees with the lowest of them on the members. `lowest` is overwritten.
+bool is_in_group(int rank, const Neighbourhood& around, const RowReader& rows, Neighbourhood& lowest) {
+  if (!takes_mean(around)) return false;
+  if (around.in.empty() || rank < around.in.front().rank) return true;
+  rows.read(around.in.front().rank, lowest);
+  // The lowest rank hears all other members. So does `rank`, whose list has the lowest rank in place of `rank`.
+  const bool same_size = lowest.in.size() == around.in.size();
+  const auto others = std::span(around.in).subspan(1);
+  return same_size && std::erase_if(lowest.in, [rank](const Edge& edge) { return edge.rank == rank; }) == 1 &&
+         std::ranges::equal(lowest.in, others, {}, &Edge::rank, &Edge::rank);
+}
+
+// Adds the next round to `matrices`.
+void add_round(MixingMatrices& matrices, const MixingRound& round, std::span<const int> rank_of,
+               std::optional<int> kept) {
+  const RowReader rows(round, rank_of);
+  const std::uint64_t number = matrices.rounds.size();
+  std::vector<Neighbourhood>& kept_rows = matrices.rounds.emplace_back();
+  MatrixFacts& facts = matrices.facts;
+  Neighbourhood around;
+  Neighbourhood lowest;
+  for (int rank = 0; rank < static_cast<int>(rank_of.size()); ++rank) {
+    rows.read(rank, around);
+    if (kept.value_or(rank) == rank) kept_rows.push_back(around);
+    facts.symmetric = facts.symmetric && is_symmetric(around);
+    if (!facts.unbalanced_row) facts.unbalanced_row = if_unbalanced(rank, around.self_weight, around.in);
+    if (!facts.unbalanced_column) facts.unbalanced_column = if_unbalanced(rank, around.self_weight, around.out);
+    if (!facts.ungrouped && !is_in_group(rank, around, rows, lowest)) facts.ungrouped = MatrixFacts::Turn{rank, number};
+  }
 }
 
 std::string list_ranks(std::span<const std::size_t> vertices, std::span<const int> rank_of) {
@@ -102,8 +156,15 @@ std::string list_ranks(std::span<const std::size_t> vertices, std::span<const in
 
 }  // namespace
 
+bool takes_mean(const Neighbourhood& around) {
+  const double share = 1 / static_cast<double>(around.in.size() + 1);
+  return std::abs(around.self_weight - share) <= kRounding &&
+         std::ranges::equal(around.in, around.out, {}, &Edge::rank, &Edge::rank) &&
+         std::ranges::all_of(around.in, [&](const Edge& edge) { return std::abs(edge.weight - share) <= kRounding; });
+}
+
 MixingMatrices mixing_matrices(GossipGraph graph, std::span<const int> rank_of, std::string_view weights,
-                               std::string_view spec) {
+                               std::string_view spec, std::optional<int> kept) {
   sort_and_merge_arcs(graph);
   if (const std::vector<std::size_t> lost = disconnected_vertices(graph); !lost.empty()) {
     fail(Status::argument, "topology ", spec, " is not connected: ", list_ranks(lost, rank_of), " and rank ",
@@ -111,19 +172,12 @@ MixingMatrices mixing_matrices(GossipGraph graph, std::span<const int> rank_of, 
   }
   MixingMatrices matrices{.rounds = {}, .fingerprint = fingerprint_of(graph)};
   set_weights(graph, weights, spec);
-  Excess row;
-  Excess column;
-  for (const MixingRound& round : graph.rounds) {
-    matrices.rounds.push_back(by_rank(round, rank_of));
-    matrices.symmetric = matrices.symmetric && is_symmetric(matrices.rounds.back());
-    if (!row) row = find_excess(matrices.rounds.back(), &Neighbourhood::in);
-    if (!column) column = find_excess(matrices.rounds.back(), &Neighbourhood::out);
-  }
-  matrices.row_stochastic = !row;
-  matrices.column_stochastic = !column;
+  for (const MixingRound& round : graph.rounds) add_round(matrices, round, rank_of, kept);
+  const std::optional<MatrixFacts::Line>& row = matrices.facts.unbalanced_row;
+  const std::optional<MatrixFacts::Line>& column = matrices.facts.unbalanced_column;
   if (row && column) {
-    fail(Status::argument, "topology ", spec, ": what rank ", row.rank, " takes in sums to ", row.sum,
-         " and what rank ", column.rank, " gives sums to ", column.sum,
+    fail(Status::argument, "topology ", spec, ": what rank ", row->rank, " takes in sums to ", row->sum,
+         " and what rank ", column->rank, " gives sums to ", column->sum,
          "; of a mixing matrix all rows or all columns sum to 1");
   }
   return matrices;

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <climits>
-#include <map>
 #include <numeric>
 #include <tuple>
 
 #include "base/error.hpp"
 #include "base/philox.hpp"
+#include "topology/default_product.hpp"
 #include "topology/gossip_graph.hpp"
 #include "topology/spectrum.hpp"
 #include "topology/weights.hpp"
@@ -17,16 +17,14 @@ namespace {
 
 // The rank at each position. Hosts come in the order of their lowest ranks, not of their hashes, so that the same
 // placement gives the same ring on every machine.
-std::vector<int> order_of(std::span<const Place> places) {
-  std::map<std::uint64_t, int> lowest_rank;
+std::vector<int> order_of(std::span<const Place> places, const Links& links) {
   std::vector<int> order(places.size());
   std::iota(order.begin(), order.end(), 0);
-  for (int rank : order) lowest_rank.try_emplace(places[static_cast<std::size_t>(rank)].host, rank);
   const auto key = [&](int rank) {
-    const Place& place = places[static_cast<std::size_t>(rank)];
-    return std::tuple(lowest_rank.at(place.host), place.numa, rank);
+    return std::tuple(links.first_of_host(rank), places[static_cast<std::size_t>(rank)].numa, rank);
   };
-  std::sort(order.begin(), order.end(), [&](int a, int b) { return key(a) < key(b); });
+  const auto before = [&](int a, int b) { return key(a) < key(b); };
+  if (!std::is_sorted(order.begin(), order.end(), before)) std::sort(order.begin(), order.end(), before);
   return order;
 }
 
@@ -71,21 +69,28 @@ Topology Topology::from_spec(std::string_view text, std::span<const Place> place
     fail(Status::argument, "topology ", text, " is asked for ", places.size(), " ranks; there are 1 to ", INT_MAX);
   }
 
+  const Links assumed = Links::assumed(places);
+  const std::vector<int> order = order_of(places, assumed);
+  const std::vector<std::size_t> hosts = ranks_per_host(places, order);
+  const Layout layout{places.size(), hosts, order, choice.links != nullptr ? *choice.links : assumed,
+                      choice.seed,   text};
   Topology topology;
   topology.spec_ = text;
-  topology.place_ranks(order_of(places));
-  const std::vector<int> order = topology.order_;
-  const std::vector<std::size_t> hosts = ranks_per_host(places, order);
-  const Links assumed = Links::assumed(places);
-  const Links& links = choice.links != nullptr ? *choice.links : assumed;
-  const Layout layout{places.size(), hosts, order, links, choice.seed, text};
+  topology.place_ranks(order);
   if (const auto* make = std::get_if<TopologyEntry::MakeProduct>(&entry.make)) {
     topology.set_product((*make)(options, layout), choice.weights);
+    // Measured links play no part in the default, so that a run repeats.
+    if (choice.is_default) topology.set_default_sums({places.size(), hosts, order, assumed, choice.seed, text});
   } else {
-    topology.set_dimensions(std::vector<Dimension>{{.size = places.size()}}, "auto");
-    topology.set_graph(std::get<TopologyEntry::MakeGraph>(entry.make)(options, layout), choice.weights);
+    GossipGraph graph = std::get<TopologyEntry::MakeGraph>(entry.make)(options, layout);
+    if (wants_links(text)) graph.is_repeatable = false;
+    topology.set_graph(std::move(graph), places, choice);
   }
   return topology;
+}
+
+Topology Topology::whole() const {
+  return origin_ ? from_spec(spec_, origin_->places, {origin_->weights, origin_->seed}) : *this;
 }
 
 bool Topology::wants_links(std::string_view text) {
@@ -109,14 +114,15 @@ void Topology::set_product(ProductGraph product, std::string_view weights) {
     for (const std::size_t position : product.order) order.push_back(order_[position]);
     place_ranks(std::move(order));
   }
-  set_dimensions(product.dimensions, weights);
+  set_dimensions(product.dimensions);
+  set_edges(weights);
+  spec_between_hosts_ = spec_;
   reason_ = std::move(product.reason);
   if (!reason_.empty()) fingerprint_ = fingerprint_of(dimensions_, order_);
 }
 
-// Every rank of a product has the same degree, so that most rules give all edges the weight 1 / (1 + degree).
-void Topology::set_dimensions(std::span<const Dimension> dimensions, std::string_view weights) {
-  if (weights == "given") refuse_given(spec_);
+void Topology::set_dimensions(std::span<const Dimension> dimensions) {
+  dimensions_.clear();
   std::size_t stride = 1;
   for (Dimension dimension : dimensions) {
     dimension.stride = stride;
@@ -126,32 +132,51 @@ void Topology::set_dimensions(std::span<const Dimension> dimensions, std::string
   if (stride != order_.size()) {
     fail(Status::internal, "topology ", spec_, " has ", stride, " places for ", order_.size(), " ranks");
   }
-  edge_weight_ = weights == "laplacian" ? laplacian_range(dimensions_).best_weight()
-                                        : 1 / (1 + static_cast<double>(dimension_neighbours(0).size()));
-  if (weights == "lazy") edge_weight_ /= 2;
 }
 
-void Topology::set_graph(GossipGraph graph, std::string_view weights) {
+// Every rank of a product has the same degree, so that most rules give all edges the weight 1 / (1 + degree). A product
+// is connected, so its only possible group is that of all ranks.
+void Topology::set_edges(std::string_view weights) {
+  if (weights == "given") refuse_given(spec_);
+  gossip_dimensions_ = dimensions_;
+  const std::size_t degree = neighbours_along(gossip_dimensions_, 0).size();
+  edge_weight_ = weights == "laplacian" ? laplacian_range(gossip_dimensions_).best_weight()
+                                        : 1 / (1 + static_cast<double>(degree));
+  if (weights == "lazy") edge_weight_ /= 2;
+  if (degree + 1 < order_.size() || !takes_mean(at(0, 0))) facts_.ungrouped = MatrixFacts::Turn{};
+}
+
+// The fingerprint stays that of the ring, since saved states of gossip hold it.
+void Topology::set_default_sums(const Layout& layout) {
+  if (layout.ranks_per_host.size() <= kMostHostsOfDefaultRing) return;
+  ProductGraph product = default_product(layout);
+  set_dimensions(product.dimensions);
+  spec_between_hosts_ = "hypercube";
+  reason_ = std::move(product.reason);
+}
+
+void Topology::set_graph(GossipGraph graph, std::span<const Place> places, const GraphChoice& choice) {
+  set_dimensions(std::vector<Dimension>{{.size = order_.size()}});
+  spec_between_hosts_ = "ring";
   warning_ = graph.warning;
+  const std::optional<int> kept = graph.is_repeatable ? choice.rank : std::nullopt;
+  if (kept) origin_ = Origin{*kept, {places.begin(), places.end()}, std::string(choice.weights), choice.seed};
   std::vector<int> rank_of = order_;
   if (graph.on_ranks) std::sort(rank_of.begin(), rank_of.end());
-  MixingMatrices matrices = mixing_matrices(std::move(graph), rank_of, weights, spec_);
+  MixingMatrices matrices = mixing_matrices(std::move(graph), rank_of, choice.weights, spec_, kept);
   rounds_ = std::move(matrices.rounds);
   fingerprint_ = matrices.fingerprint;
-  symmetric_ = matrices.symmetric;
-  row_stochastic_ = matrices.row_stochastic;
-  column_stochastic_ = matrices.column_stochastic;
+  facts_ = matrices.facts;
 }
 
-std::vector<int> Topology::dimension_neighbours(int rank) const {
+std::vector<int> Topology::neighbours_along(std::span<const Dimension> dimensions, int rank) const {
   std::vector<int> ranks;
-  for (const Dimension& dimension : dimensions_) {
+  for (const Dimension& dimension : dimensions) {
     const std::size_t mine = digit(rank, dimension);
     const std::size_t last = dimension.size - 1;
-    for (std::size_t step = 1; step <= last; ++step) {
-      if (dimension.direct || step == 1 || step == last) {
-        ranks.push_back(peer(rank, dimension, (mine + step) % dimension.size));
-      }
+    const std::size_t skip = dimension.direct || last == 1 ? 1 : last - 1;  // A ring has only the first and last step.
+    for (std::size_t step = 1; step <= last; step += skip) {
+      ranks.push_back(peer(rank, dimension, (mine + step) % dimension.size));
     }
   }
   // No rank comes twice: neighbours along different dimensions differ from `rank` in different digits.
@@ -159,10 +184,20 @@ std::vector<int> Topology::dimension_neighbours(int rank) const {
   return ranks;
 }
 
+std::size_t Topology::row_of(int rank) const {
+  if (!origin_) return static_cast<std::size_t>(rank);
+  if (rank != origin_->rank) {
+    fail(Status::internal, "topology ", spec_, " is asked for the row of rank ", rank, ", but has only that of rank ",
+         origin_->rank);
+  }
+  return 0;
+}
+
 std::vector<int> Topology::neighbours(int rank) const {
-  std::vector<int> ranks = dimension_neighbours(rank);
+  std::vector<int> ranks = neighbours_along(dimensions_, rank);
+  for (const int other : neighbours_along(gossip_dimensions_, rank)) ranks.push_back(other);
   for (const std::vector<Neighbourhood>& round : rounds_) {
-    const Neighbourhood& around = round[static_cast<std::size_t>(rank)];
+    const Neighbourhood& around = round[row_of(rank)];
     for (const Edge& edge : around.in) ranks.push_back(edge.rank);
     for (const Edge& edge : around.out) ranks.push_back(edge.rank);
   }
@@ -172,23 +207,24 @@ std::vector<int> Topology::neighbours(int rank) const {
 }
 
 Neighbourhood Topology::at(int rank, std::uint64_t round) const {
-  if (!rounds_.empty()) return rounds_[round % rounds_.size()][static_cast<std::size_t>(rank)];
+  if (!rounds_.empty()) return rounds_[round % rounds_.size()][row_of(rank)];
   Neighbourhood row;
-  for (const int other : dimension_neighbours(rank)) row.in.push_back({other, edge_weight_});
+  for (const int other : neighbours_along(gossip_dimensions_, rank)) row.in.push_back({other, edge_weight_});
   row.out = row.in;
   row.self_weight = 1 - static_cast<double>(row.in.size()) * edge_weight_;
   return row;
 }
 
 double Topology::spectral_gap() const {
-  if (!rounds_.empty()) return gossip_spectral_gap(rounds_, row_stochastic_, symmetric_);
-  return dimensions_.empty() ? 1 : laplacian_range(dimensions_).gap(edge_weight_);
+  if (origin_) return whole().spectral_gap();
+  if (!rounds_.empty()) return gossip_spectral_gap(rounds_, row_stochastic(), symmetric());
+  return gossip_dimensions_.empty() ? 1 : laplacian_range(gossip_dimensions_).gap(edge_weight_);
 }
 
 std::optional<double> Topology::least_eigenvalue() const {
-  if (rounds_.empty()) return 1 - edge_weight_ * laplacian_range(dimensions_).largest;
-  if (!symmetric_ || rounds_.size() > 1) return std::nullopt;
-  return gossamer::least_eigenvalue(rounds_.front());
+  if (rounds_.empty()) return 1 - edge_weight_ * laplacian_range(gossip_dimensions_).largest;
+  if (!symmetric() || rounds_.size() > 1) return std::nullopt;
+  return origin_ ? whole().least_eigenvalue() : gossamer::least_eigenvalue(rounds_.front());
 }
 
 }  // namespace gossamer

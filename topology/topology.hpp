@@ -60,9 +60,32 @@ struct GraphChoice {
   std::string_view weights = "auto";  ///< a rule of weight_rules()
   std::uint64_t seed = 0;             ///< of random graphs
   const Links* links = nullptr;       ///< between the ranks, equal on all ranks; null: Links::assumed(places)
+  /// The user has named no topology, and the spec is `ring`. Then all-reduces between many hosts take another product.
+  bool is_default = false;
+  std::optional<int> rank = {};  ///< whose row of a gossip graph is kept; nothing: all rows are kept
 };
 
-/// Which ranks exchange messages. An immutable value, the same on all ranks.
+/// What ranks need to know of all rows of the mixing matrices, in all rounds.
+struct MatrixFacts {
+  /// A rank's row or column, which sums to `sum`.
+  struct Line {
+    int rank = 0;
+    double sum = 1;
+  };
+  /// A rank in a round.
+  struct Turn {
+    int rank = 0;
+    std::uint64_t round = 0;
+  };
+
+  bool symmetric = true;
+  std::optional<Line> unbalanced_row;     ///< the first row that does not sum to 1
+  std::optional<Line> unbalanced_column;  ///< the first such column
+  /// The first rank that is in no group. In a *group*, each rank takes the mean of all members, and of nobody else.
+  std::optional<Turn> ungrouped;
+};
+
+/// Which ranks exchange messages. An immutable value, which describes the same graph on all ranks.
 ///
 /// Ranks are laid out on positions 0 … size − 1 so that ranks of one host, and of one NUMA node within it, are
 /// adjacent, unless the spec orders them by measured links; positions are numbers in a mixed radix whose digits are the
@@ -70,7 +93,8 @@ struct GraphChoice {
 ///
 /// There are two kinds. A *product* is given by its dimensions; its gossip graph has an edge between any two ranks that
 /// exchange messages in an exact collective, and is the same in every round. A *gossip graph* is given by a sequence of
-/// weighted directed graphs, one per round; its exact collectives run along one ring of all positions.
+/// weighted directed graphs, one per round; its exact collectives run along one ring of all positions. The
+/// default between many hosts has the gossip graph of one product, the ring, and the dimensions of another.
 class Topology {
  public:
   /// `text` as in `ring`, `torus:4x8`, `base:k=2`. Throws `argument` for unknown names, keys and weights, for a number
@@ -82,6 +106,8 @@ class Topology {
 
   [[nodiscard]] int size() const noexcept { return static_cast<int>(order_.size()); }
   [[nodiscard]] const std::string& spec() const noexcept { return spec_; }
+  /// The spec of the graph along which hosts sum, once the ranks of each host have summed in shared memory.
+  [[nodiscard]] const std::string& spec_between_hosts() const noexcept { return spec_between_hosts_; }
   /// Why these dimensions and this order, in a sentence; empty where the spec leaves no choice.
   [[nodiscard]] const std::string& reason() const noexcept { return reason_; }
   /// What the user should know of a graph from a file, in a sentence; mostly empty.
@@ -90,6 +116,8 @@ class Topology {
   [[nodiscard]] std::span<const Dimension> dimensions() const noexcept { return dimensions_; }
   [[nodiscard]] std::size_t position(int rank) const noexcept { return position_[static_cast<std::size_t>(rank)]; }
   [[nodiscard]] int rank_at(std::size_t position) const noexcept { return order_[position]; }
+  /// The ranks, by position.
+  [[nodiscard]] std::span<const int> order() const noexcept { return order_; }
   /// This rank's digit in a dimension, 0 … dimension.size − 1.
   [[nodiscard]] std::size_t digit(int rank, const Dimension& dimension) const noexcept {
     return position(rank) / dimension.stride % dimension.size;
@@ -99,19 +127,24 @@ class Topology {
     return rank_at(position(rank) + (digit - this->digit(rank, dimension)) * dimension.stride);
   }
 
+  /// The same topology with the rows of all ranks. This makes a gossip graph again, if only one row was kept.
+  [[nodiscard]] Topology whole() const;
+
+  // The next two functions throw `internal` for a rank whose row was not kept: see GraphChoice::rank.
   /// All ranks with which `rank` exchanges messages, in any gossip round or collective; ascending, without `rank`.
   [[nodiscard]] std::vector<int> neighbours(int rank) const;
   /// Row and column `rank` of the mixing matrix of gossip round `round`; rounds repeat after period().
   [[nodiscard]] Neighbourhood at(int rank, std::uint64_t round) const;
   /// Rounds after which the graphs repeat, at least 1.
   [[nodiscard]] std::uint64_t period() const noexcept { return rounds_.empty() ? 1 : rounds_.size(); }
+  [[nodiscard]] const MatrixFacts& facts() const noexcept { return facts_; }
   /// Every round's mixing matrix is symmetric.
-  [[nodiscard]] bool symmetric() const noexcept { return symmetric_; }
+  [[nodiscard]] bool symmetric() const noexcept { return facts_.symmetric; }
   /// Every round's rows sum to 1: ranks that agree keep their values.
-  [[nodiscard]] bool row_stochastic() const noexcept { return row_stochastic_; }
+  [[nodiscard]] bool row_stochastic() const noexcept { return !facts_.unbalanced_row; }
   /// Every round's columns sum to 1: the sum of the ranks' values does not change. If the rows sum to 1 too, gossip
   /// converges to the mean; if not, push-sum does.
-  [[nodiscard]] bool column_stochastic() const noexcept { return column_stochastic_; }
+  [[nodiscard]] bool column_stochastic() const noexcept { return !facts_.unbalanced_column; }
   /// 1 − ρ, where ρ is the factor by which a round reduces the differences between ranks in the long run: the second
   /// largest modulus of an eigenvalue of the mixing matrix, or of the product of a period's matrices to the power 1 /
   /// period(). The gap is 1 for one rank, and where some number of periods makes all ranks equal. Products have a
@@ -128,23 +161,35 @@ class Topology {
   [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
  private:
+  /// The rank whose row is the only one kept, and what whole() makes the graph from.
+  struct Origin {
+    int rank = 0;
+    std::vector<Place> places;
+    std::string weights;
+    std::uint64_t seed = 0;
+  };
+
   void place_ranks(std::vector<int> order);
   void set_product(ProductGraph product, std::string_view weights);
-  void set_dimensions(std::span<const Dimension> dimensions, std::string_view weights);
-  void set_graph(GossipGraph graph, std::string_view weights);
-  [[nodiscard]] std::vector<int> dimension_neighbours(int rank) const;
+  void set_dimensions(std::span<const Dimension> dimensions);
+  void set_edges(std::string_view weights);
+  void set_default_sums(const Layout& layout);
+  void set_graph(GossipGraph graph, std::span<const Place> places, const GraphChoice& choice);
+  [[nodiscard]] std::vector<int> neighbours_along(std::span<const Dimension> dimensions, int rank) const;
+  [[nodiscard]] std::size_t row_of(int rank) const;
 
   std::string spec_;
+  std::string spec_between_hosts_;
   std::string reason_;
   std::string warning_;
   std::vector<Dimension> dimensions_;
   std::vector<int> order_;                          // position → rank
   std::vector<std::size_t> position_;               // rank → position
+  std::vector<Dimension> gossip_dimensions_;        // of a product: its gossip graph has their edges
   double edge_weight_ = 0;                          // of a product: the same on all edges
-  std::vector<std::vector<Neighbourhood>> rounds_;  // of a gossip graph: by round and rank
-  bool symmetric_ = true;
-  bool row_stochastic_ = true;
-  bool column_stochastic_ = true;
+  std::vector<std::vector<Neighbourhood>> rounds_;  // of a gossip graph: by round and row_of()
+  std::optional<Origin> origin_;                    // nothing: rounds_ has the rows of all ranks
+  MatrixFacts facts_;
   std::uint64_t fingerprint_ = 0;
 };
 

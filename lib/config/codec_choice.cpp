@@ -1,8 +1,6 @@
 #include "lib/config/codec_choice.hpp"
 
 #include <algorithm>
-#include <limits>
-#include <vector>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
@@ -27,18 +25,11 @@ std::string CodecCosts::work_text() const {
   return text + " ns for each element";
 }
 
-CodecCosts costs_of_links(const Topology& topology, Links links) {
-  constexpr Link kCopies{0, std::numeric_limits<double>::infinity()};
+CodecCosts costs_of_links(const Topology& topology, const Links& links) {
   constexpr double kBytes = 1 << 20;
-  std::vector<int> order;
-  for (int rank = 0; rank < topology.size(); ++rank) {
-    order.push_back(topology.rank_at(static_cast<std::size_t>(rank)));
-    for (const int other : topology.neighbours(rank)) {
-      if (links.first_of_host(other) == links.first_of_host(rank)) links.set(rank, other, kCopies);
-    }
-  }
-  const double latency = all_reduce_seconds(topology.dimensions(), order, links, 0);
-  const double seconds = all_reduce_seconds(topology.dimensions(), order, links, kBytes);
+  const Links network = links.free_within_hosts();
+  const double latency = all_reduce_seconds(topology.dimensions(), topology.order(), network, 0);
+  const double seconds = all_reduce_seconds(topology.dimensions(), topology.order(), network, kBytes);
   return {.latency_seconds = latency, .seconds_per_byte = (seconds - latency) / kBytes};
 }
 

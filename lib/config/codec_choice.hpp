@@ -40,7 +40,7 @@ struct CodecCosts {
 /// Latency and seconds per byte of an all-reduce on `topology`, as all_reduce_seconds() predicts them for messages
 /// between hosts. Within a host messages are copies, which take no longer than a codec's look at the values: they count
 /// as nothing.
-CodecCosts costs_of_links(const Topology& topology, Links links);
+CodecCosts costs_of_links(const Topology& topology, const Links& links);
 
 /// Of one all-reduce by each candidate. Messages and work do not overlap.
 using PredictedSeconds = std::array<double, kCandidates.size()>;

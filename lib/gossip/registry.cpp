@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <cmath>
+#include <optional>
 #include <vector>
 
 #include "base/error.hpp"
@@ -52,33 +52,13 @@ Options options_of(const Spec& spec, const GossipMethod& method) {
   return {"mixing " + spec.name, spec, method.keys};
 }
 
-/// A row or a column of the mixing matrix.
-struct Line {
-  std::string_view name;  ///< "row" or "column"
-  int rank;
-  double self_weight;
-  std::span<const Edge> others;
-};
-
-void expect_sum_of_one(std::string_view who, const Topology& topology, const Line& line) {
-  constexpr double kRounding = 1e-9;
-  double sum = line.self_weight;
-  for (const Edge& edge : line.others) sum += edge.weight;
-  if (std::abs(sum - 1) <= kRounding) return;
-  fail(Status::argument, who, " needs ", line.name, "s of the mixing matrix that sum to 1; rank ", line.rank, "'s ",
-       line.name, " of topology ", topology.spec(), " sums to ", sum,
+/// `name` is "row" or "column".
+void expect_balanced(std::string_view who, const Topology& topology, std::string_view name,
+                     const std::optional<MatrixFacts::Line>& unbalanced) {
+  if (!unbalanced) return;
+  fail(Status::argument, who, " needs ", name, "s of the mixing matrix that sum to 1; rank ", unbalanced->rank, "'s ",
+       name, " of topology ", topology.spec(), " sums to ", unbalanced->sum,
        ": choose other weights= (push-sum wants out-uniform, others metropolis or uniform)");
-}
-
-void expect_stochastic(std::string_view who, Stochastic sums, const Topology& topology) {
-  for (std::uint64_t round = 0; round < topology.period(); ++round) {
-    for (int rank = 0; rank < topology.size(); ++rank) {
-      const Neighbourhood around = topology.at(rank, round);
-      if (sums == Stochastic::both) expect_sum_of_one(who, topology, {"row", rank, around.self_weight, around.in});
-      if (sums != Stochastic::nothing)
-        expect_sum_of_one(who, topology, {"column", rank, around.self_weight, around.out});
-    }
-  }
 }
 
 }  // namespace
@@ -99,7 +79,9 @@ void check_graph(std::string_view who, const GraphNeeds& needs, const Topology& 
     fail(Status::argument, who, " needs edges that go both ways with equal weights; of topology ", topology.spec(),
          " some do not");
   }
-  expect_stochastic(who, needs.sums, topology);
+  const MatrixFacts& facts = topology.facts();
+  if (needs.sums == Stochastic::both) expect_balanced(who, topology, "row", facts.unbalanced_row);
+  if (needs.sums != Stochastic::nothing) expect_balanced(who, topology, "column", facts.unbalanced_column);
   if (needs.groups) expect_groups(who, topology);
 }
 

@@ -21,7 +21,9 @@ std::vector<char> reached_from(int start, const Topology& topology, std::vector<
   std::vector<char> reached(static_cast<std::size_t>(topology.size()));
   std::vector<int> unvisited = {start};
   reached[static_cast<std::size_t>(start)] = 1;
-  while (!unvisited.empty()) {
+  int missing = 0;  // Once all survivors are reached, the other edges of a dense graph need no look.
+  for (int rank = 0; rank < topology.size(); ++rank) missing += rank == start || failed(rank) ? 0 : 1;
+  while (!unvisited.empty() && missing > 0) {
     const int rank = unvisited.back();
     unvisited.pop_back();
     for (std::uint64_t round = 0; round < topology.period(); ++round) {
@@ -30,6 +32,7 @@ std::vector<char> reached_from(int start, const Topology& topology, std::vector<
         char& there = reached[static_cast<std::size_t>(edge.rank)];
         if (there != 0 || failed(edge.rank)) continue;
         there = 1;
+        --missing;
         unvisited.push_back(edge.rank);
       }
     }
@@ -47,8 +50,9 @@ Neighbourhood among_survivors(Neighbourhood around, Stochastic sums, const HasFa
 }
 
 std::vector<int> cut_off_from(int rank, const Topology& topology, const HasFailed& failed) {
-  const std::vector<char> hears = reached_from(rank, topology, &Neighbourhood::out, failed);
-  const std::vector<char> heard = reached_from(rank, topology, &Neighbourhood::in, failed);
+  const Topology whole = topology.whole();
+  const std::vector<char> hears = reached_from(rank, whole, &Neighbourhood::out, failed);
+  const std::vector<char> heard = reached_from(rank, whole, &Neighbourhood::in, failed);
   std::vector<int> others;
   for (int other = 0; other < topology.size(); ++other) {
     const auto index = static_cast<std::size_t>(other);

@@ -4,6 +4,7 @@
 #include <map>
 #include <numeric>
 #include <string>
+#include <unordered_map>
 
 #include "base/error.hpp"
 
@@ -17,17 +18,14 @@ constexpr std::size_t kFewRanks = 16;
 /// The ranks of each group, in the topology's order.
 std::vector<std::vector<int>> groups_of(const Topology& topology, std::span<const Place> places, std::size_t most) {
   std::vector<std::vector<int>> groups;
-  std::vector<std::uint64_t> hosts;  // by group
-  for (std::size_t position = 0; position < places.size(); ++position) {
-    const int rank = topology.rank_at(position);
-    const std::uint64_t host = places[static_cast<std::size_t>(rank)].host;
-    std::size_t group = 0;
-    while (group < groups.size() && (hosts[group] != host || groups[group].size() == most)) ++group;
-    if (group == groups.size()) {
+  std::unordered_map<std::uint64_t, std::size_t> newest(places.size());  // group, by host
+  for (const int rank : topology.order()) {
+    const auto [group, is_first] = newest.try_emplace(places[static_cast<std::size_t>(rank)].host);
+    if (is_first || groups[group->second].size() == most) {
+      group->second = groups.size();
       groups.emplace_back();
-      hosts.push_back(host);
     }
-    groups[group].push_back(rank);
+    groups[group->second].push_back(rank);
   }
   return groups;
 }
@@ -68,7 +66,7 @@ Topology graph_of_hosts(std::string_view spec, std::span<const int> leaders, Gra
 Topology sum_graph_of_hosts(const Topology& ranks, std::span<const int> leaders, const Links& links) {
   const GraphChoice choice{.links = &links};
   try {
-    return graph_of_hosts(ranks.spec(), leaders, choice);
+    return graph_of_hosts(ranks.spec_between_hosts(), leaders, choice);
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;
     return graph_of_hosts("ring", leaders, choice);
@@ -90,7 +88,7 @@ HostGroup HostGroup::of(int rank, const Topology& topology, std::span<const Plac
   group.host = static_cast<std::size_t>(own - groups.begin());
   group.caches = caches_of(*own, places, sizes.cache);
   group.ranks_of = std::move(groups);
-  if (place >= group.sharing) return group;
+  if (place >= group.sharing || group.largest == 1) return group;
   const Topology hosts = sum_graph_of_hosts(topology, group.leaders(), links);
   for (const int host : owners_of(hosts)) group.owners.push_back(group.ranks_of[static_cast<std::size_t>(host)][place]);
   group.between = dimensions_of(hosts, static_cast<int>(group.host));

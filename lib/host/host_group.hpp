@@ -49,7 +49,7 @@ struct HostGroup {
   /// The first rank of each host.
   [[nodiscard]] std::vector<int> leaders() const;
 
-  /// `topology`: of all ranks.
+  /// `topology`: of all ranks. If no host has two ranks, `between` and `owners` stay empty.
   static HostGroup of(int rank, const Topology& topology, std::span<const Place> places, const Links& links,
                       const GroupSizes& sizes);
   /// "64 ranks in shared memory, 8 at a time, then 2 such groups ring(2)"

@@ -59,15 +59,16 @@ bool HostMixing::keeps_up_with(const Topology& ranks) const {
 
 double HostMixing::spectral_gap() const {
   if (even()) return hosts_.spectral_gap();
-  std::vector<std::vector<Neighbourhood>> rounds(hosts_.period());
+  const Topology hosts = hosts_.whole();
+  std::vector<std::vector<Neighbourhood>> rounds(hosts.period());
   for (std::size_t round = 0; round < rounds.size(); ++round) {
-    for (std::size_t host = 0; host < ranks_of_.size(); ++host) rounds[round].push_back(row_of(host, round));
+    for (std::size_t host = 0; host < ranks_of_.size(); ++host) rounds[round].push_back(row_of(hosts, host, round));
   }
   return gossip_spectral_gap(rounds, true, false);
 }
 
-Neighbourhood HostMixing::row_of(std::size_t host, std::uint64_t round) const {
-  Neighbourhood row = hosts_.at(static_cast<int>(host), round);
+Neighbourhood HostMixing::row_of(const Topology& hosts, std::size_t host, std::uint64_t round) const {
+  Neighbourhood row = hosts.at(static_cast<int>(host), round);
   row.out.clear();
   row.self_weight = 1 - part_of(host) * (1 - row.self_weight);
   for (Edge& edge : row.in) edge.weight *= part_of(host);

@@ -35,8 +35,8 @@ class HostMixing {
  private:
   [[nodiscard]] bool even() const noexcept;
   [[nodiscard]] double part_of(std::size_t host) const noexcept;
-  /// The host's row of the mixing matrix between hosts.
-  [[nodiscard]] Neighbourhood row_of(std::size_t host, std::uint64_t round) const;
+  /// The host's row of the mixing matrix between hosts. `hosts` has all rows of their graph.
+  [[nodiscard]] Neighbourhood row_of(const Topology& hosts, std::size_t host, std::uint64_t round) const;
   [[nodiscard]] std::vector<Edge> spread(const std::vector<Edge>& hosts, double own) const;
 
   Topology hosts_;

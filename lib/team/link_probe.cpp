@@ -16,6 +16,9 @@ namespace gossamer {
 namespace {
 
 constexpr std::size_t kMostRounds = 64;  // of a tournament
+// Every rank gets every measurement. So more than kMostSurveyed hosts, or ranks, measure only a sample of their links.
+constexpr std::size_t kMostSurveyed = 256;
+constexpr std::size_t kSampleRounds = 2;
 
 constexpr std::size_t kPingBytes = 8;
 constexpr int kMostPings = 20;
@@ -204,27 +207,50 @@ class Prober {
   double trip_seconds_ = 0;  // of the last round trip
 };
 
+/// How many rounds the tournaments have at most.
+struct Tournaments {
+  std::size_t within_hosts = kMostRounds;
+  std::size_t between_hosts = kMostRounds;
+};
+
 /// If `rank` is among `members`, which are ascending: adds its partners in their tournament.
-void add_partners(std::vector<int>& partners, const std::vector<int>& members, int rank) {
+void add_partners(std::vector<int>& partners, const std::vector<int>& members, int rank, std::size_t rounds) {
   const auto place = std::lower_bound(members.begin(), members.end(), rank);
   if (place == members.end() || *place != rank) return;
   const auto member = static_cast<std::size_t>(place - members.begin());
-  for (std::size_t round = 0; round < std::min(members.size(), kMostRounds); ++round) {
+  for (std::size_t round = 0; round < std::min(members.size(), rounds); ++round) {
     if (const auto partner = tournament_partner(member, round, members.size())) partners.push_back(members[*partner]);
   }
 }
 
-std::vector<int> partners_of(int rank, std::span<const Place> places, Pairs pairs) {
+std::vector<int> first_of_each_host(const Links& hosts, std::size_t ranks) {
+  std::vector<int> firsts;
+  for (int rank = 0; rank < static_cast<int>(ranks); ++rank) {
+    if (hosts.first_of_host(rank) == rank) firsts.push_back(rank);
+  }
+  return firsts;
+}
+
+/// A sample suffices for `auto`. The other topologies that measure give each link a part of its own.
+Tournaments tournaments_of(const Config& config, std::span<const Place> places, Pairs pairs) {
+  Tournaments rounds;
+  if (pairs == Pairs::all && Spec::parse(config.topology).name != "auto") return rounds;
+  if (places.size() > kMostSurveyed) rounds.within_hosts = kSampleRounds;
+  if (pairs == Pairs::between_hosts) rounds.within_hosts = 0;
+  const std::size_t hosts = first_of_each_host(Links::assumed(places), places.size()).size();
+  if (hosts > kMostSurveyed) rounds.between_hosts = kSampleRounds;
+  return rounds;
+}
+
+std::vector<int> partners_of(int rank, std::span<const Place> places, const Tournaments& rounds) {
   const Links hosts = Links::assumed(places);
   std::vector<int> on_this_host;
-  std::vector<int> first_of_each_host;
   for (int other = 0; other < static_cast<int>(places.size()); ++other) {
     if (hosts.first_of_host(other) == hosts.first_of_host(rank)) on_this_host.push_back(other);
-    if (hosts.first_of_host(other) == other) first_of_each_host.push_back(other);
   }
   std::vector<int> partners;
-  if (pairs == Pairs::all) add_partners(partners, on_this_host, rank);
-  add_partners(partners, first_of_each_host, rank);
+  add_partners(partners, on_this_host, rank, rounds.within_hosts);
+  add_partners(partners, first_of_each_host(hosts, places.size()), rank, rounds.between_hosts);
   return partners;
 }
 
@@ -255,8 +281,9 @@ Link best_link(const std::vector<Link>& links) {
   return best;
 }
 
-/// Each link counts as the best one measured of its kind, since disturbances can only make a measurement worse.
-Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured) {
+/// Each link counts as the best one measured of its kind, since disturbances can only make a measurement worse. A
+/// sample of the links between hosts could not tell racks from noise, so only its median counts.
+Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured, const Tournaments& rounds) {
   const auto place = [&](int rank) -> const Place& { return places[static_cast<std::size_t>(rank)]; };
   std::map<LinkKind, std::vector<Link>> kinds;
   std::vector<Link> within;
@@ -269,10 +296,13 @@ Links links_of(std::span<const Place> places, const std::vector<Measurement>& me
   }
   std::map<LinkKind, Link> best;
   for (const auto& [kind, links] : kinds) best.emplace(kind, best_link(links));
-  Links links(places, within.empty() ? kAssumedWithinHost : median_link(within),
-              between.empty() ? kAssumedBetweenHosts : median_link(between));
+  const Link typical = between.empty() ? kAssumedBetweenHosts : median_link(between);
+  Links links(places, within.empty() ? kAssumedWithinHost : median_link(within), typical);
   for (const Measurement& each : measured) {
-    links.set(each.rank, each.peer, best.at(kind_of(place(each.rank), place(each.peer))));
+    const Place& a = place(each.rank);
+    const Place& b = place(each.peer);
+    const bool is_sample = a.host != b.host && rounds.between_hosts == kSampleRounds;
+    links.set(each.rank, each.peer, is_sample ? typical : best.at(kind_of(a, b)));
   }
   links.find_racks();
   return links;
@@ -305,7 +335,8 @@ Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const 
                     Pairs pairs) {
   const auto on_first_host = [&](const Place& each) { return each.host == places.front().host; };
   if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
-  const std::vector<int> partners = partners_of(bootstrap.rank(), places, pairs);
+  const Tournaments rounds = tournaments_of(config, places, pairs);
+  const std::vector<int> partners = partners_of(bootstrap.rank(), places, rounds);
   Probes probes;
   const Connections connections = connect_ranks(bootstrap, config, places, {partners});
   all_or_none(bootstrap, [&] {
@@ -321,7 +352,7 @@ Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const 
     ByteReader reader(blob);
     while (reader.remaining() > 0) measured.push_back(reader.get<Measurement>());
   }
-  return links_of(places, measured);
+  return links_of(places, measured, rounds);
 }
 
 }  // namespace gossamer

@@ -26,7 +26,9 @@ enum class Pairs { all, between_hosts };
 /// round trip takes 10 ms or all together have taken 60 ms; of the last size the median of four trips counts. So a pair
 /// takes 3 ms in shared memory and some 70 ms over a network, or more where a single trip is slower than that. A rank
 /// has one pair for every other rank on its host and, if it is the first there, one for every other host. A tournament
-/// ends after 64 rounds, when not all pairs may have been measured.
+/// ends after 64 rounds, when not all pairs may have been measured. Under topology=auto and codec=auto, tournaments
+/// within hosts have two rounds if there are more than 256 ranks. So has the one between more than 256 hosts, and then
+/// all links between hosts count as the median.
 ///
 /// Over a far link a single message would show the trip, or the slow start of TCP. There the bandwidth is the rate at
 /// which a stream of messages settles, there and back: a pair takes some 35 round trips, and half a second at least.

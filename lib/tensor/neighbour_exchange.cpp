@@ -26,8 +26,7 @@ NeighbourExchange::NeighbourExchange(Plan& plan, const GossipMethod& method, std
       slots_(*plan.team().engine, *mixer_),
       dtype_(std::get<NeighbourRounds>(method.kind).own_type ? values_.shape.dtype : DType::float32),
       nonfinite_may_pass_(std::get<NeighbourRounds>(method.kind).own_type && !plan.team().config.nonfinite_is_error),
-      staged_(dtype_ == values_.shape.dtype ? 0 : values_.shape.count()),
-      proposals_(static_cast<std::size_t>(graph_.topology.size())) {}
+      staged_(dtype_ == values_.shape.dtype ? 0 : values_.shape.count()) {}
 
 Neighbourhood NeighbourExchange::neighbours(std::uint64_t round) {
   const Team& team = plan_.team();
@@ -100,6 +99,7 @@ Task NeighbourExchange::settle_proposals(Call& call) {
   const std::optional<float> mine = mixer_->proposal();
   if (!mine || values_.shape.count() == 0) co_return;  // who has no values would never propose a number
   const std::vector<RankDimension>& dimensions = values_.dimensions;
+  proposals_.resize(static_cast<std::size_t>(graph_.topology.size()));
   proposals_[own_record(dimensions)] = *mine;
   co_await gather_records(call, dimensions, Phase::agree,
                           {std::as_writable_bytes(std::span(proposals_)), sizeof(float)});

@@ -38,6 +38,7 @@ void shift_all(MixingRound& round, std::size_t size, std::size_t shift, double w
 // All shifts in one round. In an undirected graph a rank receives from both directions, with half of the weight each.
 void shift_at_once(GossipGraph& graph, const Shape& shape, Random& random) {
   const double weight = shape.exchanged / static_cast<double>(shape.shifts);
+  graph.rounds[0].arcs.reserve((graph.directed ? 1 : 2) * shape.shifts * shape.size);
   for (std::size_t m = 0; m < shape.shifts; ++m) {
     const std::size_t shift = shape.random_shift(random);
     if (graph.directed) {

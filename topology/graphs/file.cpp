@@ -157,7 +157,8 @@ GossipGraph from_file(const Options& options, const Layout& layout) {
       .rounds = {{}},
       .directed = all_one_way || std::ranges::any_of(file.edges, [](const FileEdge& edge) { return edge.one_way; }),
       .weighted = !file.edges.empty() && !file.edges.front().weight.empty(),
-      .on_ranks = true};
+      .on_ranks = true,
+      .is_repeatable = false};
   if (const std::string unused = file.unused.text(); !unused.empty()) {
     graph.warning = sentence(path, " has data that are left out: ", unused,
                              graph.weighted ? "" : ". The graph has no weights: they are read from 'weight' of edges");

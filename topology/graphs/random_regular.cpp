@@ -50,9 +50,13 @@ GossipGraph make_regular(std::size_t size, std::size_t degree, Random& random) {
   std::optional<Edges> edges;
   while (!edges) edges = pair_ends(size, inverted ? size - 1 - degree : degree, random);
   GossipGraph graph{.size = size, .rounds = {{}}};
+  if (!inverted) {
+    for (const auto& [i, j] : *edges) link(graph.rounds[0], i, j);
+    return graph;
+  }
   for (std::size_t i = 0; i < size; ++i) {
     for (std::size_t j = i + 1; j < size; ++j) {
-      if (edges->contains({i, j}) != inverted) link(graph.rounds[0], i, j);
+      if (!edges->contains({i, j})) link(graph.rounds[0], i, j);
     }
   }
   return graph;

@@ -16,7 +16,9 @@ constexpr std::array<std::string_view, 3> kNodes = {"auto", "on", "off"};
 constexpr std::array<std::string_view, 2> kCaches = {"auto", "off"};
 
 constexpr std::array kKeys = {
-    Key{"topology", "ring", "who exchanges with whom, e.g. torus:4x8"},
+    Key{"topology", "",
+        "who exchanges with whom, e.g. torus:4x8; empty: ring, but hypercube for all-reduces between more than 32 "
+        "hosts"},
     Key{"shortcuts", "auto",
         "of small calls between hosts, whatever the topology: near, a hypercube; far, direct exchanges; auto, by the "
         "round trip; off: only neighbours connect"},
@@ -224,7 +226,8 @@ std::span<const Key> config_keys() noexcept {
 Config Config::parse(std::string_view text) {
   Config config;
   const Options options("configuration", with_environment(parse_words(text), config), kKeys);
-  config.topology = options.text("topology");
+  config.names_topology = !options.text("topology").empty();
+  config.topology = config.names_topology ? options.text("topology") : "ring";
   static_cast<void>(options.choice("shortcuts", {"auto", "near", "far", "off"}));
   config.shortcuts = options.text("shortcuts");
   config.weights = options.text("weights");

@@ -26,7 +26,8 @@ enum class Node {
 /// environment variable GOSSAMER_<KEY> takes precedence, but not over `key==value`.
 struct Config {
   std::string topology;
-  std::string shortcuts;  ///< auto, near, far or off
+  bool names_topology = false;  ///< If not, `topology` is ring: see GraphChoice::is_default.
+  std::string shortcuts;        ///< auto, near, far or off
   std::string weights;
   std::string codec;
   std::string mixing;

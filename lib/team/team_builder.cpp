@@ -29,6 +29,7 @@ struct Introduction {
   Card card;
   std::uint64_t tag_salt = 0;  // random; the communicator has the XOR of all ranks' salts
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
+  bool names_topology = false;
 };
 
 /// Cores that each of the host's ranks can use, but no more than read memory much faster than fewer.
@@ -79,6 +80,7 @@ class TeamBuilder {
   Team& team_;
   const Config& config_;
   std::uint64_t tag_salt_ = 0;  // To forge a message that a call accepts, an attacker would have to guess this number.
+  bool has_default_topology_ = true;  // No rank names one. The configuration is equal to that of topology=ring.
 };
 
 void TeamBuilder::build(const std::vector<Introduction>& all, Reception reception) {
@@ -100,6 +102,7 @@ void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   std::string_view(goss_version()).copy(mine.version.data(), mine.version.size() - 1);
   mine.config = fnv1a(common.data(), common.size());
   common.copy(mine.config_text.data(), mine.config_text.size() - 1);
+  mine.names_topology = config_.names_topology;
   mine.place = place;
   mine.cores = team_.cores.pool;
   mine.tag_salt = random_token();
@@ -131,13 +134,14 @@ void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
     const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
     if (all[rank].place.host == own.place.host && all[rank].cores == own.cores) ++team_.ranks_on_cores;
     tag_salt_ ^= all[rank].tag_salt;
+    if (all[rank].names_topology) has_default_topology_ = false;
   }
 }
 
 /// Makes the same topology on all ranks, or throws on all ranks.
 void TeamBuilder::make_topology(const Links* links) {
   const auto make = [&] {
-    const GraphChoice choice{config_.weights, config_.seed, links};
+    const GraphChoice choice{config_.weights, config_.seed, links, has_default_topology_, team_.rank};
     team_.topology = std::make_unique<Topology>(Topology::from_spec(config_.topology, team_.places, choice));
   };
   try {
@@ -292,7 +296,8 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
     obstacle = sentence("mixing=", method.name, " needs the same number of ranks on each host");
   } else {
     try {
-      Topology hosts = graph_of_hosts(config_.topology, group.leaders(), {config_.weights, config_.seed, &links});
+      const GraphChoice choice{config_.weights, config_.seed, &links, false, static_cast<int>(group.host)};
+      Topology hosts = graph_of_hosts(config_.topology, group.leaders(), choice);
       check_graph("gossip between hosts", method.graph, hosts);
       team_.host_mixing.emplace(std::move(hosts), group);
     } catch (const Error& error) {

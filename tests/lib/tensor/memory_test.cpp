@@ -5,11 +5,16 @@
 #include <atomic>
 #include <cstdlib>
 #include <new>
+#include <optional>
+#include <string>
+#include <vector>
 
 // GCC warns about a std::free in an inlined delete, because it does not see that the matching new uses std::malloc.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 #include "lib/collectives/all_reduce.hpp"
+#include "lib/gossip/registry.hpp"
+#include "lib/gossip/survivors.hpp"
 #include "tests/support/bare_team.hpp"
 #include "tests/support/inproc.hpp"
 #include "tests/support/library_cases.hpp"
@@ -18,9 +23,13 @@ namespace {
 
 std::atomic<bool> counting{false};
 std::atomic<std::size_t> allocations{0};
+std::atomic<std::size_t> allocated_bytes{0};
 
 void* counted(std::size_t bytes, std::size_t alignment) {
-  if (counting.load(std::memory_order_relaxed)) allocations.fetch_add(1, std::memory_order_relaxed);
+  if (counting.load(std::memory_order_relaxed)) {
+    allocations.fetch_add(1, std::memory_order_relaxed);
+    allocated_bytes.fetch_add(bytes, std::memory_order_relaxed);
+  }
   bytes = bytes == 0 ? 1 : bytes;
   void* memory = alignment <= alignof(std::max_align_t)
                      ? std::malloc(bytes)
@@ -140,6 +149,42 @@ void expect_no_allocations(const std::string& config, const std::string& codec, 
   });
 }
 
+template <typename Work>
+std::size_t bytes_allocated_by(Work&& work) {
+  allocated_bytes = 0;
+  counting = true;
+  work();
+  counting = false;
+  return allocated_bytes.load();
+}
+
+/// The bytes that rank 0 allocates for its graphs, if each host has two ranks.
+struct GraphBytes {
+  std::size_t making = 0;    ///< the graphs of ranks and hosts, and what follows from them
+  std::size_t kept = 0;      ///< of the graph of the ranks
+  std::size_t checking = 0;  ///< the graph for a tensor
+};
+
+GraphBytes graph_bytes(const std::string& spec, std::size_t ranks) {
+  std::vector<Place> places(ranks);
+  for (std::size_t rank = 0; rank < ranks; ++rank) places[rank].host = rank / 2;
+  Links links = Links::assumed(places);
+  links.set(0, 2, kAssumedBetweenHosts);
+  const GraphChoice choice{.links = &links, .is_default = spec == "ring", .rank = 0};
+  GraphBytes bytes;
+  std::optional<Topology> topology;
+  bytes.making = bytes_allocated_by([&] {
+    topology = Topology::from_spec(spec, places, choice);
+    const HostGroup group = HostGroup::of(0, *topology, places, links, {});
+    static_cast<void>(graph_of_hosts(spec, group.leaders(), choice));
+    static_cast<void>(costs_of_links(*topology, links));
+    CHECK(cut_off_from(0, *topology, [](int /*rank*/) { return false; }).empty());
+  });
+  bytes.kept = bytes_allocated_by([&] { CHECK(Topology(*topology).size() == static_cast<int>(ranks)); });
+  bytes.checking = bytes_allocated_by([&] { check_graph("a test", {.sums = Stochastic::both}, *topology); });
+  return bytes;
+}
+
 }  // namespace
 
 TEST_CASE("the replaced allocation functions count allocations") {
@@ -221,6 +266,20 @@ TEST_CASE("goss_comm_describe includes the residual in a tensor's memory") {
     const std::size_t with = held("topk:ratio=0.05,ef=on");
     expect(with - without == kCount * sizeof(float), with, " bytes with a residual, ", without, " without");
   });
+}
+
+TEST_CASE("a rank keeps tens of bytes for each other rank, and making its graphs allocates nothing like n²") {
+  constexpr std::size_t kFew = 512;
+  constexpr std::size_t kMany = 8 * kFew;
+  for (const std::string spec : {"ring", "hypercube", "complete", "hierarchical", "auto", "exponential",
+                                 "one-peer-exponential", "base", "equitopo", "equitopo:variant=OU", "matching",
+                                 "random-regular", "small-world", "erdos-renyi", "grid", "star"}) {
+    INFO(spec);
+    const GraphBytes many = graph_bytes(spec, kMany);
+    CHECK(many.making <= 24 * graph_bytes(spec, kFew).making);  // n log² n grows 14 times, and n² 64 times
+    CHECK(many.kept <= 64 * kMany);                             // The middle of the star has two edges for each rank.
+    CHECK(many.checking == 0);
+  }
 }
 
 }  // namespace gossamer::test::memory_test

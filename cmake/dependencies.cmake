@@ -7,8 +7,21 @@ endfunction()
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-pkg_check_modules(UCX IMPORTED_TARGET ucx)
-gossamer_require(UCX_FOUND libucx-dev)
+
+# Only UCX's headers are needed: the library is opened at run time.
+set(GOSSAMER_UCX AUTO CACHE STRING "Build the transport ucx and RDMA: ON, OFF, or AUTO for where UCX's headers are")
+set_property(CACHE GOSSAMER_UCX PROPERTY STRINGS AUTO ON OFF)
+if(GOSSAMER_UCX)
+  pkg_check_modules(UCX ucx)
+else()
+  set(UCX_FOUND NO)
+endif()
+if(GOSSAMER_UCX AND NOT GOSSAMER_UCX STREQUAL "AUTO")
+  gossamer_require(UCX_FOUND libucx-dev "-DGOSSAMER_UCX=OFF builds without UCX.")
+elseif(NOT UCX_FOUND)
+  message(STATUS "UCX is left out: RDMA then needs transport=mpi")
+endif()
+
 pkg_check_modules(HWLOC IMPORTED_TARGET hwloc)
 gossamer_require(HWLOC_FOUND libhwloc-dev)
 pkg_check_modules(HWY IMPORTED_TARGET libhwy)
@@ -27,8 +40,9 @@ if(GOSSAMER_BUILD_TESTS)
   find_library(LAPACK_LIBRARY NAMES lapack openblas)
   find_program(LOCALEDEF localedef)
   find_path(LOCALE_SOURCES tr_TR PATHS /usr/share/i18n/locales)
-  if(NOT (DOCTEST_INCLUDE_DIR AND NLOHMANN_JSON_INCLUDE_DIR AND LAPACK_LIBRARY AND LOCALEDEF AND LOCALE_SOURCES))
-    message(WARNING "The tests are left out: they need doctest, nlohmann-json, LAPACK and the sources of locales. "
+  if(NOT (UCX_FOUND AND DOCTEST_INCLUDE_DIR AND NLOHMANN_JSON_INCLUDE_DIR AND LAPACK_LIBRARY AND LOCALEDEF
+      AND LOCALE_SOURCES))
+    message(WARNING "The tests are left out: they need UCX, doctest, nlohmann-json, LAPACK and the sources of locales. "
       "scripts/install_deps.sh installs everything; -DBUILD_TESTING=OFF says that you want none.")
     set(GOSSAMER_BUILD_TESTS OFF)
   endif()

@@ -4,8 +4,8 @@
 # What every source that sees the library's internals is compiled with.
 add_library(gossamer_internals INTERFACE)
 target_include_directories(gossamer_internals INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
-target_link_libraries(gossamer_internals INTERFACE PkgConfig::UCX PkgConfig::HWLOC PkgConfig::HWY PkgConfig::PUGIXML
-  Threads::Threads)
+target_link_libraries(gossamer_internals INTERFACE PkgConfig::HWLOC PkgConfig::HWY PkgConfig::PUGIXML Threads::Threads
+  ${CMAKE_DL_LIBS})
 # Processors whose best instruction set is SSSE3 take the scalar kernels.
 set(unused_targets HWY_SSSE3)
 if(GOSSAMER_SANITIZE)
@@ -71,8 +71,21 @@ gossamer_sources(gossamer_kernels SOURCES ${kernels} UNIT compress FILES 10 HIGH
 gossamer_part(gossamer_hot)
 gossamer_sources(gossamer_hot SOURCES ${codecs} UNIT compress FILES 32
   PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} base/bytes.hpp base/spec.hpp)
-gossamer_take_units(gossamer_hot transport/ucx "^transport/ucx/" 40)
+gossamer_take("^transport/ucx/")
+set(ucx_sources ${taken})
 gossamer_take_units(gossamer_hot transport "^(base|transport)/" 40)
+
+# The builds with and without UCX differ in this part alone.
+gossamer_part(gossamer_ucx)
+gossamer_take_includers(ucx_sources taken transport/ucx/library.hpp)
+list(REMOVE_ITEM ucx_sources transport/ucx/absent.cpp)
+if(UCX_FOUND)
+  gossamer_sources(gossamer_ucx SOURCES ${taken})
+  gossamer_reuse_headers(gossamer_ucx gossamer_hot)
+  target_include_directories(gossamer_ucx SYSTEM PRIVATE ${UCX_INCLUDE_DIRS})
+else()
+  target_sources(gossamer_ucx PRIVATE transport/ucx/absent.cpp)
+endif()
 
 # What runs while a communicator is made, or waits for the network.
 gossamer_part(gossamer_graphs)
@@ -80,6 +93,7 @@ gossamer_take_units(gossamer_graphs topology "^topology/" 60)
 gossamer_reuse_headers(gossamer_graphs gossamer_hot)
 target_compile_options(gossamer_graphs PRIVATE $<$<CONFIG:Release>:-O1>)
 gossamer_part(gossamer_cold)
+gossamer_sources(gossamer_cold SOURCES ${ucx_sources})
 gossamer_take_units(gossamer_cold lib/membership/group "^lib/membership/group/" 40)
 gossamer_take_units(gossamer_cold lib/membership "^(net|lib/bootstrap|lib/membership)/" 40)
 gossamer_reuse_headers(gossamer_cold gossamer_hot)

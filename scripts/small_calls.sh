@@ -23,20 +23,18 @@ export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 OMPI_CC=cc MPIC
 race() {
   local flavour=openmpi start=openmpi
   [[ $("$2" --version) != *HYDRA* ]] || flavour=mpich start=mpirun
-  # A process can have only one UCX, so Gossamer must take the UCX that an MPI brings along.
-  local program=(env "LD_LIBRARY_PATH=$(dirname "$2")/../lib" "$work/small_calls")
   echo "== $2"
   "$1" -O2 "-I$prefix/include" "$root/tests/mpi/small_calls.c" -o "$work/small_calls" "-L$prefix/lib" -lgossamer \
-    "-Wl,-rpath,$prefix/lib"
+    "-Wl,-rpath,$prefix/lib" "-Wl,-rpath,$(dirname "$2")/../lib"
   if [ "$hosts" = one ]; then
-    chrt -r 1 "$2" -n 2 "${program[@]}"
+    chrt -r 1 "$2" -n 2 "$work/small_calls"
     return
   fi
   # netlab.sh starts the launcher by Debian's name.
   mkdir -p "$work/bin"
   printf '#!/usr/bin/env bash\nexec %q "$@"\n' "$2" >"$work/bin/mpirun.$flavour"
   chmod +x "$work/bin/mpirun.$flavour"
-  PATH=$work/bin:$PATH timeout 600 chrt -r 1 "${lab[@]}" "$start" 4 -- "${program[@]}"
+  PATH=$work/bin:$PATH timeout 600 chrt -r 1 "${lab[@]}" "$start" 4 -- "$work/small_calls"
 }
 
 race mpicc.openmpi "$(command -v mpirun.openmpi)"

@@ -2,7 +2,8 @@
 # scripts/wheel.sh [FOLDER]
 # Builds the source package and, from that, the Python wheel into FOLDER (default: build/wheels), installs the wheel into
 # a new virtual environment, and tries it there. The wheel contains the library, and the libraries that it needs with
-# their licences, but not UCX. It runs on systems as new as the one where it was built: its name says from which glibc on.
+# their licences. It uses the system's UCX if there is one. It runs on systems as new as the one where it was built: its
+# name says from which glibc on.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
@@ -22,10 +23,10 @@ source=$(ls -t "$folder"/gossamer-*.tar.gz | head -n 1)
 tar -xzf "$source" -C "$raw/source" --strip-components 1
 # The compiler and its options are those of the release build, whose objects ccache may have.
 quietly wheel-build.log "Building" env CC=cc CXX=c++ CCACHE_BASEDIR="$raw/source" "$tools/bin/pip" wheel --no-deps \
-  -w "$raw" --config-settings=cmake.define.GOSSAMER_WERROR=ON --config-settings=cmake.define.GOSSAMER_XLA=ON "$raw/source"
+  -w "$raw" --config-settings=cmake.define.GOSSAMER_WERROR=ON --config-settings=cmake.define.GOSSAMER_XLA=ON \
+  --config-settings=cmake.define.GOSSAMER_UCX=ON "$raw/source"
 
-# Two copies of UCX in one process hang: the system's, or the one of the wheel libucx-cu12, serves everybody.
-quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --exclude 'libuc*' --exclude 'libcud*' \
+quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --exclude 'libcud*' \
   -w "$raw/repaired" "$raw"/gossamer-*.whl
 
 # add_licences WHEEL: writes the wheel to the folder, with the licences of the libraries that auditwheel has packed, as
@@ -49,16 +50,24 @@ trap 'rm -rf "$clean"' EXIT
 quietly wheel-install.log "Making a virtual environment" "$python" -m venv "$clean"
 quietly wheel-install.log "Installing the wheel" "$clean/bin/pip" install "$wheel"
 cd "$clean"
-ranks=()
-for rank in 0 1; do
-  env -u PYTHONPATH -u GOSSAMER_LIBRARY RANK=$rank WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 MASTER_PORT=29790 \
-    "$clean/bin/python" -c '
-import array, gossamer, gossamer._xla
+# sum_over TRANSPORT: two ranks make a sum, and `auto` has chosen this transport.
+sum_over() {
+  local ranks=() rank
+  for rank in 0 1; do
+    env -u PYTHONPATH -u GOSSAMER_LIBRARY RANK=$rank WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 MASTER_PORT=29790 \
+      "$clean/bin/python" -c '
+import array, sys, gossamer, gossamer._xla
 assert gossamer._xla.custom_call() is not None
 with gossamer.Comm("timeout=20") as comm:
     assert comm.allreduce(array.array("f", [comm.rank + 1.0]))[0] == 3
-' &
-  ranks+=($!)
-done
-for rank in "${ranks[@]}"; do wait "$rank"; done
-echo "$wheel: $(du -h "$wheel" | cut -f 1), works in a clean virtual environment"
+    assert f"transport {sys.argv[1]}:" in comm.describe(), comm.describe()
+' "$1" &
+    ranks+=($!)
+  done
+  for rank in "${ranks[@]}"; do wait "$rank"; done
+}
+sum_over ucx
+# The loader gives up on an empty file, as on a machine without UCX.
+touch libucp.so.0
+LD_LIBRARY_PATH=$clean sum_over tcp
+echo "$wheel: $(du -h "$wheel" | cut -f 1), works in a clean virtual environment, with and without UCX"

@@ -112,7 +112,8 @@ std::string wrong_include(const std::string& path, const std::string& line) {
   if (!std::regex_search(line, found, kInclude)) return {};
   const std::string target = found[2];
   if (target.starts_with("ucp/") || target.starts_with("uct/") || target.starts_with("ucs/")) {
-    return path.starts_with("transport/ucx/") ? "" : path + " includes " + target + ", which transport/ucx/ alone may";
+    const std::string allowed = "transport/ucx/library.hpp";
+    return path == allowed ? "" : path + " includes " + target + ", which " + allowed + " alone may";
   }
   if (target.starts_with("boost/") || target.starts_with("Eigen/")) {
     return path.ends_with(".cpp") ? "" : path + " includes " + target + ", which belongs in a .cpp file";
@@ -237,7 +238,8 @@ TEST_CASE("the include check knows right from wrong") {
   CHECK(wrong_include("compress/sparsification/topk.cpp", "#include <vector>") == "");
   CHECK(wrong_include("compress/sparsification/topk.cpp", "// #include \"lib/engine/engine.hpp\"") == "");
   CHECK(wrong_include("lib/engine/engine.cpp", "#include \"transport/transport.hpp\"") == "");
-  CHECK(wrong_include("transport/ucx/endpoint.cpp", "#include <ucp/api/ucp.h>") == "");
+  CHECK(wrong_include("transport/ucx/library.hpp", "#include <ucp/api/ucp.h>") == "");
+  CHECK(wrong_include("transport/ucx/site.cpp", "#include <ucp/api/ucp.h>") != "");
   CHECK(wrong_include("compress/sparsification/topk.cpp", "#include \"transport/transport.hpp\"") ==
         "compress/sparsification/topk.cpp includes transport/transport.hpp, which compress/sparsification/ may not");
   CHECK(wrong_include("compress/sparsification/topk.cpp", "  #  include \"lib/engine/engine.hpp\"") != "");

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 namespace gossamer {
 
@@ -15,7 +16,13 @@ struct Site {
   int receive_buffer_bytes = 0;  ///< UCX_TCP_RCVBUF
   std::string device;            ///< the first of the named network devices that carries IP
   /// Why UCX can do more here than one TCP device, apart from RDMA: "UCX_TLS=tcp,sm", "devices eth0,eth1".
+  /// A process without UCX has no such reason.
   std::string reason_for_ucx;
 };
+
+/// Why this process has no UCX, and the cure. Empty if the process has UCX. The ranks of a job may differ in that.
+std::string_view lack_of_ucx() noexcept;
+/// This host's first device of HPE's Slingshot, such as "cxi0", for which UCX has no transport. Empty if there is none.
+std::string slingshot_device();
 
 }  // namespace gossamer

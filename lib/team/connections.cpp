@@ -23,7 +23,7 @@ struct Findings {
   static constexpr std::size_t kNameBytes = 16;  // IFNAMSIZ
 
   std::array<std::array<char, kNameBytes>, 8> devices{};  ///< that lead to other hosts; the first few
-  bool sees_files = true;                                 ///< of its neighbours on this host
+  bool sees_files = true;                                 ///< of its neighbours on this host, and has UCX
   bool has_shortcuts = true;                              ///< has reached all their possible peers, by these devices
   Clock::duration round_trip{};                           ///< to its farthest neighbour
 };
@@ -195,7 +195,7 @@ Findings Wiring::explore() {
   const std::vector<int> spares = without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank()));
   if (!knows_ways()) connect_lifelines(spares);
 
-  Findings findings{.round_trip = round_trip()};
+  Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = round_trip()};
   const auto is_known = [&](const std::string& device) {
     return device.empty() ||
            std::ranges::any_of(findings.devices, [&](const auto& name) { return device == name.data(); });

@@ -14,7 +14,8 @@ class Gossamer(CMakePackage, CudaPackage):
     version("0.1.0")
 
     variant("tools", default=True, description="Build the gossamer command")
-    variant("rdma", default=True, description="Use InfiniBand and RoCE")
+    variant("ucx", default=True, description="Send messages by shared memory and RDMA through UCX")
+    variant("rdma", default=True, when="+ucx", description="Use InfiniBand and RoCE")
     variant("mpi", default=True, description="Build the library by which unmodified MPI programs use Gossamer")
 
     generator("ninja")
@@ -25,7 +26,7 @@ class Gossamer(CMakePackage, CudaPackage):
     depends_on("boost", type="build")  # headers only, which every variant has
     depends_on("eigen@3.3:", type="build")
     depends_on("cli11", type="build", when="+tools")
-    depends_on("ucx@1.13:")
+    depends_on("ucx@1.13:", when="+ucx")
     depends_on("ucx+verbs+rc+ud+cma", when="+rdma")  # Spack's default knows TCP and shared memory only
     depends_on("hwloc@2:")
     depends_on("highway")
@@ -38,6 +39,7 @@ class Gossamer(CMakePackage, CudaPackage):
             self.define("BUILD_TESTING", False),
             self.define("GOSSAMER_BUILD_EXAMPLES", False),
             self.define_from_variant("GOSSAMER_BUILD_TOOLS", "tools"),
+            self.define_from_variant("GOSSAMER_UCX", "ucx"),
             self.define_from_variant("GOSSAMER_CUDA", "cuda"),
         ]
         if self.spec.satisfies("+mpi"):

@@ -12,7 +12,7 @@ std::unique_ptr<Endpoint> open_by_name(const std::string& name, const EndpointCo
 }
 
 /// Reaches a peer by UCX if the two share memory, or if any rank has a reason for UCX; else by tcp. Peers that have
-/// RDMA never come here: see with_rdma().
+/// RDMA never come here: see with_rdma(). A process without UCX reaches all peers by tcp.
 class AutoEndpoint final : public RoutedEndpoint {
  public:
   explicit AutoEndpoint(const EndpointContext& context);
@@ -39,10 +39,15 @@ AutoEndpoint::AutoEndpoint(const EndpointContext& context)
     : RoutedEndpoint(context.rank),
       rdma_port_(context.rdma.ports.empty() ? "" : context.rdma.ports.front()),
       reason_for_ucx_(Site::read(context.interface).reason_for_ucx),
-      by_memory_(context.shares_memory && !context.survives) {
+      by_memory_(context.shares_memory && !context.survives && lack_of_ucx().empty()) {
   if (reason_for_ucx_.empty() && context.any_wants_ucx) reason_for_ucx_ = "another rank";
   if (!rdma_port_.empty() && !context.any_same_host && !context.any_other_host) return;
   if (!reason_for_ucx_.empty()) {
+    if (!lack_of_ucx().empty()) {
+      fail(Status::unsupported,
+           "transport auto: another rank asks for UCX, by UCX_TLS or by several devices, but on rank ", context.rank,
+           " ", lack_of_ucx(), ". transport=tcp works without UCX");
+    }
     ucx_ = open_by_name("ucx", context);
     return;
   }
@@ -82,7 +87,8 @@ void AutoEndpoint::connect(int peer, Bytes address, bool same_host) {
 
 std::string AutoEndpoint::describe() const {
   const std::string reason = rdma_port_.empty() ? reason_for_ucx_ : "RDMA port " + rdma_port_;
-  const std::string choice = reason.empty() ? "ucx for shared memory, else tcp" : "ucx, for " + reason;
+  std::string choice = reason.empty() ? "ucx for shared memory, else tcp" : "ucx, for " + reason;
+  if (!lack_of_ucx().empty()) choice = "tcp, without UCX";
   return sentence("transport auto: ", choice, '\n', RoutedEndpoint::describe());
 }
 

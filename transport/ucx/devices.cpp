@@ -14,6 +14,7 @@
 #include <memory>
 #include <set>
 
+#include "transport/site.hpp"
 #include "transport/transport.hpp"
 #include "transport/ucx/tls.hpp"
 
@@ -120,3 +121,8 @@ void expect_devices(std::string_view devices) {
 }
 
 }  // namespace gossamer::ucx
+
+std::string gossamer::slingshot_device() {
+  const std::vector<std::string> names = ucx::names_in("/sys/class/cxi");
+  return names.empty() ? "" : names.front();
+}

@@ -90,7 +90,7 @@ std::string lanes_of(ucp_ep_h ep) {
   std::size_t size = 0;
   std::FILE* const stream = ::open_memstream(&text, &size);
   if (stream == nullptr) return "unknown";
-  ucp_ep_print_info(ep, stream);
+  api().ucp_ep_print_info(ep, stream);
   std::fclose(stream);
   std::istringstream lines(std::string(text, size));
   std::free(text);
@@ -124,8 +124,8 @@ UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()>
   params.field_mask = UCP_PARAM_FIELD_FEATURES | UCP_PARAM_FIELD_NAME;
   params.features = UCP_FEATURE_TAG | UCP_FEATURE_WAKEUP;
   params.name = "gossamer";
-  const ucs_status_t status = ucp_init(&params, settings.config, &context_);
-  ucp_config_release(settings.config);
+  const ucs_status_t status = api().ucp_init_version(UCP_API_MAJOR, UCP_API_MINOR, &params, settings.config, &context_);
+  api().ucp_config_release(settings.config);
   if (status != UCS_OK) {
     fail(Status::system, status_sentence(sentence("opening with UCX_TLS=", tls_), status),
          "; ucx_info -d lists the transports of this machine");
@@ -142,24 +142,24 @@ void UcxEndpoint::open_worker() {
   ucp_worker_params_t params{};
   params.field_mask = UCP_WORKER_PARAM_FIELD_THREAD_MODE;
   params.thread_mode = UCS_THREAD_MODE_SERIALIZED;
-  ucs_status_t status = ucp_worker_create(context_, &params, &worker_);
+  ucs_status_t status = api().ucp_worker_create(context_, &params, &worker_);
   if (status != UCS_OK) {
     fail(Status::system, status_sentence(sentence("creating a worker with UCX_TLS=", tls_), status),
          shared_memory_ ? memory_shortage() : "");
   }
-  status = ucp_worker_get_efd(worker_, &event_fd_);
+  status = api().ucp_worker_get_efd(worker_, &event_fd_);
   if (status != UCS_OK) fail(Status::system, status_sentence("asking for an event descriptor", status));
 }
 
 std::vector<std::byte> UcxEndpoint::address() const {
   ucp_address_t* address = nullptr;
   std::size_t length = 0;
-  const ucs_status_t status = ucp_worker_get_address(worker_, &address, &length);
+  const ucs_status_t status = api().ucp_worker_get_address(worker_, &address, &length);
   if (status != UCS_OK) fail(Status::system, status_sentence("asking for the worker's address", status));
   std::vector<std::byte> bytes(sizeof kMagic + length);
   std::memcpy(bytes.data(), &kMagic, sizeof kMagic);
   std::memcpy(bytes.data() + sizeof kMagic, address, length);
-  ucp_worker_release_address(worker_, address);
+  api().ucp_worker_release_address(worker_, address);
   return bytes;
 }
 
@@ -184,11 +184,11 @@ void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
   params.err_mode = connection->watched ? UCP_ERR_HANDLING_MODE_PEER : UCP_ERR_HANDLING_MODE_NONE;
   params.err_handler.cb = &UcxEndpoint::peer_failed;
   params.err_handler.arg = connection.get();
-  const ucs_status_t status = ucp_ep_create(worker_, &params, &connection->ep);
+  const ucs_status_t status = api().ucp_ep_create(worker_, &params, &connection->ep);
   if (status != UCS_OK) refuse_route(peer, same_host, status);
   if (purpose_ == Purpose::rdma) {
     const ucp_request_param_t plain{};
-    void* const request = ucp_ep_flush_nbx(connection->ep, &plain);
+    void* const request = api().ucp_ep_flush_nbx(connection->ep, &plain);
     if (UCS_PTR_IS_PTR(request)) connection->set_up = request;
   }
   peers_.at(static_cast<std::size_t>(peer)) = std::move(connection);
@@ -250,7 +250,7 @@ void UcxEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
     std::ranges::copy(data, copy);
     data = {copy, data.size()};
   }
-  void* const request = ucp_tag_send_nbx(to.ep, data.data(), data.size(), tag, &params);
+  void* const request = api().ucp_tag_send_nbx(to.ep, data.data(), data.size(), tag, &params);
   if (UCS_PTR_IS_PTR(request)) {
     operation.request = request;
   } else {
@@ -264,7 +264,7 @@ void UcxEndpoint::receive(int peer, std::uint64_t tag, MutableBytes buffer, Tran
   // When a receive completes at once, UCX 1.13 does not tell the message's length. Probing for the message beforehand
   // does.
   ucp_tag_recv_info_t info{};
-  ucp_tag_probe_nb(worker_, tag, ~ucp_tag_t{0}, 0, &info);
+  api().ucp_tag_probe_nb(worker_, tag, ~ucp_tag_t{0}, 0, &info);
   if (transfer.lent) {
     operation.target = buffer.data();
     buffer = {own_memory(operation, buffer.size()), buffer.size()};
@@ -272,7 +272,7 @@ void UcxEndpoint::receive(int peer, std::uint64_t tag, MutableBytes buffer, Tran
   ucp_request_param_t params{};
   fill(params, operation);
   params.cb.recv = &UcxEndpoint::receive_done;
-  void* const request = ucp_tag_recv_nbx(worker_, buffer.data(), buffer.size(), tag, ~ucp_tag_t{0}, &params);
+  void* const request = api().ucp_tag_recv_nbx(worker_, buffer.data(), buffer.size(), tag, ~ucp_tag_t{0}, &params);
   if (!UCS_PTR_IS_PTR(request)) {
     const Status status = outcome_of(UCS_PTR_STATUS(request));
     return finish_at_once(operation, status, status == Status::ok ? info.length : 0);
@@ -286,7 +286,7 @@ void UcxEndpoint::send_done(void* request, ucs_status_t status, void* user_data)
   Operation& operation = *static_cast<Operation*>(user_data);
   operation.status = outcome_of(status);
   operation.request = nullptr;
-  ucp_request_free(request);
+  api().ucp_request_free(request);
   operation.endpoint->operations_.complete(operation);
 }
 
@@ -296,7 +296,7 @@ void UcxEndpoint::receive_done(void* request, ucs_status_t status, const ucp_tag
   operation.status = outcome_of(status);
   operation.bytes = operation.status == Status::ok ? info->length : 0;
   operation.request = nullptr;
-  ucp_request_free(request);
+  api().ucp_request_free(request);
   operation.endpoint->operations_.complete(operation);
 }
 
@@ -334,7 +334,7 @@ void UcxEndpoint::fail_pending() noexcept {
     Transfer* const transfer = std::exchange(current.transfer, nullptr);
     // UCX completes sends to a failed peer by itself, but not receives, as it does not know whose message they wait
     // for.
-    if (!current.is_send) ucp_request_cancel(worker_, current.request);
+    if (!current.is_send) api().ucp_request_cancel(worker_, current.request);
     if (transfer == nullptr) continue;
     settle(*transfer, Status::peer, 0);
     if (transfer->notify != nullptr) transfer->notify(*transfer);
@@ -362,7 +362,7 @@ bool UcxEndpoint::deliver_completed() noexcept {
 }
 
 bool UcxEndpoint::progress() {
-  const bool moved = ucp_worker_progress(worker_) != 0;
+  const bool moved = api().ucp_worker_progress(worker_) != 0;
   // Completed operations come first: a message that has arrived counts, even if its sender failed right after.
   const bool delivered = deliver_completed();
   if (!any_failure_unreported_) return moved || delivered;
@@ -377,24 +377,24 @@ void UcxEndpoint::abandon(Transfer& transfer) noexcept {
   transfer.handle = nullptr;
   // Cancelling may call receive_done() at once. A receive that is matched already goes on writing into the buffer.
   if (worker_ != nullptr && !operation.is_send && operation.request != nullptr)
-    ucp_request_cancel(worker_, operation.request);
+    api().ucp_request_cancel(worker_, operation.request);
 }
 
 bool UcxEndpoint::arm() {
   if (operations_.any_completed() || any_failure_unreported_) return false;
-  const ucs_status_t status = ucp_worker_arm(worker_);
+  const ucs_status_t status = api().ucp_worker_arm(worker_);
   if (status == UCS_ERR_BUSY) return false;
   if (status != UCS_OK) fail(Status::system, status_sentence("arming the event descriptor", status));
   // Verbs promise an event only for completions after the arming, and UCX does not look for earlier completions.
   if (purpose_ == Purpose::memory_and_tcp) return true;
-  return ucp_worker_progress(worker_) == 0 && !operations_.any_completed() && !any_failure_unreported_;
+  return api().ucp_worker_progress(worker_) == 0 && !operations_.any_completed() && !any_failure_unreported_;
 }
 
 // ---- The description -----------------------------------------------------------------------------------------------
 
 std::string UcxEndpoint::describe() const {
   const std::lock_guard lock(description_mutex_);
-  return sentence("transport ucx: UCX ", ucp_get_version_string(), ", TLS ", tls_,
+  return sentence("transport ucx: UCX ", api().ucp_get_version_string(), ", TLS ", tls_,
                   devices_.empty() ? "" : ", devices " + devices_, "\n  settings: ", suggestions_, '\n',
                   worker_ == nullptr ? last_routes_ : routes());
 }
@@ -418,7 +418,7 @@ void UcxEndpoint::cancel_receives() noexcept {
     Operation& current = *operation;
     operation = current.next;
     current.transfer = nullptr;
-    if (current.request != nullptr) ucp_request_cancel(worker_, current.request);
+    if (current.request != nullptr) api().ucp_request_cancel(worker_, current.request);
   }
 }
 
@@ -432,7 +432,7 @@ bool UcxEndpoint::has_operations(const Peer& peer) const noexcept {
 /// A peer is stuck if it has not answered the request for an RDMA connection. Before UCX 1.22 an assertion ends the
 /// process when such a connection is closed, or its worker destroyed.
 bool UcxEndpoint::is_stuck(const Peer& peer) noexcept {
-  return peer.set_up != nullptr && ucp_request_check_status(peer.set_up) == UCS_INPROGRESS && !is_at_least(1, 22);
+  return peer.set_up != nullptr && api().ucp_request_check_status(peer.set_up) == UCS_INPROGRESS && !is_at_least(1, 22);
 }
 
 bool UcxEndpoint::any_stuck() const noexcept {
@@ -444,10 +444,10 @@ void UcxEndpoint::release() noexcept {
   link_check_.end();
   if (!any_stuck()) {
     for (const auto& peer : peers_) {
-      if (peer != nullptr && peer->set_up != nullptr) ucp_request_free(peer->set_up);
+      if (peer != nullptr && peer->set_up != nullptr) api().ucp_request_free(peer->set_up);
     }
-    if (worker_ != nullptr) ucp_worker_destroy(worker_);
-    if (context_ != nullptr) ucp_cleanup(context_);
+    if (worker_ != nullptr) api().ucp_worker_destroy(worker_);
+    if (context_ != nullptr) api().ucp_cleanup(context_);
   }
   worker_ = nullptr;
   context_ = nullptr;
@@ -466,12 +466,12 @@ void UcxEndpoint::close_connections(const Deadline& deadline) noexcept {
       params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
       params.flags = UCP_EP_CLOSE_FLAG_FORCE;
     }
-    void* const request = ucp_ep_close_nbx(peer->ep, &params);
+    void* const request = api().ucp_ep_close_nbx(peer->ep, &params);
     if (UCS_PTR_IS_PTR(request)) closing.push_back(request);
   }
   for (void* const request : closing) {
     await(request, deadline);
-    ucp_request_free(request);
+    api().ucp_request_free(request);
   }
 }
 
@@ -479,18 +479,18 @@ void UcxEndpoint::close_connections(const Deadline& deadline) noexcept {
 /// senders may be waiting.
 void UcxEndpoint::discard_unexpected(const Deadline& deadline) noexcept {
   ucp_tag_recv_info_t info{};
-  while (ucp_recv_desc* const message = ucp_tag_probe_nb(worker_, 0, 0, 1, &info)) {
+  while (ucp_recv_desc* const message = api().ucp_tag_probe_nb(worker_, 0, 0, 1, &info)) {
     const ucp_request_param_t params{};
-    void* const request = ucp_tag_msg_recv_nbx(worker_, nullptr, 0, message, &params);
+    void* const request = api().ucp_tag_msg_recv_nbx(worker_, nullptr, 0, message, &params);
     if (!UCS_PTR_IS_PTR(request)) continue;
     await(request, deadline);
-    ucp_request_free(request);
+    api().ucp_request_free(request);
   }
 }
 
 void UcxEndpoint::await(void* request, const Deadline& deadline) noexcept {
-  while (ucp_request_check_status(request) == UCS_INPROGRESS && !deadline.expired()) {
-    if (ucp_worker_progress(worker_) == 0) ::sched_yield();
+  while (api().ucp_request_check_status(request) == UCS_INPROGRESS && !deadline.expired()) {
+    if (api().ucp_worker_progress(worker_) == 0) ::sched_yield();
   }
 }
 
@@ -503,7 +503,7 @@ void UcxEndpoint::end_copies(const Deadline& deadline) noexcept {
     return operation != nullptr;
   };
   while (any_receive() && !deadline.expired()) {
-    if (ucp_worker_progress(worker_) == 0) ::sched_yield();
+    if (api().ucp_worker_progress(worker_) == 0) ::sched_yield();
   }
 }
 
@@ -515,8 +515,8 @@ void UcxEndpoint::drop_connections() noexcept {
   params.flags = UCP_EP_CLOSE_FLAG_FORCE;
   for (const auto& peer : peers_) {
     if (peer == nullptr || !peer->watched || is_stuck(*peer)) continue;
-    void* const request = ucp_ep_close_nbx(peer->ep, &params);
-    if (UCS_PTR_IS_PTR(request)) ucp_request_free(request);
+    void* const request = api().ucp_ep_close_nbx(peer->ep, &params);
+    if (UCS_PTR_IS_PTR(request)) api().ucp_request_free(request);
   }
 }
 
@@ -544,7 +544,7 @@ UcxEndpoint::~UcxEndpoint() {
   do {
     discard_unexpected(deadline);
     // A send by rendezvous is done when the receiver takes the message, or discards it while closing its own endpoint.
-    if (ucp_worker_progress(worker_) == 0) ::sched_yield();
+    if (api().ucp_worker_progress(worker_) == 0) ::sched_yield();
   } while ((operations_.in_use() != nullptr || any_stuck()) && !deadline.expired());
   const Deadline last = Deadline::in(kCloseSeconds);
   close_connections(last);

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <ucp/api/ucp.h>
-
 #include <memory>
 #include <mutex>
 #include <string>
@@ -9,6 +7,7 @@
 
 #include "base/deadline.hpp"
 #include "base/function_ref.hpp"
+#include "transport/ucx/library.hpp"
 #include "transport/ucx/link_check.hpp"
 #include "transport/ucx/operation.hpp"
 #include "transport/ucx/settings.hpp"

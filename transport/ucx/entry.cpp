@@ -1,12 +1,12 @@
 #include <array>
 
-#include "transport/rdma.hpp"
-#include "transport/ucx/endpoint.hpp"
+#include "transport/site.hpp"
+#include "transport/ucx/open.hpp"
 
 namespace gossamer {
 namespace {
 
-constexpr std::array kKeys = {
+constexpr std::array kUcxKeys = {
     Key{"tls", "auto",
         "UCX's transports, joined by '+' (tls=self+tcp); auto: UCX_TLS if set, else shared memory within a host and "
         "the network between hosts"},
@@ -15,18 +15,17 @@ constexpr std::array kKeys = {
         "machines, but UCX ends the process when the neighbour dies"},
 };
 
-std::unique_ptr<Endpoint> open(const Options& options, const EndpointContext& context) {
-  return std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_settings(options, context); });
+std::unique_ptr<Endpoint> open_ucx(const Options& options, const EndpointContext& context) {
+  if (!lack_of_ucx().empty()) {
+    fail(Status::unsupported, "transport ucx: ", lack_of_ucx(), ". transport=auto and transport=tcp work without UCX");
+  }
+  return ucx::open_endpoint(options, context);
 }
 
 }  // namespace
 
-std::unique_ptr<Endpoint> open_rdma(const EndpointContext& context) {
-  return std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_rdma_settings(context); });
-}
-
 TransportEntry ucx_entry() noexcept {
-  return {"ucx", "UCX tag messages: shared memory within a host, TCP or RDMA between hosts", kKeys, open, false};
+  return {"ucx", "UCX tag messages: shared memory within a host, TCP or RDMA between hosts", kUcxKeys, open_ucx, false};
 }
 
 }  // namespace gossamer

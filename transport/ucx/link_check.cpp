@@ -15,20 +15,20 @@ constexpr ucp_tag_t kCheckTag = 0xFFFFFFFE'00000000;
 ucs_status_ptr_t send_and_flush(ucp_ep_h connection) noexcept {
   if (connection == nullptr) return UCS_STATUS_PTR(UCS_ERR_NOT_CONNECTED);
   const ucp_request_param_t plain{};
-  void* const send = ucp_tag_send_nbx(connection, nullptr, 0, kCheckTag, &plain);
+  void* const send = api().ucp_tag_send_nbx(connection, nullptr, 0, kCheckTag, &plain);
   if (UCS_PTR_IS_ERR(send)) return send;
-  if (UCS_PTR_IS_PTR(send)) ucp_request_free(send);
-  return ucp_ep_flush_nbx(connection, &plain);
+  if (UCS_PTR_IS_PTR(send)) api().ucp_request_free(send);
+  return api().ucp_ep_flush_nbx(connection, &plain);
 }
 
 }  // namespace
 
 ucs_status_t LinkCheck::Witness::status() const noexcept {
-  return UCS_PTR_IS_PTR(answer) ? ucp_request_check_status(answer) : UCS_PTR_STATUS(answer);
+  return UCS_PTR_IS_PTR(answer) ? api().ucp_request_check_status(answer) : UCS_PTR_STATUS(answer);
 }
 
 void LinkCheck::Witness::drop_answer() noexcept {
-  if (UCS_PTR_IS_PTR(answer)) ucp_request_free(answer);
+  if (UCS_PTR_IS_PTR(answer)) api().ucp_request_free(answer);
   answer = nullptr;
 }
 

@@ -1,12 +1,11 @@
 #pragma once
 
-#include <ucp/api/ucp.h>
-
 #include <string>
 #include <vector>
 
 #include "base/function_ref.hpp"
 #include "transport/transport.hpp"
+#include "transport/ucx/library.hpp"
 
 namespace gossamer::ucx {
 

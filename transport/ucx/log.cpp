@@ -1,7 +1,6 @@
 #include "transport/ucx/log.hpp"
 
 #include <pthread.h>
-#include <ucs/debug/log_def.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,6 +11,8 @@
 #include <cstring>
 #include <string_view>
 
+#include "transport/site.hpp"
+#include "transport/ucx/library.hpp"
 #include "transport/ucx/own_settings.hpp"
 
 namespace gossamer::ucx {
@@ -38,8 +39,9 @@ ucs_log_func_rc_t print(const char* file, unsigned line, const char* /*function*
   std::vsnprintf(text.data(), text.size(), format, values);
   const char* const slash = std::strrchr(file, '/');
   std::array<char, 1200> message{};
-  const int length = std::snprintf(message.data(), message.size(), "UCX %s: %s (%s:%u)\n", ucs_log_level_names[level],
-                                   text.data(), slash == nullptr ? file : slash + 1, line);
+  const int length =
+      std::snprintf(message.data(), message.size(), "UCX %s: %s (%s:%u)\n", (*api().ucs_log_level_names)[level],
+                    text.data(), slash == nullptr ? file : slash + 1, line);
   const auto bytes = std::min(static_cast<std::size_t>(length), message.size() - 1);
   static_cast<void>(!::write(STDERR_FILENO, message.data(), bytes));
   return UCS_LOG_FUNC_RC_STOP;
@@ -49,16 +51,16 @@ ucs_log_func_rc_t print(const char* file, unsigned line, const char* /*function*
 class Redirection {
  public:
   Redirection() {
-    if (active_) ucs_log_push_handler(print);
+    if (active_) api().ucs_log_push_handler(print);
   }
   ~Redirection() {
-    if (active_) ucs_log_pop_handler();
+    if (active_) api().ucs_log_pop_handler();
   }
   Redirection(const Redirection&) = delete;
   Redirection& operator=(const Redirection&) = delete;
 
  private:
-  const bool active_ = OwnSettings().value("LOG_FILE").empty();
+  const bool active_ = lack_of_ucx().empty() && OwnSettings().value("LOG_FILE").empty();
 };
 
 }  // namespace

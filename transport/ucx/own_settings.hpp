@@ -5,7 +5,10 @@
 
 namespace gossamer::ucx {
 
+constexpr const char* kVariablePrefix = "UCX_";
+
 /// The settings that UCX has without this library: its defaults, a site's ucx.conf, the user's UCX_* variables.
+/// Without UCX all values are empty, and chosen() returns the variables.
 class OwnSettings {
  public:
   /// Asks UCX, which takes less than a millisecond.
@@ -18,10 +21,10 @@ class OwnSettings {
   [[nodiscard]] std::string chosen(const char* name, std::string_view usual) const;
 
  private:
-  std::string text_;  // lines such as "UCX_TLS=all"
+  std::string text_;  // see printed_settings()
 };
 
-/// Whether the UCX in use is at least `major`.`minor`.
-bool is_at_least(unsigned major, unsigned minor) noexcept;
+/// All settings as UCX prints them, in lines such as "UCX_TLS=all". Empty without UCX.
+std::string printed_settings();
 
 }  // namespace gossamer::ucx

@@ -2,13 +2,13 @@
 #include <utility>
 
 #include "transport/rdma.hpp"
+#include "transport/site.hpp"
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/devices.hpp"
-#include "transport/ucx/endpoint.hpp"
 #include "transport/ucx/locked_memory.hpp"
 #include "transport/ucx/log.hpp"
+#include "transport/ucx/open.hpp"
 #include "transport/ucx/own_settings.hpp"
-#include "transport/ucx/settings.hpp"
 #include "transport/ucx/tls.hpp"
 
 namespace gossamer {
@@ -56,7 +56,7 @@ void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_ex
   std::string obstacle;
   for (const RdmaPort& port : ports) {
     if (!port.is_active()) continue;
-    const std::string closed = ucx::why_not_open(port);
+    const std::string closed = lack_of_ucx().empty() ? ucx::why_not_open(port) : std::string(lack_of_ucx());
     if (closed.empty()) offer.ports.push_back(port.name);
     if (!closed.empty()) obstacle = sentence("port ", port.name, " has a link, but ", closed);
   }
@@ -72,15 +72,6 @@ void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_ex
                                         "; check its cable, and on InfiniBand the subnet manager");
   }
   offer.obstacle = obstacle;
-}
-
-/// Throws unless the port has one of the transports that the user allows, as an adapter without `dc` has not.
-void expect_transports(const std::string& tls, const std::string& port) {
-  const ucx::Silence silence(true);
-  EndpointContext context;
-  context.rdma = {.ports = {port}, .tls = tls, .copies = true, .peers = {0}, .witnesses = {}};
-  const std::unique_ptr<Endpoint> endpoint = open_rdma(context);
-  endpoint->connect(0, endpoint->address(), true);
 }
 
 }  // namespace
@@ -118,16 +109,18 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
     offer.obstacle =
         sentence("interface=", interface, " has no RDMA port; name a port that has a link, such as ", active->name);
   }
+  if (const std::string device = slingshot_device(); !device.empty() && !offer.is_relevant()) {
+    offer.obstacle = sentence("its host has Slingshot (", device, "), which only transport=mpi can use; make the ",
+                              "communicator from an MPI communicator");
+  }
   return offer;
 }
 
 std::vector<std::unique_ptr<Endpoint>> RdmaOffer::open_probes(int peers) {
-  const EndpointContext context{.size = peers, .interface = {}};
   std::vector<std::unique_ptr<Endpoint>> probes;
   for (const std::string& port : std::exchange(ports, {})) {
     try {
-      if (tls != "all") expect_transports(tls, port);
-      probes.push_back(std::make_unique<ucx::UcxEndpoint>(context, [&] { return ucx::make_probe_settings(port); }));
+      probes.push_back(ucx::open_probe(port, tls, peers));
       ports.push_back(port);
     } catch (const Error&) {  // as for iWARP, or for all ports if UCX was built without verbs
       obstacle = sentence("UCX cannot use port ", port, tls == "all" ? "" : " by the transports " + tls,
@@ -160,6 +153,10 @@ std::string describe_rdma() {
     text += sentence("port ", port.name, ": ", port.state, ", ", port.link_layer,
                      ip_devices.empty() ? "" : ", IP devices " + ip_devices, closed.empty() ? "" : "; " + closed, '\n');
   }
+  if (const std::string device = slingshot_device(); !device.empty()) {
+    text += sentence("Slingshot (", device, "): only for transport=mpi\n");
+  }
+  if (!lack_of_ucx().empty()) return sentence(text, "RDMA needs UCX, but ", lack_of_ucx());
   const ucx::LockedMemory memory = ucx::LockedMemory::read();
   if (!memory.limit_bytes) return text + "locked memory (ulimit -l): unlimited";
   const auto active = static_cast<std::size_t>(std::ranges::count_if(ports, &RdmaPort::is_active));

@@ -90,11 +90,11 @@ std::vector<std::string> variables_of(const Setting& setting) {
 class Configuration {
  public:
   Configuration() {
-    const ucs_status_t status = ucp_config_read(nullptr, nullptr, &config_);
+    const ucs_status_t status = api().ucp_config_read(nullptr, nullptr, &config_);
     if (status != UCS_OK) fail(Status::system, status_sentence("reading the configuration", status));
   }
   ~Configuration() {
-    if (config_ != nullptr) ucp_config_release(config_);
+    if (config_ != nullptr) api().ucp_config_release(config_);
   }
   Configuration(const Configuration&) = delete;
   Configuration& operator=(const Configuration&) = delete;
@@ -110,7 +110,7 @@ class Configuration {
 
   /// Throws `argument` if UCX refuses.
   void set(const char* key, const std::string& value) {
-    const ucs_status_t status = ucp_config_modify(config_, key, value.c_str());
+    const ucs_status_t status = api().ucp_config_modify(config_, key, value.c_str());
     if (status != UCS_OK) {
       fail(Status::argument, status_sentence(sentence("setting ", key, " to '", value, "'"), status));
     }
@@ -129,7 +129,7 @@ class Configuration {
     // Up to UCX 1.16 ucp_config_modify() takes the settings of TCP without the prefix that their variables have.
     constexpr std::string_view kNamePrefix = "TCP_";
     if (key.starts_with(kNamePrefix) && !is_at_least(1, 17)) key.remove_prefix(kNamePrefix.size());
-    return ucp_config_modify(config_, std::string(key).c_str(), value.c_str()) == UCS_OK;
+    return api().ucp_config_modify(config_, std::string(key).c_str(), value.c_str()) == UCS_OK;
   }
   [[nodiscard]] bool chosen_by_user(const Setting& setting) const {
     const auto is_chosen = [&](const std::string& name) {
@@ -228,7 +228,7 @@ Settings finished(Settings settings, Configuration& configuration) {
 }  // namespace
 
 std::string status_sentence(std::string_view what, ucs_status_t status) {
-  return sentence("UCX: ", what, ": ", ucs_status_string(status));
+  return sentence("UCX: ", what, ": ", api().ucs_status_string(status));
 }
 
 Settings make_settings(const Options& options, const EndpointContext& context) {

@@ -1,10 +1,9 @@
 #pragma once
 
-#include <ucp/api/ucp.h>
-
 #include <string>
 
 #include "transport/transport.hpp"
+#include "transport/ucx/library.hpp"
 
 namespace gossamer::ucx {
 
@@ -24,12 +23,6 @@ struct Settings {
 
 /// What a rank reserves in /dev/shm when it opens an endpoint with shared memory, by the defaults of make_settings().
 constexpr std::size_t kSharedMemoryBytes = std::size_t{2} << 20;
-
-/// The locked memory without which no endpoint for RDMA is opened. The queues of a port take less than 8 MiB, and the
-/// rest is for messages that wait.
-constexpr std::uint64_t locked_bytes_for(std::size_t ports) noexcept {
-  return (std::uint64_t{8} << 20) * (ports + 1);
-}
 
 /// Reads UCX's configuration and applies the settings to it, without changing this process's environment. Throws
 /// `argument` when UCX refuses a value, when `context.interface` is no device of this machine, or when shared

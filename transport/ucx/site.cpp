@@ -45,6 +45,7 @@ Site Site::read(const std::string& interface) {
   site.send_buffer_bytes = bytes_of(own.value("TCP_SNDBUF"));
   site.receive_buffer_bytes = bytes_of(own.value("TCP_RCVBUF"));
   site.device = first_with_ip(devices);
+  if (!lack_of_ucx().empty()) return site;
   if (const std::string tls = own.chosen("TLS", "all"); !tls.empty()) {
     site.reason_for_ucx = "UCX_TLS=" + tls;
   } else if (devices != site.device) {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import ctypes.util
+import importlib.util
 import os
 import re
 from pathlib import Path
@@ -178,29 +179,22 @@ def _candidates() -> list[str]:
     return [str(packed)] if packed.exists() else [name]
 
 
-def _open(path: str) -> ctypes.CDLL:
+def _load_ucx_of_wheel() -> None:
+    """Loads the UCX of the wheel libucx-cu12 if the system has none. The library looks for UCX when it is loaded."""
+    if importlib.util.find_spec("libucx") is None:
+        return
     try:
-        return ctypes.CDLL(path)
-    except OSError as error:
-        if "libuc" not in str(error):
-            raise
-    # UCX is not in this package: two copies of it in one process hang. Its own wheel loads it if the system has none.
-    try:
-        import libucx
-
-        libucx.load_library()
-    except ImportError:
-        raise ImportError(
-            "gossamer needs UCX, which is not installed: apt install libucx0, or pip install libucx-cu12"
-        ) from None
-    return ctypes.CDLL(path)
+        ctypes.CDLL("libucp.so.0")
+    except OSError:
+        importlib.import_module("libucx").load_library()
 
 
 def _load() -> ctypes.CDLL:
+    _load_ucx_of_wheel()
     reasons = []
     for path in _candidates():
         try:
-            library = _open(path)
+            library = ctypes.CDLL(path)
         except OSError as error:
             reasons.append(str(error))
             continue

@@ -88,19 +88,28 @@ Contact Contact::of_listener(std::uint16_t port, std::string_view interface) {
   return {random_token(), port, host_name().substr(0, kHostBytes), addresses_of_host(interface)};
 }
 
-std::vector<std::byte> Contact::blob() const {
+std::vector<std::byte> Contact::short_blob() const {
   std::vector<std::byte> bytes(kBlobBytes);
   ByteWriter writer(bytes);
   writer.put(token);
   writer.put(port);
+  const std::string_view name = std::string_view(host).substr(0, kHostBytes);
+  writer.put(static_cast<std::uint8_t>(name.size()));
+  writer.put_bytes(std::as_bytes(std::span(name)));
   writer.put(static_cast<std::uint8_t>(addresses.size()));
-  std::array<char, kHostBytes> name{};
-  std::copy_n(host.begin(), std::min(host.size(), kHostBytes), name.begin());
-  writer.put(name);
   for (const SocketAddress& address : addresses) {
-    writer.put(static_cast<std::uint8_t>(address.storage.ss_family == AF_INET6 ? 6 : 4));
-    writer.put(raw_of(address));
+    const bool is_ipv6 = address.storage.ss_family == AF_INET6;
+    writer.put(static_cast<std::uint8_t>(is_ipv6 ? 6 : 4));
+    const Raw raw = raw_of(address);
+    writer.put_bytes(Bytes(raw).first(is_ipv6 ? sizeof(in6_addr) : sizeof(in_addr)));
   }
+  bytes.resize(writer.written().size());
+  return bytes;
+}
+
+std::vector<std::byte> Contact::blob() const {
+  std::vector<std::byte> bytes = short_blob();
+  bytes.resize(kBlobBytes);
   return bytes;
 }
 
@@ -109,13 +118,16 @@ Contact Contact::from_blob(Bytes blob) {
   Contact contact;
   contact.token = reader.get<std::uint64_t>();
   contact.port = reader.get<std::uint16_t>();
-  const auto count = reader.get<std::uint8_t>();
-  const auto name = reader.get<std::array<char, kHostBytes>>();
-  contact.host.assign(name.begin(), std::find(name.begin(), name.end(), '\0'));
-  for (int i = 0; i < count; ++i) {
+  const Bytes name = reader.take(reader.get<std::uint8_t>());
+  contact.host.assign(reinterpret_cast<const char*>(name.data()), name.size());
+  const std::size_t count = reader.get<std::uint8_t>();
+  if (name.size() > kHostBytes || count > kMostAddresses) {
+    fail(Status::corrupt, "a contact has a name of ", name.size(), " bytes and ", count, " addresses");
+  }
+  for (std::size_t i = 0; i < count; ++i) {
     const auto version = reader.get<std::uint8_t>();
-    const auto raw = reader.get<Raw>();
     if (version != 4 && version != 6) fail(Status::corrupt, "an address says it is IP version ", int{version});
+    const Bytes raw = reader.take(version == 6 ? sizeof(in6_addr) : sizeof(in_addr));
     contact.addresses.push_back(make_address(version == 6 ? AF_INET6 : AF_INET, raw.data()));
   }
   return contact;

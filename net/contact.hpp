@@ -11,7 +11,7 @@
 
 namespace gossamer {
 
-/// How other hosts reach a listening socket. Travels through the bootstrap as a blob of fixed size.
+/// How other hosts reach a listening socket. Travels through the bootstrap as a blob.
 struct Contact {
   static constexpr std::size_t kBlobBytes = 256;
 
@@ -26,7 +26,10 @@ struct Contact {
   static Contact of_listener(std::uint16_t port, std::string_view interface);
   /// Throws `corrupt` for anything that blob() cannot return.
   static Contact from_blob(Bytes blob);
+  /// Has kBlobBytes bytes.
   [[nodiscard]] std::vector<std::byte> blob() const;
+  /// Has only the bytes of blob() that from_blob() reads.
+  [[nodiscard]] std::vector<std::byte> short_blob() const;
   /// The addresses with the port. `same_host`: the loopback addresses come first.
   [[nodiscard]] std::vector<SocketAddress> candidates(bool same_host) const;
 };

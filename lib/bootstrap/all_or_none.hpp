@@ -1,19 +1,14 @@
 #pragma once
 
-#include <array>
-#include <cstdint>
-#include <cstring>
-#include <exception>
-#include <optional>
-#include <span>
-#include <string_view>
+#include <cstddef>
 #include <vector>
 
 #include "base/error.hpp"
 #include "base/function_ref.hpp"
+#include "lib/bootstrap/blob.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 
-/// The steps in which ranks make a communicator.
+/// The steps in which ranks make a communicator. All functions are collective and blocking.
 namespace gossamer {
 
 /// Another rank has failed, and this one has not.
@@ -22,71 +17,33 @@ class OthersError : public Error {
   using Error::Error;
 };
 
-/// What a rank tells the others of a step: status 0, or its failure.
-struct StepReport {
-  std::int32_t status = 0;
-  std::array<char, 480> sentence{};
+/// Few ranks spend bytes to save round trips. Many ranks tell all others only what all others need.
+[[nodiscard]] bool has_many_ranks(const Bootstrap& bootstrap) noexcept;
 
-  static StepReport of(const Error& error) {
-    StepReport report;
-    report.status = static_cast<std::int32_t>(error.status());
-    std::string_view(error.what())
-        .substr(0, report.sentence.size() - 1)
-        .copy(report.sentence.data(), report.sentence.size() - 1);
-    return report;
-  }
-};
+/// A step that succeeds on all ranks or on none. Returns the blobs that `make` returns on the ranks, in rank order. If
+/// `make` throws an Error on any rank, all ranks throw: that rank its own error, the others one that names the rank.
+/// Many ranks need a second round trip if a blob has more than `usual_bytes`, which is the same number on all ranks.
+std::vector<Blob> gather_blobs(Bootstrap& bootstrap, FunctionRef<Blob()> make, std::size_t usual_bytes = 0);
+std::vector<Blob> gather_blobs(Bootstrap& bootstrap, Bytes mine);
 
-/// The rank whose failure rank `own` throws, or nothing if no rank has failed: `own` if it has failed itself, else the
-/// lowest that has. Timeouts count only where there is no other failure, of which they mostly are the consequence.
-std::optional<std::size_t> cause_of(const std::vector<StepReport>& reports, std::size_t own);
-
-/// A step that succeeds on all ranks or on none. On each rank work(message) does the step and fills the rank's message.
-/// Returns the messages of all ranks in rank order. If `work` throws an Error on any rank, all ranks throw: that rank
-/// its own error, the others one that names the rank. Collective and blocking.
+/// The same for plain messages. On each rank work(message) does the step and fills the rank's message.
 template <typename Message, typename Work>
 std::vector<Message> all_or_none(Bootstrap& bootstrap, Work&& work) {
-  struct Envelope {
-    StepReport report;
-    Message message;
+  const auto make = [&] {
+    Message mine{};
+    work(mine);
+    Blob blob;
+    append(blob, mine);
+    return blob;
   };
-  Envelope mine{};
-  std::exception_ptr own_error;
-  try {
-    work(mine.message);
-  } catch (const Error& error) {
-    mine.report = StepReport::of(error);
-    own_error = std::current_exception();
-  }
-  const std::vector<std::byte> all = bootstrap.allgather(std::as_bytes(std::span(&mine, 1)));
   std::vector<Message> messages;
-  std::vector<StepReport> reports;
-  for (std::size_t rank = 0; rank * sizeof(Envelope) < all.size(); ++rank) {
-    Envelope theirs;
-    std::memcpy(&theirs, all.data() + rank * sizeof(Envelope), sizeof(Envelope));
-    reports.push_back(theirs.report);
-    messages.push_back(theirs.message);
-  }
-  const auto own = static_cast<std::size_t>(bootstrap.rank());
-  if (const std::optional<std::size_t> rank = cause_of(reports, own)) {
-    if (*rank == own) std::rethrow_exception(own_error);
-    const StepReport& cause = reports[*rank];
-    throw OthersError(static_cast<Status>(cause.status), sentence("rank ", *rank, ": ", cause.sentence.data()));
+  for (const Blob& blob : gather_blobs(bootstrap, make, sizeof(Message))) {
+    messages.push_back(ByteReader(blob).get<Message>());
   }
   return messages;
 }
 
-/// The same for a step without messages: `work` has no parameter.
-template <typename Work>
-void all_or_none(Bootstrap& bootstrap, Work&& work) {
-  struct Nothing {};
-  all_or_none<Nothing>(bootstrap, [&](Nothing&) { work(); });
-}
-
-/// All-gathers blobs that may differ in size; returns them in rank order. Collective and blocking.
-std::vector<std::vector<std::byte>> gather_blobs(Bootstrap& bootstrap, Bytes mine);
-/// The same for the blobs that `make` returns. If it throws an Error on any rank, all ranks throw as all_or_none()
-/// does.
-std::vector<std::vector<std::byte>> gather_blobs(Bootstrap& bootstrap, FunctionRef<std::vector<std::byte>()> make);
+/// The same for a step without messages.
+void all_or_none(Bootstrap& bootstrap, FunctionRef<void()> work);
 
 }  // namespace gossamer

@@ -14,6 +14,7 @@ struct RankDimension : Dimension {
   std::size_t chunks_per_digit = 1;  ///< chunks of a slab that one digit stands for
   std::uint32_t index = 0;           ///< of this dimension among the topology's
   std::vector<int> peers;            ///< rank by digit
+  bool has_chords = false;           ///< a ring whose ranks also reach the digits of chords_of()
   [[nodiscard]] int next() const noexcept { return peers[(digit + 1) % size]; }
   [[nodiscard]] int previous() const noexcept { return peers[(digit + size - 1) % size]; }
 };

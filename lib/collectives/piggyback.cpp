@@ -35,7 +35,7 @@ void for_message_sizes(const std::vector<RankDimension>& dimensions, Piggyback::
       *bytes = std::max(std::min(*bytes, whole), *bytes / dimensions[i].size);
     }
     visit(i, sizes.record + sizes.own + kUnevenBytes, sizes.record + sizes.most + kUnevenBytes);
-    sizes.record *= dimensions[i].size;
+    if (!merges_records(ranks_of(dimensions))) sizes.record *= dimensions[i].size;
   }
 }
 
@@ -115,6 +115,11 @@ Task Piggyback::gather(Call& call, Records records) {
   return abandoning(call, gather_along_all(call, records, std::exchange(loaded_, {})));
 }
 
+Task Piggyback::merge(Call& call, MergedRecord record) {
+  merged_ = record;
+  return gather(call, {record.own, record.own.size()});
+}
+
 Task Piggyback::gather_along_all(Call& call, Records records, Bytes values) {
   for (Step& step : steps_) {
     for (Link& link : step.links) {
@@ -147,7 +152,8 @@ void Piggyback::send_along(Call& call, Step& step, Records records) {
   const RankDimension& dimension = step.dimension;
   for (Link& link : step.links) {
     ByteWriter message(link.outgoing);
-    for_records_of(records, own_record_, dimension, dimension.digit, [&](Bytes record) { message.put_bytes(record); });
+    const auto put = [&](Bytes record) { message.put_bytes(record); };
+    merged_.merge ? put(merged_.own) : for_records_of(records, own_record_, dimension, dimension.digit, put);
     const Range part = part_of(step, link.digit);
     message.put_bytes(sums_.subspan(part.offset - first_, part.bytes));
     link.send.send(dimension.peers[link.digit], piggyback_tag(call, Phase::agree, dimension, dimension.digit),
@@ -155,25 +161,35 @@ void Piggyback::send_along(Call& call, Step& step, Records records) {
   }
 }
 
+/// Reads the records of a peer's message, and returns the peer's own record.
+Bytes Piggyback::take_records(ByteReader& message, const RankDimension& dimension, std::size_t digit, Records records) {
+  if (merged_.merge) {
+    to_be_merged_[digit] = message.take(records.size).data();
+    return {to_be_merged_[digit], records.size};
+  }
+  for_records_of(records, own_record_, dimension, digit,
+                 [&](MutableBytes record) { std::ranges::copy(message.take(record.size()), record.begin()); });
+  return records.all.subspan((own_record_ + (digit - dimension.digit) * dimension.chunks_per_digit) * records.size);
+}
+
 /// All ranks add in the order of the digits, and so get the same bits.
 void Piggyback::take_along(Step& step, Records records) {
   const RankDimension& dimension = step.dimension;
   const Range own = part_of(step, dimension.digit);
-  const auto header_of = [&](std::size_t digit) {
-    return records.all.subspan((own_record_ + (digit - dimension.digit) * dimension.chunks_per_digit) * records.size);
-  };
+  const Bytes mine = merged_.merge ? merged_.own : records.all.subspan(own_record_ * records.size);
+  if (merged_.merge) to_be_merged_.assign(dimension.size, mine.data());
   // A peer with another number of values makes another call, which the records show. Its summand stays this rank's.
   summands_.assign(dimension.size, sums_.subspan(own.offset - first_).data());
   for (const Link& link : step.links) {
     ByteReader message(link.incoming.first(link.receive.bytes()));
-    for_records_of(records, own_record_, dimension, link.digit,
-                   [&](MutableBytes record) { std::ranges::copy(message.take(record.size()), record.begin()); });
+    const Bytes theirs = take_records(message, dimension, link.digit, records);
     if (message.remaining() == own.bytes) {
       summands_[link.digit] = message.take(own.bytes).data();
-    } else if (is_same_but_rank(header_of(link.digit), header_of(dimension.digit))) {
+    } else if (is_same_but_rank(theirs, mine)) {
       fail(Status::corrupt, "a partial sum of ", own.bytes, " bytes arrived as ", message.remaining());
     }
   }
+  if (merged_.merge) merged_.merge(to_be_merged_);
   const MutableBytes sums = room_for_sums_.subspan(own.offset, own.bytes);
   kernels::sum(dtype_, summands_, 1, sums, nullptr);
   sums_ = sums;

@@ -5,12 +5,13 @@
 
 #include "base/dtype.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
+#include "lib/collectives/record_merge.hpp"
 #include "lib/engine/buffer.hpp"
 
 namespace gossamer {
 
-/// An all-gather of records whose messages also carry an uncompressed sum. So the ranks compare their calls without
-/// messages of their own.
+/// An all-gather or a merge of records whose messages also carry an uncompressed sum. So the ranks compare their calls
+/// without messages of their own.
 ///
 /// Along each dimension a rank exchanges one message with each peer: the records that the rank has so far, and values.
 /// While the values are long, a peer gets only the part that this peer sums (recursive halving). Then every peer gets
@@ -29,10 +30,12 @@ class Piggyback {
   /// `dimensions` must outlive this object.
   Piggyback(Engine& engine, const std::vector<RankDimension>& dimensions, const Sizes& sizes);
 
-  /// The next gather() carries these values, and only reads them.
+  /// The next gather() or merge() carries these values, and only reads them.
   void load(DType dtype, Bytes values) noexcept;
   /// Like gather_records(), for records that begin with a CallHeader.
   Task gather(Call& call, Records records);
+  /// Like RecordMerge::run(), for ranks that merges_records(). A record begins with its own rank's CallHeader.
+  Task merge(Call& call, MergedRecord record);
   /// For ranks that have all loaded the same number of values. Sets `out` to their sum times `scale`.
   Task finish(Call& call, MutableBytes out, double scale);
 
@@ -69,6 +72,7 @@ class Piggyback {
   Task gather_along_all(Call& call, Records records, Bytes values);
   void send_along(Call& call, Step& step, Records records);
   void take_along(Step& step, Records records);
+  Bytes take_records(ByteReader& message, const RankDimension& dimension, std::size_t digit, Records records);
   Task gather_sums(Call& call, MutableBytes out);
   Task abandoning(Call& call, Task task);
 
@@ -77,6 +81,8 @@ class Piggyback {
   std::deque<Step> steps_;
   MutableBytes room_for_sums_;
   std::vector<const std::byte*> summands_;
+  MergedRecord merged_;                         // It is empty while records are gathered.
+  std::vector<const std::byte*> to_be_merged_;  // These are the records of a step, by digit.
   DType dtype_ = DType::float32;
   Bytes loaded_;
   Bytes sums_;  // gather() has found these sums, of the values from `first_` on.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/sentence.hpp"
+#include "lib/collectives/record_merge.hpp"
 #include "topology/shape.hpp"
 
 namespace gossamer {
@@ -39,6 +40,7 @@ Shortcuts::Shortcuts(std::span<const int> members, int rank, bool far) : far_(fa
     for (std::size_t other = 0; other < size; ++other) peers.push_back(members[own + (other - digit) * stride]);
     const Dimension dimension{.size = size, .stride = stride, .direct = size <= kMostDirect};
     dimensions_.push_back({dimension, digit, stride, static_cast<std::uint32_t>(dimensions_.size()), std::move(peers)});
+    dimensions_.back().has_chords = !dimension.direct && merges_records(members.size());
   }
 }
 
@@ -52,6 +54,11 @@ std::vector<int> Shortcuts::peers() const {
     for (const int peer : dimension.peers) {
       const bool adjacent = dimension.direct || peer == dimension.next() || peer == dimension.previous();
       if (adjacent && peer != dimension.peers[dimension.digit]) ranks.push_back(peer);
+    }
+    if (!dimension.has_chords) continue;
+    for (const std::size_t digit : chords_of(dimension)) {
+      const int peer = dimension.peers[digit];
+      if (peer != dimension.next() && peer != dimension.previous()) ranks.push_back(peer);
     }
   }
   return ranks;

@@ -19,8 +19,8 @@ class Shortcuts {
 
   /// None: all calls follow the topology.
   Shortcuts() = default;
-  /// `members`: one rank of each host, in the order of their records (see own_record()), which shortcuts keep.
-  /// `far`: the same on all of them.
+  /// `members`: the ranks that exchange records by messages, in the order of their records (see own_record()), which
+  /// shortcuts keep. `far`: the same on all of them.
   Shortcuts(std::span<const int> members, int rank, bool far);
   /// The peers that `rank` may have, near or far.
   static std::vector<int> possible_peers(std::span<const int> members, int rank);

@@ -94,7 +94,7 @@ void compare_registrations(TeamCall& call, const std::vector<Registration>& want
     const TensorDescription description = TensorDescription::of(each);
     mine.hash = fnv1a(reinterpret_cast<const char*>(&description), sizeof description, mine.hash);
   }
-  const std::vector<Summary> all = call.compare(mine);
+  const std::vector<Summary> all = call.differences(mine);
   if (std::ranges::any_of(all, [&](const Summary& theirs) { return theirs.hash != mine.hash; })) {
     const std::uint64_t most = std::ranges::max_element(all, {}, &Summary::tensors)->tensors;
     for (std::size_t i = 0; i < most; ++i) expect_same_tensor(call, i < wanted.size() ? &wanted[i] : nullptr);

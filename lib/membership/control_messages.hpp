@@ -13,7 +13,7 @@
 namespace gossamer::control_wire {
 
 /// The kinds 1 and 2 are those of RankHandshakes.
-enum Kind : std::uint32_t { news = 3, farewell = 4, answer = 5, progress = 6 };
+enum Kind : std::uint32_t { news = 3, farewell = 4, answer = 5, progress = 6, blob = 7 };
 
 /// A rank answers a roll call with the call that it is in.
 struct Answer {
@@ -29,6 +29,7 @@ struct ProgressReport {
 };
 
 constexpr std::size_t kLargestNews = 2 * sizeof(std::int32_t) + FailureDetector::kLongestSentence;
+constexpr std::size_t kLargestBlob = std::size_t{1} << 20;  ///< A rank may have an endpoint for each of 32 rails.
 
 /// Returns `text` as ranks send, compare and log it: one line of at most FailureDetector::kLongestSentence bytes.
 std::string one_line(std::string_view text);

@@ -80,6 +80,35 @@ void FailureDetector::keep_spares(std::span<const int> ranks) {
   }
 }
 
+std::vector<std::vector<std::byte>> FailureDetector::exchange(Bytes mine, double timeout_seconds) {
+  std::vector<std::vector<std::byte>> blobs(static_cast<std::size_t>(size_));
+  const auto await = [&](bool is_due) {
+    for (Neighbour& neighbour : neighbours_) {
+      neighbour.stream.accept_up_to(is_due ? control_wire::kLargestBlob : control_wire::kLargestNews);
+      neighbour.awaited = is_due ? &blobs[static_cast<std::size_t>(neighbour.rank)] : nullptr;
+    }
+  };
+  const auto is_busy = [](const Neighbour& each) { return each.awaited != nullptr || each.stream.wants_write(); };
+  await(true);
+  send_to_all(control_wire::blob, mine, nullptr);
+  const Deadline deadline = Deadline::in(timeout_seconds);
+  std::optional<Failure> failure;
+  while (!(failure = poll())) {
+    const auto busy = std::ranges::find_if(neighbours_, is_busy);
+    if (busy == neighbours_.end()) break;
+    if (deadline.expired()) {
+      failure = {busy->rank, Status::timeout,
+                 sentence(busy->name(), " did not tell rank ", rank_, " its address within ", timeout_seconds, " s")};
+      break;
+    }
+    std::vector<pollfd> ready = {{wait_fd(), POLLIN, 0}};
+    wait_for(ready, deadline.remaining_seconds());
+  }
+  await(false);
+  if (failure) throw Error(failure->status, failure->sentence);
+  return blobs;
+}
+
 void FailureDetector::adopt(FailureDetector& other) {
   for (Neighbour& neighbour : std::exchange(other.neighbours_, {})) add_neighbour(std::move(neighbour));
 }
@@ -150,6 +179,8 @@ void FailureDetector::read_frames(Neighbour& neighbour) {
       take_answer(frame->payload, neighbour);
     } else if (frame->kind == control_wire::progress) {
       take_report(frame->payload, neighbour);
+    } else if (frame->kind == control_wire::blob && neighbour.awaited != nullptr) {
+      *std::exchange(neighbour.awaited, nullptr) = frame->payload;
     } else {
       fail(Status::corrupt, "a message of kind ", frame->kind);
     }

@@ -36,7 +36,8 @@ struct Failure {
 /// the death of a process whose child, forked without exec, holds the connections open: see close_copies().
 ///
 /// News floods the graph: every rank passes on news that is new to it, so that all ranks of a connected graph learn of
-/// a failure after at most as many hops as its diameter. For one thread at a time. Only connect() blocks.
+/// a failure after at most as many hops as its diameter. For one thread at a time. Only connect() and exchange()
+/// block.
 class FailureDetector {
  public:
   static constexpr std::size_t kLongestSentence = 500;
@@ -49,8 +50,8 @@ class FailureDetector {
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;
 
-  /// How neighbours reach this rank: Contact::kBlobBytes bytes for the bootstrap.
-  [[nodiscard]] std::vector<std::byte> address() const { return self_.blob(); }
+  /// How neighbours reach this rank: a blob for the bootstrap.
+  [[nodiscard]] std::vector<std::byte> address() const { return self_.short_blob(); }
   /// Connects to the neighbours, each of which calls connect(), too. To be called once. `addresses` and `same_host` are
   /// indexed by rank. Connections from anybody else are ignored. On failure the neighbours already connected are told,
   /// and it throws `system` (no route to a rank; with the addresses tried and the error of each), `timeout` (names a
@@ -64,6 +65,10 @@ class FailureDetector {
   /// Makes neighbours of the spares among `ranks`, and closes the connections to the other spares. Both ends decide
   /// alike.
   void keep_spares(std::span<const int> ranks);
+  /// Sends `mine` to all neighbours, and returns by rank what they send; the blobs of other ranks are empty. No rank
+  /// may call poll() from the moment at which any rank calls this function until its own call. Throws `timeout`, naming
+  /// a neighbour, or the failure that a neighbour reports.
+  std::vector<std::vector<std::byte>> exchange(Bytes mine, double timeout_seconds);
   /// Takes over the neighbours of another detector of this rank.
   void adopt(FailureDetector& other);
   /// Whether `rank` is a neighbour, or a spare that connect() has reached.
@@ -113,6 +118,7 @@ class FailureDetector {
     std::optional<Clock::time_point> farewell{};  ///< when it was read
     bool closed = false;
     bool watched_for_write = false;
+    std::vector<std::byte>* awaited = nullptr;  ///< exchange() waits for a blob of this neighbour, and wants it here
 
     [[nodiscard]] std::string name() const { return sentence("rank ", rank, " (host ", host, ")"); }
   };

@@ -4,6 +4,8 @@
 #include <map>
 #include <utility>
 
+#include "compress/kernels/kernels.hpp"
+#include "lib/collectives/combination.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/engine/data_error.hpp"
 
@@ -15,92 +17,172 @@ bool takes_records(const std::shared_ptr<HostBoard>& board) noexcept {
   return board != nullptr && board->group().even();
 }
 
+bool merges_on_board(const HostGroup& group) noexcept {
+  return group.hosts > 1 && merges_records(group.hosts * group.ranks.size);
+}
+
 }  // namespace
 
 HeaderExchange::HeaderExchange(const Team& team, const std::shared_ptr<HostBoard>& board, Extras extras,
                                Piggyback* piggyback)
     : HeaderExchange(team.shortcuts.for_records(takes_records(board) ? board->group().between : team.dimensions),
-                     extras, takes_records(board) ? board : nullptr) {
+                     team.shortcuts.for_records(team.dimensions), extras, takes_records(board) ? board : nullptr) {
   piggyback_ = piggyback;
 }
 
-HeaderExchange::HeaderExchange(const std::vector<RankDimension>& dimensions, Extras extras,
-                               std::shared_ptr<HostBoard> board)
+HeaderExchange::HeaderExchange(const std::vector<RankDimension>& dimensions, const std::vector<RankDimension>& of_all,
+                               Extras extras, std::shared_ptr<HostBoard> board)
     : dimensions_(dimensions),
-      ranks_(static_cast<int>(ranks_of(dimensions) * (board ? board->group().ranks.size : 1))),
+      of_all_(of_all),
+      ranks_(static_cast<int>(ranks_of(of_all))),
       extras_(extras),
       board_(std::move(board)),
-      mine_(extras.record_bytes()),
-      records_(static_cast<std::size_t>(ranks_) * mine_.size()),
-      shown_(extras.shown_bytes > 0 ? static_cast<std::size_t>(ranks_) : 0) {
-  for (std::size_t i = 0; i < shown_.size(); ++i) {
-    shown_[i] = records_.data() + (i + 1) * mine_.size() - extras.shown_bytes;
+      record_bytes_(extras.record_bytes(false)) {
+  const auto ranks = static_cast<std::size_t>(ranks_);
+  if (board_ ? merges_on_board(board_->group()) : merges_records(ranks)) {
+    const std::size_t each = extras.record_bytes(true);
+    merge_.emplace(dimensions, each);
+    record_bytes_ -= extras.shown_bytes;
+    summaries_.resize((board_ ? board_->group().ranks.size : 1) * each);
+    for (std::size_t at = 0; board_ && at < summaries_.size(); at += each) of_board_.push_back(&summaries_[at]);
+    shown_.push_back(own_summary().data() + sizeof(HeaderSummary));
+    return;
   }
+  records_.resize(ranks * record_bytes_);
+  for (std::size_t i = 0; extras.shown_bytes > 0 && i < ranks; ++i) {
+    shown_.push_back(record(i).last(extras.shown_bytes).data());
+  }
+}
+
+std::size_t HeaderExchange::board_bytes(const HostGroup& group, std::size_t shown_bytes) noexcept {
+  const Extras most{true, shown_bytes, true};
+  return merges_on_board(group) ? most.record_bytes(true) : group.hosts * most.record_bytes(false);
 }
 
 Task HeaderExchange::run(Call& call, CallHeader mine, Measured measured, Bytes data) {
   // A failed rank would never show its record, and a send that it has left under way may still read this rank's.
   call.engine.expect_all_ranks(call);
-  ByteWriter writer(mine_);
-  writer.put(mine);
-  if (extras_.measures) writer.put(measured);
-  std::ranges::copy(data, mine_.end() - static_cast<std::ptrdiff_t>(extras_.shown_bytes));
-  co_await gather(call, mine_.size() - extras_.shown_bytes + data.size());
+  Task exchange = merge_ ? merge(call, mine, measured, data) : gather(call, mine, measured, data);
+  co_await exchange;
+  if (!merge_) summarise_records();
   call.all_joined();
   compare(call.name(), mine);
 }
 
 void HeaderExchange::take(Call& call, const CallHeader& mine, std::span<const CallHeader> all) {
-  ByteWriter(records_).put_bytes(std::as_bytes(all));
+  const Bytes bytes = std::as_bytes(all);
+  records_.assign(bytes.begin(), bytes.end());
+  summarise_records();
   call.all_joined();
   compare(call.name(), mine);
 }
 
+// ---- Gathering ------------------------------------------------------------------------------------------------------
+
+void HeaderExchange::write_record(MutableBytes out, const CallHeader& mine, const Measured& measured) const {
+  ByteWriter writer(out);
+  writer.put(mine);
+  if (extras_.has_note) writer.put(note_);
+  if (extras_.measures) writer.put(measured);
+}
+
 /// Fills records_. On a board the ranks of a host are neighbours in it: each first gets the records of those who have
-/// its place on other hosts. A record has `used` bytes that mean something.
-Task HeaderExchange::gather(Call& call, std::size_t used) {
-  const auto place = [&](std::size_t number) {
-    return records_.begin() + static_cast<std::ptrdiff_t>(number * mine_.size());
-  };
+/// its place on other hosts.
+Task HeaderExchange::gather(Call& call, const CallHeader& mine, const Measured& measured, Bytes data) {
+  const std::size_t before = board_ ? board_->group().ranks.digit * board_->group().hosts : 0;
+  const MutableBytes own = record(before + own_record(dimensions_));
+  write_record(own, mine, measured);
+  std::ranges::copy(data, own.last(extras_.shown_bytes).begin());
   if (!board_) {
-    std::ranges::copy(mine_, place(own_record(dimensions_)));
-    if (piggyback_ != nullptr) return piggyback_->gather(call, {records_, mine_.size()});
-    return gather_records(call, dimensions_, Phase::agree, {records_, mine_.size()});
+    if (piggyback_ != nullptr) return piggyback_->gather(call, {records_, record_bytes_});
+    return gather_records(call, dimensions_, Phase::agree, {records_, record_bytes_});
   }
-  const HostGroup& group = board_->group();
-  if (group.hosts > 1) return gather_between_hosts(call);
-  std::ranges::copy(mine_, place(group.ranks.digit));
-  return board_->gather(call, records_, used);
+  if (board_->group().hosts > 1) return gather_between_hosts(call);
+  return board_->gather(call, records_, record_bytes_ - extras_.shown_bytes + data.size());
 }
 
 Task HeaderExchange::gather_between_hosts(Call& call) {
   const HostGroup& group = board_->group();
-  const std::size_t of_place = group.hosts * mine_.size();
+  const std::size_t of_place = group.hosts * record_bytes_;
   const MutableBytes own = MutableBytes(records_).subspan(group.ranks.digit * of_place, of_place);
-  std::ranges::copy(mine_, own.begin() + static_cast<std::ptrdiff_t>(own_record(dimensions_) * mine_.size()));
-  co_await gather_records(call, dimensions_, Phase::agree, {own, mine_.size()});
+  co_await gather_records(call, dimensions_, Phase::agree, {own, record_bytes_});
   co_await board_->gather(call, records_);
 }
 
-/// Goes through the records in their order, which is the same on all ranks: so all ranks find the same error, and the
-/// same mean to the bit.
-void HeaderExchange::compare(std::string_view tensor, const CallHeader& mine) {
-  ByteReader reader(records_);
-  all_measured_ = {};
-  any_resets_codec_ = false;
-  int measuring = 0;   // ranks: on a host with more than others some have no share to measure
+/// Goes through the records in their order, which is the same on all ranks. So all ranks get the same sums to the bit.
+void HeaderExchange::summarise_records() {
+  for (int i = 0; i < ranks_; ++i) {
+    ByteReader reader(record(static_cast<std::size_t>(i)));
+    const auto theirs = reader.get<CallHeader>();
+    const AverageNote their_note = extras_.has_note ? reader.get<AverageNote>() : AverageNote();
+    const HeaderSummary next =
+        HeaderSummary::of(theirs, extras_.measures ? reader.get<Measured>() : Measured(), their_note);
+    if (i == 0) {
+      summary_ = next;
+    } else {
+      summary_.add(next);
+    }
+  }
+}
+
+// ---- Merging --------------------------------------------------------------------------------------------------------
+
+MutableBytes HeaderExchange::own_summary() noexcept {
+  const std::size_t each = extras_.record_bytes(true);
+  return MutableBytes(summaries_).subspan(board_ ? board_->group().ranks.digit * each : 0, each);
+}
+
+/// The details do not go by the board, since the sum that may follow relies on the board's last gather.
+Task HeaderExchange::merge(Call& call, CallHeader mine, Measured measured, Bytes data) {
+  records_ = std::vector<std::byte>();
+  ByteWriter writer(own_summary());
+  writer.put(HeaderSummary::of(mine, extras_.measures ? measured : Measured(), note_));
+  writer.put_bytes(data);
+  const auto into_own = [&](const std::vector<const std::byte*>& all) { merge_into_own(all, mine, data.size()); };
+  const MergedRecord own{own_summary(), into_own};
+  Task by_messages = piggyback_ != nullptr ? piggyback_->merge(call, own) : merge_->run(call, own);
+  co_await by_messages;
+  if (board_) {
+    co_await board_->gather(call, summaries_, sizeof(HeaderSummary) + data.size());
+    into_own(of_board_);
+  }
+  summary_ = ByteReader(own_summary()).get<HeaderSummary>();
+  if (summary_.is_plain != 0) co_return;
+  records_.resize(static_cast<std::size_t>(ranks_) * record_bytes_);
+  write_record(record(own_record(of_all_)), mine, measured);
+  co_await gather_records(call, of_all_, Phase::agree, {records_, record_bytes_});
+}
+
+/// Ranks that make different calls reduce each other's data wrongly, and then refuse the call.
+void HeaderExchange::merge_into_own(const std::vector<const std::byte*>& all, const CallHeader& mine,
+                                    std::size_t data_bytes) {
+  const auto summary_at = [](const std::byte* at) {
+    return ByteReader({at, sizeof(HeaderSummary)}).get<HeaderSummary>();
+  };
+  HeaderSummary together = summary_at(all.front());
+  for (std::size_t i = 1; i < all.size(); ++i) together.add(summary_at(all[i]));
+  together.header = mine;
+  const MutableBytes own = own_summary();
+  ByteWriter(own).put(together);
+  const MutableBytes values = own.subspan(sizeof together, data_bytes);
+  if (!is_exact(mine.reduction)) {
+    kernels::sum(extras_.dtype, {all, sizeof together}, 1, values, nullptr);
+    return;
+  }
+  for (const std::byte* const theirs : all) {
+    if (theirs != own.data()) combine(mine.reduction, extras_.dtype, {theirs + sizeof together, data_bytes}, values);
+  }
+}
+
+// ---- What the records say -------------------------------------------------------------------------------------------
+
+/// Goes through the records in their order, which is the same on all ranks. So all ranks find the same error.
+void HeaderExchange::compare(std::string_view tensor, const CallHeader& mine) const {
+  if (summary_.is_plain != 0) return;
   int nonfinite = -1;  // the first rank with NaN or Inf
   bool any_other_owner = false;
   for (int i = 0; i < ranks_; ++i) {
-    const auto other = reader.get<CallHeader>();
-    if (extras_.measures) {
-      const auto theirs = reader.get<Measured>();
-      all_measured_.own += theirs.own;
-      if (theirs.own > 0) ++measuring;
-      all_measured_.sum = std::max(all_measured_.sum, theirs.sum);
-      all_measured_.age = std::max(all_measured_.age, theirs.age);
-    }
-    reader.take(extras_.shown_bytes + (extras_.has_note ? sizeof(AverageNote) : 0));
+    const CallHeader other = header(i);
     expect_same_call(tensor, other, mine);
     if (other.refusal != 0) {
       const bool unsupported = other.refusal == static_cast<std::uint8_t>(Status::unsupported);
@@ -108,24 +190,32 @@ void HeaderExchange::compare(std::string_view tensor, const CallHeader& mine) {
     }
     if (!other.is_finite && nonfinite < 0) nonfinite = other.rank;
     any_other_owner = any_other_owner || other.residual_owner() != other.rank;
-    any_resets_codec_ = any_resets_codec_ || other.resets_codec;
   }
   if (any_other_owner) expect_each_residual_once(tensor);
-  if (measuring > 0) all_measured_.own /= static_cast<float>(measuring);
   // Last, since under nonfinite=spread the call then succeeds.
   if (nonfinite >= 0) fail(Status::numeric, "the input of rank ", nonfinite, " to '", tensor, "' has NaN or Inf");
 }
 
 CallHeader HeaderExchange::header(int number) const {
-  return ByteReader(Bytes(records_).subspan(static_cast<std::size_t>(number) * mine_.size())).get<CallHeader>();
+  if (!records_.empty()) {
+    return ByteReader(Bytes(records_).subspan(static_cast<std::size_t>(number) * record_bytes_)).get<CallHeader>();
+  }
+  CallHeader alike = summary_.header;
+  alike.rank = number;
+  return alike;
 }
 
 AverageNote HeaderExchange::note(int number) const {
-  const std::size_t record = static_cast<std::size_t>(number) * mine_.size();
-  return ByteReader(Bytes(records_).subspan(record + note_offset())).get<AverageNote>();
+  const std::size_t at = static_cast<std::size_t>(number) * record_bytes_ + sizeof(CallHeader);
+  return ByteReader(Bytes(records_).subspan(at)).get<AverageNote>();
+}
+
+bool HeaderExchange::any_resets_codec() const {
+  return any([](const CallHeader& theirs) { return theirs.resets_codec; });
 }
 
 bool HeaderExchange::any(FunctionRef<bool(const CallHeader&)> predicate) const {
+  if (summary_.is_plain != 0) return predicate(summary_.header);
   for (int i = 0; i < ranks_; ++i) {
     if (predicate(header(i))) return true;
   }

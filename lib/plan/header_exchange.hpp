@@ -1,100 +1,103 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "lib/collectives/call_header.hpp"
 #include "lib/collectives/piggyback.hpp"
+#include "lib/collectives/record_merge.hpp"
 #include "lib/host/host_board.hpp"
-#include "lib/state/tensor_state.hpp"
+#include "lib/plan/header_summary.hpp"
 #include "lib/team/team.hpp"
 
 namespace gossamer {
 
-/// What a rank says about an Average, beside its header.
-struct AverageNote {
-  enum class Mistake : std::uint8_t { none, listed_twice, unusable_data };
-
-  double weight = 0;
-  std::uint32_t culprit = 0;  ///< The mistake concerns the tensor with this Tag::id_of().
-  Mistake mistake = Mistake::none;
-  bool needs_headers = false;  ///< Only the tensors' own headers can tell whether the rank's values are finite.
-  bool has_loaded = false;     ///< A tensor has a loaded state that only an all-reduce by its own plan applies.
-  std::uint8_t padding = 0;
-};
-
 static_assert(sizeof(CallHeader) + sizeof(AverageNote) <= HostBoard::kShortRecord);
 
-/// Gathers and compares the headers of the calls that the ranks are about to make on a tensor.
+/// Compares the headers of the calls that the ranks are about to make on a tensor.
+///
+/// Few ranks, and the ranks of a single host, gather the records of all ranks. Many ranks merge their records into a
+/// HeaderSummary, and gather the headers only if the summary is not plain.
 class HeaderExchange {
  public:
-  /// A rank's *record* is its header and these extras. Ranks that make different calls must have the same extras, so
-  /// that they can read each other's records.
+  /// A rank's *record* is its header and these extras. Ranks that make different calls must have the same extras but
+  /// for the dtype, so that they can read each other's records.
   struct Extras {
-    bool measures = false;        ///< The record has the densities that the rank has measured.
-    std::size_t shown_bytes = 0;  ///< The record has room for so many bytes of the rank's data.
-    bool has_note = false;        ///< The record has room for an AverageNote.
+    bool measures = false;         ///< The record has the densities that the rank has measured.
+    std::size_t shown_bytes = 0;   ///< The record has room for so many bytes of the rank's data.
+    bool has_note = false;         ///< The record has room for an AverageNote.
+    DType dtype = DType::float32;  ///< The data have this type.
 
-    [[nodiscard]] std::size_t record_bytes() const noexcept {
+    [[nodiscard]] std::size_t record_bytes(bool is_merged) const noexcept {
+      if (is_merged) return sizeof(HeaderSummary) + shown_bytes;
       return sizeof(CallHeader) + (measures ? sizeof(Measured) : 0) + (has_note ? sizeof(AverageNote) : 0) +
              shown_bytes;
     }
   };
   /// Between the ranks of `dimensions`, by messages. The dimensions must outlive this object.
   HeaderExchange(const std::vector<RankDimension>& dimensions, Extras extras)
-      : HeaderExchange(dimensions, extras, nullptr) {}
+      : HeaderExchange(dimensions, dimensions, extras, nullptr) {}
   /// Between all ranks of the team. `board` is null where ranks share no memory. Unless `piggyback` is null, that
-  /// object gathers the records, and must outlive this object.
+  /// object carries the records, and must outlive this object.
   HeaderExchange(const Team& team, const std::shared_ptr<HostBoard>& board, Extras extras,
                  Piggyback* piggyback = nullptr);
-  /// The bytes that a rank needs on a board for records, if there are so many hosts.
-  static std::size_t board_bytes(std::size_t hosts, std::size_t shown_bytes) noexcept {
-    return hosts * Extras{true, shown_bytes, true}.record_bytes();
-  }
+  /// The bytes that a rank needs on a board for records.
+  static std::size_t board_bytes(const HostGroup& group, std::size_t shown_bytes) noexcept;
 
   /// Returns if all ranks make the same call, with states of the same step, finite inputs and data that can be used.
   /// Otherwise all ranks throw, and no data have changed. `data` has at most `shown_bytes` bytes.
   Task run(Call& call, CallHeader mine, Measured measured = {}, Bytes data = {});
   /// The following records have this note.
-  void set_note(const AverageNote& note) noexcept { std::memcpy(mine_.data() + note_offset(), &note, sizeof note); }
+  void set_note(const AverageNote& note) noexcept { note_ = note; }
   /// Like run(), for the headers of all ranks that have come by other means. The records must have no extras.
   void take(Call& call, const CallHeader& mine, std::span<const CallHeader> all);
   [[nodiscard]] Extras extras() const noexcept { return extras_; }
 
-  // The next functions tell what run() has found.
+  // The next functions tell what run() has found, also if run() has refused the call.
 
-  /// The mean of the ranks' Measured::own, as far as it is measured, and the largest `sum` and `age` of any rank.
-  [[nodiscard]] const Measured& all_measured() const noexcept { return all_measured_; }
-  [[nodiscard]] bool any_resets_codec() const noexcept { return any_resets_codec_; }
-  /// The header of one of the ranks, which are in no particular order here. The headers are also there if run() has
-  /// refused the call.
-  [[nodiscard]] CallHeader header(int number) const;
-  [[nodiscard]] AverageNote note(int number) const;
+  [[nodiscard]] const HeaderSummary& summary() const noexcept { return summary_; }
+  [[nodiscard]] bool any_resets_codec() const;
   [[nodiscard]] bool any(FunctionRef<bool(const CallHeader&)> predicate) const;
-  /// The data that the ranks have shown, in the same order on all ranks.
+  /// The header of one of the ranks, which are in no particular order here.
+  [[nodiscard]] CallHeader header(int number) const;
+  /// Only if the summary is not plain.
+  [[nodiscard]] AverageNote note(int number) const;
+  /// Arrays whose reduction is that of the ranks' data, in the same order on all ranks.
   [[nodiscard]] std::span<const std::byte* const> shown() const noexcept { return shown_; }
 
  private:
-  HeaderExchange(const std::vector<RankDimension>& dimensions, Extras extras, std::shared_ptr<HostBoard> board);
-  [[nodiscard]] std::size_t note_offset() const noexcept {
-    return mine_.size() - extras_.shown_bytes - sizeof(AverageNote);
+  HeaderExchange(const std::vector<RankDimension>& dimensions, const std::vector<RankDimension>& of_all, Extras extras,
+                 std::shared_ptr<HostBoard> board);
+  [[nodiscard]] MutableBytes record(std::size_t number) noexcept {
+    return MutableBytes(records_).subspan(number * record_bytes_, record_bytes_);
   }
-  Task gather(Call& call, std::size_t used);
+  [[nodiscard]] MutableBytes own_summary() noexcept;
+  void write_record(MutableBytes out, const CallHeader& mine, const Measured& measured) const;
+  Task gather(Call& call, const CallHeader& mine, const Measured& measured, Bytes data);
   Task gather_between_hosts(Call& call);
-  void compare(std::string_view tensor, const CallHeader& mine);
+  void summarise_records();
+  Task merge(Call& call, CallHeader mine, Measured measured, Bytes data);
+  void merge_into_own(const std::vector<const std::byte*>& all, const CallHeader& mine, std::size_t data_bytes);
+  void compare(std::string_view tensor, const CallHeader& mine) const;
   void expect_each_residual_once(std::string_view tensor) const;
 
-  const std::vector<RankDimension>&
-      dimensions_;  // Messages go along these dimensions; with a board, between the hosts.
+  // Messages go along these dimensions; with a board, between the hosts.
+  const std::vector<RankDimension>& dimensions_;
+  const std::vector<RankDimension>& of_all_;  // These dimensions join all ranks without the board.
   int ranks_;
   Extras extras_;
   std::shared_ptr<HostBoard> board_;  // It is null if all records go by messages.
   Piggyback* piggyback_ = nullptr;
-  std::vector<std::byte> mine_;
-  std::vector<std::byte> records_;  // Messages may still arrive here after a failure.
+  std::optional<RecordMerge> merge_;  // It is empty if the ranks gather their records in every call.
+  std::size_t record_bytes_;          // Ranks that merge gather their records without data.
+  AverageNote note_;
+  // Messages may still arrive in the next two fields after a failure.
+  std::vector<std::byte> records_;
+  std::vector<std::byte> summaries_;  // Each rank of the board has a summary and data here.
+  std::vector<const std::byte*> of_board_;
   std::vector<const std::byte*> shown_;
-  Measured all_measured_;
-  bool any_resets_codec_ = false;
+  HeaderSummary summary_;
 };
 
 }  // namespace gossamer

@@ -12,7 +12,7 @@ namespace gossamer {
 namespace {
 
 HostBoard::Layout layout_with(const HostGroup& group, std::size_t slot_bytes, std::size_t shown_bytes) {
-  return {HeaderExchange::board_bytes(group.hosts, shown_bytes), slot_bytes, MemorySum::slots(group)};
+  return {HeaderExchange::board_bytes(group, shown_bytes), slot_bytes, MemorySum::slots(group)};
 }
 
 }  // namespace

@@ -51,10 +51,9 @@ void gather_parts(TeamCall& call, const std::byte* mine, std::byte* all, const s
 
 }  // namespace
 
-/// A barrier has nothing to compare, and so its records have one byte.
 Traffic barrier(const Team& team) {
   TeamCall call(team, CallHeader::Kind::barrier);
-  call.gather({}, 1, [](std::size_t, Bytes) {});
+  call.wait_for_all();
   return call.traffic();
 }
 
@@ -68,7 +67,7 @@ Traffic broadcast_bytes(const Team& team, void* data, std::size_t bytes, int roo
     if (data == nullptr && bytes > 0) fail(Status::argument, "data is NULL");
     place = {view.open(data, bytes), bytes};
   });
-  const std::vector<BroadcastArguments> all = call.compare(BroadcastArguments{bytes, root}, refusal);
+  const std::vector<BroadcastArguments> all = call.differences(BroadcastArguments{bytes, root}, refusal);
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     if (all[rank].bytes == bytes && all[rank].root == root) continue;
     fail(Status::mismatch, "rank ", rank, " calls goss_comm_broadcast for ", all[rank].bytes, " bytes of rank ",

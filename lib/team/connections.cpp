@@ -8,6 +8,7 @@
 #include <set>
 
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/collectives/record_merge.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/team/greeting.hpp"
 #include "lib/team/network_endpoints.hpp"
@@ -20,12 +21,26 @@ namespace {
 
 /// What a rank has found out by its lifelines.
 struct Findings {
-  static constexpr std::size_t kNameBytes = 16;  // IFNAMSIZ
+  static constexpr std::size_t kMostDevices = 8;
 
-  std::array<std::array<char, kNameBytes>, 8> devices{};  ///< that lead to other hosts; the first few
-  bool sees_files = true;                                 ///< of its neighbours on this host, and has UCX
-  bool has_shortcuts = true;                              ///< has reached all their possible peers, by these devices
-  Clock::duration round_trip{};                           ///< to its farthest neighbour
+  std::vector<std::string> devices{};  ///< that lead to other hosts; the first few
+  bool sees_files = true;              ///< of its neighbours on this host, and has UCX
+  bool has_shortcuts = true;           ///< has reached all their possible peers, by these devices
+  Clock::duration round_trip{};        ///< to its farthest neighbour
+
+  [[nodiscard]] Blob blob() const {
+    Blob bytes;
+    append_number(bytes, devices.size() << 2 | (sees_files ? 2U : 0U) | (has_shortcuts ? 1U : 0U));
+    append_number(bytes, static_cast<std::uint64_t>(round_trip / std::chrono::microseconds(1)));
+    for (const std::string& device : devices) append_text(bytes, device);
+    return bytes;
+  }
+  static Findings take(ByteReader& reader) {
+    const std::uint64_t first = take_number(reader);
+    Findings findings{{}, (first & 2U) != 0, (first & 1U) != 0, std::chrono::microseconds(take_number(reader))};
+    while (findings.devices.size() < first >> 2) findings.devices.push_back(take_text(reader));
+    return findings;
+  }
 };
 
 class Wiring {
@@ -43,11 +58,13 @@ class Wiring {
   void connect_by_carrier(Carrier& carrier);
   void find_ways(Reception reception);
   std::vector<Findings> exchange_findings();
-  void connect_lifelines(std::span<const int> spares);
-  std::vector<std::byte> tell(const Findings& findings);
+  void connect_lifelines(std::vector<int> spares);
+  Blob tell(const Findings& findings);
+  std::vector<Blob> exchange_addresses(FunctionRef<Blob()> make);
   Findings explore();
   void learn(const std::vector<Findings>& all);
   void make_shortcuts();
+  void add_sure_shortcuts();
   void add_shortcuts(const std::vector<Findings>& all);
   [[nodiscard]] std::vector<int> without_neighbours(std::vector<int> ranks) const;
   void connect_endpoints();
@@ -64,6 +81,10 @@ class Wiring {
   [[nodiscard]] Clock::duration round_trip() const;
   /// With devices and round trips known, lifelines connect beside the transport, which saves two round trips.
   [[nodiscard]] bool knows_ways() const noexcept { return !ways_.empty(); }
+  /// Addresses are long. So many ranks tell them only to their neighbours, by the lifelines.
+  [[nodiscard]] bool tells_only_neighbours() const {
+    return has_many_ranks(bootstrap_) && made_.lifelines && !knows_ways();
+  }
 
   Bootstrap& bootstrap_;
   const Config& config_;
@@ -74,8 +95,8 @@ class Wiring {
   std::vector<Way> ways_;  // see Bootstrap::ways()
   Connections made_;
   RdmaChoice rdma_;
-  std::vector<std::vector<std::byte>> addresses_;  // of the ranks' endpoints, once all have told them
-  bool several_networks_ = false;                  // some hosts have several that lead to other hosts
+  std::vector<Blob> addresses_;    // of the ranks' endpoints, once they have told them
+  bool several_networks_ = false;  // some hosts have several that lead to other hosts
 };
 
 Connections Wiring::connect(Reception reception) {
@@ -86,17 +107,20 @@ Connections Wiring::connect(Reception reception) {
                    .timeout_seconds = config_.timeout_seconds};
   if (bootstrap_.carrier) {
     connect_by_carrier(*bootstrap_.carrier);
-  } else {
-    if (!find_transport(Spec::parse(config_.transport).name).same_process) find_ways(std::move(reception));
-    connect_endpoints();
+    return std::move(made_);
   }
+  if (!find_transport(Spec::parse(config_.transport).name).same_process) {
+    find_ways(std::move(reception));
+  } else if (merges_records(places_.size())) {
+    add_sure_shortcuts();
+  }
+  connect_endpoints();
   return std::move(made_);
 }
 
 void Wiring::connect_by_carrier(Carrier& carrier) {
   made_.round_trip = carrier.round_trip();
-  make_shortcuts();
-  std::ranges::copy(without_neighbours(made_.shortcuts.peers()), std::back_inserter(neighbours_));
+  add_sure_shortcuts();
   all_or_none(bootstrap_, [&] {
     made_.endpoint = carrier.open(made_.context);
     for (const int peer : neighbours_) made_.endpoint->connect(peer, {}, is_near(peer));
@@ -105,7 +129,15 @@ void Wiring::connect_by_carrier(Carrier& carrier) {
 
 void Wiring::find_ways(Reception reception) {
   if (reception.cards.empty()) {
-    reception.cards = all_or_none<Card>(bootstrap_, [&](Card& mine) { mine = reception.open(bootstrap_, config_); });
+    const auto open = [&] {
+      Blob blob;
+      reception.open(bootstrap_, config_).append_to(blob);
+      return blob;
+    };
+    for (const Blob& blob : gather_blobs(bootstrap_, open)) {
+      ByteReader reader(blob);
+      reception.cards.push_back(Card::take(reader));
+    }
   }
   cards_ = std::move(reception.cards);
   ways_ = std::move(reception.ways);
@@ -125,12 +157,12 @@ void Wiring::find_ways(Reception reception) {
 }
 
 std::vector<Findings> Wiring::exchange_findings() {
-  const std::vector<std::vector<std::byte>> told = gather_blobs(bootstrap_, [&] { return tell(explore()); });
   std::vector<Findings> all;
   addresses_.clear();
-  for (const std::vector<std::byte>& blob : told) {
-    all.push_back(ByteReader(blob).get<Findings>());
-    addresses_.emplace_back(blob.begin() + sizeof(Findings), blob.end());
+  for (const Blob& blob : gather_blobs(bootstrap_, [&] { return tell(explore()); })) {
+    ByteReader reader(blob);
+    all.push_back(Findings::take(reader));
+    append_bytes(addresses_.emplace_back(), reader.take(reader.remaining()));
   }
   learn(all);
   return all;
@@ -138,18 +170,26 @@ std::vector<Findings> Wiring::exchange_findings() {
 
 /// The findings. Then, to spare the ranks a round trip, the endpoint's address, if the other ranks' findings make no
 /// difference to it: where no ranks share a host, and no host has RDMA or several networks.
-std::vector<std::byte> Wiring::tell(const Findings& findings) {
-  std::vector<std::byte> blob(sizeof findings);
-  ByteWriter(blob).put(findings);
-  if (!shares_no_host() || may_use_rdma()) return blob;
+Blob Wiring::tell(const Findings& findings) {
+  Blob blob = findings.blob();
+  if (tells_only_neighbours() || !shares_no_host() || may_use_rdma()) return blob;
   std::vector<Findings> known(places_.size());
   known[static_cast<std::size_t>(bootstrap_.rank())] = findings;
   learn(known);
   if (several_networks_) return blob;
   made_.endpoint = open_endpoints();
-  const std::vector<std::byte> address = made_.endpoint->address();
-  blob.insert(blob.end(), address.begin(), address.end());
+  append_bytes(blob, made_.endpoint->address());
   return blob;
+}
+
+/// Like gather_blobs(), but only the blobs of the neighbours and of the witnesses are sure to come.
+std::vector<Blob> Wiring::exchange_addresses(FunctionRef<Blob()> make) {
+  if (!tells_only_neighbours()) return gather_blobs(bootstrap_, make);
+  Blob mine;
+  std::vector<Blob> all;
+  all_or_none(bootstrap_, [&] { mine = make(); });
+  all_or_none(bootstrap_, [&] { all = made_.lifelines->exchange(mine, kConnectingShare * config_.timeout_seconds); });
+  return all;
 }
 
 bool Wiring::shares_no_host() const {
@@ -164,20 +204,29 @@ bool Wiring::may_use_rdma() const {
 }
 
 void Wiring::choose_rdma(RdmaReport own) {
-  const std::vector<RdmaReport> all = probe_rdma(bootstrap_, std::move(own), neighbours_, places_, made_.context);
+  const auto exchange = [this](FunctionRef<Blob()> make) { return exchange_addresses(make); };
+  const std::vector<RdmaReport> all =
+      probe_rdma(bootstrap_, std::move(own), {neighbours_, places_, exchange}, made_.context);
   rdma_ = RdmaChoice::of(bootstrap_.rank(), all, places_);
   made_.context.rdma = rdma_.plan;
   made_.rdma_warning = rdma_.warning;
 }
 
-void Wiring::connect_lifelines(std::span<const int> spares) {
-  std::vector<std::vector<std::byte>> addresses;
+void Wiring::connect_lifelines(std::vector<int> spares) {
+  std::vector<Blob> addresses;
   std::vector<char> same_host;
   for (std::size_t rank = 0; rank < cards_.size(); ++rank) {
-    addresses.emplace_back(cards_[rank].lifeline.begin(), cards_[rank].lifeline.end());
+    addresses.push_back(cards_[rank].lifeline);
     same_host.push_back(is_near(static_cast<int>(rank)) ? 1 : 0);
   }
-  made_.lifelines->connect(neighbours_, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
+  std::vector<int> peers = neighbours_;
+  if (tells_only_neighbours() && may_use_rdma()) {
+    for (const int witness : without_neighbours(mutual_witnesses(bootstrap_.rank(), places_))) {
+      peers.push_back(witness);
+      std::erase(spares, witness);
+    }
+  }
+  made_.lifelines->connect(peers, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
 }
 
 std::string Wiring::device_to(int rank) const {
@@ -197,13 +246,10 @@ Findings Wiring::explore() {
 
   Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = round_trip()};
   const auto is_known = [&](const std::string& device) {
-    return device.empty() ||
-           std::ranges::any_of(findings.devices, [&](const auto& name) { return device == name.data(); });
+    return device.empty() || std::ranges::find(findings.devices, device) != findings.devices.end();
   };
-  std::size_t found = 0;
   const auto note = [&](const std::string& device) {
-    if (found == findings.devices.size() || is_known(device)) return;
-    device.copy(findings.devices[found++].data(), Findings::kNameBytes - 1);
+    if (findings.devices.size() < Findings::kMostDevices && !is_known(device)) findings.devices.push_back(device);
   };
   for (const int neighbour : neighbours_) {
     if (is_near(neighbour)) {
@@ -230,6 +276,12 @@ void Wiring::make_shortcuts() {
   made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far);
 }
 
+/// For ranks that can all reach each other.
+void Wiring::add_sure_shortcuts() {
+  make_shortcuts();
+  std::ranges::copy(without_neighbours(made_.shortcuts.peers()), std::back_inserter(neighbours_));
+}
+
 void Wiring::add_shortcuts(const std::vector<Findings>& all) {
   made_.round_trip = std::ranges::max_element(all, {}, &Findings::round_trip)->round_trip;
   if (const auto without = std::ranges::find(all, false, &Findings::has_shortcuts); without != all.end()) {
@@ -248,9 +300,8 @@ void Wiring::learn(const std::vector<Findings>& all) {
   std::map<std::uint64_t, std::vector<std::string>> devices;  // by host
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     std::vector<std::string>& known = devices[places_[rank].host];
-    for (const auto& name : all[rank].devices) {
-      const std::string device = name.data();
-      if (!device.empty() && std::ranges::find(known, device) == known.end()) known.push_back(device);
+    for (const std::string& device : all[rank].devices) {
+      if (std::ranges::find(known, device) == known.end()) known.push_back(device);
     }
     if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files;
   }
@@ -298,7 +349,7 @@ std::unique_ptr<Endpoint> Wiring::open_transport(const std::vector<int>& peers) 
 
 void Wiring::connect_endpoints() {
   if (!made_.endpoint) {
-    addresses_ = gather_blobs(bootstrap_, [&] {
+    addresses_ = exchange_addresses([&] {
       made_.endpoint = open_endpoints();
       return made_.endpoint->address();
     });
@@ -330,12 +381,35 @@ void Wiring::reach_neighbours() {
 
 }  // namespace
 
+void Card::append_to(Blob& blob) const {
+  append_counted(blob, lifeline);
+  if (lifeline.empty()) return;
+  append_number(blob, (wants_ucx ? 1U : 0U) | (expects_rdma ? 2U : 0U) | (allows_tcp ? 4U : 0U));
+  append_number(blob, static_cast<std::uint32_t>(file.process));
+  append_number(blob, static_cast<std::uint32_t>(file.descriptor));
+  append_number(blob, file.device);
+  append_number(blob, file.inode);
+}
+
+Card Card::take(ByteReader& reader) {
+  Card card;
+  append_bytes(card.lifeline, take_counted(reader));
+  if (card.lifeline.empty()) return card;
+  const std::uint64_t flags = take_number(reader);
+  card.wants_ucx = (flags & 1U) != 0;
+  card.expects_rdma = (flags & 2U) != 0;
+  card.allows_tcp = (flags & 4U) != 0;
+  card.file = {static_cast<std::int32_t>(take_number(reader)), static_cast<std::int32_t>(take_number(reader)),
+               take_number(reader), take_number(reader)};
+  return card;
+}
+
 Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
   lifelines = std::make_unique<FailureDetector>(
       bootstrap.rank(), config.interface.empty() ? bootstrap.device() : config.interface, bootstrap.alarm);
-  std::ranges::copy(lifelines->address(), card.lifeline.begin());
+  card.lifeline = lifelines->address();
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();

@@ -1,18 +1,17 @@
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <memory>
 #include <span>
 #include <vector>
 
 #include "base/open_file.hpp"
+#include "lib/bootstrap/blob.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 #include "lib/collectives/shortcuts.hpp"
 #include "lib/config/config.hpp"
 #include "lib/membership/failure_detector.hpp"
 #include "lib/team/rdma_choice.hpp"
-#include "net/contact.hpp"
 #include "topology/topology.hpp"
 #include "transport/transport.hpp"
 
@@ -37,7 +36,10 @@ struct Peers {
 
 /// What a rank tells of itself before it connects.
 struct Card {
-  std::array<std::byte, Contact::kBlobBytes> lifeline{};
+  void append_to(Blob& blob) const;
+  static Card take(ByteReader& reader);
+
+  Blob lifeline;              ///< see FailureDetector::address()
   OpenFile file;              ///< that ranks see if they may open this rank's files
   bool wants_ucx = false;     ///< see Site::reason_for_ucx
   bool expects_rdma = false;  ///< see RdmaOffer::is_relevant()

@@ -16,31 +16,12 @@ double probing_seconds(double timeout_seconds) {
   return std::min(timeout_seconds / 4, kMost);
 }
 
-template <typename Plain>
-void append(std::vector<std::byte>& blob, const Plain& value) {
-  const auto bytes = std::as_bytes(std::span(&value, 1));
-  blob.insert(blob.end(), bytes.begin(), bytes.end());
-}
-
-void append_counted(std::vector<std::byte>& blob, Bytes bytes) {
-  append(blob, static_cast<std::uint32_t>(bytes.size()));
-  blob.insert(blob.end(), bytes.begin(), bytes.end());
-}
-
-Bytes take_counted(ByteReader& reader) {
-  return reader.take(reader.get<std::uint32_t>());
-}
-
-std::string take_text(ByteReader& reader) {
-  const Bytes bytes = take_counted(reader);
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 class RdmaProbe {
  public:
   RdmaProbe(Bootstrap& bootstrap, std::span<const Place> places) : bootstrap_(bootstrap), places_(places) {}
 
   void exchange_offers(RdmaReport own, bool shares_memory, std::size_t most_peers);
+  void exchange_addresses(AddressExchange exchange);
   void choose_peers(std::span<const int> neighbours, std::span<const int> witnesses);
   void send_datagrams(double seconds);
   void await_datagrams(const Deadline& deadline);
@@ -66,13 +47,15 @@ class RdmaProbe {
     Transfer in{};
   };
 
+  bool have_all_reached_all();
   [[nodiscard]] std::size_t own() const { return static_cast<std::size_t>(bootstrap_.rank()); }
 
   Bootstrap& bootstrap_;
   std::span<const Place> places_;
   std::vector<RdmaReport> reports_;
   std::vector<char> within_host_;                     // by rank, see Head
-  std::vector<std::vector<std::byte>> told_;          // by rank
+  std::size_t rails_ = 0;                             // as many as any rank has ports
+  std::vector<Blob> told_;                            // by rank
   std::vector<std::vector<Bytes>> addresses_;         // by rank and port, within told_
   std::deque<Trial> trials_;                          // outlives the endpoints
   std::vector<std::unique_ptr<Endpoint>> endpoints_;  // by port
@@ -80,22 +63,17 @@ class RdmaProbe {
 
 void RdmaProbe::exchange_offers(RdmaReport own, bool shares_memory, std::size_t most_peers) {
   RdmaOffer& offer = own.offer;
-  told_ = gather_blobs(bootstrap_, [&] {
+  const std::vector<Blob> offers = gather_blobs(bootstrap_, [&] {
     offer.ports.resize(std::min(offer.ports.size(), kMostRails));
     endpoints_ = offer.open_probes(static_cast<int>(most_peers * kMostRails));
     const bool within_host = !offer.allows_tcp && !(offer.allows_memory && shares_memory);
     std::vector<std::byte> blob;
     append(blob, Head{own.had_rdma, offer.copies, within_host, static_cast<std::uint8_t>(offer.ports.size())});
-    for (const std::string& text : {offer.obstacle, offer.tls, offer.asked_for}) {
-      append_counted(blob, std::as_bytes(std::span(text)));
-    }
-    for (std::size_t port = 0; port < offer.ports.size(); ++port) {
-      append_counted(blob, std::as_bytes(std::span(offer.ports[port])));
-      append_counted(blob, endpoints_[port]->address());
-    }
+    for (const std::string& text : {offer.obstacle, offer.tls, offer.asked_for}) append_text(blob, text);
+    for (const std::string& port : offer.ports) append_text(blob, port);
     return blob;
   });
-  for (const std::vector<std::byte>& blob : told_) {
+  for (const Blob& blob : offers) {
     ByteReader reader(blob);
     const auto head = reader.get<Head>();
     RdmaReport& report = reports_.emplace_back();
@@ -105,11 +83,21 @@ void RdmaProbe::exchange_offers(RdmaReport own, bool shares_memory, std::size_t 
     for (std::string* text : {&report.offer.obstacle, &report.offer.tls, &report.offer.asked_for}) {
       *text = take_text(reader);
     }
+    const std::size_t ports = std::min<std::size_t>(head.ports, kMostRails);
+    while (report.offer.ports.size() < ports) report.offer.ports.push_back(take_text(reader));
+    rails_ = std::max(rails_, ports);
+  }
+}
+
+void RdmaProbe::exchange_addresses(AddressExchange exchange) {
+  told_ = exchange([this] {
+    Blob blob;
+    for (const std::unique_ptr<Endpoint>& endpoint : endpoints_) append_counted(blob, endpoint->address());
+    return blob;
+  });
+  for (const Blob& blob : told_) {
     std::vector<Bytes>& addresses = addresses_.emplace_back();
-    while (addresses.size() < std::min<std::size_t>(head.ports, kMostRails)) {
-      report.offer.ports.push_back(take_text(reader));
-      addresses.push_back(take_counted(reader));
-    }
+    for (ByteReader reader(blob); reader.remaining() > 0;) addresses.push_back(take_counted(reader));
   }
 }
 
@@ -126,11 +114,10 @@ void RdmaProbe::choose_peers(std::span<const int> neighbours, std::span<const in
 /// where nobody answers, so each rail has its part of `seconds` for connections that fail.
 void RdmaProbe::send_datagrams(double seconds) {
   if (endpoints_.empty()) return;
-  const std::size_t rails = std::ranges::max_element(addresses_, {}, &std::vector<Bytes>::size)->size();
   const auto tag_of = [](std::size_t sender, std::size_t rail) { return sender * kMostRails + rail; };
-  for (std::size_t rail = 0; rail < rails; ++rail) {
+  for (std::size_t rail = 0; rail < rails_; ++rail) {
     Endpoint& endpoint = *endpoints_[rail % endpoints_.size()];
-    double seconds_left = seconds / static_cast<double>(rails);
+    double seconds_left = seconds / static_cast<double>(rails_);
     for (const auto& [peer, none] : reports_[own()].reached) {
       const std::vector<Bytes>& addresses = addresses_[static_cast<std::size_t>(peer)];
       if (addresses.empty() || seconds_left <= 0) continue;
@@ -165,7 +152,25 @@ void RdmaProbe::await_datagrams(const Deadline& deadline) {
   }
 }
 
+/// Whether every rank has peers, and has reached all of them on all rails.
+bool RdmaProbe::have_all_reached_all() {
+  const std::map<int, Rails>& reached = reports_[own()].reached;
+  const auto all_rails = static_cast<Rails>((std::uint64_t{1} << rails_) - 1);
+  const std::vector<char> all = all_or_none<char>(bootstrap_, [&](char& has_all) {
+    has_all = all_rails != 0 && !reached.empty() ? 1 : 0;
+    for (const auto& [peer, rails] : reached) has_all = rails == all_rails ? has_all : 0;
+  });
+  return std::ranges::count(all, 0) == 0;
+}
+
+/// Where everything works, the pairs of other ranks make no difference to a rank's choice.
 std::vector<RdmaReport> RdmaProbe::exchange_results() {
+  if (has_many_ranks(bootstrap_) && have_all_reached_all()) {
+    for (const auto& [peer, rails] : reports_[own()].reached) {
+      reports_[static_cast<std::size_t>(peer)].reached[bootstrap_.rank()] = rails;
+    }
+    return std::move(reports_);
+  }
   std::vector<std::byte> blob;
   for (const auto& [peer, rails] : reports_[own()].reached) append(blob, Result{peer, rails});
   const std::vector<std::vector<std::byte>> all = gather_blobs(bootstrap_, blob);
@@ -180,16 +185,23 @@ std::vector<RdmaReport> RdmaProbe::exchange_results() {
 
 }  // namespace
 
-std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, std::span<const int> neighbours,
-                                   std::span<const Place> places, const EndpointContext& context) {
+std::vector<int> mutual_witnesses(int rank, std::span<const Place> places) {
   const std::vector<std::vector<int>> all = witnesses_of_ranks(places);
-  std::vector<int> witnesses = all[static_cast<std::size_t>(bootstrap.rank())];  // and those whose witness this rank is
-  for (std::size_t rank = 0; rank < all.size(); ++rank) {
-    if (std::ranges::count(all[rank], bootstrap.rank()) > 0) witnesses.push_back(static_cast<int>(rank));
+  std::vector<int> witnesses = all[static_cast<std::size_t>(rank)];
+  for (int other = 0; other < std::ssize(all); ++other) {
+    const bool is_witness = std::ranges::count(all[static_cast<std::size_t>(other)], rank) > 0;
+    if (is_witness && std::ranges::count(witnesses, other) == 0) witnesses.push_back(other);
   }
-  RdmaProbe probe(bootstrap, places);
-  probe.exchange_offers(std::move(own), context.shares_memory, neighbours.size() + witnesses.size());
-  probe.choose_peers(neighbours, witnesses);
+  return witnesses;
+}
+
+std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, const ProbedRanks& ranks,
+                                   const EndpointContext& context) {
+  const std::vector<int> witnesses = mutual_witnesses(bootstrap.rank(), ranks.places);
+  RdmaProbe probe(bootstrap, ranks.places);
+  probe.exchange_offers(std::move(own), context.shares_memory, ranks.neighbours.size() + witnesses.size());
+  probe.exchange_addresses(ranks.exchange);
+  probe.choose_peers(ranks.neighbours, witnesses);
   const double seconds = probing_seconds(context.timeout_seconds);
   probe.send_datagrams(seconds / 2);
   probe.await_datagrams(Deadline::in(seconds));

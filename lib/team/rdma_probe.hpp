@@ -3,17 +3,31 @@
 #include <span>
 #include <vector>
 
+#include "base/function_ref.hpp"
+#include "lib/bootstrap/blob.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 #include "lib/team/rdma_choice.hpp"
 
 namespace gossamer {
+
+/// The witnesses of a rank, and the ranks whose witness the rank is.
+std::vector<int> mutual_witnesses(int rank, std::span<const Place> places);
+
+/// Like gather_blobs(), but only the blobs of the neighbours and of the mutual witnesses are sure to come.
+using AddressExchange = FunctionRef<std::vector<Blob>(FunctionRef<Blob()> make)>;
+
+struct ProbedRanks {
+  std::span<const int> neighbours;
+  std::span<const Place> places;
+  AddressExchange exchange;
+};
 
 /// Tries which RDMA ports reach each other, by a datagram on each rail to each neighbour on another host, and to the
 /// witnesses. A port that has a link may lead to another network, or nowhere. Collective and blocking; returns the
 /// reports of all ranks.
 ///
 /// `own`: this rank's report, with nothing reached yet. `context`: for the timeout, and whether memory is shared.
-std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, std::span<const int> neighbours,
-                                   std::span<const Place> places, const EndpointContext& context);
+std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, const ProbedRanks& ranks,
+                                   const EndpointContext& context);
 
 }  // namespace gossamer

@@ -17,7 +17,7 @@ std::unique_ptr<SharedRegion> open_region(TeamCall& call, const std::string& pur
   error = error_of([&] {
     if (team.rank != first) region = std::make_unique<SharedRegion>(file, bytes);
   });
-  call.compare(file, error, trouble);
+  call.differences(char{0}, error, trouble);
   region->hide();
   return region;
 }
@@ -42,7 +42,7 @@ std::vector<std::shared_ptr<HostBoard>> open_boards(TeamCall& call, const std::s
 
 std::byte* allocate_shared(const Team& team, std::size_t bytes) {
   TeamCall call(team, CallHeader::Kind::allocation);
-  const std::vector<std::size_t> asked = call.compare(bytes);
+  const std::vector<std::size_t> asked = call.differences(bytes);
   for (std::size_t rank = 0; rank < asked.size(); ++rank) {
     if (asked[rank] == bytes) continue;
     fail(Status::mismatch, "rank ", rank, " calls goss_alloc for ", asked[rank], " bytes, rank ", team.rank, " for ",

@@ -1,11 +1,11 @@
 #include "lib/team/team_builder.hpp"
 
 #include <algorithm>
-#include <array>
 #include <set>
 
 #include "base/token.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/collectives/record_merge.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/device/cuda_driver.hpp"
 #include "lib/device/program_stream.hpp"
@@ -21,15 +21,35 @@ namespace {
 
 /// What each rank tells all others first.
 struct Introduction {
-  std::array<char, 16> version{};
-  std::uint64_t config = 0;  // hash of Config::common()
-  std::array<char, 512> config_text{};
+  std::uint64_t config = 0;  // hash of the version and of Config::common()
   Place place;
-  std::uint64_t cores = 0;  // Cores::pool
-  Card card;
-  std::uint64_t tag_salt = 0;  // random; the communicator has the XOR of all ranks' salts
+  std::uint32_t cores = 0;     // of Cores::pool
+  std::uint32_t tag_salt = 0;  // random; the communicator has a hash of all ranks' salts
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
   bool names_topology = false;
+  Card card;
+
+  [[nodiscard]] Blob blob() const {
+    Blob bytes;
+    for (const std::uint64_t each : {config, place.host}) append(bytes, each);
+    for (const std::uint32_t each : {cores, tag_salt}) append(bytes, each);
+    for (const int each : {place.numa, place.cache, trace}) append_number(bytes, static_cast<std::uint32_t>(each));
+    append_number(bytes, names_topology ? 1 : 0);
+    card.append_to(bytes);
+    return bytes;
+  }
+  static Introduction of(Bytes blob) {
+    ByteReader reader(blob);
+    Introduction theirs;
+    for (std::uint64_t* const each : {&theirs.config, &theirs.place.host}) *each = reader.get<std::uint64_t>();
+    for (std::uint32_t* const each : {&theirs.cores, &theirs.tag_salt}) *each = reader.get<std::uint32_t>();
+    for (int* const each : {&theirs.place.numa, &theirs.place.cache, &theirs.trace}) {
+      *each = static_cast<int>(take_number(reader));
+    }
+    theirs.names_topology = take_number(reader) != 0;
+    theirs.card = Card::take(reader);
+    return theirs;
+  }
 };
 
 /// Cores that each of the host's ranks can use, but no more than read memory much faster than fewer.
@@ -66,6 +86,7 @@ class TeamBuilder {
 
  private:
   void compare_configurations(const std::vector<Introduction>& all);
+  [[noreturn]] void fail_for_configuration(std::size_t rank);
   void open_traces(const std::vector<Introduction>& all);
   void make_topology(const Links* links);
   Links choose_topology();
@@ -99,13 +120,12 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Reception receptio
 
 void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   const std::string common = config_.common();
-  std::string_view(goss_version()).copy(mine.version.data(), mine.version.size() - 1);
-  mine.config = fnv1a(common.data(), common.size());
-  common.copy(mine.config_text.data(), mine.config_text.size() - 1);
   mine.names_topology = config_.names_topology;
+  const std::string_view version = goss_version();
+  mine.config = fnv1a(common.data(), common.size(), fnv1a(version.data(), version.size()));
   mine.place = place;
-  mine.cores = team_.cores.pool;
-  mine.tag_salt = random_token();
+  mine.cores = static_cast<std::uint32_t>(team_.cores.pool ^ team_.cores.pool >> 32);
+  mine.tag_salt = static_cast<std::uint32_t>(random_token());
   if (config_.trace.empty()) return;
   if (team_.rank == 0) team_.trace = std::make_unique<Trace>(config_.trace, team_.rank);
   mine.trace = team_.trace ? team_.trace->number() : 1;
@@ -120,21 +140,33 @@ void TeamBuilder::open_traces(const std::vector<Introduction>& all) {
   });
 }
 
+/// The texts travel only now that their hashes differ between `rank` and rank 0.
+void TeamBuilder::fail_for_configuration(std::size_t rank) {
+  constexpr std::size_t kLongestText = 511;
+  const std::vector<Blob> texts = gather_blobs(bootstrap_, [this] {
+    Blob blob;
+    append_text(blob, goss_version());
+    append_text(blob, config_.common().substr(0, kLongestText));
+    return blob;
+  });
+  ByteReader theirs(texts[rank]);
+  ByteReader first(texts.front());
+  const std::string their_version = take_text(theirs);
+  const std::string first_version = take_text(first);
+  if (their_version != first_version) {
+    fail(Status::mismatch, "rank ", rank, " runs gossamer ", their_version, ", rank 0 ", first_version);
+  }
+  fail(Status::mismatch, "rank ", rank, " has ", take_text(theirs), " where rank 0 has ", take_text(first));
+}
+
 void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
-    if (all[rank].version != all.front().version) {
-      fail(Status::mismatch, "rank ", rank, " runs gossamer ", all[rank].version.data(), ", rank 0 ",
-           all.front().version.data());
-    }
-    if (all[rank].config != all.front().config) {
-      fail(Status::mismatch, "rank ", rank, " has ", all[rank].config_text.data(), " where rank 0 has ",
-           all.front().config_text.data());
-    }
+    if (all[rank].config != all.front().config) fail_for_configuration(rank);
     team_.places.push_back(all[rank].place);
     const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
     if (all[rank].place.host == own.place.host && all[rank].cores == own.cores) ++team_.ranks_on_cores;
-    tag_salt_ ^= all[rank].tag_salt;
     if (all[rank].names_topology) has_default_topology_ = false;
+    tag_salt_ = fnv1a(reinterpret_cast<const char*>(&all[rank].tag_salt), sizeof all[rank].tag_salt, tag_salt_);
   }
 }
 
@@ -178,13 +210,16 @@ Links TeamBuilder::choose_topology() {
   return links ? std::move(*links) : Links::assumed(team_.places);
 }
 
-/// The ranks between which small calls take Shortcuts: those that sum by messages, if each has a host of its own.
+/// The ranks between which small calls take Shortcuts: those that exchange records by messages. Few ranks take
+/// shortcuts only if each of those ranks has a host of its own.
 std::vector<int> TeamBuilder::shortcut_members() const {
-  if (config_.shortcuts == "off" || (team_.host && !team_.host->group().even())) return {};
+  const bool by_hosts = team_.host && team_.host->group().even();
+  std::vector<int> members = by_hosts ? team_.host->group().owners : team_.owners;
+  if (config_.shortcuts == "off" || members.size() < 3) return {};
+  if (merges_records(team_.owners.size())) return members;
   std::set<std::uint64_t> hosts;
   for (const Place& place : team_.places) hosts.insert(place.host);
-  std::vector<int> members = team_.host ? team_.host->group().owners : team_.owners;
-  if (members.size() != hosts.size() || members.size() < 3) members.clear();
+  if (members.size() != hosts.size() || (team_.host && !by_hosts)) members.clear();
   return members;
 }
 
@@ -319,13 +354,17 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
   std::optional<TeamBuilder> builder;
   Reception reception;
   reception.rdma.had_rdma = before != nullptr && before->has_rdma;
-  const std::vector<Introduction> all = all_or_none<Introduction>(bootstrap, [&](Introduction& mine) {
+  const auto introduce = [&] {
+    Introduction mine;
     team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
     team->lacks_rdma = before != nullptr && before->lacks_rdma;
     builder.emplace(bootstrap, *team);
     builder->introduce(mine, own_place(bootstrap, before));
     mine.card = reception.open(bootstrap, team->config);
-  });
+    return mine.blob();
+  };
+  std::vector<Introduction> all;
+  for (const Blob& blob : gather_blobs(bootstrap, introduce)) all.push_back(Introduction::of(blob));
   builder->build(all, std::move(reception));
   return team;
 }

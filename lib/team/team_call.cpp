@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "lib/collectives/gather_broadcast.hpp"
+#include "lib/collectives/record_merge.hpp"
 
 namespace gossamer {
 
@@ -29,7 +30,12 @@ std::vector<TeamCall::Entry> TeamCall::compare_entries(Entry mine, const std::op
                                                        std::string_view trouble) {
   mine.header = CallHeader{.rank = team_.rank, .kind = kind_};
   if (refusal) mine.header.refusal = static_cast<std::uint8_t>(refusal->status());
-  std::vector<Entry> all = gather(mine);
+  // A refusal is a part of the entry, and the rank is not.
+  const auto but_rank = [](const Entry& entry) { return std::as_bytes(std::span(&entry, 1)).subspan(sizeof(int)); };
+  const auto is_alike = [&](const Entry& theirs) { return std::ranges::equal(but_rank(theirs), but_rank(mine)); };
+  const bool is_settled = merges_records(team_.owners.size()) && are_all_alike(but_rank(mine));
+  std::vector<Entry> all = is_settled ? std::vector<Entry>() : gather(mine);
+  if (std::ranges::all_of(all, is_alike)) all.clear();
   if (refusal) throw Error(*refusal);
   for (const Entry& each : all) {
     const CallHeader& theirs = each.header;
@@ -40,6 +46,40 @@ std::vector<TeamCall::Entry> TeamCall::compare_entries(Entry mine, const std::op
   }
   for (const Entry& each : all) expect_same_call(call_.name(), each.header, mine.header);
   return all;
+}
+
+/// A record has the bytes, and then a byte that says whether any rank has other bytes.
+bool TeamCall::are_all_alike(Bytes mine) {
+  struct Memory {
+    std::vector<std::byte> record;
+    RecordMerge merge;
+  };
+  const std::vector<RankDimension>& dimensions = team_.shortcuts.for_records(team_.dimensions);
+  const auto memory =
+      std::make_shared<Memory>(Memory{std::vector<std::byte>(mine.size() + 1), {dimensions, mine.size() + 1}});
+  std::vector<std::byte>& own = memory->record;
+  std::ranges::copy(mine, own.begin());
+  const auto note_differences = [&](const std::vector<const std::byte*>& records) {
+    for (const std::byte* const theirs : records) {
+      own.back() |= std::equal(mine.begin(), mine.end(), theirs) ? theirs[mine.size()] : std::byte{1};
+    }
+  };
+  try {
+    team_.engine->run(call_, memory->merge.run(call_, {own, note_differences}));
+  } catch (...) {
+    team_.retire(memory);
+    throw;
+  }
+  call_.all_joined();
+  return own.back() == std::byte{0};
+}
+
+void TeamCall::wait_for_all() {
+  if (merges_records(team_.owners.size())) {
+    are_all_alike({});
+  } else {
+    gather({}, 1, [](std::size_t, Bytes) {});
+  }
 }
 
 void TeamCall::gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t, Bytes)> take) {

@@ -23,13 +23,14 @@ class TeamCall {
   /// The registration of a single tensor goes by the tensor's name, and so may come in any order.
   TeamCall(const Team& team, const std::string& tensor);
 
-  /// Returns the arguments of all ranks, by rank, if all ranks make the same kind of call.
+  /// Returns if all ranks make the same kind of call: nothing if their arguments have the same bytes, and otherwise the
+  /// arguments of all ranks, by rank.
   ///
   /// A rank that cannot make the call passes a `refusal`, and throws it when the others have heard of it. The others
   /// throw "rank R " + `trouble` with the refusal's status. Without `trouble` they throw `argument`.
   template <typename Arguments>
-  std::vector<Arguments> compare(const Arguments& mine, const std::optional<Error>& refusal = {},
-                                 std::string_view trouble = {}) {
+  std::vector<Arguments> differences(const Arguments& mine, const std::optional<Error>& refusal = {},
+                                     std::string_view trouble = {}) {
     static_assert(sizeof(Arguments) <= sizeof(Entry::arguments));
     Entry entry;
     std::memcpy(entry.arguments.data(), &mine, sizeof mine);
@@ -39,8 +40,18 @@ class TeamCall {
     for (const Entry& each : entries) all.push_back(ByteReader(each.arguments).get<Arguments>());
     return all;
   }
+  /// Like differences(), but always returns the arguments of all ranks.
+  template <typename Arguments>
+  std::vector<Arguments> compare(const Arguments& mine, const std::optional<Error>& refusal = {},
+                                 std::string_view trouble = {}) {
+    std::vector<Arguments> all = differences(mine, refusal, trouble);
+    all.resize(static_cast<std::size_t>(team_.size), mine);
+    return all;
+  }
+  /// Returns when all ranks have come. A barrier compares nothing.
+  void wait_for_all();
 
-  // The next functions are for ranks that have compared their calls, and for a barrier.
+  // The next functions are for ranks that have compared their calls.
 
   /// Returns the records of all ranks, by rank.
   template <typename Record>
@@ -64,6 +75,7 @@ class TeamCall {
   };
 
   std::vector<Entry> compare_entries(Entry mine, const std::optional<Error>& refusal, std::string_view trouble);
+  bool are_all_alike(Bytes mine);
   [[nodiscard]] Tag next_tag() const noexcept;
 
   const Team& team_;

@@ -16,6 +16,7 @@ TEST_CASE("a contact survives its blob, whose size never varies") {
   const std::vector<std::byte> blob = contact.blob();
   CHECK(blob.size() == Contact::kBlobBytes);
   const Contact copy = Contact::from_blob(blob);
+  CHECK(Contact::from_blob(contact.short_blob()).blob() == blob);
   CHECK(copy.token == contact.token);
   CHECK(copy.host == contact.host);
   REQUIRE(!copy.addresses.empty());
@@ -35,7 +36,7 @@ TEST_CASE("a contact made of random bytes is refused or harmless") {
     for (std::byte& byte : blob) byte = static_cast<std::byte>(random());
     try {
       const Contact contact = Contact::from_blob(blob);
-      CHECK(contact.addresses.size() <= Contact::kBlobBytes / 17);
+      CHECK(contact.addresses.size() <= 8);
     } catch (const Error& error) {
       ++refused;
       CHECK(error.status() == Status::corrupt);

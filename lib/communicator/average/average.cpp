@@ -128,20 +128,21 @@ Task Average::sum_bucket(bool& is_finite) {
   unshared_ = plan().call().traffic;
 }
 
-/// All ranks read the notes in the same order, and so find the same mistake and the same sum of the weights.
+/// All ranks read the notes in the same order, and so find the same mistake.
 void Average::read_notes() {
   const HeaderExchange& headers = plan().headers();
+  const HeaderSummary& all = headers.summary();
   findings_ = {};
-  for (int i = 0; i < comm_.team().size; ++i) {
+  findings_.total = all.total_weight;
+  findings_.are_alike = all.are_weights_alike != 0;
+  findings_.has_loaded = all.has_loaded != 0;
+  findings_.needs_headers = all.needs_headers != 0 || findings_.has_loaded;
+  for (int i = 0; all.is_plain == 0 && i < comm_.team().size; ++i) {
     const CallHeader header = headers.header(i);
     const AverageNote note = headers.note(i);
     if (header.reduction != Reduction::bucket) expect_same_call(plan().name(), header, header_);
     if (header.refusal != 0) refuse_mistake(header, note);
-    findings_.total += note.weight;
-    findings_.are_alike &= note.weight == note_.weight;
     findings_.lists_differ |= header.argument != header_.argument || header.step != header_.step;
-    findings_.needs_headers |= note.needs_headers || note.has_loaded;
-    findings_.has_loaded |= note.has_loaded;
     if (header.is_finite || findings_.nonfinite >= 0) continue;
     findings_.nonfinite = header.rank;
     findings_.nonfinite_id = note.culprit;

@@ -14,7 +14,8 @@ std::unique_ptr<GroupSum> make_group_sum(const Team& team, const std::shared_ptr
 
 std::unique_ptr<Summation> make_host_data_sum(const Team& team, const Shape& shape) {
   if (!team.sums_by_nccl()) return nullptr;
-  if (shape.bytes() <= GatheredSum::most_bytes(team.size)) return std::make_unique<GatheredSum>(team, shape);
+  if (GatheredSum::suits(team, shape, GatheredSum::most_bytes(team.size)))
+    return std::make_unique<GatheredSum>(team, shape);
   return make_exact_sum({team, team.dimensions}, nullptr, shape);
 }
 
@@ -28,7 +29,8 @@ LocalLevel::LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> 
                                    : board_->group().between),
       sum_(make_group_sum(team, board_, shape)),
       host_data_sum_(make_host_data_sum(team, shape)),
-      headers_(team, board_, {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0}) {}
+      headers_(team, board_,
+               {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0, .dtype = shape.dtype}) {}
 
 void LocalLevel::stack_on(NetworkLevel& network) {
   network_ = &network;

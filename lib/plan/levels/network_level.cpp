@@ -38,7 +38,8 @@ std::unique_ptr<Piggyback> make_piggyback(const NetworkLevel::Setup& setup, bool
   if (!is_possible || (setup.unregistered == nullptr && !own_sum_rides)) return nullptr;
   const std::size_t own = own_sum_rides ? setup.shape.bytes() : 0;
   const HeaderExchange::Extras longest{true, UnregisteredCalls::shown_bytes(team.size), true};
-  const Piggyback::Sizes sizes{longest.record_bytes(), own, setup.unregistered ? kLongestPiggybackBucket : own};
+  const Piggyback::Sizes sizes{longest.record_bytes(merges_records(ranks_of(dimensions))), own,
+                               setup.unregistered ? kLongestPiggybackBucket : own};
   return std::make_unique<Piggyback>(*team.engine, dimensions, sizes);
 }
 
@@ -61,7 +62,8 @@ NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup, std::uni
       headers_(setup_.ranks.team, setup_.board,
                {.measures = sum_->chooses(),
                 .shown_bytes = setup_.unregistered != nullptr ? most_shown(setup_) : sum_->shown_bytes(),
-                .has_note = setup_.unregistered != nullptr},
+                .has_note = setup_.unregistered != nullptr,
+                .dtype = setup_.shape.dtype},
                piggyback_.get()),
       mean_(1.0 / (exact() ? setup_.ranks.size() : setup_.ranks.team.size)) {
   if (exact()) setup_.dense_calls = 0;
@@ -127,7 +129,7 @@ bool NetworkLevel::needs_records() const noexcept {
 /// Does what the headers of the other ranks ask for.
 void NetworkLevel::follow_headers(const CallHeader& mine) {
   if (mine.kind == CallHeader::Kind::all_reduce) state_.mark_told(headers_.any_resets_codec());
-  if (sum_->chooses()) sum_->choose(headers_.all_measured());
+  if (sum_->chooses()) sum_->choose(headers_.summary().all_measured());
 }
 
 Summation& NetworkLevel::next_sum(Op op) {

@@ -6,11 +6,13 @@ namespace gossamer {
 
 /// The sum of few uncompressed values between ranks that exchange messages. The values of all ranks come with the
 /// records by which they compare their calls, and every rank adds them up by itself: a call has no more waits than that
-/// comparison.
+/// comparison. Many ranks add the values while they merge the records.
 class GatheredSum final : public Summation {
  public:
   /// The largest tensor that is small enough, in bytes.
   static std::size_t most_bytes(int ranks) noexcept;
+  /// Whether a tensor is summed in this way if a record has room for `most_shown` bytes.
+  static bool suits(const Team& team, const Shape& shape, std::size_t most_shown) noexcept;
 
   GatheredSum(const Team& team, const Shape& shape);
 

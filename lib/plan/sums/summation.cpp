@@ -20,7 +20,7 @@ std::unique_ptr<Summation> make_summation(const SumRanks& ranks, const std::shar
   if (state.codec().linear() != nullptr) return std::make_unique<LinearSum>(ranks, shape, state);
   if (!is_uncompressed(state.codec())) return std::make_unique<StepwiseSum>(ranks, shape, state);
   const bool sends_messages = ranks.team.size > 1 && (board == nullptr || board->group().hosts > 1);
-  if (sends_messages && ranks.are_all() && shape.bytes() <= most_shown)
+  if (sends_messages && ranks.are_all() && GatheredSum::suits(ranks.team, shape, most_shown))
     return std::make_unique<GatheredSum>(ranks.team, shape);
   return make_exact_sum(ranks, board, shape);
 }

@@ -39,7 +39,7 @@ class Summation {
   [[nodiscard]] virtual bool on_host() const noexcept { return false; }
   /// Whether there are several plans, of which each call takes the one that choose() has found.
   [[nodiscard]] virtual bool chooses() const noexcept { return false; }
-  /// Chooses the plan of the next call. `all`: HeaderExchange::all_measured().
+  /// Chooses the plan of the next call. `all`: HeaderSummary::all_measured().
   virtual void choose(const Measured& /*all*/) {}
 
   /// Bytes of slots and staging.

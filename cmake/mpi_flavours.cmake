@@ -1,35 +1,37 @@
-# Programs against one MPI flavour each (openmpi, mpich). CMake's FindMPI knows one MPI per build tree; the library
-# serves all, so both must be built and tested side by side where both are installed under Debian's names. Every flavour
-# found becomes a target mpi_<flavour>, and its launcher is MPIRUN_<flavour>.
+# Programs against one MPI flavour each: openmpi, mpich, or abi, the standard ABI of MPI 5. CMake's FindMPI knows one MPI
+# per build tree; the library serves all, so all must be built and tested side by side where they are installed under
+# Debian's names. Every flavour found becomes a target mpi_<flavour>, and its launcher is MPIRUN_<flavour>.
 set(GOSSAMER_MPI_FLAVOURS "")
 
 # Compile and link arguments of one flavour's C compiler wrapper. They suit C++ too: the C interface is all we call.
-function(gossamer_find_mpi flavour compile_option link_option)
-  find_program(MPICC_${flavour} mpicc.${flavour})
-  find_program(MPIRUN_${flavour} mpirun.${flavour})
-  if(NOT MPICC_${flavour} OR NOT MPIRUN_${flavour})
-    return()
-  endif()
-  execute_process(COMMAND ${MPICC_${flavour}} ${compile_option} OUTPUT_VARIABLE compile COMMAND_ERROR_IS_FATAL ANY)
-  execute_process(COMMAND ${MPICC_${flavour}} ${link_option} OUTPUT_VARIABLE link COMMAND_ERROR_IS_FATAL ANY)
-  separate_arguments(compile UNIX_COMMAND "${compile}")
+function(gossamer_add_mpi flavour wrapper)
+  execute_process(COMMAND ${wrapper} -show OUTPUT_VARIABLE link COMMAND_ERROR_IS_FATAL ANY)
   separate_arguments(link UNIX_COMMAND "${link}")
-  list(FILTER compile INCLUDE REGEX "^-I.")
-  list(TRANSFORM compile REPLACE "^-I" "")
+  set(folders ${link})
+  set(definitions ${link})
+  list(FILTER folders INCLUDE REGEX "^-I.")
+  list(TRANSFORM folders REPLACE "^-I" "")
+  list(FILTER definitions INCLUDE REGEX "^-D.")
   list(FILTER link INCLUDE REGEX "^(-L|-l|-Wl,)")
   add_library(mpi_${flavour} INTERFACE)
-  target_include_directories(mpi_${flavour} SYSTEM INTERFACE ${compile})
+  target_include_directories(mpi_${flavour} SYSTEM INTERFACE ${folders})
+  target_compile_definitions(mpi_${flavour} INTERFACE ${definitions})
   target_link_libraries(mpi_${flavour} INTERFACE ${link})
   set(GOSSAMER_MPI_FLAVOURS ${GOSSAMER_MPI_FLAVOURS} ${flavour} PARENT_SCOPE)
 endfunction()
 
 # MPI_C_COMPILER and CMAKE_DISABLE_FIND_PACKAGE_MPI say to every CMake project which MPI to take, and to take none.
 if(NOT MPI_C_COMPILER AND NOT CMAKE_DISABLE_FIND_PACKAGE_MPI)
-  gossamer_find_mpi(openmpi -showme:compile -showme:link)
-  gossamer_find_mpi(mpich -compile-info -link-info)
+  foreach(flavour openmpi mpich abi)
+    find_program(MPICC_${flavour} mpicc.${flavour})
+    find_program(MPIRUN_${flavour} mpirun.${flavour})
+    if(MPICC_${flavour} AND MPIRUN_${flavour})
+      gossamer_add_mpi(${flavour} ${MPICC_${flavour}})
+    endif()
+  endforeach()
 endif()
 
-# Elsewhere than on Debian the one that CMake finds. All but Open MPI count as mpich, whose binary interface most share.
+# Elsewhere than on Debian the one that CMake finds. Other MPIs count as mpich, whose binary interface most share.
 if(NOT GOSSAMER_MPI_FLAVOURS)
   find_package(MPI QUIET COMPONENTS C)
   if(MPI_C_FOUND)
@@ -38,12 +40,19 @@ if(NOT GOSSAMER_MPI_FLAVOURS)
     check_symbol_exists(OPEN_MPI mpi.h GOSSAMER_OPEN_MPI)
     unset(CMAKE_REQUIRED_LIBRARIES)
     set(GOSSAMER_MPI_FLAVOURS mpich)
-    if(GOSSAMER_OPEN_MPI)
+    if("mpi_abi" IN_LIST MPI_C_LIB_NAMES)
+      set(GOSSAMER_MPI_FLAVOURS abi)
+    elseif(GOSSAMER_OPEN_MPI)
       set(GOSSAMER_MPI_FLAVOURS openmpi)
     endif()
     set(MPIRUN_${GOSSAMER_MPI_FLAVOURS} ${MPIEXEC_EXECUTABLE})
     add_library(mpi_${GOSSAMER_MPI_FLAVOURS} INTERFACE)
     target_link_libraries(mpi_${GOSSAMER_MPI_FLAVOURS} INTERFACE MPI::MPI_C)
+    # An MPI that offers the standard ABI beside its own has a second wrapper.
+    if(EXISTS "${MPI_C_COMPILER}_abi")
+      set(MPIRUN_abi ${MPIEXEC_EXECUTABLE})
+      gossamer_add_mpi(abi ${MPI_C_COMPILER}_abi)
+    endif()
   endif()
 endif()
 

@@ -1,5 +1,6 @@
-# Virtual environments of Python, with PyTorch, other frameworks or tools: sourced, never run. An environment's folder is
-# named after what the environment holds and how it was made, so all checkouts share it, and it is never stale.
+# Environments of Python and of conda-forge, with PyTorch, other frameworks, MPIs or tools: sourced, never run. An
+# environment's folder is named after what the environment holds and how it was made, so all checkouts share it, and it
+# is never stale.
 # shellcheck shell=bash
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
@@ -70,4 +71,12 @@ newest() {
   tools=$(with_packages pip) || return
   "$tools/bin/pip" index versions "$1" 2>/dev/null | sed -nE "1s/^[^ ]* \((.*)\)$/$1==\1/p" | grep . ||
     { echo "pip finds no version of $1: is PyPI in reach?" >&2; return 1; }
+}
+
+from_conda_forge() { micromamba create --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"; }
+
+# with_conda PACKAGE…: prints the folder of an environment with these packages of conda-forge.
+with_conda() {
+  command -v micromamba >/dev/null || { echo "conda-forge's $1 takes micromamba, which is not in PATH" >&2; return 1; }
+  cached from_conda_forge "$@"
 }

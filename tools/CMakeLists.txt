@@ -33,7 +33,9 @@ if(HELP2MAN AND NOT CMAKE_CROSSCOMPILING AND NOT GOSSAMER_SANITIZE)
   install(DIRECTORY ${manual}/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 endif()
 
-foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
+set(rivals ${GOSSAMER_MPI_FLAVOURS})
+list(REMOVE_ITEM rivals abi)  # the command chooses by the launcher, which is the same for both interfaces of an MPI
+foreach(flavour ${rivals})
   set(program gossamer-perf-${flavour})
   add_executable(${program} perf/rival_mpi.cpp)
   target_link_libraries(${program} PRIVATE gossamer_tool mpi_${flavour} gossamer_warnings)

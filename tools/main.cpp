@@ -278,7 +278,7 @@ int run(int argc, char** argv) {
                                          "Print the path of the library by which an unmodified MPI program uses "
                                          "Gossamer: mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./program");
   std::string mpi;
-  preload->add_option("MPI", mpi, "openmpi or mpich")->required();
+  preload->add_option("MPI", mpi, "openmpi, mpich, or abi for the standard ABI of MPI 5")->required();
 
   read_decimal_integers(app);
   CLI11_PARSE(app, argc, argv);

@@ -32,7 +32,8 @@ int run_preload(const std::string& mpi) {
   std::string known;
   for (const std::string& each : found) known += " " + each;
   fail(Status::argument, "there is no library for '", mpi, "'; this build has",
-       known.empty() ? " none: it found no MPI" : known);
+       known.empty() ? " none: it found no MPI" : known,
+       ". Build Gossamer with the program's MPI: -DMPI_C_COMPILER names its mpicc, or its mpicc_abi");
 }
 
 }  // namespace gossamer::tools

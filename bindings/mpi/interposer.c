@@ -2,13 +2,14 @@
  *
  *   mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./simulation
  *
- * The program stays as it is. docs/mpi_programs.md has the variables. There is one such library for each MPI. */
+ * The program stays as it is. docs/mpi_programs.md has the variables. There is one such library for each flavour. */
 #include <dlfcn.h>
 #include <link.h>
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "flavour.h"
 #include "library.h"
 #include "ranks.h"
 #include "report.h"
@@ -77,6 +78,7 @@ static int take(const Call* call, int* code) {
   Row row = {.count = call->count, .calls = 1};
   Ranks* ranks;
   int size = 0;
+  expect_own_flavour();
   if (call->count == 0 || call->op != MPI_SUM || !is_float(call->type) || call->comm == MPI_COMM_NULL) return 0;
   ranks = ranks_of(call->comm);
   if (ranks == NULL) return 0;
@@ -111,7 +113,9 @@ GOSS_API int MPI_Allreduce_c(const void* in, void* out, MPI_Count count, MPI_Dat
 }
 #endif
 
-#ifdef OPEN_MPI
+#if defined(MPI_ABI_VERSION)
+/* The standard ABI has no Fortran functions. */
+#elif defined(OPEN_MPI)
 /* Open MPI's Fortran functions call PMPI_Allreduce, which nobody can replace: so their work is done here.
  * At these addresses are Fortran's MPI_IN_PLACE and MPI_BOTTOM, if this Open MPI has Fortran. */
 extern int in_place __asm__("mpi_fortran_in_place_") __attribute__((weak));
@@ -125,6 +129,7 @@ static void* address_of(void* argument) {
 #define FORTRAN_ALLREDUCE(name)                                                                                    \
   GOSS_API void name(void* in, void* out, MPI_Fint* count, MPI_Fint* type, MPI_Fint* op, MPI_Fint* comm,           \
                      MPI_Fint* error) {                                                                            \
+    expect_own_flavour(); \
     const Call call = {                                                                                            \
         address_of(in),   address_of(out),      (size_t)(*count < 0 ? 0 : *count), PMPI_Type_f2c(*type),           \
         PMPI_Op_f2c(*op), PMPI_Comm_f2c(*comm), __builtin_return_address(0)};                                      \
@@ -158,6 +163,7 @@ static void* next_of(const char* name) {
   GOSS_API void name(void* in, void* out, MPI_Fint* count, MPI_Fint* type, MPI_Fint* op, MPI_Fint* comm, \
                      MPI_Fint* error) {                                                                  \
     static FortranAllreduce* next;                                                                       \
+    expect_own_flavour(); \
     if (next == NULL) *(void**)&next = next_of(#name);                                                   \
     fortran_caller = __builtin_return_address(0);                                                        \
     next(in, out, count, type, op, comm, error);                                                         \

@@ -15,14 +15,12 @@ case ${1:-} in
 esac
 build release >&2
 
-from_conda_forge() { micromamba create --yes --prefix "$1" --override-channels --channel conda-forge "$2"; }
-
 # newest_ucx: prints the folder with its libraries.
 newest_ucx() {
   local version folder
   command -v micromamba >/dev/null || { echo "conda-forge's UCX takes micromamba, which is not in PATH" >&2; return 1; }
   version=$(micromamba search --override-channels --channel conda-forge ucx | awk '$1 == "Version" && !n++ {print $2}')
-  folder=$(cached from_conda_forge "ucx==${version:?conda-forge is out of reach}") || return
+  folder=$(with_conda "ucx==${version:?conda-forge is out of reach}") || return
   echo "$folder/lib"
 }
 

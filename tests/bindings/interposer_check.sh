@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# interposer_check.sh openmpi|mpich GOSSAMER: unmodified MPI programs in C, Fortran and Python, whose large sums are made
+# interposer_check.sh FLAVOUR GOSSAMER: unmodified MPI programs in C, Fortran and Python, whose large sums are made
 # by Gossamer. Each program prints how many those are on several ranks. What else programs do goes on as without Gossamer.
 set -euo pipefail
 flavour=$1 gossamer=$2
@@ -11,11 +11,6 @@ library=$("$gossamer" preload "$flavour")
 cc=mpicc.$flavour fortran=mpifort.$flavour
 "$cc" -O1 "$here/sums.c" -o "$work/c"
 "$cc" -O1 "$here/habits.c" -o "$work/habits" -lpthread
-"$cc" -O1 "$here/plugin.c" -o "$work/plugin" -ldl
-"$fortran" -O1 -w -fallow-argument-mismatch -shared -fPIC "$here/plugin_sums.f90" -o "$work/plugin.so"
-"$fortran" -O1 -J "$work" "$here/sums_f08.f90" -o "$work/f08"
-"$fortran" -O1 -w -cpp -J "$work" "$here/sums_old.f90" -o "$work/use_mpi"
-"$fortran" -O1 -cpp -DHEADER -w -fallow-argument-mismatch "$here/sums_old.f90" -o "$work/mpif_h"
 
 # launch RANKS PROGRAM [VARIABLE=VALUE…]: the variables are set for ranks only.
 launch() {
@@ -47,7 +42,7 @@ END
   chmod +x "$work/$1"
 }
 oversubscribe=()
-[ "$flavour" = mpich ] || oversubscribe=(--oversubscribe)
+[ "$flavour" != openmpi ] || oversubscribe=(--oversubscribe)
 
 # run_all RANKS PROGRAM [VARIABLE=VALUE…]: all large sums that the program says it makes are Gossamer's.
 run_all() {
@@ -57,14 +52,23 @@ run_all() {
 run 1 "$work/c"
 expect_taken 0 "a single rank"
 run_all 3 "$work/c"
-run_all 2 "$work/mpif_h"
-run_all 2 "$work/plugin $work/plugin.so"
-[ "$flavour" = mpich ] || run_all 2 "/usr/bin/python3 $here/sums.py"  # Debian's mpi4py is for Open MPI
+[ "$flavour" != openmpi ] || run_all 2 "/usr/bin/python3 $here/sums.py"  # Debian's mpi4py is for Open MPI
+
+if [ "$flavour" != abi ]; then  # the standard ABI has no Fortran functions
+  echo "== Fortran"
+  "$cc" -O1 "$here/plugin.c" -o "$work/plugin" -ldl
+  "$fortran" -O1 -w -fallow-argument-mismatch -shared -fPIC "$here/plugin_sums.f90" -o "$work/plugin.so"
+  "$fortran" -O1 -J "$work" "$here/sums_f08.f90" -o "$work/f08"
+  "$fortran" -O1 -w -cpp -J "$work" "$here/sums_old.f90" -o "$work/use_mpi"
+  "$fortran" -O1 -cpp -DHEADER -w -fallow-argument-mismatch "$here/sums_old.f90" -o "$work/mpif_h"
+  run_all 2 "$work/mpif_h"
+  run_all 2 "$work/plugin $work/plugin.so"
+  run_all 3 "$work/f08" GOSSAMER_PMPI_CALLER=f08 GOSSAMER_CODEC=bf16
+  run_all 2 "$work/use_mpi" GOSSAMER_PMPI_CALLER=use_mpi
+fi
 
 echo "== only the callers that are asked for"
 run_all 2 "$work/c" GOSSAMER_PMPI_CALLER=c GOSSAMER_CODEC=bf16
-run_all 3 "$work/f08" GOSSAMER_PMPI_CALLER=f08 GOSSAMER_CODEC=bf16
-run_all 2 "$work/use_mpi" GOSSAMER_PMPI_CALLER=use_mpi
 run 2 "$work/c" GOSSAMER_PMPI_CALLER=/no/such/file
 expect_taken 0 "a caller that does not match"
 run 2 "$work/c" GOSSAMER_CODEC=int8

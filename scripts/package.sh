@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # scripts/package.sh
 # Builds the Debian packages of the last commit in build/packages, checks them with lintian, and runs their tests on
-# what they hold, without installing it. The first time takes ten minutes, later ones are served by ccache. Renders the
-# conda recipe, too, but does not build it.
+# what they hold, without installing it. The first time takes ten minutes, later ones are served by ccache.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
@@ -10,17 +9,6 @@ case ${1:-} in '') ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 folder=$root/build/packages
 source=$folder/gossamer
 "$root/scripts/install_deps.sh" debhelper dh-python dpkg-dev help2man lintian
-
-tools=$root/build/conda-tools
-quietly package-conda.log "Making a virtual environment" /usr/bin/python3 -m venv "$tools"
-quietly package-conda.log "Installing py-rattler-build" "$tools/bin/pip" install py-rattler-build
-quietly package-conda.log "Rendering the conda recipe" "$tools/bin/python" -c '
-import sys
-from rattler_build import Stage0Recipe, VariantConfig
-recipe, variants = Stage0Recipe.from_file(sys.argv[1]), VariantConfig.from_file(sys.argv[2])
-for variant in recipe.render(variants):
-    print(variant.recipe.to_dict())
-' "$root"/packaging/conda/{recipe,variants}.yaml
 
 rm -rf "$folder"
 mkdir -p "$source"

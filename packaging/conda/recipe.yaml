@@ -1,4 +1,4 @@
-# For rattler-build. Never built: scripts/package.sh only renders it.
+# For rattler-build. scripts/conda.sh builds, installs and tries the package.
 schema_version: 1
 
 context:
@@ -15,8 +15,10 @@ build:
   number: 0
   skip: not linux
   script:
-    - cmake -G Ninja -S . -B build ${CMAKE_ARGS} -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_CUDA=OFF
-    - cmake --build build
+    - >-
+      cmake -G Ninja -S . -B build ${CMAKE_ARGS} -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_CUDA=OFF
+      -DGOSSAMER_XLA=OFF -DGOSSAMER_UCX=ON -DMPI_C_COMPILER="${PREFIX}/bin/mpicc"
+    - cmake --build build -j "${CPU_COUNT}"
     - cmake --install build --prefix "${PREFIX}"
 
 requirements:

@@ -197,7 +197,11 @@ if(GOSSAMER_BUILD_BINDINGS AND GOSSAMER_BUILD_TOOLS AND MPICC_openmpi AND MPICC_
   foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_test(NAME interposer.${flavour} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/interposer_check.sh
       ${flavour} $<TARGET_FILE:gossamer_command>)
-    set_tests_properties(interposer.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 900
+    set(others ${GOSSAMER_MPI_FLAVOURS})
+    list(REMOVE_ITEM others ${flavour})
+    add_test(NAME wrong_preload.${flavour} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/wrong_preload_check.sh
+      $<TARGET_FILE:gossamer_command> ${flavour} ${others})
+    set_tests_properties(interposer.${flavour} wrong_preload.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 900
       ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   endforeach()
 endif()
@@ -405,6 +409,12 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME ucx_settings
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/settings_check.sh $<TARGET_FILE:gossamer_command>)
   set_tests_properties(ucx_settings PROPERTIES LABELS processes TIMEOUT 60)
+  # The linker takes no object of the static library that absent.cpp replaces.
+  add_executable(gossamer_without_ucx ../tools/perf/rival_exec.cpp ../transport/ucx/absent.cpp)
+  target_link_libraries(gossamer_without_ucx PRIVATE gossamer_tool gossamer_warnings)
+  add_test(NAME without_ucx COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/without_ucx_check.sh
+    $<TARGET_FILE:gossamer_command> $<TARGET_FILE:gossamer_without_ucx>)
+  set_tests_properties(without_ucx PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77)
   add_test(NAME torchrun COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/torchrun_check.sh
     29760 $<TARGET_FILE:gossamer_command> $<TARGET_FILE:c_api_c99.env>)
   set_tests_properties(torchrun PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)

@@ -24,6 +24,19 @@ for mpi in openmpi mpich; do
   [ "$(tests)" = 0 ]
 done
 expect "Programs with MPI are left out" -DBUILD_TESTING=OFF -DCMAKE_DISABLE_FIND_PACKAGE_MPI=ON
+
+# A build without UCX needs nothing of UCX, and compiles all other sources as the usual build does.
+commands() { grep '"command"' "$work/build/compile_commands.json" | grep -v /gossamer_ucx.dir/; }
+expect "Build files have been written" -DBUILD_TESTING=OFF -DGOSSAMER_UCX=ON
+commands >"$work/with_ucx"
+mkdir "$work/packages"
+for package in $(pkg-config --variable pc_path pkg-config | tr : ' '); do
+  [ ! -d "$package" ] || find "$package" -name '*.pc' ! -name 'ucx*' -exec ln -sf -t "$work/packages" {} +
+done
+PKG_CONFIG_LIBDIR=$work/packages expect "UCX is left out" -DBUILD_TESTING=OFF
+commands | diff "$work/with_ucx" -
+grep -q 'gossamer_ucx.dir/transport/ucx/absent.cpp.o' "$work/build/build.ninja"
+
 expect "The tests are left out" -DDOCTEST_INCLUDE_DIR=OFF
 [ "$(tests)" = 0 ]
 if command -v nvcc >/dev/null; then

@@ -6,7 +6,7 @@
 namespace gossamer {
 
 void Acceptor::accept(const Handshake& handshake, const std::function<void(Connection&)>& greet) {
-  for (std::size_t accepted = 0; accepted < limits_.connections; ++accepted) {
+  for (std::size_t accepted = 0; accepted < limits_.connections && may_accept(); ++accepted) {
     Fd socket = accept_on(listener_);
     if (!socket.valid()) {
       if (limits_.yields_descriptors && (errno == EMFILE || errno == ENFILE)) make_room();
@@ -22,13 +22,22 @@ void Acceptor::accept(const Handshake& handshake, const std::function<void(Conne
   }
 }
 
+bool Acceptor::may_close(const Connection& connection) const noexcept {
+  return Clock::now() - connection.since >= limits_.patience;
+}
+
+bool Acceptor::may_accept() const noexcept {
+  return pending_.size() < limits_.connections || pending_.empty() || may_close(pending_.front());
+}
+
 void Acceptor::make_room() {
-  const auto silent = std::ranges::find_if(pending_, [](const Connection& each) { return each.transcript.empty(); });
+  const auto silent =
+      std::ranges::find_if(pending_, [this](const Connection& each) { return each.transcript.empty() && may_close(each); });
   if (!pending_.empty()) pending_.erase(silent == pending_.end() ? pending_.begin() : silent);
 }
 
 void Acceptor::add_to(std::vector<pollfd>& ready) const {
-  ready.push_back({fd(), POLLIN, 0});
+  ready.push_back({may_accept() ? fd() : -1, POLLIN, 0});
   for (const Connection& connection : pending_) ready.push_back({connection.stream.fd(), POLLIN, 0});
 }
 

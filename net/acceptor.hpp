@@ -23,6 +23,8 @@ class Acceptor {
     std::size_t connections;          ///< So many are held at most, and so many are accepted by one call.
     std::size_t frame_bytes;          ///< This is the largest payload that a handshake receives.
     bool yields_descriptors = false;  ///< If set, room is also made when the process cannot open another file.
+    /// A connection is held for at least so long. While the limit is reached, newer ones wait in the system's queue.
+    Clock::duration patience{};
   };
   /// A handshake reads what has arrived, and may take the stream. It returns true when it has ended, well or badly.
   using Handshake = std::function<bool(Connection&)>;
@@ -35,12 +37,14 @@ class Acceptor {
   void serve(const Handshake& handshake) { pending_.remove_if(std::cref(handshake)); }
   /// Accepts the connections that wait, and begins their handshakes. If this side speaks first, `greet` does that.
   void accept(const Handshake& handshake, const std::function<void(Connection&)>& greet = {});
-  /// Appends the descriptors that serve() and accept() wait for.
+  /// Appends the descriptors that serve() and accept() wait for. The first is that of the listening socket.
   void add_to(std::vector<pollfd>& ready) const;
   /// Closes the listening socket and the connections that are held.
   void close() noexcept { *this = Acceptor({}, limits_); }
 
  private:
+  [[nodiscard]] bool may_close(const Connection& connection) const noexcept;
+  [[nodiscard]] bool may_accept() const noexcept;
   void make_room();
 
   Fd listener_;

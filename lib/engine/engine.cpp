@@ -68,7 +68,7 @@ Engine::Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& op
       timeouts_(options.rank, options.timeout_seconds, lifelines, waiting_) {
   if (VirtualTime::active() != nullptr) return;  // A simulated rank has no descriptors and no threads.
   epoll_ = checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1");
-  watch(epoll_, options_.sleeper->descriptor());
+  options_.sleeper->add_to(epoll_);
   watch(epoll_, endpoint_->event_fd());
   if (lifelines_ != nullptr) watch(epoll_, lifelines_->wait_fd());
   if (options_.progress_thread) progress_ = std::thread([this] { progress_loop(); });

@@ -6,21 +6,22 @@ namespace gossamer {
 
 HostRanks::HostRanks(HostGroup group, std::shared_ptr<Sleeper> sleeper, const SharedArrays& arrays)
     : group_(std::move(group)), sleeper_(std::move(sleeper)), arrays_(arrays) {
-  if (group_.ranks.digit == 0) region_ = std::make_unique<SharedRegion>(group_.ranks.size * sizeof(Asleep));
+  if (group_.ranks.digit != 0) return;
+  region_ = std::make_unique<SharedRegion>(group_.ranks.size * sizeof(Asleep));
+  bell_.emplace();
 }
 
 HostRanks::Contact HostRanks::contact() const noexcept {
-  return {region_ ? region_->file() : OpenFile(), sleeper_->bell()};
+  return region_ ? Contact{region_->file(), bell_->file()} : Contact{};
 }
 
 void HostRanks::join(const std::vector<Contact>& contacts) {
-  const std::vector<int>& ranks = group_.ranks.peers;
-  const auto contact_of = [&](std::size_t place) { return contacts[static_cast<std::size_t>(ranks[place])]; };
-  if (!region_) region_ = std::make_unique<SharedRegion>(contact_of(0).memory, ranks.size() * sizeof(Asleep));
-  for (std::size_t place = 0; place < ranks.size(); ++place) {
-    if (place != group_.ranks.digit) others_.emplace_back(contact_of(place).bell, asleep(place));
+  if (!region_) {
+    const Contact& first = contacts[static_cast<std::size_t>(group_.ranks.peers.front())];
+    region_ = std::make_unique<SharedRegion>(first.memory, group_.ranks.size * sizeof(Asleep));
+    bell_.emplace(first.bell);
   }
-  sleeper_->show_in(asleep(group_.ranks.digit));
+  sleeper_->show_in(asleep(group_.ranks.digit), bell_->descriptor());
 }
 
 std::atomic<bool>& HostRanks::asleep(std::size_t place) const noexcept {
@@ -29,7 +30,11 @@ std::atomic<bool>& HostRanks::asleep(std::size_t place) const noexcept {
 
 void HostRanks::wake_sleepers() noexcept {
   std::atomic_thread_fence(std::memory_order_seq_cst);  // a rank sets its flag, and then looks at what is stored here
-  for (RemoteSleeper& each : others_) each.wake();
+  bool any = false;
+  for (std::size_t place = 0; place < group_.ranks.size; ++place) {
+    if (place != group_.ranks.digit) any |= Sleeper::claim(asleep(place));
+  }
+  if (any) bell_->ring();
 }
 
 }  // namespace gossamer

@@ -2,9 +2,11 @@
 
 #include <atomic>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "lib/engine/sleeper.hpp"
+#include "lib/host/host_bell.hpp"
 #include "lib/host/host_group.hpp"
 #include "lib/host/shared_arrays.hpp"
 #include "lib/host/shared_region.hpp"
@@ -14,9 +16,9 @@ namespace gossamer {
 /// The ranks of a HostGroup, who wake each other when they have written into memory that they share.
 class HostRanks {
  public:
-  /// What the ranks must tell each other before join().
+  /// What the ranks must tell each other before join(). Only the first rank's counts.
   struct Contact {
-    OpenFile memory;  ///< of the first rank only
+    OpenFile memory;
     OpenFile bell;
   };
 
@@ -43,7 +45,7 @@ class HostRanks {
   std::shared_ptr<Sleeper> sleeper_;
   const SharedArrays& arrays_;
   std::unique_ptr<SharedRegion> region_;  // an Asleep for each rank
-  std::vector<RemoteSleeper> others_;
+  std::optional<HostBell> bell_;
 };
 
 }  // namespace gossamer

@@ -16,6 +16,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "net/open_files.hpp"
 #include "tools/perf/session.hpp"
 
 namespace gossamer::tools {
@@ -90,6 +91,8 @@ int exit_code_of(int status) {
 }  // namespace
 
 int run_threads(int ranks, const std::string& config, const RankMain& rank_main, const BeforeRank& before) {
+  constexpr std::size_t kFilesOfRank = 4;  // Its engine has two, its endpoint one, and one is the bell of the host.
+  make_room_for_files(kFilesOfRank * static_cast<std::size_t>(ranks), sentence("a process with ", ranks, " ranks"));
   SharedTable shared(ranks);
   std::atomic<int> code = 0;
   std::vector<std::thread> threads;

@@ -71,12 +71,13 @@ std::string name_in_launcher_store(const EnvBootstrapOptions& options);
 /// set: RANK and WORLD_SIZE, PMI_RANK and PMI_SIZE, OMPI_COMM_WORLD_RANK and OMPI_COMM_WORLD_SIZE, SLURM_PROCID and
 /// SLURM_NTASKS. With more than one rank, MASTER_ADDR and MASTER_PORT say where rank 0 listens until all ranks have
 /// arrived. Under torchrun, which listens on MASTER_PORT itself, ranks derive other ports from it; and where a launcher
-/// has started all ranks on one host, they need neither variable. A single rank opens no socket.
+/// has started all ranks on one host, they need neither variable. A single rank opens no socket. Among more than 48
+/// ranks the others listen on a free port as long, and form a tree: see root_rendezvous().
 ///
 /// Blocking and collective. Ranks may start in any order, and the name in MASTER_ADDR may become known only while they
 /// wait. The wait for them, and every later allgather(), ends after `timeout_seconds` without an answer. Rank 0 turns
 /// away ranks of other jobs, ranks with another WORLD_SIZE and those whose number is taken: only they throw, at once
-/// (with derived ports, at the end). When a rank fails after all have arrived, rank 0 tells the others why, so that all
+/// (with derived ports, at the end). When a rank fails after all have arrived, the others hear why, so that all
 /// throw the same. Throws `argument` (a variable that is missing or no number; a rank given twice), `mismatch` (the
 /// port of another job; another WORLD_SIZE), `system` (the port is taken; the name does not resolve; `ulimit -n` is too
 /// low), `timeout` (names the ranks that did not come, and those turned away), `peer` (a rank died).

@@ -1,12 +1,13 @@
 #include "lib/bootstrap/rendezvous_acceptor.hpp"
 
-#include <sys/socket.h>
-
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <optional>
 #include <utility>
 
 #include "base/token.hpp"
+#include "net/device.hpp"
 #include "net/open_files.hpp"
 
 namespace gossamer {
@@ -17,6 +18,8 @@ namespace wire = rendezvous_wire;
 // Port scanners and ranks of other jobs may connect thousands of times.
 constexpr std::size_t kMostWarnings = 16;
 constexpr std::size_t kMostReported = 4;
+// The root of a tree holds so many handshakes, and accepts no connection while so many members are invited.
+constexpr std::size_t kMostAtOnce = 128;
 
 /// This is the transcript of a connection whose hello has come.
 struct ChallengedHello {
@@ -26,11 +29,15 @@ struct ChallengedHello {
 
 Acceptor listen_as_root(const Rendezvous& rendezvous) {
   const auto size = static_cast<std::size_t>(rendezvous.size);
-  make_room_for_files(size, sentence("rank 0 of ", rendezvous.size));
+  make_room_for_files(std::min(size, 3 * kMostAtOnce), sentence("rank 0 of ", rendezvous.size));
+  // In a star only an attack or a port scan makes more connections that send nothing.
+  const Acceptor::Limits limits{.connections = rendezvous.is_star() ? 64 + size : kMostAtOnce,
+                                .frame_bytes = wire::kLargestHello,
+                                .yields_descriptors = true,
+                                .patience = std::chrono::seconds(rendezvous.is_star() ? 0 : 1)};
   for (const std::uint16_t port : rendezvous.ports) {
     Fd listener = listen_at(rendezvous.address, port);
-    // Only an attack or a port scan makes more connections that send nothing.
-    if (listener.valid()) return {std::move(listener), {64 + size, wire::kLargestHello, /*yields_descriptors=*/true}};
+    if (listener.valid()) return {std::move(listener), limits};
     const int error = errno;
     if (error == EADDRINUSE) continue;
     fail(Status::system, "rank 0 cannot listen on port ", port, " of ", host_name(), ": ", errno_text(error));
@@ -44,40 +51,36 @@ std::string words_of(const wire::Hello& hello) {
   return printable({hello.job_words.begin(), end});
 }
 
-/// Says whether a member still waits to be welcomed: until then it sends nothing and keeps its connection.
-bool waits(const FrameStream& stream) {
-  char byte = 0;
-  const ssize_t seen = recv(stream.fd(), &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-  return seen < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR);
+/// Says whether the other side of a connection runs on this host.
+bool is_from_this_host(const Fd& socket) {
+  const std::string ends = ends_text(socket);
+  const std::string one = wire::host_in(ends.substr(0, ends.find(' ')));
+  return one.starts_with("127.") || one == wire::host_in(ends.substr(ends.find(' ') + 1));
 }
 
 }  // namespace
 
-void send_failure(FrameStream& stream, Status status, std::string_view why) {
-  why = why.substr(0, wire::kLargestFailure - sizeof(std::int32_t));
-  std::vector<std::byte> message(sizeof(std::int32_t) + why.size());
-  ByteWriter writer(message);
-  writer.put(static_cast<std::int32_t>(status));
-  writer.put_bytes(std::as_bytes(std::span(why)));
-  stream.send(wire::failure, message);
-}
-
-RendezvousAcceptor::RendezvousAcceptor(const Rendezvous& rendezvous, const Log& log)
-    : rendezvous_(rendezvous),
-      log_(log),
-      members_(static_cast<std::size_t>(rendezvous.size)),
-      acceptor_(listen_as_root(rendezvous)) {}
+RendezvousAcceptor::RendezvousAcceptor(const Rendezvous& rendezvous, const Log& log, RendezvousSeats& seats,
+                                       RendezvousChildren& children)
+    : rendezvous_(rendezvous), log_(log), seats_(seats), children_(children), acceptor_(listen_as_root(rendezvous)) {}
 
 void RendezvousAcceptor::serve(double seconds) {
   std::vector<pollfd> ready;
   acceptor_.add_to(ready);
-  for (const RendezvousMember& member : members_) {
-    if (member.stream) ready.push_back({member.stream->fd(), POLLIN, 0});
-  }
+  if (invited_.size() >= kMostAtOnce) ready.front().events = 0;
+  children_.add_to(ready);
+  for (Child& each : invited_) ready.push_back(wire::flushed(each.stream));
   wait_for(ready, seconds);
-  remove_departed();
+  const std::size_t unattached = unattached_;
+  hear_members();
+  if (unattached_ > unattached) {
+    make_room_for_files(
+        std::min(seats_.missing().size(), kMostAtOnce),
+        sentence("rank 0, with which ", unattached_, " ranks stay since they cannot reach other ranks,"));
+  }
   const auto handshake = [this](Connection& connection) { return settled(connection); };
   acceptor_.serve(handshake);
+  if (invited_.size() >= kMostAtOnce) return;
   acceptor_.accept(handshake, [this](Connection& connection) {
     if (rendezvous_.ports.size() > 1) connection.stream.send(wire::ready, {});
   });
@@ -98,7 +101,7 @@ bool RendezvousAcceptor::settled(Connection& connection) {
         fail(Status::corrupt, "a response arrived that is none to the challenge");
       }
       check_secret(connection, hello, frame->payload);
-      admit(connection, hello.rank);
+      admit(connection, hello);
       return true;
     }
     return connection.stream.ended();
@@ -146,19 +149,44 @@ void RendezvousAcceptor::check_secret(Connection& connection, const wire::Hello&
   connection.stream.send(wire::proof, secret.prove("root", said));
 }
 
-void RendezvousAcceptor::admit(Connection& connection, int rank) {
-  RendezvousMember& member = members_[static_cast<std::size_t>(rank)];
-  if (member.stream && waits(*member.stream)) {
-    fail(Status::argument, "two processes say they are rank ", rank, " of ", rendezvous_.size, ": ", member.address,
-         " and ", connection.address.text(),
-         "; give every process its own RANK, or if they are of two jobs, set GOSSAMER_JOB to another word in each");
+void RendezvousAcceptor::admit(Connection& connection, const wire::Hello& hello) {
+  if (seats_.seat_of(hello.rank)) hear_members();  // The process on that seat may just have left.
+  if (const std::optional<std::uint32_t> seat = seats_.seat_of(hello.rank)) {
+    const RendezvousSeats::Member& first = seats_[*seat].member;
+    if (first.token != hello.token) {
+      fail(Status::argument, "two processes say they are rank ", hello.rank, " of ", rendezvous_.size, ": ",
+           first.address, " and ", connection.address.text(),
+           "; give every process its own RANK, or if they are of two jobs, set GOSSAMER_JOB to another word in each");
+    }
+    seats_.vacate(*seat);  // The member has lost its parent, and the news is still on its way.
   }
-  connection.stream.accept_up_to(wire::kLargestBlob);
-  member = {std::move(connection.stream), connection.address.text()};
+  const bool is_beside_root = is_from_this_host(connection.stream.socket());
+  if (!is_beside_root && hello.rank < device_rank_) {
+    if (std::string device = local_device(connection.stream.fd()); !device.empty()) {
+      device_ = std::move(device);
+      device_rank_ = hello.rank;
+    }
+  }
+  const std::uint32_t seat = seats_.add(
+      {hello.rank, hello.token, static_cast<std::uint16_t>(hello.port), connection.address.text(), is_beside_root});
+  Child child{seat, hello.rank, std::move(connection.stream)};
+  if (seats_[seat].parent != RendezvousSeats::kRoot) return invite(std::move(child));
+  seats_.confirm(seat);
+  children_.add(std::move(child));
+}
+
+void RendezvousAcceptor::invite(Child child) {
+  const RendezvousSeats::Seat& seat = seats_[child.seat];
+  const RendezvousSeats::Member& parent = seats_[seat.parent].member;
+  wire::Invitation invitation{child.seat, seat.depth, parent.token, parent.rank, parent.port, parent.is_beside_root,
+                              {}};
+  parent.address.copy(invitation.address.data(), invitation.address.size() - 1);
+  child.stream.send(wire::invitation, bytes_in(invitation));
+  invited_.push_back(std::move(child));
 }
 
 void RendezvousAcceptor::turn_away(Connection& connection, const Error& error) {
-  send_failure(connection.stream, error.status(), error.what());
+  wire::send_failure(connection.stream, error);
   if (error.status() == Status::corrupt) {
     if (++strangers_ > kMostWarnings) return;
     log_.warn("turned away ", connection.address.text(), ", which is no Gossamer rank, from port ", port(), ": ",
@@ -168,14 +196,39 @@ void RendezvousAcceptor::turn_away(Connection& connection, const Error& error) {
   }
 }
 
-/// A rank that has left may come again.
-void RendezvousAcceptor::remove_departed() {
-  for (std::size_t rank = 1; rank < members_.size(); ++rank) {
-    RendezvousMember& member = members_[rank];
-    if (!member.stream || waits(*member.stream)) continue;
-    report(sentence("rank ", rank, " (", member.address, ") came, and left before all ranks had arrived"));
-    member = {};
+void RendezvousAcceptor::hear_members() {
+  for (const Frame& frame : children_.read()) {
+    if (frame.kind != wire::left || frame.payload.size() != sizeof(wire::Left)) continue;
+    const auto left = ByteReader(frame.payload).get<wire::Left>();
+    if (seats_.is_child_of(left.seat, left.parent)) remove_departed(left.seat);
   }
+  invited_.remove_if([this](Child& each) { return !seats_[each.seat].is_taken || has_answered(each); });
+}
+
+/// Returns true when the member has answered its invitation, or has gone.
+bool RendezvousAcceptor::has_answered(Child& invited) {
+  std::optional<Frame> answer;
+  try {
+    answer = invited.stream.next();
+    if (!answer && !invited.stream.ended()) return false;
+  } catch (const Error&) {  // No member sends such bytes.
+  }
+  if (!answer || (answer->kind != wire::attached && answer->kind != wire::unattached)) {
+    remove_departed(invited.seat);
+    return true;
+  }
+  seats_.confirm(invited.seat);
+  if (answer->kind == wire::attached) return true;
+  seats_.move_to_root(invited.seat);
+  children_.add(std::move(invited));
+  ++unattached_;
+  return true;
+}
+
+/// A rank that has left may come again.
+void RendezvousAcceptor::remove_departed(std::uint32_t seat) {
+  report(seats_.name_of(seat) + " came, and left before all ranks had arrived");
+  seats_.vacate(seat);
 }
 
 void RendezvousAcceptor::report(const std::string& incident) {
@@ -184,21 +237,13 @@ void RendezvousAcceptor::report(const std::string& incident) {
   reported_ += "; " + incident;
 }
 
-std::vector<int> RendezvousAcceptor::missing() const {
-  std::vector<int> ranks;
-  for (std::size_t rank = 1; rank < members_.size(); ++rank) {
-    if (!members_[rank].stream) ranks.push_back(static_cast<int>(rank));
-  }
-  return ranks;
-}
-
 std::string RendezvousAcceptor::incidents() const {
   return incidents_ > kMostReported ? sentence(reported_, "; and ", incidents_ - kMostReported, " more") : reported_;
 }
 
-std::vector<RendezvousMember> RendezvousAcceptor::take_members() {
+void RendezvousAcceptor::close() {
   acceptor_.close();
-  return std::move(members_);
+  for (Child& each : std::exchange(invited_, {})) children_.add(std::move(each));
 }
 
 }  // namespace gossamer

@@ -1,59 +1,62 @@
 #pragma once
 
-#include <optional>
+#include <list>
 #include <string>
-#include <string_view>
-#include <vector>
 
-#include "lib/bootstrap/rendezvous.hpp"
+#include "lib/bootstrap/rendezvous_children.hpp"
+#include "lib/bootstrap/rendezvous_seats.hpp"
 #include "net/acceptor.hpp"
 
 namespace gossamer {
 
-/// The root knows this of a rank.
-struct RendezvousMember {
-  std::optional<FrameStream> stream;  ///< The root itself has none, nor has a rank that has not arrived.
-  std::string address;
-};
-
-/// This class serves the root's port while the members arrive. It admits the ranks of this job, and tells all others
-/// why they are turned away. No connection delays another one, whatever is sent on it.
+/// This class serves the root's port while the members arrive. It seats the ranks of this job, and tells all others
+/// why they are turned away. In a star no connection delays another one, whatever is sent on it. In a larger job the
+/// root serves some hundred connections at a time, and one that says nothing keeps its turn for a second.
 class RendezvousAcceptor {
  public:
-  /// Listens. Throws `system` if the ports are taken, or if the process may not open so many connections.
-  RendezvousAcceptor(const Rendezvous& rendezvous, const Log& log);
+  /// Listens. Throws `system` if the ports are taken, or if the process may not open so many connections. The members
+  /// are entered into `seats` and `children`. All arguments must outlive this object.
+  RendezvousAcceptor(const Rendezvous& rendezvous, const Log& log, RendezvousSeats& seats,
+                     RendezvousChildren& children);
   [[nodiscard]] std::uint16_t port() const { return acceptor_.port(); }
 
-  /// Waits at most `seconds` for new connections, messages and disconnections, and handles them.
+  /// Waits at most `seconds` for new connections, messages and disconnections, and handles them. Throws `system` if
+  /// more members stay with the root than the process may have connections.
   void serve(double seconds);
-  /// Returns the ranks that have not arrived, ascending.
-  [[nodiscard]] std::vector<int> missing() const;
   /// Says which ranks were turned away and why, and which have left again, as the end of a message.
   [[nodiscard]] std::string incidents() const;
-  /// Closes the port. The members are in rank order.
-  std::vector<RendezvousMember> take_members();
+  /// Returns the network device towards the lowest rank on another host; see Bootstrap::device().
+  [[nodiscard]] const std::string& device() const noexcept { return device_; }
+  /// Closes the port. Members that are on their way to another parent become children, and so can hear of a failure.
+  void close();
 
  private:
   using Connection = Acceptor::Connection;
+  using Child = RendezvousChildren::Child;
 
   bool settled(Connection& connection);
   [[nodiscard]] rendezvous_wire::Hello checked_hello(const Connection& connection, const Frame& frame) const;
   void check_secret(Connection& connection, const rendezvous_wire::Hello& hello, Bytes response) const;
-  void admit(Connection& connection, int rank);
+  void admit(Connection& connection, const rendezvous_wire::Hello& hello);
+  void invite(Child child);
   void turn_away(Connection& connection, const Error& error);
-  void remove_departed();
+  void hear_members();
+  bool has_answered(Child& invited);
+  void remove_departed(std::uint32_t seat);
   void report(const std::string& incident);
 
-  Rendezvous rendezvous_;
-  Log log_;
-  std::vector<RendezvousMember> members_;
-  std::string reported_;  // It lists the first incidents.
+  const Rendezvous& rendezvous_;
+  const Log& log_;
+  RendezvousSeats& seats_;
+  RendezvousChildren& children_;
+  std::list<Child> invited_;    // These members are on their way to another parent.
+  std::size_t unattached_ = 0;  // So many members have not reached their parents.
+  std::string device_;
+  int device_rank_ = rendezvous_.size;  // device_ leads to this rank.
+  std::string reported_;                // It lists the first incidents.
   std::size_t incidents_ = 0;
   std::size_t strangers_ = 0;  // So many connections that were turned away were no Gossamer ranks.
   Acceptor acceptor_;
 };
-
-/// Sends a member the root's last frame: the member's call fails with this status and sentence.
-void send_failure(FrameStream& stream, Status status, std::string_view why);
 
 }  // namespace gossamer

@@ -1,14 +1,8 @@
 #include <algorithm>
-#include <cerrno>
 #include <optional>
-#include <thread>
 #include <utility>
 
-#include "base/deadline.hpp"
-#include "base/token.hpp"
-#include "lib/bootstrap/rendezvous.hpp"
-#include "net/device.hpp"
-#include "net/frame_stream.hpp"
+#include "lib/bootstrap/rendezvous_arrival.hpp"
 
 namespace gossamer {
 namespace {
@@ -17,199 +11,104 @@ namespace wire = rendezvous_wire;
 
 class MemberBootstrap final : public Bootstrap {
  public:
-  MemberBootstrap(const Rendezvous& rendezvous, const Log& log);
+  MemberBootstrap(Rendezvous rendezvous, const Log& log)
+      : rendezvous_(std::move(rendezvous)), parent_(arrive_at(rendezvous_, log, children_)) {}
   [[nodiscard]] int rank() const noexcept override { return rendezvous_.rank; }
   [[nodiscard]] int size() const noexcept override { return rendezvous_.size; }
   std::vector<std::byte> allgather(Bytes mine) override;
-  [[nodiscard]] std::string device() const override { return local_device(stream_->fd()); }
+  [[nodiscard]] std::string device() const override { return parent_.device; }
 
  private:
-  [[nodiscard]] std::string root_text() const { return "rank 0 at " + rendezvous_.place(); }
-  void join();
-  bool joined_at(std::uint16_t port, Deadline& deadline);
-  Fd dial(std::uint16_t port, const Deadline& deadline);
-  bool welcomed(Deadline& deadline);
-  bool responds(Bytes challenge, const wire::Hello& hello, const Deadline& deadline);
-  [[noreturn]] void give_up() const;
-  std::optional<std::vector<std::byte>> receive(wire::Kind kind, std::size_t bytes, const Deadline& deadline);
+  std::vector<std::byte> relay(Bytes mine);
+  std::optional<std::vector<std::byte>> hear_parent(std::size_t bytes, Deadline& deadline);
+  void hear_children(std::vector<std::byte>& held);
+  void deliver(Bytes all);
+  [[nodiscard]] Deadline patience() const {
+    return Deadline::in(rendezvous_.timeout_seconds + wire::kGraceSeconds * (parent_.depth + 1));
+  }
 
   Rendezvous rendezvous_;
-  Log log_;
-  std::optional<FrameStream> stream_;
-  // What has come of the attempts to join:
-  bool answered_ = false;            // by the root, on the last connection
-  bool met_ = false;                 // the same, on any connection
-  std::optional<Error> refusal_;     // by the root of another job, where this one's may listen on another port
-  std::string unknown_;              // what the name service says as long as it does not know the address
-  std::string stranger_;             // where somebody listens who has not answered as a root does
-  std::string last_ = "no address";  // error
+  RendezvousChildren children_{rendezvous_};
+  RendezvousParent parent_;
+  int exchange_ = 0;  // number of the last allgather()
 };
 
-constexpr double kPatienceSeconds = 3;  // for each address: the next may answer where this one swallows packets
-
-/// Invalid, with errno set, if no connection comes about within `deadline`.
-Fd connect_to(const SocketAddress& address, const Deadline& deadline) {
-  const Deadline give_up = Deadline::in(std::min(kPatienceSeconds, deadline.remaining_seconds()));
-  Fd socket = start_connect(address);
-  if (!socket.valid()) return socket;
-  for (;;) {
-    const int result = connect_result(socket);
-    if (result == 0) return socket;
-    if (result != EINPROGRESS || give_up.expired()) {
-      errno = result == EINPROGRESS ? ETIMEDOUT : result;
-      return {};
-    }
-    pollfd writable{socket.get(), POLLOUT, 0};
-    wait_for({&writable, 1}, give_up.remaining_seconds());
-  }
-}
-
-MemberBootstrap::MemberBootstrap(const Rendezvous& rendezvous, const Log& log) : rendezvous_(rendezvous), log_(log) {
-  join();
-}
-
-/// Tries again after every failure but a refusal by the root. The root may start later than this rank, its name may
-/// resolve only then, and it may drop this connection among many others.
-void MemberBootstrap::join() {
-  constexpr double kLongestPauseSeconds = 0.5;  // thousands of ranks may ask one name service
-  Deadline deadline = Deadline::in(rendezvous_.timeout_seconds);
-  for (double pause = 0.05; !deadline.expired(); pause = std::min(2 * pause, kLongestPauseSeconds)) {
-    for (const std::uint16_t port : rendezvous_.ports) {
-      if (joined_at(port, deadline)) return;
-    }
-    rendezvous_.expect_wanted();
-    std::this_thread::sleep_for(Seconds(std::clamp(deadline.remaining_seconds(), 0.0, pause)));
-  }
-  give_up();
-}
-
-/// False if the root is not to be found on this port yet.
-bool MemberBootstrap::joined_at(std::uint16_t port, Deadline& deadline) {
-  Fd socket = dial(port, deadline);
-  if (!socket.valid()) return false;
-  const std::string address = peer_text(socket);
-  stream_.emplace(std::move(socket), wire::kLargestFailure);
-  answered_ = false;
-  try {
-    if (welcomed(deadline)) return true;
-    last_ = address + " closed the connection";
-  } catch (const Error& error) {
-    const bool is_refusal = error.status() != Status::corrupt && error.status() != Status::timeout;
-    if (answered_ || (is_refusal && rendezvous_.ports.size() == 1)) throw;
-    last_ = sentence(address, ": ", error.what());
-    if (is_refusal) refusal_ = error;
-  }
-  if (!answered_) stranger_ = address;
-  return false;
-}
-
-void MemberBootstrap::give_up() const {
-  if (refusal_ && !met_) throw Error(*refusal_);
-  if (!unknown_.empty()) {
-    fail(Status::system, "MASTER_ADDR=", rendezvous_.address, " is not a known host, and has not become one within ",
-         rendezvous_.timeout_seconds, " s: ", unknown_);
-  }
-  const char* const what = met_ ? " closed the connection and did not answer again" : " did not answer";
-  const std::string who = met_ || stranger_.empty()
-                              ? ""
-                              : sentence("; what listens at ", stranger_,
-                                         " is no Gossamer rank, but maybe the store of torch.distributed: set "
-                                         "GOSSAMER_PORT to a free port on all ranks");
-  fail(Status::timeout, root_text(), what, " within ", rendezvous_.timeout_seconds, " s (last: ", last_, ")", who);
-}
-
-/// Tries each address of the root.
-Fd MemberBootstrap::dial(std::uint16_t port, const Deadline& deadline) {
-  int resolve_error = 0;
-  const std::vector<SocketAddress> addresses = resolve(rendezvous_.address, port, resolve_error);
-  if (resolve_error != 0) {
-    last_ = gai_strerror(resolve_error);
-    if (unknown_.empty() && !met_) {
-      log_.warn("MASTER_ADDR=", rendezvous_.address, " is not a known host yet (", last_, "); trying again for ",
-                rendezvous_.timeout_seconds, " s");
-    }
-    unknown_ = last_;
-    return {};
-  }
-  unknown_.clear();
-  for (const SocketAddress& address : addresses) {
-    if (Fd socket = connect_to(address, deadline); socket.valid()) return socket;
-    last_ = sentence(address.text(), ": ", errno_text(errno));
-    log_.debug("connecting to ", root_text(), ": ", last_);
-  }
-  return {};
-}
-
-/// Introduces this rank and waits for the others. True once all have arrived; false if the connection ends before.
-bool MemberBootstrap::welcomed(Deadline& deadline) {
-  const bool is_certain = rendezvous_.ports.size() == 1;
-  const Deadline patience =
-      is_certain ? deadline : Deadline::in(std::min(kPatienceSeconds, deadline.remaining_seconds()));
-  if (!is_certain && !receive(wire::ready, 0, patience)) return false;
-  wire::Hello hello{wire::kVersion, rendezvous_.rank, rendezvous_.job.id, rendezvous_.size, {}};
-  rendezvous_.job.words.copy(hello.job_words.data(), hello.job_words.size() - 1);
-  stream_->send(wire::hello, std::as_bytes(std::span(&hello, 1)));
-  const std::optional<std::vector<std::byte>> challenge = receive(wire::challenge, sizeof(std::uint64_t), patience);
-  if (!challenge) return false;
-  answered_ = true;
-  // The root may only now have begun to wait for the members, which takes up to `timeout_seconds` again.
-  if (!std::exchange(met_, true)) deadline = Deadline::in(rendezvous_.timeout_seconds + wire::kGraceSeconds);
-  return responds(*challenge, hello, deadline) && receive(wire::welcome, 0, deadline).has_value();
-}
-
-/// Throws `mismatch` if the root does not know the secret. False if the connection ends.
-bool MemberBootstrap::responds(Bytes challenge, const wire::Hello& hello, const Deadline& deadline) {
-  const Secret& secret = rendezvous_.secret;
-  if (!secret.is_set()) {
-    stream_->send(wire::response, challenge);
-    return true;
-  }
-  wire::ProvenResponse response{ByteReader(challenge).get<std::uint64_t>(), random_token(), {}};
-  const auto said = {challenge, bytes_in(response.nonce), bytes_in(hello)};
-  response.proof = secret.prove("member", said);
-  stream_->send(wire::response, bytes_in(response));
-  const std::optional<std::vector<std::byte>> proof = receive(wire::proof, sizeof(Secret::Proof), deadline);
-  if (proof && !secret.confirms(ByteReader(*proof).get<Secret::Proof>(), "root", said)) {
-    fail(Status::mismatch, root_text(), " does not know the secret of rank ", rendezvous_.rank);
-  }
-  return proof.has_value();
-}
-
 std::vector<std::byte> MemberBootstrap::allgather(Bytes mine) {
+  ++exchange_;
+  try {
+    std::vector<std::byte> all = relay(mine);
+    deliver(all);
+    return all;
+  } catch (const Error& error) {
+    children_.dismiss(error);
+    throw;
+  }
+}
+
+/// Sends up the blobs of this rank's subtree, and returns the result.
+std::vector<std::byte> MemberBootstrap::relay(Bytes mine) {
   const std::size_t bytes = mine.size() * static_cast<std::size_t>(rendezvous_.size);
-  stream_->accept_up_to(std::max(bytes, wire::kLargestFailure));
-  stream_->send(wire::blob, mine);
-  auto all = receive(wire::result, bytes, Deadline::in(rendezvous_.timeout_seconds + wire::kGraceSeconds));
-  if (!all)
-    fail(Status::peer, root_text(), " closed the connection to rank ", rendezvous_.rank, "; it died or gave up");
-  return std::move(*all);
-}
-
-[[noreturn]] void throw_failure(Bytes payload) {
-  ByteReader reader(payload);
-  const auto status = reader.get<std::int32_t>();
-  const Bytes text = reader.take(reader.remaining());
-  const bool known = status > static_cast<int>(Status::ok) && status <= static_cast<int>(Status::internal);
-  throw Error(known ? static_cast<Status>(status) : Status::internal,
-              std::string(reinterpret_cast<const char*>(text.data()), text.size()));
-}
-
-/// The payload of the root's next message, which must have this kind and size. Nothing if the connection ends.
-std::optional<std::vector<std::byte>> MemberBootstrap::receive(wire::Kind kind, std::size_t bytes,
-                                                               const Deadline& deadline) {
+  parent_.stream.accept_up_to(std::max(bytes, wire::kLargestFailure));
+  std::vector<std::byte> held(sizeof(wire::BlobHead) + mine.size());
+  ByteWriter writer(held);
+  writer.put(wire::BlobHead{rendezvous_.rank, static_cast<std::uint32_t>(mine.size())});
+  writer.put_bytes(mine);
+  Deadline deadline = patience();
+  std::optional<Deadline> holding = Deadline::in(wire::kHoldingSeconds);
   for (;;) {
-    if (std::optional<Frame> frame = stream_->next()) {
-      if (frame->kind == wire::failure) throw_failure(frame->payload);
-      if (frame->kind == kind && frame->payload.size() == bytes) return std::move(frame->payload);
-      fail(Status::corrupt, root_text(), " sent a message that is not due; is it a rank of this job?");
+    if (std::optional<std::vector<std::byte>> all = hear_parent(bytes, deadline)) return std::move(*all);
+    hear_children(held);
+    if (holding && holding->expired()) {
+      children_.tell(wire::present);
+      holding.reset();
     }
-    if (stream_->ended()) return std::nullopt;
-    if (deadline.expired()) {
-      fail(Status::timeout, root_text(), " did not answer within ", rendezvous_.timeout_seconds, " s");
+    const bool is_last = children_.have_sent_all();
+    if (!held.empty() && (is_last || !holding)) {
+      parent_.stream.send(is_last ? wire::last_blobs : wire::blobs, std::exchange(held, {}));
     }
-    stream_->flush();
-    pollfd ready{stream_->fd(), static_cast<short>(stream_->wants_write() ? POLLIN | POLLOUT : POLLIN), 0};
-    wait_for({&ready, 1}, deadline.remaining_seconds());
+    std::vector<pollfd> ready = {wire::flushed(parent_.stream)};
+    children_.add_to(ready);
+    wait_for(ready, holding.value_or(deadline).remaining_seconds());
+  }
+}
+
+/// Returns the result of `bytes` bytes if it has come. A parent that is present will name the missing ranks itself,
+/// so `deadline` then begins anew: only the child of an absent rank blames its parent.
+std::optional<std::vector<std::byte>> MemberBootstrap::hear_parent(std::size_t bytes, Deadline& deadline) {
+  while (std::optional<Frame> frame = parent_.stream.next()) {
+    if (frame->kind == wire::result && frame->payload.size() == bytes) return std::move(frame->payload);
+    if (frame->kind == wire::failure) throw wire::error_in(frame->payload);
+    if (frame->kind != wire::present) {
+      fail(Status::corrupt, parent_.name, " sent a message that is not due; is it a rank of this job?");
+    }
+    deadline = patience();
+    children_.tell(wire::present);
+  }
+  if (parent_.stream.ended()) {
+    fail(Status::peer, parent_.name, " died or gave up before exchange ", exchange_, " of the bootstrap");
+  }
+  if (!deadline.expired()) return std::nullopt;
+  if (parent_.rank != 0) rendezvous_.fail_for_late({parent_.rank}, "take part in", exchange_);
+  fail(Status::timeout, parent_.name, " did not answer within ", rendezvous_.timeout_seconds, " s");
+}
+
+/// Appends the children's blobs to `held`, and passes their news on to the root.
+void MemberBootstrap::hear_children(std::vector<std::byte>& held) {
+  for (const Frame& frame : children_.read()) {
+    if (frame.kind == wire::blobs || frame.kind == wire::last_blobs) {
+      held.insert(held.end(), frame.payload.begin(), frame.payload.end());
+    } else {
+      parent_.stream.send(frame.kind, frame.payload);
+    }
+  }
+}
+
+void MemberBootstrap::deliver(Bytes all) {
+  try {
+    children_.deliver(all, exchange_);
+  } catch (const Error& error) {
+    wire::send_failure(parent_.stream, error);
+    throw;
   }
 }
 

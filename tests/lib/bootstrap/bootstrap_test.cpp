@@ -5,7 +5,7 @@
 
 #include <cstring>
 
-#include "tests/support/env_ranks.hpp"
+#include "tests/support/tree_ranks.hpp"
 
 namespace gossamer::test::bootstrap_test {
 namespace {
@@ -125,6 +125,32 @@ TEST_CASE("a rank that stays away from an exchange is named on all ranks that wa
   CHECK(outcomes[1].said == "slept");
   outcomes.erase(outcomes.begin() + 1);
   check_all(outcomes, Status::timeout, {"rank 1 of 3 did not take part in exchange 1", "within 3 s"});
+}
+
+TEST_CASE("in a tree every rank names the ranks that do not arrive") {
+  const std::uint16_t port = free_port();
+  const auto outcomes = run_processes(
+      12, kHangSeconds, [&](int rank, ForkedRanks&) { return exchange_twice(*meet_in_tree(rank, 14, port, 3), 1); });
+  check_all(outcomes, Status::timeout, {"ranks 12, 13 of 14 did not arrive at 127.0.0.1:" + std::to_string(port)});
+}
+
+TEST_CASE("in a tree a rank that stays away from an exchange is named on all ranks, also on those below it") {
+  constexpr int kRanks = 16;
+  for (const Position position : {Position::inner, Position::leaf}) {
+    const std::uint16_t port = free_port();
+    const auto outcomes = run_processes(kRanks, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
+      const std::size_t before = sockets_of(getpid()).size();
+      const std::unique_ptr<Bootstrap> bootstrap = meet_in_tree(rank, kRanks, port, 3);
+      const int absent = rank_at(position, team, rank, before);
+      const Error error =
+          rank == absent ? Error(Status::ok, "") : error_of([&] { bootstrap->allgather(blob_of(rank, 8)); });
+      team.barrier();
+      const std::string expected =
+          sentence("rank ", absent, " of 16 did not take part in exchange 1 of the bootstrap within 3 s");
+      return rank == absent || (error.status() == Status::timeout && error.what() == expected) ? "right" : error.what();
+    });
+    check_all(outcomes, Status::ok, {"right"});
+  }
 }
 
 TEST_CASE("blobs of different sizes are refused on all ranks") {

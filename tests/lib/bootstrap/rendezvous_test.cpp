@@ -7,7 +7,7 @@
 #include <fstream>
 #include <functional>
 
-#include "lib/bootstrap/rendezvous.hpp"
+#include "lib/bootstrap/rendezvous_wire.hpp"
 #include "net/contact.hpp"
 #include "net/frame_stream.hpp"
 #include "tests/support/env_ranks.hpp"

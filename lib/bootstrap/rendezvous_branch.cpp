@@ -1,0 +1,89 @@
+#include "lib/bootstrap/rendezvous_branch.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "base/token.hpp"
+
+namespace gossamer {
+namespace {
+
+namespace wire = rendezvous_wire;
+
+Acceptor listen_for_children(const Rendezvous& rendezvous) {
+  constexpr std::size_t kMostStrangers = 64;
+  Fd listener = listen_at(rendezvous.address, 0);
+  if (!listener.valid()) {
+    fail(Status::system, "rank ", rendezvous.rank, " cannot listen on ", host_name(), ": ", errno_text(errno));
+  }
+  return {std::move(listener), {kMostStrangers, sizeof(wire::Attachment), /*yields_descriptors=*/true}};
+}
+
+Fd connect_to_parent(const wire::Invitation& invitation, const Fd& root, const Deadline& deadline) {
+  const std::string host = wire::host_in(invitation.is_beside_root != 0 ? peer_text(root) : invitation.address.data());
+  int error = 0;
+  const std::vector<SocketAddress> addresses = resolve(host, invitation.port, error);
+  if (addresses.empty()) fail(Status::system, host, ": ", gai_strerror(error));
+  Fd socket = wire::connect_to(addresses.front(), deadline);
+  error = errno;
+  if (!socket.valid()) fail(Status::system, addresses.front().text(), ": ", errno_text(error));
+  return socket;
+}
+
+std::vector<std::byte> answer_of_parent(FrameStream& stream, wire::Kind kind, const Deadline& deadline) {
+  std::optional<Frame> frame = wire::await_frame(stream, deadline);
+  if (!frame) fail(Status::peer, stream.ended() ? "it closed the connection" : "it did not answer");
+  if (frame->kind != kind) fail(Status::corrupt, "somebody else answers there");
+  return std::move(frame->payload);
+}
+
+}  // namespace
+
+RendezvousBranch::RendezvousBranch(const Rendezvous& rendezvous, std::uint64_t token)
+    : secret_(rendezvous.secret), token_(token), acceptor_(listen_for_children(rendezvous)) {}
+
+void RendezvousBranch::serve(RendezvousChildren& children) {
+  const auto handshake = [&](Acceptor::Connection& connection) { return settled(connection, children); };
+  acceptor_.serve(handshake);
+  acceptor_.accept(handshake, [](Acceptor::Connection& connection) {
+    const std::uint64_t challenge = random_token();
+    connection.transcript.assign(bytes_in(challenge).begin(), bytes_in(challenge).end());
+    connection.stream.send(wire::challenge, connection.transcript);
+  });
+}
+
+/// Reads what has come. Returns true if the connection is then a child's, turned away, or closed by the other side.
+bool RendezvousBranch::settled(Acceptor::Connection& connection, RendezvousChildren& children) const {
+  try {
+    const std::optional<Frame> frame = connection.stream.next();
+    if (!frame) return connection.stream.ended();
+    const auto [claim, proof] = ByteReader(frame->payload).get<wire::Attachment>();
+    const auto said = {Bytes(connection.transcript), bytes_in(claim)};
+    if (frame->kind != wire::response || claim.token != token_ || !secret_.confirms(proof, "child", said)) return true;
+    connection.stream.send(wire::proof, secret_.prove("parent", said));
+    children.add({claim.seat, claim.rank, std::move(connection.stream)});
+  } catch (const Error&) {  // No member sends such bytes.
+  }
+  return true;
+}
+
+FrameStream attach_to_branch(const Rendezvous& rendezvous, const wire::Invitation& invitation, const Fd& root,
+                             const Deadline& deadline) {
+  // The parent answers only when it has reached its own parent, or has given that up.
+  constexpr double kAnswerSeconds = 3 * wire::kConnectingSeconds;
+  FrameStream stream(connect_to_parent(invitation, root, deadline), wire::kLargestFailure);
+  const Deadline patience = Deadline::in(std::min(kAnswerSeconds, deadline.remaining_seconds()));
+  const auto challenge = ByteReader(answer_of_parent(stream, wire::challenge, patience)).get<std::uint64_t>();
+  wire::Attachment attachment{{invitation.token, random_token(), invitation.seat, rendezvous.rank}, {}};
+  const auto said = {bytes_in(challenge), bytes_in(attachment.claim)};
+  attachment.proof = rendezvous.secret.prove("child", said);
+  stream.send(wire::response, bytes_in(attachment));
+  const auto proof = ByteReader(answer_of_parent(stream, wire::proof, patience)).get<Secret::Proof>();
+  if (!rendezvous.secret.confirms(proof, "parent", said)) fail(Status::mismatch, "it does not know the secret");
+  return stream;
+}
+
+}  // namespace gossamer

@@ -1,0 +1,47 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <vector>
+
+#include "lib/bootstrap/rendezvous.hpp"
+#include "lib/bootstrap/rendezvous_wire.hpp"
+
+namespace gossamer {
+
+/// The connections of a rank to its children in the tree of a rendezvous.
+class RendezvousChildren {
+ public:
+  struct Child {
+    std::uint32_t seat;
+    int rank;
+    FrameStream stream;
+    bool has_sent_all = false;  ///< The blobs of its subtree have come in this exchange.
+  };
+
+  /// `rendezvous` must outlive this object.
+  explicit RendezvousChildren(const Rendezvous& rendezvous) noexcept : rendezvous_(rendezvous) {}
+
+  void add(Child child);
+  /// Returns the frames that have come, without waiting. A child whose connection has ended, or carries no frames, is
+  /// removed, and a frame `left` stands for it.
+  std::vector<Frame> read();
+  /// Appends the descriptors that read() waits for.
+  void add_to(std::vector<pollfd>& ready);
+  [[nodiscard]] bool have_sent_all() const noexcept;
+
+  /// Sends a frame without payload to all children.
+  void tell(rendezvous_wire::Kind kind);
+  /// Ends an exchange: sends its result, and waits until the system has taken all of it. Throws `timeout`.
+  void deliver(Bytes result, int exchange);
+  /// Lets the calls of all ranks below this one fail by `error`, and closes the connections. Blocks for a moment.
+  void dismiss(const Error& error);
+  /// Closes the connections without a word.
+  void clear() noexcept { children_.clear(); }
+
+ private:
+  const Rendezvous& rendezvous_;
+  std::list<Child> children_;
+};
+
+}  // namespace gossamer

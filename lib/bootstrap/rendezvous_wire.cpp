@@ -1,0 +1,64 @@
+#include "lib/bootstrap/rendezvous_wire.hpp"
+
+#include <algorithm>
+#include <cerrno>
+
+namespace gossamer::rendezvous_wire {
+
+void send_failure(FrameStream& stream, const Error& error) {
+  const std::string_view why = std::string_view(error.what()).substr(0, kLargestFailure - sizeof(std::int32_t));
+  std::vector<std::byte> message(sizeof(std::int32_t) + why.size());
+  ByteWriter writer(message);
+  writer.put(static_cast<std::int32_t>(error.status()));
+  writer.put_bytes(std::as_bytes(std::span(why)));
+  stream.send(failure, message);
+}
+
+Error error_in(Bytes payload) {
+  ByteReader reader(payload);
+  const auto status = reader.get<std::int32_t>();
+  const Bytes text = reader.take(reader.remaining());
+  const bool known = status > static_cast<int>(Status::ok) && status <= static_cast<int>(Status::internal);
+  return {known ? static_cast<Status>(status) : Status::internal,
+          std::string(reinterpret_cast<const char*>(text.data()), text.size())};
+}
+
+std::string host_in(std::string_view address) {
+  constexpr std::string_view kMapped = "::ffff:";
+  std::string_view host = address.substr(0, address.rfind(':'));
+  if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
+  if (host.starts_with(kMapped) && host.find('.') != std::string_view::npos) host.remove_prefix(kMapped.size());
+  return std::string(host);
+}
+
+Fd connect_to(const SocketAddress& address, const Deadline& deadline) {
+  const Deadline give_up = Deadline::in(std::min(kConnectingSeconds, deadline.remaining_seconds()));
+  Fd socket = start_connect(address);
+  if (!socket.valid()) return socket;
+  for (;;) {
+    const int error = connect_result(socket);
+    if (error == 0) return socket;
+    if (error != EINPROGRESS || give_up.expired()) {
+      errno = error == EINPROGRESS ? ETIMEDOUT : error;
+      return {};
+    }
+    pollfd writable{socket.get(), POLLOUT, 0};
+    wait_for({&writable, 1}, give_up.remaining_seconds());
+  }
+}
+
+pollfd flushed(FrameStream& stream) {
+  stream.flush();
+  return {stream.fd(), static_cast<short>(stream.wants_write() ? POLLIN | POLLOUT : POLLIN), 0};
+}
+
+std::optional<Frame> await_frame(FrameStream& stream, const Deadline& deadline) {
+  for (;;) {
+    if (std::optional<Frame> frame = stream.next()) return frame;
+    if (stream.ended() || deadline.expired()) return std::nullopt;
+    pollfd awaited = flushed(stream);
+    wait_for({&awaited, 1}, deadline.remaining_seconds());
+  }
+}
+
+}  // namespace gossamer::rendezvous_wire

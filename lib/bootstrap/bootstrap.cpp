@@ -1,6 +1,5 @@
 #include "lib/bootstrap/bootstrap.hpp"
 
-#include <atomic>
 #include <string>
 #include <string_view>
 
@@ -61,29 +60,6 @@ class SingleBootstrap final : public Bootstrap {
   [[nodiscard]] int rank() const noexcept override { return 0; }
   [[nodiscard]] int size() const noexcept override { return 1; }
   std::vector<std::byte> allgather(Bytes mine) override { return {mine.begin(), mine.end()}; }
-};
-
-class StoreBootstrap final : public Bootstrap {
- public:
-  explicit StoreBootstrap(std::unique_ptr<LauncherStore> store) : store_(std::move(store)) {}
-  [[nodiscard]] int rank() const noexcept override { return store_->rank(); }
-  [[nodiscard]] int size() const noexcept override { return store_->size(); }
-
-  std::vector<std::byte> allgather(Bytes mine) override {
-    static std::atomic<unsigned> gathered{0};  // by this process: a key can be used only once
-    const std::string key = sentence("gossamer.", gathered++);
-    store_->put(key, mine);
-    store_->fence();
-    std::vector<std::byte> all;
-    for (int other = 0; other < size(); ++other) {
-      const std::vector<std::byte> theirs = store_->get(other, key, mine.size());
-      all.insert(all.end(), theirs.begin(), theirs.end());
-    }
-    return all;
-  }
-
- private:
-  std::unique_ptr<LauncherStore> store_;
 };
 
 bool names_way(const EnvBootstrapOptions& options) {
@@ -165,8 +141,7 @@ std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   const std::string_view way = way_of(launcher, options);
   if (way != "tcp") {
     try {
-      return std::make_unique<StoreBootstrap>(way == "pmix" ? pmix_store(options.timeout_seconds)
-                                                            : pmi_store(options.timeout_seconds));
+      return store_bootstrap(way == "pmix" ? pmix_store(options.timeout_seconds) : pmi_store(options.timeout_seconds));
     } catch (const Error& error) {
       if (names_way(options) || error.status() != Status::unsupported || !need_no_address(launcher, size)) throw;
       log.debug("the ranks meet without their launcher: ", error.what());

@@ -20,7 +20,13 @@ class LauncherStore {
   virtual void fence() = 0;
   /// The blob of `bytes` bytes that a process has put before the last fence.
   virtual std::vector<std::byte> get(int rank, const std::string& key, std::size_t bytes) = 0;
+  /// So many bytes get() reads by one request to the launcher; the same on all ranks. 0 if the fence has brought all
+  /// blobs to this host, so that get() asks nobody.
+  [[nodiscard]] virtual std::size_t bytes_per_request() const noexcept = 0;
 };
+
+/// Exchanges blobs by a store. Among many ranks short blobs are read in bundles, which spares the launcher requests.
+std::unique_ptr<Bootstrap> store_bootstrap(std::unique_ptr<LauncherStore> store);
 
 /// By PMIx: mpirun of Open MPI, srun --mpi=pmix. The process opens libpmix.so.2 at run time. Throws `unsupported` if
 /// the library has been built without PMIx' header, or libpmix cannot be opened.

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdlib>
 
@@ -70,16 +71,20 @@ class Connection {
            "MASTER_ADDR and MASTER_PORT to meet without it");
     }
     send(question + "\n");
-    std::string answer;
-    for (char letter = 0; letter != '\n'; answer += letter) {
+    while (unread_.find('\n') == std::string::npos) {
       while (!is_readable(deadline)) {
         late_ = deadline.expired();
         if (late_) fail(Status::timeout, "the launcher has not answered '", question, "'");
       }
-      if (::read(fd_, &letter, 1) != 1) fail(Status::system, "the launcher has closed its connection");
+      std::array<char, 1024> letters;
+      const ssize_t count = ::read(fd_, letters.data(), letters.size());
+      if (count <= 0) fail(Status::system, "the launcher has closed its connection");
+      unread_.append(letters.data(), static_cast<std::size_t>(count));
     }
-    answer.pop_back();
-    return Answer(answer);
+    const std::size_t end = unread_.find('\n');
+    Answer answer(unread_.substr(0, end));
+    unread_.erase(0, end + 1);
+    return answer;
   }
   [[nodiscard]] const std::string& space() const noexcept { return space_; }
   /// Characters that a value may have in a request which begins with `start`.
@@ -125,7 +130,8 @@ class Connection {
 
   int fd_;
   pid_t process_;
-  bool late_ = false;  // an answer
+  bool late_ = false;   // an answer
+  std::string unread_;  // of what the launcher has said
   std::size_t longest_value_ = 0;
   std::string space_;  // the name of the store
 };
@@ -194,6 +200,8 @@ class PmiStore final : public LauncherStore {
     if (blob.size() != bytes) fail(Status::system, "the launcher has ", blob.size(), " of ", bytes, " bytes");
     return blob;
   }
+  /// In hexadecimal digits so many bytes leave 127 characters of a request for the names of the store and of the key.
+  [[nodiscard]] std::size_t bytes_per_request() const noexcept override { return 448; }
 
  private:
   /// Far below the 64 characters that launchers take.

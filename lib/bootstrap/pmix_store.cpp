@@ -205,6 +205,7 @@ class PmixStore final : public LauncherStore {
     if (blob.size() != bytes) fail(Status::system, "PMIx has ", blob.size(), " of ", bytes, " bytes of rank ", rank);
     return blob;
   }
+  [[nodiscard]] std::size_t bytes_per_request() const noexcept override { return 0; }
 
  private:
   [[nodiscard]] std::shared_ptr<Reply> ask(int rank, const std::string& key) const {

@@ -80,8 +80,8 @@ gossamer_precompile(quick_cases ${GOSSAMER_STANDARD_HEADERS} filesystem fstream 
 gossamer_reuse_headers(slow_cases quick_cases)
 add_executable(gossamer_quick_tests)
 add_executable(gossamer_tests)
-target_link_libraries(gossamer_quick_tests PRIVATE quick_cases test_main gossamer_core ${LAPACK_LIBRARY})
-target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main gossamer_core ${LAPACK_LIBRARY})
+target_link_libraries(gossamer_quick_tests PRIVATE quick_cases test_main gossamer_simulation ${LAPACK_LIBRARY})
+target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main gossamer_simulation ${LAPACK_LIBRARY})
 add_dependencies(gossamer_tests gossamer_quick_tests)
 # CUDA for machines without a GPU.
 add_subdirectory(simt)

@@ -12,6 +12,7 @@
 #include "tools/info.hpp"
 #include "tools/perf/perf.hpp"
 #include "tools/preload.hpp"
+#include "tools/simulate.hpp"
 #include "tools/topology/topology.hpp"
 
 namespace gossamer::tools {
@@ -216,6 +217,59 @@ void add_topology(CLI::App& app, TopologyOptions& options) {
   app.add_flag("--json", options.json, "one JSON object instead of text");
 }
 
+void add_cluster(CLI::App& app, SimulateOptions& options) {
+  const CLI::Range up_to_most_ranks(1, SimulateOptions::kMostRanks);
+  app.option_defaults()->group("Cluster");
+  app.add_option("--ranks", options.ranks, "number of ranks")->check(up_to_most_ranks);
+  app.add_option("--hosts", options.hosts,
+                 "number of hosts, with as many ranks on each; without it each rank has its own")
+      ->check(up_to_most_ranks);
+  app.add_option("--latency", options.latency_us, "of a message between hosts, in microseconds")
+      ->check(CLI::Range(0.01, 1e6));
+  app.add_option("--bandwidth", options.bandwidth, "of each host's link, each way, e.g. 10gbit; a plain number is GB/s")
+      ->type_name("RATE");
+  auto* racks =
+      app.add_option("--racks", options.racks, "number of racks, with as many hosts in each")->check(up_to_most_ranks);
+  racks->needs(app.add_option("--uplink", options.uplink, "of each rack's link to the other racks, each way")
+                   ->type_name("RATE")
+                   ->needs(racks));
+}
+
+CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
+  CLI::App& app =
+      *parent.add_subcommand("simulate",
+                             "Time all-reduces or gossip on thousands of simulated ranks. The library's real "
+                             "calls run in this process, in virtual time. Exits with 1 when ranks differ.");
+  const CLI::AsSizeValue as_size(false);
+  add_cluster(app, options);
+  app.option_defaults()->group("What is simulated");
+  app.add_option("-o,--op", options.op, "an all-reduce, or a round of gossip")
+      ->check(CLI::IsMember({"allreduce", "mix"}));
+  app.add_option("-t,--topology", options.topology,
+                 "topology spec, e.g. torus:64x64; without it the library's default");
+  app.add_option("-c,--codec", options.codecs, "one or more codec specs, e.g. identity int8");
+  app.add_option("-b,--bytes", options.bytes,
+                 "one or more sizes of a float32 tensor; K, M, G are 1024's powers; without it 8 and 1M")
+      ->transform(as_size);
+  app.add_option(
+      "--codec-speed", options.codec_speeds,
+      "GB/s of the tensor that a rank's processor gets through in a call, or the word measured, for one core "
+      "of this machine; one value, or one for each codec; without it arithmetic takes no time");
+  app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"");
+  app.option_defaults()->group("Run");
+  app.add_option("-n,--iterations", options.iterations, "timed calls, of which the mean is shown")
+      ->check(CLI::Range(1, 1000000));
+  app.add_option("-w,--warmup", options.warmup, "calls before those, not timed")->check(CLI::Range(0, 1000000));
+  app.add_option("--values", options.values,
+                 "whether ranks compute with real values; never is a dry run, in which messages carry only their "
+                 "lengths; auto takes a dry run, where possible, if all tensors together have more than 1 GiB")
+      ->check(CLI::IsMember({"auto", "always", "never"}));
+  app.add_option("--memory", options.memory_bytes, "that the simulation may take; 0: half of this machine's")
+      ->transform(as_size);
+  app.add_flag("--json", options.json, "one JSON object instead of the table");
+  return &app;
+}
+
 // Reads integers as the library does. By itself CLI11 takes 010 for 8.
 void read_decimal_integers(CLI::App& app) {
   const auto decimal = [](const std::string& text) {
@@ -274,6 +328,9 @@ int run(int argc, char** argv) {
   TopologyOptions topology_options;
   add_topology(*topology, topology_options);
 
+  SimulateOptions simulate_options;
+  const CLI::App* simulate = add_simulate(app, simulate_options);
+
   CLI::App* preload = app.add_subcommand("preload",
                                          "Print the path of the library by which an unmodified MPI program uses "
                                          "Gossamer: mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./program");
@@ -285,6 +342,7 @@ int run(int argc, char** argv) {
   if (preload->parsed()) return run_preload(mpi);
   if (info->parsed()) return run_info(info_options);
   if (topology->parsed()) return run_topology(topology_options);
+  if (simulate->parsed()) return run_simulate(simulate_options);
   if (advise->parsed()) return run_advise(advise_options);
   return codecs->parsed() ? run_codecs(codecs_options) : run_perf(perf_options, argv);
 }

@@ -1,0 +1,131 @@
+#include "tools/simulate_report.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstdio>
+#include <string>
+#include <vector>
+
+#include "base/number.hpp"
+#include "base/sentence.hpp"
+#include "gossamer/gossamer.h"
+#include "tools/json.hpp"
+#include "tools/table.hpp"
+
+namespace gossamer::tools {
+namespace {
+
+using simulation::Cluster;
+using simulation::Experiment;
+using simulation::Making;
+using simulation::Outcome;
+using simulation::Subject;
+using simulation::Timing;
+
+std::string gigabits_text(double bytes_per_second) {
+  return general(bytes_per_second * 8e-9, 4) + " Gbit/s";
+}
+
+std::string cluster_text(const Cluster& cluster) {
+  std::string text =
+      sentence(cluster.ranks, cluster.ranks == 1 ? " rank on " : " ranks on ", cluster.hosts(),
+               cluster.hosts() == 1 ? " host, " : " hosts, ", gigabits_text(cluster.link.bytes_per_second), ", ",
+               cluster.link.latency_seconds * 1e6, " us");
+  if (cluster.hosts_per_rack == 0) return text;
+  return text + sentence("; racks of ", cluster.hosts_per_rack, " with uplinks of ",
+                         gigabits_text(cluster.uplink_bytes_per_second));
+}
+
+std::string making_text(const Making& making) {
+  return sentence(fixed(making.seconds * 1e3, 2), " ms for ", making.bootstrap_rounds, " all-gathers of together ",
+                  making.bootstrap_bytes, " B; on a rank ", fixed(making.processor_seconds * 1e3, 1),
+                  " ms of this processor, and ", fixed(making.memory_bytes * 1e-6, 2), " MB");
+}
+
+const char* result_text(const Subject& subject, const Timing& timing) {
+  if (subject.is_dry) return "dry run";
+  if (timing.bits == Timing::Bits::not_compared) return "computed";
+  return timing.bits == Timing::Bits::same ? "same bits" : "RANKS DIFFER";
+}
+
+Cells timing_cells(const Cluster& cluster, const Subject& subject, const Timing& timing) {
+  return {subject.codec,
+          result_text(subject, timing),
+          subject.codec_bytes_per_second > 0 ? general(subject.codec_bytes_per_second * 1e-9, 3) : "-",
+          sentence(subject.bytes),
+          fixed(timing.seconds * 1e6, 1),
+          fixed(timing.seconds / cluster.link.latency_seconds, 1),
+          timing.wire_seconds > 0 ? fixed(timing.seconds / timing.wire_seconds, 2) : "-",
+          fixed(timing.bytes_sent, 0),
+          fixed(timing.messages, 0)};
+}
+
+void write_cluster(JsonWriter& out, const Cluster& cluster) {
+  out.integer("ranks", static_cast<std::uint64_t>(cluster.ranks));
+  out.integer("hosts", static_cast<std::uint64_t>(cluster.hosts()));
+  out.integer("racks", static_cast<std::uint64_t>(cluster.racks()));
+  out.number("latency_seconds", cluster.link.latency_seconds);
+  out.number("bytes_per_second", cluster.link.bytes_per_second);
+  if (cluster.hosts_per_rack > 0) out.number("uplink_bytes_per_second", cluster.uplink_bytes_per_second);
+}
+
+void write_making(JsonWriter& out, const Making& making) {
+  out.open_object("communicator");
+  out.number("seconds", making.seconds);
+  out.number("processor_seconds", making.processor_seconds);
+  out.number("memory_bytes", making.memory_bytes);
+  out.integer("bootstrap_rounds", making.bootstrap_rounds);
+  out.integer("bootstrap_bytes", making.bootstrap_bytes);
+  out.close();
+}
+
+void write_timing(JsonWriter& out, const Subject& subject, const Timing& timing) {
+  out.open_object();
+  out.text("codec", subject.codec);
+  out.integer("bytes", subject.bytes);
+  out.flag("dry_run", subject.is_dry);
+  if (timing.bits != Timing::Bits::not_compared) out.flag("same_bits", timing.bits == Timing::Bits::same);
+  if (subject.codec_bytes_per_second > 0) out.number("codec_bytes_per_second", subject.codec_bytes_per_second);
+  out.number("seconds", timing.seconds);
+  out.number("wire_seconds", timing.wire_seconds);
+  out.number("bytes_sent", timing.bytes_sent);
+  out.number("messages", timing.messages);
+  out.close();
+}
+
+}  // namespace
+
+void print_simulation(const Experiment& experiment, const Outcome& outcome) {
+  std::printf("# simulated: %s\n", cluster_text(experiment.cluster).c_str());
+  std::printf("# %s: %s\n", experiment.mixes ? "a round of gossip" : "all-reduce", outcome.making.route.c_str());
+  std::printf("# communicator: %s\n", making_text(outcome.making).c_str());
+  std::vector<Cells> table = {{"codec", "result", "GB/s", "bytes", "us", "latencies", "x wire", "sent", "messages"}};
+  for (std::size_t i = 0; i < outcome.timings.size(); ++i) {
+    table.push_back(timing_cells(experiment.cluster, experiment.subjects[i], outcome.timings[i]));
+  }
+  print_table(table, 2);
+  const std::vector<Subject>& subjects = experiment.subjects;
+  if (std::ranges::any_of(subjects, &Subject::is_dry)) {
+    std::printf("# dry run: the real schedule, but messages carry only their lengths, and no value is computed\n");
+  }
+  if (subjects.front().codec_bytes_per_second == 0) std::printf("# arithmetic takes no time: see --codec-speed\n");
+}
+
+void print_simulation_json(const Experiment& experiment, const Outcome& outcome) {
+  JsonWriter out;
+  out.open_object();
+  out.text("version", goss_version());
+  write_cluster(out, experiment.cluster);
+  out.text("op", experiment.mixes ? "mix" : "allreduce");
+  out.text("route", outcome.making.route);
+  write_making(out, outcome.making);
+  out.open_array("results");
+  for (std::size_t i = 0; i < outcome.timings.size(); ++i)
+    write_timing(out, experiment.subjects[i], outcome.timings[i]);
+  out.close();
+  out.close();
+  std::printf("%s\n", out.str().c_str());
+}
+
+}  // namespace gossamer::tools

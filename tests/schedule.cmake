@@ -7,7 +7,7 @@
 string(JOIN "|" waiting bootstrap_test calls_failure_test errors_test lifelines_test ports_test rendezvous_test
   groups_process_test failure[.]hosts far members[.]hosts members[.]launchers)
 string(JOIN "|" spinning failure_test gossip_failure_test fortran interposer[.].* laws_mpi[.].* every_topology[.].*
-  members[.]churn rdma[.].*)
+  members[.]churn rdma[.].* transport_mpi[.].*)
 
 # A minute and more each: .ci/run takes them in turn.
 string(JOIN "|" long docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
@@ -39,7 +39,7 @@ get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  #
 foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
-    "^(quick|gossamer_tests|slow_cases|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+    "^(quick|gossamer_tests|slow_cases|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
   if(targets)
     add_dependencies(quick ${targets})
   endif()

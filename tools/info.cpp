@@ -96,6 +96,7 @@ std::string devices_between(const TransportEntry& entry, bool same_host) {
 std::string devices_of(const TransportEntry& entry) {
   try {
     if (entry.same_process) return "threads of one process: memory only";
+    if (entry.open == nullptr) return "the networks of the program's MPI";
     return devices_between(entry, true) + "\n" + devices_between(entry, false);
   } catch (const std::exception& error) {
     return std::string("not usable here: ") + error.what();

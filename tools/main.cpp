@@ -36,7 +36,7 @@ void add_sizes(CLI::App& app, PerfOptions& options) {
 void add_subject(CLI::App& app, PerfOptions& options) {
   app.add_option("-c,--codec", options.codec, "codec spec, e.g. topk:ratio=0.01")->group("What is timed");
   app.add_option("-t,--topology", options.topology, "topology spec, e.g. torus:2x2")->group("What is timed");
-  app.add_option("--transport", options.transport, "auto, ucx, tcp or inproc")->group("What is timed");
+  app.add_option("--transport", options.transport, "auto, ucx, tcp, mpi or inproc")->group("What is timed");
   app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"")->group("What is timed");
   const std::map<std::string, goss_dtype> dtypes = {
       {"float32", GOSS_FLOAT32}, {"float64", GOSS_FLOAT64}, {"float16", GOSS_FLOAT16}, {"bfloat16", GOSS_BFLOAT16}};

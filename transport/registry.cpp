@@ -7,6 +7,7 @@ namespace gossamer {
 // NOLINTBEGIN(readability-redundant-declaration): some of the definitions are in the same unit
 TransportEntry auto_transport_entry() noexcept;
 TransportEntry inproc_entry() noexcept;
+TransportEntry mpi_entry() noexcept;
 TransportEntry tcp_entry() noexcept;
 TransportEntry ucx_entry() noexcept;
 // NOLINTEND(readability-redundant-declaration)
@@ -14,10 +15,7 @@ TransportEntry ucx_entry() noexcept;
 namespace {
 
 const std::array kTransports = {
-    inproc_entry(),
-    ucx_entry(),
-    tcp_entry(),
-    auto_transport_entry(),
+    inproc_entry(), ucx_entry(), tcp_entry(), auto_transport_entry(), mpi_entry(),
 };
 
 }  // namespace

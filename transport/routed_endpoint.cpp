@@ -84,6 +84,13 @@ void RoutedEndpoint::forget(int peer) noexcept {
   if (Endpoint* const endpoint = find(peer)) endpoint->forget(peer);
 }
 
+std::string_view RoutedEndpoint::failure() const noexcept {
+  for (const Endpoint* const endpoint : used_) {
+    if (!endpoint->failure().empty()) return endpoint->failure();
+  }
+  return {};
+}
+
 bool RoutedEndpoint::arm() {
   return std::ranges::all_of(used_, &Endpoint::arm);
 }

@@ -29,6 +29,7 @@ class RoutedEndpoint : public Endpoint {
   std::optional<int> take_lost_peer() noexcept final;
   [[nodiscard]] OwnLink link() const noexcept final;
   void forget(int peer) noexcept final;
+  [[nodiscard]] std::string_view failure() const noexcept final;
   [[nodiscard]] int event_fd() const noexcept final { return used_.size() == 1 ? used_.front()->event_fd() : events_; }
   bool arm() final;
   [[nodiscard]] std::string describe() const override;

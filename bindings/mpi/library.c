@@ -12,7 +12,7 @@ int load_gossamer(void) {
   static const char kName[] = "libgossamer.so." TEXT_OF(GOSS_VERSION_MAJOR) "." TEXT_OF(GOSS_VERSION_MINOR);
   void* library = dlopen(kName, RTLD_NOW | RTLD_LOCAL);
   if (library == NULL) return fprintf(stderr, "gossamer: %s; sums are left to MPI\n", dlerror()), 0;
-  *(void**)&gossamer.comm_create = dlsym(library, "goss_comm_create");
+  *(void**)&gossamer.comm_create_over = dlsym(library, "goss_comm_create_over");
   *(void**)&gossamer.comm_destroy = dlsym(library, "goss_comm_destroy");
   *(void**)&gossamer.comm_allreduce = dlsym(library, "goss_comm_allreduce");
   *(void**)&gossamer.comm_iallreduce = dlsym(library, "goss_comm_iallreduce");

@@ -7,7 +7,7 @@
 
 /* The functions of gossamer.h without their goss_. */
 typedef struct {
-  __typeof__(&goss_comm_create) comm_create;
+  __typeof__(&goss_comm_create_over) comm_create_over;
   __typeof__(&goss_comm_destroy) comm_destroy;
   __typeof__(&goss_comm_allreduce) comm_allreduce;
   __typeof__(&goss_comm_iallreduce) comm_iallreduce;

@@ -1,6 +1,7 @@
 #include "ranks.h"
 
 #include <dirent.h>
+#include <gossamer/gossamer_mpi.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdint.h>
@@ -213,9 +214,10 @@ static int gather(void* comm, const void* mine, void* all, size_t bytes) {
 
 /* Lets NaN pass, as MPI does, whatever the environment says. */
 static goss_status create(const goss_bootstrap* bootstrap, const char* timeout, goss_comm** comm) {
+  const goss_messages messages = goss_mpi_messages(bootstrap->context);
   char text[100];
   snprintf(text, sizeof text, "timeout==%s progress=polling nonfinite==%s", timeout, is_lossy() ? "spread" : "pass");
-  return gossamer.comm_create(bootstrap, text, comm);
+  return gossamer.comm_create_over(bootstrap, &messages, text, comm);
 }
 
 /* A sum on a communicator that gives up after half a minute: it shows whether the network carries data. */

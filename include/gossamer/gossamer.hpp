@@ -330,7 +330,7 @@ inline constexpr bool
 
 }  // namespace detail
 
-/// A communicator. It calls MPI only while it is made, so it may outlive MPI_Finalize.
+/// A communicator. It may be destroyed after MPI_Finalize.
 class Comm {
  public:
   /// goss_comm_create_mpi. The program must include <gossamer/gossamer_mpi.h>, too.

@@ -23,7 +23,7 @@ namespace goss {
 /// This rank's copy of a module that all ranks train together, either by averaging gradients or by outer steps.
 ///
 /// All functions but comm() and save() are collective, and only one thread at a time may call them. The module must
-/// live during each call. The replica may outlive the module and MPI_Finalize.
+/// live during each call. The replica may outlive the module, and may be destroyed after MPI_Finalize.
 ///
 /// Frozen parameters take no part in the training, and a parameter with several names counts once. Tensors on a device
 /// travel through host memory.

@@ -2,6 +2,7 @@
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/communicator/steps/steps.hpp"
+#include "lib/team/mpi_choice.hpp"
 #include "lib/team/team_builder.hpp"
 
 using namespace gossamer;
@@ -25,8 +26,10 @@ EnvBootstrapOptions bootstrap_options(std::string_view config) {
   return options;
 }
 
-std::unique_ptr<Communicator> make_communicator(Bootstrap& bootstrap, std::string_view config) {
-  return std::make_unique<Communicator>(build_team(bootstrap, [&] { return Config::parse(config); }));
+std::unique_ptr<Communicator> make_communicator(Bootstrap& bootstrap, std::string_view config,
+                                                const MpiChoice& mpi = {}) {
+  return std::make_unique<Communicator>(
+      build_team(bootstrap, [&] { return mpi.configuration(config, bootstrap.rank()); }));
 }
 
 bool shrinks(std::string_view config) {
@@ -45,9 +48,10 @@ void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
 }
 
 /// With all ranks of the bootstrap. `comm` has steps if the ranks have looked for a living group already.
-void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const Belonging& job) {
+void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const Belonging& job,
+                 const MpiChoice& mpi = {}) {
   bootstrap.alarm = std::make_shared<Alarm>();
-  comm.communicator = make_communicator(bootstrap, config);
+  comm.communicator = make_communicator(bootstrap, config, mpi);
   const bool has_looked = comm.steps != nullptr;
   // Some ranks may be in more groups than others.
   const std::size_t number = std::ranges::max(all_or_none<std::size_t>(bootstrap, [&](std::size_t& mine) {
@@ -98,6 +102,29 @@ void complete(goss_comm& comm, bool by_environment) {
       std::make_unique<IdleKeys>(config, by_environment, Log(rank, rank == 0 ? config.log : LogLevel::error));
 }
 
+goss_comm* create_among(Bootstrap& ranks, std::string_view config, const MpiChoice& mpi) {
+  auto made = std::make_unique<goss_comm>();
+  if (shrinks(config)) {
+    found_group(*made, ranks, config, job_of(config), mpi);
+  } else {
+    made->communicator = make_communicator(ranks, config, mpi);
+  }
+  complete(*made, false);
+  return made.release();
+}
+
+const goss_messages& checked_table(const goss_messages& messages) {
+  if (messages.struct_size < sizeof messages) {
+    fail(Status::argument, "messages has struct_size ", messages.struct_size, ": set it to sizeof(goss_messages)");
+  }
+  if (messages.request_bytes == 0) fail(Status::argument, "messages has request_bytes 0: set it to a request's size");
+  if (messages.open == nullptr || messages.isend == nullptr || messages.irecv == nullptr || messages.any == nullptr ||
+      messages.cancel == nullptr || messages.close == nullptr) {
+    fail(Status::argument, "a function of messages is NULL: set open, isend, irecv, any, cancel and close");
+  }
+  return messages;
+}
+
 }  // namespace
 
 goss_comm::goss_comm() = default;
@@ -106,15 +133,17 @@ goss_comm::~goss_comm() = default;
 goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
-    auto made = std::make_unique<goss_comm>();
+    *comm = create_among(*callback_bootstrap(required(bootstrap, "bootstrap")), text_of(config), {});
+  });
+}
+
+goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages, const char* config,
+                                  goss_comm** comm) {
+  return guard([&] {
+    required(comm, "comm");
     const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(required(bootstrap, "bootstrap"));
-    if (shrinks(text_of(config))) {
-      found_group(*made, *ranks, text_of(config), job_of(text_of(config)));
-    } else {
-      made->communicator = make_communicator(*ranks, text_of(config));
-    }
-    complete(*made, false);
-    *comm = made.release();
+    const MpiChoice mpi(*ranks, checked_table(required(messages, "messages")), text_of(config), mpi_reason_of_host());
+    *comm = create_among(*ranks, text_of(config), mpi);
   });
 }
 

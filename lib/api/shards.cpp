@@ -34,6 +34,7 @@ class ShardCall {
 
   void put_on(void* stream) const {
     slot_.comm->team().expect_working();
+    slot_.tensor->expect_allowed(Refused::stream);
     if (slot_.on_streams == 0) slot_.comm->tensors().expect_idle(slot_);
     slot_.comm->stream_calls().put(slot_, op_ ? shard() : data(), op_ ? data() : shard(), stream,
                                    [call = *this] { call.start(Communicator::Form::on_stream); });

@@ -38,7 +38,7 @@ constexpr std::array kKeys = {
         "from 0, or none"},
     Key{"outer", "none",
         "optimiser whose steps are exchanges: none, iso, nesterov, slowmo, bmuf, e.g. slowmo:beta=0.5"},
-    Key{"transport", "auto", "auto, ucx or tcp for processes, inproc for ranks that are threads of one process"},
+    Key{"transport", "auto", "auto, ucx, tcp or mpi for processes, inproc for ranks that are threads of one process"},
     Key{"timeout", "30", "seconds without an answer from a peer after which a call fails; above 0, to 1000000"},
     Key{"on_failure", "fail",
         "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "

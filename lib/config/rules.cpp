@@ -94,6 +94,12 @@ constexpr std::array kRules = {
         Refused::communicator, "outer=iso", "mixing= other than mean",
         [](const Combination& given) { return given.config.gossip().is_isotropic && !method_is<MeanOfAll>(given); },
         "configuration: outer=iso is for mixing=mean, not for mixing={mixing}. Between neighbours take outer=nesterov"},
+    Rule{Refused::communicator, "on_failure=continue, shrink", "transport=mpi",
+         [](const Combination& given) {
+           return (given.config.survives || given.config.shrinks) && Spec::parse(given.config.transport).name == "mpi";
+         },
+         "on_failure=continue and shrink do not go with transport=mpi, since MPI cannot go on when a rank dies: take "
+         "transport=auto"},
     Rule{Refused::communicator, "on_failure=continue", "a mixing= that needs every rank",
          [](const Combination& given) { return given.config.survives && !survives(method_of(given)); },
          "mixing={method} cannot go on without a rank that dies, as on_failure=continue asks; these can: {surviving}"},
@@ -191,6 +197,10 @@ constexpr std::array kRules = {
     Rule{Refused::stream, "granularity=", "CUDA streams", is_in_bucket,
          "'{tensor}' is {bucket}, whose all-reduces end together; a CUDA stream would run them one after the other. "
          "goss_iallreduce takes them"},
+    Rule{Refused::stream, "transport=mpi below MPI_THREAD_MULTIPLE", "CUDA streams",
+         [](const Combination& given) { return !given.config.own_threads_send; },
+         "a thread of the library makes the calls on CUDA streams, and would send '{tensor}' by MPI: ask "
+         "MPI_Init_thread for MPI_THREAD_MULTIPLE, or take transport=tcp"},
     Rule{Refused::set_residual, "fragments=, late=", "a given residual",
          [](const Combination& given) { return given.config.gossip().in_fragments(); },
          "'{tensor}' is mixed in fragments, which have residuals of their own: save and load its state instead"},

@@ -577,6 +577,9 @@ Failure Engine::failure_of_connection(int peer, Status status) const {
   if (!halted_ && !failed(peer) && endpoint_->link() == OwnLink::down) {
     return {rank(), Status::peer, sentence("rank ", rank(), ": connection lost, since its RDMA link is down")};
   }
+  if (!halted_ && status == Status::system && !endpoint_->failure().empty()) {
+    return {rank(), status, sentence("rank ", rank(), ": ", endpoint_->failure())};
+  }
   const char* const what = status == Status::peer ? ": connection lost" : ": transfer failed";
   return {peer, status, sentence("rank ", peer, what, ", as rank ", rank(), " reports")};
 }

@@ -49,6 +49,12 @@ for mpi in openmpi mpich; do
     try "$mpi, integer handles, $ranks ranks" "${run[@]}" -n "$ranks" "$mpi-old/program"
     try "$mpi, mpif.h, $ranks ranks" "${run[@]}" -n "$ranks" "$mpi-header/program"
   done
+  for handles in "" -old -header; do
+    GOSSAMER_TRANSPORT=mpi GOSSAMER_NODE=off try "$mpi$handles, transport=mpi" "${run[@]}" -n 2 "$mpi$handles/program"
+  done
+  compile "$mpi-finalize" "mpifort.$mpi" -Wall -O2 "$modules/gossamer.f90" "$modules/gossamer_mpi.F90" \
+    "$sources/tests/bindings/fortran_finalize.f90"
+  try "$mpi, MPI_Finalize before goss_comm_destroy" "${run[@]}" -n 2 "$mpi-finalize/program"
   compile "$mpi-heat" "mpifort.$mpi" -Wall -O2 "$modules/gossamer.f90" "$modules/gossamer_mpi.F90" \
     "$sources/examples/fortran/heat_surrogate.f90"
   try "$mpi, heat_surrogate" "${run[@]}" -n 2 "$mpi-heat/program"

@@ -67,6 +67,11 @@ if [ "$flavour" != abi ]; then  # the standard ABI has no Fortran functions
   run_all 2 "$work/use_mpi" GOSSAMER_PMPI_CALLER=use_mpi
 fi
 
+echo "== messages by the program's MPI"
+run_all 2 "$work/c" GOSSAMER_TRANSPORT=mpi GOSSAMER_NODE=off
+launch 2 "$work/habits late freed forked inter empty real8" GOSSAMER_PMPI_MIN=0 GOSSAMER_TRANSPORT=mpi GOSSAMER_NODE=off
+expect_taken 7 "habits under transport=mpi"
+
 echo "== only the callers that are asked for"
 run_all 2 "$work/c" GOSSAMER_PMPI_CALLER=c GOSSAMER_CODEC=bf16
 run 2 "$work/c" GOSSAMER_PMPI_CALLER=/no/such/file

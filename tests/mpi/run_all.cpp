@@ -67,6 +67,29 @@ void check_all(ForkedRanks& team, Extent extent) {
   }
 }
 
+/// Under node=off all bytes go by MPI. Under node=2 some ranks sleep in shared memory while MPI needs polling.
+/// topology=auto opens an endpoint to measure the links, and sharded tensors on a ring open one for their proxies.
+void check_over_mpi(ForkedRanks& team, Extent extent) {
+  const std::string config = "min_compress=0 transport=mpi ";
+  with_communicator(team, config + "node=off topology=ring", [&](const Setting& setting) {
+    check_connections(setting);
+    check_codecs_at_once(setting);
+    if (extent == Extent::whole) return check(setting, Extent::reduced);
+    check_many_in_flight(setting, 20);
+    check_gossip(setting);
+    check_shards(setting);
+  });
+  if (extent == Extent::reduced) return;
+  for (const std::string more : {"node=2", "node=off topology=auto"}) {
+    with_communicator(team, config + more, [](const Setting& setting) {
+      check_identity(setting, Extent::reduced);
+      check_many_in_flight(setting, 20);
+    });
+  }
+  with_communicator(team, "transport=mpi topology=ring staleness=1", check_pace);
+  with_communicator(team, "transport=mpi topology=complete mixing=pairwise", check_pairs);
+}
+
 /// Every registered topology for this number of ranks, but for graphs from files, which have tests of their own.
 std::vector<std::string> every_topology(int ranks) {
   const std::string halves = ":2x" + std::to_string(ranks / 2);
@@ -126,6 +149,10 @@ int outcome_of(const ForkedRanks& team, const Checks& checks) {
 
 int run_all(ForkedRanks& team, Extent extent) {
   return outcome_of(team, [&] { check_all(team, extent); });
+}
+
+int run_over_mpi(ForkedRanks& team, Extent extent) {
+  return outcome_of(team, [&] { check_over_mpi(team, extent); });
 }
 
 int run_far(ForkedRanks& team, double seconds) {

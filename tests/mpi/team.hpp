@@ -107,6 +107,10 @@ int run_every_topology(ForkedRanks& team);
 /// Every codec, many calls at once and gossip, for so many seconds, but once at least. Returns the exit code.
 int run_far(ForkedRanks& team, double seconds);
 
+/// Every kind of call under transport=mpi. With Extent::reduced only one communicator is made, and its tensors are
+/// small. Returns the exit code.
+int run_over_mpi(ForkedRanks& team, Extent extent);
+
 /// All checks above for all transports and the topologies that suit this number of ranks. With Extent::reduced only one
 /// of these gets all checks, the others some. Rank 0 prints what was checked. Returns the exit code.
 int run_all(ForkedRanks& team, Extent extent);

@@ -160,6 +160,25 @@ class Programs(LabTest):
         self.assert_by_verbs(traffic, 1, 100 * 24 * 12 // 2)  # four bits for each weight and exchange
 
 
+class Mpi(LabTest):
+    """transport=mpi, where Open MPI drives the ports."""
+
+    hosts = 2
+
+    def succeed_under_open_mpi(self, program, *arguments):
+        traffic = Traffic()
+        self.ranks = [Rank(["lab", "openmpi", "--", str(BUILD / "tests" / program), *arguments], {})]
+        self.addCleanup(self.ranks[0].end)
+        self.assert_codes([0])
+        self.assert_by_verbs(traffic, 1, MIB)
+
+    def test_the_laws(self):
+        self.succeed_under_open_mpi("laws_mpi.openmpi", "multiple")
+
+    def test_the_conformance_suite(self):
+        self.succeed_under_open_mpi("transport_mpi.openmpi", "funneled", "conformance", "finalize")
+
+
 class Rails(LabTest):
     rails = 2
 

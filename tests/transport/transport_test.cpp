@@ -6,8 +6,15 @@
 namespace gossamer::test::transport_test {
 namespace {
 
+/// tests/mpi/conformance.cpp has the transport that needs an MPI.
+std::vector<TransportEntry> transports_without_carrier() {
+  std::vector<TransportEntry> entries(transports().begin(), transports().end());
+  std::erase_if(entries, [](const TransportEntry& entry) { return entry.open == nullptr; });
+  return entries;
+}
+
 TEST_CASE("transport conformance, ranks as threads") {
-  for (const TransportEntry& entry : transports()) {
+  for (const TransportEntry& entry : transports_without_carrier()) {
     for (const ConformanceCase& conformance : conformance_cases()) {
       const std::string name = sentence(entry.name, ": ", conformance.name);
       SUBCASE(name.c_str()) {
@@ -21,7 +28,7 @@ TEST_CASE("transport conformance, ranks as threads") {
 }
 
 TEST_CASE("transport conformance, ranks as processes") {
-  for (const TransportEntry& entry : transports()) {
+  for (const TransportEntry& entry : transports_without_carrier()) {
     if (entry.same_process) continue;
     for (const ConformanceCase& conformance : conformance_cases()) {
       const std::string name = sentence(entry.name, ": ", conformance.name);
@@ -41,7 +48,7 @@ TEST_CASE("the registry refuses unknown transports and lists the known") {
 }
 
 TEST_CASE("every transport says what is in force") {
-  for (const TransportEntry& entry : transports()) {
+  for (const TransportEntry& entry : transports_without_carrier()) {
     run_threads(2, [&](World& world) {
       world.open(entry.name);
       const std::string text = world.endpoint().describe();
@@ -53,7 +60,7 @@ TEST_CASE("every transport says what is in force") {
 }
 
 TEST_CASE("using a rank that is not connected is an internal error") {
-  for (const TransportEntry& entry : transports()) {
+  for (const TransportEntry& entry : transports_without_carrier()) {
     EndpointContext context;
     context.size = 2;
     const auto endpoint = entry.open(Options(std::string(entry.name), Spec{}, entry.keys), context);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "tests/support/run_ranks.hpp"
+#include "transport/carrier.hpp"
 #include "transport/rdma.hpp"
 #include "transport/transport.hpp"
 
@@ -65,6 +66,11 @@ class World {
     }
     barrier();
   }
+  /// The same for the next endpoint of a carrier, which must outlive this object.
+  void open(Carrier& carrier) {
+    carrier_ = &carrier;
+    open(carrier.name());
+  }
   void close() { endpoint_.reset(); }
   /// Repeats the last open(). Collective.
   void reopen() { open(std::string(transport_), hosts_); }
@@ -104,6 +110,10 @@ class World {
 
  private:
   [[nodiscard]] std::unique_ptr<Endpoint> open_endpoint(EndpointContext context) const {
+    if (carrier_ != nullptr) {
+      context.timeout_seconds = 0.2;  // An endpoint that closes waits so long for a peer that has halted.
+      return carrier_->open(context);
+    }
     if (transport_ == "rdma") {
       const RdmaOffer offer = RdmaOffer::read(Spec::parse("auto"), "");
       expect(!offer.ports.empty(), "this host has no RDMA. ", offer.obstacle);
@@ -132,6 +142,7 @@ class World {
   int size_;
   SharedBoard& board_;
   std::string transport_;
+  Carrier* carrier_ = nullptr;
   Hosts hosts_ = Hosts::same;
   std::unique_ptr<Endpoint> endpoint_;
   int barriers_ = 0;

@@ -2,6 +2,7 @@
 
 #include "base/error.hpp"
 #include "lib/config/codec_choice.hpp"
+#include "lib/config/config.hpp"
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/explain.hpp"
 #include "tools/perf/measure.hpp"
@@ -79,10 +80,12 @@ int run_perf(const PerfOptions& options, char** arguments) {
   const BeforeRank before = options.device ? DeviceArray::make_current : BeforeRank();
   if (options.inproc > 0) return run_threads(options.inproc, config, alone, before);
   if (options.ranks > 0) return run_children(options.ranks, config, alone, before);
-  if (options.against.empty()) return run_from_environment(config, alone, before);
-  const auto rival = start_mpi(arguments, options.op);
-  const int code = rank_main(rival->communicator(config), options, rival.get());
-  rival->finish(code);
+  const bool sends_by_mpi = Config::value_of("transport", config) == "mpi";
+  if (options.against.empty() && !sends_by_mpi) return run_from_environment(config, alone, before);
+  const auto mpi = start_mpi(arguments, options.op, sends_by_mpi);
+  if (before) before(place_on_host());
+  const int code = rank_main(mpi->communicator(config), options, options.against.empty() ? nullptr : mpi.get());
+  mpi->finish(code);
   return code;
 }
 

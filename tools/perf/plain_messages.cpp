@@ -13,7 +13,7 @@ namespace {
 /// Lets the ranks of a session connect once more.
 class SessionBootstrap final : public Bootstrap {
  public:
-  explicit SessionBootstrap(Session& session) : session_(session) {}
+  explicit SessionBootstrap(Session& session) : session_(session) { carrier = comm_of(session.comm()).team().carrier; }
   [[nodiscard]] int rank() const noexcept override { return session_.rank(); }
   [[nodiscard]] int size() const noexcept override { return session_.size(); }
   std::vector<std::byte> allgather(Bytes mine) override {

@@ -76,14 +76,6 @@ goss_comm* join(const std::string& config) {
   return comm;
 }
 
-/// As the launcher says; 0 if no launcher that is known here does.
-int place_on_host() {
-  for (const char* name : {"LOCAL_RANK", "OMPI_COMM_WORLD_LOCAL_RANK", "MPI_LOCALRANKID", "SLURM_LOCALID"}) {
-    if (const char* place = std::getenv(name)) return parse_number<int>(place).value_or(0);
-  }
-  return 0;
-}
-
 int exit_code_of(int status) {
   return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
@@ -151,6 +143,13 @@ int run_from_environment(const std::string& config, const RankMain& rank_main, c
   default_rendezvous();
   if (before) before(place_on_host());
   return rank_main(join(config));
+}
+
+int place_on_host() {
+  for (const char* name : {"LOCAL_RANK", "OMPI_COMM_WORLD_LOCAL_RANK", "MPI_LOCALRANKID", "SLURM_LOCALID"}) {
+    if (const char* place = std::getenv(name)) return parse_number<int>(place).value_or(0);
+  }
+  return 0;
 }
 
 void default_rendezvous() {

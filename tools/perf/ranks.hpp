@@ -21,6 +21,8 @@ int run_children(int ranks, const std::string& config, const RankMain& rank_main
 /// Runs this process as one rank of those that the environment names, or as the only rank if it names none.
 int run_from_environment(const std::string& config, const RankMain& rank_main, const BeforeRank& before = {});
 
+/// This rank's number among the ranks of its host, as the launcher says. It is 0 if no known launcher says so.
+int place_on_host();
 /// Fills in MASTER_ADDR and MASTER_PORT for ranks that one launcher started on this host, unless they are set.
 void default_rendezvous();
 

@@ -28,7 +28,7 @@ class MpiRival : public Rival {
 
 /// Starts MPI. The program `gossamer`, which is built without MPI, replaces itself by the program that is built with
 /// the MPI whose mpirun has started it; throws `unsupported` if that program is missing, or no mpirun has started this
-/// one.
-std::unique_ptr<MpiRival> start_mpi(char** arguments, PerfOp op);
+/// one. `sends_by_mpi`: the progress thread will call MPI.
+std::unique_ptr<MpiRival> start_mpi(char** arguments, PerfOp op, bool sends_by_mpi);
 
 }  // namespace gossamer::tools

@@ -24,12 +24,12 @@ MPI_Datatype mpi_type(goss_dtype dtype) {
 
 class Mpi final : public MpiRival {
  public:
-  Mpi(char** arguments, PerfOp op) : op_(op) {
+  Mpi(char** arguments, PerfOp op, bool sends_by_mpi) : op_(op) {
     int count = 0;
     while (arguments[count] != nullptr) ++count;
     int provided = 0;
-    // The progress thread of the library under test calls no MPI.
-    MPI_Init_thread(&count, &arguments, MPI_THREAD_FUNNELED, &provided);
+    // MPI's locks would slow down the rival, so they are asked for only if the progress thread needs them.
+    MPI_Init_thread(&count, &arguments, sends_by_mpi ? MPI_THREAD_MULTIPLE : MPI_THREAD_FUNNELED, &provided);
   }
   Mpi(const Mpi&) = delete;
   Mpi& operator=(const Mpi&) = delete;
@@ -100,8 +100,8 @@ class Mpi final : public MpiRival {
 
 }  // namespace
 
-std::unique_ptr<MpiRival> start_mpi(char** arguments, PerfOp op) {
-  return std::make_unique<Mpi>(arguments, op);
+std::unique_ptr<MpiRival> start_mpi(char** arguments, PerfOp op, bool sends_by_mpi) {
+  return std::make_unique<Mpi>(arguments, op, sends_by_mpi);
 }
 
 }  // namespace gossamer::tools

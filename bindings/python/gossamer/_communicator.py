@@ -19,6 +19,7 @@ from ._closing import Closing
 from ._errors import Error, Status, check, refuse
 from ._groups import Group, Rendezvous, of_all_ranks, with_timeout
 from ._library import library
+from ._mpi import messages_of
 from ._requests import AverageRequest, Request
 
 _SUMS = {"sum": 0, "mean": 1}  # goss_op
@@ -155,8 +156,12 @@ class Comm(Closing):
             check(library.goss_comm_create_env(config.encode(), ctypes.byref(self._handle)))
         else:
             rendezvous = Rendezvous(group)
-            settings = with_timeout(config, group).encode()
-            status = library.goss_comm_create(ctypes.byref(rendezvous.structure), settings, ctypes.byref(self._handle))
+            ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group)
+            settings, made = with_timeout(config, group).encode(), ctypes.byref(self._handle)
+            if messages is None:
+                status = library.goss_comm_create(ranks, settings, made)
+            else:
+                status = library.goss_comm_create_over(ranks, ctypes.byref(messages), settings, made)
             if rendezvous.error is not None:
                 raise rendezvous.error
             check(status)

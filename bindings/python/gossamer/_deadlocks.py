@@ -42,6 +42,8 @@ class _Watch:
 
     def __init__(self, comm: Comm) -> None:
         network = re.findall(r"(?<!\S)(?:transport|interface|timeout)=\S+", comm._config)
+        if "\ntransport mpi" in comm.describe():  # The watch's thread may not be allowed to call MPI.
+            network = [word for word in network if not word.startswith("transport=")] + ["transport==auto"]
         self._comm = Comm(" ".join([*network, _CONFIG]), (comm.rank, comm.size, comm.allgather))
         del _open_communicators[self._comm]  # only the thread closes it
         self.id = self._comm.allgather(secrets.token_hex(8).encode())[0].decode()

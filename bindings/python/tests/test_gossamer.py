@@ -561,6 +561,18 @@ with gossamer.Comm("timeout=20", MPI.COMM_WORLD) as comm:
         )
         self.assertEqual(ended.stdout.count("6.0"), 3, ended.stderr)
 
+    def test_send_by_mpi4py_and_end_in_any_way(self) -> None:
+        launcher = ["mpirun.openmpi", "--oversubscribe", "--allow-run-as-root", "-n", "3", sys.executable]
+        program = Path(__file__).parents[3] / "tests/bindings/over_mpi4py.py"
+        environment = dict(os.environ, PYTHONPATH=os.pathsep.join(sys.path))
+        for case in ("multiple close", "single forget", "serialized finalize", "multiple raise"):
+            with self.subTest(case):
+                command = [*launcher, str(program), *case.split()]
+                ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+                self.assertEqual(ended.stdout.count("ok"), 3, ended.stderr)
+                self.assertEqual(ended.returncode != 0, "raise" in case, ended.stderr)
+                self.assertNotIn("Traceback", ended.stderr)
+
     def test_that_are_forked_are_refused_in_words(self) -> None:
         program = """
 import gossamer, numpy, os

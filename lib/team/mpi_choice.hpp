@@ -1,0 +1,37 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "gossamer/gossamer.h"
+#include "lib/bootstrap/bootstrap.hpp"
+#include "lib/config/config.hpp"
+
+namespace gossamer {
+
+/// Why a rank wants its messages to go by the caller's MPI. Of the ranks' reasons the last in this list is named.
+enum class MpiReason : std::uint8_t { none, no_ucx, omni_path, slingshot, named };
+
+/// The reason that this process and its host give `transport=auto`. `classes` is the folder of the kernel's devices.
+MpiReason mpi_reason_of_host(const std::string& classes = "/sys/class");
+
+/// Whether the messages of a communicator go by the caller's MPI, and what follows for the configuration.
+class MpiChoice {
+ public:
+  /// The choice of a caller that offers no MPI.
+  MpiChoice() = default;
+  /// Lets the ranks agree, and sets the bootstrap's carrier if they take MPI. Collective and blocking. Throws on
+  /// all ranks or on none: `argument` for a mistake in `config`, and `system` if MPI fails.
+  MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::string_view config, MpiReason of_host);
+
+  /// Parses the configuration, and leaves out the threads that MPI does not allow. Throws `argument` as Config::parse()
+  /// does, and for transport=mpi if the caller offers no MPI.
+  [[nodiscard]] Config configuration(std::string_view text, int rank) const;
+
+ private:
+  bool is_offered_ = false;
+  bool forbids_own_threads_ = false;
+};
+
+}  // namespace gossamer

@@ -1,0 +1,46 @@
+"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL close|forget|finalize|raise
+
+The second argument says how the program ends. Each rank prints "ok"."""
+
+import sys
+
+import mpi4py
+
+level, ending = sys.argv[1:]
+mpi4py.rc.thread_level = level
+
+import gossamer  # noqa: E402
+import numpy  # noqa: E402
+from mpi4py import MPI  # noqa: E402
+
+ranks = MPI.COMM_WORLD.Split(0, -MPI.COMM_WORLD.rank)
+own = numpy.zeros(1)
+any_message = ranks.Irecv(own, MPI.ANY_SOURCE, MPI.ANY_TAG)
+comm = gossamer.Comm("transport=mpi node=off timeout=100", ranks)
+assert "transport mpi" in comm.describe()
+assert ("progress=thread" in comm.describe()) == (level == "multiple")
+for count in (0, 1, 3000, 700_000):
+    values = numpy.arange(count, dtype="float64") * (comm.rank + 1)
+    wanted = numpy.empty_like(values)
+    ranks.Allreduce(values, wanted)
+    comm.iallreduce(values).wait()
+    numpy.testing.assert_array_equal(values, wanted)
+ranks.Send(numpy.full(1, 7.0), (ranks.rank + 1) % ranks.size)
+any_message.Wait()
+assert own[0] == 7
+
+if ending == "close":
+    comm.close()
+elif ending == "finalize":
+    MPI.Finalize()
+    comm.close()
+elif ending == "raise":
+    if comm.rank == 0:
+        sys.excepthook = lambda *_: print("ok")
+        raise RuntimeError
+    try:
+        comm.barrier()
+        sys.exit("a barrier has ended without rank 0")
+    except gossamer.PeerError:
+        pass
+print("ok")

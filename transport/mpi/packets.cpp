@@ -1,0 +1,153 @@
+#include "transport/mpi/packets.hpp"
+
+#include <cstring>
+#include <utility>
+
+#include "base/error.hpp"
+
+namespace gossamer::mpi {
+namespace {
+
+constexpr std::uint64_t kFarewellOffset = UINT64_MAX;
+constexpr Head kFarewellHead{.tag = 0, .length = kFarewellOffset, .offset = kFarewellOffset};
+
+}  // namespace
+
+void Packets::connect(int peer) {
+  const auto [place, is_new] = peers_.try_emplace(peer);
+  place->second.rank = peer;
+  if (is_new) listen(place->second);
+}
+
+void Packets::send(int peer, const Head& head, Bytes piece) {
+  Peer& to = peers_.at(peer);
+  Packet& packet = append(to.out, to);
+  ByteWriter front(packet.front);
+  front.put(head);
+  if (piece.size() <= kShortBytes) {
+    front.put_bytes(piece);
+    return start_send(packet, head_tag_, front.written());
+  }
+  const MutableBytes copy = add_long_piece(packet, piece.size());
+  start_send(packet, head_tag_, front.written());  // The head travels while the piece is copied.
+  std::memcpy(copy.data(), piece.data(), piece.size());
+  start_send(packet, piece_tag_, copy);
+}
+
+bool Packets::poll(PacketHandler* handler, bool block) {
+  bool has_moved = false;
+  while (Packet* const packet = take_completed(block && !has_moved)) {
+    has_moved = true;
+    Peer& peer = *packet->peer;
+    if (packet == peer.listening) on_head(peer);
+    hand_over(peer, handler);
+  }
+  return has_moved;
+}
+
+void Packets::say_farewell() {
+  if (std::exchange(has_said_farewell_, true)) return;
+  for (const auto& [rank, peer] : peers_) send(rank, kFarewellHead, {});
+}
+
+void Packets::give_up() noexcept {
+  for (std::size_t index = 0; index < owners_.size() && !is_broken_; ++index) {
+    if (owners_[index] == owners_[index]->peer->listening) messages_.cancel(channel_, request_at(index));
+  }
+}
+
+// ---- Packets --------------------------------------------------------------------------------------------------------
+
+Packets::Packet& Packets::append(Queue& queue, Peer& peer) {
+  if (spare_packets_.empty()) spare_packets_.emplace_back();
+  queue.splice(queue.end(), spare_packets_, spare_packets_.begin());
+  queue.back().peer = &peer;
+  return queue.back();
+}
+
+MutableBytes Packets::add_long_piece(Packet& packet, std::size_t bytes) {
+  if (!spare_pieces_.empty()) {
+    packet.long_piece = std::move(spare_pieces_.back());
+    spare_pieces_.pop_back();
+  }
+  if (packet.long_piece.size() < bytes) packet.long_piece = std::vector<std::byte>(bytes);
+  return MutableBytes(packet.long_piece).first(bytes);
+}
+
+void Packets::recycle_first(Queue& queue) {
+  std::vector<std::byte>& piece = queue.front().long_piece;
+  if (!piece.empty()) spare_pieces_.push_back(std::exchange(piece, {}));
+  spare_packets_.splice(spare_packets_.begin(), queue, queue.begin());
+}
+
+void Packets::listen(Peer& peer) {
+  peer.listening = &append(peer.in, peer);
+  start_receive(*peer.listening, head_tag_, peer.listening->front);
+}
+
+/// MPI matches the messages of one tag in order, so each receive gets the piece of its own head.
+void Packets::on_head(Peer& peer) {
+  Packet& packet = *std::exchange(peer.listening, nullptr);
+  const Head head = packet.head();
+  if (head.offset == kFarewellOffset) return;
+  if (head.piece_bytes() > kShortBytes) start_receive(packet, piece_tag_, add_long_piece(packet, head.piece_bytes()));
+  listen(peer);
+}
+
+void Packets::hand_over(Peer& peer, PacketHandler* handler) {
+  while (!peer.in.empty() && peer.in.front().requests == 0) {
+    const Packet& packet = peer.in.front();
+    const Head head = packet.head();
+    const Bytes piece = packet.long_piece.empty() ? Bytes(packet.front).subspan(sizeof head) : packet.long_piece;
+    if (handler != nullptr && head.offset == kFarewellOffset) {
+      handler->on_farewell(peer.rank);
+    } else if (handler != nullptr) {
+      handler->on_packet(peer.rank, head, piece.first(head.piece_bytes()));
+    }
+    recycle_first(peer.in);
+  }
+  while (!peer.out.empty() && peer.out.front().requests == 0) {
+    recycle_first(peer.out);
+    if (handler != nullptr) handler->on_sent(peer.rank);
+  }
+}
+
+// ---- Requests -------------------------------------------------------------------------------------------------------
+
+void Packets::start_send(Packet& packet, int tag, Bytes data) {
+  check(messages_.isend(channel_, packet.peer->rank, tag, data.data(), data.size(), add_request(packet)), "MPI_Isend");
+}
+
+void Packets::start_receive(Packet& packet, int tag, MutableBytes buffer) {
+  check(messages_.irecv(channel_, packet.peer->rank, tag, buffer.data(), buffer.size(), add_request(packet)),
+        "MPI_Irecv");
+}
+
+void* Packets::add_request(Packet& packet) {
+  requests_.resize((owners_.size() + 1) * messages_.request_bytes);
+  owners_.push_back(&packet);
+  ++packet.requests;
+  return request_at(owners_.size() - 1);
+}
+
+Packets::Packet* Packets::take_completed(bool block) {
+  if (owners_.empty()) return nullptr;
+  int index = -1;
+  check(messages_.any(channel_, static_cast<int>(owners_.size()), requests_.data(), block ? 1 : 0, &index),
+        "MPI_Testany");
+  if (index < 0) return nullptr;
+  const auto place = static_cast<std::size_t>(index);
+  Packet* const packet = std::exchange(owners_.at(place), owners_.back());
+  std::memmove(request_at(place), request_at(owners_.size() - 1), messages_.request_bytes);
+  owners_.pop_back();
+  --packet->requests;
+  return packet;
+}
+
+void Packets::check(int code, const char* function) {
+  if (code == 0) return;
+  is_broken_ = true;
+  fail(Status::system, "transport mpi: ", function, " returned the error ", code);
+}
+
+}  // namespace gossamer::mpi

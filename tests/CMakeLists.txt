@@ -512,7 +512,14 @@ if(NOT GOSSAMER_SANITIZE)
       add_test(NAME survivors.${flavour}
         COMMAND ${survivors} 3 0 ${launch} sh -c "\"$@\"; exit 0" sh $<TARGET_FILE:survivors.env> 1)
     endif()
-    add_test(NAME survivors.${flavour}.warned COMMAND ${survivors} 4 1 ${launch} $<TARGET_FILE:survivors.${flavour}>)
+    # The launcher of Open MPI 5 hides its options from the ranks, so a warning there might be false.
+    execute_process(COMMAND ${MPIRUN_${flavour}} --version OUTPUT_VARIABLE launcher)
+    set(warnings 1)
+    if(launcher MATCHES "Open MPI[)] ([0-9]+)" AND CMAKE_MATCH_1 GREATER_EQUAL 5)
+      set(warnings 0)
+    endif()
+    add_test(NAME survivors.${flavour}.warned
+      COMMAND ${survivors} 4 ${warnings} ${launch} $<TARGET_FILE:survivors.${flavour}>)
     set_tests_properties(survivors.${flavour} survivors.${flavour}.warned PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 120
       RESOURCE_LOCK port_29730 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MASTER_ADDR=127.0.0.1;MASTER_PORT=29730")
   endforeach()

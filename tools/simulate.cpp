@@ -110,7 +110,7 @@ double memory_for(const Experiment& experiment, const Subject& subject) {
 }
 
 std::string gigabytes_text(double bytes) {
-  return general(bytes * 1e-9, 3) + " GB";
+  return fixed(bytes * 1e-9, bytes < 1e10 ? 2 : 0) + " GB";
 }
 
 /// Decides whether the subject has a dry run, and refuses what would not fit into the memory.

@@ -34,7 +34,7 @@ float value_of(int rank, std::size_t index) {
 /// Makes calls on a new tensor on all ranks, and keeps the time and the results of the last call.
 struct TimedCall {
   std::size_t count;
-  int calls = 1;
+  unsigned calls = 1;
   std::vector<std::vector<float>> values = std::vector<std::vector<float>>(kRanks);
   double seconds = 0;
 
@@ -45,7 +45,7 @@ struct TimedCall {
     goss_tensor* tensor = nullptr;
     check(goss_tensor_create(comm, "tensor", GOSS_FLOAT32, 1, &count, nullptr, &tensor));
     double start = 0;
-    for (int made = 0; made < calls; ++made) {
+    for (unsigned made = 0; made < calls; ++made) {
       for (std::size_t i = 0; i < count; ++i) own[i] = value_of(rank.number(), i);
       rank.barrier();
       start = rank.now();
@@ -126,18 +126,19 @@ TEST_CASE("on every topology 256 ranks get the same bits, in the time that theor
   for (const TopologyEntry& entry : topologies()) {
     const std::string spec = spec_for(entry, file);
     INFO(spec);
-    // Long sums of all gossip graphs go along the same ring. One of these graphs shows that.
-    const bool has_own_sums = std::holds_alternative<TopologyEntry::MakeProduct>(entry.make) || entry.name == "star";
+    // Long sums of all gossip graphs go along the ring.
+    const bool has_own_sums = std::holds_alternative<TopologyEntry::MakeProduct>(entry.make);
     TimedCall header{0};
     TimedCall short_sum{2};
     TimedCall long_sum{kLong};
-    TimedCall round{kShort, 2};  // On a graph that changes, the first round has further messages.
+    TimedCall round{kShort};
     std::vector<Neighbourhood> rows(kRanks);
     std::vector<Dimension> dimensions;
     World({.ranks = kRanks, .link = kLink}).run([&](Rank& rank) {
       const Comm comm = rank.connect("topology=" + spec);
       const Team& team = comm->communicator->team();
-      rows[static_cast<std::size_t>(rank.number())] = team.mixing(1);
+      round.calls = team.mixing_period() > 1 ? 2 : 1;  // On a graph that changes, the first round has further messages.
+      rows[static_cast<std::size_t>(rank.number())] = team.mixing(round.calls - 1);
       dimensions.assign(team.dimensions.begin(), team.dimensions.end());
       short_sum.run(rank, comm.get(), sum);
       round.run(rank, comm.get(), goss_mix);

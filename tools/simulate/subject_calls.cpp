@@ -11,10 +11,11 @@
 namespace gossamer::simulation {
 namespace {
 
-/// A vector. For codecs of matrices, the matrix that is closest to a square.
-Shape shape_for(const Subject& subject) {
+/// Some codecs and some methods of gossip need a matrix. They get the matrix that is closest to a square.
+Shape shape_for(const Subject& subject, bool mixes) {
   const std::size_t count = subject.bytes / sizeof(float);
-  if (count == 0 || !find_codec(Spec::parse(subject.codec).name).needs_matrix) return {DType::float32, {count}};
+  const bool is_matrix = mixes || find_codec(Spec::parse(subject.codec).name).needs_matrix;
+  if (count == 0 || !is_matrix) return {DType::float32, {count}};
   auto rows = static_cast<std::size_t>(std::sqrt(static_cast<double>(count)));
   while (count % rows != 0) --rows;
   return {DType::float32, {rows, count / rows}};
@@ -28,7 +29,7 @@ std::size_t sharers_of(const Team& team, const Subject& subject, bool mixes) {
 }
 
 std::unique_ptr<DryRun> make_dry_run(const Team& team, const Subject& subject, std::size_t sharers) {
-  const Shape shape = shape_for(subject);
+  const Shape shape = shape_for(subject, false);
   const std::string codec = make_codec(subject.codec, shape, team.config.min_compress).spec;
   if (sharers == 1) return std::make_unique<DryRun>(team, team.dimensions, shape, codec);
   const HostGroup& host = team.host->group();
@@ -39,7 +40,7 @@ std::unique_ptr<DryRun> make_dry_run(const Team& team, const Subject& subject, s
 
 SubjectCalls::SubjectCalls(Rank& rank, goss_comm& comm, const Subject& subject, bool mixes)
     : rank_(rank), subject_(subject), mixes_(mixes), sharers_(sharers_of(comm.communicator->team(), subject, mixes)) {
-  const Shape shape = subject.is_dry ? Shape{DType::float32, {0}} : shape_for(subject);
+  const Shape shape = subject.is_dry ? Shape{DType::float32, {0}} : shape_for(subject, mixes);
   goss_tensor* tensor = nullptr;
   check(goss_tensor_create(&comm, "tensor", GOSS_FLOAT32, static_cast<int>(shape.dims.size()), shape.dims.data(),
                            subject.is_dry ? "identity" : subject.codec.c_str(), &tensor));

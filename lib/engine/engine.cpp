@@ -52,7 +52,7 @@ int checked(int result, const char* call) {
 }
 
 void watch(int epoll, int fd) {
-  if (fd < 0) return;
+  if (epoll < 0 || fd < 0) return;
   epoll_event event{};
   event.events = EPOLLIN;
   checked(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event), "epoll_ctl");

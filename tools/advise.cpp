@@ -21,6 +21,7 @@
 #include "tools/perf/perf.hpp"
 #include "tools/perf/ranks.hpp"
 #include "tools/perf/session.hpp"
+#include "tools/rate.hpp"
 #include "tools/table.hpp"
 
 namespace gossamer::tools {
@@ -87,14 +88,8 @@ Model model_of(const std::string& text) {
   return {{TensorShape{"weights", {side, side}}}, weights / static_cast<double>(side * side)};
 }
 
-/// "1gbit", in bytes per second. The units are those of tc.
 double rate_of(const std::string& text) {
-  constexpr std::array kUnits = {std::pair("kbit", 1e3), std::pair("mbit", 1e6), std::pair("gbit", 1e9)};
-  for (const auto& [unit, bits] : kUnits) {
-    if (!text.ends_with(unit)) continue;
-    const auto number = parse_number<double>(text.substr(0, text.size() - 4));
-    if (number && *number > 0) return *number * bits / 8;
-  }
+  if (const std::optional<double> rate = parse_rate(text)) return *rate;
   fail(Status::argument, "--link ", text,
        " is not valid; a rate is a number above 0 and kbit, mbit or gbit, as in 1gbit");
 }

@@ -36,7 +36,7 @@ contents = {
         "docs/configuration",
     ],
     "Run": ["docs/slow_or_stuck", "docs/errors", "docs/threads", "docs/security", "docs/limitations"],
-    "Measured": ["docs/performance", "docs/convergence", "examples/lammps_surrogate/README"],
+    "Measured": ["docs/performance", "docs/scale", "docs/convergence", "examples/lammps_surrogate/README"],
     "Reference": ["docs/reference", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "CHANGELOG"],
     "Develop": ["docs/algorithms", "docs/contributing"],
 }

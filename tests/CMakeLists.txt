@@ -406,6 +406,9 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.advise.outer COMMAND gossamer_command advise -m 1e7 --ranks 4 --link 10mbit --step 0.2)
   set_tests_properties(tools.advise.outer PROPERTIES LABELS tools TIMEOUT 60
     PASS_REGULAR_EXPRESSION "codec=int4 every=42 fragments=6 late=7\n  bytes: 7.7. MB in 42 steps, 1/32. ")
+  add_test(NAME tools.predictions
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/simulate/predictions_check.py $<TARGET_FILE:gossamer_command>)
+  set_tests_properties(tools.predictions PROPERTIES LABELS tools TIMEOUT 300)
   add_test(NAME netlab COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_check.sh $<TARGET_FILE:gossamer_command>)
   # Alone, since the library measures links in this test.
   set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77 RUN_SERIAL ON)

@@ -4,6 +4,7 @@
 #include <array>
 #include <cmath>
 #include <cstdio>
+#include <numeric>
 #include <optional>
 #include <thread>
 #include <vector>
@@ -23,6 +24,8 @@
 #include "tools/perf/session.hpp"
 #include "tools/rate.hpp"
 #include "tools/table.hpp"
+#include "topology/all_reduce_prediction.hpp"
+#include "topology/prediction.hpp"
 
 namespace gossamer::tools {
 namespace {
@@ -59,7 +62,9 @@ struct Machine {
 struct Row {
   std::string codec;
   double seconds = 0;
-  double bytes = 0;  ///< that a rank sends
+  double bytes = 0;         ///< that a rank sends
+  double wire_seconds = 0;  ///< that the links need for these bytes
+  double work_seconds = 0;  ///< of a rank's processor
 };
 
 /// Tensors, of which a model has several sets.
@@ -139,21 +144,54 @@ Machine machine_of(const Session& session) {
   return machine;
 }
 
-/// `work`: seconds for each element.
+/// The ranks that exchange messages, on equal links that give an all-reduce the machine's latency and rate.
+struct EvenNetwork {
+  explicit EvenNetwork(const Machine& machine) {
+    std::size_t ranks = 1;
+    for (const Dimension& each : machine.messages) ranks *= each.size;
+    order.resize(ranks);
+    std::iota(order.begin(), order.end(), 0);
+    if (ranks == 1) return;
+    const Link units = as_one_link(stages_of(machine.messages, order, Links::uniform({1, 1})));
+    links = Links::uniform({machine.costs.latency_seconds / units.latency_seconds,
+                            1 / (machine.costs.seconds_per_byte * units.bytes_per_second)});
+    stages = stages_of(machine.messages, order, links);
+    payload_per_byte_sent = units.bytes_per_second;
+  }
+
+  std::vector<int> order;
+  Links links = Links::uniform({});
+  std::vector<Stage> stages;
+  double payload_per_byte_sent = 0;
+};
+
+/// `work`: seconds for each element. The calls of several tensors overlap, so that the links or the processor are
+/// always busy, except in the first header and in the last slab. No step is shorter than its slowest call would be
+/// alone.
 Row predict(const std::string& codec, double work, const Model& model, const Machine& machine) {
-  double ranks = 1;
-  for (const Dimension& each : machine.messages) ranks *= static_cast<double>(each.size);
-  Row row{codec, machine.costs.latency_seconds, 0};
+  const EvenNetwork network(machine);
+  const auto sharing = static_cast<std::size_t>(machine.sharing);
+  const AllReducePrediction prediction(machine.messages, network.order, network.links, sharing);
+  Row row{codec};
+  double copies = 0;
   for (const TensorShape& tensor : model.tensors) {
     const Shape shape{DType::float32, tensor.dims};
     CodecChoice choice = make_common_codec(codec, shape, kFewestCompressed);
     const bool compressed = choice.spec != "identity";
-    row.bytes += model.sets * plans_to_take(choice, shape, machine.messages).front().bytes;
-    row.seconds +=
-        model.sets * static_cast<double>(shape.count()) * (compressed ? work : machine.costs.work_seconds.front());
+    const double sent = plans_to_take(choice, shape, machine.messages).front().bytes;
+    Load load{.bytes = static_cast<double>(shape.bytes()),
+              .work_seconds = static_cast<double>(shape.count()) * (compressed ? work : machine.costs.work_seconds[0])};
+    if (compressed) load.payload_bytes = sent * network.payload_per_byte_sent;
+    row.seconds = std::max(row.seconds, prediction.seconds(network.stages, load));
+    row.bytes += model.sets * sent;
+    row.work_seconds += model.sets * load.work_seconds;
+    copies += model.sets * shared_memory_seconds(load.bytes, sharing);
   }
-  // A rank sends 2(n - 1)/n of what the tensor has as a payload.
-  if (ranks > 1) row.seconds += machine.costs.seconds_per_byte * row.bytes * ranks / (2 * (ranks - 1));
+  row.wire_seconds = machine.costs.seconds_per_byte * row.bytes * network.payload_per_byte_sent;
+  if (model.sets * static_cast<double>(model.tensors.size()) > 1) {
+    const double idle = prediction.header_seconds(network.stages) + machine.costs.latency_seconds;
+    row.seconds = std::max(row.seconds, idle + std::max(row.wire_seconds, row.work_seconds + copies));
+  }
   row.bytes /= machine.sharing;
   return row;
 }
@@ -195,14 +233,14 @@ void print_text(const AdviseOptions& options, const Machine& machine, const Advi
     table.push_back({row.codec, fixed(row.seconds * 1e3, 1), fixed(row.bytes * 1e-6, 1)});
   print_table(table, 1);
   std::printf(
-      "\nstep: predicted for the exchange of all gradients, without the copies that messages within a host are\n"
+      "\nstep: predicted for the exchange of all gradients, whose calls overlap\n"
       "%s, %s: change how a model learns; docs/codecs.md says what that costs\n\n"
       "write: topology=%s codec=%s\n",
       kOthers[0], kOthers[1], machine.topology.c_str(), advice.best.codec.c_str());
   std::printf("  topology: %s\n", machine.reason.c_str());
   std::printf(
       "  codec: of identity, bf16 and int8 the least compressed that takes at most 5 %% longer than the fastest\n");
-  std::printf("or: topology=auto codec=auto, which measure and choose in this way at the start of each run\n");
+  std::printf("or: topology=auto codec=auto, which measure and choose at the start of each run\n");
   if (options.step_seconds > 0) print_outer(options, advice);
 }
 
@@ -220,6 +258,7 @@ void print_json(const AdviseOptions& options, const Machine& machine, const Advi
     out.text("codec", row.codec);
     out.number("seconds", row.seconds);
     out.number("bytes_sent", row.bytes);
+    out.number("work_seconds", row.work_seconds);
     out.close();
   }
   out.close();
@@ -246,9 +285,9 @@ void advise(const AdviseOptions& options, const Model& model, const Machine& mac
   advice.best = rows[best_candidate(seconds)];
   const bool has_network = machine.costs.seconds_per_byte > 0;
   if (has_network && options.step_seconds > 0 && advice.best.seconds > kHidden * options.step_seconds) {
-    const double latency = machine.costs.latency_seconds;
     advice.outer_exchange = predict(OuterAdvice::kCodec, machine.costs.work_seconds.back(), model, machine);
-    advice.outer = OuterAdvice::of(options.step_seconds, advice.outer_exchange.seconds - latency, latency);
+    const double exchange = advice.outer_exchange.wire_seconds + advice.outer_exchange.work_seconds;
+    advice.outer = OuterAdvice::of(options.step_seconds, exchange, machine.costs.latency_seconds);
   }
   (options.json ? print_json : print_text)(options, machine, advice);
 }

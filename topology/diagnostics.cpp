@@ -4,6 +4,7 @@
 #include <cmath>
 #include <limits>
 
+#include "topology/all_reduce_prediction.hpp"
 #include "topology/prediction.hpp"
 #include "topology/random.hpp"
 
@@ -70,26 +71,35 @@ void count_rounds(const Topology& topology, const GossipJob& job, Diagnosis& res
   const double share = 1 / (period * static_cast<double>(topology.size()));
   result.in_degree.least = result.out_degree.least = std::numeric_limits<std::size_t>::max();
   for (std::uint64_t round = 0; round < topology.period(); ++round) {
-    ContentionModel contention(job.links, static_cast<std::size_t>(topology.size()));
     for (int rank = 0; rank < topology.size(); ++rank) {
       const Neighbourhood around = topology.at(rank, round);
       widen(result.in_degree, around.in.size());
       widen(result.out_degree, around.out.size());
-      for (const Edge& edge : around.out) contention.send(rank, edge.rank, job.payload_bytes);
       result.bytes_per_round += static_cast<double>(around.out.size()) * job.payload_bytes * share;
     }
-    result.round_seconds += contention.seconds() / period;
   }
 }
 
-void count_steps(const Topology& topology, const GossipJob& job, Diagnosis& result) {
+void count_steps(const Topology& topology, Diagnosis& result) {
   for (const Dimension& dimension : topology.dimensions()) {
     result.all_reduce_steps += 2 * (dimension.direct ? 1 : dimension.size - 1);
   }
-  result.all_reduce_seconds = all_reduce_seconds(topology.dimensions(), topology.order(), job.links, job.payload_bytes);
 }
 
 }  // namespace
+
+double round_seconds(const Topology& topology, const GossipJob& job) {
+  double seconds = 0;
+  for (std::uint64_t round = 0; round < topology.period(); ++round) {
+    seconds += gossip_round_seconds(topology, round, job.links, job.payload_bytes, job.sharing);
+  }
+  return seconds / static_cast<double>(topology.period());
+}
+
+double all_reduce_seconds(const Topology& topology, const GossipJob& job) {
+  const AllReducePrediction prediction(topology.dimensions(), topology.order(), job.links, job.sharing);
+  return prediction.seconds(stages_of(topology.dimensions(), topology.order(), job.links), {job.payload_bytes});
+}
 
 Diagnosis diagnose(const Topology& topology, const GossipJob& job) {
   Diagnosis result;
@@ -102,7 +112,9 @@ Diagnosis diagnose(const Topology& topology, const GossipJob& job) {
   }
   result.diameter = diameter_of(topology);
   count_rounds(topology, job, result);
-  count_steps(topology, job, result);
+  count_steps(topology, result);
+  result.round_seconds = round_seconds(topology, job);
+  result.all_reduce_seconds = all_reduce_seconds(topology, job);
   result.seconds = result.rounds * result.round_seconds;
   return result;
 }

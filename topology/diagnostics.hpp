@@ -12,6 +12,7 @@ namespace gossamer {
 struct GossipJob {
   double payload_bytes = 1 << 20;  ///< sent to each receiver
   Links links;
+  std::size_t sharing = 1;  ///< If the vertices are hosts: so many ranks of each host share the payload.
 };
 
 /// The smallest and the largest value over all ranks and all rounds of a period.
@@ -20,8 +21,7 @@ struct Range {
   std::size_t most = 0;
 };
 
-/// How fast gossip mixes on a topology, and what it costs. Times are predictions by ContentionModel, where each rank
-/// sends to all its receivers at once.
+/// How fast gossip mixes on a topology, and what it costs. Times are predictions.
 struct Diagnosis {
   double spectral_gap = 1;
   std::optional<double> least_eigenvalue;  ///< see Topology::least_eigenvalue()
@@ -37,6 +37,11 @@ struct Diagnosis {
   std::size_t all_reduce_steps = 0;  ///< of an exact all-reduce along the dimensions
   double all_reduce_seconds = 0;     ///< of an exact all-reduce of payload_bytes
 };
+
+/// See Diagnosis::round_seconds.
+double round_seconds(const Topology& topology, const GossipJob& job);
+/// See Diagnosis::all_reduce_seconds.
+double all_reduce_seconds(const Topology& topology, const GossipJob& job);
 
 /// Takes the time of Topology::spectral_gap() and diameter_of(); on exact graphs it also simulates up to n · period
 /// rounds.

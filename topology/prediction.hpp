@@ -1,7 +1,7 @@
 #pragma once
 
 #include <cstddef>
-#include <span>
+#include <cstdint>
 #include <vector>
 
 #include "topology/links.hpp"
@@ -17,7 +17,9 @@ class ContentionModel {
   ContentionModel(const Links& links, std::size_t ranks);
 
   void send(int from, int to, double bytes);
-  [[nodiscard]] double seconds() const;
+  [[nodiscard]] double latency_seconds() const noexcept { return latency_seconds_; }
+  [[nodiscard]] double busy_seconds() const;
+  [[nodiscard]] double seconds() const { return latency_seconds_ + busy_seconds(); }
 
  private:
   const Links& links_;
@@ -25,9 +27,12 @@ class ContentionModel {
   std::vector<double> busy_;  // seconds for which each rank, host and rack sends, and receives
 };
 
-/// Predicts the time of one exact all-reduce of `bytes` along `dimensions`, whose strides are ignored; `order` has the
-/// ranks by position. Counts messages but no arithmetic, and lets no two steps overlap.
-double all_reduce_seconds(std::span<const Dimension> dimensions, std::span<const int> order, const Links& links,
-                          double bytes);
+/// Predicts the time in which each of `sharing` ranks reads the others' values of its share, and later their shares.
+double shared_memory_seconds(double bytes, std::size_t sharing) noexcept;
+
+/// Predicts the time of a gossip round in which each rank sends `bytes` to each of its receivers. If `sharing` is more
+/// than 1, then `topology` and `links` are those of hosts, and so many ranks of each host mix a share each.
+double gossip_round_seconds(const Topology& topology, std::uint64_t round, const Links& links, double bytes,
+                            std::size_t sharing = 1);
 
 }  // namespace gossamer

@@ -67,6 +67,18 @@ std::vector<std::size_t> prime_factors(std::size_t number) {
   return factors;
 }
 
+std::vector<std::size_t> falling_prime_factors(std::size_t number) {
+  const std::vector<std::size_t> rising = prime_factors(number);
+  return {rising.rbegin(), rising.rend()};
+}
+
+std::string torus_spec(std::span<const std::size_t> factors) {
+  if (factors.size() < 2) return "ring";
+  std::string text = "torus:";
+  for (const std::size_t factor : factors) text += sentence(text.back() == ':' ? "" : "x", factor);
+  return text;
+}
+
 std::vector<std::size_t> nearest_to_square(std::size_t number) {
   std::size_t smaller = 1;
   for (std::size_t divisor = 1; divisor * divisor <= number; ++divisor) {

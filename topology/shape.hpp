@@ -1,6 +1,8 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -21,6 +23,12 @@ std::vector<std::vector<std::size_t>> factorisations(std::size_t number, std::si
 
 /// The prime factors of `number`, ascending; none for 1.
 std::vector<std::size_t> prime_factors(std::size_t number);
+
+/// The same, descending.
+std::vector<std::size_t> falling_prime_factors(std::size_t number);
+
+/// "torus:4x8", or "ring" for a single factor.
+std::string torus_spec(std::span<const std::size_t> factors);
 
 /// The two factors of `number` that are nearest to each other, the smaller one first.
 std::vector<std::size_t> nearest_to_square(std::size_t number);

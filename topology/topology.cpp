@@ -9,6 +9,7 @@
 #include "base/philox.hpp"
 #include "topology/default_product.hpp"
 #include "topology/gossip_graph.hpp"
+#include "topology/shape.hpp"
 #include "topology/spectrum.hpp"
 #include "topology/weights.hpp"
 
@@ -151,7 +152,7 @@ void Topology::set_default_sums(const Layout& layout) {
   if (layout.ranks_per_host.size() <= kMostHostsOfDefaultRing) return;
   ProductGraph product = default_product(layout);
   set_dimensions(product.dimensions);
-  spec_between_hosts_ = "hypercube";
+  spec_between_hosts_ = torus_spec(falling_prime_factors(layout.ranks_per_host.size()));
   reason_ = std::move(product.reason);
 }
 

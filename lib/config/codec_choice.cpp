@@ -4,7 +4,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
-#include "topology/prediction.hpp"
+#include "topology/all_reduce_prediction.hpp"
 
 namespace gossamer {
 namespace {
@@ -26,11 +26,8 @@ std::string CodecCosts::work_text() const {
 }
 
 CodecCosts costs_of_links(const Topology& topology, const Links& links) {
-  constexpr double kBytes = 1 << 20;
-  const Links network = links.free_within_hosts();
-  const double latency = all_reduce_seconds(topology.dimensions(), topology.order(), network, 0);
-  const double seconds = all_reduce_seconds(topology.dimensions(), topology.order(), network, kBytes);
-  return {.latency_seconds = latency, .seconds_per_byte = (seconds - latency) / kBytes};
+  const Link all = as_one_link(stages_of(topology.dimensions(), topology.order(), links.free_within_hosts()));
+  return {.latency_seconds = all.latency_seconds, .seconds_per_byte = 1 / all.bytes_per_second};
 }
 
 PredictedSeconds predicted_seconds(const CodecCosts& costs, DType type, std::size_t count) noexcept {

@@ -17,7 +17,7 @@ constexpr std::array<std::string_view, 2> kCaches = {"auto", "off"};
 
 constexpr std::array kKeys = {
     Key{"topology", "",
-        "who exchanges with whom, e.g. torus:4x8; empty: ring, but hypercube for all-reduces between more than 32 "
+        "who exchanges with whom, e.g. torus:4x8; empty: ring, but a torus for all-reduces between more than 32 "
         "hosts"},
     Key{"shortcuts", "auto",
         "of small calls between hosts, whatever the topology: near, a hypercube; far, direct exchanges; auto, by the "

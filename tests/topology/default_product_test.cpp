@@ -7,8 +7,7 @@
 #include <vector>
 
 #include "lib/host/host_group.hpp"
-#include "topology/prediction.hpp"
-#include "topology/shape.hpp"
+#include "topology/all_reduce_prediction.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer::test::default_product_test {
@@ -50,48 +49,45 @@ TEST_CASE("up to 32 hosts the default is the ring, however many ranks they have"
   }
 }
 
-TEST_CASE("between more hosts no product of rings is predicted to be faster than the default") {
-  for (const std::size_t hosts : {33, 37, 48, 74, 100}) {
-    for (const std::size_t on_each : {1, 6}) {
-      const std::vector<Place> places = filled_hosts(hosts * on_each, on_each);
-      const Links links = Links::assumed(places);
-      const Topology topology = unnamed(places);
-      std::vector<Sizes> rivals = {{places.size()}, prime_factors(places.size())};
-      for (const Sizes& torus : factorisations(places.size(), 2)) rivals.push_back(torus);
-      for (const Sizes& rival : rivals) {
-        std::vector<Dimension> rings;
-        for (const std::size_t size : rival) rings.push_back({.size = size});
-        for (const double bytes : {1e5, 1e6, 1e7}) {
-          INFO(hosts, " hosts of ", on_each, ", ", bytes, " bytes, a rival whose first ring has ", rival.front());
-          CHECK(all_reduce_seconds(topology.dimensions(), topology.order(), links, bytes) <=
-                1.1 * all_reduce_seconds(rings, topology.order(), links, bytes));
-        }
+TEST_CASE("between more hosts the default is never predicted to be slower than the ring or the hypercube") {
+  for (std::size_t hosts = 33; hosts <= 130; ++hosts) {
+    const std::vector<Place> places = filled_hosts(hosts, 1);
+    const Links links = Links::assumed(places);
+    const Topology topology = unnamed(places);
+    const AllReducePrediction prediction(topology.dimensions(), topology.order(), links);
+    for (const char* const rival : {"ring", "hypercube"}) {
+      for (const double bytes : {1e5, 1e6, 1e7, 1e8}) {
+        INFO(hosts, " hosts, ", bytes, " bytes, ", std::string(rival));
+        const auto seconds = [&](const Topology& each) {
+          return prediction.seconds(stages_of(each.dimensions(), each.order(), links), {bytes});
+        };
+        CHECK(seconds(topology) <= 1.1 * seconds(Topology::from_spec(rival, places)));  // as auto compares them
       }
     }
   }
 }
 
-TEST_CASE("the default's first rings stay within the hosts, and hosts that share memory sum along a hypercube") {
-  const std::vector<Place> places = filled_hosts(3 * 40, 3);
-  CHECK(sizes_of(unnamed(places).dimensions()) == Sizes{3, 2, 2, 2, 5});
-  CHECK(between_hosts(unnamed(places), places) == Sizes{2, 2, 2, 5});
-  CHECK(between_hosts(Topology::from_spec("ring", places), places) == Sizes{40});
-  const std::vector<Place> uneven = filled_hosts(3 * 40 - 1, 3);
-  CHECK(between_hosts(unnamed(uneven), uneven) == Sizes{2, 2, 2, 5});
+TEST_CASE("the default's first rings stay within the hosts, and hosts that share memory sum along their factors") {
+  const std::vector<Place> places = filled_hosts(3 * 160, 3);
+  CHECK(sizes_of(unnamed(places).dimensions()) == Sizes{3, 5, 2, 2, 2, 2, 2});
+  CHECK(between_hosts(unnamed(places), places) == Sizes{5, 2, 2, 2, 2, 2});
+  CHECK(between_hosts(Topology::from_spec("ring", places), places) == Sizes{160});
+  const std::vector<Place> uneven = filled_hosts(3 * 160 - 1, 3);
+  CHECK(between_hosts(unnamed(uneven), uneven) == Sizes{5, 2, 2, 2, 2, 2});
 }
 
 TEST_CASE("a large prime factor of the hosts stays a ring, and the reason says so") {
   const Topology topology = unnamed(filled_hosts(74, 1));
-  CHECK(sizes_of(topology.dimensions()) == Sizes{2, 37});
+  CHECK(sizes_of(topology.dimensions()) == Sizes{37, 2});
   CHECK(topology.reason().find("the prime factor 37 needs 72 steps") != std::string::npos);
-  CHECK(unnamed(filled_hosts(62, 1)).reason().find("prime") == std::string::npos);
+  CHECK(unnamed(filled_hosts(62, 1)).reason().find("steps") == std::string::npos);
 }
 
 TEST_CASE("under the default, gossip and its saved states see the ring") {
   const std::vector<Place> places = filled_hosts(48, 1);
   const Topology topology = unnamed(places);
   const Topology ring = Topology::from_spec("ring", places);
-  const Topology hypercube = Topology::from_spec("hypercube", places);
+  const Topology torus = Topology::from_spec("torus:3x2x2x2x2", places);
   CHECK(sizes_of(ring.dimensions()) == Sizes{48});
   CHECK(topology.spec() == "ring");
   CHECK(topology.fingerprint() == ring.fingerprint());
@@ -101,7 +97,7 @@ TEST_CASE("under the default, gossip and its saved states see the ring") {
     CHECK(std::ranges::equal(around.in, ring.neighbours(rank), {}, &Edge::rank));
     CHECK(around.self_weight == ring.at(rank, 0).self_weight);
     CHECK(std::ranges::includes(topology.neighbours(rank), ring.neighbours(rank)));
-    CHECK(std::ranges::includes(topology.neighbours(rank), hypercube.neighbours(rank)));
+    CHECK(std::ranges::includes(topology.neighbours(rank), torus.neighbours(rank)));
   }
 }
 

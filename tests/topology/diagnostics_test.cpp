@@ -13,6 +13,8 @@ namespace gossamer::test::diagnostics_test {
 namespace {
 
 const GossipJob kJob{.payload_bytes = 1000, .links = Links::uniform({1e-3, 1e6})};
+// Between 8 ranks this is one slab with chunks of 16 ms, after three steps in which the ranks compare their calls.
+const GossipJob kLongJob{.payload_bytes = 128000, .links = kJob.links};
 
 }  // namespace
 
@@ -25,19 +27,22 @@ TEST_CASE("the figures of a ring are those computed by hand") {
   CHECK_FALSE(ring.exact);
   CHECK(ring.rounds == 32);  // ln 1000 / -ln(1 - .19526) = 31.8
   CHECK(ring.bytes_per_round == doctest::Approx(2000));
-  CHECK(ring.round_seconds == doctest::Approx(3e-3));
-  CHECK(ring.seconds == doctest::Approx(96e-3));
+  // Ranks 5 and 7 both send to rank 6 last, so their messages arrive one after the other.
+  CHECK(ring.round_seconds == doctest::Approx(4e-3));
+  CHECK(ring.seconds == doctest::Approx(128e-3));
   CHECK(ring.all_reduce_steps == 14);
-  CHECK(ring.all_reduce_seconds == doctest::Approx(14 * (1e-3 + 125e-6)));
+  // So few values travel with the ranks' records of 16 bytes.
+  CHECK(ring.all_reduce_seconds == doctest::Approx(3e-3 + 7 * 1016e-6));
+  CHECK(all_reduce_seconds(graph("ring", 8), kLongJob) == doctest::Approx(3e-3 + 14 * (1e-3 + 16e-3)));
 }
 
 TEST_CASE("an exact all-reduce takes the steps of both rings of a torus, and two steps on a complete graph") {
-  const Diagnosis torus = diagnose(graph("torus:4x2", 8), kJob);
+  const Diagnosis torus = diagnose(graph("torus:4x2", 8), kLongJob);
   CHECK(torus.all_reduce_steps == 8);
-  CHECK(torus.all_reduce_seconds == doctest::Approx(8e-3 + 14 * 125e-6));
-  const Diagnosis complete = diagnose(graph("complete", 8), kJob);
+  CHECK(torus.all_reduce_seconds == doctest::Approx(3e-3 + 8e-3 + 14 * 16e-3));
+  const Diagnosis complete = diagnose(graph("complete", 8), kLongJob);
   CHECK(complete.all_reduce_steps == 2);
-  CHECK(complete.all_reduce_seconds == doctest::Approx(2e-3 + 14 * 125e-6));
+  CHECK(complete.all_reduce_seconds == doctest::Approx(3e-3 + 2e-3 + 14 * 16e-3));
   CHECK(complete.exact);
   CHECK(complete.rounds == 1);
 }

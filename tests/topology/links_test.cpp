@@ -13,6 +13,7 @@
 
 #include "base/error.hpp"
 #include "tests/topology/topology_cases.hpp"
+#include "topology/all_reduce_prediction.hpp"
 #include "topology/prediction.hpp"
 #include "topology/tour.hpp"
 
@@ -228,7 +229,7 @@ TEST_CASE("an all-reduce between hosts is predicted as by hand") {
   const Links links(places, {1, 100}, {10, 10});
   const std::vector<int> order = {0, 1, 2, 3};
   const auto predicted = [&](const std::vector<Dimension>& dimensions) {
-    return all_reduce_seconds(dimensions, order, links, 400);
+    return as_one_link(stages_of(dimensions, order, links)).seconds(400);
   };
   CHECK(predicted({{.size = 4}}) == doctest::Approx(6 * (10 + 10)));
   CHECK(predicted({{.size = 2}, {.size = 2}}) == doctest::Approx(2 * (1 + 2) + 2 * (10 + 20)));
@@ -333,7 +334,7 @@ TEST_CASE("links that differ by less than measurements do leave the order of the
 TEST_CASE("auto takes what is predicted to be fastest") {
   const std::vector<Place> together(8);
   const Links alike = Links::uniform({20e-6, 1e9});
-  CHECK(chosen("auto:bytes=64", together, alike) == "complete");      // 2 latencies instead of 14
+  CHECK(chosen("auto:bytes=64", together, alike) == "complete");      // 4 latencies instead of 14
   CHECK(chosen("auto:bytes=1073741824", together, alike) == "ring");  // all send the same bytes: fewest neighbours
   CHECK(chosen("auto", {Place{}}, alike) == "ring");
   const std::vector<Place> hosts = blocks(4, 4);
@@ -349,15 +350,15 @@ TEST_CASE("auto orders the ring where racks share a slow way") {
   const Links links = racks(places, by_turns);
   const Topology topology = Topology::from_spec("auto:bytes=6000000", places, {"auto", 0, &links});
   INFO(topology.reason());
-  // The ring takes ten steps, in each of which 1 MB leaves each rack.
-  CHECK(topology.reason().starts_with("ring:order=measured 102 ms predicted"));
+  // The ring takes ten steps, in each of which 1 MB leaves each rack. Two slabs hide each other's latencies.
+  CHECK(topology.reason().starts_with("ring:order=measured 100 ms predicted"));
   CHECK(topology.reason().find("; the order 0 ") != std::string::npos);
   CHECK(crossings(topology, by_turns) == 2);
   // With the racks' ranks in blocks, a torus sends 3 MB twice between the racks, and 2 MB twice within them before and
-  // after.
+  // after. Before that, the ranks compare their calls in one step between the racks and one within them.
   const Links in_blocks = racks(places, {0, 0, 0, 1, 1, 1});
   const Topology torus = Topology::from_spec("auto:bytes=6000000", places, {"auto", 0, &in_blocks});
-  CHECK(torus.reason().starts_with("torus:3x2 68.5 ms predicted"));
+  CHECK(torus.reason().starts_with("torus:3x2 68.2 ms predicted"));
 }
 
 TEST_CASE("auto is the product it names, and nothing in its list is predicted to be clearly faster") {
@@ -373,7 +374,8 @@ TEST_CASE("auto is the product it names, and nothing in its list is predicted to
       std::vector<int> order;
       for (std::size_t i = 0; i < size; ++i) order.push_back(written.rank_at(i));
       const auto seconds = [&](const Topology& topology) {
-        return all_reduce_seconds(topology.dimensions(), order, links, std::stod(bytes));
+        return AllReducePrediction(topology.dimensions(), order, links)
+            .seconds_without_shortcut(stages_of(topology.dimensions(), order, links), {std::stod(bytes)});
       };
       for (const char* other : {"ring", "hypercube", "complete"}) {
         CHECK(seconds(written) <= 1.1 * seconds(Topology::from_spec(other, places)) * (1 + 1e-12));

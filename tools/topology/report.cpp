@@ -77,9 +77,15 @@ void write_row(JsonWriter& out, const TopologyRow& row) {
   out.integer("diameter", static_cast<std::uint64_t>(diagnosis.diameter));
   out.number("bytes_per_round", diagnosis.bytes_per_round);
   out.number("round_seconds", diagnosis.round_seconds);
+  if (row.round_seconds_of_hosts) out.number("round_seconds_of_hosts", *row.round_seconds_of_hosts);
   out.number("seconds", diagnosis.seconds);
   out.integer("all_reduce_steps", diagnosis.all_reduce_steps);
   out.number("all_reduce_seconds", diagnosis.all_reduce_seconds);
+  if (row.all_reduce_seconds_of_hosts) out.number("all_reduce_seconds_of_hosts", *row.all_reduce_seconds_of_hosts);
+}
+
+void print_time_of_hosts(const std::optional<double>& seconds) {
+  if (seconds) print_line("  between hosts", milliseconds(*seconds) + " ms, as the call works unless node=off");
 }
 
 void write_job(JsonWriter& out, const TopologyOptions& options, const GossipJob& job) {
@@ -130,10 +136,12 @@ void print_topology(const TopologyOptions& options, const GossipJob& job, const 
   std::printf("Predicted for %s\n", job_text(options, job).c_str());
   print_line("sent in a round", fixed(diagnosis.bytes_per_round, 0) + " B per rank");
   print_line("a round", milliseconds(diagnosis.round_seconds) + " ms");
+  print_time_of_hosts(row.round_seconds_of_hosts);
   print_line("all rounds", milliseconds(diagnosis.seconds) + (std::isfinite(diagnosis.seconds) ? " ms" : ""));
   print_line("exact all-reduce", std::to_string(diagnosis.all_reduce_steps) + " steps along " +
                                      dimensions_of(row.topology) + ", " + milliseconds(diagnosis.all_reduce_seconds) +
                                      " ms");
+  print_time_of_hosts(row.all_reduce_seconds_of_hosts);
 }
 
 void print_comparison(const TopologyOptions& options, const GossipJob& job, const std::vector<TopologyRow>& rows) {

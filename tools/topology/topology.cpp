@@ -22,15 +22,21 @@ double payload_bytes(const TopologyOptions& options) {
   return measure_codec(options.codec, normal_values(codecs), codecs).payload_bytes;
 }
 
-std::optional<double> gap_of_hosts(const std::string& spec, const Topology& ranks, const TopologyOptions& options,
-                                   const GossipJob& job) {
-  if (options.hosts == 1 || options.hosts == options.ranks) return std::nullopt;
+/// Adds the figures for ranks that share the memory of their hosts.
+void examine_hosts(TopologyRow& row, const TopologyOptions& options, const GossipJob& job) {
+  if (options.hosts == 1 || options.hosts == options.ranks) return;
+  const HostGroup group = HostGroup::of(0, row.topology, places_of(options), job.links, {});
+  const std::vector<int> leaders = group.leaders();
+  const GossipJob of_hosts{job.payload_bytes, job.links.among(leaders), group.sharing};
+  row.all_reduce_seconds_of_hosts = all_reduce_seconds(sum_graph_of_hosts(row.topology, leaders, job.links), of_hosts);
   try {
-    const HostGroup group = HostGroup::of(0, ranks, places_of(options), job.links, {});
-    const HostMixing hosts(graph_of_hosts(spec, group.leaders(), {options.weights, options.seed, &job.links}), group);
-    return hosts.keeps_up_with(ranks) ? std::optional(hosts.spectral_gap()) : std::nullopt;
+    const GraphChoice choice{options.weights, options.seed, &job.links};
+    const HostMixing mixing(graph_of_hosts(row.topology.spec(), leaders, choice), group);
+    if (!mixing.keeps_up_with(row.topology)) return;
+    row.gap_of_hosts = mixing.spectral_gap();
+    row.round_seconds_of_hosts = round_seconds(mixing.hosts(), of_hosts);
   } catch (const Error&) {
-    return std::nullopt;  // no such graph for so many hosts
+    // There is no such graph for so many hosts, so gossip goes between the ranks.
   }
 }
 
@@ -38,8 +44,9 @@ TopologyRow examine(const std::string& spec, const TopologyOptions& options, con
   Topology topology = Topology::from_spec(spec, places_of(options), {options.weights, options.seed, &job.links});
   if (!topology.warning().empty()) std::fprintf(stderr, "gossamer: %s\n", topology.warning().c_str());
   const Diagnosis diagnosis = diagnose(topology, job);
-  const std::optional<double> gap = gap_of_hosts(spec, topology, options, job);
-  return {std::move(topology), diagnosis, gap};
+  TopologyRow row{std::move(topology), diagnosis, std::nullopt};
+  examine_hosts(row, options, job);
+  return row;
 }
 
 /// Examines every topology with its default options, and those that need a shape with the one nearest to a square.

@@ -38,6 +38,9 @@ struct TopologyRow {
   Diagnosis diagnosis;
   /// Of gossip between hosts, whose ranks take their mean first; empty where gossip is between ranks.
   std::optional<double> gap_of_hosts;
+  std::optional<double> round_seconds_of_hosts = {};
+  /// Of an all-reduce whose ranks first sum in shared memory; empty where no host has two ranks.
+  std::optional<double> all_reduce_seconds_of_hosts = {};
 };
 
 void print_topology(const TopologyOptions& options, const GossipJob& job, const TopologyRow& row);

@@ -3,8 +3,8 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "topology/all_reduce_prediction.hpp"
 #include "topology/gossip_graph.hpp"
-#include "topology/prediction.hpp"
 #include "topology/ring_order.hpp"
 #include "topology/shape.hpp"
 #include "topology/shares.hpp"
@@ -27,14 +27,9 @@ struct Candidate {
   std::string spec;
   std::vector<Dimension> dimensions;
   RingOrder order{};
+  std::vector<Stage> stages{};
   double seconds = 0;
 };
-
-std::string shape_text(std::span<const std::size_t> factors) {
-  std::string text;
-  for (const std::size_t factor : factors) text += (text.empty() ? "" : "x") + std::to_string(factor);
-  return text;
-}
 
 std::vector<Dimension> rings(std::span<const std::size_t> sizes) {
   std::vector<Dimension> dimensions;
@@ -48,7 +43,7 @@ bool same_rings(const Candidate& a, const Candidate& b) {
 }
 
 // In the order of preference: topologies with fewer neighbours first. Of tori only those with two or three factors;
-// with more there is the hypercube.
+// with more there are the prime factors, in both orders.
 std::vector<Candidate> candidates(const Layout& layout) {
   std::vector<Candidate> list;
   const auto add = [&list](Candidate candidate) {
@@ -68,10 +63,12 @@ std::vector<Candidate> candidates(const Layout& layout) {
   }
   for (const std::size_t parts : {2, 3}) {
     for (const std::vector<std::size_t>& factors : factorisations(layout.size, parts)) {
-      add({"torus:" + shape_text(factors), rings(factors)});
+      add({torus_spec(factors), rings(factors)});
     }
   }
   add({"hypercube", rings(prime_factors(layout.size))});
+  const std::vector<std::size_t> falling = falling_prime_factors(layout.size);
+  if (falling.size() > 1) add({torus_spec(falling), rings(falling)});
   if (layout.size > kMostComplete) return list;
   add({"complete", {{.size = layout.size, .direct = true}}});
   if (std::vector<double> shares = shares_by_rates(layout); layout.links.measured() && !shares.empty()) {
@@ -80,10 +77,10 @@ std::vector<Candidate> candidates(const Layout& layout) {
   return list;
 }
 
-double predicted_seconds(const Candidate& candidate, const Layout& layout, double bytes) {
+std::vector<Stage> stages_in_order(const Candidate& candidate, const Layout& layout) {
   std::vector<int> order(layout.order.begin(), layout.order.end());
   for (std::size_t i = 0; i < candidate.order.tour.size(); ++i) order[i] = layout.order[candidate.order.tour[i]];
-  return all_reduce_seconds(candidate.dimensions, order, layout.links, bytes);
+  return stages_of(candidate.dimensions, order, layout.links);
 }
 
 std::string name_and_time(const Candidate& candidate) {
@@ -110,19 +107,25 @@ std::string explain(const std::vector<Candidate>& list, const Candidate& chosen,
   return chosen.order.tour.empty() ? text : text + "; " + chosen.order.reason;
 }
 
+// Compressed payloads take no shortcuts between near hosts. So the choice goes by the time along each candidate.
 ProductGraph automatic(const Options& options, const Layout& layout) {
   const auto bytes = static_cast<double>(options.integer("bytes", 1, INT64_MAX));
   std::vector<Candidate> list = candidates(layout);
+  // The time of the header hardly depends on the candidate.
+  const AllReducePrediction prediction(list.front().dimensions, layout.order, layout.links);
   double least = 0;
   for (Candidate& each : list) {
-    each.seconds = predicted_seconds(each, layout, bytes);
+    each.stages = stages_in_order(each, layout);
+    each.seconds = prediction.seconds_without_shortcut(each.stages, {bytes});
     least = &each == &list.front() ? each.seconds : std::min(least, each.seconds);
   }
   const Candidate& chosen = *std::find_if(list.begin(), list.end(),
                                           [least](const Candidate& each) { return each.seconds <= kAlike * least; });
-  return {.dimensions = chosen.dimensions,
-          .order = chosen.order.tour,
-          .reason = explain(list, chosen, layout, options.text("bytes"))};
+  std::string reason = explain(list, chosen, layout, options.text("bytes"));
+  if (const double seconds = prediction.seconds(chosen.stages, {bytes}); seconds != chosen.seconds) {
+    reason += sentence("; as a small call without compression ", general(seconds * 1e3, 3), " ms");
+  }
+  return {.dimensions = chosen.dimensions, .order = chosen.order.tour, .reason = reason};
 }
 
 bool always(const Options& /*options*/) {

@@ -1,7 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "tests/support/lockstep_tensor.hpp"
-#include "topology/prediction.hpp"
+#include "topology/all_reduce_prediction.hpp"
 
 namespace gossamer::test::unequal_links_test {
 namespace {
@@ -33,7 +33,8 @@ TEST_CASE("a host with a tenth of the others' rate sends and receives little mor
     CHECK(static_cast<double>(traffic.sent) == doctest::Approx(kTimes * 4 * kCount).epsilon(0.03));
     CHECK(static_cast<double>(traffic.received) == doctest::Approx(kTimes * 4 * kCount).epsilon(0.03));
     const Topology& topology = *tensor.tensors[2].team().topology;
-    CHECK(all_reduce_seconds(topology.dimensions(), owners_of(topology), links, 1e6) == doctest::Approx(kTimes));
+    CHECK(as_one_link(stages_of(topology.dimensions(), topology.order(), links)).seconds(1e6) ==
+          doctest::Approx(kTimes));
   }
 }
 

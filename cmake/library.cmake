@@ -44,6 +44,10 @@ endmacro()
 gossamer_part(gossamer_singles)
 gossamer_take("/(sums|matrix_kernels|small_eigen|spectrum|round_trip)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
+  gossamer_take("/nccl[.]cpp$")  # GCC 16.2 crashes on this source within its unit
+  target_sources(gossamer_singles PRIVATE ${taken})
+endif()
 gossamer_compile_quickly(gossamer_singles)
 # Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
 set_property(SOURCE compress/kernels/sums.cpp PROPERTY COMPILE_OPTIONS -ffp-contract=off)

@@ -35,6 +35,7 @@ requirements:
     - libboost-headers
     - libhwloc
     - libhwy
+    - libxml2-devel  # which pkg-config wants for hwloc
     - ${{ mpi }}
     - pugixml
     - ucx

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <vector>
 
 #include "lib/bootstrap/all_or_none.hpp"
@@ -35,6 +36,12 @@ MpiVote mpi_vote_of(const Config& config, int ranks, MpiReason of_host) {
   return {.allows = transport == "auto" && config.interface.empty() && ranks > 1, .reason = of_host};
 }
 
+/// A wrong guess costs only speed.
+mpi::Network network_of_mpi(MpiReason of_host) {
+  if (of_host == MpiReason::slingshot || any_file_matches("/sys/class/infiniband/*")) return mpi::Network::rdma;
+  return std::getenv("OMPI_COMM_WORLD_RANK") != nullptr ? mpi::Network::tcp_of_open_mpi : mpi::Network::tcp;
+}
+
 std::string_view mpi_remark_on(MpiReason reason) noexcept {
   constexpr std::array<std::string_view, 5> kRemarks = {"", ", since a rank has no UCX", ", since a host has Omni-Path",
                                                         ", since a host has Slingshot", ""};
@@ -64,8 +71,11 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
   const MpiReason reason = std::ranges::max(votes, {}, &MpiVote::reason).reason;
   if (reason == MpiReason::none || !std::ranges::all_of(votes, &MpiVote::allows)) return;
   forbids_own_threads_ = !std::ranges::all_of(votes, &MpiVote::allows_own_threads);
-  const std::string remark = sentence(mpi_remark_on(reason), forbids_own_threads_ ? sentence("\n  ", kWhyPolling) : "");
-  all_or_none(bootstrap, [&] { bootstrap.carrier = mpi_carrier(messages, bootstrap.rank(), timeout_seconds, remark); });
+  const mpi::EndpointSettings settings{
+      .network = messages.is_simulated != 0 ? mpi::Network::rdma : network_of_mpi(of_host),
+      .remark = sentence(mpi_remark_on(reason), forbids_own_threads_ ? sentence("\n  ", kWhyPolling) : "")};
+  all_or_none(bootstrap,
+              [&] { bootstrap.carrier = mpi_carrier(messages, bootstrap.rank(), timeout_seconds, settings); });
 }
 
 Config MpiChoice::configuration(std::string_view text, int rank) const {

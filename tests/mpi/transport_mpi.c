@@ -1,6 +1,6 @@
 /* What only transport=mpi promises:  mpirun -n 2 transport_mpi LEVEL CASE…
  *
- * LEVEL is a thread level of thread_levels.h. The case `finalize` must be the last one. */
+ * LEVEL is a thread level of thread_levels.h. The cases `finalize` and `latecomer` end MPI, and must come last. */
 #define _DEFAULT_SOURCE /* NOLINT(bugprone-reserved-identifier): for MAP_ANONYMOUS */
 #include <pthread.h>
 #include <sys/mman.h>
@@ -38,11 +38,24 @@ static int describes(const goss_comm* comm, const char* part) {
   return strstr(text, part) != NULL;
 }
 
-static void conformance(void) {
+static void conform(int as_over_tcp) {
   MPI_Comm world = MPI_COMM_WORLD;
   const goss_bootstrap ranks = goss_mpi_bootstrap(&world);
   const goss_messages messages = goss_mpi_messages(&world);
-  TRUE(run_conformance(&ranks, &messages) > 0);
+  TRUE(run_conformance(&ranks, &messages, as_over_tcp) > 0);
+}
+static void conformance(void) {
+  conform(0);
+}
+static void short_pieces(void) {
+  conform(1);
+}
+
+static void long_message(void) {
+  MPI_Comm world = MPI_COMM_WORLD;
+  const goss_bootstrap ranks = goss_mpi_bootstrap(&world);
+  const goss_messages messages = goss_mpi_messages(&world);
+  TRUE(carries_long_message(&ranks, &messages));
 }
 
 /* Each half of the ranks sums by itself, also after the program has freed its communicator. */
@@ -215,14 +228,31 @@ static void finalize(void) {
   if (rank != 0) goss_comm_destroy(mixed);
 }
 
+/* Rank 1 comes to MPI_Finalize so late that rank 0 has stopped waiting for its farewell. Both must end all the same. */
+static void latecomer(void) {
+  goss_comm* const comm = comm_over(MPI_COMM_WORLD, BY_MPI "timeout==0.5");
+  if (rank == 1) sleep(2);
+  goss_comm_destroy(comm);
+  MPI_Finalize();
+}
+
 int main(int argc, char** argv) {
   static const struct {
     const char* name;
     void (*run)(void);
-  } kCases[] = {{"conformance", conformance}, {"halves", halves},       {"threads", threads},
-                {"refusals", refusals},       {"sockets", sockets},     {"timeout", timeout},
-                {"mismatch", mismatch},       {"departure", departure}, {"many", many},
-                {"finalize", finalize}};
+  } kCases[] = {{"conformance", conformance},
+                {"short_pieces", short_pieces},
+                {"halves", halves},
+                {"threads", threads},
+                {"refusals", refusals},
+                {"sockets", sockets},
+                {"timeout", timeout},
+                {"mismatch", mismatch},
+                {"departure", departure},
+                {"many", many},
+                {"finalize", finalize},
+                {"latecomer", latecomer},
+                {"long_message", long_message}};
   const size_t cases = sizeof kCases / sizeof *kCases;
   int is_finalized = 0;
   level = init_mpi_at(argc > 1 ? argv[1] : "");

@@ -67,9 +67,9 @@ class World {
     barrier();
   }
   /// The same for the next endpoint of a carrier, which must outlive this object.
-  void open(Carrier& carrier) {
+  void open(Carrier& carrier, Hosts hosts) {
     carrier_ = &carrier;
-    open(carrier.name());
+    open(carrier.name(), hosts);
   }
   void close() { endpoint_.reset(); }
   /// Repeats the last open(). Collective.

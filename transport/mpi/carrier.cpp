@@ -2,15 +2,15 @@
 
 #include <utility>
 
-#include "transport/mpi/endpoint.hpp"
+#include "transport/mpi/channel.hpp"
 
 namespace gossamer {
 namespace {
 
 class MpiCarrier final : public Carrier {
  public:
-  MpiCarrier(std::shared_ptr<mpi::Channel> channel, int rank, std::string remark) noexcept
-      : channel_(std::move(channel)), rank_(rank), remark_(std::move(remark)) {}
+  MpiCarrier(std::shared_ptr<mpi::Channel> channel, int rank, mpi::EndpointSettings settings) noexcept
+      : channel_(std::move(channel)), rank_(rank), settings_(std::move(settings)) {}
   ~MpiCarrier() override {
     const std::unique_lock lock = channel_->lock();
     channel_->release();
@@ -20,7 +20,7 @@ class MpiCarrier final : public Carrier {
 
   [[nodiscard]] std::string_view name() const noexcept override { return "mpi"; }
   std::unique_ptr<Endpoint> open(const EndpointContext& context) override {
-    return mpi::open_endpoint(*channel_, context, remark_);
+    return mpi::open_endpoint(*channel_, context, settings_);
   }
   [[nodiscard]] std::optional<std::uint64_t> simulated_host() const noexcept override {
     if (channel_->messages().is_simulated == 0) return std::nullopt;
@@ -30,14 +30,14 @@ class MpiCarrier final : public Carrier {
  private:
   std::shared_ptr<mpi::Channel> channel_;
   int rank_;
-  std::string remark_;
+  mpi::EndpointSettings settings_;
 };
 
 }  // namespace
 
 std::shared_ptr<Carrier> mpi_carrier(const goss_messages& messages, int rank, double timeout_seconds,
-                                     std::string remark) {
-  return std::make_shared<MpiCarrier>(mpi::Channel::open(messages, timeout_seconds), rank, std::move(remark));
+                                     mpi::EndpointSettings settings) {
+  return std::make_shared<MpiCarrier>(mpi::Channel::open(messages, timeout_seconds), rank, std::move(settings));
 }
 
 TransportEntry mpi_entry() noexcept {

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "transport/mpi/channel.hpp"
 #include "transport/mpi/inbox.hpp"
 #include "transport/mpi/outbox.hpp"
 #include "transport/mpi/outcome.hpp"
@@ -23,9 +24,17 @@ namespace {
 /// A rank that ends its communicator waits so long for its peers. Until then their asynchronous gossip goes on.
 constexpr double kLingerSeconds = 5;
 
+/// Long pieces save work. But MPI sends a piece above its eager limit only when the receiver has answered. Over TCP
+/// that answer waits behind the receiver's own data, and the link falls idle meanwhile.
+std::size_t piece_bytes_over(Network network) noexcept {
+  constexpr std::size_t kEagerInOpenMpi = 60 * 1024;
+  if (network == Network::rdma) return kLongestPiece;
+  return network == Network::tcp_of_open_mpi ? kEagerInOpenMpi : kShortBytes;
+}
+
 class MpiEndpoint final : public Endpoint, private PacketHandler {
  public:
-  MpiEndpoint(Channel& channel, const EndpointContext& context, std::string remark);
+  MpiEndpoint(Channel& channel, const EndpointContext& context, EndpointSettings settings);
   ~MpiEndpoint() override;
   MpiEndpoint(const MpiEndpoint&) = delete;
   MpiEndpoint& operator=(const MpiEndpoint&) = delete;
@@ -45,7 +54,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
 
  private:
   struct Peer {
-    Peer(Packets& packets, int rank) : inbox(rank), outbox(packets, rank) {}
+    Peer(Packets& packets, int rank, std::size_t piece_bytes) : inbox(rank), outbox(packets, rank, piece_bytes) {}
     bool fail_all(Status status) noexcept {
       const bool has_receives = inbox.fail_all(status);
       return outbox.fail_all(status) || has_receives;
@@ -69,7 +78,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   Packets& packets_;
   int rank_;
   double linger_seconds_;
-  std::string remark_;
+  EndpointSettings settings_;
   int timer_ = -1;  // It ends the pause between two polls.
   std::map<int, Peer> peers_;
   std::vector<std::pair<Peer*, Deadline>> leaving_;  // These peers have said farewell, and will be gone then.
@@ -79,12 +88,12 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   bool may_block_ = false;  // A simulated rank has nothing to do until the next message.
 };
 
-MpiEndpoint::MpiEndpoint(Channel& channel, const EndpointContext& context, std::string remark)
+MpiEndpoint::MpiEndpoint(Channel& channel, const EndpointContext& context, EndpointSettings settings)
     : channel_(channel),
       packets_(channel.add()),
       rank_(context.rank),
       linger_seconds_(std::min(context.timeout_seconds, kLingerSeconds)),
-      remark_(std::move(remark)) {
+      settings_(std::move(settings)) {
   if (channel.messages().is_simulated != 0) return;
   timer_ = ::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
   if (timer_ < 0) fail(Status::system, "transport mpi: no file descriptor for a timer: ", std::strerror(errno));
@@ -96,10 +105,10 @@ MpiEndpoint::~MpiEndpoint() {
   if (timer_ >= 0) ::close(timer_);
 }
 
-void MpiEndpoint::connect(int peer, Bytes /*address*/, bool /*same_host*/) {
+void MpiEndpoint::connect(int peer, Bytes /*address*/, bool same_host) {
   const std::unique_lock lock = channel_.lock();
   if (!channel_.obstacle().empty()) fail(Status::system, channel_.obstacle());
-  peers_.try_emplace(peer, packets_, peer);
+  peers_.try_emplace(peer, packets_, peer, same_host ? kLongestPiece : piece_bytes_over(settings_.network));
   packets_.connect(peer);
 }
 
@@ -172,8 +181,9 @@ bool MpiEndpoint::arm() {
 }
 
 std::string MpiEndpoint::describe() const {
-  std::string text = sentence("transport mpi: the program's own MPI", remark_, '\n');
-  for (const auto& [rank, peer] : peers_) text += sentence("  rank ", rank, " by MPI\n");
+  std::string text = sentence("transport mpi: the program's own MPI", settings_.remark, '\n');
+  for (const auto& [rank, peer] : peers_)
+    text += sentence("  rank ", rank, ": pieces of up to ", peer.outbox.piece_bytes(), " bytes\n");
   return text;
 }
 
@@ -208,9 +218,9 @@ bool MpiEndpoint::lose_peers_that_have_left() noexcept {
 
 }  // namespace
 
-std::unique_ptr<Endpoint> open_endpoint(Channel& channel, const EndpointContext& context, std::string remark) {
+std::unique_ptr<Endpoint> open_endpoint(Channel& channel, const EndpointContext& context, EndpointSettings settings) {
   const std::unique_lock lock = channel.lock();
-  return std::make_unique<MpiEndpoint>(channel, context, std::move(remark));
+  return std::make_unique<MpiEndpoint>(channel, context, std::move(settings));
 }
 
 }  // namespace gossamer::mpi

@@ -26,11 +26,12 @@ void Inbox::receive(std::uint64_t tag, MutableBytes buffer, Transfer& transfer) 
 
 void Inbox::on_packet(const Head& head, Bytes piece) {
   if (head.offset == 0) begin_message(head);
-  if (arriving_ == nullptr || head.length != arriving_->length || head.offset != arriving_->arrived) {
+  if (arriving_ == nullptr || head.offset != arriving_->arrived || piece.size() > arriving_->length - head.offset) {
     fail(Status::corrupt, "transport mpi: rank ", peer_, " has sent a piece that continues no message");
   }
   Entry& entry = *arriving_;
   if (entry.is_early) {
+    entry.kept.reserve(entry.length);
     entry.kept.insert(entry.kept.end(), piece.begin(), piece.end());
   } else if (entry.transfer != nullptr && entry.fits()) {
     std::ranges::copy(piece, entry.buffer.subspan(entry.arrived).begin());

@@ -19,9 +19,9 @@ void Outbox::add(std::uint64_t tag, Bytes data, Transfer& transfer) {
 void Outbox::flush() {
   while (!queued_.empty() && started_ - ended_ < kWindow) {
     Send& send = queued_.front();
-    const Bytes piece = send.data.subspan(send.next.offset, send.next.piece_bytes());
-    packets_.send(peer_, send.next, piece);
-    send.next.offset += piece.size();
+    send.next.bytes = std::min<std::uint64_t>(piece_bytes_, send.next.length - send.next.offset);
+    packets_.send(peer_, send.next, send.data.subspan(send.next.offset, send.next.bytes));
+    send.next.offset += send.next.bytes;
     const bool is_last = send.next.offset == send.next.length;
     ending_[started_++ % kWindow] = is_last ? send.transfer : nullptr;
     if (is_last) spare_.splice(spare_.begin(), queued_, queued_.begin());

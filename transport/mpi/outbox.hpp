@@ -14,7 +14,8 @@ namespace gossamer::mpi {
 /// MPIs move nothing while the program computes.
 class Outbox {
  public:
-  Outbox(Packets& packets, int peer) noexcept : packets_(packets), peer_(peer) {}
+  Outbox(Packets& packets, int peer, std::size_t piece_bytes) noexcept
+      : packets_(packets), peer_(peer), piece_bytes_(piece_bytes) {}
 
   /// Makes the transfer pending. flush() must follow.
   void add(std::uint64_t tag, Bytes data, Transfer& transfer);
@@ -26,10 +27,11 @@ class Outbox {
   void abandon(const Transfer& transfer) noexcept;
   /// Ends all pending sends. Returns whether there were any.
   bool fail_all(Status status) noexcept;
+  [[nodiscard]] std::size_t piece_bytes() const noexcept { return piece_bytes_; }
 
  private:
   /// So many packets are under way at most. That bounds the memory for copies, here and on the peer.
-  static constexpr std::size_t kWindow = 16;
+  static constexpr std::size_t kWindow = 64;
 
   struct Send {
     Transfer* transfer = nullptr;
@@ -39,6 +41,7 @@ class Outbox {
 
   Packets& packets_;
   int peer_;
+  std::size_t piece_bytes_;
   std::list<Send> queued_;
   std::list<Send> spare_;
   std::array<Transfer*, kWindow> ending_{};  // For each packet under way: the send that ends with it, or null.

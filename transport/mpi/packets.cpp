@@ -9,7 +9,7 @@ namespace gossamer::mpi {
 namespace {
 
 constexpr std::uint64_t kFarewellOffset = UINT64_MAX;
-constexpr Head kFarewellHead{.tag = 0, .length = kFarewellOffset, .offset = kFarewellOffset};
+constexpr Head kFarewellHead{.offset = kFarewellOffset};
 
 }  // namespace
 
@@ -90,7 +90,7 @@ void Packets::on_head(Peer& peer) {
   Packet& packet = *std::exchange(peer.listening, nullptr);
   const Head head = packet.head();
   if (head.offset == kFarewellOffset) return;
-  if (head.piece_bytes() > kShortBytes) start_receive(packet, piece_tag_, add_long_piece(packet, head.piece_bytes()));
+  if (head.bytes > kShortBytes) start_receive(packet, piece_tag_, add_long_piece(packet, head.bytes));
   listen(peer);
 }
 
@@ -102,7 +102,7 @@ void Packets::hand_over(Peer& peer, PacketHandler* handler) {
     if (handler != nullptr && head.offset == kFarewellOffset) {
       handler->on_farewell(peer.rank);
     } else if (handler != nullptr) {
-      handler->on_packet(peer.rank, head, piece.first(head.piece_bytes()));
+      handler->on_packet(peer.rank, head, piece.first(head.bytes));
     }
     recycle_first(peer.in);
   }

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -13,18 +12,16 @@
 
 namespace gossamer::mpi {
 
-inline constexpr std::size_t kShortBytes = 8 * 1024;    ///< A piece up to this size travels in the message of its head.
-inline constexpr std::size_t kPieceBytes = 512 * 1024;  ///< A longer message is cut into pieces of this size.
+/// A piece up to this size travels in the message of its head. MPIs send such a message without a rendezvous.
+inline constexpr std::size_t kShortBytes = 8000;
+inline constexpr std::size_t kLongestPiece = 512 * 1024;
 
 /// Describes one piece of a message. MPI's own tags are too short for the library's tags.
 struct Head {
   std::uint64_t tag = 0;
   std::uint64_t length = 0;  ///< of the whole message
   std::uint64_t offset = 0;  ///< of this piece
-
-  [[nodiscard]] std::size_t piece_bytes() const noexcept {
-    return static_cast<std::size_t>(std::min<std::uint64_t>(kPieceBytes, length - offset));
-  }
+  std::uint64_t bytes = 0;   ///< of this piece
 };
 
 /// Hears of each peer's packets in the order in which they were sent.
@@ -59,7 +56,7 @@ class Packets {
 
   /// The peer must connect to this rank, too.
   void connect(int peer);
-  /// Copies the piece, which has head.piece_bytes().
+  /// Copies the piece, which has head.bytes.
   void send(int peer, const Head& head, Bytes piece);
   /// Returns whether any request has completed. Without a handler the packets are dropped.
   bool poll(PacketHandler* handler, bool block);

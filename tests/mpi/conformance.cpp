@@ -22,7 +22,7 @@ namespace {
 /// A file of zeros is an empty board. The board stays mapped until the process ends.
 SharedBoard& map_board(const goss_bootstrap& ranks) {
   using Name = std::array<char, 32>;
-  Name name{"/tmp/gossamer-board-XXXXXX"};
+  Name name{"gossamer-board-XXXXXX"};
   int file = ranks.rank == 0 ? ::mkstemp(name.data()) : -1;
   expect(ranks.rank != 0 || ::ftruncate(file, sizeof(SharedBoard)) == 0, "no file for the board");
   std::vector<Name> names(static_cast<std::size_t>(ranks.size));

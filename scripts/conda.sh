@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # scripts/conda.sh [mpich | openmpi]
 # Builds the conda package for that MPI (default: mpich) in build/conda, installs the package into a new environment,
-# and tries the command, the library and the libraries for unmodified programs there. Takes micromamba. The first time
-# compiles the whole library with conda-forge's compiler, later ones are served by ccache.
+# and tries the command, the library and the libraries for unmodified programs there. Takes micromamba, and compiles for
+# minutes with conda-forge's compiler.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 

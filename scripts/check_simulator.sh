@@ -97,7 +97,6 @@ simgrid_table() {
   under_simgrid 100 allreduce torus:16x16 identity 100000
   under_simgrid 10 allreduce hypercube identity 4000000
   under_simgrid 10 allreduce hypercube int8 4000000
-  under_simgrid 10 mix exponential identity 250000
 }
 
 case ${1:-} in

@@ -10,6 +10,17 @@ constexpr std::size_t kLine = 64;
 constexpr int kLooks = 100;  // at the counters before a call is suspended, which takes longer than they do
 constexpr int kLooksWithoutEngine = 20000;  // A rank that has needed the engine in the last call is late by as much.
 
+/// Wakes the ranks that wait for a store of every rank. Among many ranks only the last to store does so: else each of n
+/// stores would wake up to n ranks, which find that others are still missing.
+void wake_when_complete(HostRanks& ranks, FunctionRef<bool()> have_all_stored) {
+  constexpr std::size_t kFewSleepers = 16;
+  if (ranks.group().ranks.size > kFewSleepers) {
+    std::atomic_thread_fence(std::memory_order_seq_cst);  // Of two last ranks, at least one sees the other's store.
+    if (!have_all_stored()) return;
+  }
+  ranks.wake_sleepers();
+}
+
 }  // namespace
 
 std::size_t HostBoard::Layout::head_distance() const noexcept {
@@ -95,14 +106,15 @@ void HostBoard::show_with_record(Bytes values) const noexcept {
 
 HostBoard::Awaited HostBoard::show_record(Bytes own) {
   const std::uint64_t call = gathered_ + 1;
+  const Awaited awaited{{reinterpret_cast<std::byte*>(&head(0, call).calls), layout_.head_distance()}, all_, call};
   if (!std::exchange(is_shown_, true)) {
     Head& mine = head(group().ranks.digit, call);
     mine.data = std::exchange(data_, {});
     std::ranges::copy(own, record(group().ranks.digit, call));
     mine.calls.store(call, std::memory_order_release);
-    ranks_.wake_sleepers();
+    wake_when_complete(ranks_, [&] { return first_missing(awaited) == size(); });
   }
-  return {{reinterpret_cast<std::byte*>(&head(0, call).calls), layout_.head_distance()}, all_, call};
+  return awaited;
 }
 
 Task HostBoard::gather(Call& call, MutableBytes records, std::size_t used) {
@@ -161,7 +173,8 @@ Task HostBoard::begin_step(Call& call, std::size_t step, Places readers) {
 
 void HostBoard::end_stage(std::size_t stage, std::size_t step) noexcept {
   end_unawaited_stage(stage, step);
-  ranks_.wake_sleepers();
+  if (group().caches.size() > 1) return ranks_.wake_sleepers();  // Ranks then wait for some of the others only.
+  wake_when_complete(ranks_, [&] { return first_missing({counters(stage), all_, first_step_ + step + 1}) == size(); });
 }
 
 void HostBoard::end_unawaited_stage(std::size_t stage, std::size_t step) const noexcept {

@@ -27,51 +27,64 @@ std::vector<std::size_t> sizes_for(std::size_t members, bool far) {
   return sizes;
 }
 
-}  // namespace
-
-Shortcuts::Shortcuts(std::span<const int> members, int rank, bool far) : far_(far) {
-  if (members.empty()) return;
+std::vector<RankDimension> shortcuts_between(std::span<const int> members, int rank, bool far) {
+  std::vector<RankDimension> dimensions;
+  if (members.empty()) return dimensions;
   const auto own = static_cast<std::size_t>(std::ranges::find(members, rank) - members.begin());
   std::size_t stride = members.size();
-  for (const std::size_t size : sizes_for(members.size(), far_)) {
+  for (const std::size_t size : sizes_for(members.size(), far)) {
     stride /= size;
     const std::size_t digit = own / stride % size;
     std::vector<int> peers;
     for (std::size_t other = 0; other < size; ++other) peers.push_back(members[own + (other - digit) * stride]);
     const Dimension dimension{.size = size, .stride = stride, .direct = size <= kMostDirect};
-    dimensions_.push_back({dimension, digit, stride, static_cast<std::uint32_t>(dimensions_.size()), std::move(peers)});
-    dimensions_.back().has_chords = !dimension.direct && merges_records(members.size());
+    dimensions.push_back({dimension, digit, stride, static_cast<std::uint32_t>(dimensions.size()), std::move(peers)});
+    dimensions.back().has_chords = !dimension.direct && merges_records(members.size());
   }
+  return dimensions;
 }
 
-std::vector<int> Shortcuts::possible_peers(std::span<const int> members, int rank) {
-  return Shortcuts(members, rank, true).peers();
+/// Appends those peers of a dimension that `ranks` lacks.
+void add_peers_of(const RankDimension& dimension, std::vector<int>& ranks) {
+  const auto add = [&](int peer) {
+    if (peer != dimension.peers[dimension.digit] && std::ranges::find(ranks, peer) == ranks.end())
+      ranks.push_back(peer);
+  };
+  for (const int peer : dimension.peers) {
+    if (dimension.direct || peer == dimension.next() || peer == dimension.previous()) add(peer);
+  }
+  if (!dimension.has_chords) return;
+  for (const std::size_t digit : chords_of(dimension)) add(dimension.peers[digit]);
+}
+
+}  // namespace
+
+Shortcuts::Shortcuts(std::span<const int> members, int rank, bool far, std::span<const int> everybody)
+    : dimensions_(shortcuts_between(members, rank, far)),
+      of_everybody_(shortcuts_between(everybody, rank, far)),
+      far_(far) {}
+
+std::vector<int> Shortcuts::possible_peers(std::span<const int> members, int rank, std::span<const int> everybody) {
+  return Shortcuts(members, rank, true, everybody).peers();
 }
 
 std::vector<int> Shortcuts::peers() const {
   std::vector<int> ranks;
-  for (const RankDimension& dimension : dimensions_) {
-    for (const int peer : dimension.peers) {
-      const bool adjacent = dimension.direct || peer == dimension.next() || peer == dimension.previous();
-      if (adjacent && peer != dimension.peers[dimension.digit]) ranks.push_back(peer);
-    }
-    if (!dimension.has_chords) continue;
-    for (const std::size_t digit : chords_of(dimension)) {
-      const int peer = dimension.peers[digit];
-      if (peer != dimension.next() && peer != dimension.previous()) ranks.push_back(peer);
-    }
-  }
+  for (const RankDimension& dimension : dimensions_) add_peers_of(dimension, ranks);
+  for (const RankDimension& dimension : of_everybody_) add_peers_of(dimension, ranks);
   return ranks;
 }
 
 const std::vector<RankDimension>& Shortcuts::for_records(const std::vector<RankDimension>& usual) const noexcept {
-  return !dimensions_.empty() && ranks_of(usual) == ranks_of(dimensions_) ? dimensions_ : usual;
+  if (!dimensions_.empty() && ranks_of(usual) == ranks_of(dimensions_)) return dimensions_;
+  return !of_everybody_.empty() && ranks_of(usual) == ranks_of(of_everybody_) ? of_everybody_ : usual;
 }
 
 const std::vector<RankDimension>& Shortcuts::for_sum(const std::vector<RankDimension>& usual,
                                                      std::size_t bytes) const noexcept {
   const bool is_small = bytes <= (far_ ? kMostFarBytes : kMostNearBytes);
-  return is_small && steps_of(dimensions_) < steps_of(usual) ? for_records(usual) : usual;
+  const std::vector<RankDimension>& other = for_records(usual);
+  return is_small && steps_of(other) < steps_of(usual) ? other : usual;
 }
 
 const std::vector<RankDimension>& Shortcuts::for_sum(const std::vector<RankDimension>& usual, Codec& codec,

@@ -20,14 +20,16 @@ class Shortcuts {
   /// None: all calls follow the topology.
   Shortcuts() = default;
   /// `members`: the ranks that exchange records by messages, in the order of their records (see own_record()), which
-  /// shortcuts keep. `far`: the same on all of them.
-  Shortcuts(std::span<const int> members, int rank, bool far);
+  /// shortcuts keep. `far`: the same on all of them. `everybody`: all ranks in the order of their records, if they get
+  /// a graph of their own besides that of the members. Calls without a board in shared memory need that graph.
+  Shortcuts(std::span<const int> members, int rank, bool far, std::span<const int> everybody = {});
   /// The peers that `rank` may have, near or far.
-  static std::vector<int> possible_peers(std::span<const int> members, int rank);
+  static std::vector<int> possible_peers(std::span<const int> members, int rank, std::span<const int> everybody = {});
 
   /// The ranks with which this one exchanges messages.
   [[nodiscard]] std::vector<int> peers() const;
-  /// Along which the ranks of the dimensions `usual` gather records: `usual`, unless they are the members.
+  /// Along which the ranks of the dimensions `usual` gather records: `usual`, unless they are the members,
+  /// or everybody.
   [[nodiscard]] const std::vector<RankDimension>& for_records(const std::vector<RankDimension>& usual) const noexcept;
   /// The same for an all-reduce of `bytes` uncompressed bytes.
   [[nodiscard]] const std::vector<RankDimension>& for_sum(const std::vector<RankDimension>& usual,
@@ -43,6 +45,7 @@ class Shortcuts {
 
  private:
   std::vector<RankDimension> dimensions_;
+  std::vector<RankDimension> of_everybody_;
   bool far_ = false;
 };
 

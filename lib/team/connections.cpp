@@ -50,6 +50,7 @@ class Wiring {
         config_(config),
         places_(places),
         members_(peers.members),
+        everybody_(peers.everybody),
         neighbours_(peers.neighbours.begin(), peers.neighbours.end()) {}
 
   Connections connect(Reception reception);
@@ -90,6 +91,7 @@ class Wiring {
   const Config& config_;
   std::span<const Place> places_;
   std::span<const int> members_;
+  std::span<const int> everybody_;
   std::vector<int> neighbours_;  // with the peers of shortcuts, once the ranks know that they have them
   std::vector<Card> cards_;
   std::vector<Way> ways_;  // see Bootstrap::ways()
@@ -241,7 +243,8 @@ Clock::duration Wiring::round_trip() const {
 }
 
 Findings Wiring::explore() {
-  const std::vector<int> spares = without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank()));
+  const std::vector<int> spares =
+      without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank(), everybody_));
   if (!knows_ways()) connect_lifelines(spares);
 
   Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = round_trip()};
@@ -273,7 +276,7 @@ std::vector<int> Wiring::without_neighbours(std::vector<int> ranks) const {
 
 void Wiring::make_shortcuts() {
   const bool far = config_.shortcuts == "auto" ? made_.round_trip > Schedule::kFar : config_.shortcuts == "far";
-  made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far);
+  made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far, everybody_);
 }
 
 /// For ranks that can all reach each other.

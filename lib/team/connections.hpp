@@ -30,8 +30,9 @@ struct Connections {
 
 /// To whom a rank connects.
 struct Peers {
-  std::span<const int> neighbours;    ///< each of which names this rank, too
-  std::span<const int> members = {};  ///< between which Shortcuts are wanted, if the neighbours' network leads there
+  std::span<const int> neighbours;      ///< each of which names this rank, too
+  std::span<const int> members = {};    ///< between which Shortcuts are wanted, if the neighbours' network leads there
+  std::span<const int> everybody = {};  ///< see Shortcuts
 };
 
 /// What a rank tells of itself before it connects.

@@ -226,9 +226,13 @@ std::vector<int> TeamBuilder::shortcut_members() const {
 void TeamBuilder::connect(Reception reception) {
   const std::vector<int> neighbours = team_.neighbours();
   const std::vector<int> members = shortcut_members();
+  // Registrations and barriers go between all ranks, also where the ranks of a host share memory.
+  const bool needs_everybody =
+      config_.shortcuts != "off" && merges_records(team_.owners.size()) && members.size() < team_.owners.size();
+  const Peers peers{neighbours, members, needs_everybody ? team_.owners : std::span<const int>()};
   Connections connections;
   try {
-    connections = connect_ranks(bootstrap_, config_, team_.places, {neighbours, members}, std::move(reception));
+    connections = connect_ranks(bootstrap_, config_, team_.places, peers, std::move(reception));
   } catch (const Error& error) {
     if (neighbours.size() <= team_.topology->neighbours(team_.rank).size() || !config_.is_isotropic) throw;
     fail(error.status(), error.what(), ". outer=iso connects all hosts with each other; if only the topology's ",

@@ -158,6 +158,25 @@ TEST_CASE("a rank receives a summary for each doubling of the ranks") {
   }
 }
 
+// Each message of a barrier has one byte.
+TEST_CASE("a barrier takes a message for each doubling of the ranks, also where they share memory") {
+  for (const char* const node : {"node=auto", "node=64", "node=16"}) {
+    INFO(std::string(node));
+    ThreadGroup group(128, 300);
+    run_ranks(
+        128,
+        [&](int rank) {
+          const CommHandle comm =
+              make_comm(group, rank, sentence(node, " transport=inproc timeout=300 progress=polling"));
+          const std::uint64_t before = stats_of(comm.get()).bytes_received;
+          ok(goss_barrier(comm.get()), "a barrier");
+          const std::uint64_t messages = stats_of(comm.get()).bytes_received - before;
+          expect(messages == 7, messages, " messages have come");
+        },
+        400);
+  }
+}
+
 /// A bootstrap that counts the bytes that a rank tells all others.
 struct Counted {
   static int allgather(void* context, const void* mine, void* all, size_t bytes) {

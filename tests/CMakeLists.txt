@@ -242,6 +242,20 @@ foreach(source ${c99_sources})
   endforeach()
 endforeach()
 
+# 256 processes on this host, within the usual limit of open files; and 64 on emulated hosts.
+if(NOT GOSSAMER_SANITIZE)
+  add_executable(crowd lib/host/crowd.c)
+  target_link_libraries(crowd PRIVATE gossamer gossamer_warnings)
+  set(run_crowd sh -c "ulimit -n 1024 && exec \"$@\"" sh ${CMAKE_CURRENT_SOURCE_DIR}/install/run_env.sh 256 29707
+    $<TARGET_FILE:crowd>)
+  add_test(NAME crowd.default COMMAND ${run_crowd})
+  add_test(NAME crowd.messages COMMAND ${run_crowd} node=off)
+  add_test(NAME crowd.one_by_one COMMAND ${run_crowd} node=auto one-by-one)
+  add_test(NAME crowd.hosts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lib/bootstrap/tree_hosts_check.sh $<TARGET_FILE:crowd>)
+  set_tests_properties(crowd.default crowd.messages crowd.one_by_one crowd.hosts
+    PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+endif()
+
 # gossamer.hpp from C++17, without MPI and with each: an MPI_Comm is a pointer in Open MPI, and an int in MPICH.
 if(NOT GOSSAMER_SANITIZE)
   add_executable(cpp17.env install/cpp17.cpp)

@@ -10,7 +10,7 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran interposer[.].
   members[.]churn rdma[.].* transport_mpi[.].*)
 
 # A minute and more each: .ci/run takes them in turn.
-string(JOIN "|" long docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
+string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
   laws_mpi[.](mpich|abi)[.]n[34] laws_mpi[.]openmpi[.]n8 members[.]churn python[.]pytorch_own python[.]wheel)
 
 get_property(names DIRECTORY PROPERTY TESTS)
@@ -39,7 +39,7 @@ get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  #
 foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
-    "^(quick|gossamer_tests|slow_cases|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+    "^(quick|gossamer_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
   if(targets)
     add_dependencies(quick ${targets})
   endif()

@@ -16,9 +16,10 @@ using kernels::kMaxKey;
 constexpr std::size_t kSmallTensor = 4096;            // sampling costs more than looking at every value
 constexpr std::size_t kBlock = 4096;                  // values between two checks for room in count_bracket()
 constexpr std::size_t kPiece = std::size_t{1} << 18;  // values that one thread looks at
-constexpr std::size_t kMinSample = 2048;
+constexpr std::size_t kValuesOfASample = 256;  // A sampled value costs as much as a cache line of values in a pass.
+constexpr std::size_t kMinSample = 1024;
 constexpr std::size_t kMaxSample = 32768;
-constexpr double kSampleDeviations = 5;  // the bracket misses once in about a million calls
+constexpr double kSampleDeviations = 4;  // the bracket misses once in about 10,000 calls
 constexpr std::size_t kSparse = 16;      // choose_sums() keeps the entries: at most one value in so many
 
 }  // namespace
@@ -30,7 +31,7 @@ void TopKSelector::reset() noexcept {
 
 TopKSelector::Bracket TopKSelector::sample(std::span<const float> tensor, std::size_t k, std::span<const float> added) {
   if (tensor.size() <= kSmallTensor) return {0, kMaxKey, tensor.size()};
-  const std::size_t taken = std::clamp(tensor.size() / 64, kMinSample, kMaxSample);
+  const std::size_t taken = std::clamp(tensor.size() / kValuesOfASample, kMinSample, kMaxSample);
   sample_.take(tensor, taken, added);
 
   const double share = static_cast<double>(k) / static_cast<double>(tensor.size());
@@ -105,7 +106,7 @@ bool TopKSelector::choose_sums(std::span<const float> values, std::span<const fl
   if (k > values.size() / kSparse || values.size() > std::numeric_limits<std::uint32_t>::max()) return false;
   const Bracket bracket = sample(values, k, added);
   const std::uint32_t above = std::max(bracket.low, 1U) - 1;
-  const std::size_t most = std::min(k + 2 * bracket.expected, values.size());
+  const std::size_t most = std::min(k + bracket.expected * 3 / 2, values.size());
   chosen.reserve(most + kBlock + kernels::kStoreSlack);
   const Sums sums{values, added, 0};
   if (!pick_in_pieces(sums, above, most, chosen) && !pick(sums, above, most, chosen)) return false;

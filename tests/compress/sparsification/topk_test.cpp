@@ -10,6 +10,7 @@
 #include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/payload/sparse_payload.hpp"
+#include "compress/sparsification/magnitude_sample.hpp"
 
 namespace gossamer::topk_test {
 namespace {
@@ -69,6 +70,21 @@ const char* const kIndices[] = {"raw", "bitpack", "golomb", "bitmap", "auto"};
 const std::size_t kCounts[] = {0, 1, 2, 1009, 100003};
 
 }  // namespace
+
+TEST_CASE("the n-th largest key is that of a sorted copy, and no key is lost") {
+  std::mt19937 random(7);
+  for (const std::uint32_t range : {1U, 3U, 1000U, 1U << 20, kernels::kMaxKey}) {
+    for (const std::size_t count : {1U, 128U, 129U, 1009U}) {
+      std::vector<std::uint32_t> keys(count);
+      for (std::uint32_t& key : keys) key = kernels::kMaxKey - static_cast<std::uint32_t>(random() % range);
+      std::vector<std::uint32_t> sorted = keys;
+      std::sort(sorted.rbegin(), sorted.rend());
+      for (const std::size_t n : {std::size_t{0}, count / 3, count - 1}) CHECK(nth_largest(keys, n) == sorted[n]);
+      std::sort(keys.rbegin(), keys.rend());
+      CHECK((keys == sorted));
+    }
+  }
+}
 
 TEST_CASE("topk keeps the five largest of the published example") {
   std::vector<float> values = {-1.7F, 2.9F, 10.5F, 11.4F, -23.1F, 0.88F, 1.01F, 0, 5.51F, -0.98F};

@@ -18,6 +18,8 @@
 HWY_BEFORE_NAMESPACE();
 namespace gossamer::kernels::HWY_NAMESPACE {
 
+constexpr std::size_t kPrefetchBytes = kPrefetchFloats * sizeof(float);
+
 /// out ← op(out, in), vector by vector. Returns whether every result is finite.
 template <class Lanes, class Op>
 HWY_INLINE bool transform(MutableBytes out, Bytes in, const Op& op) {
@@ -26,6 +28,8 @@ HWY_INLINE bool transform(MutableBytes out, Bytes in, const Op& op) {
   auto found = nothing_found(d);
   std::size_t at = 0;
   for (; at + step <= out.size(); at += step) {
+    hwy::Prefetch(out.data() + at + kPrefetchBytes);
+    hwy::Prefetch(in.data() + at + kPrefetchBytes);
     const auto result = op(d, Lanes::load(d, out.data() + at), Lanes::load(d, in.data() + at));
     found = look_at(d, Lanes::store(d, result, out.data() + at), found);
   }
@@ -126,6 +130,8 @@ HWY_INLINE bool finite(Bytes values) {
   auto found = nothing_found(d);
   std::size_t at = 0;
   for (; at + 2 * step <= values.size(); at += 2 * step) {
+    hwy::Prefetch(values.data() + at + kPrefetchBytes);
+    hwy::Prefetch(values.data() + at + step + kPrefetchBytes);
     found = look_at(d, Lanes::load(d, values.data() + at), found);
     found = look_at(d, Lanes::load(d, values.data() + at + step), found);
   }

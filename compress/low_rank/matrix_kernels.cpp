@@ -7,6 +7,7 @@
 #define HWY_TARGET_INCLUDE "compress/low_rank/matrix_kernels.cpp"
 #include <hwy/foreach_target.h>
 // After foreach_target.h, which includes this file again for every instruction set.
+#include <hwy/cache_control.h>
 #include <hwy/highway.h>
 
 #include <algorithm>
@@ -67,6 +68,12 @@ struct Partial {
   HWY_INLINE V load(D d, const float* from) const { return load_first(d, from, count); }
   HWY_INLINE void store(D d, V values, float* to) const { store_first(d, values, to, count); }
 };
+
+/// The hardware prefetchers fall behind on several short rows at once. Prefetches beyond the matrix do nothing.
+template <std::size_t R>
+HWY_INLINE void prefetch_next_rows(const float* at, std::size_t stride) {
+  for (std::size_t i = R; i < 2 * R; ++i) hwy::Prefetch(at + i * stride);
+}
 
 /// Calls step(access, column) for every vector of a row of `cols`.
 template <class Step>
@@ -155,6 +162,7 @@ struct ColumnProducts {
     }
     for_each_vector(d, matrix.cols, [&](const auto& access, std::size_t j) HWY_ATTR {
       V values[R];
+      prefetch_next_rows<R>(from + j, matrix.stride);
       for (std::size_t i = 0; i < R; ++i) values[i] = access.load(d, from + i * matrix.stride + j);
       for (std::size_t c = 0; c < K; ++c) {
         V sum = access.load(d, to + c * sums.stride + j);
@@ -169,27 +177,34 @@ struct OuterProducts {
   Factor left;
   Factor right;
   Matrix<float> out;
-  bool subtract;  ///< subtracts from `out` instead of replacing it
+  const float* minuend;  ///< The product is subtracted from this matrix, which has the layout of `out`. May be null.
+  float scale = 1;       ///< The result is multiplied by this number.
 
   template <std::size_t R, std::size_t K>
   HWY_NOINLINE HWY_ATTR void run(std::size_t row, std::size_t k) const {
     const D d;
-    float* HWY_RESTRICT to = out.data + row * out.stride;
+    float* const to = out.data + row * out.stride;
+    const float* const from = k == 0 && minuend != nullptr ? minuend + row * out.stride : to;
     const float* HWY_RESTRICT columns = right.data + k * right.stride;
-    const bool first = k == 0 && !subtract;
-    const float sign = subtract ? -1.0F : 1.0F;
+    const bool first = k == 0 && minuend == nullptr;
+    const float sign = minuend != nullptr ? -1.0F : 1.0F;
+    const V factor = hn::Set(d, k + K == left.rank ? scale : 1.0F);
     V weights[R][K];
     for (std::size_t i = 0; i < R; ++i) {
       for (std::size_t c = 0; c < K; ++c) weights[i][c] = hn::Set(d, sign * left.data[(k + c) * left.stride + row + i]);
     }
     for_each_vector(d, out.cols, [&](const auto& access, std::size_t j) HWY_ATTR {
       V sums[R];
-      for (std::size_t i = 0; i < R; ++i) sums[i] = first ? hn::Zero(d) : access.load(d, to + i * out.stride + j);
+      if (from != to) {
+        prefetch_next_rows<R>(from + j, out.stride);
+        prefetch_next_rows<R>(to + j, out.stride);
+      }
+      for (std::size_t i = 0; i < R; ++i) sums[i] = first ? hn::Zero(d) : access.load(d, from + i * out.stride + j);
       for (std::size_t c = 0; c < K; ++c) {
         const V column = access.load(d, columns + c * right.stride + j);
         for (std::size_t i = 0; i < R; ++i) sums[i] = hn::MulAdd(column, weights[i][c], sums[i]);
       }
-      for (std::size_t i = 0; i < R; ++i) access.store(d, sums[i], to + i * out.stride + j);
+      for (std::size_t i = 0; i < R; ++i) access.store(d, hn::Mul(sums[i], factor), to + i * out.stride + j);
     });
   }
 };
@@ -212,12 +227,36 @@ void project_columns(Matrix<const float> matrix, Factor factor, Matrix<float> su
   for_all(ColumnProducts{matrix, factor, sums}, matrix.rows, factor.rank);
 }
 
+HWY_NOINLINE void outer_products(const OuterProducts& products) {
+  for_all(products, products.out.rows, products.left.rank);
+}
+
 void reconstruct(Factor left, Factor right, Matrix<float> out) {
-  for_all(OuterProducts{left, right, out, false}, out.rows, left.rank);
+  outer_products({left, right, out, nullptr});
 }
 
 void subtract(Factor left, Factor right, Matrix<float> out) {
-  for_all(OuterProducts{left, right, out, true}, out.rows, left.rank);
+  outer_products({left, right, out, out.data});
+}
+
+/// A block of `values` stays in the second-level cache from the first product to the second.
+void replace(Matrix<float> values, const Product& whole, float scale, const Product& part, float* rest) {
+  constexpr std::size_t kRowsOfBlock = 24;  // This is a multiple of every kRows.
+  constexpr std::size_t kColsOfBlock = 2048;
+  const auto from = [](Factor factor, std::size_t first) {
+    return Factor{factor.data + first, factor.rank, factor.stride};
+  };
+  for (std::size_t row = 0; row < values.rows; row += kRowsOfBlock) {
+    for (std::size_t col = 0; col < values.cols; col += kColsOfBlock) {
+      const Matrix<float> block =
+          values.block(row, col, std::min(kRowsOfBlock, values.rows - row), std::min(kColsOfBlock, values.cols - col));
+      if (rest != nullptr) {
+        const Matrix<float> kept{rest + (block.data - values.data), block.rows, block.cols, block.stride};
+        outer_products({from(part.left, row), from(part.right, col), kept, block.data});
+      }
+      outer_products({from(whole.left, row), from(whole.right, col), block, nullptr, scale});
+    }
+  }
 }
 
 constexpr std::size_t kTileRows = kBlockVectors >= 16 ? 8 : 4;
@@ -273,6 +312,7 @@ HWY_EXPORT(project_rows);
 HWY_EXPORT(project_columns);
 HWY_EXPORT(reconstruct);
 HWY_EXPORT(subtract);
+HWY_EXPORT(replace);
 HWY_EXPORT(add_product);
 
 namespace {
@@ -311,6 +351,17 @@ void subtract(Factor left, Factor right, Matrix<float> out) {
   in_pieces(out.rows, piece_of(out.cols, 8), [&](std::size_t row, std::size_t rows) {
     HWY_DYNAMIC_DISPATCH(subtract)
     ({left.data + row, left.rank, left.stride}, right, out.block(row, 0, rows, out.cols));
+  });
+}
+
+void replace(Matrix<float> values, const Product& whole, float scale, const Product& part, float* rest) {
+  in_pieces(values.rows, piece_of(values.cols, 24), [&](std::size_t row, std::size_t rows) {
+    const auto from_row = [&](const Product& product) {
+      return Product{{product.left.data + row, product.left.rank, product.left.stride}, product.right};
+    };
+    HWY_DYNAMIC_DISPATCH(replace)
+    (values.block(row, 0, rows, values.cols), from_row(whole), scale, rest != nullptr ? from_row(part) : part,
+     rest != nullptr ? rest + row * values.stride : nullptr);
   });
 }
 

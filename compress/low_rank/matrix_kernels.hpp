@@ -43,6 +43,15 @@ void reconstruct(Factor left, Factor right, Matrix<float> out);
 /// out(i, j) -= Σ_k left(i, k) · right(j, k), one k after another.
 void subtract(Factor left, Factor right, Matrix<float> out);
 
+/// The matrix left · rightᵀ.
+struct Product {
+  Factor left;
+  Factor right;
+};
+/// Sets `rest` to `values` minus `part`, and then `values` to `scale` times `whole`, in one pass. The bits are those of
+/// subtract() and of reconstruct() with a multiplication. `rest` has the layout of `values`, or is null.
+void replace(Matrix<float> values, const Product& whole, float scale, const Product& part, float* rest);
+
 /// Both sides of the result of add_product() are multiples of this number.
 inline constexpr std::size_t kTile = 16;
 /// The elements of its result that add_product() must compute. The other elements may get any values.

@@ -47,6 +47,14 @@ void HostProducts::add_residual(std::size_t first_row, std::size_t rows) noexcep
   kernels::add(tensor_.subspan(first, count), residual_.subspan(first, count));
 }
 
+void HostProducts::take_result(const FactorCodec& codec, float mean, std::span<float> residual) const {
+  const auto product_of = [this](const FactorCodec::Factors& factors) {
+    return skinny::Product{products_.left(factors.left), products_.right(factors.right)};
+  };
+  skinny::replace({tensor_.data(), sides_.rows, sides_.cols, sides_.cols}, product_of(codec.sum()), mean,
+                  product_of(codec.own_part()), residual.empty() ? nullptr : residual.data());
+}
+
 void HostProducts::read(std::size_t offset, std::span<float> out) const noexcept {
   std::copy_n(product_.begin() + static_cast<std::ptrdiff_t>(offset), out.size(), out.begin());
 }

@@ -17,6 +17,9 @@ class HostProducts final : public TensorProducts {
   void begin(std::span<float> tensor, std::span<const float> residual) noexcept;
   Task multiply(CoroutineHome& home, std::span<const float> factor, bool transposed) override;
   void read(std::size_t offset, std::span<float> out) const noexcept override;
+  /// After the codec's call: replaces the tensor by `mean` times the sum. `residual` gets what this rank has not sent,
+  /// unless that span is empty.
+  void take_result(const FactorCodec& codec, float mean, std::span<float> residual) const;
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return product_.size() * sizeof(float); }
 
  private:

@@ -25,6 +25,8 @@ Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, Step
   if (vectors_.tensor_summed()) {
     std::ranges::fill(state_.residual, 0.0F);
     add_residual(tensor, {}, mean);
+  } else if (products_) {
+    products_->take_result(*codec_.factors(), mean, state_.residual);
   } else {
     take_result(tensor, mean);
   }

@@ -146,6 +146,39 @@ TEST_CASE("reconstruction is the float64 product, with the same bits wherever mu
   }
 }
 
+TEST_CASE("replace gives the bits of a subtraction and of a scaled reconstruction, and touches nothing else") {
+  constexpr float kThird = 1.0F / 3;
+  for (const Case& shape : kCases) {
+    INFO(shape.rows, " x ", shape.cols, ", rank ", shape.rank);
+    const Problem problem(shape);
+    const std::vector<float> own = random_values(problem.right.size(), 5);
+    const skinny::Product whole{problem.left_factor(), problem.right_factor()};
+    const skinny::Product part{problem.left_factor(), {own.data(), shape.rank, shape.cols}};
+    const std::size_t stride = shape.cols + 1;
+    const auto matrix = [&](std::vector<float>& all) {
+      return skinny::Matrix<float>{all.data(), shape.rows, shape.cols, stride};
+    };
+    const std::vector<float> before = random_values(shape.rows * stride, 4);
+    on_every_target([&] {
+      std::vector<float> wanted = before;
+      std::vector<float> wanted_rest = before;
+      skinny::subtract(part.left, part.right, matrix(wanted_rest));
+      skinny::reconstruct(whole.left, whole.right, matrix(wanted));
+      for (std::size_t i = 0; i < wanted.size(); ++i) {
+        if (i % stride < shape.cols) wanted[i] *= kThird;
+        if (i % stride == shape.cols) wanted_rest[i] = 0;
+      }
+      std::vector<float> values = before;
+      std::vector<float> rest(before.size());
+      skinny::replace(matrix(values), whole, kThird, part, rest.data());
+      CHECK((values == wanted && rest == wanted_rest));
+      values = before;
+      skinny::replace(matrix(values), whole, kThird, {}, nullptr);
+      CHECK((values == wanted));
+    });
+  }
+}
+
 TEST_CASE(
     "subtraction takes the float64 product off what is there, with the same bits wherever multiply-add is fused") {
   for (const Case& shape : kCases) {

@@ -1,6 +1,7 @@
 // How a goss_comm begins and ends.
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/collectives/record_merge.hpp"
 #include "lib/communicator/steps/steps.hpp"
 #include "lib/team/mpi_choice.hpp"
 #include "lib/team/team_builder.hpp"
@@ -96,7 +97,9 @@ void join_or_found(goss_comm& comm, std::string_view config) {
 /// Only rank 0 warns of idle keys, since the ranks have the same keys and make the same calls.
 void complete(goss_comm& comm, bool by_environment) {
   comm.communicator->log_in(comm.steps.get());
-  const Config& config = comm.communicator->team().config;
+  Config config = comm.communicator->team().config;
+  // Many ranks take shortcuts even if they are threads.
+  if (merges_records(comm.communicator->team().owners.size())) config.changed.erase("shortcuts");
   const int rank = comm.communicator->team().rank;
   comm.idle_keys =
       std::make_unique<IdleKeys>(config, by_environment, Log(rank, rank == 0 ? config.log : LogLevel::error));

@@ -17,7 +17,7 @@ developers=(
   clang-format clang-tidy-22 shellcheck                        # format.sh, lint.sh and lint_scripts.sh
   doctest-dev nlohmann-json3-dev iproute2 nftables locales     # libraries, emulated hosts and locales of the tests
   liblapack-dev                                                # matrices with which the tests compare
-  graphviz valgrind                                            # graphs: pictures, files to compare; memory, by hand
+  graphviz valgrind                                            # graphs: pictures, files to compare; instructions
   mpich libmpich-dev                                           # the other MPI, for tests, examples and bindings
   flang-22 gfortran-11                                         # other Fortran compilers for the modules
   python3 python3-venv                                         # the tools' JSON in the tests, and the Python wheel

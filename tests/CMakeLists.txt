@@ -206,6 +206,16 @@ if(GOSSAMER_BUILD_BINDINGS AND GOSSAMER_BUILD_TOOLS AND MPICC_openmpi AND MPICC_
   endforeach()
 endif()
 
+# The instructions of typical calls. Another compiler or processor has other counts.
+if(NOT GOSSAMER_SANITIZE AND CMAKE_BUILD_TYPE STREQUAL Release AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64
+    AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
+  add_executable(typical_calls instructions/calls.cpp)
+  target_link_libraries(typical_calls PRIVATE gossamer_simulation gossamer_warnings)
+  add_test(NAME instructions
+    COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/check.py $<TARGET_FILE:typical_calls>)
+  set_tests_properties(instructions PROPERTIES LABELS speed TIMEOUT 300)
+endif()
+
 # What the script does on a machine with a GPU.
 if(NOT GOSSAMER_SANITIZE)
   add_test(NAME gpu_check.rehearsal COMMAND ${PROJECT_SOURCE_DIR}/scripts/gpu_check.sh --rehearse)

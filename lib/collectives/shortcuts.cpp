@@ -39,7 +39,7 @@ std::vector<RankDimension> shortcuts_between(std::span<const int> members, int r
     for (std::size_t other = 0; other < size; ++other) peers.push_back(members[own + (other - digit) * stride]);
     const Dimension dimension{.size = size, .stride = stride, .direct = size <= kMostDirect};
     dimensions.push_back({dimension, digit, stride, static_cast<std::uint32_t>(dimensions.size()), std::move(peers)});
-    dimensions.back().has_chords = !dimension.direct && merges_records(members.size());
+    dimensions.back().has_chords = !dimension.direct;
   }
   return dimensions;
 }

@@ -24,6 +24,7 @@ struct Findings {
   static constexpr std::size_t kMostDevices = 8;
 
   std::vector<std::string> devices{};  ///< that lead to other hosts; the first few
+  std::string device_of_shortcuts{};   ///< that leads only to possible peers of shortcuts; empty if there is none
   bool sees_files = true;              ///< of its neighbours on this host, and has UCX
   bool has_shortcuts = true;           ///< has reached all their possible peers, by these devices
   Clock::duration round_trip{};        ///< to its farthest neighbour
@@ -32,12 +33,15 @@ struct Findings {
     Blob bytes;
     append_number(bytes, devices.size() << 2 | (sees_files ? 2U : 0U) | (has_shortcuts ? 1U : 0U));
     append_number(bytes, static_cast<std::uint64_t>(round_trip / std::chrono::microseconds(1)));
+    append_text(bytes, device_of_shortcuts);
     for (const std::string& device : devices) append_text(bytes, device);
     return bytes;
   }
   static Findings take(ByteReader& reader) {
     const std::uint64_t first = take_number(reader);
-    Findings findings{{}, (first & 2U) != 0, (first & 1U) != 0, std::chrono::microseconds(take_number(reader))};
+    Findings findings{.sees_files = (first & 2U) != 0, .has_shortcuts = (first & 1U) != 0};
+    findings.round_trip = std::chrono::microseconds(take_number(reader));
+    findings.device_of_shortcuts = take_text(reader);
     while (findings.devices.size() < first >> 2) findings.devices.push_back(take_text(reader));
     return findings;
   }
@@ -94,7 +98,8 @@ class Wiring {
   std::span<const int> everybody_;
   std::vector<int> neighbours_;  // with the peers of shortcuts, once the ranks know that they have them
   std::vector<Card> cards_;
-  std::vector<Way> ways_;  // see Bootstrap::ways()
+  std::vector<Way> ways_;                                      // see Bootstrap::ways()
+  std::map<std::uint64_t, std::vector<std::string>> devices_;  // that lead to neighbours, by host
   Connections made_;
   RdmaChoice rdma_;
   std::vector<Blob> addresses_;    // of the ranks' endpoints, once they have told them
@@ -262,10 +267,13 @@ Findings Wiring::explore() {
     note(device_to(neighbour));
     if (knows_ways()) note(ways_[static_cast<std::size_t>(neighbour)].device_back);
   }
-  // Another device may belong to a slow network for administration.
-  findings.has_shortcuts = std::ranges::all_of(spares, [&](int spare) {
-    return (knows_ways() || made_.lifelines->has_reached(spare)) && is_known(device_to(spare));
-  });
+  for (const int spare : spares) {
+    findings.has_shortcuts &= knows_ways() || made_.lifelines->has_reached(spare);
+    const std::string device = device_to(spare);
+    if (is_known(device)) continue;
+    findings.has_shortcuts &= findings.device_of_shortcuts.empty() || findings.device_of_shortcuts == device;
+    findings.device_of_shortcuts = device;
+  }
   return findings;
 }
 
@@ -287,11 +295,14 @@ void Wiring::add_sure_shortcuts() {
 
 void Wiring::add_shortcuts(const std::vector<Findings>& all) {
   made_.round_trip = std::ranges::max_element(all, {}, &Findings::round_trip)->round_trip;
-  if (const auto without = std::ranges::find(all, false, &Findings::has_shortcuts); without != all.end()) {
-    made_.without_shortcut = static_cast<int>(without - all.begin());
-  } else {
-    make_shortcuts();
+  // A device that no rank of the host takes to a neighbour may belong to a slow network for administration.
+  for (int rank = 0; rank < bootstrap_.size() && made_.without_shortcut < 0; ++rank) {
+    const Findings& theirs = all[static_cast<std::size_t>(rank)];
+    const std::string& device = theirs.device_of_shortcuts;
+    const bool is_usual = device.empty() || std::ranges::count(devices_[host_of(rank)], device) > 0;
+    if (!theirs.has_shortcuts || !is_usual) made_.without_shortcut = rank;
   }
+  if (made_.without_shortcut < 0) make_shortcuts();
   const std::vector<int> more = without_neighbours(made_.shortcuts.peers());
   made_.lifelines->keep_spares(more);
   neighbours_.insert(neighbours_.end(), more.begin(), more.end());
@@ -300,16 +311,16 @@ void Wiring::add_shortcuts(const std::vector<Findings>& all) {
 /// Ranks of a host use the same devices, also those without neighbours elsewhere: over two devices they might not reach
 /// each other.
 void Wiring::learn(const std::vector<Findings>& all) {
-  std::map<std::uint64_t, std::vector<std::string>> devices;  // by host
+  devices_.clear();
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
-    std::vector<std::string>& known = devices[places_[rank].host];
+    std::vector<std::string>& known = devices_[places_[rank].host];
     for (const std::string& device : all[rank].devices) {
       if (std::ranges::find(known, device) == known.end()) known.push_back(device);
     }
     if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files;
   }
-  several_networks_ = std::ranges::any_of(devices, [](const auto& host) { return host.second.size() > 1; });
-  if (made_.context.interface.empty()) made_.context.devices = devices[host_of(bootstrap_.rank())];
+  several_networks_ = std::ranges::any_of(devices_, [](const auto& host) { return host.second.size() > 1; });
+  if (made_.context.interface.empty()) made_.context.devices = devices_[host_of(bootstrap_.rank())];
 }
 
 std::unique_ptr<Endpoint> Wiring::open_endpoints() {

@@ -1,3 +1,4 @@
+#include <dlfcn.h>
 #include <doctest/doctest.h>
 
 #include <cstdio>
@@ -9,17 +10,17 @@
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/tls.hpp"
 
-/// Of UCX: prints the settings of the whole process.
-extern "C" void ucs_global_opts_print(std::FILE* stream, int flags);
-
 namespace gossamer::test::settings_ucx_test {
 namespace {
 
 std::string settings_of_process() {
+  void* const ucx = ::dlopen("libucp.so.0", RTLD_LAZY | RTLD_NOLOAD);
+  const auto print = reinterpret_cast<void (*)(std::FILE*, int)>(::dlsym(ucx, "ucs_global_opts_print"));
+  expect(ucx != nullptr && print != nullptr, "the library has not loaded UCX");
   char* text = nullptr;
   std::size_t size = 0;
   std::FILE* const stream = ::open_memstream(&text, &size);
-  ucs_global_opts_print(stream, 1);
+  print(stream, 1);
   std::fclose(stream);
   std::string settings(text, size);
   std::free(text);

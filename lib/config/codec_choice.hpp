@@ -37,7 +37,7 @@ struct CodecCosts {
   [[nodiscard]] std::string work_text() const;
 };
 
-/// Latency and seconds per byte of an all-reduce on `topology`, as all_reduce_seconds() predicts them for messages
+/// Latency and seconds per byte of an all-reduce on `topology`, as as_one_link() gives them for messages
 /// between hosts. Within a host messages are copies, which take no longer than a codec's look at the values: they count
 /// as nothing.
 CodecCosts costs_of_links(const Topology& topology, const Links& links);

@@ -31,5 +31,5 @@ if grep "stays with rank 0" "$log"; then exit 1; fi
 echo "Hosts 1 and 3, which are no neighbours, now have no route to each other."
 netlab on 3 -- ip route add blackhole 10.87.0.2/32
 netlab on 1 -- ip route add blackhole 10.87.0.4/32
-meet "transport=tcp log=info topology=ring shortcuts=off"
+meet "transport=tcp log=info topology=ring shortcuts=off node=off"
 echo "$(grep -c "stays with rank 0" "$log") ranks stayed with rank 0"

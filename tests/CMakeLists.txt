@@ -19,7 +19,7 @@ set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
 string(JOIN "|" slow alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
   every_topology failure gossip gossip_failure gossip_graphs group gtopk_oktopk helping_threads host_gossip isotropic
   laws_test[.][2-7] mean memory pairwise reduce_auto reduction_plan rendezvous residual shards
-  shards_process sparse state steps_on_device tampered_messages transport transport_tcp transport_ucx traps values
+  shards_process simulated_topologies sparse state steps_on_device tampered_messages transport transport_tcp transport_ucx traps values
   wire_bytes configure ucx_settings)
 
 # Unit and conformance tests: every *_test.cpp goes into gossamer_tests; ctest runs that program once per file.
@@ -252,7 +252,7 @@ foreach(source ${c99_sources})
   endforeach()
 endforeach()
 
-# 256 processes on this host, within the usual limit of open files; and 64 on emulated hosts.
+# 256 processes on this host, within the usual limit of open files; and 68 on emulated hosts.
 if(NOT GOSSAMER_SANITIZE)
   add_executable(crowd lib/host/crowd.c)
   target_link_libraries(crowd PRIVATE gossamer gossamer_warnings)

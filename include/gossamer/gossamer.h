@@ -157,7 +157,7 @@ typedef struct goss_messages {
 
 /* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
  * calls `messages->open` only if the ranks take transport=mpi. It copies `messages`, whose functions must stay callable
- * until `close`. All ranks must call this function, and none goss_comm_create instead. Collective and blocking.
+ * until `close`. If any rank calls goss_comm_create instead, no rank takes transport=mpi. Collective and blocking.
  *
  * Errors: those of goss_comm_create, and SYSTEM (`open` has failed). */
 GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages,

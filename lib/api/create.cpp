@@ -136,7 +136,8 @@ goss_comm::~goss_comm() = default;
 goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
-    *comm = create_among(*callback_bootstrap(required(bootstrap, "bootstrap")), text_of(config), {});
+    const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(required(bootstrap, "bootstrap"));
+    *comm = create_among(*ranks, text_of(config), MpiChoice(*ranks));
   });
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/device/cuda_driver.hpp"
 #include "transport/mpi/carrier.hpp"
 #include "transport/site.hpp"
 
@@ -59,6 +60,10 @@ MpiReason mpi_reason_of_host(const std::string& classes) {
   return lack_of_ucx().empty() ? MpiReason::none : MpiReason::no_ucx;
 }
 
+MpiChoice::MpiChoice(Bootstrap& bootstrap) {
+  all_or_none<MpiVote>(bootstrap, [](MpiVote& /*refusal*/) {});
+}
+
 MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::string_view config, MpiReason of_host)
     : is_offered_(true) {
   double timeout_seconds = 0;
@@ -67,6 +72,8 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
     timeout_seconds = parsed.timeout_seconds;
     mine = mpi_vote_of(parsed, bootstrap.size(), of_host);
     mine.allows_own_threads = messages.threads == GOSS_THREAD_MULTIPLE && messages.is_simulated == 0;
+    // Calls on CUDA streams need a thread of the library.
+    if (!mine.allows_own_threads && CudaDriver::is_loaded() && mine.reason != MpiReason::named) mine.allows = false;
   });
   const MpiReason reason = std::ranges::max(votes, {}, &MpiVote::reason).reason;
   if (reason == MpiReason::none || !std::ranges::all_of(votes, &MpiVote::allows)) return;
@@ -91,7 +98,8 @@ Config MpiChoice::configuration(std::string_view text, int rank) const {
   if (!forbids_own_threads_) return config;
   if (rank == 0 && config.progress_thread) {
     const Log log(rank, config.log);
-    Config::value_of("progress", text).empty() ? log.info(kWhyPolling) : log.warn(kWhyPolling);
+    const bool is_expected = Spec::parse(config.transport).name == "mpi" && Config::value_of("progress", text).empty();
+    is_expected ? log.info(kWhyPolling) : log.warn(kWhyPolling, "; progress=polling spares this warning");
   }
   config.progress_thread = false;
   config.own_threads_send = false;

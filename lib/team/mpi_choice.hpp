@@ -19,8 +19,10 @@ MpiReason mpi_reason_of_host(const std::string& classes = "/sys/class");
 /// Whether the messages of a communicator go by the caller's MPI, and what follows for the configuration.
 class MpiChoice {
  public:
-  /// The choice of a caller that offers no MPI.
+  /// The choice of ranks that have met by the environment, and so offer no MPI.
   MpiChoice() = default;
+  /// The choice of a rank that offers no MPI, while other ranks of its job may. Collective and blocking.
+  explicit MpiChoice(Bootstrap& bootstrap);
   /// Lets the ranks agree, and sets the bootstrap's carrier if they take MPI. Collective and blocking. Throws on
   /// all ranks or on none: `argument` for a mistake in `config`, and `system` if MPI fails.
   MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::string_view config, MpiReason of_host);

@@ -21,13 +21,13 @@ struct Eavesdropper {
   static int all_gather(void* context, const void* mine, void* all, std::size_t bytes) {
     Eavesdropper& self = *static_cast<Eavesdropper*>(context);
     const int result = self.group.allgather(self.group.context, mine, all, bytes);
-    // Before the address is its length, see gather_blobs().
+    // Before the address are five bits of a status and 27 bits of its length, see gather_blobs().
     const std::string_view first(static_cast<const char*>(all), bytes);
     const std::size_t start = first.find("gosamucx");
-    if (start == std::string_view::npos || start < sizeof(std::uint64_t)) return result;
-    std::uint64_t length = 0;
-    std::memcpy(&length, first.data() + start - sizeof length, sizeof length);
-    const Bytes address = std::as_bytes(std::span(first.substr(start, length)));
+    std::uint32_t head = 0;
+    if (start == std::string_view::npos || start < sizeof head) return result;
+    std::memcpy(&head, first.data() + start - sizeof head, sizeof head);
+    const Bytes address = std::as_bytes(std::span(first.substr(start, head >> 5)));
     self.address.assign(address.begin(), address.end());
     return result;
   }

@@ -156,7 +156,7 @@ class Comm(Closing):
             check(library.goss_comm_create_env(config.encode(), ctypes.byref(self._handle)))
         else:
             rendezvous = Rendezvous(group)
-            ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group)
+            ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group, config)
             settings, made = with_timeout(config, group).encode(), ctypes.byref(self._handle)
             if messages is None:
                 status = library.goss_comm_create(ranks, settings, made)

@@ -56,6 +56,10 @@ class TimeoutError(Error, builtins.TimeoutError):  # noqa: A001
     """A rank has not answered within the communicator's timeout."""
 
 
+# A KeyboardInterrupt or SystemExit that has made a call fail, since it came while the library called Python.
+interruptions: list[BaseException] = []
+
+
 def refuse(text: str) -> NoReturn:
     raise ArgumentError(Status.ARGUMENT, text)
 
@@ -64,6 +68,8 @@ def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> Non
     """Raises the exception for a status other than OK."""
     if status == 0:
         return
+    if interruptions:
+        raise interruptions.pop()
     kind = Status(status)
     words = library.goss_status_string(status).decode()
     sentence = library.goss_last_error().decode(errors="replace")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import ctypes.util
 import importlib.util
@@ -188,11 +189,13 @@ def _load_ucx_of_wheel() -> None:
     try:
         ctypes.CDLL("libucp.so.0")
     except OSError:
-        importlib.import_module("libucx").load_library()
+        with contextlib.suppress(Exception):  # The library works without UCX.
+            importlib.import_module("libucx").load_library()
 
 
 def _load() -> ctypes.CDLL:
-    _load_ucx_of_wheel()
+    if Path(_candidates()[0]).parent == Path(__file__).parent / "lib":  # Another library finds its own UCX.
+        _load_ucx_of_wheel()
     reasons = []
     for path in _candidates():
         try:

@@ -7,9 +7,12 @@ import ctypes
 import functools
 import itertools
 import os
+import re
 import sys
 import traceback
 from typing import Any, Callable, Optional
+
+from ._errors import interruptions
 
 _FUNNELED, _MULTIPLE = 0, 2  # goss_threads
 _Request = ctypes.c_int64  # holds a key of _Channel.requests
@@ -79,14 +82,17 @@ _channels: dict[int, _Channel] = {}
 
 
 def _with_code(function: Callable[..., None]) -> Callable[..., int]:
-    """No exception passes through C. So the exception is printed, and the library gets an error code."""
+    """No exception passes through C. So the library gets an error code, and the exception is printed or raised later."""
 
     @functools.wraps(function)
     def guarded(*arguments: Any) -> int:
         try:
             function(*arguments)
-        except BaseException:
+        except Exception:
             traceback.print_exc()
+            return 1
+        except BaseException as interruption:  # of a signal's handler, which Python runs in this callback
+            interruptions.append(interruption)
             return 1
         return 0
 
@@ -138,13 +144,16 @@ def _close(handle: int) -> None:
     _channels.pop(handle).close()
 
 
-def messages_of(group: Any) -> Optional[Messages]:
-    """The table for a communicator of mpi4py. None for any other group."""
+def messages_of(group: Any, config: str) -> Optional[Messages]:
+    """The table for a communicator of mpi4py. None for any other group, and where `auto` must not take MPI."""
     mpi = sys.modules.get("mpi4py.MPI")
     if mpi is None or not isinstance(group, mpi.Intracomm):
         return None
     # The adapters call the library from threads of their own, which a program cannot serialize with its MPI calls.
     threads = _MULTIPLE if mpi.Query_thread() == mpi.THREAD_MULTIPLE else _FUNNELED
+    is_named = re.search(r"transport\W+mpi", config) or "mpi" in os.environ.get("GOSSAMER_TRANSPORT", "")
+    if threads != _MULTIPLE and not is_named:
+        return None
     sizes = ctypes.sizeof(Messages), ctypes.sizeof(_Request)
     return Messages(*sizes, threads, 0, group, _open, _isend, _irecv, _any, _cancel, _close)
 

@@ -37,7 +37,8 @@ echo "== no symbol that a program might have as well"
   find "$work/build" -name "gossamer*90.o" -exec nm -g --defined-only {} +  # the Fortran modules
 } | awk 'NF == 3 && $2 != "A" {print $3}' >"$work/symbols"
 [ -s "$work/symbols" ]
-if grep -viE "^_*goss|^mpi_allreduce" "$work/symbols"; then
+# The preload replaces these functions of MPI on purpose.
+if grep -viE "^_*goss|^mpi_allreduce|^p?mpi_init(_thread)?$" "$work/symbols"; then
   echo "the symbols above do not begin with goss"
   exit 1
 fi

@@ -50,9 +50,9 @@ TEST_CASE("blobs of any sizes arrive whole, and short ones in one exchange") {
   }
 }
 
-TEST_CASE("a communicator takes three exchanges, and one more for a graph that ranks might read differently") {
+TEST_CASE("a communicator takes four exchanges, and one more for a graph that ranks might read differently") {
   for (const auto& [topology, expected] :
-       {std::pair("ring", 3), {"complete", 3}, {"torus:2x2", 3}, {"exponential", 4}}) {
+       {std::pair("ring", 4), {"complete", 4}, {"torus:2x2", 4}, {"exponential", 5}}) {
     ThreadGroup group(4);
     run_ranks(4, [&, topology = topology, expected = expected](int rank) {
       Counted counted(group.bootstrap(rank));

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tree_hosts_check.sh CROWD: 64 ranks on four hosts of scripts/netlab.sh meet in a tree. Exit code 77 if there are no
+# tree_hosts_check.sh CROWD: 68 ranks on four hosts of scripts/netlab.sh meet in a tree. Exit code 77 if there are no
 # network namespaces.
 set -euo pipefail
 crowd=$1
@@ -17,8 +17,8 @@ meet() {
     address=10.87.0.1
     [ $host -ne 0 ] || address=localhost
     # shellcheck disable=SC2016  # The inner shell expands these words.
-    netlab on $host -- env WORLD_SIZE=64 MASTER_ADDR=$address MASTER_PORT=29500 bash -c '
-      for ((rank = 16 * $1; rank < 16 * $1 + 16; ++rank)); do RANK=$rank "$2" "$3" & ranks+=($!); done
+    netlab on $host -- env WORLD_SIZE=68 MASTER_ADDR=$address MASTER_PORT=29500 bash -c '
+      for ((rank = 17 * $1; rank < 17 * $1 + 17; ++rank)); do RANK=$rank "$2" "$3" & ranks+=($!); done
       for rank in "${ranks[@]}"; do wait "$rank" || exit; done' bash $host "$crowd" "$1" 2>>"$log" &
     processes+=($!)
   done
@@ -27,6 +27,10 @@ meet() {
 
 meet "transport=tcp log=info"
 if grep "stays with rank 0" "$log"; then exit 1; fi
+
+echo "Most ranks now have no neighbour on another host, and must still get their shortcuts."
+meet "transport=tcp node=off"
+if grep "small calls follow the topology" "$log"; then exit 1; fi
 
 echo "Hosts 1 and 3, which are no neighbours, now have no route to each other."
 netlab on 3 -- ip route add blackhole 10.87.0.2/32

@@ -49,6 +49,18 @@ std::string outcome_of(const std::vector<Offer>& offers) {
   return outcomes.front();
 }
 
+TEST_CASE("a rank that offers MPI meets a rank of an older program, which offers none") {
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const std::unique_ptr<Bootstrap> bootstrap = callback_bootstrap(group.bootstrap(rank));
+    goss_messages messages{};
+    messages.threads = GOSS_THREAD_MULTIPLE;
+    const MpiChoice choice =
+        rank == 0 ? MpiChoice(*bootstrap) : MpiChoice(*bootstrap, messages, "", MpiReason::slingshot);
+    expect(!bootstrap->carrier && choice.configuration("", rank).progress_thread, "rank ", rank, " takes MPI");
+  });
+}
+
 TEST_CASE("auto takes MPI if any rank has a reason, unless the configuration needs another transport") {
   CHECK(outcome_of({{""}, {""}}) == "other");
   for (const MpiReason reason : {MpiReason::no_ucx, MpiReason::omni_path, MpiReason::slingshot}) {

@@ -96,6 +96,7 @@ simgrid_table() {
   under_simgrid 100 allreduce hypercube identity 8
   under_simgrid 100 allreduce torus:16x16 identity 100000
   under_simgrid 10 allreduce hypercube identity 4000000
+  under_simgrid 10 allreduce hypercube identity 1048576
   under_simgrid 10 allreduce hypercube int8 4000000
 }
 

@@ -54,6 +54,7 @@ static inline int goss_mpi_open_(void* context, void (*end)(void*), void* librar
   return MPI_SUCCESS;
 }
 
+/* NOLINTBEGIN(readability-function-size): the parameters of MPI's own functions */
 static inline int goss_mpi_isend_(void* channel, int peer, int tag, const void* data, size_t bytes, void* request) {
   return MPI_Isend(data, (int)bytes, MPI_BYTE, peer, tag, ((goss_mpi_channel_*)channel)->comm, (MPI_Request*)request);
 }
@@ -61,6 +62,7 @@ static inline int goss_mpi_isend_(void* channel, int peer, int tag, const void* 
 static inline int goss_mpi_irecv_(void* channel, int peer, int tag, void* data, size_t bytes, void* request) {
   return MPI_Irecv(data, (int)bytes, MPI_BYTE, peer, tag, ((goss_mpi_channel_*)channel)->comm, (MPI_Request*)request);
 }
+/* NOLINTEND(readability-function-size) */
 
 static inline int goss_mpi_any_(void* channel, int count, void* requests, int block, int* index) {
   MPI_Status status;

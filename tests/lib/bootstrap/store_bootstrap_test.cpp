@@ -69,7 +69,7 @@ TEST_CASE("by a launcher's store every rank gets all blobs, and among many ranks
       const auto bootstrap = store_bootstrap(std::make_unique<CountingStore>(shared, rank, requests));
       expect(exchange_twice(*bootstrap, 40) == "ok", "short blobs differ");
       // Eleven blobs of 40 bytes fit into a request. In each exchange a rank joins one bundle at most, and reads all.
-      const auto most = static_cast<std::size_t>(2 * (11 + (ranks + 10) / 11));
+      const std::size_t most = 2 * (11 + (static_cast<std::size_t>(ranks) + 10) / 11);
       expect(requests <= most, requests, " requests");
       for (const std::size_t bytes : {0, 1, 224, 225, 1000}) {
         expect(exchange_twice(*bootstrap, bytes) == "ok", "blobs of ", bytes, " bytes differ");

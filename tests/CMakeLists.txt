@@ -520,6 +520,17 @@ if(NOT GOSSAMER_SANITIZE)
     add_mpi_test(transport_mpi.halves ${flavour} 4 ${program} multiple conformance short_pieces halves)
     add_mpi_test(transport_mpi.laws ${flavour} 4 ${laws} multiple whole)
   endforeach()
+  if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
+    foreach(case multiple.close multiple.forget multiple.interrupt serialized.finalize single.raise)
+      string(REPLACE . ";" arguments ${case})
+      # A rank that raises must not make mpirun kill the other ranks.
+      add_mpi_test(transport_mpi.mpi4py.${case} openmpi 3 sh -c "\"$@\" || true" sh env
+        GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer> PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python
+        /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/bindings/over_mpi4py.py ${arguments})
+      set_tests_properties(transport_mpi.mpi4py.${case}.openmpi.n3 PROPERTIES PASS_REGULAR_EXPRESSION "ok.*ok.*ok"
+        FAIL_REGULAR_EXPRESSION "Traceback|Segmentation")
+    endforeach()
+  endif()
 endif()
 
 # The laws between far hosts.

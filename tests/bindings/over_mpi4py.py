@@ -1,7 +1,8 @@
-"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL close|forget|finalize|raise
+"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL close|forget|finalize|raise|interrupt
 
 The second argument says how the program ends. Each rank prints "ok"."""
 
+import signal
 import sys
 
 import mpi4py
@@ -34,6 +35,23 @@ if ending == "close":
 elif ending == "finalize":
     MPI.Finalize()
     comm.close()
+elif ending == "interrupt":
+
+    class Interrupting(dict):
+        """Ctrl-C comes while the library polls MPI."""
+
+        def __getitem__(self, key):
+            signal.raise_signal(signal.SIGINT)
+
+    brief = gossamer.Comm("transport=mpi node=off timeout=2", ranks)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    channel = gossamer._mpi._channels[max(gossamer._mpi._channels)]
+    channel.requests = Interrupting(channel.requests)
+    try:
+        brief.barrier()
+        sys.exit("the barrier has not been interrupted")
+    except KeyboardInterrupt:
+        pass
 elif ending == "raise":
     if comm.rank == 0:
         sys.excepthook = lambda *_: print("ok")

@@ -1,3 +1,4 @@
+#include <dlfcn.h>
 #include <doctest/doctest.h>
 #include <sched.h>
 #include <sys/mount.h>
@@ -11,9 +12,6 @@
 #include "tests/transport/transport_conformance.hpp"
 #include "tests/transport/transport_failures.hpp"
 #include "tests/transport/transport_processes.hpp"
-
-/// Of UCX.
-extern "C" const char* ucp_get_version_string();
 
 namespace gossamer::test::transport_ucx_test {
 namespace {
@@ -184,7 +182,9 @@ TEST_CASE("ucx: too little shared memory is an error with both figures, and noth
       return;
     }
     // Newer versions take other transports instead, or less memory.
-    expect(std::string_view(::ucp_get_version_string()) > "1.14", "an endpoint was made in 1 MiB");
+    void* const ucx = ::dlopen("libucp.so.0", RTLD_LAZY | RTLD_NOLOAD);
+    const auto version = reinterpret_cast<const char* (*)()>(::dlsym(ucx, "ucp_get_version_string"));
+    expect(std::string_view(version()) > "1.14", "an endpoint was made in 1 MiB");
   }));
 }
 

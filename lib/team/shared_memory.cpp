@@ -15,7 +15,14 @@ std::unique_ptr<SharedRegion> open_region(TeamCall& call, const std::string& pur
   const OpenFile file =
       call.compare(region ? region->file() : OpenFile(), error, trouble)[static_cast<std::size_t>(first)];
   error = error_of([&] {
-    if (team.rank != first) region = std::make_unique<SharedRegion>(file, bytes);
+    if (team.rank == first) return;
+    try {
+      region = std::make_unique<SharedRegion>(file, bytes);
+    } catch (const Error& failure) {
+      // The ranks have shared memory before. So a file that has vanished is that of a rank that has died or given up.
+      if (failure.status() != Status::unsupported || file.descriptor < 0 || file.is_visible()) throw;
+      fail(Status::peer, "rank ", first, " has withdrawn the shared memory for ", purpose);
+    }
   });
   call.differences(char{0}, error, trouble);
   region->hide();

@@ -11,7 +11,7 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran interposer[.].
 
 # A minute and more each: .ci/run takes them in turn.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
-  laws_mpi[.](mpich|abi)[.]n[34] laws_mpi[.]openmpi[.]n8 members[.]churn python[.]pytorch_own python[.]wheel)
+  "laws_mpi[.](mpich|abi)[.]n[34]" laws_mpi[.]openmpi[.]n8 members[.]churn python[.]pytorch_own python[.]wheel)
 
 get_property(names DIRECTORY PROPERTY TESTS)
 foreach(name ${names})

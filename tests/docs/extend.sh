@@ -14,7 +14,7 @@ esac
 mkdir -p "extended.d/$registry"
 # A line X(<name>), or that of a transport with its declaration.
 sed -E "0,/^  X\(/s/^  X\(\w+\)/& X($name)/
-  s/^TransportEntry ucx_entry.*/&\nTransportEntry ${name}_entry() noexcept;/; s/^    ucx_entry\(\),/& ${name}_entry(),/" \
+  s/^TransportEntry ucx_entry.*/&\nTransportEntry ${name}_entry() noexcept;/; s/ ucx_entry\(\),/& ${name}_entry(),/" \
   "$sources/$registry/registry.cpp" >"extended.d/$registry/registry.cpp"
 
 # The registry's unit finds the changed registry first. The unit comes before the archive, whose own unit is left out.

@@ -82,7 +82,7 @@ _channels: dict[int, _Channel] = {}
 
 
 def _with_code(function: Callable[..., None]) -> Callable[..., int]:
-    """No exception passes through C. So the library gets an error code, and the exception is printed or raised later."""
+    """No exception passes through C. So the library gets an error code, and the exception is printed or kept."""
 
     @functools.wraps(function)
     def guarded(*arguments: Any) -> int:

@@ -16,6 +16,8 @@ class MatchTable {
  public:
   MatchTable() : buckets_(64) {}
 
+  [[nodiscard]] bool is_empty() const noexcept { return count_ == 0; }
+
   void put(Entry& entry) noexcept {
     if (count_ >= buckets_.size()) grow();
     append(entry);

@@ -66,6 +66,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   };
 
   void on_packet(int peer, const Head& head, Bytes piece) override { peer_of(peer).inbox.on_packet(head, piece); }
+  bool awaits(int peer) override { return peer_of(peer).inbox.is_waiting(); }
   void on_sent(int peer) override { peer_of(peer).outbox.on_sent(); }
   void on_farewell(int peer) override { leaving_.emplace_back(&peer_of(peer), Deadline::in(kLingerSeconds)); }
 

@@ -24,6 +24,10 @@ class Inbox {
   void abandon(const Transfer& transfer) noexcept;
   /// Ends all pending receives. Returns whether there were any.
   bool fail_all(Status status) noexcept;
+  /// Whether any receive is pending.
+  [[nodiscard]] bool is_waiting() const noexcept {
+    return !expected_.is_empty() || (arriving_ != nullptr && arriving_->transfer != nullptr);
+  }
   [[nodiscard]] Received received() const noexcept { return received_; }
 
  private:

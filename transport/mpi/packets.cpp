@@ -36,11 +36,14 @@ void Packets::send(int peer, const Head& head, Bytes piece) {
 
 bool Packets::poll(PacketHandler* handler, bool block) {
   bool has_moved = false;
+  receive_held_pieces(handler);
   while (Packet* const packet = take_completed(block && !has_moved)) {
     has_moved = true;
     Peer& peer = *packet->peer;
     if (packet == peer.listening) on_head(peer);
+    if (std::exchange(packet->is_awaited, false)) --awaited_pieces_;
     hand_over(peer, handler);
+    receive_held_pieces(handler);
   }
   return has_moved;
 }
@@ -85,17 +88,30 @@ void Packets::listen(Peer& peer) {
   start_receive(*peer.listening, head_tag_, peer.listening->front);
 }
 
-/// MPI matches the messages of one tag in order, so each receive gets the piece of its own head.
 void Packets::on_head(Peer& peer) {
   Packet& packet = *std::exchange(peer.listening, nullptr);
   const Head head = packet.head();
   if (head.offset == kFarewellOffset) return;
-  if (head.bytes > kShortBytes) start_receive(packet, piece_tag_, add_long_piece(packet, head.bytes));
+  packet.is_held = head.bytes > kShortBytes;
+  if (packet.is_held) held_.push_back(&packet);
   listen(peer);
 }
 
+/// MPI matches the messages of one tag in order, so each receive gets the piece of its own head. No piece overtakes an
+/// earlier piece of its peer here, since awaited_pieces_ only grows meanwhile.
+void Packets::receive_held_pieces(PacketHandler* handler) {
+  for (Packet* const packet : held_) {
+    packet->is_awaited = handler == nullptr || handler->awaits(packet->peer->rank);
+    if (awaited_pieces_ > 0 && !packet->is_awaited) continue;
+    start_receive(*packet, piece_tag_, add_long_piece(*packet, packet->head().bytes));
+    packet->is_held = false;
+    awaited_pieces_ += packet->is_awaited ? 1 : 0;
+  }
+  std::erase_if(held_, [](const Packet* packet) { return !packet->is_held; });
+}
+
 void Packets::hand_over(Peer& peer, PacketHandler* handler) {
-  while (!peer.in.empty() && peer.in.front().requests == 0) {
+  while (!peer.in.empty() && peer.in.front().requests == 0 && !peer.in.front().is_held) {
     const Packet& packet = peer.in.front();
     const Head head = packet.head();
     const Bytes piece = packet.long_piece.empty() ? Bytes(packet.front).subspan(sizeof head) : packet.long_piece;

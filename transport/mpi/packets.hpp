@@ -30,6 +30,8 @@ class PacketHandler {
   virtual ~PacketHandler() = default;
   /// `piece` is valid only during the call.
   virtual void on_packet(int peer, const Head& head, Bytes piece) = 0;
+  /// Whether a receive waits for a message of this peer.
+  virtual bool awaits(int peer) = 0;
   /// MPI has finished with the oldest packet to this peer. The handler may send further packets.
   virtual void on_sent(int peer) = 0;
   /// The peer sends nothing more.
@@ -39,6 +41,10 @@ class PacketHandler {
 /// The traffic of one endpoint, as MPI sees it. A packet is a head and a piece. Heads have one MPI tag, and one receive
 /// for each peer waits for them. Long pieces follow under the next tag, and are received once their head has come. So
 /// every receive of a piece has a matching send, and none is ever cancelled.
+///
+/// While awaited pieces are on their way, the long pieces of other peers are held back. Otherwise a peer that is a step
+/// ahead would take a part of the link from the message that this rank needs first. In a hypercube that delay would
+/// grow with each step.
 ///
 /// MPI gets only memory of this object, and never a caller's buffer: MPI cannot take a message back, but a call that
 /// fails must return its buffers at once. This object must live until is_drained().
@@ -74,7 +80,9 @@ class Packets {
   struct Peer;
   struct Packet {
     Peer* peer = nullptr;
-    int requests = 0;  // MPI has not finished with so many.
+    int requests = 0;         // MPI has not finished with so many.
+    bool is_held = false;     // The receive of its long piece has not been started.
+    bool is_awaited = false;  // Its long piece counts in awaited_pieces_.
     std::array<std::byte, sizeof(Head) + kShortBytes> front{};
     std::vector<std::byte> long_piece;
 
@@ -93,6 +101,7 @@ class Packets {
   void recycle_first(Queue& queue);
   void listen(Peer& peer);
   void on_head(Peer& peer);
+  void receive_held_pieces(PacketHandler* handler);
   void hand_over(Peer& peer, PacketHandler* handler);
 
   void start_send(Packet& packet, int tag, Bytes data);
@@ -109,6 +118,8 @@ class Packets {
   std::map<int, Peer> peers_;
   std::vector<std::byte> requests_;  // MPI wants its requests side by side.
   std::vector<Packet*> owners_;      // Each request belongs to the packet with the same index.
+  std::vector<Packet*> held_;        // They are in the order in which their heads have come.
+  std::size_t awaited_pieces_ = 0;   // So many are on their way.
   Queue spare_packets_;
   std::vector<std::vector<std::byte>> spare_pieces_;  // The last one is the most likely to be in a cache.
   bool has_said_farewell_ = false;

@@ -33,6 +33,14 @@ double longest_share(const std::vector<double>& borders) noexcept {
   return borders.empty() ? 1 : longest * static_cast<double>(borders.size() - 1);
 }
 
+/// The bytes that all slots may take: a quarter of the tensor, less the headers. A slot for merged payloads must hold a
+/// dense chunk, but is nearly empty. A quarter of a small tensor would then give dozens of messages of a few hundred
+/// bytes.
+double slot_budget(std::size_t tensor_bytes, ReducerKind kind) noexcept {
+  const std::size_t least = kind == ReducerKind::merge ? std::min(tensor_bytes, kMergeSlotBytes) : 0;
+  return std::max(static_cast<double>(tensor_bytes) * 0.245, static_cast<double>(least));
+}
+
 std::vector<double> borders_of(std::span<const double> shares) {
   if (shares.empty()) return {};
   std::vector<double> borders = {0};
@@ -86,7 +94,7 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   const std::size_t whole = aligned(divide_up(std::max<std::size_t>(partition.count, 1), shares), partition.grain);
   const double payload_bytes = static_cast<double>(codec.typical_payload(kLongestChunk)) / kLongestChunk;
   const double slot_bytes = static_cast<double>(codec.max_payload(kLongestChunk) * slots) / kLongestChunk;
-  const double budget = static_cast<double>(shape.bytes()) * 0.245;  // a quarter, less the headers
+  const double budget = slot_budget(shape.bytes(), needs.kind);
   const auto affordable = [&](std::size_t pipelines) {
     return static_cast<std::size_t>(budget / (slot_bytes * static_cast<double>(pipelines)));
   };

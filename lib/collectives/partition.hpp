@@ -13,6 +13,9 @@ namespace gossamer {
 /// second-level cache.
 inline constexpr std::size_t kMessageBytes = 256 * 1024;
 
+/// The slots for merged payloads may take so many bytes, unless the tensor has fewer.
+inline constexpr std::size_t kMergeSlotBytes = 2 * 1024 * 1024;
+
 /// How a tensor is partitioned for an all-reduce. A *slab* is a contiguous range of the tensor that goes through
 /// reduce-scatter and all-gather on its own. It has one *chunk* for each rank, which that rank finishes. Up to
 /// `pipelines` slabs are under way at once, more between far hosts, so that the processor works on one while others are
@@ -47,7 +50,7 @@ struct PipelineNeeds {
 };
 
 /// Chooses chunks whose messages have the wanted length, if the tensor is long enough. All slots together take at most
-/// a quarter of the tensor, unless the tensor is too small for that to matter.
+/// a quarter of the tensor, unless the tensor is too small for that to matter, or up to kMergeSlotBytes.
 Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds& needs);
 
 }  // namespace gossamer

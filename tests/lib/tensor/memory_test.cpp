@@ -2,6 +2,7 @@
 // the global allocation functions of the test program by functions that count.
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstdlib>
 #include <new>
@@ -221,20 +222,22 @@ TEST_CASE("a call of a warm tensor of another type allocates nothing") {
   }
 }
 
-TEST_CASE("slots take at most a quarter of a tensor of some MiB, for every codec and topology") {
+TEST_CASE("slots take at most a quarter of a tensor of some MiB, or 2 MiB for merges, for every codec and topology") {
   for (int ranks = 1; ranks <= 8; ++ranks) {
     for (const std::string& topology_spec : topologies_of(ranks)) {
       const std::vector<Place> places(static_cast<std::size_t>(ranks));
       const Topology topology = Topology::from_spec(topology_spec, places);
       const std::unique_ptr<Team> team = bare_team(topology, 0, open_inproc(0, 1));
       for (const std::string& codec : every_codec()) {
-        for (const Dims& dims : {Dims{1024, 1024}, Dims{1009, 1013}}) {
+        for (const Dims& dims : {Dims{1024, 1024}, Dims{1009, 1013}, Dims{2048, 1031}}) {
           for (const DType dtype : {DType::float32, DType::float16}) {
             const Shape shape{dtype, dims};
             CodecChoice choice = make_codec(codec, shape);
             const bool lossy = codec != "identity";
             const std::size_t residual = lossy && choice.error_feedback ? shape.count() * sizeof(float) : 0;
             const std::size_t staged = lossy && dtype != DType::float32 ? shape.count() * sizeof(float) : 0;
+            Codec* const stepwise = choice.codec->stepwise();
+            const bool merges = stepwise != nullptr && stepwise->mergeable() != nullptr;
             const Plan tensor(*team, {"w", shape, std::move(choice)});
             const std::size_t slots = tensor.memory_bytes() - residual - staged;
             // Where a tensor has a float32 copy, the copy is partitioned and sent.
@@ -243,7 +246,7 @@ TEST_CASE("slots take at most a quarter of a tensor of some MiB, for every codec
             INFO(codec << " on " << topology_spec << ", " << ranks << " ranks, " << shape.count() << " "
                        << name_of(dtype) << ": " << slots << " bytes of slots, " << whole << " of tensor");
             // Chunks are rounded up to whole vectors, and payloads have headers: a few hundred bytes per slot.
-            CHECK(slots <= whole / 4 + whole / 64);
+            CHECK(slots <= std::max<std::size_t>(whole / 4, merges ? 2 << 20 : 0) + whole / 64);
           }
         }
       }

@@ -13,6 +13,7 @@
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "compress/common_codec.hpp"
+#include "compress/linear_codec.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/team/codec_work.hpp"
@@ -129,6 +130,8 @@ Machine supposed_machine(const AdviseOptions& options) {
   Machine machine(links.text() + ", supposed", topology, costs_of_links(topology, links));
   measure_work((options.ranks + hosts - 1) / hosts, machine.costs);
   machine.ranks = options.ranks;
+  // The sides of a torus must multiply to the number of ranks. So only auto can choose a torus for the hosts.
+  if (hosts < options.ranks && machine.topology.starts_with("torus:")) machine.topology = "auto";
   machine.sharing = std::floor(static_cast<double>(options.ranks) / hosts);
   for (double& each : machine.costs.work_seconds) each /= machine.sharing;
   return machine;
@@ -165,6 +168,26 @@ struct EvenNetwork {
   double payload_per_byte_sent = 0;
 };
 
+/// The seconds of a call whose codec sums vectors. Each sum waits for a product with the whole tensor.
+double seconds_of_vectors(const LinearCodec& codec, const Load& load, const AllReducePrediction& prediction,
+                          const EvenNetwork& network, std::size_t sharing) {
+  const double header = prediction.header_seconds(network.stages);
+  double seconds = header + shared_memory_seconds(load.bytes, sharing) + load.work_seconds;
+  for (const std::size_t floats : codec.vectors()) {
+    const auto bytes = static_cast<double>(floats * sharing * sizeof(float));
+    const double call = prediction.seconds(network.stages, {.bytes = bytes, .may_ride = false});
+    seconds += call - header - shared_memory_seconds(bytes, sharing);
+  }
+  return seconds;
+}
+
+/// The ranks of a host divide a tensor's rows among themselves.
+Shape share_of(const TensorShape& tensor, std::size_t sharing) {
+  Shape share{DType::float32, tensor.dims};
+  share.dims.front() = (share.dims.front() + sharing - 1) / sharing;
+  return share;
+}
+
 /// `work`: seconds for each element. The calls of several tensors overlap, so that the links or the processor are
 /// always busy, except in the first header and in the last slab. No step is shorter than its slowest call would be
 /// alone.
@@ -176,13 +199,22 @@ Row predict(const std::string& codec, double work, const Model& model, const Mac
   double copies = 0;
   for (const TensorShape& tensor : model.tensors) {
     const Shape shape{DType::float32, tensor.dims};
-    CodecChoice choice = make_common_codec(codec, shape, kFewestCompressed);
+    const Shape share = share_of(tensor, sharing);
+    CodecChoice choice = make_common_codec(codec, share, kFewestCompressed / sharing);
     const bool compressed = choice.spec != "identity";
-    const double sent = plans_to_take(choice, shape, machine.messages).front().bytes;
+    const ReductionPlan plan = plans_to_take(choice, share, machine.messages).front();
+    const double sent = plan.bytes * machine.sharing;
     Load load{.bytes = static_cast<double>(shape.bytes()),
               .work_seconds = static_cast<double>(shape.count()) * (compressed ? work : machine.costs.work_seconds[0])};
     if (compressed) load.payload_bytes = sent * network.payload_per_byte_sent;
-    row.seconds = std::max(row.seconds, prediction.seconds(network.stages, load));
+    if (Codec* stepwise = plan.codec->stepwise(); compressed && stepwise != nullptr && sent > 0) {
+      load.slack = static_cast<double>(stepwise->max_payload(shape.count())) / *load.payload_bytes;
+      load.is_merged = stepwise->mergeable() != nullptr;
+    }
+    const LinearCodec* const linear = plan.codec->linear();
+    row.seconds =
+        std::max(row.seconds, linear != nullptr ? seconds_of_vectors(*linear, load, prediction, network, sharing)
+                                                : prediction.seconds(network.stages, load));
     row.bytes += model.sets * sent;
     row.work_seconds += model.sets * load.work_seconds;
     copies += model.sets * shared_memory_seconds(load.bytes, sharing);

@@ -33,6 +33,7 @@ constexpr double kCopiedBytesPerSecond = 100e6;
 
 // See choose_partition() and Pipeline.
 constexpr double kSlotShare = 0.245;
+constexpr double kMergeSlotBytes = 2048 * kKiB;
 constexpr double kShortestChunkBytes = 16 * kKiB;
 constexpr double kShortMessageBytes = 64 * kKiB;
 constexpr double kLongMessageBytes = 256 * kKiB;
@@ -167,6 +168,7 @@ Link as_one_link(std::span<const Stage> stages) noexcept {
 struct AllReducePrediction::Slabs {
   double payload_bytes = 0;  ///< of all slabs together
   double bytes = 0;          ///< of the payload of a full slab
+  double slack = 1;          ///< See Load.
   double pipelines = 1;
   double work_per_byte = 0;  ///< seconds for each byte that the rank receives
 };
@@ -204,7 +206,7 @@ double AllReducePrediction::header_seconds(std::span<const Stage> stages) const 
 double AllReducePrediction::seconds(std::span<const Stage> stages, const Load& load) const {
   if (stages.empty()) return seconds_without_shortcut(stages, load);
   const std::span<const Stage> shortest = shortcuts_.empty() ? stages : std::span<const Stage>(shortcuts_);
-  if (!load.payload_bytes) {
+  if (!load.payload_bytes && load.may_ride) {
     const std::optional<double> further = seconds_with_header(shortest, load.bytes);
     if (further) return header_seconds(stages) + *further + load.work_seconds;
   }
@@ -270,11 +272,15 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
   const double payload = load.payload_bytes.value_or(load.bytes) / sharing_;
   const bool pairs = std::all_of(route.begin(), route.end(), [](const Stage& stage) { return stage.size == 2; });
   const double buffers = !load.payload_bytes ? (pairs ? 1 : 2) : (route.size() > 1 ? 5 : 4);
-  const double room = kSlotShare * bytes / (buffers * ranks_ / static_cast<double>(route.front().size));
+  const double chunks = ranks_ / static_cast<double>(route.front().size);  // of the longest message
+  const double slots = buffers * chunks + (load.is_merged ? 2 + chunks : 0);
+  const double budget = std::max(kSlotShare * bytes, load.is_merged ? std::min(bytes, kMergeSlotBytes) : 0);
+  const double room = budget / (load.slack * slots);
   const double pipelines = !load.payload_bytes && room / 2 < kShortMessageBytes ? 1 : 2;
   const double chunk = std::max(std::min(kLongMessageBytes, room / pipelines), kShortestChunkBytes * payload / bytes);
   return {.payload_bytes = payload,
           .bytes = std::min(chunk * ranks_, payload),
+          .slack = load.slack,
           .pipelines = is_far_ ? kFarPipelines : pipelines,
           .work_per_byte = load.work_seconds / (2 * payload * (1 - 1 / ranks_))};
 }
@@ -284,7 +290,8 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
 double AllReducePrediction::wave_seconds(std::span<const Stage> route, const Slabs& slabs, double count,
                                          bool is_last) const {
   const double bytes = slabs.bytes * std::min(count, 1.0);
-  const bool are_short = is_far_ || slabs.bytes / static_cast<double>(route.front().size) <= kShortMessageBytes;
+  const double buffer = slabs.slack * slabs.bytes / static_cast<double>(route.front().size);
+  const bool are_short = is_far_ || buffer <= kShortMessageBytes;
   double seconds = 0;
   double idle = 0;
   double within_hosts = 0;  // The links are busy for so long, in stages where no latency is left to hide.

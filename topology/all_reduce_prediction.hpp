@@ -31,6 +31,9 @@ struct Load {
   double bytes = 0;
   std::optional<double> payload_bytes = {};  ///< of the whole tensor under a lossy codec; nothing: uncompressed
   double work_seconds = 0;                   ///< of one rank's processor
+  double slack = 1;        ///< Buffers have room for payloads that are so many times as long as `payload_bytes` says.
+  bool is_merged = false;  ///< The codec merges payloads, which takes further buffers.
+  bool may_ride = true;    ///< The values are known before the header, so they can travel with the header.
 };
 
 /// Predicts the time of goss_allreduce under the default configuration: the comparison of the ranks' calls, shortcuts,

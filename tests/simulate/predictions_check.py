@@ -3,7 +3,6 @@
 usage: predictions_check.py GOSSAMER [more [TEST…]]
 
 "more" adds ranks, sizes and links, and takes minutes.
-It also adds topk, for which advise is known to miss the 20 %.
 """
 
 import json
@@ -107,7 +106,7 @@ class Predictions(unittest.TestCase):
                     self.agree(own, min(own, *others), spec, *where, "choice")
 
     def test_advise(self):
-        cases = [(16, 16, (20, 1.25), 1024), (24, 6, (2, 12.5), 1024)]
+        cases = [(16, 16, (20, 1.25), 1024), (24, 6, (2, 12.5), 1024), (16, 8, (20, 1.25), 512)]
         if MORE:
             cases += [(4, 4, (100, 0.125), 1024), (128, 128, (2, 12.5), 1024), (64, 8, (20, 1.25), 512)]
         for ranks, hosts, link, side in cases:
@@ -118,8 +117,6 @@ class Predictions(unittest.TestCase):
             for row in advice["codecs"]:
                 # The other codecs have no dry run.
                 is_dry = row["codec"] in ["identity", "bf16", "int8"]
-                if not is_dry and not MORE:
-                    continue
                 # The simulated processor is as fast as advise has found this one to be.
                 speed = size / (ranks // hosts) / row["work_seconds"] / 1e9
                 more = ["--codec", row["codec"], "--codec-speed", speed, "--values", "never" if is_dry else "always"]

@@ -4,6 +4,7 @@
     timings.py create               a communicator and 161 tensors
     timings.py outer CONFIG         600 steps of 50 ms, here a sleep, of a million weights; "": without a mix
     timings.py mix WEIGHTS CONFIG   an exchange of a matrix with 1024 columns; the median of three
+    timings.py memory               the least that error feedback does to the memory of ResNet-50's gradients
 """
 
 from __future__ import annotations
@@ -83,10 +84,26 @@ def mix(weights: str, config: str) -> float:
         return statistics.median(seconds)
 
 
+def memory() -> float:
+    """A call looks at all gradients before it changes anything. Then it updates the residual and writes the result."""
+    gradients, residuals = numpy.ones((2, 390, 65536), numpy.int32)  # Each row fits the second-level cache.
+    seconds = []
+    with gossamer.Comm() as comm:
+        for _ in range(15):
+            comm.barrier()
+            start = time.monotonic()
+            gradients.max()
+            for gradient, residual in zip(gradients, residuals, strict=True):
+                residual += gradient
+                gradient.fill(0)
+            seconds.append(slowest(comm, start))
+    return statistics.median(seconds)
+
+
 if __name__ == "__main__":
-    timings = {each.__name__: each for each in (gloo, create, outer, mix)}
+    timings = {each.__name__: each for each in (gloo, create, outer, mix, memory)}
     if len(sys.argv) < 2 or sys.argv[1] not in timings:
         sys.exit(__doc__)
     result = timings[sys.argv[1]](*sys.argv[2:])
     if os.environ["RANK"] == "0":
-        print(f"{result:.2f} s")
+        print(f"{result:.3f} s")

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <exception>
@@ -16,12 +17,22 @@
 namespace gossamer {
 namespace {
 
+/// A call shares out hundreds of short pieces of work, one after the other. Waking a thread takes longer than a piece.
+constexpr std::chrono::microseconds kAwake{200};
+
+/// Returns when `condition` holds, or after kAwake. Other threads on this core may run meanwhile.
+template <typename Condition>
+void stay_awake_for(const Condition& condition) noexcept {
+  const auto end = std::chrono::steady_clock::now() + kAwake;
+  while (!condition() && std::chrono::steady_clock::now() < end) std::this_thread::yield();
+}
+
 /// Work that has been shared out, and who is at it.
 struct Shared {
   FunctionRef<void(std::size_t)> work;
   std::size_t count;
   std::atomic<std::size_t> next{0};
-  std::size_t helpers = 0;
+  std::atomic<std::size_t> helpers{0};
   std::atomic<bool> failed{false};
   std::exception_ptr error{};
 
@@ -68,6 +79,7 @@ class Pool {
     lock.unlock();
     work_available_.notify_all();
     shared.help();
+    stay_awake_for([&] { return shared.helpers == 0; });
     lock.lock();
     shared_ = nullptr;
     helpers_left_.wait(lock, [&] { return shared.helpers == 0; });
@@ -96,28 +108,34 @@ class Pool {
     std::unique_lock lock(mutex_);
     std::uint64_t last = 0;
     while (true) {
-      work_available_.wait(lock, [&] { return number >= helpers_ || (shared_ != nullptr && number_ != last); });
+      work_available_.wait(lock, [&] { return number >= helpers_ || number_ != last; });
       if (number >= helpers_) return;
       last = number_;
-      Shared& shared = *shared_;
-      ++shared.helpers;
+      if (shared_ != nullptr) help(*shared_, lock);
       lock.unlock();
-      shared.help();
+      stay_awake_for([&] { return number_ != last; });
       lock.lock();
-      if (--shared.helpers == 0) helpers_left_.notify_all();
     }
+  }
+
+  void help(Shared& shared, std::unique_lock<std::mutex>& lock) {
+    ++shared.helpers;
+    lock.unlock();
+    shared.help();
+    lock.lock();
+    if (--shared.helpers == 0) helpers_left_.notify_all();
   }
 
   std::mutex changing_;  // guards wanted_ and threads_
   std::multiset<std::size_t> wanted_;
   std::vector<std::thread> threads_;
 
-  std::mutex mutex_;  // guards what follows, and Shared::helpers
+  std::mutex mutex_;  // guards changes of what follows, and of Shared::helpers
   std::condition_variable work_available_;
   std::condition_variable helpers_left_;
   std::size_t helpers_ = 0;
   Shared* shared_ = nullptr;
-  std::uint64_t number_ = 0;  // of shared_
+  std::atomic<std::uint64_t> number_{0};  // of shared_
 
   const pid_t process_ = ::getpid();
 };

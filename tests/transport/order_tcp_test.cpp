@@ -65,6 +65,15 @@ TEST_CASE("tcp: equal tags keep their order whichever connection is faster") {
   for (std::uint32_t seed = 1; seed <= 300; ++seed) CHECK_NOTHROW(expect_order(seed));
 }
 
+TEST_CASE("tcp: a second message with the same number is corrupt") {
+  for (const std::uint32_t after : {0U, 1U}) {
+    tcp::Inbox inbox(0);
+    const tcp::Head second{.tag = 1, .number = 2, .size = 0, .offset = 0, .length = 0, .after = after};
+    inbox.arrived(inbox.begin_segment(second), 0);
+    CHECK_THROWS_AS(inbox.begin_segment(second), Error);
+  }
+}
+
 TEST_CASE("tcp: heads that no rank sends are corrupt") {
   const tcp::Head good{.tag = 1, .number = 1, .size = 100, .offset = 0, .length = 50, .after = 0};
   const auto refuses = [&](auto change) {

@@ -27,7 +27,9 @@ void Inbox::post(std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
 
 Message& Inbox::new_message(const Head& head) {
   constexpr std::uint64_t kFarthest = 1 << 24;
-  if (head.number <= matched_ || head.number - matched_ > kFarthest || head.after >= head.number) {
+  const bool is_known =
+      is_matched(head.number) || std::ranges::find(early_, head.number, &Message::number) != early_.end();
+  if (is_known || head.number - matched_ > kFarthest || head.after >= head.number) {
     fail(Status::corrupt, "a segment of message ", head.number, " after message ", matched_);
   }
   Message& message = messages_.take();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "topology/prediction.hpp"
 #include "topology/shape.hpp"
@@ -55,6 +56,7 @@ Stage stage_of(const Dimension& dimension, std::span<const int> order, const Lin
   const std::size_t skip = (hops + kMostHops - 1) / kMostHops;
   Stage stage{.size = size, .direct = dimension.direct};
   ContentionModel messages(links, order.size());
+  ContentionModel between_hosts(links, order.size());
   for (std::size_t group = 0; group < order.size() / size; ++group) {
     const std::size_t first = group / stride * stride * size + group % stride;
     double latencies = 0;
@@ -68,7 +70,7 @@ Stage stage_of(const Dimension& dimension, std::span<const int> order, const Lin
         const double bytes = part * of_hops * stretch(dimension, digit, other);
         const Link& link = links.between(from, to);
         messages.send(from, to, bytes);
-        stage.leaves_hosts = stage.leaves_hosts || links.first_of_host(from) != links.first_of_host(to);
+        if (links.first_of_host(from) != links.first_of_host(to)) between_hosts.send(from, to, bytes);
         latencies += of_hops * link.latency_seconds;
         seconds += bytes / link.bytes_per_second;
       }
@@ -78,6 +80,7 @@ Stage stage_of(const Dimension& dimension, std::span<const int> order, const Lin
   }
   stage.longest_latency = messages.latency_seconds();
   stage.shared_seconds = messages.busy_seconds();
+  stage.between_hosts_seconds = between_hosts.busy_seconds();
   if (stage.direct) stage.latency = stage.longest_latency;
   return stage;
 }
@@ -226,8 +229,9 @@ std::optional<double> AllReducePrediction::seconds_with_header(std::span<const S
   const bool rides = bytes <= kMostNearBytes && sharing_ == 1 && (!is_far_ || shortcuts_.empty()) &&
                      std::all_of(route.begin(), route.end(), suits);
   if (!is_in_record && !rides) return std::nullopt;
-  double seconds = 0;
+  double seconds = 2 * bytes * (1 - 1 / sharing_) / kAssumedWithinHost.bytes_per_second;
   double joined = 1;  // ranks of this stage and of those before
+  bool are_in_step = true;
   for (std::size_t i = 0; i < route.size(); ++i) {
     const Stage& stage = route[i];
     const auto size = static_cast<double>(stage.size);
@@ -235,8 +239,14 @@ std::optional<double> AllReducePrediction::seconds_with_header(std::span<const S
     const double steps = header_steps(stage, merges_);
     const auto sending = [&](double sent) {
       const double busy = sent * joined * sharing_ * stage.shared_seconds;
-      const double waiting = busy - sent * joined * stage.own_seconds;
-      return busy - kHiddenByWaiting * std::min(steps * stage.longest_latency, waiting);
+      if (stage.between_hosts_seconds == 0) return busy;
+      const double between = sent * joined * sharing_ * stage.between_hosts_seconds;
+      const double waiting = std::max(between - sent * joined * stage.own_seconds, 0.0);
+      const double latencies = (std::exchange(are_in_step, false) ? steps - 1 : steps) * stage.longest_latency;
+      const double over_links = between - kHiddenByWaiting * std::min(latencies, waiting);
+      if (stage.shared_seconds <= stage.between_hosts_seconds) return over_links;
+      // A message within a host has less latency, and so may take longer without delaying the step.
+      return std::max(over_links, busy - steps * (stage.longest_latency - kAssumedWithinHost.latency_seconds));
     };
     if (is_in_record && merges_) {
       seconds += sending((stage.size <= kPeersAtOnce + 1 ? peers_of(stage) : steps) * (kSummaryBytes + bytes));
@@ -244,7 +254,8 @@ std::optional<double> AllReducePrediction::seconds_with_header(std::span<const S
       seconds += sending(peers_of(stage) * ranks_ / joined * (kRecordBytes + bytes));
     } else if (bytes > longest_whole(route.subspan(i))) {
       bytes /= size;
-      seconds += 2 * sending(peers_of(stage) * bytes) + stage.longest_latency;
+      seconds += sending(peers_of(stage) * bytes);
+      seconds += sending(peers_of(stage) * bytes) + stage.longest_latency;  // The all-gather goes the way back.
     } else {
       seconds += sending(peers_of(stage) * bytes);
     }
@@ -307,9 +318,10 @@ double AllReducePrediction::wave_seconds(std::span<const Stage> route, const Sla
         std::max(count, 1.0) * peers_of(stage) * std::max(sharing_ * stage.shared_seconds * bytes, work);
     seconds += 2 * busy;
     idle += 2 * std::max(alone - busy, 0.0);
-    if (busy >= alone && work < wire) (stage.leaves_hosts ? between_hosts : within_hosts) += 2 * busy;
+    if (busy >= alone && work < wire) (stage.between_hosts_seconds > 0 ? between_hosts : within_hosts) += 2 * busy;
   }
-  if (is_last) idle = std::max(idle, route.front().latency);  // Nothing hides the latency of the last message.
+  // Nothing hides the latency of the last message of the slowest stage.
+  if (is_last) idle = std::max(idle, std::ranges::max(route, {}, &Stage::latency).latency);
   return seconds + idle - std::clamp(count - 1, 0.0, 1.0) * std::min(within_hosts, between_hosts) / 2;
 }
 

@@ -13,11 +13,11 @@ namespace gossamer {
 struct Stage {
   std::size_t size = 1;
   bool direct = false;
-  bool leaves_hosts = false;
   double longest_latency = 0;  ///< of any message
   double latency = 0;          ///< of a step; along a ring the mean, since partial sums pass one link after the other
   double own_seconds = 0;      ///< A step's message takes so long for each byte of the tensor.
   double shared_seconds = 0;   ///< The busiest rank, host or rack takes so long for all messages of a step, likewise.
+  double between_hosts_seconds = 0;  ///< This is shared_seconds for only the messages that leave their hosts.
 };
 
 /// `order` has the ranks by position. The strides of the dimensions are ignored.

@@ -19,7 +19,7 @@ MIB = 1024 * KIB
 # Microseconds and GB/s. A message of 256 KiB takes ten times as long as the first latency, and less than the second.
 LINKS = [(2, 12.5), (30, 12.5), *([(20, 1.25), (100, 0.125)] if MORE else [])]
 FAR = (10000, 0.125)
-SMALL = [8, KIB, 16 * KIB, 128 * KIB]
+SMALL = [8, KIB, 16 * KIB, 128 * KIB, *([4 * KIB, 32 * KIB] if MORE else [])]
 LARGE = [MIB, 8 * MIB, *([256 * KIB, 3 * MIB, 20 * MIB] if MORE else [])]
 
 
@@ -70,7 +70,7 @@ class Predictions(unittest.TestCase):
             self.check_topology(spec, where, times, "all_reduce_seconds")
 
     def test_all_reduces_of_hosts_with_several_ranks(self):
-        for ranks, hosts in [(16, 4), *([(32, 8), (96, 12), (8, 2)] if MORE else [])]:
+        for ranks, hosts in [(16, 4), *([(32, 8), (96, 12), (8, 2), (4, 2)] if MORE else [])]:
             for spec in ["ring", "hierarchical", "hypercube"]:
                 for link in LINKS:
                     where = cluster(ranks, link, hosts)

@@ -14,6 +14,9 @@ constexpr double kKiB = 1024;
 constexpr std::size_t kMostHops = 64;  // of a direct dimension; in a larger one each hop stands for several
 // Ranks that wait for their host's link fall out of step, which hides this part of their latencies in the simulator.
 constexpr double kHiddenByWaiting = 2.0 / 3;
+// For this part of the time, one slab is in a stage within the hosts while another slab is in a stage between the
+// hosts.
+constexpr double kOverlapOfStages = 0.6;
 
 // See HeaderExchange, GatheredSum and Piggyback.
 constexpr std::size_t kMostGathering = 64;
@@ -296,8 +299,7 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
           .work_per_byte = load.work_seconds / (2 * payload * (1 - 1 / ranks_))};
 }
 
-/// `count` slabs go at once, and hide each other's latencies. A count below 1 is one shorter slab. About half the
-/// time, one slab is in a stage within the hosts while another slab is in a stage between the hosts.
+/// `count` slabs go at once, and hide each other's latencies. A count below 1 is one shorter slab.
 double AllReducePrediction::wave_seconds(std::span<const Stage> route, const Slabs& slabs, double count,
                                          bool is_last) const {
   const double bytes = slabs.bytes * std::min(count, 1.0);
@@ -322,7 +324,7 @@ double AllReducePrediction::wave_seconds(std::span<const Stage> route, const Sla
   }
   // Nothing hides the latency of the last message of the slowest stage.
   if (is_last) idle = std::max(idle, std::ranges::max(route, {}, &Stage::latency).latency);
-  return seconds + idle - std::clamp(count - 1, 0.0, 1.0) * std::min(within_hosts, between_hosts) / 2;
+  return seconds + idle - std::clamp(count - 1, 0.0, 1.0) * kOverlapOfStages * std::min(within_hosts, between_hosts);
 }
 
 }  // namespace gossamer

@@ -9,7 +9,9 @@ void Acceptor::accept(const Handshake& handshake, const std::function<void(Conne
   for (std::size_t accepted = 0; accepted < limits_.connections && may_accept(); ++accepted) {
     Fd socket = accept_on(listener_);
     if (!socket.valid()) {
-      if (limits_.yields_descriptors && (errno == EMFILE || errno == ENFILE)) make_room();
+      if (errno != EMFILE && errno != ENFILE) return;
+      rests_until_ = Clock::now() + limits_.rest;
+      if (limits_.yields_descriptors) make_room();
       return;
     }
     const SocketAddress address = peer_address(socket);
@@ -27,6 +29,7 @@ bool Acceptor::may_close(const Connection& connection) const noexcept {
 }
 
 bool Acceptor::may_accept() const noexcept {
+  if (Clock::now() < rests_until_) return false;
   return pending_.size() < limits_.connections || pending_.empty() || may_close(pending_.front());
 }
 

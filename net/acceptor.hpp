@@ -25,6 +25,8 @@ class Acceptor {
     bool yields_descriptors = false;  ///< If set, room is also made when the process cannot open another file.
     /// A connection is held for at least so long. While the limit is reached, newer ones wait in the system's queue.
     Clock::duration patience{};
+    /// When the process cannot open another file, the acceptor waits so long before it accepts again.
+    Clock::duration rest{};
   };
   /// A handshake reads what has arrived, and may take the stream. It returns true when it has ended, well or badly.
   using Handshake = std::function<bool(Connection&)>;
@@ -49,6 +51,7 @@ class Acceptor {
 
   Fd listener_;
   Limits limits_;
+  Clock::time_point rests_until_{};
   std::list<Connection> pending_;  // The oldest comes first.
 };
 

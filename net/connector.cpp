@@ -13,11 +13,12 @@ void reset_connection(FrameStream& stream) noexcept {
   stream.disconnect();
 }
 
-Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer)
+Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer, Secret secret)
     : Connector(std::move(candidates), answer.payload.size(), [answer](Attempt&, const Frame& frame) {
         return frame.kind == answer.kind && frame.payload == answer.payload ? Progress::succeeded : Progress::failed;
       }) {
   greeting_ = std::move(greeting);
+  secret_ = std::move(secret);
   is_persistent_ = false;
 }
 
@@ -56,13 +57,15 @@ Connector::Progress Connector::advance(Attempt& attempt) {
     if (result == EINPROGRESS) return Progress::none;
     if (result != 0) return note_failure(attempt.candidate, errno_text(result));
     attempt.connected = true;
+    attempt.stream.encrypt(secret_, TlsRole::client);
     if (greeting_) attempt.stream.send(greeting_->kind, greeting_->payload);
   }
   try {
     const std::optional<Frame> frame = attempt.stream.next();
     if (!frame) return attempt.stream.ended() ? note_failure(attempt.candidate, "turned away") : Progress::none;
     if (const Progress progress = handshake_(attempt, *frame); progress != Progress::failed) return progress;
-  } catch (const Error&) {  // Another program listens there.
+  } catch (const Error& error) {
+    if (error.status() == Status::mismatch) return note_failure(attempt.candidate, refusal_ = error.what());
   }
   return note_failure(attempt.candidate, "somebody else answers there");
 }

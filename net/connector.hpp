@@ -32,7 +32,9 @@ class Connector {
 
   /// This connector tries each address once, sends `greeting` if there is one, and expects `answer`. It gives up no
   /// attempt that has not failed: a busy process may answer late, and would take a dropped connection for a death.
-  Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer);
+  /// With a secret both frames go by TLS.
+  Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer,
+            Secret secret = {});
   /// This connector is persistent: it tries the addresses again and again, and resets attempts that fail or stall.
   Connector(std::vector<SocketAddress> candidates, std::size_t frame_bytes, Handshake handshake)
       : candidates_(std::move(candidates)), frame_bytes_(frame_bytes), handshake_(std::move(handshake)) {}
@@ -43,6 +45,8 @@ class Connector {
   [[nodiscard]] bool failed() const noexcept { return failures_.size() == candidates_.size(); }
   /// Returns a text like "10.0.0.3:4242: Connection refused; [::1]:4242: no answer".
   [[nodiscard]] std::string report() const;
+  /// Says which process has had another secret; empty if none has.
+  [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
   [[nodiscard]] std::vector<Attempt>& attempts() noexcept { return attempts_; }
   [[nodiscard]] const SocketAddress& address_of(const Attempt& attempt) const { return candidates_[attempt.candidate]; }
   /// Appends the descriptors that step() waits for.
@@ -55,6 +59,7 @@ class Connector {
 
   std::vector<SocketAddress> candidates_;
   std::optional<Frame> greeting_;
+  Secret secret_;
   std::size_t frame_bytes_;
   Handshake handshake_;
   bool is_persistent_ = true;
@@ -62,6 +67,7 @@ class Connector {
   Clock::time_point last_begun_{};
   std::vector<Attempt> attempts_;
   std::vector<std::string> failures_;  // Only the first are kept, as many as there are addresses.
+  std::string refusal_;
 };
 
 }  // namespace gossamer

@@ -53,7 +53,7 @@ SocketAddress with_port(SocketAddress address, std::uint16_t port) {
   return address;
 }
 
-/// When to try an address: 0 first, then 1 and 2; −1 never.
+/// When to try an address: 0 first, then 1 to 3; −1 never.
 int turn_of(const ifaddrs& entry, std::string_view interface) {
   if (entry.ifa_addr == nullptr || (entry.ifa_flags & IFF_UP) == 0) return -1;
   const int family = entry.ifa_addr->sa_family;
@@ -62,7 +62,12 @@ int turn_of(const ifaddrs& entry, std::string_view interface) {
   // A link-local address is of no use elsewhere: it needs the number of an interface there.
   if (family == AF_INET6 && IN6_IS_ADDR_LINKLOCAL(&ipv6.sin6_addr)) return -1;
   if (interface == entry.ifa_name) return 0;
-  if ((entry.ifa_flags & IFF_LOOPBACK) != 0) return -1;
+  if ((entry.ifa_flags & IFF_LOOPBACK) != 0) {  // Where routers lead to each host, its address is on that device.
+    const auto& ipv4 = reinterpret_cast<const sockaddr_in&>(*entry.ifa_addr);
+    const bool is_own_only =
+        family == AF_INET ? ntohl(ipv4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET : IN6_IS_ADDR_LOOPBACK(&ipv6.sin6_addr);
+    return is_own_only ? -1 : 3;
+  }
   return family == AF_INET ? 1 : 2;
 }
 
@@ -71,7 +76,7 @@ std::vector<SocketAddress> addresses_of_host(std::string_view interface) {
   if (getifaddrs(&list) != 0) return {};
   const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, freeifaddrs);
   std::vector<SocketAddress> addresses;
-  for (int turn = 0; turn <= 2; ++turn) {
+  for (int turn = 0; turn <= 3; ++turn) {
     for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
       if (turn_of(*entry, interface) != turn || addresses.size() == kMostAddresses) continue;
       SocketAddress& address = addresses.emplace_back();

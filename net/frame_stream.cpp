@@ -1,10 +1,7 @@
 #include "net/frame_stream.hpp"
 
-#include <sys/socket.h>
-
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <cstring>
 #include <limits>
 
@@ -14,6 +11,10 @@ namespace gossamer {
 namespace {
 
 constexpr std::array<unsigned char, 4> kMagic = {'G', 'S', 'M', '1'};
+// A record of TLS begins with its type and its version.
+constexpr std::byte kTlsAlert{21};
+constexpr std::byte kTlsHandshake{22};
+constexpr std::byte kTlsMajor{3};
 
 struct Header {
   std::array<unsigned char, 4> magic;
@@ -30,14 +31,27 @@ std::string printable(std::string_view text) {
   return line;
 }
 
-std::pair<Fd, std::vector<std::byte>> FrameStream::release() {
+std::string secrets_differ(bool is_set_here, bool is_set_there) {
+  const char* const what = !is_set_there ? "no secret, and this process has one"
+                           : is_set_here ? "another secret"
+                                         : "a secret, and this process has none";
+  return sentence(" has ", what, ": give all processes the same secret_file= or GOSSAMER_SECRET");
+}
+
+/// Bytes that have come behind the last frame belong to the handshake, so nobody can slip a frame in before it.
+void FrameStream::encrypt(const Secret& secret, TlsRole role) {
+  if (!secret.is_set()) return;
+  bytes_.encrypt(secret, role, Bytes(in_).subspan(std::exchange(read_, 0)));
+  in_.clear();
+}
+
+std::pair<ByteStream, std::vector<std::byte>> FrameStream::release() {
   std::vector<std::byte> rest(in_.begin() + static_cast<std::ptrdiff_t>(read_), in_.end());
-  return {std::move(socket_), std::move(rest)};
+  return {std::move(bytes_), std::move(rest)};
 }
 
 void FrameStream::disconnect() noexcept {
-  socket_.reset();
-  ended_ = true;
+  bytes_.close();
   out_.clear();
   sent_ = 0;
 }
@@ -54,15 +68,12 @@ void FrameStream::send(std::uint32_t kind, Bytes payload) {
 }
 
 void FrameStream::flush() {
-  while (wants_write()) {
-    const ssize_t count = ::send(socket_.get(), out_.data() + sent_, out_.size() - sent_, MSG_NOSIGNAL | MSG_DONTWAIT);
-    if (count >= 0) {
-      sent_ += static_cast<std::size_t>(count);
-    } else if (errno == EAGAIN || errno == EWOULDBLOCK) {
-      return;
-    } else if (errno != EINTR) {
-      break;  // the other side has gone: next() still returns its last frames
-    }
+  while (sent_ < out_.size()) {
+    const iovec part{out_.data() + sent_, out_.size() - sent_};
+    const std::optional<std::size_t> count = bytes_.send({&part, 1});
+    if (!count) break;  // the other side has gone: next() still returns its last frames
+    if (*count == 0) return;
+    sent_ += *count;
   }
   out_.clear();
   sent_ = 0;
@@ -87,7 +98,7 @@ std::optional<Frame> FrameStream::take() {
   if (have == 0) return std::nullopt;
   // Also compares less than the whole magic: three wrong bytes are refused without waiting for the fourth.
   if (std::memcmp(in_.data() + read_, kMagic.data(), std::min(have, kMagic.size())) != 0) {
-    fail(Status::corrupt, "bytes arrived that are no Gossamer message");
+    fail_for_opening(is_encrypted() ? Bytes() : Bytes(in_).subspan(read_));
   }
   if (have < sizeof(Header)) return std::nullopt;
   Header header;
@@ -110,19 +121,29 @@ std::optional<Frame> FrameStream::take() {
 bool FrameStream::fill() {
   std::array<std::byte, 16 * 1024> read;  // not the end of in_, which would be zeroed for each sign of life
   in_.erase(in_.begin(), in_.begin() + static_cast<std::ptrdiff_t>(std::exchange(read_, 0)));
-  while (!ended_) {
-    const ssize_t count = recv(socket_.get(), read.data(), read.size(), MSG_DONTWAIT);
-    const int error = errno;
-    if (count > 0) {
-      in_.insert(in_.end(), read.begin(), read.begin() + count);
-      return true;
-    }
-    if (count < 0 && (error == EAGAIN || error == EWOULDBLOCK)) return false;
-    if (count < 0 && error == EINTR) continue;
-    ended_ = true;
-    end_reason_ = count < 0 ? error : 0;
+  const std::size_t before = in_.size();
+  const iovec part{read.data(), read.size()};
+  const bool was_shaking_hands = bytes_.is_shaking_hands();
+  try {
+    do {
+      in_.insert(in_.end(), read.data(), read.data() + bytes_.receive({&part, 1}));
+    } while (bytes_.holds_bytes());
+  } catch (const Error&) {
+    if (bytes_.is_shaking_hands()) fail_for_opening(std::as_bytes(std::span(bytes_.first_bytes())));
+    throw;
   }
-  return false;
+  if (was_shaking_hands) flush();
+  return in_.size() > before;
+}
+
+/// `first`: what the other side has sent in place of a frame, or of a handshake with this side's secret.
+void FrameStream::fail_for_opening(Bytes first) const {
+  const bool is_tls = first.size() >= 2 && (first[0] == kTlsAlert || first[0] == kTlsHandshake) && first[1] == kTlsMajor;
+  if (!is_tls && !std::ranges::equal(first, std::as_bytes(std::span(kMagic)))) {
+    fail(Status::corrupt, "bytes arrived that are no Gossamer message");
+  }
+  const SocketAddress other = peer_address(socket());  // A connection that has been reset has no address.
+  fail(Status::mismatch, other.length == 0 ? "the other process" : "the process at " + other.text(), secrets_differ(is_encrypted(), is_tls));
 }
 
 }  // namespace gossamer

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "net/socket.hpp"
+#include "net/byte_stream.hpp"
 
 namespace gossamer {
 
@@ -18,52 +18,65 @@ struct Frame {
   std::vector<std::byte> payload;
 };
 
+/// The bytes of a value without padding.
+template <typename T>
+Bytes bytes_in(const T& value) noexcept {
+  static_assert(std::has_unique_object_representations_v<T>);
+  return std::as_bytes(std::span(&value, 1));
+}
+
 /// `text` from another process as messages and logs show it: control characters become spaces.
 std::string printable(std::string_view text);
+/// The rest of a sentence that begins with another process, whose secret is not that of this process.
+std::string secrets_differ(bool is_set_here, bool is_set_there);
 
 /// A connected non-blocking socket that carries frames (magic, kind, length, payload). No function blocks. For one
 /// thread at a time. The other side is not trusted: next() throws `corrupt` for bytes that are no frame and for a frame
-/// longer than the limit, and the stream must not be used any more.
+/// longer than the limit, and `mismatch` if the two sides do not have the same secret. The stream must then not be
+/// used any more.
 class FrameStream {
  public:
   /// `largest`: the limit for the payload of a received frame, in bytes.
-  FrameStream(Fd socket, std::size_t largest) noexcept : socket_(std::move(socket)), largest_(largest) {}
+  FrameStream(Fd socket, std::size_t largest) noexcept : bytes_(std::move(socket)), largest_(largest) {}
 
-  [[nodiscard]] int fd() const noexcept { return socket_.get(); }
-  [[nodiscard]] const Fd& socket() const noexcept { return socket_; }
+  [[nodiscard]] int fd() const noexcept { return socket().get(); }
+  [[nodiscard]] const Fd& socket() const noexcept { return bytes_.socket(); }
   void accept_up_to(std::size_t largest) noexcept { largest_ = largest; }
 
-  /// Ends the framing: returns the socket, and what has been read beyond the last frame.
-  std::pair<Fd, std::vector<std::byte>> release();
+  /// All further frames go by TLS, if there is a secret. Frames wait until next() has ended the handshake.
+  void encrypt(const Secret& secret, TlsRole role);
+  [[nodiscard]] bool is_encrypted() const noexcept { return bytes_.is_encrypted(); }
+
+  /// Ends the framing: returns the connection, and what has been read beyond the last frame.
+  std::pair<ByteStream, std::vector<std::byte>> release();
   /// Closes the connection. ended() is then true.
   void disconnect() noexcept;
 
   /// Queues a frame and sends as much as the socket takes; flush() sends more.
   void send(std::uint32_t kind, Bytes payload);
   void flush();
-  [[nodiscard]] bool wants_write() const noexcept { return sent_ < out_.size(); }
+  [[nodiscard]] bool wants_write() const noexcept { return sent_ < out_.size() && !bytes_.is_shaking_hands(); }
 
   /// Reads what has arrived and returns the next whole frame, or nothing.
   std::optional<Frame> next();
   /// Whether next() would return a frame without reading.
   [[nodiscard]] bool has_frame() const noexcept;
   /// True once the connection has ended and next() has returned every whole frame.
-  [[nodiscard]] bool ended() const noexcept { return ended_; }
+  [[nodiscard]] bool ended() const noexcept { return bytes_.has_ended(); }
   /// The errno with which the connection ended; 0 if the other side closed it.
-  [[nodiscard]] int end_reason() const noexcept { return end_reason_; }
+  [[nodiscard]] int end_reason() const noexcept { return bytes_.end_reason(); }
 
  private:
   std::optional<Frame> take();
   bool fill();
+  [[noreturn]] void fail_for_opening(Bytes first) const;
 
-  Fd socket_;
+  ByteStream bytes_;
   std::size_t largest_;
   std::vector<std::byte> in_;
   std::size_t read_ = 0;  // bytes of in_ that take() has consumed
   std::vector<std::byte> out_;
   std::size_t sent_ = 0;  // bytes of out_ that the socket has taken
-  bool ended_ = false;
-  int end_reason_ = 0;
 };
 
 }  // namespace gossamer

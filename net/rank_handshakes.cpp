@@ -20,7 +20,7 @@ Frame frame_with(std::uint32_t kind, const Value& value) {
 
 void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello,
                              std::uint64_t answer) {
-  Connector connector(std::move(candidates), frame_with(kRankHello, hello), frame_with(kRankWelcome, answer));
+  Connector connector(std::move(candidates), frame_with(kRankHello, hello), frame_with(kRankWelcome, answer), secret_);
   outgoing_.push_back({rank, hello.index == 0, std::move(connector)});
 }
 
@@ -28,7 +28,7 @@ std::vector<RankHandshakes::Outcome> RankHandshakes::step(const Admission& admit
   std::vector<Outcome> outcomes;
   const auto handshake = [&](Acceptor::Connection& each) { return answer_hello(each.stream, admit, outcomes); };
   acceptor_.serve(handshake);
-  acceptor_.accept(handshake);
+  acceptor_.accept(handshake, [this](Acceptor::Connection& each) { each.stream.encrypt(secret_, TlsRole::server); });
   outgoing_.remove_if([&](Outgoing& each) {
     std::optional<FrameStream> stream = each.connector.step();
     if (!stream && !each.connector.failed()) return false;

@@ -25,8 +25,10 @@ class RankHandshakes {
   /// An admission gets each hello with the right token. It returns the answer, or nothing to turn the hello away.
   using Admission = std::function<std::optional<std::uint64_t>(int rank, std::uint32_t index)>;
 
-  /// `acceptor` must outlive this object, and take frames of the size of a Hello. Others must say `token`.
-  RankHandshakes(Acceptor& acceptor, std::uint64_t token) : acceptor_(acceptor), token_(token) {}
+  /// `acceptor` must outlive this object, and take frames of the size of a Hello. Others must say `token`. With a
+  /// secret all connections are TLS from their first byte on.
+  RankHandshakes(Acceptor& acceptor, std::uint64_t token, Secret secret)
+      : acceptor_(acceptor), token_(token), secret_(std::move(secret)) {}
 
   /// Begins to connect to `rank`, which must reply to `hello` by the token `answer`.
   void connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer);
@@ -49,6 +51,7 @@ class RankHandshakes {
 
   Acceptor& acceptor_;
   std::uint64_t token_;
+  Secret secret_;
   std::list<Outgoing> outgoing_;
   std::set<std::pair<int, std::uint32_t>> answered_;  // These are the ranks and indices of the admitted hellos.
 };

@@ -38,6 +38,7 @@ explore "$ballots"
 missed=0
 without 'a quorum votes' 'send(Names(members_), Accept{view_, now_.proposal->ballot, next});' 'decide(next);'
 without 'half only with proof of death' 'return (absent - dead_).empty();' 'return true;'
+without 'who has voted counts after it has left' 'if (view <= view_.number) voters' 'voters'
 without 'an accepted view is taken over' 'latest != nullptr ? View(latest->accepted) : choose' 'choose'
 without 'the least step' 'std::min(next.step, promise.steps)' 'std::max(next.step + 1, promise.steps + 1) - 1'
 without 'newcomers confirm their state' '|| held_ == next.step' '|| true' 'holds(newcomer, next.step)' 'true'

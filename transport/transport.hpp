@@ -11,6 +11,7 @@
 
 #include "base/bytes.hpp"
 #include "base/error.hpp"
+#include "base/secret.hpp"
 #include "base/spec.hpp"
 
 namespace gossamer {
@@ -121,6 +122,7 @@ struct EndpointContext {
   bool any_wants_ucx = false;   ///< some rank has a Site::reason_for_ucx
   double timeout_seconds = 30;  ///< for which a peer may stall
   RdmaPlan rdma = {};
+  Secret secret = {};  ///< If set, tcp encrypts its connections. No other transport can.
 };
 
 /// One line of the registry.

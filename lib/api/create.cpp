@@ -1,6 +1,7 @@
 // How a goss_comm begins and ends.
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/communicator/steps/steps.hpp"
 #include "lib/team/mpi_choice.hpp"
@@ -16,7 +17,7 @@ EnvBootstrapOptions bootstrap_options(std::string_view config) {
   options.job = Config::value_of("job", config);
   options.port = Config::value_of("port", config);
   options.way = Config::value_of("bootstrap", config);
-  options.secret = Secret::read(Config::value_of("secret_file", config));
+  options.secret = read_secret(Config::value_of("secret_file", config));
   try {
     const Config whole = Config::parse(config);
     options.timeout_seconds = whole.timeout_seconds;

@@ -9,10 +9,10 @@
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
 #include "base/log.hpp"
+#include "base/secret.hpp"
 #include "gossamer/gossamer.h"
 #include "lib/bootstrap/alarm.hpp"
 #include "lib/bootstrap/job.hpp"
-#include "lib/bootstrap/secret.hpp"
 
 namespace gossamer {
 
@@ -57,7 +57,7 @@ struct EnvBootstrapOptions {
   std::string job;   ///< name of the job; empty: as the launcher calls it
   std::string port;  ///< on which rank 0 listens; empty: MASTER_PORT
   std::string way;   ///< the key `bootstrap`: "pmix", "pmi", "tcp"; others: what the environment has
-  Secret secret;     ///< that ranks prove to each other where they meet over TCP
+  Secret secret;     ///< of the TLS connections where ranks meet over TCP
   /// Asked several times a second while ranks are missing at a rendezvous over TCP. True ends the wait as `timeout`
   /// does. May be empty.
   std::function<bool()> is_called_off;

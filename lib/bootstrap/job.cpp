@@ -112,6 +112,7 @@ Belonging Belonging::of_environment(const std::string& name, const std::string& 
   job.narrow_run(sentence(numbering != nullptr ? rendezvous_host(launcher) : "", " ", port_in_force));
   job.family = hash_of_name(sentence(getuid(), " ", port_in_force, " ", widest_job_name()));
   job.ranks = numbering != nullptr ? parse_number<int>(variable_value(launcher.size)).value_or(0) : 0;
+  job.port = parse_number<int>(port_in_force).value_or(0);
   job.is_named = !name.empty();
   if (job.is_named) {  // a name that the user chose holds for ranks under several user ids
     job.family = hash_of_name(name);

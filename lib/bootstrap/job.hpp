@@ -49,6 +49,7 @@ struct Belonging {
   std::uint64_t family = 0;  ///< of job=; without that key of user, port, and the launcher's widest name
   bool is_named = false;     ///< by job=
   int ranks = 0;             ///< of the run; 0 if the environment does not say
+  int port = 0;              ///< of the rendezvous: port=, or MASTER_PORT; 0 if neither is set
 };
 
 }  // namespace gossamer

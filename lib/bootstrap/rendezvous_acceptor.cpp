@@ -83,6 +83,7 @@ void RendezvousAcceptor::serve(double seconds) {
   if (invited_.size() >= kMostAtOnce) return;
   acceptor_.accept(handshake, [this](Connection& connection) {
     if (rendezvous_.ports.size() > 1) connection.stream.send(wire::ready, {});
+    connection.stream.encrypt(rendezvous_.secret, TlsRole::server);
   });
 }
 
@@ -100,7 +101,6 @@ bool RendezvousAcceptor::settled(Connection& connection) {
       if (frame->kind != wire::response || ByteReader(frame->payload).get<std::uint64_t>() != challenge) {
         fail(Status::corrupt, "a response arrived that is none to the challenge");
       }
-      check_secret(connection, hello, frame->payload);
       admit(connection, hello);
       return true;
     }
@@ -131,22 +131,6 @@ wire::Hello RendezvousAcceptor::checked_hello(const Connection& connection, cons
   }
   if (hello.rank < 1 || hello.rank >= hello.size) fail(Status::corrupt, "there is no rank ", hello.rank);
   return hello;
-}
-
-/// Throws `mismatch` unless the member knows the secret, and then proves to it that the root does.
-void RendezvousAcceptor::check_secret(Connection& connection, const wire::Hello& hello, Bytes response) const {
-  const Secret& secret = rendezvous_.secret;
-  const auto refuse = [&](std::string_view what) {
-    fail(Status::mismatch, "rank ", hello.rank, " (", connection.address.text(), ") has ", what,
-         ": give all ranks the same secret_file= or GOSSAMER_SECRET");
-  };
-  const bool is_proven = response.size() == sizeof(wire::ProvenResponse);
-  if (is_proven != secret.is_set()) refuse(is_proven ? "a secret, and rank 0 none" : "no secret, and rank 0 has one");
-  if (!is_proven) return;
-  const auto [challenge, nonce, proof] = ByteReader(response).get<wire::ProvenResponse>();
-  const auto said = {bytes_in(challenge), bytes_in(nonce), bytes_in(hello)};
-  if (!secret.confirms(proof, "member", said)) refuse("another secret than rank 0");
-  connection.stream.send(wire::proof, secret.prove("root", said));
 }
 
 void RendezvousAcceptor::admit(Connection& connection, const wire::Hello& hello) {

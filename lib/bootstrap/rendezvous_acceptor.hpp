@@ -36,7 +36,6 @@ class RendezvousAcceptor {
 
   bool settled(Connection& connection);
   [[nodiscard]] rendezvous_wire::Hello checked_hello(const Connection& connection, const Frame& frame) const;
-  void check_secret(Connection& connection, const rendezvous_wire::Hello& hello, Bytes response) const;
   void admit(Connection& connection, const rendezvous_wire::Hello& hello);
   void invite(Child child);
   void turn_away(Connection& connection, const Error& error);

@@ -26,7 +26,6 @@ class MemberArrival {
   bool joined_at(std::uint16_t port, Deadline& deadline);
   Fd dial(std::uint16_t port, const Deadline& deadline);
   bool introduced(Deadline& deadline);
-  bool responds(Bytes challenge, const wire::Hello& hello, const Deadline& deadline);
   bool welcomed(const Deadline& deadline);
   void follow(wire::Invitation invitation, const Deadline& deadline);
   [[noreturn]] void give_up() const;
@@ -132,6 +131,7 @@ bool MemberArrival::introduced(Deadline& deadline) {
   const Deadline patience =
       is_certain ? deadline : Deadline::in(std::min(wire::kConnectingSeconds, deadline.remaining_seconds()));
   if (!is_certain && !receive(wire::ready, 0, patience)) return false;
+  parent_->stream.encrypt(rendezvous_.secret, TlsRole::client);
   const std::uint16_t port = rendezvous_.is_star() ? 0 : branch_.emplace(rendezvous_, token_).port();
   wire::Hello hello{wire::kVersion, rendezvous_.rank, rendezvous_.job.id, rendezvous_.size, port, token_, {}};
   rendezvous_.job.words.copy(hello.job_words.data(), hello.job_words.size() - 1);
@@ -141,25 +141,8 @@ bool MemberArrival::introduced(Deadline& deadline) {
   answered_ = true;
   // The root may only now have begun to wait for the members, which takes up to `timeout_seconds` again.
   if (!std::exchange(met_, true)) deadline = Deadline::in(rendezvous_.timeout_seconds + wire::kGraceSeconds);
-  return responds(*challenge, hello, deadline);
-}
-
-/// Throws `mismatch` if the root does not know the secret. False if the connection ends.
-bool MemberArrival::responds(Bytes challenge, const wire::Hello& hello, const Deadline& deadline) {
-  const Secret& secret = rendezvous_.secret;
-  if (!secret.is_set()) {
-    parent_->stream.send(wire::response, challenge);
-    return true;
-  }
-  wire::ProvenResponse response{ByteReader(challenge).get<std::uint64_t>(), random_token(), {}};
-  const auto said = {challenge, bytes_in(response.nonce), bytes_in(hello)};
-  response.proof = secret.prove("member", said);
-  parent_->stream.send(wire::response, bytes_in(response));
-  const std::optional<std::vector<std::byte>> proof = receive(wire::proof, sizeof(Secret::Proof), deadline);
-  if (proof && !secret.confirms(ByteReader(*proof).get<Secret::Proof>(), "root", said)) {
-    fail(Status::mismatch, root_text(), " does not know the secret of rank ", rendezvous_.rank);
-  }
-  return proof.has_value();
+  parent_->stream.send(wire::response, *challenge);
+  return true;
 }
 
 /// Waits for the other ranks, and takes children meanwhile. True once all have arrived; false if the connection to the

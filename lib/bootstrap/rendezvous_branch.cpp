@@ -6,8 +6,6 @@
 #include <string>
 #include <utility>
 
-#include "base/token.hpp"
-
 namespace gossamer {
 namespace {
 
@@ -33,11 +31,10 @@ Fd connect_to_parent(const wire::Invitation& invitation, const Fd& root, const D
   return socket;
 }
 
-std::vector<std::byte> answer_of_parent(FrameStream& stream, wire::Kind kind, const Deadline& deadline) {
-  std::optional<Frame> frame = wire::await_frame(stream, deadline);
+void await_parent(FrameStream& stream, wire::Kind kind, const Deadline& deadline) {
+  const std::optional<Frame> frame = wire::await_frame(stream, deadline);
   if (!frame) fail(Status::peer, stream.ended() ? "it closed the connection" : "it did not answer");
   if (frame->kind != kind) fail(Status::corrupt, "somebody else answers there");
-  return std::move(frame->payload);
 }
 
 }  // namespace
@@ -48,10 +45,9 @@ RendezvousBranch::RendezvousBranch(const Rendezvous& rendezvous, std::uint64_t t
 void RendezvousBranch::serve(RendezvousChildren& children) {
   const auto handshake = [&](Acceptor::Connection& connection) { return settled(connection, children); };
   acceptor_.serve(handshake);
-  acceptor_.accept(handshake, [](Acceptor::Connection& connection) {
-    const std::uint64_t challenge = random_token();
-    connection.transcript.assign(bytes_in(challenge).begin(), bytes_in(challenge).end());
-    connection.stream.send(wire::challenge, connection.transcript);
+  acceptor_.accept(handshake, [this](Acceptor::Connection& connection) {
+    connection.stream.send(wire::ready, {});
+    connection.stream.encrypt(secret_, TlsRole::server);
   });
 }
 
@@ -60,10 +56,9 @@ bool RendezvousBranch::settled(Acceptor::Connection& connection, RendezvousChild
   try {
     const std::optional<Frame> frame = connection.stream.next();
     if (!frame) return connection.stream.ended();
-    const auto [claim, proof] = ByteReader(frame->payload).get<wire::Attachment>();
-    const auto said = {Bytes(connection.transcript), bytes_in(claim)};
-    if (frame->kind != wire::response || claim.token != token_ || !secret_.confirms(proof, "child", said)) return true;
-    connection.stream.send(wire::proof, secret_.prove("parent", said));
+    const auto claim = ByteReader(frame->payload).get<wire::Attachment>();
+    if (frame->kind != wire::response || claim.token != token_) return true;
+    connection.stream.send(wire::attached, {});
     children.add({claim.seat, claim.rank, std::move(connection.stream)});
   } catch (const Error&) {  // No member sends such bytes.
   }
@@ -76,13 +71,10 @@ FrameStream attach_to_branch(const Rendezvous& rendezvous, const wire::Invitatio
   constexpr double kAnswerSeconds = 3 * wire::kConnectingSeconds;
   FrameStream stream(connect_to_parent(invitation, root, deadline), wire::kLargestFailure);
   const Deadline patience = Deadline::in(std::min(kAnswerSeconds, deadline.remaining_seconds()));
-  const auto challenge = ByteReader(answer_of_parent(stream, wire::challenge, patience)).get<std::uint64_t>();
-  wire::Attachment attachment{{invitation.token, random_token(), invitation.seat, rendezvous.rank}, {}};
-  const auto said = {bytes_in(challenge), bytes_in(attachment.claim)};
-  attachment.proof = rendezvous.secret.prove("child", said);
-  stream.send(wire::response, bytes_in(attachment));
-  const auto proof = ByteReader(answer_of_parent(stream, wire::proof, patience)).get<Secret::Proof>();
-  if (!rendezvous.secret.confirms(proof, "parent", said)) fail(Status::mismatch, "it does not know the secret");
+  await_parent(stream, wire::ready, patience);
+  stream.encrypt(rendezvous.secret, TlsRole::client);
+  stream.send(wire::response, bytes_in(wire::Attachment{invitation.token, invitation.seat, rendezvous.rank}));
+  await_parent(stream, wire::attached, patience);
   return stream;
 }
 

@@ -11,20 +11,21 @@
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
 #include "base/error.hpp"
-#include "lib/bootstrap/secret.hpp"
 #include "net/frame_stream.hpp"
 
 /// What the ranks of a rendezvous say, as frames of a FrameStream.
 ///
-/// *At the root's port* a member sends hello, and then a response to the root's challenge. With a secret the response
-/// is a ProvenResponse, which the root answers by its own proof. The member is now a child of the root, unless it gets
-/// an invitation to another parent. It answers that by attached, and leaves; or by unattached, and stays.
+/// *At the root's port* a member sends hello, and then a response to the root's challenge. The member is now a child of
+/// the root, unless it gets an invitation to another parent. It answers that by attached, and leaves; or by unattached,
+/// and stays.
 ///
 /// Where the root may listen on several ports, it speaks first, by ready. Behind the other ports may be programs of
 /// anybody, such as UCX, which ends a process that gets bytes it does not expect: members say nothing to them.
 ///
-/// *At another parent's port* the parent speaks first for the same reason, by a challenge. The response is an
-/// Attachment, which the parent answers by its proof.
+/// *At another parent's port* the parent speaks first for the same reason, by ready. The child sends an Attachment as
+/// its response, which the parent answers by attached.
+///
+/// With a secret all frames but ready go by TLS.
 ///
 /// *Down the tree* go welcome when all ranks have come, and one result for each allgather(). A parent that waits for
 /// long in an exchange says present. In place of any frame, and as its last one, a parent may send a failure, which
@@ -43,7 +44,6 @@ enum Kind : std::uint32_t {
   challenge = 6,
   response = 7,
   ready = 8,
-  proof = 9,
   invitation = 10,
   attached = 11,
   unattached = 12,
@@ -52,7 +52,7 @@ enum Kind : std::uint32_t {
   present = 15
 };
 
-constexpr std::uint32_t kVersion = 3;
+constexpr std::uint32_t kVersion = 4;
 
 struct Hello {
   std::uint32_t version;  ///< first in all versions
@@ -62,12 +62,6 @@ struct Hello {
   std::uint32_t port;   ///< on which the member listens for children; 0 in a star
   std::uint64_t token;  ///< Children must say this random number. By it the root also knows a member that returns.
   std::array<char, 128> job_words;  ///< for messages; cut if longer
-};
-
-struct ProvenResponse {
-  std::uint64_t challenge;
-  std::uint64_t nonce;
-  Secret::Proof proof;  ///< in the role "member", of both numbers and the hello; the root's likewise, as "root"
 };
 
 struct Invitation {
@@ -81,13 +75,9 @@ struct Invitation {
 };
 
 struct Attachment {
-  struct Claim {
-    std::uint64_t token;  ///< of the parent
-    std::uint64_t nonce;
-    std::uint32_t seat;
-    std::int32_t rank;
-  } claim;
-  Secret::Proof proof;  ///< in the role "child", of the challenge and the claim; the parent's likewise, as "parent"
+  std::uint64_t token;  ///< of the parent
+  std::uint32_t seat;
+  std::int32_t rank;
 };
 
 struct Left {

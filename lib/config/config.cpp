@@ -14,6 +14,7 @@ namespace {
 constexpr std::array<std::string_view, 3> kGranularities = {"tensor", "bundle", "model"};
 constexpr std::array<std::string_view, 3> kNodes = {"auto", "on", "off"};
 constexpr std::array<std::string_view, 2> kCaches = {"auto", "off"};
+constexpr std::array<std::string_view, 3> kEncryptWords = {"", " encrypt=on", " encrypt=off"};
 
 constexpr std::array kKeys = {
     Key{"topology", "",
@@ -53,8 +54,11 @@ constexpr std::array kKeys = {
         "under on_failure=shrink: who may go on; majority: more than half of the members; half: also exactly half, if "
         "closed connections prove the others dead"},
     Key{"secret_file", "",
-        "of mode 0600, with a text without which no process can take a rank's place or join; empty: GOSSAMER_SECRET, "
-        "if that is set"},
+        "of mode 0600, with a text from which the key of all TCP connections is derived; empty: GOSSAMER_SECRET, if "
+        "that is set"},
+    Key{"encrypt", "auto",
+        "TLS for data: auto, if there is a secret and the data go by tcp; on, always, so no RDMA, UCX or MPI between "
+        "hosts; off, never"},
     Key{"seed", "0", "of stochastic rounding, random indices, warm starts and random graphs; an integer from 0"},
     Key{"progress", "thread", "thread: calls advance by themselves; polling: only inside goss_ calls"},
     Key{"nonfinite", "error",
@@ -186,6 +190,7 @@ void read_failures(const Options& options, Config& config) {
   config.patience_seconds = options.real("patience", 0.01, 3600);
   config.needs_majority = options.choice("quorum", {"half", "majority"}) == 1;
   config.secret_file = options.text("secret_file");
+  config.encrypt = static_cast<Encrypt>(options.choice("encrypt", {"auto", "on", "off"}));
 }
 
 /// The value of GOSSAMER_<KEY>, or null.
@@ -290,7 +295,8 @@ std::string Config::common() const {
       " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
       shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
       shrinks && needs_majority ? " quorum=majority" : "",
-      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "");
+      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "",
+      kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }
 
 }  // namespace gossamer

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/log.hpp"
+#include "base/secret.hpp"
 #include "base/spec.hpp"
 #include "lib/gossip/gossip_choice.hpp"
 
@@ -18,6 +19,13 @@ enum class Granularity { tensor, bundle, model };
 /// Whether ranks that share memory sum there, and compress only what they exchange with other hosts.
 enum class Node {
   automatic,  ///< values that go uncompressed; compressed ones if there are several hosts
+  on,
+  off
+};
+
+/// Whether data between hosts go by TLS.
+enum class Encrypt {
+  automatic,  ///< if there is a secret, and the transport is tcp
   on,
   off
 };
@@ -46,6 +54,8 @@ struct Config {
   double patience_seconds = 0.1;
   bool needs_majority = false;  ///< quorum=majority
   std::string secret_file;
+  Secret secret;  ///< parse() leaves it unset, since parse() reads no file.
+  Encrypt encrypt = Encrypt::automatic;
   std::uint64_t seed = 0;
   bool progress_thread = true;
   bool own_threads_send = true;    ///< False if the caller's MPI takes no calls from the library's threads.

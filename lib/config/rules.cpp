@@ -100,6 +100,13 @@ constexpr std::array kRules = {
          },
          "on_failure=continue and shrink do not go with transport=mpi, since MPI cannot go on when a rank dies: take "
          "transport=auto"},
+    Rule{Refused::communicator, "encrypt=on", "transport=ucx, mpi",
+         [](const Combination& given) {
+           const std::string transport = Spec::parse(given.config.transport).name;
+           return given.config.encrypt == Encrypt::on && (transport == "ucx" || transport == "mpi");
+         },
+         "encrypt=on does not go with transport={transport}, since RDMA, UCX and MPI stay unencrypted: take "
+         "transport=tcp"},
     Rule{Refused::communicator, "on_failure=continue", "a mixing= that needs every rank",
          [](const Combination& given) { return given.config.survives && !survives(method_of(given)); },
          "mixing={method} cannot go on without a rank that dies, as on_failure=continue asks; these can: {surviving}"},

@@ -12,7 +12,7 @@ void make_control_connections(Acceptor& acceptor, const ControlSetup& setup,
   constexpr double kOthersSeconds = 1;  // Neighbours that connect so soon after a failure are still told of it.
   constexpr double kSparesSeconds = 4;  // This is enough to send a lost first packet twice more.
   const Deadline deadline = Deadline::in(setup.timeout_seconds);
-  RankHandshakes handshakes(acceptor, setup.token);
+  RankHandshakes handshakes(acceptor, setup.token, setup.secret);
   std::set<int> missing;
   for (const auto& [rank, contact] : setup.contacts) {
     missing.insert(rank);

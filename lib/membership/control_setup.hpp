@@ -16,6 +16,7 @@ struct ControlSetup {
   double timeout_seconds;
   std::function<void()> work;    ///< It is called on each turn, and may throw.
   std::vector<int> descriptors;  ///< A turn begins when one of them is readable.
+  Secret secret;
 };
 
 /// Connects to the ranks below this one, accepts those above, and hands each connection to `take` at once. It blocks

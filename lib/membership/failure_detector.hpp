@@ -29,7 +29,7 @@ struct Failure {
   std::string sentence;          ///< goss_last_error() says this. At most kLongestSentence bytes of it are sent.
 };
 
-/// A FailureDetector keeps control connections to the neighbours in the graph. They are plain TCP for any transport,
+/// A FailureDetector keeps control connections to the neighbours in the graph. They are TCP for any transport,
 /// show that a rank is alive, and carry news of failures. When a process ends, by exit or kill −9, its neighbours
 /// notice at once, since its kernel closes the connections; when a host vanishes, within 10 seconds (`kVanishedSeconds`
 /// of unanswered keepalives). They do not notice a process that is merely stopped, for which its kernel answers, nor
@@ -44,8 +44,9 @@ class FailureDetector {
   static constexpr int kVanishedSeconds = 8;
 
   /// Opens a listening socket on all interfaces. `interface`: the network device whose addresses the neighbours are to
-  /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. Throws `system`.
-  FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr);
+  /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. With a secret
+  /// the connections are TLS. Throws `system`.
+  FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr, Secret secret = {});
   /// Closes the connections. Without a farewell() before, the neighbours report this rank as dead.
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;
@@ -147,6 +148,7 @@ class FailureDetector {
   Fd epoll_;
   Contact self_;
   std::shared_ptr<Alarm> alarm_;
+  Secret secret_;
   Meanwhile meanwhile_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
   std::vector<Neighbour> spares_;      // not read until keep_spares()

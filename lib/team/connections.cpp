@@ -62,6 +62,7 @@ class Wiring {
  private:
   void connect_by_carrier(Carrier& carrier);
   void find_ways(Reception reception);
+  void note_use_of_ucx();
   std::vector<Findings> exchange_findings();
   void connect_lifelines(std::vector<int> spares);
   Blob tell(const Findings& findings);
@@ -111,7 +112,8 @@ Connections Wiring::connect(Reception reception) {
                    .size = bootstrap_.size(),
                    .interface = without_rdma_ports(config_.interface),
                    .survives = config_.survives || config_.shrinks,
-                   .timeout_seconds = config_.timeout_seconds};
+                   .timeout_seconds = config_.timeout_seconds,
+                   .secret = config_.encrypt == Encrypt::off ? Secret() : config_.secret};
   if (bootstrap_.carrier) {
     connect_by_carrier(*bootstrap_.carrier);
     return std::move(made_);
@@ -127,6 +129,7 @@ Connections Wiring::connect(Reception reception) {
 
 void Wiring::connect_by_carrier(Carrier& carrier) {
   made_.round_trip = carrier.round_trip();
+  if (!carrier.simulated_host()) made_.clear_way = "MPI";
   add_sure_shortcuts();
   all_or_none(bootstrap_, [&] {
     made_.endpoint = carrier.open(made_.context);
@@ -149,6 +152,7 @@ void Wiring::find_ways(Reception reception) {
   cards_ = std::move(reception.cards);
   ways_ = std::move(reception.ways);
   made_.context.any_wants_ucx = std::ranges::any_of(cards_, &Card::wants_ucx);
+  note_use_of_ucx();
   made_.lifelines = std::move(reception.lifelines);
   std::vector<Findings> all = exchange_findings();
   if (knows_ways() && several_networks_) {
@@ -161,6 +165,16 @@ void Wiring::find_ways(Reception reception) {
   if (shares_no_host() && !several_networks_) return;
   made_.endpoint.reset();
   addresses_.clear();
+}
+
+void Wiring::note_use_of_ucx() {
+  const std::string transport = Spec::parse(config_.transport).name;
+  if (transport != "ucx" && (transport != "auto" || !made_.context.any_wants_ucx)) return;
+  made_.clear_way = "UCX";
+  if (config_.encrypt != Encrypt::on) return;
+  fail(Status::argument, "encrypt=on does not go with UCX, which stays unencrypted. Rank ",
+       std::ranges::find_if(cards_, &Card::wants_ucx) - cards_.begin(),
+       " asks for UCX, by UCX_TLS or by several devices: take transport=tcp");
 }
 
 std::vector<Findings> Wiring::exchange_findings() {
@@ -217,6 +231,7 @@ void Wiring::choose_rdma(RdmaReport own) {
   rdma_ = RdmaChoice::of(bootstrap_.rank(), all, places_);
   made_.context.rdma = rdma_.plan;
   made_.rdma_warning = rdma_.warning;
+  if (rdma_.is_used) made_.clear_way = "RDMA";
 }
 
 void Wiring::connect_lifelines(std::vector<int> spares) {
@@ -421,13 +436,17 @@ Card Card::take(ByteReader& reader) {
 Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
-  lifelines = std::make_unique<FailureDetector>(
-      bootstrap.rank(), config.interface.empty() ? bootstrap.device() : config.interface, bootstrap.alarm);
+  lifelines = std::make_unique<FailureDetector>(bootstrap.rank(),
+                                                config.interface.empty() ? bootstrap.device() : config.interface,
+                                                bootstrap.alarm, config.secret);
   card.lifeline = lifelines->address();
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
   rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
+  if (config.encrypt == Encrypt::on && !std::exchange(rdma.offer.ports, {}).empty()) {
+    rdma.offer.obstacle = "encrypt=on is set, and RDMA stays unencrypted";
+  }
   card.expects_rdma = rdma.offer.is_relevant();
   card.allows_tcp = rdma.offer.allows_tcp;
   return card;

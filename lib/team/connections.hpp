@@ -24,8 +24,9 @@ struct Connections {
   EndpointContext context;       ///< with which the endpoint has been opened
   Clock::duration round_trip{};  ///< the longest between neighbours, of any rank
   Shortcuts shortcuts;
-  int without_shortcut = -1;  ///< a rank that has not reached a peer of its shortcuts, so that no rank has any
-  std::string rdma_warning;   ///< see RdmaChoice
+  int without_shortcut = -1;   ///< a rank that has not reached a peer of its shortcuts, so that no rank has any
+  std::string rdma_warning;    ///< see RdmaChoice
+  std::string_view clear_way;  ///< "RDMA", "UCX" or "MPI" if some ranks send to other hosts by that; else empty
 };
 
 /// To whom a rank connects.

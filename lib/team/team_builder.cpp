@@ -5,6 +5,7 @@
 
 #include "base/token.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/device/cuda_driver.hpp"
@@ -15,6 +16,7 @@
 #include "lib/team/connections.hpp"
 #include "lib/team/link_probe.hpp"
 #include "transport/carrier.hpp"
+#include "transport/tcp/settings.hpp"
 
 namespace gossamer {
 namespace {
@@ -27,6 +29,7 @@ struct Introduction {
   std::uint32_t tag_salt = 0;  // random; the communicator has a hash of all ranks' salts
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
   bool names_topology = false;
+  bool has_secret = false;
   Card card;
 
   [[nodiscard]] Blob blob() const {
@@ -34,7 +37,7 @@ struct Introduction {
     for (const std::uint64_t each : {config, place.host}) append(bytes, each);
     for (const std::uint32_t each : {cores, tag_salt}) append(bytes, each);
     for (const int each : {place.numa, place.cache, trace}) append_number(bytes, static_cast<std::uint32_t>(each));
-    append_number(bytes, names_topology ? 1 : 0);
+    append_number(bytes, (names_topology ? 1 : 0) | (has_secret ? 2 : 0));
     card.append_to(bytes);
     return bytes;
   }
@@ -46,7 +49,9 @@ struct Introduction {
     for (int* const each : {&theirs.place.numa, &theirs.place.cache, &theirs.trace}) {
       *each = static_cast<int>(take_number(reader));
     }
-    theirs.names_topology = take_number(reader) != 0;
+    const auto flags = take_number(reader);
+    theirs.names_topology = (flags & 1) != 0;
+    theirs.has_secret = (flags & 2) != 0;
     theirs.card = Card::take(reader);
     return theirs;
   }
@@ -65,11 +70,15 @@ Place own_place(const Bootstrap& bootstrap, const Team* before) {
 }
 
 Config checked(Config config) {
-  find_transport(Spec::parse(config.transport).name);
+  const bool has_network = !find_transport(Spec::parse(config.transport).name).same_process;
   if (!is_automatic(config.codec)) static_cast<void>(make_codec(config.codec, Shape{DType::float32, {0, 0}}));
   find_gossip_method(config.mixing);
   expect_allowed(Refused::communicator, {config});
   outer_rule(config.outer, 1);
+  if (has_network && !config.secret.is_set()) config.secret = read_secret(config.secret_file);
+  if (has_network && !config.secret.is_set() && config.encrypt == Encrypt::on) {
+    fail(Status::argument, "encrypt=on needs a secret: set secret_file= or GOSSAMER_SECRET on all ranks");
+  }
   return config;
 }
 
@@ -94,6 +103,9 @@ class TeamBuilder {
   void mix_by_hosts(const Links& links);
   [[nodiscard]] std::vector<int> shortcut_members() const;
   void connect(Reception reception);
+  void warn_of_clear_data(std::string_view way);
+  void warn_of_cut_buffers();
+  void warn_once(std::string text);
   void start_engine(const std::vector<int>& neighbours);
   void connect_gpus();
 
@@ -121,6 +133,7 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Reception receptio
 void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   const std::string common = config_.common();
   mine.names_topology = config_.names_topology;
+  mine.has_secret = config_.secret.is_set();
   const std::string_view version = goss_version();
   mine.config = fnv1a(common.data(), common.size(), fnv1a(version.data(), version.size()));
   mine.place = place;
@@ -162,6 +175,10 @@ void TeamBuilder::fail_for_configuration(std::size_t rank) {
 void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     if (all[rank].config != all.front().config) fail_for_configuration(rank);
+    if (all[rank].has_secret != all.front().has_secret) {
+      fail(Status::mismatch, "rank ", all[rank].has_secret ? rank : 0, " has a secret, and rank ",
+           all[rank].has_secret ? 0 : rank, " has none: give all processes the same secret_file= or GOSSAMER_SECRET");
+    }
     team_.places.push_back(all[rank].place);
     const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
     if (all[rank].place.host == own.place.host && all[rank].cores == own.cores) ++team_.ranks_on_cores;
@@ -245,6 +262,8 @@ void TeamBuilder::connect(Reception reception) {
   }
   const bool has_warned = std::exchange(team_.lacks_rdma, !connections.rdma_warning.empty());
   if (team_.lacks_rdma && !has_warned && team_.rank == 0) team_.log.warn(connections.rdma_warning);
+  warn_of_clear_data(connections.clear_way);
+  warn_of_cut_buffers();
   team_.has_rdma = !connections.context.rdma.peers.empty();
   team_.shortcuts = std::move(connections.shortcuts);
   team_.failure_detector = std::move(connections.lifelines);
@@ -253,6 +272,30 @@ void TeamBuilder::connect(Reception reception) {
   start_engine(neighbours);
   team_.engine->schedule().set_round_trip(connections.round_trip);
   team_.log.debug("connected to ", neighbours.size(), " neighbours by ", config_.transport);
+}
+
+/// Whoever sets a secret expects encryption.
+void TeamBuilder::warn_of_clear_data(std::string_view way) {
+  const auto is_here = [this](const Place& place) { return place.host == team_.places.front().host; };
+  if (way.empty() || !config_.secret.is_set() || config_.encrypt != Encrypt::automatic) return;
+  if (std::ranges::all_of(team_.places, is_here)) return;
+  warn_once(sentence("a secret is set, but data between hosts go unencrypted, by ", way,
+                     ". transport=tcp encrypts them; encrypt=off spares this warning"));
+}
+
+void TeamBuilder::warn_of_cut_buffers() {
+  const Spec spec = Spec::parse(config_.transport);
+  if (spec.name != "tcp" || team_.rank != 0) return;
+  const Options options("transport tcp", spec, tcp::Settings::keys());
+  if (options.text("buffer_kib") == "auto") return;
+  const std::string cuts = tcp::Settings(options, {.interface = ""}).cuts;
+  if (!cuts.empty()) warn_once(cuts + ": raise that limit by sysctl, or leave buffer_kib=auto");
+}
+
+void TeamBuilder::warn_once(std::string text) {
+  if (team_.rank != 0 || std::ranges::find(team_.warnings, text) != team_.warnings.end()) return;
+  team_.log.warn(text);
+  team_.warnings.push_back(std::move(text));
 }
 
 void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
@@ -362,6 +405,7 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     Introduction mine;
     team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
     team->lacks_rdma = before != nullptr && before->lacks_rdma;
+    if (before != nullptr) team->warnings = before->warnings;
     builder.emplace(bootstrap, *team);
     builder->introduce(mine, own_place(bootstrap, before));
     mine.card = reception.open(bootstrap, team->config);

@@ -1,11 +1,13 @@
 // The library calls the functions at the end of this file in place of the system's.
 #include "tests/members/sudden_death.hpp"
 
+#include <netinet/in.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
+#include <atomic>
 #include <csignal>
 #include <mutex>
 
@@ -33,11 +35,12 @@ void before(std::string_view deed) {
   if (deed == plan.deed && --plan.left == 0) kill(getpid(), SIGKILL);
 }
 
-/// What the first frame in these bytes is for.
+/// What the first frame in these bytes is for. The transport sends no frames.
 std::string_view deed_of(Bytes bytes) {
   constexpr std::array kContents = {"", "knock", "refusal", "roster", "entry", "farewell", "share", "trial"};
   constexpr std::array kBallots = {"summed", "prepare", "promise", "accept", "accepted", "decided"};
   constexpr std::uint32_t kLongestOther = 1024;  // bytes of a frame that is no envelope and no piece of a share
+  if (!std::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size()).starts_with("GSM1")) return "sum";
   try {
     ByteReader reader(bytes);
     const auto [magic, kind, length] = reader.get<std::array<std::uint32_t, 3>>();
@@ -47,11 +50,39 @@ std::string_view deed_of(Bytes bytes) {
     const auto* const message = std::get_if<group::Message>(&envelope.content);
     return message != nullptr ? kBallots.at(message->index()) : kContents.at(envelope.content.index());
   } catch (const Error&) {
-    return "other";  // the rest of a frame
+    return "other";  // an envelope of another version
   }
 }
 
+std::atomic<int> proxy = 0;
+
+/// The address at which the proxy takes a connection to `wanted`, in the same family.
+sockaddr_in6 at_proxy(const sockaddr& wanted) {
+  sockaddr_in6 address{};
+  auto& ipv4 = reinterpret_cast<sockaddr_in&>(address);
+  const std::uint16_t port = ntohs(reinterpret_cast<const sockaddr_in&>(wanted).sin_port);
+  const std::uint32_t host = htonl(0x7F010000U | port);
+  ipv4.sin_family = wanted.sa_family;
+  ipv4.sin_port = htons(static_cast<std::uint16_t>(proxy));
+  if (wanted.sa_family == AF_INET) {
+    ipv4.sin_addr.s_addr = host;
+  } else {
+    address.sin6_addr.s6_addr32[2] = htonl(0xFFFF);
+    address.sin6_addr.s6_addr32[3] = host;
+  }
+  return address;
+}
+
+bool goes_by_proxy(const sockaddr& wanted) {
+  if (proxy == 0 || (wanted.sa_family != AF_INET && wanted.sa_family != AF_INET6)) return false;
+  return ntohs(reinterpret_cast<const sockaddr_in&>(wanted).sin_port) != proxy;
+}
+
 }  // namespace
+
+void redirect_to(int proxy_port) {
+  proxy = proxy_port;
+}
 
 void plan_death(const std::string& plan) {
   if (plan.empty()) return;
@@ -67,19 +98,17 @@ void plan_death(const std::string& plan) {
 #pragma GCC visibility push(default)
 extern "C" {
 
-ssize_t send(int socket, const void* data, size_t bytes, int flags) {
-  gossamer::test::before(gossamer::test::deed_of({static_cast<const std::byte*>(data), bytes}));
-  return sendto(socket, data, bytes, flags, nullptr, 0);
-}
-
 ssize_t sendmsg(int socket, const msghdr* message, int flags) {
-  gossamer::test::before("sum");
+  const iovec& first = message->msg_iov[0];
+  gossamer::test::before(gossamer::test::deed_of({static_cast<const std::byte*>(first.iov_base), first.iov_len}));
   return syscall(SYS_sendmsg, socket, message, flags);
 }
 
 int connect(int socket, const sockaddr* address, socklen_t length) {
   gossamer::test::before("dial");
-  return static_cast<int>(syscall(SYS_connect, socket, address, length));
+  if (!gossamer::test::goes_by_proxy(*address)) return static_cast<int>(syscall(SYS_connect, socket, address, length));
+  const sockaddr_in6 other = gossamer::test::at_proxy(*address);
+  return static_cast<int>(syscall(SYS_connect, socket, &other, length));
 }
 }
 #pragma GCC visibility pop

@@ -99,6 +99,39 @@ class Deaths(unittest.TestCase):
             self.assertEqual([ends[0].count for ends in fleet.results().values()], [4] * 10 + [3] * 10)
             self.assertEqual([each.said.count("entered in") for each in members], [0, 1, 1, 1])
 
+    def test_most_members_leave_in_order_and_the_rest_goes_on(self):
+        """At the same step, and a step apart, so that some leave during the vote on the others."""
+        for last_steps in [10] * 5, [10, 10, 11, 11, 12]:
+            with self.subTest(last_steps), Fleet("codec=int8", sleep=0) as fleet:
+                fleet.founders = 6
+                *leaving, last = [fleet.start(rank, steps=steps) for rank, steps in enumerate([*last_steps, 10**9])]
+                self.assertEqual([each.wait() for each in leaving], [0] * 5)
+                fleet.works([last])
+
+    def test_a_member_that_stands_still_in_a_fork_is_not_left_out(self):
+        with Fleet("patience=0.5 log=info") as fleet:
+            fleet.founders = 3
+            members = [fleet.start(0), fleet.start(1), fleet.start(2, fork=1, slow_fork=1)]
+            status = Path(f"/proc/{members[2].popen.pid}/status")
+            fleet.until(lambda: "(stopped)" in status.read_text(), "the member does not fork")
+            time.sleep(2)
+            members[2].send(signal.SIGCONT)
+            fleet.works(members)
+            self.assertNotIn("without this rank", members[2].said)
+
+    def test_a_large_group_finds_silent_members_whom_few_watch(self):
+        with Fleet("codec=int8 patience=1") as fleet:
+            members = fleet.found(12)
+            for ranks in [7], [0, 1, 2, 9]:
+                members.sort(key=lambda each: each.ended[-1].rank)
+                sleepers = [members[rank] for rank in ranks]
+                for each in sleepers:
+                    each.send(signal.SIGSTOP)
+                fleet.works([each for each in members if each not in sleepers])
+                for each in sleepers:
+                    each.send(signal.SIGCONT)
+                fleet.works(members)
+
 
 class Newcomers(unittest.TestCase):
     def test_a_newcomer_follows_with_the_bits_of_the_members(self):
@@ -174,7 +207,8 @@ class Newcomers(unittest.TestCase):
                 members.pop(0).kill()
                 fleet.works(members)
             self.assertEqual([each.name for each in Path(folder).iterdir()], ["members"])
-            self.assertEqual(len(Path(folder, "members").read_text().splitlines()), 2)
+            lines = Path(folder, "members").read_text().splitlines()
+            self.assertEqual(len({line.split()[0].rpartition(":")[2] for line in lines}), 2)
 
 
 class Secrets(unittest.TestCase):
@@ -201,13 +235,13 @@ class Secrets(unittest.TestCase):
                 fleet.founders = 2
                 members = [fleet.start(rank, environment={"GOSSAMER_SECRET": SECRET}) for rank in range(2)]
                 fleet.works(members)
-                self.assertEqual("has another secret, or none" in members[0].said, is_group)
+                self.assertEqual("has no secret" in members[0].said, is_group)
 
     def test_only_who_knows_the_secret_takes_the_place_of_a_founder(self):
         with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
             fleet.founders = 2
             root = fleet.start(0, environment={"GOSSAMER_SECRET": SECRET})
-            for environment, words in ({}, "no secret, and rank 0"), ({"GOSSAMER_SECRET": SECRET + "!"}, "another"):
+            for environment, words in ({}, "a secret, and this process has none"), ({"GOSSAMER_SECRET": SECRET + "!"}, "another"):
                 stranger = fleet.start(1, environment=environment)
                 self.assertEqual((stranger.wait(), stranger.begun), (3, []))
                 self.assertIn(f"has {words}", stranger.said)

@@ -3,11 +3,14 @@
 // HASH is of all that is kept. COUNT and SUM are the all-reduced ones and batches: the truth about whose data count.
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
 //   die=PLAN [after=STEPS]: see plan_death()
+//   proxy=PORT: see redirect_to()
+//   slow_fork=1, with fork=1: the process stands still in fork() until it gets SIGCONT
 #include <unistd.h>
 
 #include <array>
 #include <bit>
 #include <cmath>
+#include <csignal>
 #include <iostream>
 #include <map>
 #include <span>
@@ -150,6 +153,8 @@ void fork_child() {
 int main(int count, char** words) {
   Arguments arguments(count, words);
   if (arguments.text("after").empty()) test::plan_death(arguments.text("die"));
+  test::redirect_to(static_cast<int>(arguments.number("proxy", 0)));
+  if (!arguments.text("slow_fork").empty()) pthread_atfork([] { std::raise(SIGSTOP); }, nullptr, nullptr);
   Training training(arguments);
   for (bool is_first = true;; is_first = false) {
     const goss_step step = training.begin();

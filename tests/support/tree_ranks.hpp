@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "lib/bootstrap/rendezvous.hpp"
+#include "lib/bootstrap/secret_file.hpp"
+#include "net/frame_stream.hpp"
 #include "tests/support/env_ranks.hpp"
 
 /// Ranks that meet in a binary tree, however few they are.
@@ -22,7 +24,7 @@ inline Rendezvous tree_rendezvous(int rank, int size, std::uint16_t port, double
           .address = "127.0.0.1",
           .ports = {port},
           .timeout_seconds = seconds,
-          .secret = Secret::read(""),
+          .secret = read_secret(""),
           .largest_star = 0,
           .radix = 2};
 }

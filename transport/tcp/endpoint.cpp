@@ -38,7 +38,7 @@ TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
     : rank_(context.rank),
       settings_(options, context),
       events_(::epoll_create1(EPOLL_CLOEXEC)),
-      handshakes_(context.rank, context.size, settings_.ports, settings_.devices),
+      handshakes_(context, settings_.ports, settings_.devices),
       peers_(static_cast<std::size_t>(context.size)) {
   if (!events_.valid()) fail(Status::system, "transport tcp: no descriptor for events: ", errno_text(errno));
   for (const pollfd& each : handshakes_.waits_for()) watch(each.fd, kReadable, kHandshake);
@@ -95,9 +95,9 @@ void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
     peer.broken = any_broken_ = true;
     return;
   }
-  auto [socket, rest] = outcome.stream.release();
-  settings_.apply(socket);
-  Stream& stream = *peer.streams.emplace_back(std::make_unique<Stream>(std::move(socket)));
+  auto [bytes, rest] = outcome.stream.release();
+  settings_.apply(bytes.socket());
+  Stream& stream = *peer.streams.emplace_back(std::make_unique<Stream>(std::move(bytes)));
   if (outcome.is_first_outgoing) {
     const std::size_t wanted = settings_.connections_for(round_trip_seconds(stream.socket()), connected_);
     for (std::size_t i = 1; i < wanted; ++i) handshakes_.connect_again(peer.rank, stream.socket());
@@ -293,8 +293,9 @@ std::string TcpEndpoint::describe() const {
       const std::string device = local_device(socket.get());
       const std::size_t count = peer->streams.size();
       text += sentence(count, count == 1 ? " connection" : " connections", " to ", peer_text(socket),
-                       device.empty() ? "" : " over " + device, ", congestion control ", congestion_control(socket),
-                       ", round trip ", 1e3 * round_trip_seconds(socket), " ms");
+                       device.empty() ? "" : " over " + device,
+                       peer->streams.front()->is_encrypted() ? ", TLS 1.3" : "", ", congestion control ",
+                       congestion_control(socket), ", round trip ", 1e3 * round_trip_seconds(socket), " ms");
     }
     text += peer->same_host ? ", same host\n" : ", other host\n";
   }

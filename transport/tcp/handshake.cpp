@@ -52,12 +52,13 @@ void keep_addresses_of(const std::vector<std::string>& devices, std::vector<Sock
 
 }  // namespace
 
-Handshakes::Handshakes(int rank, int size, const PortRange& ports, const std::vector<std::string>& devices)
-    : rank_(rank),
-      acceptor_(listen_in(ports, size)),
+Handshakes::Handshakes(const EndpointContext& context, const PortRange& ports, const std::vector<std::string>& devices)
+    : rank_(context.rank),
+      acceptor_(listen_in(ports, context.size)),
       self_(Contact::of_listener(acceptor_.port(), devices.empty() ? "" : devices.front())),
+      ranks_(acceptor_, self_.token, context.secret),
       answer_(random_token()),
-      peers_(static_cast<std::size_t>(size)) {
+      peers_(static_cast<std::size_t>(context.size)) {
   keep_addresses_of(devices, self_.addresses);
   if (!devices.empty() && self_.addresses.empty()) {
     fail(Status::argument, "transport tcp: ", devices.front(), " is no network device of this host with an IP address");

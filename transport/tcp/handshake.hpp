@@ -2,6 +2,7 @@
 
 #include "net/contact.hpp"
 #include "net/rank_handshakes.hpp"
+#include "transport/transport.hpp"
 
 namespace gossamer::tcp {
 
@@ -9,7 +10,7 @@ namespace gossamer::tcp {
 class Handshakes {
  public:
   /// Peers shall use the addresses of `devices`, or all if there are none. Throws `system` if no port is free.
-  Handshakes(int rank, int size, const PortRange& ports, const std::vector<std::string>& devices);
+  Handshakes(const EndpointContext& context, const PortRange& ports, const std::vector<std::string>& devices);
   Handshakes(Handshakes&&) = delete;
 
   [[nodiscard]] std::vector<std::byte> address() const;
@@ -33,7 +34,7 @@ class Handshakes {
   int rank_;
   Acceptor acceptor_;
   Contact self_;
-  RankHandshakes ranks_{acceptor_, self_.token};
+  RankHandshakes ranks_;
   std::uint64_t answer_;
   std::vector<Peer> peers_;  // The index is the rank.
 };

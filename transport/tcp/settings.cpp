@@ -75,6 +75,16 @@ PortRange ports_of(const Options& options, const std::string& site) {
   fail(Status::argument, "UCX_TCP_PORT_RANGE is '", site, "', should be two ports, as in 30000-31000");
 }
 
+/// What the system leaves of a buffer of so many bytes.
+int bytes_in_force(int option, int bytes) {
+  const Fd probe(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  int doubled = 0;  // for the system's own records
+  socklen_t length = sizeof doubled;
+  const bool is_known = setsockopt(probe.get(), SOL_SOCKET, option, &bytes, sizeof bytes) == 0 &&
+                        getsockopt(probe.get(), SOL_SOCKET, option, &doubled, &length) == 0;
+  return is_known && doubled / 2 < bytes - 1 ? doubled / 2 : bytes;
+}
+
 }  // namespace
 
 std::span<const Key> Settings::keys() noexcept {
@@ -94,6 +104,8 @@ Settings::Settings(const Options& options, const EndpointContext& context) {
   if (options.text("buffer_kib") != "auto") {
     send_buffer_bytes = receive_buffer_bytes = static_cast<int>(options.integer("buffer_kib", 64, 1 << 20) * 1024);
   }
+  cut_buffer(send_buffer_bytes, SO_SNDBUF, "net.core.wmem_max");
+  cut_buffer(receive_buffer_bytes, SO_RCVBUF, "net.core.rmem_max");
   if (options.text("congestion") == "auto") return;
   congestion = options.text("congestion");
   const Fd probe(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
@@ -103,6 +115,13 @@ Settings::Settings(const Options& options, const EndpointContext& context) {
     std::getline(file, allowed);
     options.refuse("congestion", "auto, or one that the system allows: " + allowed);
   }
+}
+
+void Settings::cut_buffer(int& bytes, int option, std::string_view setting) {
+  const int wanted = std::exchange(bytes, bytes > 0 ? bytes_in_force(option, bytes) : 0);
+  if (bytes == wanted) return;
+  cuts += sentence(cuts.empty() ? "" : ", and ", setting, " cuts a buffer from ", wanted / 1024, " to ", bytes / 1024,
+                   " KiB");
 }
 
 std::size_t Settings::connections_for(double round_trip_seconds, std::size_t peers) const noexcept {
@@ -122,7 +141,7 @@ std::string Settings::text() const {
   };
   return sentence("congestion control ", usual, differs ? ", for round trips from 5 ms on bbr" : "", "; buffers of ",
                   size(send_buffer_bytes, "tcp_wmem"), " for sending and ", size(receive_buffer_bytes, "tcp_rmem"),
-                  " for receiving");
+                  " for receiving", cuts.empty() ? "" : " (" + cuts + ")");
 }
 
 void Settings::apply(const Fd& socket) const {
@@ -133,6 +152,10 @@ void Settings::apply(const Fd& socket) const {
   setsockopt(socket.get(), IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
   for (const auto& [option, bytes] : {std::pair(SO_SNDBUF, send_buffer_bytes), {SO_RCVBUF, receive_buffer_bytes}}) {
     if (bytes > 0) setsockopt(socket.get(), SOL_SOCKET, option, &bytes, sizeof bytes);
+  }
+  // The window of a connection that stands already would keep the limit that it has got from the default buffer.
+  if (receive_buffer_bytes > 0) {
+    setsockopt(socket.get(), IPPROTO_TCP, TCP_WINDOW_CLAMP, &receive_buffer_bytes, sizeof receive_buffer_bytes);
   }
   if (!congestion.empty()) {
     set_congestion(socket, congestion);

@@ -21,6 +21,7 @@ struct Settings {
   std::string congestion;
   int send_buffer_bytes = 0;
   int receive_buffer_bytes = 0;
+  std::string cuts;  ///< Says which settings of the kernel have made the buffers smaller than they were asked for.
   PortRange ports;
   std::vector<std::string> devices;  ///< whose addresses the peers shall use; none: all of this host
 
@@ -30,6 +31,9 @@ struct Settings {
   [[nodiscard]] std::string text() const;
   /// Sets what a connection needs beside what all sockets have.
   void apply(const Fd& socket) const;
+
+ private:
+  void cut_buffer(int& bytes, int option, std::string_view setting);
 };
 
 /// From this round trip on, a lost packet costs a connection much of its rate.

@@ -1,21 +1,23 @@
 #include "transport/tcp/stream.hpp"
 
-#include <sys/socket.h>
-#include <sys/uio.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <cstring>
 
 namespace gossamer::tcp {
 
-Stream::Stream(Fd socket)
-    : socket_(std::move(socket)), staging_(std::make_unique_for_overwrite<std::byte[]>(kStaging)) {}
+Stream::Stream(ByteStream bytes)
+    : bytes_(std::move(bytes)), staging_(std::make_unique_for_overwrite<std::byte[]>(kStaging)) {}
 
 // ---- Reading -------------------------------------------------------------------------------------------------------
 
-/// The rest of a segment goes straight into its message, and what follows it into the staging buffer, by one call.
 bool Stream::read(Inbox& inbox) {
+  const bool has_read = read_once(inbox);
+  while (bytes_.holds_bytes()) read_once(inbox);
+  return has_read;
+}
+
+/// The rest of a segment goes straight into its message, and what follows it into the staging buffer, by one call.
+bool Stream::read_once(Inbox& inbox) {
   std::array<iovec, 2> parts{};
   std::size_t count = 0;
   std::size_t direct = 0;
@@ -24,16 +26,8 @@ bool Stream::read(Inbox& inbox) {
     parts[count++] = {message_->target + head_.offset + segment_read_, direct};
   }
   parts[count++] = {staging_.get(), kStaging};
-  ssize_t got = 0;
-  do {
-    got = ::readv(socket_.get(), parts.data(), static_cast<int>(count));
-  } while (got < 0 && errno == EINTR);
-  if (got <= 0) {
-    ended_ = got == 0 || (errno != EAGAIN && errno != EWOULDBLOCK);
-    broken_ = ended_ && (got < 0 || head_bytes_ > 0);
-    return false;
-  }
-  const auto bytes = static_cast<std::size_t>(got);
+  const std::size_t bytes = bytes_.receive(std::span(parts).first(count));
+  if (bytes == 0) return false;
   if (direct > 0) arrive(inbox, std::min(bytes, direct));
   if (bytes > direct) absorb(inbox, Bytes(staging_.get(), bytes - direct));
   return true;
@@ -78,17 +72,11 @@ bool Stream::write(Outbox& outbox, const Batch& batch) {
   std::size_t total = 0;
   const std::size_t count = gather(outbox, batch, parts, total);
   if (count == 0) return false;
-  msghdr message{};
-  message.msg_iov = parts.data();
-  message.msg_iovlen = count;
-  ssize_t sent = 0;
-  do {
-    sent = ::sendmsg(socket_.get(), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
-  } while (sent < 0 && errno == EINTR);
   // A broken connection is noticed by reading, after the last messages that have come.
-  blocked_ = sent < static_cast<ssize_t>(total);
-  if (sent <= 0) return false;
-  wrote(outbox, static_cast<std::size_t>(sent));
+  const std::size_t sent = bytes_.send(std::span(parts).first(count)).value_or(0);
+  blocked_ = sent < total;
+  if (sent == 0) return false;
+  wrote(outbox, sent);
   return true;
 }
 

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "net/socket.hpp"
+#include "net/byte_stream.hpp"
 #include "transport/tcp/inbox.hpp"
 #include "transport/tcp/outbox.hpp"
 
@@ -20,7 +20,7 @@ struct Batch {
 /// One of the connections to a peer. It carries whole segments. No function blocks.
 class Stream {
  public:
-  explicit Stream(Fd socket);
+  explicit Stream(ByteStream bytes);
 
   /// Reads what has come. False if there was nothing. Throws `corrupt` for what no rank sends.
   bool read(Inbox& inbox);
@@ -31,16 +31,17 @@ class Stream {
 
   static constexpr std::uint32_t kUnwatched = ~std::uint32_t{0};
 
-  [[nodiscard]] int fd() const noexcept { return socket_.get(); }
-  [[nodiscard]] const Fd& socket() const noexcept { return socket_; }
+  [[nodiscard]] int fd() const noexcept { return socket().get(); }
+  [[nodiscard]] const Fd& socket() const noexcept { return bytes_.socket(); }
+  [[nodiscard]] bool is_encrypted() const noexcept { return bytes_.is_encrypted(); }
   /// The system took less than there was; it reports when it takes more, and unblock() is due.
   [[nodiscard]] bool is_blocked() const noexcept { return blocked_; }
   void unblock() noexcept { blocked_ = false; }
   /// The other side has closed the connection, or it is broken.
-  [[nodiscard]] bool has_ended() const noexcept { return ended_; }
+  [[nodiscard]] bool has_ended() const noexcept { return bytes_.has_ended(); }
   /// It has ended by an error, or in the middle of a segment.
-  [[nodiscard]] bool is_broken() const noexcept { return broken_; }
-  void close() noexcept { socket_.reset(); }
+  [[nodiscard]] bool is_broken() const noexcept { return has_ended() && (bytes_.end_reason() != 0 || head_bytes_ > 0); }
+  void close() noexcept { bytes_.close(); }
 
   std::uint32_t watched_for = kUnwatched;  ///< the events that the endpoint's epoll reports
 
@@ -48,14 +49,13 @@ class Stream {
   static constexpr std::size_t kStaging = std::size_t{32} << 10;
   static constexpr std::size_t kMostSegments = 16;
 
+  bool read_once(Inbox& inbox);
   void arrive(Inbox& inbox, std::size_t bytes) noexcept;
   std::size_t gather(Outbox& outbox, const Batch& batch, std::array<iovec, 2 * kMostSegments>& parts,
                      std::size_t& total) noexcept;
   void wrote(Outbox& outbox, std::size_t bytes) noexcept;
 
-  Fd socket_;
-  bool ended_ = false;
-  bool broken_ = false;
+  ByteStream bytes_;
 
   // The segment that is being read.
   Head head_{};

@@ -29,6 +29,7 @@ CURE = "Give all ranks equally many batches, and let them make the same calls in
 _ROUND_SECONDS = 0.5
 _SHORTEST_WAIT_SECONDS = 2  # ordinary waits then cost no snapshots
 # The environment's settings are meant for the gradients.
+_NETWORK_KEY = r"""(?<!\S)(?:transport|interface|timeout|secret_file|encrypt)=(?:"[^"]*"|'[^']*'|\S)+"""
 _CONFIG = (
     "codec==identity granularity==tensor node==off topology==ring shortcuts==off weights==auto mixing==average "
     "fragments==1 late==0 on_failure==fail log==error trace=="
@@ -41,7 +42,7 @@ class _Watch:
     traces and timeouts. The watch ends when any rank closes it, or fails."""
 
     def __init__(self, comm: Comm) -> None:
-        network = re.findall(r"(?<!\S)(?:transport|interface|timeout)=\S+", comm._config)
+        network = re.findall(_NETWORK_KEY, comm._config)
         if "\ntransport mpi" in comm.describe():  # The watch's thread may not be allowed to call MPI.
             network = [word for word in network if not word.startswith("transport=")] + ["transport==auto"]
         self._comm = Comm(" ".join([*network, _CONFIG]), (comm.rank, comm.size, comm.allgather))

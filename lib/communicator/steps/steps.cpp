@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
 #include "transport/tcp/settings.hpp"
@@ -75,20 +76,23 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Be
       config_(config),
       job_(job),
       attendance_(std::move(attendance)),
-      options_{.meeting = group::Meeting(config.meet, job.family, attendance_->number()),
-               .secret = Secret::read(config.secret_file),
+      options_{.meeting = group::Meeting(config.meet, job.family, attendance_->number(), job.port),
+               .secret = read_secret(config.secret_file),
                .interface = config.interface,
                .patience_seconds = config.patience_seconds,
                .timeout_seconds = config.timeout_seconds,
                .data_ports = data_ports_of(config),
                .trusts_closes = !config.needs_majority},
-      peer_(std::in_place, options_) {}
+      peer_(std::in_place, options_) {
+  config_.secret = options_.secret;  // No later view reads the file again.
+}
 
 Steps::~Steps() {
   try {
     if (!peer_) return;
-    peer_->look([this](Peer& peer) {
+    peer_->with([this](Peer& peer) {
       if (peer.is_member()) attendance_->finish(peer.group());
+      if (has_begun_) peer.leave_in_order();
     });
   } catch (const std::exception&) {
     // The thread of the peer has failed, so the program has not finished.

@@ -24,6 +24,11 @@ void Ballots::notice(Name other, Reach reach) {
   count_promises();
 }
 
+void Ballots::excuse(Name other, std::uint64_t view) {
+  excused_.emplace(other, view);
+  count_promises();
+}
+
 // ---- The door ------------------------------------------------------------------------------------------------------
 
 void Ballots::knock(Name newcomer, std::optional<std::uint64_t> holds) {
@@ -136,11 +141,15 @@ void Ballots::on(Name from, const Promise& promise) {
 }
 
 /// More than half of the members; or half of them, if the others are proven dead. The dead count as members: they may
-/// have voted for a view before they died.
+/// have voted for a view before they died. Only those who have left without a vote do not count.
 bool Ballots::is_quorum(const Names& some) const {
-  const Names absent = members_ - some;
-  if (2 * absent.size() == members_.size()) return (absent - dead_).empty();
-  return 2 * absent.size() < members_.size();
+  Names voters = members_;
+  for (const auto& [other, view] : excused_) {
+    if (view <= view_.number) voters.erase(other);
+  }
+  const Names absent = voters - some;
+  if (2 * absent.size() == voters.size()) return (absent - dead_).empty();
+  return 2 * absent.size() < voters.size();
 }
 
 void Ballots::count_promises() {

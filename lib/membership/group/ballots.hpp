@@ -89,6 +89,9 @@ class Ballots {
   /// Stops waiting for `newcomer`, until its next knock.
   void turn_away(Name newcomer);
   void notice(Name other, Reach reach);
+  /// `other` has left for good, and has taken part in no vote of this view or a later one. See
+  /// first_view_without_vote().
+  void excuse(Name other, std::uint64_t view);
   /// The members cannot make sums in this view any more. If all of them still answer, those on probation are dropped.
   void give_up_view() noexcept {
     now_.gave_up |= !is_ending();
@@ -115,6 +118,10 @@ class Ballots {
   /// Whether the view makes no further sums.
   [[nodiscard]] bool is_ending() const noexcept { return now_.hurt || now_.has_promised(); }
   [[nodiscard]] bool wants_change() const;
+  /// The number of the first view on whose successor this process has not begun to vote.
+  [[nodiscard]] std::uint64_t first_view_without_vote() const noexcept {
+    return view_.number + (now_.has_promised() ? 1 : 0);
+  }
   /// Newcomers that waited at every member's door when the last step ended.
   [[nodiscard]] const Names& invited() const noexcept { return now_.invited; }
   /// Those of them for whom all members wait: step() is made in the next view.
@@ -193,6 +200,7 @@ class Ballots {
   bool is_dropped_ = false;
   Names lost_;
   Names dead_;
+  std::map<Name, std::uint64_t> excused_;  // from which view on
   Names door_;
   Names turned_away_;                    // since this member last said that it has summed
   std::map<Name, std::uint64_t> holds_;  // as newcomers at the door have said

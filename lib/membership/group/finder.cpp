@@ -4,6 +4,8 @@ namespace gossamer::group {
 namespace {
 
 constexpr Seconds kBetweenSurveys{0.25};
+// Without its places a rank would found a second group. So it waits for as long as any name service takes.
+constexpr double kLongestLookUpSeconds = 3600;
 
 }  // namespace
 
@@ -12,7 +14,7 @@ constexpr Seconds kBetweenSurveys{0.25};
 /// Waits until each place has answered. Once a member has, the places that swallow packets get little more time.
 void Finder::survey() {
   constexpr double kOthersSeconds = 0.3;
-  peer_.search();
+  peer_.search(kLongestLookUpSeconds);
   const auto is_over = [](Peer& peer) { return !peer.lines().scout().is_searching(); };
   const auto has_wanted = [this](Peer& peer) {
     return std::ranges::any_of(peer.lines().scout().members(),

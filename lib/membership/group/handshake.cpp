@@ -2,15 +2,14 @@
 
 #include "base/error.hpp"
 #include "base/philox.hpp"
-#include "base/token.hpp"
 
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 3;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 4;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
-enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, wrong_secret = 104, card = 105 };
+enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, start_tls = 104, card = 105 };
 
 using ContactBlob = std::array<std::byte, Contact::kBlobBytes>;
 
@@ -18,26 +17,22 @@ using ContactBlob = std::array<std::byte, Contact::kBlobBytes>;
 struct ChallengeHead {
   std::uint64_t job;
   std::uint64_t version;
+
+  bool operator==(const ChallengeHead&) const = default;
 };
 struct Challenge {
   ChallengeHead head;
   Name name;
-  std::uint64_t nonce;
+  std::uint64_t has_secret;
   Affiliation affiliation;
 };
 struct Hello {
+  // The challenge travels in the clear. By these two fields a door sees whether the caller has really meant that door.
+  ChallengeHead head;
+  Name door;
   Name name;
-  std::uint64_t nonce;
   std::uint64_t ends;  // This is hash_of_ends() as the caller sees them.
   ContactBlob contact;
-};
-struct Welcome {
-  ContactBlob contact;
-};
-template <typename Content>
-struct Proven {
-  Content content;
-  Secret::Proof proof;
 };
 
 ContactBlob blob_of(const Contact& contact) {
@@ -61,7 +56,10 @@ Content content_of(const Frame& frame, Kind kind) {
 // ---- The side that listens -----------------------------------------------------------------------------------------
 
 IncomingHandshakes::IncomingHandshakes(const Identity& self, Fd listener)
-    : self_(self), acceptor_(std::move(listener), {kMostMembers + 64, kLongestFrame}) {}
+    : self_(self),
+      acceptor_(
+          std::move(listener),
+          {.connections = kMostMembers + 64, .frame_bytes = kLongestFrame, .rest = std::chrono::milliseconds(100)}) {}
 
 std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready) {
   std::vector<ProvenConnection> proven;
@@ -70,9 +68,8 @@ std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& r
   if (!std::ranges::binary_search(ready, acceptor_.fd())) return proven;
   acceptor_.accept(handshake, [this](Acceptor::Connection& caller) {
     const Affiliation shown = self_.is_member ? self_.affiliation : Affiliation();
-    const Challenge asked{{self_.job, kVersion}, self_.name, random_token(), shown};
-    caller.transcript.assign(bytes_in(asked).begin(), bytes_in(asked).end());
-    caller.stream.send(challenge, caller.transcript);
+    caller.stream.send(challenge,
+                       bytes_in(Challenge{{self_.job, kVersion}, self_.name, self_.secret.is_set() ? 1U : 0U, shown}));
   });
   return proven;
 }
@@ -86,15 +83,15 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, std::vector<Pr
       cards_.push_back(sender.candidates(false).front());
       return true;
     }
-    const auto [said, proof] = content_of<Proven<Hello>>(*frame, hello);
-    if (!self_.secret.confirms(proof, "caller", {caller.transcript, bytes_in(said)})) {
-      caller.stream.send(wrong_secret, {});
-      return true;
+    if (self_.secret.is_set() && !caller.stream.is_encrypted()) {
+      if (frame->kind != start_tls) return true;
+      caller.stream.encrypt(self_.secret, TlsRole::server);
+      return is_settled(caller, proven);
     }
+    const auto said = content_of<Hello>(*frame, hello);
+    if (said.head != ChallengeHead{self_.job, kVersion} || said.door != self_.name) return true;
     const Contact contact = Contact::from_blob(said.contact);
-    Proven<Welcome> reply{{blob_of(self_.contact)}, {}};
-    reply.proof = self_.secret.prove("door", {caller.transcript, bytes_in(said), bytes_in(reply.content)});
-    caller.stream.send(welcome, bytes_in(reply));
+    caller.stream.send(welcome, self_.contact.blob());
     const bool is_direct = said.ends == hash_of_ends(caller.stream);
     if (said.name != 0 && said.name != self_.name) {
       proven.push_back({said.name, contact, std::move(caller.stream), is_direct});
@@ -110,7 +107,7 @@ OutgoingHandshake::OutgoingHandshake(const Identity& self, Name wanted, std::vec
     : self_(self),
       wanted_(wanted),
       connector_(std::move(addresses), kLongestFrame, [this](Connector::Attempt& attempt, const Frame& frame) {
-        return attempt.transcript.empty() ? take_challenge(attempt, frame) : take_welcome(attempt, frame);
+        return attempt.transcript.empty() ? take_challenge(attempt, frame) : take_welcome(frame);
       }) {}
 
 OutgoingHandshake::~OutgoingHandshake() {
@@ -144,27 +141,22 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
   const bool is_second =
       std::ranges::any_of(connector_.attempts(), [](const auto& each) { return !each.transcript.empty(); });
   if (asked.name != wanted_ || is_second) return Progress::failed;
-  Proven<Hello> said{{self_.name, random_token(), hash_of_ends(attempt.stream), blob_of(self_.contact)}, {}};
-  said.proof = self_.secret.prove("caller", {bytes_in(asked), bytes_in(said.content)});
-  attempt.stream.send(hello, bytes_in(said));
-  for (const Bytes part : {bytes_in(asked), bytes_in(said.content)}) {
-    attempt.transcript.insert(attempt.transcript.end(), part.begin(), part.end());
+  if ((asked.has_secret != 0) != self_.secret.is_set()) {
+    refusal_ = sentence("the process of this job at ", address.text(),
+                        secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
+    return Progress::failed;
   }
+  if (self_.secret.is_set()) attempt.stream.send(start_tls, {});
+  attempt.stream.encrypt(self_.secret, TlsRole::client);
+  const Hello said{head, wanted_, self_.name, hash_of_ends(attempt.stream), blob_of(self_.contact)};
+  attempt.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
+  attempt.stream.send(hello, attempt.transcript);
   return Progress::none;
 }
 
-Connector::Progress OutgoingHandshake::take_welcome(const Connector::Attempt& attempt, const Frame& frame) {
-  if (frame.kind != wrong_secret) {
-    const auto [said, proof] = content_of<Proven<Welcome>>(frame, welcome);
-    if (self_.secret.confirms(proof, "door", {attempt.transcript, bytes_in(said)})) {
-      welcomed_by_ = Contact::from_blob(said.contact);
-      return Progress::succeeded;
-    }
-  }
-  refusal_ = sentence("the process of this job at ", connector_.address_of(attempt).text(),
-                      self_.secret.is_set() ? " has another secret, or none" : " has a secret, and this one none",
-                      ": give all the same secret_file= or GOSSAMER_SECRET");
-  return Progress::failed;
+Connector::Progress OutgoingHandshake::take_welcome(const Frame& frame) {
+  welcomed_by_ = Contact::from_blob(content_of<ContactBlob>(frame, welcome));
+  return Progress::succeeded;
 }
 
 }  // namespace gossamer::group

@@ -4,16 +4,15 @@
 #include <string>
 #include <vector>
 
-#include "lib/bootstrap/secret.hpp"
 #include "lib/membership/group/view.hpp"
 #include "net/acceptor.hpp"
-#include "net/closed_in_children.hpp"
 #include "net/connector.hpp"
 #include "net/contact.hpp"
+#include "net/fork.hpp"
 
 /// By this handshake two processes of a job come to know each other. The one that listens speaks first, so that nothing
-/// is ever sent to other programs. It sends a challenge, the caller answers by a hello, and a welcome follows. Both
-/// prove the Secret. No function blocks.
+/// is ever sent to other programs. It sends a challenge, the caller answers by a hello, and a welcome follows. With a
+/// Secret the hello and all later frames go by TLS. No function blocks.
 namespace gossamer::group {
 
 /// An affiliation says which group of a job a process is in, or wants to join.
@@ -34,6 +33,8 @@ struct Identity {
   Affiliation affiliation;
   bool is_member = false;
   bool trusts_closes = true;  ///< A close proves a death, except under quorum=majority.
+  bool is_forking = false;    ///< The process is in fork(), during which its threads may stand still.
+  Names missed;               ///< These members are lost to this one.
 };
 
 /// A process of this job describes itself so to any caller. It has proved nothing.
@@ -90,7 +91,9 @@ class OutgoingHandshake {
   /// Says whether attempts have failed as often as there are addresses.
   [[nodiscard]] bool has_failed() const noexcept { return connector_.failed(); }
   /// Says why a process of this job and this one do not take each other. It is empty if that has not happened.
-  [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
+  [[nodiscard]] const std::string& refusal() const noexcept {
+    return refusal_.empty() ? connector_.refusal() : refusal_;
+  }
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const { connector_.add_to(ready); }
 
@@ -98,11 +101,11 @@ class OutgoingHandshake {
   using Progress = Connector::Progress;
 
   Progress take_challenge(Connector::Attempt& attempt, const Frame& frame);
-  Progress take_welcome(const Connector::Attempt& attempt, const Frame& frame);
+  Progress take_welcome(const Frame& frame);
 
   const Identity& self_;
   Name wanted_;
-  Connector connector_;  // The transcript of an attempt is the challenge and the hello.
+  Connector connector_;  // The transcript of an attempt is the hello.
   Contact welcomed_by_;
   std::optional<Sighting> seen_;
   std::string refusal_;

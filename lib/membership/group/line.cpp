@@ -18,10 +18,13 @@ enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, end_of_pieces = 3 
 struct Life {
   bool hears = false;
   bool is_member = false;
+  bool is_forking = false;
+  std::uint32_t pause_milliseconds = 0;  // which the receiver may make
+  Names missed;
 };
 
 auto fields(Life& life) {
-  return std::tie(life.hears, life.is_member);
+  return std::tie(life.hears, life.is_member, life.is_forking, life.pause_milliseconds, life.missed);
 }
 
 constexpr std::size_t kPieceBytes = 16 * 1024;
@@ -110,7 +113,22 @@ void Line::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
 }
 
 void Line::beat() {
-  if (out_ && !out_->stream.wants_write()) send(sign_of_life, pack(Life{hears_, self_.is_member}));
+  beaten_.reset();
+  if (!out_ || out_->stream.wants_write()) return;
+  const auto pause = static_cast<std::uint32_t>(other_pause_.count());
+  send(sign_of_life, pack(Life{hears_, self_.is_member, self_.is_forking, pause, self_.missed}));
+  beaten_ = Clock::now();
+}
+
+void Line::beat_if_due(Clock::time_point now) {
+  if (!beaten_ || now - *beaten_ >= own_pause_) beat();
+}
+
+void Line::allow_pause(std::chrono::milliseconds pause, Clock::time_point now) {
+  if (pause == other_pause_) return;
+  pause_cut_ = std::min(now, std::max(heard_ + other_pause_, pause_cut_));
+  other_pause_ = pause;
+  beat();
 }
 
 void Line::write(const std::vector<int>& ready) {
@@ -144,6 +162,7 @@ bool Line::is_flushed() const noexcept {
 
 std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point now) {
   if (!in_) return std::nullopt;
+  const Seconds late = lateness(now);
   std::size_t count = 0;
   bool is_over = false;
   try {
@@ -164,14 +183,19 @@ std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point 
     in_.reset();
     has_gap_ = true;
   }
-  return count == 0 ? std::nullopt : std::optional(Seconds(now - std::exchange(heard_, now)));
+  if (count == 0) return std::nullopt;
+  heard_ = now;
+  return late;
 }
 
 void Line::take(Frame frame, std::vector<Frame>& frames) {
   if (frame.kind == sign_of_life) {
-    const auto life = unpack<Life>(frame.payload);
+    auto life = unpack<Life>(frame.payload);
     is_heard_ = life.hears;
     says_member_ = life.is_member;
+    says_forking_ = life.is_forking;
+    own_pause_ = std::chrono::milliseconds(life.pause_milliseconds);
+    missed_ = std::move(life.missed);
   } else if (frame.kind == piece) {
     if (!self_.is_member) long_in_.insert(long_in_.end(), frame.payload.begin(), frame.payload.end());
     long_bytes_ += frame.payload.size();
@@ -186,7 +210,13 @@ void Line::take(Frame frame, std::vector<Frame>& frames) {
 
 // ---- Whether the other process is there ----------------------------------------------------------------------------
 
+Seconds Line::lateness(Clock::time_point now) const noexcept {
+  constexpr std::chrono::milliseconds kLongestFork{10'000};  // A fork takes 10 to 20 ms for each GB of small pages.
+  return now - std::max(heard_ + (says_forking_ ? kLongestFork : other_pause_), pause_cut_);
+}
+
 void Line::excuse(Clock::duration absence) noexcept {
+  pause_cut_ = std::min(pause_cut_ + absence, Clock::now());
   heard_ = std::min(heard_ + absence, Clock::now());
   begun_ += absence;
 }
@@ -208,7 +238,7 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
     reach_ = Reach::dead;
     return {Reach::dead};
   }
-  if (const bool hears = in_ && silence(now) <= patience; std::exchange(hears_, hears) != hears) beat();
+  if (const bool hears = in_ && lateness(now) <= patience; std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
   const bool is_up = out_ && hears_ && is_heard_;
   const bool is_down =

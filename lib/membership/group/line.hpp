@@ -41,12 +41,16 @@ class Line {
   void send(std::uint32_t kind, Bytes payload);
   /// A frame of any length, which other frames overtake. Members take none.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
-  /// Says that this process lives, whether it hears the other, and whether it is a member.
+  /// Says that this process lives, whether it hears the other, and what its Identity says of its state.
   void beat();
+  /// Beats unless the other side allows a longer pause.
+  void beat_if_due(Clock::time_point now);
+  /// Lets the other side pause so long between two heartbeats. Zero: for the usual interval.
+  void allow_pause(std::chrono::milliseconds pause, Clock::time_point now);
 
   /// Dials, and sends what waits. `ready`: the descriptors that have something to report, ascending.
   void write(const std::vector<int>& ready);
-  /// Appends the frames that have come. Returns how long the other had been silent, if anything has come.
+  /// Appends the frames that have come. Returns what lateness() was, if anything has come.
   std::optional<Seconds> read(std::vector<Frame>& frames, Clock::time_point now);
   /// What has changed since the last call, in order.
   std::vector<Reach> judge(Seconds patience, Clock::time_point now);
@@ -58,6 +62,10 @@ class Line {
   /// Nothing while the first connections are being made.
   [[nodiscard]] std::optional<Reach> reach() const noexcept { return reach_; }
   [[nodiscard]] Seconds silence(Clock::time_point now) const noexcept { return now - heard_; }
+  /// The part of the silence that no allowed pause and no fork() explains. It may be negative.
+  [[nodiscard]] Seconds lateness(Clock::time_point now) const noexcept;
+  /// The members that the other side has lost, as it last said.
+  [[nodiscard]] const Names& missed() const noexcept { return missed_; }
   [[nodiscard]] const std::optional<Contact>& contact() const noexcept { return contact_; }
   /// Whether any of the descriptors is this line's, or the line is being dialled.
   [[nodiscard]] bool is_due(const std::vector<int>& ready) const noexcept;
@@ -120,7 +128,13 @@ class Line {
   bool hears_ = false;     // this process the other
   bool is_heard_ = false;  // as the other says
   bool says_member_ = false;
-  bool has_gap_ = false;  // a connection has ended since judge(), perhaps with frames under way
+  bool says_forking_ = false;
+  Names missed_;
+  std::chrono::milliseconds other_pause_{0};  // which this process allows
+  std::chrono::milliseconds own_pause_{0};    // which the other allows
+  Clock::time_point pause_cut_{};             // A pause that was allowed before has lasted until then.
+  std::optional<Clock::time_point> beaten_;   // Nothing if the last heartbeat could not be sent.
+  bool has_gap_ = false;                      // a connection has ended since judge(), perhaps with frames under way
   bool has_died_ = false;
 };
 

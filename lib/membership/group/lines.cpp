@@ -5,6 +5,9 @@ namespace {
 
 constexpr Seconds kWithNewcomers{2};    // whose links are full of the state, and lose packets
 constexpr Seconds kUntilForgotten{10};  // a process outside the group can call again
+constexpr std::size_t kMostWatchingAll = 8;
+/// Members that are not watched pause so long for each member of the group. So each gets 32 such heartbeats a second.
+constexpr std::chrono::microseconds kPauseForEachMember{31'250};
 
 }  // namespace
 
@@ -21,8 +24,35 @@ void Lines::set_members(const std::vector<Name>& members) {
   self_.is_member = true;
   members_ = Names(members);
   is_first_ = members.front() == self_.name;
+  predecessor_ = is_first_ ? members.back() : *std::prev(std::ranges::find(members, self_.name));
   for (const Name member : members) {
     if (member != self_.name) to(member).of_member = true;
+  }
+}
+
+void Lines::announce_fork(bool is_forking) {
+  self_.is_forking = is_forking;
+  for (auto& [other, line] : lines_) line.beat();
+}
+
+void Lines::beat(Clock::time_point now) {
+  Names missed;
+  Names watched({predecessor_});
+  const bool is_sparse = in_steps_ && members_.size() > kMostWatchingAll;
+  for (const auto& [other, line] : lines_) {
+    if (!is_sparse || !members_.contains(other)) continue;
+    if (line.reach() != Reach::found) watched.insert(other);
+    if (line.reach() == Reach::found) watched = std::move(watched) | line.missed();
+    if (line.reach() == Reach::lost) missed.insert(other);  // Each member sees a death for itself.
+  }
+  const bool watches_all = !is_sparse || to(predecessor_).reach() != Reach::found;
+  const bool has_news = !(missed - self_.missed).empty();
+  self_.missed = std::move(missed);
+  const auto pause = std::chrono::ceil<std::chrono::milliseconds>(kPauseForEachMember * members_.size());
+  for (auto& [other, line] : lines_) {
+    const bool is_watched = watches_all || watched.contains(other) || !members_.contains(other);
+    line.allow_pause(is_watched ? std::chrono::milliseconds(0) : pause, now);
+    has_news ? line.beat() : line.beat_if_due(now);
   }
 }
 
@@ -73,13 +103,12 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
     line.take_incoming(std::move(connection));
   }
   serve_scout(now);
-  const bool beats = now >= next_beat_;
-  if (beats) next_beat_ = now + std::chrono::duration_cast<Clock::duration>(patience_.interval());
-  std::vector<Event> events;
-  for (auto& [other, line] : lines_) {
-    if (beats) line.beat();
-    serve(other, line, ready, called.contains(other), events);
+  if (now >= next_beat_) {
+    next_beat_ = now + std::chrono::duration_cast<Clock::duration>(patience_.interval());
+    beat(now);
   }
+  std::vector<Event> events;
+  for (auto& [other, line] : lines_) serve(other, line, ready, called.contains(other), events);
   forget_lost(now);
   return events;
 }
@@ -99,7 +128,7 @@ void Lines::serve(Name other, Line& line, const std::vector<int>& ready, bool ha
   const bool among_members = self_.is_member && line.of_member;
   const Seconds patience =
       std::max(patience_.at(now, line.round_trip()), among_members && in_steps_ ? Seconds(0) : kWithNewcomers);
-  if (has_called || line.is_due(ready) || line.silence(now) > patience) {
+  if (has_called || line.is_due(ready) || line.lateness(now) > patience) {
     std::vector<Frame> frames;
     const std::optional<Seconds> silence = line.read(frames, now);
     if (silence && among_members) patience_.observe(*silence, now, line.round_trip());

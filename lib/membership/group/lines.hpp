@@ -11,6 +11,10 @@ namespace gossamer::group {
 
 /// A Line to every process of the group that this one knows, and the port at which others find it. For one thread at a
 /// time. No function blocks.
+///
+/// A member gets frequent heartbeats only from those whom it *watches*. In a small group these are all members. In a
+/// large group it watches the rank before it, and each member that any member has lost. While the rank before it is
+/// lost, it watches all. So whichever ranks fall silent, some member notices that at once and tells the others.
 class Lines {
  public:
   struct Event {
@@ -33,6 +37,8 @@ class Lines {
   void begin_steps() noexcept { in_steps_ = true; }
   /// From now on members of this group that the scout sees get lines.
   void affiliate(const Affiliation& affiliation) noexcept { self_.affiliation = affiliation; }
+  /// Tells all processes that a fork() begins or has ended.
+  void announce_fork(bool is_forking);
   [[nodiscard]] Scout& scout() noexcept { return scout_; }
 
   /// The descriptors to sleep on, until due() at most.
@@ -44,6 +50,7 @@ class Lines {
   [[nodiscard]] Seconds patience() const noexcept;
 
  private:
+  void beat(Clock::time_point now);
   void serve_scout(Clock::time_point now);
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
@@ -55,6 +62,7 @@ class Lines {
   std::map<Name, Line> lines_;
   Names members_;
   bool is_first_ = false;  // of the members
+  Name predecessor_ = 0;   // the rank before this one, around the ring
   bool in_steps_ = false;
   Scout scout_{self_};
   Clock::time_point served_ = Clock::now();

@@ -48,8 +48,8 @@ std::vector<std::string> items_of(std::string_view list) {
   bool in_comment = false;
   for (const char letter : list) {
     in_comment = letter == '#' || (in_comment && letter != '\n' && letter != '\r');
-    in_brackets = letter == '[' || (in_brackets && letter != ']');
     if (in_comment) continue;
+    in_brackets = letter == '[' || (in_brackets && letter != ']');
     if (!in_brackets && kSeparators.find(letter) != std::string_view::npos) {
       items.emplace_back();
     } else {
@@ -58,6 +58,22 @@ std::vector<std::string> items_of(std::string_view list) {
   }
   std::erase(items, "");
   return items;
+}
+
+/// A name with several addresses of one family stands for several hosts, as a headless service of Kubernetes does.
+std::vector<std::vector<SocketAddress>> by_host(const std::vector<SocketAddress>& addresses) {
+  const auto ipv4 = std::ranges::count(addresses, AF_INET, [](const auto& each) { return each.storage.ss_family; });
+  if (ipv4 <= 1 && std::ssize(addresses) - ipv4 <= 1) return {addresses};
+  std::vector<std::vector<SocketAddress>> hosts;
+  for (const SocketAddress& address : addresses) hosts.push_back({address});
+  return hosts;
+}
+
+/// Leaves `most` of the elements, chosen at random.
+template <typename Element>
+void keep_some(std::vector<Element>& all, std::size_t most) {
+  std::ranges::shuffle(all, std::mt19937_64(random_token()));
+  all.resize(std::min(all.size(), most));
 }
 
 /// Appends the names that Slurm abbreviates as "node[01-03,7]"; one too many at most. False if `name` is no such text.
@@ -86,11 +102,12 @@ bool expand(const std::string& name, std::vector<std::string>& names) {
 
 }  // namespace
 
-Meeting::Meeting(const std::string& meet, std::uint64_t family, std::size_t number)
+Meeting::Meeting(const std::string& meet, std::uint64_t family, std::size_t number, int rendezvous_port)
     : job_(family + number),
       words_("meet=" + meet),
       is_chosen_(!meet.empty()),
-      port_(kFirstDerivedPort + static_cast<int>(job_ % (kDerivedPorts / kPorts)) * kPorts) {
+      port_(kFirstDerivedPort + static_cast<int>(job_ % (kDerivedPorts / kPorts)) * kPorts),
+      rendezvous_port_(rendezvous_port) {
   (meet.find('/') == std::string::npos ? list_ : file_) = meet;
   if (meet.empty()) {
     list_ = trimmed(sentence(variable_value("MASTER_ADDR"), " ", variable_value("SLURM_JOB_NODELIST")));
@@ -126,6 +143,7 @@ std::vector<Meeting::Host> Meeting::hosts_in(std::string_view list) const {
   constexpr std::size_t kLongestName = 1000;
   std::vector<Host> hosts;
   for (std::string item : items_of(list)) {
+    if (item.find('=') != std::string::npos && !hosts.empty()) continue;  // as Open MPI's "node1 slots=4"
     const auto expect = [&, shown = printable(item.substr(0, 80))](bool is_right) {
       if (is_right) return;
       fail(Status::argument, words_, " has '", shown, "', which is not like node1, node[1-4]:29600 or [::1]:29600");
@@ -136,11 +154,13 @@ std::vector<Meeting::Host> Meeting::hosts_in(std::string_view list) const {
     const auto port = has_port ? parse_number<std::uint16_t>(item.substr(colon + 1)) : std::uint16_t{0};
     expect(port && (!has_port || *port > 0) && colon != 0);
     if (has_port) item.resize(colon);
+    constexpr int kFirstUserPort = 1024;
+    const bool counts_ranks = !file_.empty() && *port < kFirstUserPort;  // as MPICH's "node1:4"
     const bool is_ipv6 = item.find(':') != std::string::npos;
     if (is_ipv6 && item.starts_with('[') && item.ends_with(']')) item = item.substr(1, item.size() - 2);
     std::vector<std::string> names;
     expect(item.size() <= kLongestName && expand(item, names));
-    for (std::string& name : names) hosts.push_back({std::move(name), *port});
+    for (std::string& name : names) hosts.push_back({std::move(name), counts_ranks ? std::uint16_t{0} : *port});
     if (hosts.size() > kMostHosts) fail(Status::argument, words_, " names more than ", kMostHosts, " hosts");
   }
   return hosts;
@@ -148,6 +168,7 @@ std::vector<Meeting::Host> Meeting::hosts_in(std::string_view list) const {
 
 Fd Meeting::listen() const {
   for (int port = port_; port < port_ + kPorts && port <= UINT16_MAX; ++port) {
+    if (port == rendezvous_port_) continue;
     if (Fd listener = listen_on(static_cast<std::uint16_t>(port)); listener.valid()) return listener;
   }
   Fd listener = listen_on(0);
@@ -157,17 +178,22 @@ Fd Meeting::listen() const {
 
 std::vector<std::vector<SocketAddress>> Meeting::places() const {
   constexpr std::size_t kHostsAtOnce = 32;
+  constexpr std::size_t kFewestOfName = 2;
   std::vector<Host> some = hosts();
-  std::ranges::shuffle(some, std::mt19937_64(random_token()));
-  some.resize(std::min(some.size(), kHostsAtOnce));
+  keep_some(some, kHostsAtOnce);
   std::vector<std::vector<SocketAddress>> places;
   for (const Host& host : some) {
     int unknown = 0;  // a host that is down may have no name
-    const std::vector<SocketAddress> addresses = resolve(host.name, 0, unknown);
+    std::vector<std::vector<SocketAddress>> of_name = by_host(resolve(host.name, 0, unknown));
+    if (unknown != 0) continue;
+    keep_some(of_name, std::max(kHostsAtOnce / some.size(), kFewestOfName));
     const int first = host.port != 0 ? host.port + shift_ : port_;
     const int ports = host.port != 0 && !file_.empty() ? 1 : kPorts;
-    for (int port = first; port < first + ports && port <= UINT16_MAX && unknown == 0; ++port) {
-      places.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
+    for (int port = first; port < first + ports && port <= UINT16_MAX; ++port) {
+      if (port == rendezvous_port_) continue;
+      for (const std::vector<SocketAddress>& addresses : of_name) {
+        places.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
+      }
     }
   }
   return places;
@@ -175,14 +201,19 @@ std::vector<std::vector<SocketAddress>> Meeting::places() const {
 
 void Meeting::publish(std::span<const Contact> members) const {
   if (is_fixed_ || !is_written_by_members(text_of_file())) return;
-  const std::string draft = sentence(file_, ".", random_token());
+  std::error_code unknown;
+  const std::string target = std::filesystem::weakly_canonical(file_, unknown);  // A symbolic link stays one.
+  const std::string file = unknown ? file_ : target;
+  const std::string draft = sentence(file, ".", random_token());
   std::ofstream out(draft);
   for (const Contact& member : members) {
-    out << member.candidates(member.addresses.empty()).front().text() << " # " << printable(member.host) << kMembersMark
-        << "\n";
+    for (const SocketAddress& address : member.candidates(member.addresses.empty())) {
+      out << address.text() << " # " << printable(member.host) << kMembersMark << "\n";
+      if (member.addresses.empty()) break;  // One loopback address will do.
+    }
   }
   out.close();
-  if (out && std::rename(draft.c_str(), file_.c_str()) == 0) return;
+  if (out && std::rename(draft.c_str(), file.c_str()) == 0) return;
   const std::string why = errno_text(errno);
   std::remove(draft.c_str());
   fail(Status::system, words_, " cannot be written: ", why);

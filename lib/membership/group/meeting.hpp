@@ -19,8 +19,8 @@ class Meeting {
 
   /// `meet`: "node1,node[02-04]:29600,[::1]", or the path of a file with such lines, which has a slash. Empty: Slurm's
   /// nodes and MASTER_ADDR. `family`: see Belonging. `number`: see Attendance; each has ports and a file of its own.
-  /// Throws `argument`.
-  Meeting(const std::string& meet, std::uint64_t family, std::size_t number = 0);
+  /// `rendezvous_port`: members leave this port to rank 0. Throws `argument`.
+  Meeting(const std::string& meet, std::uint64_t family, std::size_t number = 0, int rendezvous_port = 0);
 
   /// The same for all processes of a group, whenever and by whom they are started.
   [[nodiscard]] std::uint64_t job() const noexcept { return job_; }
@@ -53,7 +53,8 @@ class Meeting {
   std::string words_;
   bool is_chosen_;
   bool is_fixed_ = true;
-  int port_;       // the first of the group's
+  int port_;  // the first of the group's
+  int rendezvous_port_;
   int shift_ = 0;  // of the ports that the user has listed
 };
 

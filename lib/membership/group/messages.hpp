@@ -53,6 +53,8 @@ struct Position {
 struct Farewell {
   std::uint64_t view = 0;
   Position position;
+  /// See Ballots::excuse(). Nothing if the sender leaves after an error, which must not let a minority go on.
+  std::optional<std::uint64_t> excused_from;
 };
 /// Tells one hand-over of the state from others.
 struct FeedId {
@@ -98,7 +100,7 @@ inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
 inline auto fields(Roster& m) { return std::tie(m.members); }
 inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); }
 inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
-inline auto fields(Farewell& m) { return std::tie(m.view, m.position); }
+inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_from); }
 inline auto fields(FeedId& m) { return std::tie(m.view, m.step); }
 inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, m.bytes, m.tensors); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }

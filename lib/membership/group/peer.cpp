@@ -32,6 +32,7 @@ std::vector<pollfd> Peer::waits_for() const {
 
 void Peer::serve(const std::vector<pollfd>& polled) {
   for (const Lines::Event& event : lines_.serve(polled)) {
+    leave_if_free();
     if (has_left_) return;
     if (const Reach* const reach = std::get_if<Reach>(&event.what)) {
       notice(event.from, *reach);
@@ -68,6 +69,7 @@ void Peer::notice(Name other, Reach reach) {
 }
 
 void Peer::settle() {
+  leave_if_free();
   if (has_left_) return;
   miss_those_who_left();
   Names others;
@@ -192,12 +194,19 @@ void Peer::reach(const Position& position) {
   if (!left_.empty()) settle();
 }
 
+void Peer::leave_if_free() {
+  if (is_leaving_ && (!is_member() || ballots_.first_view_without_vote() == ballots_.view().number)) leave();
+}
+
 void Peer::leave() {
-  has_left_ = true;
+  if (std::exchange(has_left_, true)) return;
   proposal_due_.reset();
+  for (Ballots::Letter& letter : ballots_.take_letters()) send(letter.to, {group(), std::move(letter.message)});
   // A step that has not ended will not end with this member.
   const Position made{ballots_.step(), position_.step == ballots_.step() ? position_.calls : 0};
-  const Farewell farewell{ballots_.view().number, {made.step, std::min(made.calls, Position::kAtEnd - 1)}};
+  const Farewell farewell{ballots_.view().number,
+                          {made.step, std::min(made.calls, Position::kAtEnd - 1)},
+                          is_leaving_ ? std::optional(ballots_.first_view_without_vote()) : std::nullopt};
   for (const auto& [other, line] : lines_.all()) send(other, {group(), farewell});
 }
 
@@ -205,6 +214,7 @@ void Peer::on(Name from, const Farewell& farewell) {
   said_farewell_.insert(from);
   left_.insert_or_assign(from, farewell.position);
   ballots_.learn_finished(farewell.view, farewell.position.step);
+  if (farewell.excused_from) ballots_.excuse(from, *farewell.excused_from);
 }
 
 /// At the end of a training all leave at the same position, one after the other: that must end nobody's last call.

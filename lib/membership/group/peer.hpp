@@ -43,6 +43,11 @@ class Peer {
   void describe_program(std::string program);
   /// Says farewell to all. They take this process for dead, so it hears and decides nothing from then on.
   void leave();
+  /// Like leave(), as soon as the vote has ended in which this process takes part. Later votes do not need this
+  /// process.
+  void leave_in_order() noexcept { is_leaving_ = true; }
+  [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
+  [[nodiscard]] bool has_left() const noexcept { return has_left_; }
 
   // ---- Members -----------------------------------------------------------------------------------------------------
 
@@ -108,6 +113,7 @@ class Peer {
   void on(Name from, const TrialNews& news);
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
+  void leave_if_free();
   void miss_those_who_left();
   void follow_view();
   [[nodiscard]] Roster roster();
@@ -119,6 +125,7 @@ class Peer {
   std::string interface_;
   PortRange data_ports_;
   std::optional<double> proposal_due_;  // seconds of Clock
+  bool is_leaving_ = false;             // in order
   bool has_left_ = false;
   std::string program_;
   std::uint64_t program_hash_ = 0;

@@ -109,6 +109,7 @@ PeerThread::PeerThread(const Options& options)
 PeerThread::~PeerThread() {
   constexpr double kFarewellSeconds = 2;
   try {
+    wait(kFarewellSeconds, [](Peer& peer) { return !peer.is_leaving() || peer.has_left(); });
     with([](Peer& peer) { peer.leave(); });
     wait(kFarewellSeconds, [](Peer& peer) {
       const auto is_told = [&](const auto& each) { return each.second.is_flushed() || !each.second.of_member; };
@@ -167,20 +168,29 @@ bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
   return has_answer();
 }
 
-void PeerThread::learn_places() {
-  std::vector<MeetingPlace> places = options_.meeting.places();
-  look([&](Peer& peer) { peer.lines().scout().set_places(std::move(places), options_.meeting.is_fixed()); });
+void PeerThread::announce_fork(bool is_forking) noexcept {
+  try {
+    look([&](Peer& peer) { peer.lines().announce_fork(is_forking); });
+  } catch (const std::exception&) {
+    // A long fork then counts as silence.
+  }
+}
+
+void PeerThread::learn_places(double seconds) {
+  auto places = looking_up_.run([meeting = options_.meeting] { return meeting.places(); }, seconds);
+  if (!places) return;
+  look([&](Peer& peer) { peer.lines().scout().set_places(std::move(*places), options_.meeting.is_fixed()); });
   knows_places_ = true;
 }
 
-void PeerThread::search() {
-  learn_places();
+void PeerThread::search(double seconds) {
+  learn_places(seconds);
   with([](Peer& peer) { peer.lines().scout().search(); });
 }
 
 void PeerThread::found(Bootstrap& founders, std::uint64_t run) {
   const std::vector<Blob> all = gather_blobs(founders, [&] {
-    if (!knows_places_) learn_places();
+    if (!knows_places_) learn_places(options_.timeout_seconds / 2);  // The other founders wait meanwhile.
     const std::string device = options_.interface.empty() ? founders.device() : options_.interface;
     return with([&](Peer& peer) {
       peer.lines().prefer_device(device);
@@ -204,7 +214,11 @@ void PeerThread::found(Bootstrap& founders, std::uint64_t run) {
 
 void PeerThread::publish(const Log& log) {
   try {
-    options_.meeting.publish(look([](Peer& peer) { return peer.contacts(); }));
+    const auto write = [meeting = options_.meeting, members = look([](Peer& peer) { return peer.contacts(); })] {
+      meeting.publish(members);
+      return true;
+    };
+    if (!options_.meeting.is_fixed()) publishing_.run(write, kMomentSeconds);
   } catch (const Error& error) {
     log.warn(error.what());
   }

@@ -7,6 +7,7 @@
 
 #include "base/function_ref.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
+#include "lib/membership/group/errands.hpp"
 #include "lib/membership/group/meeting.hpp"
 #include "lib/membership/group/peer.hpp"
 
@@ -26,9 +27,12 @@ class PeerThread {
     bool trusts_closes;    ///< see Identity
   };
 
+  static constexpr double kMomentSeconds = 0.1;
+
   /// `options` must outlive this object. Throws `system`.
   explicit PeerThread(const Options& options);
-  /// Says farewell, and waits two seconds at most until that is sent.
+  /// Says farewell, and waits two seconds at most until that is sent. After Peer::leave_in_order() it first waits for
+  /// the end of a vote, also for two seconds at most.
   ~PeerThread();
   PeerThread(PeerThread&&) = delete;
 
@@ -58,11 +62,13 @@ class PeerThread {
   /// answer.
   bool wait(double seconds, FunctionRef<bool(Peer&)> is_over);
 
-  /// Begins to look for members at the places of the meeting. May block in the name service.
-  void search();
+  /// Begins to look for members at the places of the meeting. Waits so many seconds for the name service and the disk,
+  /// and then makes do with the places that it knows.
+  void search(double seconds = kMomentSeconds);
   /// Enters the first view, with the ranks and the alarm of `founders`. `run`: see Belonging. Collective and blocking.
   void found(Bootstrap& founders, std::uint64_t run);
-  /// Says in the meeting's file, if there is one, where the members are. A failure is a warning.
+  /// Says in the meeting's file, if there is one, where the members are. Waits for the disk for a moment
+  /// only. A failure is a warning, perhaps of a later call.
   void publish(const Log& log);
   /// Sends a share behind the steps.
   void feed(Name newcomer, Share share);
@@ -73,16 +79,20 @@ class PeerThread {
  private:
   void run() noexcept;
   void serve();
-  void learn_places();
+  void learn_places(double seconds);
+  void announce_fork(bool is_forking) noexcept;
 
   const Options& options_;
   bool knows_places_ = false;
+  Errands<std::vector<MeetingPlace>> looking_up_;
+  Errands<bool> publishing_;
   Fd wake_;
   std::mutex mutex_;  // guards the members up to thread_
   std::condition_variable served_;
   Peer peer_;
   bool stopping_ = false;
   std::exception_ptr failure_;
+  ForkNotice fork_notice_{[this](bool is_forking) { announce_fork(is_forking); }};
   std::thread thread_;
 };
 

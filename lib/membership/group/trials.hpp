@@ -7,9 +7,9 @@
 
 #include "lib/membership/group/packing.hpp"
 #include "net/acceptor.hpp"
-#include "net/closed_in_children.hpp"
 #include "net/connector.hpp"
 #include "net/contact.hpp"
+#include "net/fork.hpp"
 
 namespace gossamer::group {
 

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "lib/bootstrap/rendezvous_branch.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "tests/support/tree_ranks.hpp"
 
 namespace gossamer::test::tree_process_test {
@@ -75,7 +76,7 @@ std::vector<std::byte> await(FrameStream& stream, wire::Kind kind) {
 
 Secret secret_of(const char* text) {
   text == nullptr ? unsetenv("GOSSAMER_SECRET") : setenv("GOSSAMER_SECRET", text, 1);
-  return Secret::read("");
+  return read_secret("");
 }
 
 wire::Invitation invitation_to(std::uint16_t port, std::uint64_t token) {
@@ -311,11 +312,13 @@ TEST_CASE("a parent takes a child only with its token and its secret, whatever s
     const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
       return attempt(each.parents_secret, each.childs_secret, each.token);
     });
-    check_all(outcomes, Status::ok, {each.is_taken ? "1 children, refusal: none" : "0 children, refusal: it closed"});
+    const char* const refusal =
+        each.token == 7 && each.parents_secret != nullptr ? "the same secret_file=" : "0 children, refusal: it closed";
+    check_all(outcomes, Status::ok, {each.is_taken ? "1 children" : "0 children", each.is_taken ? "none" : refusal});
   }
 }
 
-TEST_CASE("a child refuses a parent that sends the child's own proof back") {
+TEST_CASE("a child refuses a parent that does not speak TLS") {
   const Fd listener = listen_at("127.0.0.1", 0);
   const auto outcomes = run_processes(2, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
     secret_of(kSecret);
@@ -327,11 +330,13 @@ TEST_CASE("a child refuses a parent that sends the child's own proof back") {
     pollfd caller{listener.get(), POLLIN, 0};
     wait_for({&caller, 1}, kHangSeconds);
     FrameStream child(accept_on(listener), wire::kLargestHello);
-    child.send(wire::challenge, bytes_in(std::uint64_t{1}));
-    child.send(wire::proof, ByteReader(await(child, wire::response)).get<wire::Attachment>().proof);
+    child.send(wire::ready, {});
+    pollfd hello{child.fd(), POLLIN, 0};
+    wait_for({&hello, 1}, kHangSeconds);
+    child.send(wire::attached, {});
     return "answered";
   });
-  check(outcomes[0], Status::mismatch, {"does not know the secret"});
+  check(outcomes[0], Status::mismatch, {"has no secret"});
 }
 
 TEST_CASE("a parent's address keeps its host, in the form that hosts without IPv6 can reach") {

@@ -61,7 +61,7 @@ std::vector<IdleCase> idle_cases() {
           {"quorum=majority", "", {}, "on_failure=shrink", {}},
           {"job=melt", "", {}, "on_failure=shrink", {}},
           {"port=29600", "", {}, "on_failure=shrink", {}},
-          {"secret_file=key", "", {}, "on_failure=shrink", {}},
+          {"encrypt=off", "transport=inproc", {}, "", {all_reduce}},
           {"interface=eth0", "transport=inproc", {}, "", {all_reduce}},
           {"shortcuts=far", "transport=inproc", {}, "", {all_reduce}},
           {"caches=4", "node=off", {}, "", {all_reduce}}};
@@ -80,7 +80,7 @@ TEST_CASE("a key is named once where it has no effect, and never where it has on
 }
 
 TEST_CASE("every key has a case, or is known to have an effect wherever hosts and data allow one") {
-  std::set<std::string> keys = {"bootstrap", "device",  "log",     "node",  "progress",
+  std::set<std::string> keys = {"bootstrap", "device",  "log",     "node",  "progress", "secret_file",
                                 "seed",      "threads", "timeout", "trace", "transport"};
   for (const IdleCase& each : idle_cases()) keys.insert(each.setting.substr(0, each.setting.find('=')));
   for (const Key& key : config_keys()) CHECK_MESSAGE(keys.contains(std::string(key.name)), key.name);

@@ -45,6 +45,18 @@ TEST_CASE("the dead count as members") {
   CHECK_FALSE(goes_on_alone(3, Reach::dead));
 }
 
+TEST_CASE("members that have left do not count, unless they have taken part in the vote") {
+  for (const std::uint64_t excused_from : {1U, 2U}) {
+    Ballots ballots = first_of(5);
+    for (Name name = 2; name <= 5; ++name) {
+      ballots.excuse(name, excused_from);
+      ballots.notice(name, Reach::dead);
+    }
+    for (int time = 0; time < 100; ++time) ballots.tick(time, 1, {});
+    CHECK(ballots.view().number == (excused_from == 1 ? 2 : 1));
+  }
+}
+
 // Else a newcomer that the proposer does not reach would learn of its view only from the next ballot.
 TEST_CASE("members pass a view on to its newcomers") {
   Ballots ballots = first_of(2);

@@ -7,10 +7,13 @@
 
 #include <filesystem>
 #include <fstream>
+#include <future>
 
 #include "base/token.hpp"
-#include "lib/bootstrap/secret.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "lib/config/config.hpp"
+#include "lib/membership/group/errands.hpp"
+#include "net/tls.hpp"
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::group::meeting_test {
@@ -37,10 +40,10 @@ Places places_of(const std::string& meet) {
   return all;
 }
 
-std::string proof_by(const std::string& text) {
-  const Secret::Proof proof = Secret::read(File(text).path).prove("door", {std::as_bytes(std::span("abcd", 4))});
+std::string key_of(const std::string& text) {
+  const Secret secret = read_secret(File(text).path);
   std::string hex;
-  for (const std::byte each : proof) {
+  for (const std::byte each : secret.key()) {
     for (const int shift : {4, 0}) hex += "0123456789abcdef"[std::to_integer<int>(each) >> shift & 15];
   }
   return hex;
@@ -66,6 +69,45 @@ TEST_CASE("a file names places, however it was saved") {
                                    "1")
                                   .path),
                     Contains("UTF-16"));
+}
+
+TEST_CASE("the host files of MPICH and Open MPI name their hosts") {
+  const Places both = places_of("127.0.0.1,127.0.0.2");
+  for (const char* text : {"127.0.0.1:4\n127.0.0.2:64\n", "127.0.0.1 slots=4 max_slots=8\n127.0.0.2 slots=4\n",
+                           "# rack [old\n127.0.0.1\n127.0.0.2\n"}) {
+    CHECK(places_of(File(text).path) == both);
+  }
+}
+
+TEST_CASE("members write all their addresses, through a symbolic link") {
+  const File file("");
+  const File link("");
+  std::filesystem::remove(link.path);
+  std::filesystem::create_symlink(file.path, link.path);
+  int unknown = 0;
+  const Contact member{0, 20001, "node1", {resolve("127.0.0.2", 0, unknown)[0], resolve("fd00::2", 0, unknown)[0]}};
+  Meeting(link.path, 1).publish({&member, 1});
+  CHECK(std::filesystem::is_symlink(link.path));
+  CHECK(places_of(file.path) == Places{"127.0.0.2:20001", "[fd00::2]:20001"});
+}
+
+TEST_CASE("members leave the port of the rendezvous to rank 0") {
+  const std::uint16_t port = local_port(listen_on(0));
+  const Meeting meeting(sentence("127.0.0.1:", port), 1, 0, port);
+  CHECK(local_port(meeting.listen()) != port);
+  for (const auto& place : meeting.places()) CHECK(place.front().text() != sentence("127.0.0.1:", port));
+}
+
+TEST_CASE("an errand that is held up holds up nobody, and only the last of those that wait for it runs") {
+  Errands<int> errands;
+  std::promise<void> way;
+  CHECK_FALSE(errands.run([open = way.get_future().share()] { return open.wait(), 1; }, 0));
+  const auto runs = std::make_shared<std::atomic<int>>(0);
+  for (int time = 0; time < 3; ++time) CHECK_FALSE(errands.run([runs] { return ++*runs; }, 1e6));
+  way.set_value();
+  while (*runs == 0) std::this_thread::yield();
+  while (errands.run([] { return 7; }, 1e6) != 7) std::this_thread::yield();
+  CHECK(*runs == 1);
 }
 
 TEST_CASE("members rewrite a file of their own, and only read a list that the user has written") {
@@ -102,16 +144,16 @@ TEST_CASE("what is no list of hosts is refused at once, and named") {
   CHECK_THROWS_WITH(Meeting("/no/such/folder/file", 1), Contains("a folder that does not exist"));
 }
 
-TEST_CASE("a proof is HMAC-SHA-256 of the secret, however its file was saved") {
-  // hmac.new(b"sixteen letters!", b"door\0abcd", "sha256") of Python
+TEST_CASE("the key is HMAC-SHA-256 of the secret, however its file was saved") {
+  // hmac.new(b"sixteen letters!", b"gossamer tls 1", "sha256") of Python
   for (const char* text : {"sixteen letters!", "sixteen letters!\n", "\xEF\xBB\xBF sixteen letters!\r\n\r\n"}) {
-    CHECK(proof_by(text) == "4939b406fcbf2b62316c1451b11acdbc7b6d16eadbe792aef1db0965d7641c39");
+    CHECK(key_of(text) == "86d1ee186f5604bb806430b54f79d3a944fe6d8b135ab58c3bccf53cc771bba6");
   }
 }
 
 TEST_CASE("a secret of the greatest length may have a line end") {
   const std::string longest(4096, 'x');
-  CHECK(proof_by("\xEF\xBB\xBF" + longest + "\r\n") == proof_by(longest));
+  CHECK(key_of("\xEF\xBB\xBF" + longest + "\r\n") == key_of(longest));
 }
 
 TEST_CASE("a secret comes from a pipe, also for a second communicator") {
@@ -119,8 +161,8 @@ TEST_CASE("a secret comes from a pipe, also for a second communicator") {
   REQUIRE(pipe(ends.data()) == 0);
   const Fd reading(ends[0]);
   REQUIRE(write(Fd(ends[1]).get(), "sixteen letters!\n", 17) == 17);
-  const Secret::Proof expected = Secret::read(File("sixteen letters!").path).prove("door", {});
-  for (int time = 0; time < 2; ++time) CHECK(Secret::read(sentence("/dev/fd/", ends[0])).prove("door", {}) == expected);
+  const Secret::Key expected = secret_from("sixteen letters!").key();
+  for (int time = 0; time < 2; ++time) CHECK(read_secret(sentence("/dev/fd/", ends[0])).key() == expected);
 }
 
 TEST_CASE("an empty variable does not take the program's secret away") {
@@ -131,11 +173,21 @@ TEST_CASE("an empty variable does not take the program's secret away") {
   CHECK(Config::parse("secret_file=key").secret_file.empty());
 }
 
+TEST_CASE("a group may read a secret only in a file of root, as Kubernetes provides it") {
+  const File file("sixteen letters!", 0440);
+  if (getuid() == 0) {
+    CHECK(read_secret(file.path).is_set());
+    REQUIRE(chown(file.path.c_str(), 1000, 1000) == 0);
+  }
+  CHECK_THROWS_WITH(read_secret(file.path), Contains("GOSSAMER_SECRET"));
+}
+
 TEST_CASE("a secret that others can read or guess is refused") {
-  CHECK_THROWS_WITH(Secret::read(File("sixteen letters!", 0640).path), Contains("give it mode 0600"));
-  CHECK_THROWS_WITH(Secret::read(File("fifteen letters").path), Contains("must have 16 to 4096 characters"));
-  CHECK_THROWS_WITH(Secret::read(File(std::string(5000, 'x')).path), Contains("more than 4096 bytes"));
-  CHECK_THROWS_WITH(Secret::read("/no/such/file"), Contains("No such file"));
+  CHECK_THROWS_WITH(read_secret(File("sixteen letters!", 0644).path), Contains("give it mode 0600"));
+  CHECK_THROWS_WITH(read_secret(File("sixteen letters!", 0660).path), Contains("give it mode 0600"));
+  CHECK_THROWS_WITH(read_secret(File("fifteen letters").path), Contains("must have 16 to 4096 characters"));
+  CHECK_THROWS_WITH(read_secret(File(std::string(5000, 'x')).path), Contains("more than 4096 bytes"));
+  CHECK_THROWS_WITH(read_secret("/no/such/file"), Contains("No such file"));
 }
 
 }  // namespace

@@ -230,6 +230,15 @@ class RandomSchedule {
       lose(sees ? exponential(1) : uniform(0.3, 1) * kPatience, other, victim, sees ? Reach::dead : Reach::lost);
     }
   }
+  /// Unlike the library, the process does not wait for the end of a vote. Its farewell may be lost.
+  void leave(Name leaver) {
+    if (stopped_.contains(leaver)) return;
+    const std::uint64_t view = process(leaver).ballots.first_view_without_vote();
+    for (const Name other : alive_ - Names({leaver})) {
+      post(leaver, other, [=](Process& member) { member.ballots.excuse(leaver, view); });
+    }
+    kill(leaver);
+  }
   void stop(Name victim, double duration) {
     if (stopped_.contains(victim)) return;
     stopped_.insert(victim);
@@ -266,7 +275,7 @@ class RandomSchedule {
     const double kind = uniform(0, 1);
     const double duration = exponential(30);
     if (kind < 0.35) {
-      kill(victim);
+      kind < 0.22 ? kill(victim) : leave(victim);
       if (uniform(0, 1) < 0.6) add_newcomer(duration);
     } else if (kind < 0.5) {
       stop(victim, duration);

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <functional>
+
 namespace gossamer {
 
 /// While this object lives, forked children close their copies of a descriptor. These would keep a connection open when
@@ -13,6 +15,20 @@ class ClosedInChildren {
 
  private:
   int descriptor_;
+};
+
+/// As long as this object lives, each fork() calls a function in the parent: with true before, and with false after.
+class ForkNotice {
+ public:
+  using Notice = std::function<void(bool is_forking)>;
+
+  /// `notice` must not throw.
+  explicit ForkNotice(Notice notice);
+  ~ForkNotice();
+  ForkNotice(ForkNotice&&) = delete;
+
+ private:
+  Notice notice_;
 };
 
 }  // namespace gossamer

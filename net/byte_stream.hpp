@@ -1,0 +1,67 @@
+#pragma once
+
+#include <sys/uio.h>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "net/socket.hpp"
+#include "net/tls.hpp"
+
+namespace gossamer {
+
+/// A connected non-blocking socket whose bytes go in the clear, or by TLS. No function blocks. For one thread at a time.
+class ByteStream {
+ public:
+  explicit ByteStream(Fd socket) noexcept : socket_(std::move(socket)) {}
+
+  [[nodiscard]] const Fd& socket() const noexcept { return socket_; }
+  /// Closes the socket. The stream has then ended.
+  void close() noexcept;
+
+  /// All further bytes go by TLS. `arrived`: bytes that have been received already, and belong to the handshake.
+  void encrypt(const Secret& secret, TlsRole role, Bytes arrived);
+  [[nodiscard]] bool is_encrypted() const noexcept { return tls_ != nullptr; }
+  /// While this is true, receive() continues the handshake, and send() takes nothing.
+  [[nodiscard]] bool is_shaking_hands() const noexcept { return is_shaking_hands_; }
+  /// Up to four bytes, with which the other side has begun the handshake.
+  [[nodiscard]] Bytes first_bytes() const noexcept { return first_bytes_; }
+
+  /// Returns how many bytes the system has taken, or nothing if the connection is broken. The next call must begin with
+  /// all bytes that have not been taken, since some of them may be encrypted already.
+  std::optional<std::size_t> send(std::span<const iovec> parts) noexcept;
+  /// Returns how many bytes it has filled in. Throws `corrupt` for bytes that the other side has not encrypted.
+  std::size_t receive(std::span<const iovec> parts);
+  /// Whether another receive() is due, although the socket may have nothing to report.
+  [[nodiscard]] bool holds_bytes() const noexcept { return holds_bytes_; }
+
+  /// The connection has ended, and receive() has returned all bytes.
+  [[nodiscard]] bool has_ended() const noexcept { return has_ended_; }
+  /// The errno with which the connection ended; 0 if the other side closed it.
+  [[nodiscard]] int end_reason() const noexcept { return end_reason_; }
+
+ private:
+  std::optional<std::size_t> send_to_socket(std::span<const iovec> parts) noexcept;
+  std::size_t receive_from_socket(std::span<const iovec> parts) noexcept;
+  std::optional<std::size_t> send_encrypted(std::span<const iovec> parts);
+  std::optional<bool> send_records() noexcept;
+  void feed(Bytes records);
+  std::size_t decrypt(std::span<const iovec> parts);
+  void end_for_bad_records() noexcept;
+
+  Fd socket_;
+  bool has_ended_ = false;
+  int end_reason_ = 0;
+
+  std::unique_ptr<Tls> tls_;
+  bool is_shaking_hands_ = false;
+  bool holds_bytes_ = false;
+  std::vector<std::byte> first_bytes_;
+  std::size_t encrypted_ = 0;     // The output of tls_ has the records of so many of the caller's bytes.
+  std::size_t records_sent_ = 0;  // The system has taken so many bytes of that output.
+};
+
+}  // namespace gossamer

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace gossamer {
+
+/// The functions of OpenSSL that Gossamer uses. They are the same in the versions 1.1.1, 3 and 4. The library is opened
+/// at run time and only for a secret, so Gossamer builds and runs without OpenSSL.
+struct OpenSsl {
+  struct Context;     ///< SSL_CTX
+  struct Connection;  ///< SSL
+  struct Buffer;      ///< BIO
+  struct Method;      ///< SSL_METHOD, BIO_METHOD or EVP_MD
+  using ClientKey = unsigned(Connection*, const char* hint, char* identity, unsigned identity_room, unsigned char* key,
+                             unsigned key_room);
+  using ServerKey = unsigned(Connection*, const char* identity, unsigned char* key, unsigned key_room);
+
+  static constexpr std::uint64_t kNoCleanupAtExit = 0x80000;  ///< OPENSSL_INIT_NO_ATEXIT
+  static constexpr int kSetLowestVersion = 123;               ///< SSL_CTRL_SET_MIN_PROTO_VERSION
+  static constexpr long kVersion13 = 0x304;                   ///< TLS1_3_VERSION
+  static constexpr int kVerifyPeer = 1;                       ///< SSL_VERIFY_PEER
+  static constexpr int kWantsInput = 2;                       ///< SSL_ERROR_WANT_READ
+  static constexpr int kResetBuffer = 1;                      ///< BIO_CTRL_RESET
+  static constexpr int kShowBuffer = 3;                       ///< BIO_CTRL_INFO
+
+  /// Opens the library at the first call. Throws `unsupported` if this host has no such library.
+  static const OpenSsl& get();
+
+  // NOLINTBEGIN(readability-identifier-naming): the names are OpenSSL's
+  int (*OPENSSL_init_ssl)(std::uint64_t options, const void* settings);
+  void (*ERR_clear_error)();
+  const Method* (*EVP_sha256)();
+  void* (*HMAC)(const Method*, const void* key, int key_bytes, const void* data, std::size_t bytes, void* out,
+                unsigned* out_bytes);
+
+  const Method* (*BIO_s_mem)();
+  Buffer* (*BIO_new)(const Method*);
+  int (*BIO_write)(Buffer*, const void* data, int bytes);
+  long (*BIO_ctrl)(Buffer*, int command, long number, void* pointer);
+
+  const Method* (*TLS_method)();
+  Context* (*SSL_CTX_new)(const Method*);
+  long (*SSL_CTX_ctrl)(Context*, int command, long number, void* pointer);
+  int (*SSL_CTX_set_ciphersuites)(Context*, const char* names);
+  int (*SSL_CTX_set_num_tickets)(Context*, std::size_t count);
+  void (*SSL_CTX_set_psk_client_callback)(Context*, ClientKey*);
+  void (*SSL_CTX_set_psk_server_callback)(Context*, ServerKey*);
+
+  Connection* (*SSL_new)(Context*);
+  void (*SSL_free)(Connection*);
+  void (*SSL_set_bio)(Connection*, Buffer* input, Buffer* output);
+  int (*SSL_set_ex_data)(Connection*, int index, void* data);
+  void* (*SSL_get_ex_data)(const Connection*, int index);
+  void (*SSL_set_verify)(Connection*, int mode, void* callback);
+  void (*SSL_set_connect_state)(Connection*);
+  void (*SSL_set_accept_state)(Connection*);
+  int (*SSL_do_handshake)(Connection*);
+  int (*SSL_session_reused)(const Connection*);
+  int (*SSL_read_ex)(Connection*, void* data, std::size_t room, std::size_t* bytes);
+  int (*SSL_write_ex)(Connection*, const void* data, std::size_t bytes, std::size_t* taken);
+  int (*SSL_get_error)(const Connection*, int result);
+  // NOLINTEND(readability-identifier-naming)
+};
+
+}  // namespace gossamer

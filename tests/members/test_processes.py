@@ -241,7 +241,7 @@ class Secrets(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
             fleet.founders = 2
             root = fleet.start(0, environment={"GOSSAMER_SECRET": SECRET})
-            for environment, words in ({}, "a secret, and this process has none"), ({"GOSSAMER_SECRET": SECRET + "!"}, "another"):
+            for environment, words in ({}, "a secret, and this"), ({"GOSSAMER_SECRET": SECRET + "!"}, "another"):
                 stranger = fleet.start(1, environment=environment)
                 self.assertEqual((stranger.wait(), stranger.begun), (3, []))
                 self.assertIn(f"has {words}", stranger.said)

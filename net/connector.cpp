@@ -13,12 +13,12 @@ void reset_connection(FrameStream& stream) noexcept {
   stream.disconnect();
 }
 
-Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer, Secret secret)
+Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer, const Secret& secret)
     : Connector(std::move(candidates), answer.payload.size(), [answer](Attempt&, const Frame& frame) {
         return frame.kind == answer.kind && frame.payload == answer.payload ? Progress::succeeded : Progress::failed;
       }) {
   greeting_ = std::move(greeting);
-  secret_ = std::move(secret);
+  secret_ = secret;
   is_persistent_ = false;
 }
 

@@ -34,7 +34,7 @@ class Connector {
   /// attempt that has not failed: a busy process may answer late, and would take a dropped connection for a death.
   /// With a secret both frames go by TLS.
   Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer,
-            Secret secret = {});
+            const Secret& secret = {});
   /// This connector is persistent: it tries the addresses again and again, and resets attempts that fail or stall.
   Connector(std::vector<SocketAddress> candidates, std::size_t frame_bytes, Handshake handshake)
       : candidates_(std::move(candidates)), frame_bytes_(frame_bytes), handshake_(std::move(handshake)) {}

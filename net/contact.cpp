@@ -93,6 +93,12 @@ Contact Contact::of_listener(std::uint16_t port, std::string_view interface) {
   return {random_token(), port, host_name().substr(0, kHostBytes), addresses_of_host(interface)};
 }
 
+std::string Contact::addresses_text() const {
+  std::string text;
+  for (const SocketAddress& address : candidates(false)) text += (text.empty() ? "" : ", ") + address.text();
+  return text.empty() ? "no address" : text;
+}
+
 std::vector<std::byte> Contact::short_blob() const {
   std::vector<std::byte> bytes(kBlobBytes);
   ByteWriter writer(bytes);

@@ -32,6 +32,12 @@ struct Contact {
   [[nodiscard]] std::vector<std::byte> short_blob() const;
   /// The addresses with the port. `same_host`: the loopback addresses come first.
   [[nodiscard]] std::vector<SocketAddress> candidates(bool same_host) const;
+  /// "10.0.0.3:4242, [fd00::3]:4242", as other hosts try them.
+  [[nodiscard]] std::string addresses_text() const;
 };
+
+/// The last sentence of an error about two hosts of which neither reaches the other.
+inline constexpr std::string_view kCureForNoRoute =
+    "Hosts that are both behind NAT or a firewall need an overlay network, such as WireGuard";
 
 }  // namespace gossamer

@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::uint32_t kRankHello = 1;
 constexpr std::uint32_t kRankWelcome = 2;
+constexpr double kLongestSecondTurnSeconds = 4;  // enough to try eight addresses, or to send a lost packet twice more
 
 template <typename Value>
 Frame frame_with(std::uint32_t kind, const Value& value) {
@@ -18,10 +19,15 @@ Frame frame_with(std::uint32_t kind, const Value& value) {
 
 }  // namespace
 
-void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello,
-                             std::uint64_t answer) {
-  Connector connector(std::move(candidates), frame_with(kRankHello, hello), frame_with(kRankWelcome, answer), secret_);
-  outgoing_.push_back({rank, hello.index == 0, std::move(connector)});
+RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds)
+    : acceptor_(acceptor), token_(token), secret_(secret), second_turn_seconds_(std::min(kLongestSecondTurnSeconds, timeout_seconds / 3)) {}
+
+void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer,
+                             Turn turn) {
+  const auto begin = [candidates = std::move(candidates), hello, answer, secret = secret_] {
+    return Connector(candidates, frame_with(kRankHello, hello), frame_with(kRankWelcome, answer), secret);
+  };
+  outgoing_.push_back({rank, hello.index, turn, begin});
 }
 
 std::vector<RankHandshakes::Outcome> RankHandshakes::step(const Admission& admit) {
@@ -29,14 +35,35 @@ std::vector<RankHandshakes::Outcome> RankHandshakes::step(const Admission& admit
   const auto handshake = [&](Acceptor::Connection& each) { return answer_hello(each.stream, admit, outcomes); };
   acceptor_.serve(handshake);
   acceptor_.accept(handshake, [this](Acceptor::Connection& each) { each.stream.encrypt(secret_, TlsRole::server); });
-  outgoing_.remove_if([&](Outgoing& each) {
-    std::optional<FrameStream> stream = each.connector.step();
-    if (!stream && !each.connector.failed()) return false;
-    const std::string no_route = stream ? "" : each.connector.report();
-    outcomes.push_back({each.rank, stream ? std::move(*stream) : FrameStream({}, 0), each.is_first, no_route});
-    return true;
-  });
+  outgoing_.remove_if([&](Outgoing& each) { return is_over(each, outcomes); });
   return outcomes;
+}
+
+bool RankHandshakes::is_over(Outgoing& outgoing, std::vector<Outcome>& outcomes) {
+  constexpr int kSecondTries = 16;  // Each follows a pause of that part of second_turn_seconds_.
+  if (answered_.contains({outgoing.rank, outgoing.index})) return true;
+  const double waited = seconds_since(outgoing.since) / second_turn_seconds_;
+  if (outgoing.turn == Turn::second && waited * kSecondTries < 1) return false;
+  if (std::optional<FrameStream> stream = outgoing.connector.step()) {
+    answered_.emplace(outgoing.rank, outgoing.index);
+    outcomes.push_back({outgoing.rank, std::move(*stream), outgoing.index == 0});
+    return true;
+  }
+  if (!outgoing.connector.failed() || (outgoing.turn == Turn::first && waited < 1)) return false;
+  if (outgoing.turn == Turn::second) {  // The other rank may have turned it away for an attempt that has failed since.
+    outgoing.connector = outgoing.begin();
+    outgoing.since = Clock::now();
+    return ++outgoing.tries > kSecondTries;
+  }
+  outcomes.push_back({outgoing.rank, FrameStream({}, 0), outgoing.index == 0, outgoing.connector.report()});
+  return true;
+}
+
+bool RankHandshakes::has_first_hello_under_way(int rank) {
+  return std::ranges::any_of(outgoing_, [rank](Outgoing& each) {
+    return each.rank == rank && each.turn == Turn::first &&
+           std::ranges::any_of(each.connector.attempts(), &Connector::Attempt::connected);
+  });
 }
 
 bool RankHandshakes::answer_hello(FrameStream& stream, const Admission& admit, std::vector<Outcome>& outcomes) {
@@ -44,7 +71,7 @@ bool RankHandshakes::answer_hello(FrameStream& stream, const Admission& admit, s
     const std::optional<Frame> frame = stream.next();
     if (!frame) return stream.ended();
     const auto hello = ByteReader(frame->payload).get<Hello>();
-    if (frame->kind != kRankHello || hello.token != token_) return true;
+    if (frame->kind != kRankHello || hello.token != token_ || has_first_hello_under_way(hello.rank)) return true;
     const std::optional<std::uint64_t> answer = admit(hello.rank, hello.index);
     // A rank tries several addresses at once, and goes on with the one that is answered.
     if (!answer || !answered_.emplace(hello.rank, hello.index).second) return true;

@@ -9,6 +9,9 @@ namespace gossamer {
 
 /// These are the handshakes by which one rank connects to others. The side that connects says a token that only the
 /// bootstrap tells, and the other side answers by another one. Anybody else is turned away. No function blocks.
+///
+/// NAT or a firewall may let only one of two ranks connect. So one rank has the first turn, and the other rank tries a
+/// moment later. If both get through at once, the connection of the first turn is kept.
 class RankHandshakes {
  public:
   struct Hello {
@@ -16,6 +19,8 @@ class RankHandshakes {
     std::int32_t rank;    ///< This rank connects.
     std::uint32_t index;  ///< The connections of two ranks are numbered from 0.
   };
+  /// A rank that has the second turn never reports a failure. The first turn reports it after a wait for the second.
+  enum class Turn { only, first, second };
   struct Outcome {
     int rank;
     FrameStream stream;
@@ -26,12 +31,11 @@ class RankHandshakes {
   using Admission = std::function<std::optional<std::uint64_t>(int rank, std::uint32_t index)>;
 
   /// `acceptor` must outlive this object, and take frames of the size of a Hello. Others must say `token`. With a
-  /// secret all connections are TLS from their first byte on.
-  RankHandshakes(Acceptor& acceptor, std::uint64_t token, Secret secret)
-      : acceptor_(acceptor), token_(token), secret_(std::move(secret)) {}
+  /// secret all connections are TLS from their first byte on. The caller waits for `timeout_seconds`.
+  RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds);
 
   /// Begins to connect to `rank`, which must reply to `hello` by the token `answer`.
-  void connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer);
+  void connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer, Turn turn);
   /// Continues all handshakes, and returns those that have ended. The accepted connections come first.
   std::vector<Outcome> step(const Admission& admit);
   /// While this is true, step() is due from time to time even if no descriptor is ready.
@@ -44,16 +48,23 @@ class RankHandshakes {
  private:
   struct Outgoing {
     int rank;
-    bool is_first;
-    Connector connector;
+    std::uint32_t index;
+    Turn turn;
+    std::function<Connector()> begin;
+    Connector connector = begin();
+    Clock::time_point since = Clock::now();
+    int tries = 1;
   };
+  bool is_over(Outgoing& outgoing, std::vector<Outcome>& outcomes);
+  [[nodiscard]] bool has_first_hello_under_way(int rank);
   bool answer_hello(FrameStream& stream, const Admission& admit, std::vector<Outcome>& outcomes);
 
   Acceptor& acceptor_;
   std::uint64_t token_;
   Secret secret_;
+  double second_turn_seconds_;  // The first turn waits so long for the second turn.
   std::list<Outgoing> outgoing_;
-  std::set<std::pair<int, std::uint32_t>> answered_;  // These are the ranks and indices of the admitted hellos.
+  std::set<std::pair<int, std::uint32_t>> answered_;  // These are the ranks and indices of the connections made.
 };
 
 }  // namespace gossamer

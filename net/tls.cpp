@@ -17,6 +17,7 @@ unsigned give_key(OpenSsl::Connection* connection, unsigned char* key, unsigned 
   return static_cast<unsigned>(own.size());
 }
 
+// NOLINTNEXTLINE(readability-function-size): OpenSSL prescribes the parameters
 unsigned give_client_key(OpenSsl::Connection* connection, const char* /*hint*/, char* identity, unsigned identity_room,
                          unsigned char* key, unsigned key_room) {
   if (identity_room <= kKeyIdentity.size()) return 0;

@@ -55,7 +55,8 @@ struct Layout {
   std::span<const int> order;                   ///< the ranks, by position
   const Links& links;                           ///< between the ranks, measured or assumed
   std::uint64_t seed = 0;
-  std::string_view spec;  ///< as the user wrote it, for error messages
+  std::string_view spec;    ///< as the user wrote it, for error messages
+  bool may_resize = false;  ///< A shape for another number of ranks stands for the nearest shape for `size`.
 };
 
 /// Adds an undirected edge between a and b.

@@ -1,6 +1,8 @@
 #include "topology/shape.hpp"
 
+#include <algorithm>
 #include <climits>
+#include <cmath>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
@@ -21,6 +23,25 @@ std::vector<std::size_t> factors_of(std::string_view text) {
   }
 }
 
+struct FittedShape {
+  std::vector<std::size_t> factors;
+  double distance = 0;  // the sum of the squares of the logarithms of the factors' ratios
+};
+
+/// Of all shapes with as many factors and `size` places, the nearest to `wanted`.
+FittedShape nearest_shape(std::span<const std::size_t> wanted, std::size_t size) {
+  if (wanted.empty()) return {{}, size == 1 ? 0 : HUGE_VAL};
+  FittedShape best{{}, HUGE_VAL};
+  for (std::size_t first = size; first >= 1; --first) {
+    if (size % first != 0) continue;
+    FittedShape shape = nearest_shape(wanted.subspan(1), size / first);
+    shape.distance += std::pow(std::log(static_cast<double>(first) / static_cast<double>(wanted.front())), 2);
+    shape.factors.insert(shape.factors.begin(), first);
+    if (shape.distance < best.distance - 1e-9) best = std::move(shape);  // Rounding must not decide a tie.
+  }
+  return best;
+}
+
 }  // namespace
 
 std::vector<std::size_t> parse_shape(const Options& options, const Layout& layout, std::string_view name,
@@ -37,6 +58,11 @@ std::vector<std::size_t> parse_shape(const Options& options, const Layout& layou
       fail(Status::argument, layout.spec, " has more than ", INT_MAX, " places but there are ", layout.size, " ranks");
     }
     places *= factor;
+  }
+  if (places != layout.size && layout.may_resize) {
+    std::erase(factors, 1);  // The search takes long over many factors.
+    factors.resize(std::clamp<std::size_t>(factors.size(), 2, 8), 1);
+    return nearest_shape(factors, layout.size).factors;
   }
   if (places != layout.size) {
     fail(Status::argument, layout.spec, " has ", places, " places but there are ", layout.size, " ranks");

@@ -12,8 +12,8 @@
 namespace gossamer {
 
 /// Reads the factors of a shape such as `4x8x2`, the spec's only item. Throws `argument` when the shape is missing or
-/// malformed, or when its factors do not multiply to `layout.size`; `name` ("torus") and `form` ("torus:AxB") are for
-/// the error message.
+/// malformed, or when its factors do not multiply to `layout.size` and it may not be resized; `name` ("torus") and
+/// `form` ("torus:AxB") are for the error message.
 std::vector<std::size_t> parse_shape(const Options& options, const Layout& layout, std::string_view name,
                                      std::string_view form);
 

@@ -73,8 +73,9 @@ Topology Topology::from_spec(std::string_view text, std::span<const Place> place
   const Links assumed = Links::assumed(places);
   const std::vector<int> order = order_of(places, assumed);
   const std::vector<std::size_t> hosts = ranks_per_host(places, order);
-  const Layout layout{places.size(), hosts, order, choice.links != nullptr ? *choice.links : assumed,
-                      choice.seed,   text};
+  const Layout layout{
+      places.size(),    hosts, order, choice.links != nullptr ? *choice.links : assumed, choice.seed, text,
+      choice.may_resize};
   Topology topology;
   topology.spec_ = text;
   topology.place_ranks(order);

@@ -63,6 +63,7 @@ struct GraphChoice {
   /// The user has named no topology, and the spec is `ring`. Then all-reduces between many hosts take another product.
   bool is_default = false;
   std::optional<int> rank = {};  ///< whose row of a gossip graph is kept; nothing: all rows are kept
+  bool may_resize = false;       ///< See Layout.
 };
 
 /// What ranks need to know of all rows of the mixing matrices, in all rounds.

@@ -51,10 +51,6 @@ std::string text_in(const std::string& file) {
 
 }  // namespace
 
-bool is_secret_given(const std::string& file) noexcept {
-  return !file.empty() || std::getenv("GOSSAMER_SECRET") != nullptr;
-}
-
 Secret read_secret(const std::string& file) {
   const char* const variable = std::getenv("GOSSAMER_SECRET");
   if (file.empty() && variable == nullptr) return {};

@@ -6,9 +6,6 @@
 
 namespace gossamer {
 
-/// Says whether read_secret() would return a secret, unless it throws.
-bool is_secret_given(const std::string& file) noexcept;
-
 /// The text of `file`, which may be a pipe, or, if that name is empty, of GOSSAMER_SECRET, without blanks and line ends
 /// around it. None if there is neither. Throws `argument` for a file that others may use and for a text that is too
 /// short, `unsupported` without OpenSSL. No error has the secret's text.

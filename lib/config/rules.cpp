@@ -61,7 +61,8 @@ std::string obstacle_to_resizing(const Config& config) {
     std::vector<Place> places(ranks);
     for (std::size_t i = 0; i < ranks; ++i) places[i].host = i;
     try {
-      Topology::from_spec(config.topology, places, {config.weights, config.seed});
+      Topology::from_spec(config.topology, places,
+                          {.weights = config.weights, .seed = config.seed, .may_resize = true});
     } catch (const Error& error) {
       return error.what();
     }

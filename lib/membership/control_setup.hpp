@@ -9,7 +9,7 @@ namespace gossamer {
 
 struct ControlSetup {
   int rank;
-  std::uint64_t token;              ///< This is the token of this rank's Contact.
+  const Contact& self;
   std::map<int, Contact> contacts;  ///< These are the neighbours and the spares.
   std::span<const int> spares;
   std::span<const char> same_host;
@@ -19,8 +19,8 @@ struct ControlSetup {
   Secret secret;
 };
 
-/// Connects to the ranks below this one, accepts those above, and hands each connection to `take` at once. It blocks
-/// and throws as FailureDetector::connect() says.
+/// Connects to the ranks below this one, and to those above that cannot connect. Hands each connection to `take` at
+/// once. It blocks and throws as FailureDetector::connect() says.
 void make_control_connections(Acceptor& acceptor, const ControlSetup& setup,
                               const std::function<void(int rank, FrameStream stream, bool is_spare)>& take);
 

@@ -32,12 +32,13 @@ void notice_vanished_host(int fd) {
 
 }  // namespace
 
-FailureDetector::FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm, Secret secret)
+FailureDetector::FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm,
+                                 const Secret& secret)
     : rank_(rank),
       acceptor_(listen_on(0), {kMostStrangers, sizeof(RankHandshakes::Hello)}),
       epoll_(epoll_create1(EPOLL_CLOEXEC)),
       alarm_(std::move(alarm)),
-      secret_(std::move(secret)) {
+      secret_(secret) {
   if (acceptor_.fd() < 0) fail(Status::system, "cannot listen for lifelines: ", errno_text(errno));
   if (!epoll_.valid()) fail(Status::system, "cannot create an epoll descriptor: ", errno_text(errno));
   self_ = Contact::of_listener(acceptor_.port(), interface);
@@ -56,8 +57,8 @@ void FailureDetector::connect(std::span<const int> neighbours, std::span<const s
     if (meanwhile_.work) meanwhile_.work();
     if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
   };
-  ControlSetup setup{
-      rank_, self_.token, {}, spares, same_host, timeout_seconds, work, {wait_fd(), meanwhile_.descriptor}, secret_};
+  ControlSetup setup{rank_,  self_, {}, spares, same_host, timeout_seconds, work, {wait_fd(), meanwhile_.descriptor},
+                     secret_};
   for (const std::span<const int> ranks : {neighbours, spares}) {
     for (const int rank : ranks) setup.contacts[rank] = Contact::from_blob(addresses[static_cast<std::size_t>(rank)]);
   }

@@ -46,7 +46,8 @@ class FailureDetector {
   /// Opens a listening socket on all interfaces. `interface`: the network device whose addresses the neighbours are to
   /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. With a secret
   /// the connections are TLS. Throws `system`.
-  FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr, Secret secret = {});
+  FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr,
+                  const Secret& secret = {});
   /// Closes the connections. Without a farewell() before, the neighbours report this rank as dead.
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;

@@ -171,7 +171,8 @@ void Wiring::note_use_of_ucx() {
   const std::string transport = Spec::parse(config_.transport).name;
   if (transport != "ucx" && (transport != "auto" || !made_.context.any_wants_ucx)) return;
   made_.clear_way = "UCX";
-  if (config_.encrypt != Encrypt::on) return;
+  const auto is_on_first_host = [this](const Place& place) { return place.host == host_of(0); };
+  if (config_.encrypt != Encrypt::on || std::ranges::all_of(places_, is_on_first_host)) return;
   fail(Status::argument, "encrypt=on does not go with UCX, which stays unencrypted. Rank ",
        std::ranges::find_if(cards_, &Card::wants_ucx) - cards_.begin(),
        " asks for UCX, by UCX_TLS or by several devices: take transport=tcp");
@@ -443,9 +444,8 @@ Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
-  rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
-  if (config.encrypt == Encrypt::on && !std::exchange(rdma.offer.ports, {}).empty()) {
-    rdma.offer.obstacle = "encrypt=on is set, and RDMA stays unencrypted";
+  if (config.encrypt != Encrypt::on) {  // RDMA stays unencrypted.
+    rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
   }
   card.expects_rdma = rdma.offer.is_relevant();
   card.allows_tcp = rdma.offer.allows_tcp;

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "lib/bootstrap/all_or_none.hpp"
-#include "lib/bootstrap/secret_file.hpp"
 #include "lib/device/cuda_driver.hpp"
 #include "transport/mpi/carrier.hpp"
 #include "transport/site.hpp"
@@ -35,8 +34,6 @@ MpiVote mpi_vote_of(const Config& config, int ranks, MpiReason of_host) {
   const std::string transport = Spec::parse(config.transport).name;
   if (config.survives || config.shrinks || config.encrypt == Encrypt::on) return {};
   if (transport == "mpi") return {.allows = true, .reason = MpiReason::named};
-  // Where MPI has no better network than TCP, encryption counts for more.
-  if (of_host == MpiReason::no_ucx && config.encrypt != Encrypt::off && is_secret_given(config.secret_file)) return {};
   return {.allows = transport == "auto" && config.interface.empty() && ranks > 1, .reason = of_host};
 }
 

@@ -105,6 +105,7 @@ class TeamBuilder {
   void connect(Reception reception);
   void warn_of_clear_data(std::string_view way);
   void warn_of_cut_buffers();
+  void mind_nccl_between_hosts();
   void warn_once(std::string text);
   void start_engine(const std::vector<int>& neighbours);
   void connect_gpus();
@@ -190,7 +191,7 @@ void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
 /// Makes the same topology on all ranks, or throws on all ranks.
 void TeamBuilder::make_topology(const Links* links) {
   const auto make = [&] {
-    const GraphChoice choice{config_.weights, config_.seed, links, has_default_topology_, team_.rank};
+    const GraphChoice choice{config_.weights, config_.seed, links, has_default_topology_, team_.rank, config_.shrinks};
     team_.topology = std::make_unique<Topology>(Topology::from_spec(config_.topology, team_.places, choice));
   };
   try {
@@ -280,7 +281,7 @@ void TeamBuilder::warn_of_clear_data(std::string_view way) {
   if (way.empty() || !config_.secret.is_set() || config_.encrypt != Encrypt::automatic) return;
   if (std::ranges::all_of(team_.places, is_here)) return;
   warn_once(sentence("a secret is set, but data between hosts go unencrypted, by ", way,
-                     ". transport=tcp encrypts them; encrypt=off spares this warning"));
+                     ". Only transport=tcp encrypts; encrypt=off spares this warning"));
 }
 
 void TeamBuilder::warn_of_cut_buffers() {
@@ -312,8 +313,24 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
   team_.engine = std::make_unique<Engine>(*team_.endpoint, team_.failure_detector.get(), options);
 }
 
+void TeamBuilder::mind_nccl_between_hosts() {
+  if (!config_.secret.is_set()) return;
+  const auto host_of = [this](int rank) { return team_.places[static_cast<std::size_t>(rank)].host; };
+  const std::vector<char> leaves_host = all_or_none<char>(bootstrap_, [&](char& mine) {
+    const auto is_elsewhere = [&](int peer) { return host_of(peer) != host_of(team_.rank); };
+    mine = std::ranges::any_of(team_.dimensions.front().peers, is_elsewhere) ? 1 : 0;
+  });
+  if (std::ranges::count(leaves_host, 1) == 0) return;
+  if (config_.encrypt == Encrypt::on) {
+    fail(Status::argument, "encrypt=on does not go with topology=", config_.topology,
+         ", whose groups sum between hosts by NCCL, which stays unencrypted: keep each group on one host");
+  }
+  warn_of_clear_data("NCCL");
+}
+
 void TeamBuilder::connect_gpus() {
   if (!team_.sums_by_nccl()) return;
+  mind_nccl_between_hosts();
   const RankDimension& group = team_.dimensions.front();
   Nccl::Member me{static_cast<int>(group.size), static_cast<int>(group.digit)};
   const std::vector<Nccl::Id> ids = all_or_none<Nccl::Id>(bootstrap_, [&](Nccl::Id& id) {

@@ -122,7 +122,7 @@ class Lab:
     def address(host):
         return f"10.77.0.{host + 1}"
 
-    def _set_firewalls(self, strangers, how="drop"):
+    def set_firewalls(self, strangers, how="drop"):
         """By host: whose packets it refuses. The programs wait for the end of their input, and so act together."""
         programs = []
         for host, others in strangers.items():
@@ -142,10 +142,15 @@ class Lab:
 
     def cut(self, some, others, how="drop"):
         """Until mend(), no packet gets from one side to the other."""
-        self._set_firewalls({**dict.fromkeys(some, others), **dict.fromkeys(others, some)}, how)
+        self.set_firewalls({**dict.fromkeys(some, others), **dict.fromkeys(others, some)}, how)
+
+    def shield(self, hosts, how="drop"):
+        """Until mend(), these hosts can connect to others, but nobody can connect to them, as behind NAT."""
+        strangers = {host: [each for each in range(self.hosts) if each != host] for host in hosts}
+        self.set_firewalls(strangers, f"tcp flags & (syn | ack) == syn {how}")
 
     def mend(self):
-        self._set_firewalls(dict.fromkeys(range(self.hosts)))
+        self.set_firewalls(dict.fromkeys(range(self.hosts)))
 
 
 class Fleet:

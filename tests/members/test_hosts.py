@@ -63,18 +63,61 @@ class Firewalls(unittest.TestCase):
             self.assertNotIn("entered in", members[0].said)
 
     def test_a_view_that_cannot_connect_drops_its_newcomer(self):
-        """Its trials pass at its other address, and then it offers its transport at this one alone."""
+        """It passes its trials at one address, offers its transport at another, and may not call the members' ports."""
+        self.addCleanup(lab.mend)
+        lab.set_firewalls({host: [3] for host in range(3)}, "tcp dport 30000-30009 tcp flags == syn reject")
         lab.run(3, "ip", "link", "add", "dead", "type", "veth", "peer", "name", "end")
         lab.run(3, "ip", "address", "add", "10.78.0.4/24", "dev", "dead")
         lab.run(3, "ip", "link", "set", "dead", "up")
         self.addCleanup(lab.run, 3, "ip", "link", "delete", "dead")
-        with Fleet("", lab) as fleet:
+        with Fleet("transport=tcp:ports=30000-30009", lab) as fleet:
             members = fleet.found(3)
             newcomer = fleet.start(None, 3, "interface=dead")
             self.assertEqual(newcomer.wait(), 3)
             self.assertIn("the members have let it in 2 times", newcomer.said)
             fleet.works(members)
             self.assertIn("goes on without 1 newcomer", members[0].said)
+
+
+class OneWay(unittest.TestCase):
+    def setUp(self):
+        self.addCleanup(lab.mend)
+
+    def test_a_host_that_nobody_can_call_founds_meets_a_newcomer_and_returns(self):
+        for how, environment in ("drop", {}), ("reject with tcp reset", {"GOSSAMER_SECRET": "sixteen letters!"}):
+            lab.shield([1], how)
+            with self.subTest(how), Fleet("codec=int8 log=info", lab, weights=1 << 17) as fleet:
+                fleet.founders = 3
+                members = [fleet.start(rank, rank, environment=environment) for rank in range(3)]
+                fleet.works(members)
+                self.assertNotIn("entered in", members[0].said)
+                members.append(fleet.start(None, 3, environment=environment))
+                fleet.works(members)
+                members.pop(1).kill()
+                fleet.works(members)
+                fleet.works([*members, fleet.start(None, 1, environment=environment)])
+
+    def test_the_way_back_does_not_wait_for_a_heartbeat(self):
+        lab.shield([1])
+        with Fleet("patience=3000 log=info", lab, sleep=0.5) as fleet:
+            members = fleet.found(3)
+            fleet.works(members, steps=8)
+            self.assertNotIn("entered in", members[0].said)
+
+    def test_two_hosts_that_nobody_can_call_are_told_both_addresses_and_the_cure(self):
+        lab.shield([1, 2], "reject with tcp reset")
+        with Fleet("", lab) as fleet:
+            members = fleet.found(2)
+            turned_away = [fleet.start(None, 2, "timeout=3")]
+            turned_away[0].wait()
+            fleet.works(members)
+        with Fleet("timeout=15", lab) as fleet:
+            fleet.founders = 3
+            turned_away += [fleet.start(rank, rank) for rank in range(3)]
+            for each in turned_away:
+                self.assertEqual(each.wait(), 3)
+                for words in "10.77.0.2:", "10.77.0.3:", "WireGuard":
+                    self.assertIn(words, each.said)
 
 
 class Returns(unittest.TestCase):

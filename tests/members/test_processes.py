@@ -99,6 +99,15 @@ class Deaths(unittest.TestCase):
             self.assertEqual([ends[0].count for ends in fleet.results().values()], [4] * 10 + [3] * 10)
             self.assertEqual([each.said.count("entered in") for each in members], [0, 1, 1, 1])
 
+    def test_a_shape_gives_way_to_the_nearest_for_the_members_that_are_left(self):
+        for topology in "torus:3x2", "hierarchical:local=3":
+            with self.subTest(topology), Fleet(f"codec=int8 node=off topology={topology}", weights=LARGE) as fleet:
+                members = fleet.found(6)
+                for _ in range(3):
+                    members.pop(1).kill()
+                    fleet.works(members)
+                fleet.works([*members, fleet.start()])
+
     def test_most_members_leave_in_order_and_the_rest_goes_on(self):
         """At the same step, and a step apart, so that some leave during the vote on the others."""
         for last_steps in [10] * 5, [10, 10, 11, 11, 12]:

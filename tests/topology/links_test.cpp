@@ -356,9 +356,10 @@ TEST_CASE("auto orders the ring where racks share a slow way") {
   CHECK(crossings(topology, by_turns) == 2);
   // With the racks' ranks in blocks, a torus sends 3 MB twice between the racks, and 2 MB twice within them before and
   // after. Before that, the ranks compare their calls in one step between the racks and one within them.
+  // Nothing hides the 0.2 ms of the last message between the racks.
   const Links in_blocks = racks(places, {0, 0, 0, 1, 1, 1});
   const Topology torus = Topology::from_spec("auto:bytes=6000000", places, {"auto", 0, &in_blocks});
-  CHECK(torus.reason().starts_with("torus:3x2 68.2 ms predicted"));
+  CHECK(torus.reason().starts_with("torus:3x2 68.4 ms predicted"));
 }
 
 TEST_CASE("auto is the product it names, and nothing in its list is predicted to be clearly faster") {

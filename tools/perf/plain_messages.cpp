@@ -33,7 +33,8 @@ class SessionBootstrap final : public Bootstrap {
 
 PlainMessages::PlainMessages(Session& session, const PerfOptions& options)
     : topology_(*comm_of(session.comm()).team().topology), rank_(session.rank()) {
-  const Config config = Config::parse(options.communicator_config());
+  Config config = Config::parse(options.communicator_config());
+  config.secret = comm_of(session.comm()).team().config.secret;
   SessionBootstrap bootstrap(session);
   const std::vector<Place> places = all_or_none<Place>(bootstrap, [](Place& mine) { mine = this_place(); });
   const std::vector<int> neighbours = topology_.neighbours(rank_);

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <array>
+#include <numeric>
 
 #include "base/error.hpp"
 #include "topology/gossip_graph.hpp"
@@ -27,6 +28,12 @@ constexpr std::array kHierarchicalKeys = {
 
 ProductGraph hierarchical(const Options& options, const Layout& layout) {
   auto local = static_cast<std::size_t>(options.integer("local", 0, INT32_MAX));
+  if (layout.may_resize) {
+    if (local == 0) {
+      for (const std::size_t count : layout.ranks_per_host) local = std::gcd(local, count);
+    }
+    for (local = std::min(local, layout.size); layout.size % local != 0;) --local;
+  }
   if (local == 0) {
     local = layout.ranks_per_host.front();
     const auto differs = [local](std::size_t count) { return count != local; };

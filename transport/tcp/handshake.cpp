@@ -56,7 +56,7 @@ Handshakes::Handshakes(const EndpointContext& context, const PortRange& ports, c
     : rank_(context.rank),
       acceptor_(listen_in(ports, context.size)),
       self_(Contact::of_listener(acceptor_.port(), devices.empty() ? "" : devices.front())),
-      ranks_(acceptor_, self_.token, context.secret),
+      ranks_(acceptor_, self_.token, context.secret, context.timeout_seconds),
       answer_(random_token()),
       peers_(static_cast<std::size_t>(context.size)) {
   keep_addresses_of(devices, self_.addresses);
@@ -82,9 +82,11 @@ void Handshakes::connect(int peer, Bytes address, bool same_host) {
   }
   const auto answer = reader.get<std::uint64_t>();
   const Contact contact = Contact::from_blob(reader.take(Contact::kBlobBytes));
-  if (peer < rank_) return;
+  if (peer < rank_ && same_host) return;
+  using Turn = RankHandshakes::Turn;
+  const Turn turn = same_host ? Turn::only : peer < rank_ ? Turn::second : Turn::first;
   const Peer& to = peers_.at(static_cast<std::size_t>(peer)) = {{contact.token, rank_, 0}, answer};
-  ranks_.connect(peer, contact.candidates(same_host), to.hello, to.answer);
+  ranks_.connect(peer, contact.candidates(same_host), to.hello, to.answer, turn);
 }
 
 void Handshakes::connect_again(int peer, const Fd& socket) {
@@ -92,12 +94,13 @@ void Handshakes::connect_again(int peer, const Fd& socket) {
   if (other.length == 0) return;
   Peer& to = peers_[static_cast<std::size_t>(peer)];
   ++to.hello.index;
-  ranks_.connect(peer, {other}, to.hello, to.answer);
+  ranks_.connect(peer, {other}, to.hello, to.answer, RankHandshakes::Turn::only);
 }
 
 std::vector<RankHandshakes::Outcome> Handshakes::step() {
   return ranks_.step([this](int peer, std::uint32_t index) {
-    return peer >= 0 && peer < rank_ && index < kHelloIndices ? std::optional(answer_) : std::nullopt;
+    const bool is_other_rank = peer >= 0 && peer < std::ssize(peers_) && peer != rank_;
+    return is_other_rank && index < kHelloIndices ? std::optional(answer_) : std::nullopt;
   });
 }
 

@@ -6,7 +6,7 @@
 
 namespace gossamer::tcp {
 
-/// This class makes the connections of an endpoint. Of two ranks, the lower one connects. No function blocks.
+/// This class makes the connections of an endpoint. Of two ranks, the lower one has the first turn. No function blocks.
 class Handshakes {
  public:
   /// Peers shall use the addresses of `devices`, or all if there are none. Throws `system` if no port is free.

@@ -391,8 +391,7 @@ void Steps::begin_anew() {
 /// `seconds`: since the last call. A trial may fail for a while because a member is dying, or a link is down.
 void Steps::mind_obstacle(const std::string& obstacle, double seconds) {
   constexpr double kWarningSeconds = 2;
-  constexpr std::string_view kCure =
-      "; members must reach each other at their own addresses, without NAT, and on the ports in docs/security.md";
+  constexpr std::string_view kCure = "; a firewall must pass the ports in docs/security.md";
   const double before = joining_->blocked_seconds;
   const double now = joining_->blocked_seconds = obstacle.empty() ? 0 : before + seconds;
   if (now > config_.timeout_seconds) fail(Status::system, "this process cannot join: ", obstacle, kCure);
@@ -421,9 +420,11 @@ void Steps::await_members(FunctionRef<bool(Peer&)> is_over) {
     const double most = config_.timeout_seconds * (all_answer ? kWhileAllAnswer : 1);
     waited += kKnockSeconds;
     if (waited > most) {
+      const std::string missing = peer_->look([](Peer& peer) { return peer.missing_line(); });
       fail(Status::timeout, "this process has not been let in within ", most, " s: ",
            all_answer ? "the members end no step, or are as many as can be"
-                      : "it must reach every member, and looks for them at " + options_.meeting.words());
+                      : "it must reach every member, and looks for them at " + options_.meeting.words(),
+           missing.empty() ? "" : "; ", missing);
     }
     if (!all_answer && seconds_since(searched) > kSearchSeconds) {
       peer_->search();

@@ -120,7 +120,7 @@ bool Finder::look() {
 void Finder::give_up() const {
   const std::uint16_t port = peer_.look([](Peer& peer) { return peer.lines().self().contact.port; });
   fail(Status::timeout, "a member answers at ", unreached_, ", but has not called back within ",
-       options_.timeout_seconds, " s: members must reach port ", port, " of this host, without NAT");
+       options_.timeout_seconds, " s, neither at port ", port, " of this host nor by a connection of this process");
 }
 
 // ---- Newcomers and ranks -------------------------------------------------------------------------------------------

@@ -32,6 +32,11 @@ struct Hello {
   Name door;
   Name name;
   std::uint64_t ends;  // This is hash_of_ends() as the caller sees them.
+  std::uint64_t is_way_back;
+  ContactBlob contact;
+};
+struct Welcome {
+  std::uint64_t ends;
   ContactBlob contact;
 };
 
@@ -61,9 +66,10 @@ IncomingHandshakes::IncomingHandshakes(const Identity& self, Fd listener)
           std::move(listener),
           {.connections = kMostMembers + 64, .frame_bytes = kLongestFrame, .rest = std::chrono::milliseconds(100)}) {}
 
-std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready) {
+std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready,
+                                                       FunctionRef<bool(Name)> needs_way_back) {
   std::vector<ProvenConnection> proven;
-  const auto handshake = [&](Acceptor::Connection& caller) { return is_settled(caller, proven); };
+  const auto handshake = [&](Acceptor::Connection& caller) { return is_settled(caller, needs_way_back, proven); };
   acceptor_.serve(handshake);
   if (!std::ranges::binary_search(ready, acceptor_.fd())) return proven;
   acceptor_.accept(handshake, [this](Acceptor::Connection& caller) {
@@ -74,7 +80,8 @@ std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& r
   return proven;
 }
 
-bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, std::vector<ProvenConnection>& proven) {
+bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, FunctionRef<bool(Name)> needs_way_back,
+                                    std::vector<ProvenConnection>& proven) {
   try {
     const std::optional<Frame> frame = caller.stream.next();
     if (!frame) return caller.stream.ended() || seconds_since(caller.since) > Connector::kHandshakeSeconds;
@@ -86,16 +93,16 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, std::vector<Pr
     if (self_.secret.is_set() && !caller.stream.is_encrypted()) {
       if (frame->kind != start_tls) return true;
       caller.stream.encrypt(self_.secret, TlsRole::server);
-      return is_settled(caller, proven);
+      return is_settled(caller, needs_way_back, proven);
     }
     const auto said = content_of<Hello>(*frame, hello);
     if (said.head != ChallengeHead{self_.job, kVersion} || said.door != self_.name) return true;
+    const bool is_way_back = said.is_way_back != 0;
+    if (said.name == 0 || said.name == self_.name || (is_way_back && !needs_way_back(said.name))) return true;
     const Contact contact = Contact::from_blob(said.contact);
-    caller.stream.send(welcome, self_.contact.blob());
-    const bool is_direct = said.ends == hash_of_ends(caller.stream);
-    if (said.name != 0 && said.name != self_.name) {
-      proven.push_back({said.name, contact, std::move(caller.stream), is_direct});
-    }
+    const std::uint64_t ends = hash_of_ends(caller.stream);
+    caller.stream.send(welcome, bytes_in(Welcome{ends, blob_of(self_.contact)}));
+    proven.push_back({said.name, contact, std::move(caller.stream), said.ends == ends, is_way_back});
   } catch (const Error&) {  // No process of a group sends such bytes.
   }
   return true;
@@ -103,11 +110,13 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, std::vector<Pr
 
 // ---- The side that calls -------------------------------------------------------------------------------------------
 
-OutgoingHandshake::OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses)
+OutgoingHandshake::OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses,
+                                     bool is_way_back)
     : self_(self),
       wanted_(wanted),
+      is_way_back_(is_way_back),
       connector_(std::move(addresses), kLongestFrame, [this](Connector::Attempt& attempt, const Frame& frame) {
-        return attempt.transcript.empty() ? take_challenge(attempt, frame) : take_welcome(frame);
+        return attempt.transcript.empty() ? take_challenge(attempt, frame) : take_welcome(attempt, frame);
       }) {}
 
 OutgoingHandshake::~OutgoingHandshake() {
@@ -117,7 +126,11 @@ OutgoingHandshake::~OutgoingHandshake() {
 std::optional<ProvenConnection> OutgoingHandshake::step() {
   std::optional<FrameStream> stream = connector_.step();
   if (!stream) return std::nullopt;
-  return ProvenConnection{wanted_, welcomed_by_, std::move(*stream)};
+  return ProvenConnection{wanted_, welcomed_by_, std::move(*stream), is_direct_, is_way_back_};
+}
+
+bool OutgoingHandshake::has_said_hello() noexcept {
+  return std::ranges::any_of(connector_.attempts(), [](const auto& each) { return !each.transcript.empty(); });
 }
 
 Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attempt, const Frame& frame) {
@@ -138,9 +151,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
     return Progress::failed;
   }
   // A second hello would take the place of the first at the other side.
-  const bool is_second =
-      std::ranges::any_of(connector_.attempts(), [](const auto& each) { return !each.transcript.empty(); });
-  if (asked.name != wanted_ || is_second) return Progress::failed;
+  if (asked.name != wanted_ || has_said_hello()) return Progress::failed;
   if ((asked.has_secret != 0) != self_.secret.is_set()) {
     refusal_ = sentence("the process of this job at ", address.text(),
                         secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
@@ -148,14 +159,17 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
   }
   if (self_.secret.is_set()) attempt.stream.send(start_tls, {});
   attempt.stream.encrypt(self_.secret, TlsRole::client);
-  const Hello said{head, wanted_, self_.name, hash_of_ends(attempt.stream), blob_of(self_.contact)};
+  const Hello said{
+      head, wanted_, self_.name, hash_of_ends(attempt.stream), is_way_back_ ? 1U : 0U, blob_of(self_.contact)};
   attempt.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
   attempt.stream.send(hello, attempt.transcript);
   return Progress::none;
 }
 
-Connector::Progress OutgoingHandshake::take_welcome(const Frame& frame) {
-  welcomed_by_ = Contact::from_blob(content_of<ContactBlob>(frame, welcome));
+Connector::Progress OutgoingHandshake::take_welcome(const Connector::Attempt& attempt, const Frame& frame) {
+  const auto said = content_of<Welcome>(frame, welcome);
+  welcomed_by_ = Contact::from_blob(said.contact);
+  is_direct_ = said.ends == hash_of_ends(attempt.stream);
   return Progress::succeeded;
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "base/function_ref.hpp"
 #include "lib/membership/group/view.hpp"
 #include "net/acceptor.hpp"
 #include "net/connector.hpp"
@@ -49,7 +50,8 @@ struct ProvenConnection {
   Name name;
   Contact contact;
   FrameStream stream;
-  bool is_direct = false;  ///< This side has accepted it, and both have seen the same addresses and ports.
+  bool is_direct = false;    ///< Both sides have seen the same addresses and ports.
+  bool is_way_back = false;  ///< The side that listens sends on it, since that side cannot connect to the caller.
 };
 
 /// This is the side of the handshake that listens, for all callers.
@@ -59,15 +61,17 @@ class IncomingHandshakes {
   IncomingHandshakes(const Identity& self, Fd listener);
 
   [[nodiscard]] std::uint16_t port() const { return acceptor_.port(); }
-  /// Continues all handshakes, and returns those that have succeeded. Line::write() describes `ready`.
-  std::vector<ProvenConnection> step(const std::vector<int>& ready);
+  /// Continues all handshakes, and returns those that have succeeded. Line::write() describes `ready`. A caller that
+  /// offers a way back is welcome only if `needs_way_back`.
+  std::vector<ProvenConnection> step(const std::vector<int>& ready, FunctionRef<bool(Name)> needs_way_back);
   /// Returns where the callers listen that have left a card instead of a hello since the last call.
   std::vector<SocketAddress> take_cards() noexcept { return std::exchange(cards_, {}); }
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const { acceptor_.add_to(ready); }
 
  private:
-  bool is_settled(Acceptor::Connection& caller, std::vector<ProvenConnection>& proven);
+  bool is_settled(Acceptor::Connection& caller, FunctionRef<bool(Name)> needs_way_back,
+                  std::vector<ProvenConnection>& proven);
 
   const Identity& self_;
   Acceptor acceptor_;
@@ -80,7 +84,7 @@ class OutgoingHandshake {
  public:
   /// `wanted` is the name of the process, or 0 only to see who of this job is there. A member that so sees a process
   /// outside all groups leaves a card, which says where the member listens. `self` must outlive this object.
-  OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses);
+  OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses, bool is_way_back = false);
   ~OutgoingHandshake();
   OutgoingHandshake(OutgoingHandshake&&) = delete;
 
@@ -88,6 +92,8 @@ class OutgoingHandshake {
   std::optional<ProvenConnection> step();
   /// Says who has been seen, which may be this process.
   [[nodiscard]] const std::optional<Sighting>& seen() const noexcept { return seen_; }
+  /// Says whether the other process may have accepted a connection already.
+  [[nodiscard]] bool has_said_hello() noexcept;
   /// Says whether attempts have failed as often as there are addresses.
   [[nodiscard]] bool has_failed() const noexcept { return connector_.failed(); }
   /// Says why a process of this job and this one do not take each other. It is empty if that has not happened.
@@ -101,12 +107,14 @@ class OutgoingHandshake {
   using Progress = Connector::Progress;
 
   Progress take_challenge(Connector::Attempt& attempt, const Frame& frame);
-  Progress take_welcome(const Frame& frame);
+  Progress take_welcome(const Connector::Attempt& attempt, const Frame& frame);
 
   const Identity& self_;
   Name wanted_;
+  bool is_way_back_;
   Connector connector_;  // The transcript of an attempt is the hello.
   Contact welcomed_by_;
+  bool is_direct_ = false;
   std::optional<Sighting> seen_;
   std::string refusal_;
 };

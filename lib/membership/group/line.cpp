@@ -53,17 +53,28 @@ void Line::prefer(const SocketAddress& address) {
   addresses_.insert(addresses_.begin(), address);
 }
 
-void Line::take_incoming(ProvenConnection connection) {
+void Line::take_call(ProvenConnection connection) {
   if (has_died_) return;
   introduce(connection.contact);
+  if (connection.is_way_back) return take_outgoing(std::move(connection));
   prefer(Contact{0, connection.contact.port, {}, {peer_address(connection.stream.socket())}}.candidates(false).front());
   if (handshake_ && handshake_->has_failed()) handshake_.reset();  // the way may be open again
+  was_called_ = true;
+  take_incoming(std::move(connection));
+}
+
+bool Line::needs_way_back() noexcept {
+  return !has_died_ && !out_ && !(handshake_ && handshake_->has_said_hello());
+}
+
+void Line::take_incoming(ProvenConnection connection) {
+  way_back_.reset();
   has_gap_ |= in_.has_value();
   in_ = std::move(connection.stream);
   in_->accept_up_to(kLongestFrame);
   device_in_ = local_device(in_->fd());
   has_spoken_ = false;
-  end_is_proof_ = connection.is_direct && self_.trusts_closes;
+  is_direct_ = connection.is_direct;
   long_in_.clear();
   heard_ = Clock::now();
 }
@@ -71,7 +82,9 @@ void Line::take_incoming(ProvenConnection connection) {
 void Line::take_outgoing(ProvenConnection connection) {
   handshake_.reset();
   introduce(connection.contact);
-  prefer(peer_address(connection.stream.socket()));
+  has_dialled_ = !connection.is_way_back;
+  if (has_dialled_) prefer(peer_address(connection.stream.socket()));
+  out_since_ = Clock::now();
   out_ = std::make_unique<Outgoing>(std::move(connection.stream));
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
@@ -82,6 +95,7 @@ void Line::take_outgoing(ProvenConnection connection) {
 
 void Line::give_up() noexcept {
   handshake_.reset();
+  way_back_.reset();
   long_out_.clear();
   waiting_.clear();
   if (!out_) return;
@@ -95,6 +109,15 @@ void Line::dial() {
   if (has_died_ || addresses_.empty()) return;
   if (!handshake_) handshake_.emplace(self_, other_, addresses_);
   if (std::optional<ProvenConnection> connection = handshake_->step()) take_outgoing(std::move(*connection));
+}
+
+void Line::dial_way_back() {
+  constexpr Seconds kHeadStart{0.25};  // of the other side, besides the round trips of its handshake
+  constexpr int kRoundTrips = 4;
+  if (hears_ || was_called_ || !has_dialled_) return way_back_.reset();
+  if (Clock::now() - std::max(heard_, out_since_) < kHeadStart + kRoundTrips * round_trip_) return;
+  if (!way_back_) way_back_.emplace(self_, other_, std::vector{addresses_.front()}, true);
+  if (std::optional<ProvenConnection> connection = way_back_->step()) take_incoming(std::move(*connection));
 }
 
 Way Line::way() const {
@@ -133,6 +156,7 @@ void Line::allow_pause(std::chrono::milliseconds pause, Clock::time_point now) {
 
 void Line::write(const std::vector<int>& ready) {
   if (!out_) return dial();
+  dial_way_back();
   out_->stream.flush();
   write_long();
   if (!std::ranges::binary_search(ready, out_->stream.fd())) return;
@@ -175,7 +199,7 @@ std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point 
     }
     is_over = in_->ended();
     has_spoken_ |= count > 0;
-    has_died_ = is_over && in_->end_reason() == 0 && has_spoken_ && end_is_proof_;
+    has_died_ = is_over && in_->end_reason() == 0 && has_spoken_ && is_direct_ && self_.trusts_closes;
   } catch (const Error&) {
     is_over = true;  // bytes that no process of a group sends
   }
@@ -232,6 +256,7 @@ bool Line::is_stalled() const noexcept {
 
 std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   constexpr Seconds kFirstConnections{3};
+  constexpr Seconds kFirstCall{1};
   if (reach_ == Reach::dead) return {};
   if (has_died_) {
     give_up();
@@ -241,8 +266,10 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   if (const bool hears = in_ && lateness(now) <= patience; std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
   const bool is_up = out_ && hears_ && is_heard_;
-  const bool is_down =
-      !is_up && (reach_ || now - begun_ > kFirstConnections || (handshake_ && handshake_->has_failed()));
+  // A process that cannot be called may yet call, and offer a way back.
+  const bool is_hopeless =
+      handshake_ && handshake_->has_failed() && (!refusal().empty() || (!in_ && now - begun_ > kFirstCall));
+  const bool is_down = !is_up && (reach_ || now - begun_ > kFirstConnections || is_hopeless);
   std::vector<Reach> changes;
   if ((std::exchange(has_gap_, false) || is_down) && reach_ != Reach::lost) {
     changes.push_back(*(reach_ = Reach::lost));
@@ -253,14 +280,21 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
 
 void Line::add_to(std::vector<pollfd>& ready) const {
   if (handshake_) handshake_->add_to(ready);
+  if (way_back_) way_back_->add_to(ready);
   if (in_) ready.push_back({in_->fd(), POLLIN, 0});
   if (!out_) return;
   const bool has_more = out_->stream.wants_write() || !long_out_.empty();
   ready.push_back({out_->stream.fd(), static_cast<short>(has_more ? POLLIN | POLLOUT : POLLIN), 0});
 }
 
+Clock::time_point Line::due(Clock::time_point now) const noexcept {
+  constexpr std::chrono::milliseconds kTurnOfWayBack{50};
+  if (in_ && in_->has_frame()) return now;  // Frames have come with the welcome of a way back.
+  return out_ && has_dialled_ && !hears_ && !was_called_ ? now + kTurnOfWayBack : Clock::time_point::max();
+}
+
 bool Line::is_due(const std::vector<int>& ready) const noexcept {
-  return !out_ || std::ranges::binary_search(ready, out_->stream.fd()) ||
+  return !out_ || due({}) != Clock::time_point::max() || std::ranges::binary_search(ready, out_->stream.fd()) ||
          (in_ && std::ranges::binary_search(ready, in_->fd()));
 }
 

@@ -13,8 +13,9 @@
 
 namespace gossamer::group {
 
-/// What this process has to do with another one: two TCP connections, on each of which only the side that has dialled
-/// sends. When a process ends, its kernel resets connections on which bytes are unread, as a firewall might, and closes
+/// What this process has to do with another one: two TCP connections, on each of which only one side sends. Each
+/// side dials the connection on which it sends. A side that is never called also dials the other connection, the *way
+/// back*. When a process ends, its kernel resets connections on which bytes are unread, as a firewall might, and closes
 /// the others in order. So the end of the incoming connection proves a death, if it comes from the other process's
 /// kernel: a proxy closes in order whenever it likes. No function blocks.
 class Line {
@@ -31,7 +32,10 @@ class Line {
 
   /// Says where the other process listens, if that is not known yet.
   void introduce(const Contact& contact);
-  void take_incoming(ProvenConnection connection);
+  /// Takes a connection that the other process has dialled.
+  void take_call(ProvenConnection connection);
+  /// Whether this process has no connection on which it can send, and none is about to be made.
+  [[nodiscard]] bool needs_way_back() noexcept;
   /// The other process listens at this address.
   void prefer(const SocketAddress& address);
   /// Ends the outgoing connection in a way that proves nothing.
@@ -69,10 +73,14 @@ class Line {
   [[nodiscard]] const std::optional<Contact>& contact() const noexcept { return contact_; }
   /// Whether any of the descriptors is this line's, or the line is being dialled.
   [[nodiscard]] bool is_due(const std::vector<int>& ready) const noexcept;
+  /// When read() and write() are due, even if no descriptor is ready.
+  [[nodiscard]] Clock::time_point due(Clock::time_point now) const noexcept;
   /// Whether the line works, and the other process says that it is a member.
   [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::found && says_member_; }
   /// See OutgoingHandshake::refusal().
   [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
+  /// Whether NAT, a proxy or a firewall is in the way. Other connections may then work in one direction only.
+  [[nodiscard]] bool is_indirect() const noexcept { return !is_direct_ || !was_called_ || !has_dialled_; }
   [[nodiscard]] bool can_send() const noexcept { return out_ != nullptr; }
   /// Whether the system has all that was to be sent, or the line is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
@@ -99,7 +107,9 @@ class Line {
   };
 
   void take_outgoing(ProvenConnection connection);
+  void take_incoming(ProvenConnection connection);
   void dial();
+  void dial_way_back();
   void write_long();
   void take(Frame frame, std::vector<Frame>& frames);
   [[nodiscard]] bool is_stalled() const noexcept;
@@ -109,11 +119,15 @@ class Line {
   std::optional<Contact> contact_;
   std::vector<SocketAddress> addresses_;  // that which has worked first
   std::optional<OutgoingHandshake> handshake_;
+  std::optional<OutgoingHandshake> way_back_;
   std::unique_ptr<Outgoing> out_;
+  Clock::time_point out_since_{};
+  bool has_dialled_ = false;  // out_
+  bool was_called_ = false;   // The other side has dialled some in_.
   std::optional<FrameStream> in_;
   // On in_, after the handshake. A reset before may look like an end in order: sending the welcome takes the error.
   bool has_spoken_ = false;
-  bool end_is_proof_ = false;   // of in_
+  bool is_direct_ = false;      // in_
   std::vector<Frame> waiting_;  // for out_
   std::deque<LongFrame> long_out_;
   Blob long_in_;

@@ -72,6 +72,12 @@ std::vector<pollfd> Lines::waits_for() const {
   return ready;
 }
 
+Clock::time_point Lines::due() const noexcept {
+  Clock::time_point first = std::min(next_beat_, scout_.due());
+  for (const auto& [other, line] : lines_) first = std::min(first, line.due(served_));
+  return first;
+}
+
 Seconds Lines::patience() const noexcept {
   Seconds longest{0};
   for (const auto& [other, line] : lines_) {
@@ -97,10 +103,11 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::ranges::sort(ready);
   Names called;  // their streams may have read more than the hello
-  for (ProvenConnection& connection : handshakes_.step(ready)) {
+  const auto needs_way_back = [this](Name other) { return to(other).needs_way_back(); };
+  for (ProvenConnection& connection : handshakes_.step(ready, needs_way_back)) {
     called.insert(connection.name);
     Line& line = to(connection.name);
-    line.take_incoming(std::move(connection));
+    line.take_call(std::move(connection));
   }
   serve_scout(now);
   if (now >= next_beat_) {

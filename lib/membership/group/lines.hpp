@@ -43,7 +43,7 @@ class Lines {
 
   /// The descriptors to sleep on, until due() at most.
   [[nodiscard]] std::vector<pollfd> waits_for() const;
-  [[nodiscard]] Clock::time_point due() const noexcept { return std::min(next_beat_, scout_.due()); }
+  [[nodiscard]] Clock::time_point due() const noexcept;
   /// Does what is due after a sleep on `polled`.
   std::vector<Event> serve(const std::vector<pollfd>& polled);
   /// In which all members can be expected to answer.

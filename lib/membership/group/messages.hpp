@@ -14,11 +14,13 @@ struct Knock {
   bool can_follow = true;             ///< it can take sums from the members while they go on
   Blob trial{};                       ///< the Contact at which it listens as it will for data, see Trials
   bool has_passed = false;            ///< its own trial of the member to which it says this
+  Names unreached{};                  ///< the members to which it has no line
 };
 /// A member's answer to a Knock, until both have passed their trials.
 struct TrialNews {
-  Blob contact;          ///< at which the member listens as it will for lifelines
-  std::string obstacle;  ///< to the member's trial of the newcomer; empty if it has met none
+  Blob contact;           ///< at which the member listens as it will for lifelines
+  std::string obstacle;   ///< to the member's trial of the newcomer; empty if it has met none
+  bool suffices = false;  ///< The trials that have passed are enough, so no obstacle matters.
 };
 /// The answer to a Knock of another program.
 struct Refusal {
@@ -27,6 +29,10 @@ struct Refusal {
 struct Address {
   Name name = 0;
   Blob contact;
+};
+/// A newcomer cannot call the receiver, which is to call the newcomer.
+struct Referral {
+  Address newcomer;
 };
 /// Where the members listen.
 struct Roster {
@@ -79,7 +85,7 @@ struct Share {
 
 struct Envelope {
   std::uint64_t group = 0;  ///< see Affiliation
-  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share, TrialNews> content;
+  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share, TrialNews, Referral> content;
 };
 
 // clang-format off
@@ -93,10 +99,13 @@ inline auto fields(Promise& m) {
 inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
-inline auto fields(Knock& m) { return std::tie(m.program, m.step, m.holds, m.can_follow, m.trial, m.has_passed); }
-inline auto fields(TrialNews& m) { return std::tie(m.contact, m.obstacle); }
+inline auto fields(Knock& m) {
+  return std::tie(m.program, m.step, m.holds, m.can_follow, m.trial, m.has_passed, m.unreached);
+}
+inline auto fields(TrialNews& m) { return std::tie(m.contact, m.obstacle, m.suffices); }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
+inline auto fields(Referral& m) { return std::tie(m.newcomer); }
 inline auto fields(Roster& m) { return std::tie(m.members); }
 inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); }
 inline auto fields(Position& m) { return std::tie(m.step, m.calls); }

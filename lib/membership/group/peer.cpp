@@ -156,6 +156,7 @@ Roster Peer::roster() {
 }
 
 void Peer::on(Name /*from*/, const Roster& roster) {
+  last_roster_ = roster;
   known_members_.clear();
   for (const Address& member : roster.members) known_members_.insert(member.name);
   introduce(roster);
@@ -238,6 +239,7 @@ void Peer::knock(Knock knock) {
   ballots_.hold(knock.holds ? knock.step : std::nullopt);
   if (ballots_.view().number > 0) return;
   knock.trial = trials_.contact(data_ports_, interface_);
+  knock.unreached = unreached();
   for (const auto& [other, line] : lines_.all()) {
     knock.has_passed = trials_.has_passed(other);
     send(other, {group(), knock});
@@ -251,21 +253,56 @@ void Peer::on(Name from, const Knock& knock) {
     return send(from, {group(), Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
   Visitor& visitor = visitors_[from];
   if (visitor.view != view.number) send(from, {group(), roster()});
-  visitor = {knock, Clock::now(), view.number, visitor.has_passed};
+  visitor.knock = knock;
+  visitor.knocked = Clock::now();
+  visitor.view = view.number;
+  refer(from, visitor);
   if (!visitor.has_passed) {
     trials_.begin(from, knock.trial);
-    send(from, {group(), TrialNews{trials_.contact({}, interface_), trials_.obstacle(from)}});
-    visitor.has_passed = knock.has_passed && trials_.has_passed(from);
+    const bool has_passed = trials_.has_passed(from);
+    visitor.has_passed =
+        lines_.to(from).is_indirect() ? knock.has_passed || has_passed : knock.has_passed && has_passed;
+    send(from, {group(), TrialNews{trials_.contact({}, interface_), trials_.obstacle(from), visitor.has_passed}});
   }
   if (visitor.has_passed && view.members.size() < kMostMembers) {
     ballots_.knock(from, knock.holds ? knock.step : std::nullopt);
   }
 }
 
+void Peer::refer(Name newcomer, Visitor& visitor) {
+  const Names members = (visitor.knock.unreached & known_members_) - visitor.referred;
+  const std::optional<Contact>& contact = lines_.to(newcomer).contact();
+  if (!contact) return;
+  for (const Name member : members) send(member, {group(), Referral{{newcomer, contact->blob()}}});
+  visitor.referred = visitor.referred | members;
+}
+
 void Peer::on(Name from, const TrialNews& news) {
   if (ballots_.view().number > 0) return;
   trials_.begin(from, news.contact);
   obstacles_[from] = printable(news.obstacle);
+  if (news.suffices) obstacles_.erase(from);
+}
+
+Names Peer::unreached() const {
+  Names members = known_members_;
+  for (const auto& [other, line] : lines_.all()) {
+    if (line.reach() == Reach::found) members.erase(other);
+  }
+  return members;
+}
+
+std::string Peer::missing_line() const {
+  const Names missing = unreached();
+  if (missing == known_members_) return "";  // The whole group may have ended.
+  for (const Address& member : last_roster_.members) {
+    if (!missing.contains(member.name)) continue;
+    const Contact contact = Contact::from_blob(member.contact);
+    return sentence("this process at ", lines_.self().contact.addresses_text(), " and the member on host ",
+                    printable(contact.host), " at ", contact.addresses_text(), " do not reach each other. ",
+                    kCureForNoRoute);
+  }
+  return "";
 }
 
 std::string Peer::obstacle() const {

@@ -72,7 +72,8 @@ class Peer {
     Knock knock;
     Clock::time_point knocked;
     std::uint64_t view = 0;   ///< whose roster it has
-    bool has_passed = false;  ///< both trials between it and this member
+    bool has_passed = false;  ///< the trials between it and this member
+    Names referred{};         ///< the members that this member has asked to call the newcomer
   };
   /// The newcomers that have knocked.
   [[nodiscard]] const std::map<Name, Visitor>& visitors() const noexcept { return visitors_; }
@@ -91,6 +92,8 @@ class Peer {
   void knock(Knock knock);
   /// Why a trial between this process and a member has failed the last time; empty if none has.
   [[nodiscard]] std::string obstacle() const;
+  /// Names a known member to which this process has no line, with the addresses of both; empty if there is none.
+  [[nodiscard]] std::string missing_line() const;
   [[nodiscard]] Intake& intake() noexcept { return intake_; }
   /// Bytes of shares that have come, also of unfinished ones.
   [[nodiscard]] std::uint64_t bytes_taken_in() const noexcept;
@@ -111,6 +114,9 @@ class Peer {
   void on(Name from, const Farewell& farewell);
   void on(Name from, Share share);
   void on(Name from, const TrialNews& news);
+  void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
+  void refer(Name newcomer, Visitor& visitor);
+  [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
   void leave_if_free();
@@ -142,6 +148,7 @@ class Peer {
   std::string refusal_;
   std::map<Name, std::string> obstacles_;  // to the members' trials of this process
   Names known_members_;
+  Roster last_roster_;
 };
 
 }  // namespace gossamer::group

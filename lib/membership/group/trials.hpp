@@ -15,7 +15,8 @@ namespace gossamer::group {
 
 /// Before a newcomer is let in, it and each member try to connect as a view would. That lines work proves too little:
 /// they use other ports, and connect back to where a call came from, also through NAT. A member connects to a
-/// newcomer's data port, and the newcomer to the member's port for control connections.
+/// newcomer's data port, and the newcomer to the member's port for control connections. If their line is indirect, one
+/// of the two trials is enough.
 ///
 /// The side that listens says its token, and the other side says nothing: it may reach UCX by mistake, which ends
 /// a process that gets bytes it does not expect. No function blocks.

@@ -204,7 +204,7 @@ TEST_CASE("calls in the wrong place are refused, and the steps go on") {
 }
 
 TEST_CASE("a configuration with which members cannot change is refused") {
-  for (const char* keys : {"codec=auto", "topology=torus:1x1", "mixing=mean every=2 late=1", "transport=inproc"}) {
+  for (const char* keys : {"codec=auto", "mixing=mean every=2 late=1", "transport=inproc"}) {
     ThreadGroup group(1);
     CHECK(try_comm(group, 0, shrinking(keys)) == GOSS_ERR_ARGUMENT);
     CHECK(std::string(goss_last_error()).starts_with("on_failure=shrink does not go with"));

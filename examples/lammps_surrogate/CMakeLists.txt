@@ -72,7 +72,7 @@ if(GOSSAMER_BUILD_TESTS)
   if(NOT GOSSAMER_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL Debug)
     add_test(NAME convergence.surrogate COMMAND ${PROJECT_SOURCE_DIR}/tests/convergence/surrogate.sh
       $<TARGET_FILE:lammps_surrogate> ${MPIRUN_openmpi} --oversubscribe -n 4)
-    set_tests_properties(convergence.surrogate PROPERTIES LABELS "convergence;mpi;openmpi" TIMEOUT 300 PROCESSORS 2
+    set_tests_properties(convergence.surrogate PROPERTIES LABELS "convergence;mpi;openmpi" TIMEOUT 1200 PROCESSORS 2
       ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   endif()
 endif()

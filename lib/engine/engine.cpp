@@ -35,6 +35,9 @@ constexpr auto kSpinBesideOthers = std::chrono::microseconds(200);
 constexpr auto kShortestYieldToARank = std::chrono::microseconds(2);
 constexpr auto kLongestYieldToARank = std::chrono::milliseconds(1);
 constexpr auto kLongYield = std::chrono::milliseconds(10);
+// Ranks that share a core also keep it for time slices, but each of them works about as long. A thread that loses a
+// slice in so many waits in a row, and works for less than a quarter of that time, has other programs beside it.
+constexpr unsigned kMostLostSlices = 4;
 constexpr auto kShortestCrowd = std::chrono::milliseconds(20);
 constexpr auto kLongestCrowd = std::chrono::seconds(1);
 constexpr int kSleepMilliseconds = 5;
@@ -297,28 +300,39 @@ void Engine::idle(Idleness& idleness) {
   if (++idleness.turns < spins) return;
   const Clock::time_point now = Clock::now();
   check_peers(now);
-  if (idleness.turns == spins) idleness.since = now;
+  if (idleness.turns == spins) {
+    idleness.since = now;
+    worked_ += now - last_idle_;
+  }
+  last_idle_ = now;
   // The progress thread never spins longer: the program that computes on its core may be this rank's own.
   if (callers_waiting_.load() && now - idleness.since < longer_spin_) return;
-  // After a long yield, programs that compute are on these cores. The scheduler then serves a thread that yields later
-  // than one that sleeps (Linux 6.18, 8 busy processes on 2 cores: 4000 yields took 26 s, waking up from epoll 10 ms).
-  // But perhaps it was a rank that had something else to do once: so the thread sleeps for a short time first, and each
-  // time for twice as long.
-  if (std::exchange(idleness.yielded_long, false)) {
-    if (now > crowded_until_ + kLongestCrowd) crowded_for_ = {};
-    crowded_for_ = std::clamp<Clock::duration>(2 * crowded_for_, kShortestCrowd, kLongestCrowd);
-    crowded_until_ = now + crowded_for_;
-  }
+  if (std::exchange(idleness.yielded_long, false)) note_crowd(now);
   const unsigned yields = options_.shares_host ? kYieldTurns : kRemoteYieldTurns;
   if (now < crowded_until_ || idleness.turns > yields) return sleep();
   sched_yield();
   const Clock::duration away = Clock::now() - now;
+  last_idle_ += away;
   idleness.yielded_long = away > kLongYield;
+  if (away > kLongestYieldToARank && !std::exchange(idleness.lost_slice, true)) {
+    lost_slices_ = 4 * std::exchange(worked_, {}) < away ? lost_slices_ + 1 : 0;
+    if (lost_slices_ >= kMostLostSlices) note_crowd(last_idle_);
+  }
   if (away > kLongestYieldToARank && options_.shares_host && options_.has_core) {
     longer_spin_ = kSpinBesideOthers;
   } else if (away > kShortestYieldToARank) {
     longer_spin_ = {};
   }
+}
+
+/// Programs that compute are on these cores. The scheduler then serves a thread that yields later than one that sleeps
+/// (Linux 6.18, 8 busy processes on 2 cores: 4000 yields took 26 s, waking up from epoll 10 ms). But perhaps it was a
+/// rank that had something else to do once: so the thread sleeps for a short time first, and each time for twice as
+/// long.
+void Engine::note_crowd(Clock::time_point now) noexcept {
+  if (now > crowded_until_ + kLongestCrowd) crowded_for_ = {};
+  crowded_for_ = std::clamp<Clock::duration>(2 * crowded_for_, kShortestCrowd, kLongestCrowd);
+  crowded_until_ = now + crowded_for_;
 }
 
 void Engine::sleep() {

@@ -149,6 +149,7 @@ class Engine {
     unsigned turns = 0;
     Clock::time_point since{};  // The short spin ended then.
     bool yielded_long = false;  // The turn before had a long yield.
+    bool lost_slice = false;    // Some yield of this wait has taken a time slice.
   };
 
   Task run_job(CoroutineHome& home, Job& job, Task body);  // `home` keeps the coroutine's frame.
@@ -165,6 +166,7 @@ class Engine {
   bool turn();
   void idle(Idleness& idleness);
   bool call_handlers();
+  void note_crowd(Clock::time_point now) noexcept;
   void sleep();
   bool try_to_drive();
   void stop_driving();
@@ -222,6 +224,9 @@ class Engine {
   Clock::duration longer_spin_{};      // The thread spins for so long before it yields its core.
   Clock::time_point crowded_until_{};  // Until then yielding takes too long, and the thread sleeps instead.
   Clock::duration crowded_for_{};      // This time from a long yield to crowded_until_ doubles each time.
+  Clock::time_point last_idle_{};      // The thread had nothing to do at this time.
+  Clock::duration worked_{};           // The thread has worked for so long since it last lost a time slice.
+  unsigned lost_slices_ = 0;           // So many time slices in a row were much longer than the work before them.
 
   int epoll_ = -1;
   std::thread progress_;

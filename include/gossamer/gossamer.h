@@ -423,7 +423,8 @@ GOSS_API goss_status goss_tensor_wait(goss_tensor* tensor);
  *
  * Under mixing=mean with fragments= or late=, an exchange continues in the library's memory after the call has
  * returned. If that exchange fails, the error comes from the call that would apply its result. Other functions on the
- * tensor first wait until the exchange has ended; goss_tensor_stats does not wait.
+ * tensor first wait until the exchange has ended; goss_tensor_stats does not wait, nor does goss_tensor_save under
+ * on_failure=shrink.
  *
  * Errors:
  * - NUMERIC: this rank or a neighbour has NaN or Inf in its input. The model is unchanged.
@@ -557,8 +558,9 @@ GOSS_API goss_status goss_request_notify(goss_request* request, void (*done)(voi
  * memory (goss_comm_keep). Only one thread at a time may use the communicator.
  *
  * A step lasts from goss_step_begin to goss_step_end. The only collectives allowed in a step are all-reduces, averages
- * and mixes (mixing=mean) of registered tensors, with one exchange for each tensor. Their results and errors are final
- * only after goss_step_end, and until then `data` and `weight` must stay valid at the same address.
+ * and mixes of registered tensors, with one exchange for each tensor. Each mix that is due (goss_mix_due) counts as an
+ * exchange. Their results and errors are final only after goss_step_end, and until then `data` and `weight` must stay
+ * valid at the same address.
  *
  * Collectives between steps are not fault-tolerant: they fail when a member fails. A newcomer makes such calls
  * alone. */
@@ -592,7 +594,7 @@ GOSS_API goss_status goss_step_begin(goss_comm* comm, goss_step* step);
  *
  * Errors:
  * - ARGUMENT: no step is under way, or a request was not waited for.
- * - NUMERIC: comes on all members, and the next step may begin.
+ * - NUMERIC: comes on all members, or in gossip with neighbours on those whom it concerns. The next step may begin.
  * - PEER: there was no majority within `timeout`. This process has left the group.
  * - TIMEOUT: a member is alive, but does not end the step. This process has left the group.
  * - Any other error of the step's calls. This process has left the group. */

@@ -45,7 +45,10 @@ Communicator& registering(goss_comm* comm, std::string_view function) {
 
 goss_tensor* handle_of(TensorSlot& slot, const goss_comm& comm) {
   slot.idle_keys = comm.idle_keys.get();
-  slot.idle_keys->note_codec(slot.codec, slot.tensor->codec_spec());
+  const Config& config = slot.tensor->team().config;
+  const bool compresses_anywhere = config.shrinks && config.gossip().in_fragments();  // even within one host
+  slot.idle_keys->note_codec(slot.codec,
+                             compresses_anywhere ? slot.tensor->plan().registered_codec() : slot.tensor->codec_spec());
   if (slot.tensor->shape().dims.size() > 1) slot.idle_keys->note(Use::shapes);
   return reinterpret_cast<goss_tensor*>(&slot);
 }

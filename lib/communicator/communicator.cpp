@@ -28,11 +28,12 @@ void Communicator::expect_not_begun(std::string_view what) const {
   fail(Status::argument, what, " comes before the first goss_step_begin: newcomers call it alone");
 }
 
-void Communicator::change_team(std::unique_ptr<Team> team, FunctionRef<SavedState(const TensorSlot&)> state_of) {
+void Communicator::change_team(std::unique_ptr<Team> team, std::span<const CarriedTensor> carried) {
   const std::vector<TensorSlot*> slots = tensors_.registered();
   std::vector<Registration> wanted;
   for (const TensorSlot* const slot : slots) {
-    wanted.push_back({slot->tensor->name(), slot->tensor->shape(), slot->codec});
+    wanted.push_back({slot->tensor->name(), slot->tensor->shape(), carried[wanted.size()].codec});
+    wanted.back().is_carried = true;
     wanted.back().matrices = slot->tensor->plan().matrices();
   }
   auto registrar = std::make_unique<Registrar>(*team);
@@ -43,13 +44,14 @@ void Communicator::change_team(std::unique_ptr<Team> team, FunctionRef<SavedStat
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(state_of(*slots[i]));
+  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (std::size_t i = 0; i < slots.size(); ++i) {
     stream_calls_.forget(*slots[i]);
     slots[i]->tensor->end_gossip();
-    team_->retire(tensors_.replace(*slots[i], std::move(tensors[i])));
+    const bool is_other_codec = carried[i].codec != slots[i]->tensor->plan().registered_codec();
+    team_->retire(tensors_.replace(*slots[i], std::move(tensors[i]), is_other_codec ? "by the members" : ""));
   }
   for (std::unique_ptr<TensorSlot>& slot : tensors_.remove_free(0)) team_->retire(std::move(slot));
   team_->retire(std::exchange(registrar_, std::move(registrar)));

@@ -7,6 +7,7 @@
 #include "lib/communicator/registrar.hpp"
 #include "lib/communicator/stream_calls.hpp"
 #include "lib/communicator/tensor_table.hpp"
+#include "lib/state/saved_state.hpp"
 #include "lib/team/team.hpp"
 
 namespace gossamer {
@@ -29,6 +30,12 @@ struct AverageList {
   std::vector<Entry> entries;  ///< It is not empty.
   double weight = 1;
   double* total = nullptr;  ///< Unless this pointer is null, it gets the sum of all ranks' weights.
+};
+
+/// What a tensor takes along to another team. A codec is chosen only once, since the state belongs to that codec.
+struct CarriedTensor {
+  std::string codec;
+  SavedState state;
 };
 
 /// A goss_comm: the program's tensors, and the team on which their calls run. Any thread may call the member functions.
@@ -54,10 +61,10 @@ class Communicator {
   /// Throws `argument` from the first step on.
   void expect_not_begun(std::string_view what) const;
 
-  /// Collective. Plans every registered tensor anew on another team, and restores the state that `state_of` returns;
-  /// see Checkpoint::restore(). The slots stay where they are. If the function throws, the old team stays. No other
-  /// thread may use the communicator meanwhile.
-  void change_team(std::unique_ptr<Team> team, FunctionRef<SavedState(const TensorSlot&)> state_of);
+  /// Collective. Plans every registered tensor anew on another team, and restores its state; see Checkpoint::restore().
+  /// `carried` is in the order of registration. The slots stay where they are. If the function throws, the old team
+  /// stays. No other thread may use the communicator meanwhile.
+  void change_team(std::unique_ptr<Team> team, std::span<const CarriedTensor> carried);
 
   // ---- Tensors ------------------------------------------------------------------------------------------------------
 

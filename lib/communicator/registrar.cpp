@@ -106,7 +106,7 @@ void Registrar::prepare(Registration& wanted) {
     const std::string_view spec = choose_codec(team_, wanted.codec, wanted.shape, &wanted.reason);
     wanted.choice = wanted.codec.empty()
                         ? make_common_codec(spec, wanted.shape, config.min_compress, leaves, &wanted.reason)
-                        : make_codec(spec, wanted.shape, config.min_compress);
+                        : make_codec(spec, wanted.shape, wanted.is_carried ? 0 : config.min_compress);
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;
     wanted.refusal = error.what();

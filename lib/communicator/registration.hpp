@@ -18,6 +18,7 @@ struct Registration {
   std::string refusal{};  ///< It says why this rank cannot register the tensor, and is empty if this rank can.
   std::optional<std::size_t> rows{};  ///< This rank owns so many rows. It is empty unless the tensor is sharded.
   Matrices matrices{};                ///< See PlanSpec.
+  bool is_carried = false;            ///< The tensor has had `codec` in another team, so min_compress= has no say.
   // The Registrar fills in the next fields.
   CodecChoice choice{};
   std::string reason{};  ///< It explains the choice, if the library has made the choice.

@@ -115,12 +115,6 @@ constexpr std::array kRules = {
          [](const Combination& given) { return given.config.survives && measures_step_size(given); },
          "mixing={mixing} has all ranks agree on a step size, which they cannot once one has died: under "
          "on_failure=continue give it as a number, as in {method}:{step_size}=0.3"},
-    Rule{Refused::communicator, "on_failure=shrink", "codec=auto",
-         [](const Combination& given) { return given.config.shrinks && is_automatic(given.config.codec); },
-         "on_failure=shrink does not go with codec=auto, by which newcomers would choose otherwise: name a codec"},
-    Rule{Refused::communicator, "on_failure=shrink", "fragments=, late=",
-         [](const Combination& given) { return given.config.shrinks && given.config.gossip().in_fragments(); },
-         "on_failure=shrink does not go with fragments= and late=: an exchange is one of the whole model, in a step"},
     Rule{Refused::communicator, "on_failure=shrink", "transport=inproc",
          [](const Combination& given) {
            return given.config.shrinks && find_transport(Spec::parse(given.config.transport).name).same_process;
@@ -190,9 +184,6 @@ constexpr std::array kRules = {
          },
          "'{tensor}' has codec {codec}, and mixing={mixing} makes no all-reduces, which dense_calls={dense_calls} "
          "counts: leave it out"},
-    Rule{Refused::mix_in_step, "a step of on_failure=shrink", "mixing= other than mean",
-         [](const Combination& given) { return given.config.shrinks && !method_is<MeanOfAll>(given); },
-         "in a step goss_mix takes mixing=mean only; mixing={mixing} goes on after a death under on_failure=continue"},
     Rule{Refused::push, "granularity=", "gossip without rounds", is_in_bucket,
          "'{tensor}' is {bucket}; goss_push and goss_pull take uncompressed tensors that travel alone: leave "
          "granularity= out"},
@@ -253,13 +244,12 @@ std::span<const Rule> rules() noexcept {
 }
 
 std::string_view name_of(Refused refused) noexcept {
-  constexpr std::array<std::string_view, 12> kNames = {"goss_comm_create",
+  constexpr std::array<std::string_view, 11> kNames = {"goss_comm_create",
                                                        "goss_alloc",
                                                        "goss_tensor_create_sharded",
                                                        "goss_allreduce",
                                                        "goss_broadcast",
                                                        "goss_reduce_scatter",
-                                                       "goss_mix",
                                                        "goss_mix",
                                                        "goss_push",
                                                        "goss_allreduce_on",

@@ -22,7 +22,6 @@ enum class Refused {
   broadcast,
   shard_call,
   mix,
-  mix_in_step,
   push,
   stream,
   set_residual,

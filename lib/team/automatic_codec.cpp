@@ -40,6 +40,10 @@ CodecCosts measure_codecs(Bootstrap& bootstrap, const Team& team, const Links& l
   return costs;
 }
 
+CodecCosts inherit_costs(Bootstrap& bootstrap, const Team& before) {
+  return all_or_none<CodecCosts>(bootstrap, [&](CodecCosts& mine) { mine = before.codec_costs.value(); }).front();
+}
+
 std::string_view choose_codec(const Team& team, std::string_view spec, const Shape& shape, std::string* reason) {
   if (spec.empty()) spec = team.config.codec;
   if (!is_automatic(spec)) return spec;

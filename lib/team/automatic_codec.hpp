@@ -11,6 +11,8 @@ namespace gossamer {
 
 /// Collective. All ranks return the same costs.
 CodecCosts measure_codecs(Bootstrap& bootstrap, const Team& team, const Links& links);
+/// Collective. All ranks return the costs that rank 0 had in its former team, so that new members need not measure.
+CodecCosts inherit_costs(Bootstrap& bootstrap, const Team& before);
 
 /// Returns the codec for a tensor that asks for `spec`. An empty spec stands for the configuration's codec. If the
 /// library makes the choice and `reason` is not null, `reason` gets the explanation.

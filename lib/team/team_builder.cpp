@@ -86,7 +86,8 @@ Config checked(Config config) {
 /// takes a round trip, and so does each answer that a rank waits for.
 class TeamBuilder {
  public:
-  TeamBuilder(Bootstrap& bootstrap, Team& team) noexcept : bootstrap_(bootstrap), team_(team), config_(team.config) {}
+  TeamBuilder(Bootstrap& bootstrap, Team& team, const Team* before) noexcept
+      : bootstrap_(bootstrap), team_(team), config_(team.config), before_(before) {}
 
   /// This is the first step, in which no other rank takes part.
   void introduce(Introduction& mine, const Place& place);
@@ -113,6 +114,7 @@ class TeamBuilder {
   Bootstrap& bootstrap_;
   Team& team_;
   const Config& config_;
+  const Team* before_;
   std::uint64_t tag_salt_ = 0;  // To forge a message that a call accepts, an attacker would have to guess this number.
   bool has_default_topology_ = true;  // No rank names one. The configuration is equal to that of topology=ring.
 };
@@ -127,7 +129,9 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Reception receptio
   const Links links = choose_topology();
   share_memory(links);
   connect(std::move(reception));
-  if (is_automatic(config_.codec)) team_.codec_costs = measure_codecs(bootstrap_, team_, links);
+  if (is_automatic(config_.codec))
+    team_.codec_costs =
+        before_ != nullptr ? inherit_costs(bootstrap_, *before_) : measure_codecs(bootstrap_, team_, links);
   connect_gpus();
 }
 
@@ -215,7 +219,7 @@ void TeamBuilder::make_topology(const Links* links) {
 Links TeamBuilder::choose_topology() {
   std::optional<Links> links;
   const bool by_links = Topology::wants_links(config_.topology);
-  if (team_.size > 1 && (by_links || is_automatic(config_.codec))) {
+  if (team_.size > 1 && (by_links || (is_automatic(config_.codec) && before_ == nullptr))) {
     const Clock::time_point start = Clock::now();
     links = measure_links(bootstrap_, config_, team_.places, tag_salt_, by_links ? Pairs::all : Pairs::between_hosts);
     if (links->measured()) team_.links_text = sentence(links->text(), ", measured in ", seconds_since(start), " s");
@@ -423,7 +427,7 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
     team->lacks_rdma = before != nullptr && before->lacks_rdma;
     if (before != nullptr) team->warnings = before->warnings;
-    builder.emplace(bootstrap, *team);
+    builder.emplace(bootstrap, *team, before);
     builder->introduce(mine, own_place(bootstrap, before));
     mine.card = reception.open(bootstrap, team->config);
     return mine.blob();

@@ -89,7 +89,7 @@ struct GossipMemory {
 };
 
 Tensor& after_exchange(Tensor& tensor) {
-  tensor.wait_for_exchange();
+  if (!tensor.team().config.shrinks) tensor.wait_for_exchange();
   return tensor;
 }
 
@@ -115,6 +115,22 @@ std::vector<std::span<float>> Checkpoint::gossip_memory() const {
   return mixed_.gossip() != nullptr ? mixed_.gossip()->state() : std::vector<std::span<float>>();
 }
 
+Fragments* Checkpoint::own_fragments() const noexcept {
+  return mixed_.gossip() != nullptr ? mixed_.gossip()->fragments() : nullptr;
+}
+
+/// The end of gossip's memory, which is of use to any rank of any team.
+std::vector<std::span<float>> Checkpoint::portable_memory() const {
+  std::vector<std::span<float>> all = gossip_memory();
+  if (all.empty() || (mixed_.gossip()->has_mixer() && outer_in_floats_of(mixed_) == 0)) return {};
+  all.erase(all.begin(), all.end() - static_cast<std::ptrdiff_t>(portable_spans(mixed_)));
+  return all;
+}
+
+std::size_t Checkpoint::portable_floats() const {
+  return floats_in(portable_memory());
+}
+
 // ---- Saving ---------------------------------------------------------------------------------------------------------
 
 std::size_t Checkpoint::bytes() const {
@@ -130,9 +146,10 @@ void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
   std::vector<std::span<const float>> floats = {of_all.empty() ? part_.residual : of_all};
   const std::vector<std::span<float>> of_codec = codec_memory();
   floats.insert(floats.end(), of_codec.begin(), of_codec.end());
-  const std::vector<std::span<float>> of_gossip = gossip_memory();
-  floats.insert(floats.end(), of_gossip.begin(), of_gossip.end());
   const Gossip* const gossip = mixed_.gossip();
+  Fragments* const parts = own_fragments();
+  const std::vector<std::span<float>> of_gossip = parts != nullptr ? parts->state_to_save() : gossip_memory();
+  floats.insert(floats.end(), of_gossip.begin(), of_gossip.end());
   const SavedState::Header header{
       .owner = SavedState::fingerprint({.name = plan.name(), .shape = plan.shape(), .codec = plan.registered_codec()}),
       .calls = state.progress.calls,
@@ -160,6 +177,7 @@ void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
 // ---- Loading --------------------------------------------------------------------------------------------------------
 
 void Checkpoint::load(const SavedState& saved) {
+  tensor_.wait_for_exchange();
   const Origin from = origin_of(saved);
   const std::uint64_t calls = tensor_.plan().totals().calls;
   const LoadedStates::Use use = tensor_.loaded_states().use_of(saved, from, tensor_.name(), calls);
@@ -168,7 +186,7 @@ void Checkpoint::load(const SavedState& saved) {
     const auto find_memory = [&] { memory = gossip_memory_for(saved, from); };
     mixed_.set_outer(outer_after(from, team_.gossip), find_memory);
     const GossipMemory gossip(std::move(memory), mixed_, from);
-    if (Fragments* const parts = tensor_.fragments()) parts->forget_failure();
+    if (Fragments* const parts = own_fragments()) parts->forget_exchange();
     take_progress(saved, from);
     take_codec_memory(saved, from);
     gossip.fill_from(saved.gossip());
@@ -179,6 +197,7 @@ void Checkpoint::load(const SavedState& saved) {
 }
 
 void Checkpoint::restore(const SavedState& saved) {
+  tensor_.wait_for_exchange();
   Origin from = origin_of(saved);
   from.rank = team_.rank;
   from.ranks = team_.size;
@@ -191,16 +210,19 @@ void Checkpoint::restore(const SavedState& saved) {
   mixed_.forget_gossip();
   if (saved.header().gossip_count == 0) return;
   mixed_.prepare_gossip();
-  if (mixed_.gossip() != nullptr && mixed_.gossip()->has_mixer()) return;
-  const std::vector<std::span<float>> all = gossip_memory();
-  if (all.size() == 1 && all.front().size() == saved.header().gossip_count)
-    return copy_floats(saved.gossip(), all.front());
+  const std::uint64_t floats = saved.header().gossip_count;
+  const bool has_mixer = mixed_.gossip() != nullptr && mixed_.gossip()->has_mixer();
+  const bool takes_all = !has_mixer && floats_in(gossip_memory()) == floats;
+  const GossipMemory memory(takes_all ? gossip_memory() : portable_memory(), mixed_, from);
+  if (has_mixer ? memory.saved_floats() <= floats : memory.saved_floats() == floats)
+    return memory.fill_from(saved.gossip());
   if (team_.rank != 0) return;
   team_.log.warn("the outer steps of '", tensor_.name(), "' begin anew, without their momentum: under node=on and ",
                  "granularity=model, tensors travel apart on one host, and together otherwise. Leave node=on out");
 }
 
 void Checkpoint::reset() {
+  tensor_.wait_for_exchange();
   part_.forget_residual();
   tensor_.loaded_states().forget();
   tensor_.expect_round(0);
@@ -308,6 +330,11 @@ std::vector<std::span<float>> Checkpoint::gossip_memory_for(const SavedState& sa
   const bool same = mixed_.gossip()->state_fingerprint() == header.gossip && all.saved_floats() == header.gossip_count;
   const bool own = from.ranks == 0 || from.rank == team_.rank || !mixed_.gossip()->has_own_state();
   if (same && own) return all.spans;
+  if (same && team_.config.shrinks && !has_mixer) {
+    // One member's checkpoint is enough. The gossip stays, since it numbers its calls as that member's does.
+    for (const std::span<float> each : all.spans) std::ranges::fill(each, 0.0F);
+    return portable_memory();
+  }
   if (same || (from.ranks == team_.size && from.placement == mixed_.plan().placement())) {
     if (!own) {
       fail(Status::mismatch, "the saved state of '", mixed_.name(), "' is that of rank ", from.rank, ", which has ",
@@ -323,8 +350,7 @@ std::vector<std::span<float>> Checkpoint::gossip_memory_for(const SavedState& sa
   mixed_.forget_gossip();
   if (from.outer == 0 || (from.outer != outer_in_floats_of(mixed_) && from.outer != outer_of(mixed_))) return {};
   mixed_.prepare_gossip();
-  all.spans = gossip_memory();
-  all.spans.erase(all.spans.begin(), all.spans.end() - static_cast<std::ptrdiff_t>(portable_spans(mixed_)));
+  all.spans = portable_memory();
   if (all.saved_floats() > header.gossip_count) {
     fail(Status::corrupt, "the saved state of '", mixed_.name(), "' lacks a part of the outer optimiser's memory");
   }

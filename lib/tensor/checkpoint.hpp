@@ -10,16 +10,18 @@ namespace gossamer {
 /// calls.
 class Checkpoint {
  public:
-  /// Waits for a late exchange, and seals the tensor's bucket.
+  /// Seals the tensor's bucket. Waits for a late exchange, unless a state can say that the exchange is owed.
   explicit Checkpoint(Tensor& tensor);
 
   [[nodiscard]] std::size_t bytes() const;
+  /// So many floats at the end of gossip's memory are of use to another rank.
+  [[nodiscard]] std::size_t portable_floats() const;
   void save(MutableBytes out, SavedState::Checksum checksum = SavedState::Checksum::with) const;
   /// Restores a state, whoever has saved it and wherever the ranks were; see LoadedStates and CarriedResidual. Throws
   /// `mismatch` if the state is another tensor's, and then nothing has changed.
   void load(const SavedState& saved);
-  /// Restores a state that was saved on another team, as this rank's own. Of gossip's memory only that of mixing=mean
-  /// is of use there. Throws like load().
+  /// Restores a state that was saved on another team, as this rank's own. Gossip with neighbours begins anew, and keeps
+  /// only the outer optimiser's memory. Throws like load().
   void restore(const SavedState& saved);
   /// Restores the state of a new tensor.
   void reset();
@@ -30,6 +32,8 @@ class Checkpoint {
   [[nodiscard]] bool saves_all_elements() const noexcept;
   [[nodiscard]] std::vector<std::span<float>> codec_memory() const;
   [[nodiscard]] std::vector<std::span<float>> gossip_memory() const;
+  [[nodiscard]] Fragments* own_fragments() const noexcept;
+  [[nodiscard]] std::vector<std::span<float>> portable_memory() const;
   [[nodiscard]] Origin origin_of(const SavedState& saved) const;
   void take_progress(const SavedState& saved, const Origin& from);
   void take_codec_memory(const SavedState& saved, const Origin& from) const;

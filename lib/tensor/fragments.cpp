@@ -38,16 +38,25 @@ Fragments::Fragments(Plan& plan, const OuterRule& rule) : plan_(plan), common_(p
   }
   values_.resize(longest * size_of(common_.precision()) / sizeof(float));
   if (plan.team().gossip.late > 0) correction_.resize(values_.size());
-  memory_bytes_ += common_.memory_bytes() + (values_.size() + correction_.size()) * sizeof(float);
+  if (plan.team().gossip.late > 0 && shrinks()) before_owed_.reserve(longest + sizeof(Measured) / sizeof(float));
+  memory_bytes_ +=
+      common_.memory_bytes() + (values_.size() + correction_.size() + before_owed_.capacity()) * sizeof(float);
+}
+
+/// Under on_failure=shrink the state must fit every team. So each rank compresses its own values there, even if the
+/// present members are all on one host.
+const std::string& Fragments::codec_of_model() const noexcept {
+  return shrinks() ? plan_.registered_codec() : plan_.codec_spec();
 }
 
 void Fragments::cut_evenly() {
   const Shape shape{common_.precision(), plan_.shape().dims};
   const std::size_t count = plan_.team().gossip.fragments;
-  const std::string codec = codec_of_shares(plan_.codec_spec(), shape, count);
+  const std::string codec = codec_of_shares(codec_of_model(), shape, count);
   for (std::size_t i = 0; i < count; ++i) {
     const Shape part = share_shape(shape, count, i);
     PlanSpec spec{name_of(plan_.name(), i), part, make_codec(codec, part), plan_.board()};
+    spec.is_between_ranks = shrinks();
     fragments_.push_back({share_range(shape, count, i), std::make_unique<Plan>(plan_.team(), std::move(spec))});
   }
 }
@@ -59,9 +68,9 @@ void Fragments::cut_between_blocks() {
     const Shape part = matrices.shape(common_.precision());
     PlanSpec spec{.name = name_of(plan_.name(), fragments_.size()),
                   .shape = part,
-                  .codec = make_codec(codec_of_shares(plan_.codec_spec(), part, 1), part),
+                  .codec = make_codec(codec_of_shares(codec_of_model(), part, 1), part),
                   .board = plan_.board(),
-                  .is_between_ranks = !matrices.empty(),
+                  .is_between_ranks = shrinks() || !matrices.empty(),
                   .matrices = matrices};
     Fragment& made = fragments_.emplace_back(Fragment{range, std::make_unique<Plan>(plan_.team(), std::move(spec))});
     if (!matrices.empty()) made.isotropic = std::make_unique<IsotropicMean>(*made.plan);
@@ -94,7 +103,7 @@ Task Fragments::run(Call& call, std::byte* data) {
     } else if (choice.late == 0) {
       co_await exchange_now(call, data, std::span(fragments_).subspan(*due, 1), Step::outer);
     } else {
-      begin(call, data, *due);
+      begin(call, data, fragments_[*due]);
     }
   }
   plan_.expect_usable();
@@ -108,14 +117,23 @@ Task Fragments::flush(Call& call, std::byte* data) {
 // ---- An exchange ---------------------------------------------------------------------------------------------------
 
 /// Fills values_, and gives the exchange the number by which the ranks compare it and draw its random numbers.
-void Fragments::prepare(Call& call, const Fragment& fragment, Bytes model) {
+void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes model) {
   const Stopwatch watch(call.time.encode);
   const CommonModel::Part values = part_of(values_, fragment);
-  copy_widened(plan_.shape().dtype, model, values);
+  copy_widened(type, model, values);
   if (common_.is_known()) common_.subtract_from(values);
   Plan& part = *fragment.plan;
   part.progress() = {.calls = plan_.progress().rounds++};
   if (plan_.refusal()) part.refuse(*plan_.refusal());
+}
+
+/// After prepare(), once the common model is known: replaces values_ by m.
+Task Fragments::average_changes(const Fragment& fragment, Step step) {
+  std::byte* const values = part_of(values_, fragment).values.data();
+  Plan& part = *fragment.plan;
+  if (!fragment.isotropic || step != Step::outer) return part.all_reduce(values, Op::mean_of_changes);
+  part.call().begin("all-reduce", part.next_tag());
+  return part.counted(fragment.isotropic->run(values));
 }
 
 /// After prepare(): moves the fragment of the common model. The first exchange is the uncompressed mean of the models.
@@ -123,12 +141,8 @@ Task Fragments::exchange(const Fragment& fragment, Step step) {
   const CommonModel::Part values = part_of(values_, fragment);
   Plan& part = *fragment.plan;
   if (step == Step::flush) part.mark_flush();
-  if (common_.is_known() && fragment.isotropic && step == Step::outer) {
-    part.call().begin("all-reduce", part.next_tag());
-    co_await part.counted(fragment.isotropic->run(values.values.data()));
-    common_.take(step, values);
-  } else if (common_.is_known()) {
-    co_await part.all_reduce(values.values.data(), Op::mean_of_changes);
+  if (common_.is_known()) {
+    co_await average_changes(fragment, step);
     common_.take(step, values);
   } else {
     co_await part.all_reduce(values.values.data(), part.exact() ? Op::mean : Op::mean_of_models);
@@ -138,7 +152,7 @@ Task Fragments::exchange(const Fragment& fragment, Step step) {
 
 Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragment> fragments, Step step) {
   for (const Fragment& fragment : fragments) {
-    prepare(call, fragment, part_of(data, fragment));
+    prepare(call, fragment, plan_.shape().dtype, part_of(data, fragment));
     co_await exchange(fragment, step);
     call.add(fragment.plan->call());
     common_.get({plan_.shape().dtype, part_of(data, fragment), fragment.range.offset});
@@ -148,27 +162,65 @@ Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragme
 
 // ---- Late results --------------------------------------------------------------------------------------------------
 
-void Fragments::begin(Call& call, std::byte* data, std::size_t number) {
-  const Fragment& fragment = fragments_[number];
-  prepare(call, fragment, part_of(data, fragment));
+float Fragments::mark_of(const Fragment& fragment) const noexcept {
+  return static_cast<float>(&fragment - fragments_.data() + 1);
+}
+
+/// Null for a number that is no fragment's mark, and without late=.
+const Fragments::Fragment* Fragments::marked_by(float mark) const noexcept {
+  const bool is_mark = mark >= 1 && mark < static_cast<float>(fragments_.size() + 1);
+  return is_mark && !correction_.empty() ? &fragments_[static_cast<std::size_t>(mark) - 1] : nullptr;
+}
+
+void Fragments::begin(Call& call, std::byte* data, const Fragment& fragment) {
+  prepare(call, fragment, plan_.shape().dtype, part_of(data, fragment));
   if (!plan_.refusal()) copy_widened(plan_.shape().dtype, part_of(data, fragment), part_of(correction_, fragment));
+  start(fragment);
+}
+
+/// The exchange has the number that it had at first, so that the same ranks get the same bits again.
+void Fragments::begin_again(Call& call, std::byte* data, const Fragment& fragment) {
+  const bool has_sent_model = std::exchange(arrived_, 0.0F) == -mark_of(fragment);
+  --plan_.progress().rounds;
+  if (!has_sent_model) return begin(call, data, fragment);
+  prepare(call, fragment, common_.precision(), part_of(correction_, fragment).values);
+  start(fragment);
+}
+
+void Fragments::forget_sent_model() noexcept {
+  if (const Fragment* const owed = marked_by(-arrived_)) arrived_ = -(mark_of(*owed) + 0.5F);
+}
+
+void Fragments::start(const Fragment& fragment) {
+  if (shrinks() && !plan_.refusal()) {  // A refused exchange fails on all ranks, and changes nothing.
+    before_owed_.clear();
+    for (const std::span<float> each : state_of(fragment))
+      before_owed_.insert(before_owed_.end(), each.begin(), each.end());
+    owed_ = &fragment;
+    arrived_ = -mark_of(fragment);
+  }
   uncounted_ = &fragment.plan->call();
-  under_way_.emplace(exchange_late(number)).start();
+  under_way_.emplace(exchange_late(fragment)).start();
+}
+
+/// Moves the common model by m, and turns x' into the correction.
+void Fragments::take_late(const Fragment& fragment) {
+  const CommonModel::Part values = part_of(values_, fragment);
+  const CommonModel::Part correction = part_of(correction_, fragment);
+  common_.take(Step::outer, values);
+  common_.get(values);
+  kernels::add_scaled(values.type, values.values, correction.values, -1);
+  kernels::copy(values.values, correction.values.data());
+  arrived_ = mark_of(fragment);
 }
 
 /// Outlives the call that starts it, so no job of the engine sees its failure.
-Task Fragments::exchange_late(std::size_t number) {
-  const Fragment& fragment = fragments_[number];
+Task Fragments::exchange_late(const Fragment& fragment) {
   Engine& engine = *plan_.team().engine;
   engine.hold();
   try {
-    co_await exchange(fragment, Step::outer);
-    const CommonModel::Part correction = part_of(correction_, fragment);
-    const CommonModel::Part common = part_of(values_, fragment);
-    common_.get(common);
-    kernels::add_scaled(common.type, common.values, correction.values, -1);
-    kernels::copy(common.values, correction.values.data());
-    arrived_ = static_cast<float>(number + 1);
+    co_await average_changes(fragment, Step::outer);
+    if (!shrinks()) take_late(fragment);
   } catch (const DataError&) {
     failure_ = std::current_exception();
   } catch (const Error& error) {
@@ -190,14 +242,19 @@ void Fragments::wait() {
 
 /// If there is anything to apply. What a failed exchange should have carried is still part of x − a.
 Task Fragments::apply(Call& call, std::byte* data) {
+  if (const Fragment* const loaded = marked_by(-arrived_); loaded != nullptr && owed_ == nullptr)
+    begin_again(call, data, *loaded);
   co_await arrive(call, under_way_);
   if (uncounted_ != nullptr) call.add(*std::exchange(uncounted_, nullptr));
+  const Fragment* const owed = std::exchange(owed_, nullptr);
+  if (owed != nullptr) arrived_ = 0;
   if (failure_) std::rethrow_exception(std::exchange(failure_, nullptr));
-  if (plan_.refusal()) co_return;  // `data` is not the model: a later call applies the correction
-  const float arrived = std::exchange(arrived_, 0.0F);
-  if (!(arrived >= 1 && arrived <= static_cast<float>(fragments_.size())) || correction_.empty()) co_return;
   const Stopwatch watch(call.time.decode);
-  const Fragment& fragment = fragments_[static_cast<std::size_t>(arrived) - 1];
+  if (owed != nullptr) take_late(*owed);
+  if (plan_.refusal()) co_return;  // `data` is not the model: a later call applies the correction
+  const Fragment* const arrived = marked_by(std::exchange(arrived_, 0.0F));
+  if (arrived == nullptr) co_return;
+  const Fragment& fragment = *arrived;
   const CommonModel::Part values = part_of(values_, fragment);
   copy_widened(plan_.shape().dtype, part_of(data, fragment), values);
   kernels::add_scaled(values.type, values.values, part_of(correction_, fragment).values, 1);
@@ -206,16 +263,31 @@ Task Fragments::apply(Call& call, std::byte* data) {
 
 // ---- State ---------------------------------------------------------------------------------------------------------
 
-std::vector<std::span<float>> Fragments::state() {
+/// Under on_failure=shrink the codecs begin anew in each team, since the size of their memory may depend on the team.
+std::vector<std::span<float>> Fragments::state_of(const Fragment& fragment) const {
+  TensorState& state = fragment.plan->state();
+  const std::span<float> measured(reinterpret_cast<float*>(&state.measured), sizeof(Measured) / sizeof(float));
+  if (shrinks()) return {state.residual, measured};
+  std::vector<std::span<float>> all = {state.residual, state.codec().state(), measured};
+  if (fragment.isotropic) std::ranges::copy(fragment.isotropic->state(), std::back_inserter(all));
+  return all;
+}
+
+std::vector<std::span<float>> Fragments::state_without(const Fragment* owed) {
   std::vector<std::span<float>> all;
   for (const Fragment& fragment : fragments_) {
-    TensorState& state = fragment.plan->state();
-    const std::span<float> measured(reinterpret_cast<float*>(&state.measured), sizeof(Measured) / sizeof(float));
-    all.insert(all.end(), {state.residual, state.codec().state(), measured});
-    if (fragment.isotropic) std::ranges::copy(fragment.isotropic->state(), std::back_inserter(all));
+    if (&fragment == owed) {
+      all.emplace_back(before_owed_);
+    } else {
+      std::ranges::copy(state_of(fragment), std::back_inserter(all));
+    }
   }
   all.insert(all.end(), {correction_, std::span(&arrived_, 1), common_.state()});
   return all;
+}
+
+std::vector<std::span<float>> Fragments::state() {
+  return state_without(nullptr);
 }
 
 void Fragments::add_residual(std::span<float> out, std::size_t first) const {

@@ -16,6 +16,10 @@ namespace gossamer {
 ///   begin   m = mean of the ranks' x − a, through the codec;  x' = x
 ///   arrive  a <- the outer optimiser's step from a by m: the same bits on all ranks
 ///   apply   x <- x + (a − x'), which keeps what this rank has learnt since the beginning
+///
+/// Under on_failure=shrink a death may cut a late exchange short on some members only. So the exchange is *owed* until
+/// a call applies it: the saved state has x', and the common model and the residual from before the exchange. A tensor
+/// that gets such a state makes the exchange again, among its own team.
 class Fragments final : public ModelExchange {
  public:
   /// `plan` must outlive this object.
@@ -34,12 +38,19 @@ class Fragments final : public ModelExchange {
   /// Of state(), the last spans are of use among any ranks: a late result, and the common model.
   static constexpr std::size_t kPortableSpans = 3;
   [[nodiscard]] std::vector<std::span<float>> state() override;
+  /// Like state(), but without the traces of an owed exchange. Needs no wait() under on_failure=shrink.
+  [[nodiscard]] std::vector<std::span<float>> state_to_save() { return state_without(owed_); }
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
   [[nodiscard]] bool settled() const noexcept override { return !plan_.team().engine->any_failed(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return memory_bytes_; }
-  /// Forgets the failure of an exchange whose state is replaced.
-  void forget_failure() noexcept { failure_ = nullptr; }
+  /// After wait(): forgets how the last exchange has ended, since its state is replaced.
+  void forget_exchange() noexcept {
+    failure_ = nullptr;
+    owed_ = nullptr;
+  }
+  /// For a newcomer, whose state has a member's x'. An owed exchange then sends the model of the call that applies it.
+  void forget_sent_model() noexcept;
   /// Of coroutines, which the driving thread may make while the program's makes those of the next call.
   [[nodiscard]] CoroutineHome& home() noexcept { return home_; }
 
@@ -51,17 +62,27 @@ class Fragments final : public ModelExchange {
   };
   using Step = CommonModel::Step;
 
+  [[nodiscard]] bool shrinks() const noexcept { return plan_.team().config.shrinks; }
+  [[nodiscard]] const std::string& codec_of_model() const noexcept;
   void cut_evenly();
   void cut_between_blocks();
   [[nodiscard]] MutableBytes part_of(std::byte* data, const Fragment& fragment) const noexcept;
   /// As much of `memory`, which is values_ or correction_, as the fragment needs.
   [[nodiscard]] CommonModel::Part part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept;
-  void prepare(Call& call, const Fragment& fragment, Bytes model);
+  void prepare(Call& call, const Fragment& fragment, DType type, Bytes model);
+  Task average_changes(const Fragment& fragment, Step step);
   Task exchange(const Fragment& fragment, Step step);
   Task exchange_now(Call& call, std::byte* data, std::span<const Fragment> fragments, Step step);
-  void begin(Call& call, std::byte* data, std::size_t number);
-  Task exchange_late(std::size_t number);
+  void begin(Call& call, std::byte* data, const Fragment& fragment);
+  void begin_again(Call& call, std::byte* data, const Fragment& fragment);
+  void start(const Fragment& fragment);
+  Task exchange_late(const Fragment& fragment);
+  void take_late(const Fragment& fragment);
   Task apply(Call& call, std::byte* data);
+  [[nodiscard]] float mark_of(const Fragment& fragment) const noexcept;
+  [[nodiscard]] const Fragment* marked_by(float mark) const noexcept;
+  [[nodiscard]] std::vector<std::span<float>> state_of(const Fragment& fragment) const;
+  [[nodiscard]] std::vector<std::span<float>> state_without(const Fragment* owed);
 
   CoroutineHome home_;
   Plan& plan_;
@@ -70,7 +91,11 @@ class Fragments final : public ModelExchange {
   // Both hold numbers of the common model's precision, for the longest fragment.
   std::vector<float> values_;      // x − a, then m
   std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=
-  float arrived_ = 0;              // 1 + the fragment to which correction_ is yet to be applied; 0: none
+  // It is the mark of the fragment to which correction_ is yet to be applied, minus the mark of the fragment whose
+  // exchange is owed, or 0. A fragment's mark is 1 + its number. It is a half more if this rank has no x'.
+  float arrived_ = 0;
+  const Fragment* owed_ = nullptr;  // It is null unless this object has begun the owed exchange.
+  std::vector<float> before_owed_;  // It has the state of that fragment from before the exchange.
   std::optional<Task> under_way_;
   const Call* uncounted_ = nullptr;  // the last late exchange, until a call has counted its traffic
   std::exception_ptr failure_;       // of that exchange

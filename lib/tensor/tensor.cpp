@@ -5,6 +5,15 @@
 #include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
+namespace {
+
+bool sends_signs(TensorCodec& codec, const std::string& spec) {
+  Codec* const stepwise = codec.stepwise();
+  const bool finishes = stepwise != nullptr && stepwise->mergeable() != nullptr && stepwise->mergeable()->finishes();
+  return finishes && find_codec(Spec::parse(spec).name).for_each_rank;
+}
+
+}  // namespace
 
 Tensor::Tensor(const Team& team, PlanSpec spec, Role role)
     : role_(std::move(role)),
@@ -17,8 +26,6 @@ Tensor::~Tensor() {
 }
 
 TensorFacts Tensor::facts() {
-  Codec* const codec = plan_.state().codec().stepwise();
-  const bool finishes = codec != nullptr && codec->mergeable() != nullptr && codec->mergeable()->finishes();
   // Fragments whose shape the codec refuses go uncompressed in every call.
   const bool mixes_uncompressed = plan_.dense_calls() > 0 && team().gossip.in_fragments() &&
                                   codec_of_shares(codec_spec(), shape(), team().gossip.fragments) == "identity";
@@ -29,7 +36,7 @@ TensorFacts Tensor::facts() {
           .is_in_bucket = role_.bucket != nullptr,
           .is_sharded = plan_.shards() != nullptr,
           .has_local_level = plan_.share().has_value(),
-          .sends_signs = finishes && find_codec(Spec::parse(codec_spec()).name).for_each_rank,
+          .sends_signs = sends_signs(plan_.state().codec(), codec_spec()),
           .dense_calls = mixes_uncompressed ? 0 : plan_.dense_calls()};
 }
 
@@ -41,9 +48,22 @@ Task Tensor::all_reduce(std::byte* data, Op op) {
 
 // ---- Gossip in rounds -----------------------------------------------------------------------------------------------
 
+void Tensor::expect_mix_between_ranks() {
+  if (role_.bucket) return;  // The bucket's vector has the codec.
+  const CodecChoice choice = make_codec(plan_.registered_codec(), shape());
+  TensorFacts alone = facts();
+  alone.codec = choice.spec;
+  alone.is_compressed = !is_uncompressed(*choice.codec);
+  alone.has_local_level = false;
+  alone.sends_signs = sends_signs(*choice.codec, choice.spec);
+  if (codec_spec() == "identity") alone.dense_calls = choice.dense_calls;
+  Verdicts({team().config, false, std::move(alone)}).expect_allowed(Refused::mix);
+}
+
 void Tensor::prepare_gossip() {
   if (gossip_) return;
   expect_allowed(Refused::mix);
+  if (team().config.shrinks && team().gossip.in_fragments()) expect_mix_between_ranks();
   if (role_.bucket) return role_.bucket->prepare_gossip();
   gossip_ = std::make_unique<Gossip>(plan_, rounds_, outer_);
 }

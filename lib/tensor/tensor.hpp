@@ -51,6 +51,8 @@ class Tensor {
 
   /// Must be called before mix(). Throws if a rule refuses goss_mix, or if the graph does not suit the gossip method.
   void prepare_gossip();
+  /// Throws if a rule would refuse goss_mix on a team whose hosts do not sum first, as after a change of members.
+  void expect_mix_between_ranks();
   Task mix(std::byte* data);
   /// See goss_mix_flush() and goss_mix_due().
   void set_flush(bool flushes) noexcept { flushes_ = flushes; }

@@ -28,13 +28,15 @@ class Deaths(unittest.TestCase):
         """The second death comes while the group deals with the first, or with a newcomer."""
         chance = random.Random(1)
         cases = [
-            ("codec=int8", "sum"),
-            ("codec=powersgd node=off", "parts"),
-            ("codec=topk:ratio=0.05 granularity=model", "parts"),
-            ("codec=int4 node=2 mixing=mean every=3 outer=nesterov", "mix"),
+            ("codec=int8", "sum", 0),
+            ("codec=powersgd node=off", "parts", 0),
+            ("codec=topk:ratio=0.05 granularity=model", "parts", 0),
+            ("codec=int4 node=2 mixing=mean every=3 outer=nesterov", "mix", 0),
+            ("codec=int4 node=2 mixing=mean every=6 fragments=2 late=3 outer=iso", "mix", 3),
+            ("codec=int8 node=off mixing=choco outer=slowmo", "mix", 10**9),
         ]
-        for config, mode in cases:
-            with self.subTest(config), Fleet(config, mode=mode, weights=LARGE, sleep=0) as fleet:
+        for config, mode, flush in cases:
+            with self.subTest(config), Fleet(config, mode=mode, flush=flush, weights=LARGE, sleep=0) as fleet:
                 members = fleet.found(5)
                 for turn in range(int(os.environ.get("GOSSAMER_TRIALS", 4))):
                     members.pop(0).send(signal.SIGKILL)  # rank 0, and then the proposer or another

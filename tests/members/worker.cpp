@@ -3,6 +3,7 @@
 // HASH is of all that is kept. COUNT and SUM are the all-reduced ones and batches: the truth about whose data count.
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
 //   die=PLAN [after=STEPS]: see plan_death()
+//   flush=N, with mode=mix: every N-th step is a flush, and HASH is 0 in all others, where the members' models differ
 //   proxy=PORT: see redirect_to()
 //   slow_fork=1, with fork=1: the process stands still in fork() until it gets SIGCONT
 #include <unistd.h>
@@ -58,6 +59,7 @@ class Training {
  public:
   explicit Training(Arguments& arguments)
       : mode_(arguments.text("mode")),
+        flush_(static_cast<std::uint64_t>(arguments.number("flush", 0))),
         model_(static_cast<std::size_t>(arguments.number("weights", 4096))),
         gradient_(model_.size()) {
     check(goss_comm_create_env(("on_failure=shrink " + arguments.text("config")).c_str(), &comm_));
@@ -100,8 +102,8 @@ class Training {
     const goss_status status = goss_step_end(comm_);
     if (status != GOSS_ERR_NUMERIC) check(status);
     if (status == GOSS_OK && mode_ != "mix") apply();
-    say("end", step.number, goss_comm_rank(comm_), goss_comm_size(comm_), hash(), fixed(tally[0], 0),
-        fixed(tally[1], 0), status == GOSS_OK ? "applied" : "skipped");
+    say("end", step.number, goss_comm_rank(comm_), goss_comm_size(comm_), flush_ == 0 || flushes(step) ? hash() : 0,
+        fixed(tally[0], 0), fixed(tally[1], 0), status == GOSS_OK ? "applied" : "skipped");
   }
 
  private:
@@ -116,8 +118,10 @@ class Training {
   void apply() {
     for (std::size_t i = 0; i < model_.size(); ++i) model_[i] -= 0.1F * gradient_[i];
   }
+  [[nodiscard]] bool flushes(const goss_step& step) const { return flush_ > 0 && (step.number + 1) % flush_ == 0; }
   /// Local steps, of which the last one exchanges.
   void train_alone(const goss_step& step) {
+    if (flushes(step)) check(goss_mix_flush(tensors_.front()));
     for (int due = 0; due == 0;) {
       compute(step.batch);
       apply();
@@ -132,6 +136,7 @@ class Training {
   }
 
   std::string mode_;
+  std::uint64_t flush_;
   std::vector<float> model_;
   std::vector<float> gradient_;
   goss_comm* comm_ = nullptr;

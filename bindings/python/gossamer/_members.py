@@ -24,6 +24,7 @@ from ._outer_steps import OuterSteps, setting
 from ._progress import KeptProgress, Progress
 from ._same import broadcast_state, expect_same_layout, gather_json
 from ._training_state import TrainingState
+from ._turns import Turns
 
 _PROGRESS = "progress of the group"  # a key of state_dict(); the others are names of tensors
 
@@ -79,7 +80,11 @@ class Group(Closing):
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
         self.comm = Comm(with_defaults(config, on_failure="shrink"), group)
-        self._every, self._every_from = (int(setting(self.comm, key)) for key in ("every", "every_from"))
+        if is_outer and (mixing := setting(self.comm, "mixing")) != "mean":
+            self._leave()
+            raise Error(Status.UNSUPPORTED, f"a Group trains one model: take mixing=mean, not mixing={mixing}")
+        self._turns = Turns.of(self.comm)
+        self._every = self._turns.every
         self._exchanges: OuterSteps | Gradients
         if is_outer:
             self._exchanges = OuterSteps(self.comm, self._weights)
@@ -98,6 +103,7 @@ class Group(Closing):
         self._is_uncounted = False  # the program has been given a step that is neither averaged nor counted yet
         self._note = Note()  # what this process has to tell the members
         self._open: Optional[Step] = None  # the library's step, while it is under way
+        self._length = 1  # the program's steps in that step of the library, unless a flush ends it
         self._heard = Note()  # what the members have said in the last average(), until it has been answered
         self._has_drifted = False
 
@@ -305,20 +311,27 @@ class Group(Closing):
             self._progress, self._is_uncounted = members, False
             self._note = Note(new=1, idle=not self._state.take())
             self._adopt_weights()
+        self._length = self._turns.steps_until_due(max(self._progress.local_steps, 0))
         if step.rank >= 0:
-            end = self._progress.first_batch + (step.batch - step.rank + step.size) * self._every
+            end = self._first_batch(step) + (step.size - step.rank) * self._length
             self._progress.next_batch = max(self._progress.next_batch, end)
         return step
+
+    def _first_batch(self, step: Step) -> int:
+        """Each of the library's batch numbers stands for `every` numbers, so members that have begun the step in
+        different views get different numbers. The members of one view take theirs without gaps."""
+        rank = max(step.rank, 0)
+        return self._progress.first_batch + (step.batch - rank) * self._every + rank * self._length
 
     def _give(self, step: Step, index: int) -> Step:
         """The program's step number `index` within a step of the library."""
         self._is_uncounted = True
         self._progress.steps += 1
-        batch = self._progress.first_batch + step.batch * self._every + index
+        batch = self._first_batch(step) + index
         return step._replace(number=self._progress.steps - 1, batch=batch, rank=-1 if self._note.idle else step.rank)
 
     def _local_steps(self, step: Step) -> Iterator[Step]:
-        for index in range(self._every):
+        for index in range(self._length):
             if self._open is not step:
                 return
             yield self._give(step, index)
@@ -332,8 +345,12 @@ class Group(Closing):
         self._exchanges.notice_loads()
         self._is_uncounted = False
         progress.local_steps += 1
-        is_due = max(progress.local_steps - self._every_from, 0) % self._every == 0
-        if is_due or flushes or progress.steps >= progress.stop:
+        is_due = self._turns.is_due_after(progress.local_steps)
+        must_agree = flushes or progress.steps >= progress.stop
+        if is_due and must_agree and self._turns.are_in_fragments:  # the fragment's turn comes a step later
+            is_due = False
+            progress.local_steps -= 1
+        if is_due or must_agree:
             self._exchange(flushes=not is_due, shares_buffers=flushes)
 
     def _exchange(self, flushes: bool, shares_buffers: bool = False) -> None:
@@ -346,6 +363,7 @@ class Group(Closing):
         if not flushes:
             outer.count_until_due()
         heard = outer.exchange(flushes, self._note)
+        self._progress.first_batch -= self.comm.size * (self._every - self._length)  # a short step leaves no gap
         self._count_batches_of_newcomers(heard)
         if heard.loaded and self.rank < 0 and not (outer.is_loaded and heard.loaded == heard.ranks):
             self._leave()

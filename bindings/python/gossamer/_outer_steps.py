@@ -95,6 +95,7 @@ class OuterSteps:
         self._comm = comm
         self._weights = weights
         self._is_late = setting(comm, "late") != "0"
+        self._is_in_fragments = self._is_late or setting(comm, "fragments", "1") != "1"
         # Gossip with neighbours waits for no other ranks, and may outlive them.
         self._notes = Notes(comm) if setting(comm, "mixing") == "mean" else None
         self._vectors: Sequence[Vector] = ()
@@ -267,7 +268,7 @@ class OuterSteps:
                 if error.status != Status.MISMATCH:
                     raise
                 raise Error(error.status, f"{error}. {_SAME_LAYERS}") from None
-            if not with_residuals:
+            if not (with_residuals or self._is_in_fragments):  # fragments take no other rank's residuals
                 tensors[name]._drop_residual()
         self.adopt()
         self._is_loaded = _BEGINS_ANEW in state
@@ -310,8 +311,10 @@ class OuterSteps:
     def _mix(self, mine: Note, ends_step: bool) -> Tally:
         notes = self._notes
         tally = Tally(Note(ranks=0), None, ())
-        # Under late= one call posts the notes and the next collects them, as it does the weights.
-        collects = not self._is_late or bool(mine.flushes) or (notes is not None and notes.are_under_way)
+        # Under late= one call posts the notes and the next collects them, as it does the weights. But all
+        # that a group's step has posted ends with that step.
+        is_late = self._is_late and not (ends_step or mine.flushes)
+        collects = not is_late or (notes is not None and notes.are_under_way)
         if notes is not None and mine.flushes and notes.are_under_way:
             notes.collect()  # ranks repeat what they have said in these
         if notes is not None and not notes.are_under_way:

@@ -15,7 +15,7 @@ class Progress:
 
     steps: int = 0  #: given to the program so far
     stop: int = 0  #: steps in all
-    first_batch: int = 0  #: of this job: earlier jobs have used the batch numbers below
+    first_batch: int = 0  #: what the library's batch 0 stands for, after earlier jobs and short steps
     next_batch: int = 0  #: the batch numbers from this one on have not been given out
     local_steps: int = 0  #: counted for `every=` since the outer steps began; BEGINS_ANEW before their first flush
 

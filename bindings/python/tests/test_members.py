@@ -83,6 +83,9 @@ class Groups(unittest.TestCase):
     def test_outer_steps(self) -> None:
         self.train("every=5 codec=int4", "sgd", 5)
 
+    def test_outer_steps_in_fragments_with_late_results(self) -> None:
+        self.train("every=7 fragments=2 late=1 codec=int4", "sgd", 403)
+
     def test_what_would_let_ranks_drift_apart_is_refused(self) -> None:
         import torch
 
@@ -93,6 +96,9 @@ class Groups(unittest.TestCase):
         foreign = torch.optim.SGD([*model.parameters(), torch.nn.Parameter(torch.ones(1))], lr=0.1)
         with self.assertRaisesRegex(gossamer.ArgumentError, "parameters that the module has not"):
             gossamer.torch.Group(model, foreign, config, alone)
+        with self.assertRaisesRegex(gossamer.Error, "not mixing=average"):
+            neighbours = f"job={uuid.uuid4().hex} every=2 mixing=average outer=none codec=identity"
+            gossamer.torch.Group(model, torch.optim.SGD(model.parameters(), lr=0.1), neighbours, alone)
         with gossamer.torch.Group(model, torch.optim.SGD(model.parameters(), lr=0.1), config, alone) as group:
             with self.assertRaisesRegex(gossamer.ArgumentError, "frozen or unfrozen"):
                 for _ in group.steps(2):

@@ -335,6 +335,49 @@ class Mistakes(Case):
         self.common(Job(2, work))
 
 
+class GroupsInFragments(Case):
+    SCHEDULES = "every=7 fragments=3 late=1", "every=6 fragments=2 late=3", "every=5 every_from=3 late=2"
+
+    def test_train_as_outer_does_and_leave_no_batch_out(self):
+        def work(rank, config):
+            alone, member, batches = square(), square(), []
+            with Outer(alone, config) as outer:
+                for step in range(22):
+                    alone.weight.data += noise(3 * step + rank)
+                    outer.step()
+                alone.weight.data += noise(3 * 22 + rank)
+                outer.flush()
+            with Group(member, sgd(member), f"{config} {MEMBERS}") as group:
+                for step in group.steps(23):
+                    member.weight.data += noise(3 * step.number + rank)
+                    batches.append(step.batch)
+            return torch.equal(alone.weight, member.weight), batches
+
+        for schedule in self.SCHEDULES:
+            results = self.results(Job(3, work, f"{schedule} codec=int4 node=off transport=tcp"))
+            self.assertEqual([same for same, _ in results], [True] * 3, schedule)
+            batches = sorted(batch for _, own in results for batch in own)
+            self.assertEqual(batches[:60], list(range(60)), schedule)  # the last flush cuts a step short
+
+    def test_go_on_from_one_members_checkpoint_of_any_step(self):
+        def work(rank, saved):
+            model, checkpoints = square(), []
+            with Group(model, sgd(model), f"every=4 fragments=2 late=1 outer=slowmo codec=identity {MEMBERS}") as group:
+                for each, state in zip((model, group), saved):
+                    each.load_state_dict(state)
+                for step in group.steps(13):
+                    model.weight.data += noise(step.number)
+                    checkpoints.append(copy.deepcopy([model.state_dict(), group.state_dict()]))
+            return checkpoints, model.weight.detach()
+
+        warnings.filterwarnings("ignore", "gossamer: all ranks have made the same local steps")
+        self.addCleanup(warnings.filters.pop, 0)
+        checkpoints, whole = self.results(Job(2, work, ()))[1]
+        for size, step in (2, 5), (2, 6), (3, 6):
+            for _, weights in self.results(Job(size, work, checkpoints[step])):
+                self.expect_close(weights, whole, 1e-4)
+
+
 class Founders(Case):
     def test_get_the_module_of_a_checkpoint_that_only_one_of_them_has_loaded(self):
         def work(rank, stop, saved):

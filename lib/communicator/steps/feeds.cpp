@@ -10,13 +10,15 @@ constexpr std::uint64_t kStepsToGain = 4;
 constexpr std::uint64_t kMostPutOff = 8;  // steps
 
 /// Each tensor's state comes from one member.
-std::vector<group::Blob> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm) {
+std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
-  std::vector<group::Blob> states;
+  std::vector<group::HandedTensor> states;
   group::Blob own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
-    save_state(*slots[i]->tensor, own);
-    states.push_back(state_in(own, *slots[i]->tensor).without_residual());
+    Tensor& tensor = *slots[i]->tensor;
+    save_state(tensor, own);
+    states.push_back(
+        {tensor.plan().registered_codec(), state_in(own, tensor).for_newcomer(Checkpoint(tensor).portable_floats())});
   }
   return states;
 }
@@ -121,14 +123,16 @@ group::Blob Feeds::results_in(std::span<const group::Share> shares) {
   return all;
 }
 
-void Feeds::load_tensors(std::span<const group::Share> shares, const Communicator& comm) {
-  const std::vector<TensorSlot*> slots = comm.tensors().registered();
-  for (std::size_t i = 0; i < slots.size(); ++i) {
-    const std::optional<std::vector<group::Blob>>& states = shares[i % shares.size()].tensors;
-    Tensor& tensor = *slots[i]->tensor;
-    if (!states || i / shares.size() >= states->size()) fail(Status::corrupt, "no state of '", tensor.name(), "' came");
-    Checkpoint(tensor).restore(SavedState((*states)[i / shares.size()], tensor.name()));
+std::vector<CarriedTensor> Feeds::tensors_in(std::span<const group::Share> shares, const Communicator& comm) {
+  std::vector<CarriedTensor> carried;
+  for (const TensorSlot* const slot : comm.tensors().registered()) {
+    const std::optional<std::vector<group::HandedTensor>>& handed = shares[carried.size() % shares.size()].tensors;
+    const std::size_t place = carried.size() / shares.size();
+    const std::string& name = slot->tensor->name();
+    if (!handed || place >= handed->size()) fail(Status::corrupt, "no state of '", name, "' came");
+    carried.push_back({(*handed)[place].codec, SavedState((*handed)[place].state, name)});
   }
+  return carried;
 }
 
 }  // namespace gossamer

@@ -38,8 +38,8 @@ class Feeds {
 
   /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
   static group::Blob results_in(std::span<const group::Share> shares);
-  /// Lets the tensors take the states in the members' shares. Throws `corrupt`.
-  static void load_tensors(std::span<const group::Share> shares, const Communicator& comm);
+  /// Returns the codecs and states of all tensors. The states refer to the shares. Throws `corrupt`.
+  static std::vector<CarriedTensor> tensors_in(std::span<const group::Share> shares, const Communicator& comm);
 
   /// Of the kept memory.
   std::size_t state_bytes = 0;

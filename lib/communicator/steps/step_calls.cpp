@@ -208,8 +208,11 @@ std::optional<Error> StepCalls::common_error() const {
 void StepCalls::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   save_states(comm);
   for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
-  comm.change_team(std::move(team),
-                   [this](const TensorSlot& slot) { return state_in(copies_.at(&slot).state, *slot.tensor); });
+  std::vector<CarriedTensor> carried;
+  for (TensorSlot* const slot : comm.tensors().registered()) {
+    carried.push_back({slot->tensor->plan().registered_codec(), state_in(copies_.at(slot).state, *slot->tensor)});
+  }
+  comm.change_team(std::move(team), carried);
 }
 
 void StepCalls::restore() {

@@ -6,6 +6,8 @@
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
+#include "lib/tensor/checkpoint.hpp"
+#include "lib/tensor/fragments.hpp"
 #include "transport/tcp/settings.hpp"
 
 namespace gossamer {
@@ -47,13 +49,27 @@ PortRange data_ports_of(const Config& config) {
   return tcp::Settings(options, {.interface = config.interface}).ports;
 }
 
-std::unique_ptr<Communicator> communicator_of_one(Config config) {
+std::unique_ptr<Team> team_of_one(Config config) {
   const auto copy = [](void*, const void* mine, void* all, std::size_t bytes) {
     std::memcpy(all, mine, bytes);
     return 0;
   };
   config.trace.clear();
-  return std::make_unique<Communicator>(build_team(*callback_bootstrap({0, 1, copy, nullptr}), [&] { return config; }));
+  return build_team(*callback_bootstrap({0, 1, copy, nullptr}), [&] { return config; });
+}
+
+/// A newcomer has registered its tensors alone, and may have chosen other codecs than the members have.
+void take_over(std::span<const CarriedTensor> carried, Communicator& comm, const Config& config) {
+  const std::vector<TensorSlot*> slots = comm.tensors().registered();
+  const auto codec_of = [](const TensorSlot* slot) { return slot->tensor->plan().registered_codec(); };
+  if (std::ranges::equal(carried, slots, {}, &CarriedTensor::codec, codec_of)) {
+    for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*slots[i]->tensor).restore(carried[i].state);
+  } else {
+    comm.change_team(team_of_one(config), carried);
+  }
+  for (const TensorSlot* const slot : slots) {
+    if (Fragments* const parts = slot->tensor->fragments()) parts->forget_sent_model();
+  }
 }
 
 void expect_group(const Peer& peer) {
@@ -109,6 +125,12 @@ void Steps::found(Bootstrap& founders) {
   step_.rank = founders.rank();
   step_.size = founders.size();
   if (step_.rank == 0) peer_->publish(Log(0, config_.log));
+  if (step_.size == 1 && is_automatic(config_.codec)) {
+    Log(0, config_.log)
+        .warn(
+            "codec=auto goes by the links between the founders, and a single founder has none. So nothing is "
+            "compressed when others join: name a codec, such as int8");
+  }
 }
 
 // ---- The program's calls -------------------------------------------------------------------------------------------
@@ -203,7 +225,9 @@ Steps::Step Steps::begin() {
 }
 
 void Steps::post(const Exchange& wanted, Communicator::Form form) {
-  if (!wanted.op) wanted.slot.tensor->expect_allowed(Refused::mix_in_step);
+  Tensor& tensor = *wanted.slot.tensor;
+  if (!wanted.op && tensor.gossip() == nullptr && Spec::parse(config_.mixing).name != "mean")
+    tensor.expect_mix_between_ranks();
   has_mixed_ |= !wanted.op;
   post([&](StepCalls::Fate fate) { calls_.post(wanted, form, fate); });
 }
@@ -354,7 +378,7 @@ void Steps::await_view(const Standing& now) {
 // ---- A process that is no member gets the group's state, follows the members, and is let in -------------------------
 
 void Steps::become_newcomer() {
-  comm_ = communicator_of_one(config_);
+  comm_ = std::make_unique<Communicator>(team_of_one(config_));
   joining_ = Joining();
 }
 
@@ -451,7 +475,7 @@ void Steps::arrive(std::span<const group::Share> shares) {
   joining_->knock.holds = false;
   joining_->is_awaited = shares.front().tensors.has_value();
   step_.size = static_cast<int>(shares.size());
-  if (joining_->is_awaited) Feeds::load_tensors(shares, *comm_);
+  if (joining_->is_awaited) take_over(Feeds::tensors_in(shares, *comm_), *comm_, config_);
 }
 
 /// Returns when this process is a member or was left out, or with false when it can follow the members for a step.

@@ -72,6 +72,11 @@ struct FeedId {
     return std::pair(one.view, one.step) < std::pair(other.view, other.step);
   }
 };
+/// What a newcomer gets of a tensor.
+struct HandedTensor {
+  std::string codec;
+  Blob state;
+};
 /// A member's share of what brings a newcomer to the beginning of a step: first of the state, then of each step's sums.
 struct Share {
   FeedId feed;
@@ -80,7 +85,7 @@ struct Share {
   std::uint32_t ranks = 0;
   Blob bytes;
   /// If the members wait for the newcomer before this step: the states of the tensors that fall to this rank.
-  std::optional<std::vector<Blob>> tensors;
+  std::optional<std::vector<HandedTensor>> tensors;
 };
 
 struct Envelope {
@@ -111,6 +116,7 @@ inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); 
 inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
 inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_from); }
 inline auto fields(FeedId& m) { return std::tie(m.view, m.step); }
+inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state); }
 inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, m.bytes, m.tensors); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on

@@ -2,35 +2,15 @@
 // processes.
 #include <doctest/doctest.h>
 
-#include "base/token.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
+#include "tests/support/members.hpp"
 #include "tests/support/warnings.hpp"
-#include "tests/support/world.hpp"
 
 namespace gossamer::test::members_test {
 namespace {
 
-constexpr std::size_t kRows = 96;
-constexpr std::size_t kColumns = 67;
-constexpr std::size_t kCount = kRows * kColumns;
-
-std::string shrinking(const std::string& more) {
-  return sentence("on_failure=shrink patience=20 meet=127.0.0.1 job=", random_token(), " ", more);
-}
-
-std::vector<float> gradient_of(std::uint64_t batch, std::size_t count = kCount) {
-  std::mt19937_64 random(batch);
-  std::vector<float> values(count);
-  for (float& value : values) value = std::normal_distribution<float>()(random);
-  return values;
-}
-
-goss_step begin(goss_comm* comm) {
-  goss_step step{};
-  ok(goss_step_begin(comm, &step), "goss_step_begin");
-  return step;
-}
+using namespace members;
 
 void expect_refused(goss_status status, goss_status wanted, std::string_view words) {
   expect(status == wanted && std::string_view(goss_last_error()).find(words) != std::string_view::npos, "not '", words,
@@ -109,34 +89,46 @@ TEST_CASE("tensors that travel alone on one host go on as a model when only one 
   CHECK(warnings.text().find("the outer steps of 'a' begin anew, without their momentum") != std::string::npos);
 }
 
-TEST_CASE("a newcomer gets kept memory of any length, and follows the members") {
+TEST_CASE("a newcomer gets kept memory of any length and the members' codec, and follows the members") {
   constexpr std::size_t kLarge = 70001;
-  const std::string config = shrinking("codec=int8 node=off");
-  ThreadGroup founders(2);
-  std::vector<std::vector<float>> models(3, std::vector<float>(kLarge));
-  int followed = 0;
-  run_ranks(3, [&](int rank) {
-    goss_comm* joined = nullptr;
-    if (rank == 2) ok(goss_comm_create_env(config.c_str(), &joined), "goss_comm_create_env");
-    const CommHandle comm = rank == 2 ? CommHandle(joined) : make_comm(founders, rank, config);
-    const TensorHandle tensor = make_tensor(comm.get(), "w", {kLarge}, "");
-    std::vector<float>& model = models[static_cast<std::size_t>(rank)];
-    char together = 0;
-    ok(goss_comm_keep(comm.get(), "model", model.data(), kLarge * sizeof(float)), "goss_comm_keep");
-    ok(goss_comm_keep(comm.get(), "together", &together, 1), "goss_comm_keep");
-    while (together < 3) {
-      const goss_step step = begin(comm.get());
-      std::vector<float> data = gradient_of(step.batch, kLarge);
-      ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "goss_allreduce");
-      ok(goss_step_end(comm.get()), "goss_step_end");
-      std::ranges::transform(model, data, model.begin(), std::plus<>());
-      if (goss_comm_size(comm.get()) == 3) ++together;
-      if (step.rank < 0) ++followed;
-    }
-  });
-  CHECK(followed > 0);
-  CHECK(models[0] == models[1]);
-  CHECK(models[0] == models[2]);
+  // On one host codec=auto takes identity. So the founders take int8 over from a saved state.
+  ThreadGroup alone(1);
+  const CommHandle saver = make_comm(alone, 0, "transport=inproc codec=int8");
+  const std::vector<std::byte> of_int8 = save(make_tensor(saver.get(), "w", {kLarge}, "").get());
+  for (const char* keys : {"codec=int8 node=off", "codec=auto node=off"}) {
+    INFO(std::string(keys));
+    const std::string config = shrinking(keys);
+    ThreadGroup founders(2);
+    std::vector<std::vector<float>> models(3, std::vector<float>(kLarge));
+    int followed = 0;
+    run_ranks(3, [&](int rank) {
+      const CommHandle comm = rank == 2 ? join(config) : make_comm(founders, rank, config);
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {kLarge}, "");
+      if (rank < 2) load(tensor.get(), of_int8);
+      std::vector<float>& model = models[static_cast<std::size_t>(rank)];
+      char together = 0;
+      ok(goss_comm_keep(comm.get(), "model", model.data(), kLarge * sizeof(float)), "goss_comm_keep");
+      ok(goss_comm_keep(comm.get(), "together", &together, 1), "goss_comm_keep");
+      while (together < 3) {
+        const goss_step step = begin(comm.get());
+        std::vector<float> data = gradient_of(step.batch, kLarge);
+        ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "goss_allreduce");
+        ok(goss_step_end(comm.get()), "goss_step_end");
+        std::ranges::transform(model, data, model.begin(), std::plus<>());
+        if (goss_comm_size(comm.get()) == 3) ++together;
+        if (step.rank < 0) ++followed;
+      }
+      const std::string& codec = slot_of(tensor.get()).tensor->codec_spec();
+      expect(codec.starts_with("int8"), "the codec is ", codec);
+      std::vector<float> ones(kLarge, 1);
+      ok(goss_comm_allreduce(comm.get(), ones.data(), ones.data(), kLarge, GOSS_FLOAT32, GOSS_SUM, nullptr),
+         "without a tensor");
+      expect(std::abs(ones.back() - 3) < 0.05, "a sum of ", ones.back());
+    });
+    CHECK(followed > 0);
+    CHECK(models[0] == models[1]);
+    CHECK(models[0] == models[2]);
+  }
 }
 
 TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives the result") {
@@ -190,7 +182,6 @@ TEST_CASE("calls in the wrong place are refused, and the steps go on") {
   expect_refused(goss_step_begin(comm, &step), GOSS_ERR_ARGUMENT, "step 0 has begun");
   expect_refused(goss_barrier(comm), GOSS_ERR_UNSUPPORTED, "goss_barrier could not be made again");
   expect_refused(goss_broadcast(tensor.get(), &value, 0), GOSS_ERR_UNSUPPORTED, "goss_broadcast");
-  expect_refused(goss_mix(tensor.get(), &value), GOSS_ERR_UNSUPPORTED, "mixing=mean only");
   goss_tensor* late = nullptr;
   expect_refused(goss_tensor_create(comm, "v", GOSS_FLOAT32, 0, nullptr, "", &late), GOSS_ERR_ARGUMENT, "comes before");
   ok(goss_iallreduce(tensor.get(), &value, GOSS_SUM, &request), "in a step");
@@ -203,12 +194,17 @@ TEST_CASE("calls in the wrong place are refused, and the steps go on") {
   CHECK(value == 3);
 }
 
-TEST_CASE("a configuration with which members cannot change is refused") {
-  for (const char* keys : {"codec=auto", "mixing=mean every=2 late=1", "transport=inproc"}) {
-    ThreadGroup group(1);
-    CHECK(try_comm(group, 0, shrinking(keys)) == GOSS_ERR_ARGUMENT);
-    CHECK(std::string(goss_last_error()).starts_with("on_failure=shrink does not go with"));
-  }
+TEST_CASE("a transport with which members cannot change is refused") {
+  ThreadGroup group(1);
+  CHECK(try_comm(group, 0, shrinking("transport=inproc")) == GOSS_ERR_ARGUMENT);
+  CHECK(std::string(goss_last_error()).starts_with("on_failure=shrink does not go with"));
+}
+
+TEST_CASE("under codec=auto a single founder hears that nothing will be compressed") {
+  const CapturedStderr warnings;
+  ThreadGroup group(1);
+  make_comm(group, 0, shrinking("codec=auto"));
+  CHECK(warnings.text().find("a single founder") != std::string::npos);
 }
 
 }  // namespace

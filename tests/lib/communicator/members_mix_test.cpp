@@ -16,7 +16,7 @@ using Model = std::vector<float>;
 
 /// A process's local step number `call`.
 void train(Model& model, int process, int call) {
-  const Model move = gradient_of(static_cast<std::uint64_t>(16 * call + process));
+  const Model move = gradient_of(16 * static_cast<std::uint64_t>(call) + static_cast<std::uint64_t>(process));
   std::ranges::transform(model, move, model.begin(), std::plus<>());
 }
 

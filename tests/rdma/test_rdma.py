@@ -167,7 +167,9 @@ class Mpi(LabTest):
 
     def succeed_under_open_mpi(self, program, *arguments):
         traffic = Traffic()
-        self.ranks = [Rank(["lab", "openmpi", "--", str(BUILD / "tests" / program), *arguments], {})]
+        # Open MPI's UCX chooses the lanes. Left to itself, UCX 1.22 sends over TCP in this lab.
+        command = ["env", "UCX_TLS=^tcp", str(BUILD / "tests" / program), *arguments]
+        self.ranks = [Rank(["lab", "openmpi", "--", *command], {})]
         self.addCleanup(self.ranks[0].end)
         self.assert_codes([0])
         self.assert_by_verbs(traffic, 1, MIB)

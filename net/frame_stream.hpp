@@ -55,6 +55,7 @@ class FrameStream {
   /// Queues a frame and sends as much as the socket takes; flush() sends more.
   void send(std::uint32_t kind, Bytes payload);
   void flush();
+  [[nodiscard]] std::size_t unsent_bytes() const noexcept { return out_.size() - sent_; }
   [[nodiscard]] bool wants_write() const noexcept { return sent_ < out_.size() && !bytes_.is_shaking_hands(); }
 
   /// Reads what has arrived and returns the next whole frame, or nothing.

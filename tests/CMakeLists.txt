@@ -18,7 +18,7 @@ set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
 # Five seconds and more each: scripts/test.sh quick leaves them out.
 string(JOIN "|" slow alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
   every_topology failure gossip gossip_failure gossip_graphs group gtopk_oktopk helping_threads host_gossip isotropic
-  laws_test[.][2-7] mean memory pairwise reduce_auto reduction_plan rendezvous residual shards
+  laws_test[.][2-7] limits_process mean memory pairwise parsers reduce_auto reduction_plan rendezvous residual shards
   shards_process simulated_topologies sparse state steps_on_device tampered_messages transport transport_tcp transport_ucx traps values
   wire_bytes configure ucx_settings)
 
@@ -53,6 +53,7 @@ set(quick_sources ${test_sources})
 list(FILTER slow_sources INCLUDE REGEX "/(${slow}|[^/]*large[^/]*)_test[.]cpp$")
 list(REMOVE_ITEM quick_sources ${slow_sources})
 list(APPEND quick_sources compress/codec_cases.cpp compat/released_states.cpp convergence/language_model.cpp)
+list(APPEND slow_sources fuzz/parsers.cpp)
 add_library(quick_cases OBJECT support/matrices.cpp)
 add_library(slow_cases OBJECT)
 # Eigen takes long to optimise, and need not be compiled again when a precompiled header changes.

@@ -6,15 +6,19 @@
 #include <optional>
 #include <utility>
 
+#include "net/spare_memory.hpp"
+
 namespace gossamer {
 namespace {
 
 namespace wire = rendezvous_wire;
 
 /// Appends the child's frames. Returns whether the child has gone.
-bool read_child(RendezvousChildren::Child& child, std::vector<Frame>& frames) {
+bool read_child(RendezvousChildren::Child& child, std::size_t most_bytes, std::vector<Frame>& frames) {
   try {
     while (std::optional<Frame> frame = child.stream.next()) {
+      child.bytes += sizeof(Frame) + frame->payload.size();
+      if (child.bytes > most_bytes) return true;
       child.has_sent_all |= frame->kind == wire::last_blobs;
       frames.push_back(std::move(*frame));
     }
@@ -26,16 +30,21 @@ bool read_child(RendezvousChildren::Child& child, std::vector<Frame>& frames) {
 
 }  // namespace
 
-void RendezvousChildren::add(Child child) {
+std::size_t RendezvousChildren::largest_frame() const noexcept {
   const auto most_ranks = static_cast<std::size_t>(rendezvous_.is_star() ? 1 : rendezvous_.size);
-  child.stream.accept_up_to(most_ranks * (sizeof(wire::BlobHead) + wire::kLargestBlob));
+  return std::min(most_ranks * (sizeof(wire::BlobHead) + wire::kLargestBlob), spare_memory());
+}
+
+void RendezvousChildren::add(Child child) {
+  child.stream.accept_up_to(largest_frame());
   children_.push_back(std::move(child));
 }
 
 std::vector<Frame> RendezvousChildren::read() {
   std::vector<Frame> frames;
+  const std::size_t most_bytes = largest_frame() + wire::kLargestBlob;  // The second part is for news.
   children_.remove_if([&](Child& child) {
-    if (!read_child(child, frames)) return false;
+    if (!read_child(child, most_bytes, frames)) return false;
     const wire::Left left{child.seat, rendezvous_.rank};
     frames.push_back({wire::left, {bytes_in(left).begin(), bytes_in(left).end()}});
     return true;
@@ -59,6 +68,7 @@ void RendezvousChildren::deliver(Bytes result, int exchange) {
   const Deadline deadline = Deadline::in(rendezvous_.timeout_seconds);
   for (Child& child : children_) {
     child.has_sent_all = false;
+    child.bytes = 0;
     child.stream.send(wire::result, result);
   }
   for (;;) {

@@ -17,14 +17,15 @@ class RendezvousChildren {
     int rank;
     FrameStream stream;
     bool has_sent_all = false;  ///< The blobs of its subtree have come in this exchange.
+    std::size_t bytes = 0;      ///< So many have come in this exchange, with their bookkeeping.
   };
 
   /// `rendezvous` must outlive this object.
   explicit RendezvousChildren(const Rendezvous& rendezvous) noexcept : rendezvous_(rendezvous) {}
 
   void add(Child child);
-  /// Returns the frames that have come, without waiting. A child whose connection has ended, or carries no frames, is
-  /// removed, and a frame `left` stands for it.
+  /// Returns the frames that have come, without waiting. A child whose connection has ended, carries no frames, or
+  /// carries more than a subtree has to say is removed, and a frame `left` stands for it.
   std::vector<Frame> read();
   /// Appends the descriptors that read() waits for.
   void add_to(std::vector<pollfd>& ready);
@@ -40,6 +41,8 @@ class RendezvousChildren {
   void clear() noexcept { children_.clear(); }
 
  private:
+  [[nodiscard]] std::size_t largest_frame() const noexcept;
+
   const Rendezvous& rendezvous_;
   std::list<Child> children_;
 };

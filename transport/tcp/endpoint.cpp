@@ -11,6 +11,7 @@
 #include <array>
 #include <cerrno>
 
+#include "base/log.hpp"
 #include "net/device.hpp"
 #include "net/open_files.hpp"
 
@@ -106,8 +107,8 @@ void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
   if (peer.streams.size() >= 2) limit_unsent(stream);
   try {
     stream.absorb(peer.in, rest);
-  } catch (const std::exception&) {
-    peer.broken = any_broken_ = true;
+  } catch (const std::exception& error) {
+    refuse(peer, error);
   }
   flush(peer);
 }
@@ -189,11 +190,19 @@ bool TcpEndpoint::read(Peer& peer, Stream& stream) {
   try {
     moved = stream.read(peer.in);
     if (stream.has_ended()) moved |= end(peer, stream);
-  } catch (const std::exception&) {  // no memory, or bytes that no rank sends
-    peer.broken = any_broken_ = true;
+  } catch (const std::exception& error) {
+    refuse(peer, error);
   }
   if (peer.in.is_full()) watch(peer);
   return moved;
+}
+
+/// The peer has sent bytes that no rank sends, or for which there is no memory. The calls will only say that the peer
+/// is lost, so the log says why.
+void TcpEndpoint::refuse(Peer& peer, const std::exception& error) {
+  if (peer.broken) return;
+  peer.broken = any_broken_ = true;
+  Log(rank_).error("transport tcp closes the connections to rank ", peer.rank, ": ", error.what());
 }
 
 /// A peer that leaves closes all its streams, and the end of one may overtake the last messages on the others. A stream

@@ -57,6 +57,7 @@ class TcpEndpoint final : public Endpoint {
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);
+  void refuse(Peer& peer, const std::exception& error);
   bool flush(Peer& peer);
   void watch(Peer& peer);
   void watch(int fd, std::uint32_t events, std::uint64_t key);

@@ -4,6 +4,8 @@
 #include <cstring>
 #include <utility>
 
+#include "net/spare_memory.hpp"
+
 namespace gossamer::tcp {
 
 void Inbox::post(std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
@@ -43,8 +45,8 @@ Message& Inbox::new_message(const Head& head) {
     match(message);
     if (!early_.empty()) match_early_ones();
   } else {
-    early_.push_back(&message);
     keep(message);
+    early_.push_back(&message);
   }
   return message;
 }
@@ -109,17 +111,20 @@ void Inbox::match_early_ones() {
 
 void Inbox::keep(Message& message) {
   if (message.waits) return;
+  if (const std::size_t bytes = std::max(message.size, waiting_bytes_ + message.size); bytes > kEnoughWaiting) {
+    expect_spare_memory(bytes, "messages that have come before their calls");
+  }
   message.own = std::make_unique_for_overwrite<std::byte[]>(message.size);
   message.target = message.own.get();
   message.waits = true;
-  waiting_bytes_ += message.size;
+  waiting_bytes_ += message.size + sizeof(Message);
 }
 
 /// Bytes that are still to come go to the receive's buffer directly.
 void Inbox::join(Message& message, Receive& receive) noexcept {
   if (message.waits) {
     if (message.begun > 0) std::memcpy(receive.buffer.data(), message.own.get(), message.size);
-    waiting_bytes_ -= message.size;
+    waiting_bytes_ -= message.size + sizeof(Message);
     message.waits = false;
     message.own.reset();
   }
@@ -134,7 +139,7 @@ void Inbox::join(Message& message, Receive& receive) noexcept {
 
 /// Bytes that are still to come go nowhere.
 void Inbox::drop(Message& message) noexcept {
-  if (std::exchange(message.waits, false)) waiting_bytes_ -= message.size;
+  if (std::exchange(message.waits, false)) waiting_bytes_ -= message.size + sizeof(Message);
   message.own.reset();
   message.target = nullptr;
   message.receive = nullptr;

@@ -16,7 +16,7 @@ class Inbox {
 
   void post(std::uint64_t tag, MutableBytes buffer, Transfer& transfer);
   /// The message of which a segment begins. Valid until arrived() has been called for that segment. Throws `corrupt`
-  /// for a head that no rank sends.
+  /// for a head that no rank sends, and `memory` if the messages without receives would exceed spare_memory().
   Message& begin_segment(const Head& head);
   void arrived(Message& message, std::size_t length) noexcept;
   /// Bytes of a segment have come.
@@ -24,7 +24,7 @@ class Inbox {
   [[nodiscard]] const Received& received() const noexcept { return received_; }
   /// Whether so many bytes wait for their receives that the peer should wait, too. Never while a receive is pending:
   /// its message may be behind the others.
-  [[nodiscard]] bool is_full() const noexcept { return waiting_bytes_ > kMostWaiting && pending_ == 0; }
+  [[nodiscard]] bool is_full() const noexcept { return waiting_bytes_ > kEnoughWaiting && pending_ == 0; }
 
   /// Does not write to the receive's buffer again.
   void abandon(Receive& receive) noexcept;
@@ -34,7 +34,7 @@ class Inbox {
   void close() noexcept;
 
  private:
-  static constexpr std::size_t kMostWaiting = std::size_t{64} << 20;
+  static constexpr std::size_t kEnoughWaiting = std::size_t{64} << 20;
 
   Message& new_message(const Head& head);
   [[nodiscard]] bool is_matched(std::uint64_t number) const noexcept;
@@ -57,7 +57,7 @@ class Inbox {
   std::uint64_t matched_ = 0;       ///< all messages up to this one have been matched, or wait for their receives
   std::deque<bool> matched_beyond_;
   std::size_t pending_ = 0;
-  std::size_t waiting_bytes_ = 0;
+  std::size_t waiting_bytes_ = 0;  ///< of the messages that wait, with their bookkeeping
   Received received_;
 };
 

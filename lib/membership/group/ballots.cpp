@@ -61,6 +61,9 @@ void Ballots::on(Name from, const Summed& summed) {
   if (is_behind(from, summed.view)) return;
   Tally& tally = tallies_.try_emplace({summed.view, summed.step}, Tally{{}, summed.door, summed.ready}).first->second;
   tally = {tally.members | Names({from}), tally.door & summed.door, tally.ready & summed.ready};
+  // A member is at most one step ahead, or in the first step of a later view.
+  constexpr std::size_t kMostTallies = 64;
+  if (tallies_.size() > kMostTallies) tallies_.erase(std::prev(tallies_.end()));
   count_sums();
 }
 
@@ -136,7 +139,7 @@ void Ballots::on(Name from, const Promise& promise) {
   std::optional<Proposal>& own = now_.proposal;
   if (promise.view != view_.number || !own || promise.ballot != own->ballot || own->next) return;
   own->promises.emplace(from, promise);
-  dead_ = dead_ | promise.dead;
+  dead_ = dead_ | (promise.dead & members_);
   count_promises();
 }
 

@@ -5,30 +5,49 @@
 #include <vector>
 
 #include "lib/membership/group/messages.hpp"
+#include "net/spare_memory.hpp"
 
 namespace gossamer::group {
 
 /// The shares that a newcomer has got, of the newest hand-over.
 class Intake {
  public:
+  /// Throws `memory` if the shares would exceed spare_memory().
   void add(Share share) {
     if (share.feed < feed_ || share.rank >= share.ranks || share.ranks > kMostMembers) return;
-    if (std::exchange(feed_, share.feed) != share.feed) shares_.clear();
+    if (share.feed != feed_) *this = Intake();
+    feed_ = share.feed;
+    expect_spare_memory(bytes_ + bytes_of(share), "the members' shares");
+    bytes_ += bytes_of(share);
     shares_[share.step].insert_or_assign(share.rank, std::move(share));
   }
   [[nodiscard]] const FeedId& feed() const noexcept { return feed_; }
   /// The shares of all members for this step, in rank order, once they are all here.
   std::optional<std::vector<Share>> take(std::uint64_t step) {
     const auto found = shares_.find(step);
-    if (found == shares_.end() || found->second.size() != found->second.begin()->second.ranks) return std::nullopt;
+    if (found == shares_.end()) return std::nullopt;
+    const auto counts_these = [&](const auto& each) { return each.second.ranks == found->second.size(); };
+    if (!std::ranges::all_of(found->second, counts_these)) return std::nullopt;
     std::vector<Share> all;
-    for (auto& [rank, share] : found->second) all.push_back(std::move(share));
+    for (auto& [rank, share] : found->second) {
+      bytes_ -= bytes_of(share);
+      all.push_back(std::move(share));
+    }
     shares_.erase(found);
     return all;
   }
 
  private:
+  static std::size_t bytes_of(const Share& share) noexcept {
+    constexpr std::size_t kBookkeeping = 256;
+    std::size_t bytes = kBookkeeping + share.bytes.size();
+    if (!share.tensors) return bytes;
+    for (const HandedTensor& tensor : *share.tensors) bytes += kBookkeeping + tensor.codec.size() + tensor.state.size();
+    return bytes;
+  }
+
   FeedId feed_;
+  std::size_t bytes_ = 0;
   std::map<std::uint64_t, std::map<std::uint32_t, Share>> shares_;  // by step and rank
 };
 

@@ -8,12 +8,18 @@
 
 #include "net/device.hpp"
 #include "net/round_trip.hpp"
+#include "net/spare_memory.hpp"
 
 namespace gossamer::group {
 namespace {
 
-/// A long frame travels as pieces, and an end that has its kind.
-enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, end_of_pieces = 3 };
+/// A long frame travels as a LongHead, and then as pieces.
+enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, long_head = 3 };
+
+struct LongHead {
+  std::uint64_t kind;
+  std::uint64_t bytes;
+};
 
 struct Life {
   bool hears = false;
@@ -29,6 +35,7 @@ auto fields(Life& life) {
 
 constexpr std::size_t kPieceBytes = 16 * 1024;
 constexpr std::size_t kPiecesAtOnce = 256;  // before other lines have their turn
+constexpr std::size_t kMostUnsent = 4 * Line::kLongestFrame;
 
 void tune(const FrameStream& stream) noexcept {
   const int unsent = 2 * kPieceBytes;  // short frames wait behind no more
@@ -75,7 +82,7 @@ void Line::take_incoming(ProvenConnection connection) {
   device_in_ = local_device(in_->fd());
   has_spoken_ = false;
   is_direct_ = connection.is_direct;
-  long_in_.clear();
+  long_in_ = {};
   heard_ = Clock::now();
 }
 
@@ -127,6 +134,7 @@ Way Line::way() const {
 // ---- Sending -------------------------------------------------------------------------------------------------------
 
 void Line::send(std::uint32_t kind, Bytes payload) {
+  if (out_ && out_->stream.unsent_bytes() > kMostUnsent) return give_up();  // The other side asks, but does not read.
   if (out_) return out_->stream.send(kind, payload);
   if (!reach_) waiting_.push_back({kind, {payload.begin(), payload.end()}});
 }
@@ -169,11 +177,10 @@ void Line::write_long() {
   for (std::size_t i = 0; i < kPiecesAtOnce && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
     LongFrame& frame = long_out_.front();
     const std::size_t bytes = std::min(kPieceBytes, frame.payload->size() - frame.sent);
+    if (frame.sent == 0) send(long_head, bytes_in(LongHead{frame.kind, frame.payload->size()}));
     send(piece, Bytes(*frame.payload).subspan(frame.sent, bytes));
     frame.sent += bytes;
-    if (frame.sent < frame.payload->size()) continue;
-    send(end_of_pieces, bytes_in(frame.kind));
-    long_out_.pop_front();
+    if (frame.sent == frame.payload->size()) long_out_.pop_front();
   }
 }
 
@@ -188,23 +195,27 @@ std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point 
   if (!in_) return std::nullopt;
   const Seconds late = lateness(now);
   std::size_t count = 0;
+  std::size_t bytes = 0;
   bool is_over = false;
   try {
     // poll() reports what is left in the system's buffer, but not in the stream's.
-    while (count < kPiecesAtOnce || in_->has_frame()) {
+    while ((count < kPiecesAtOnce && bytes < kLongestFrame) || in_->has_frame()) {
       std::optional<Frame> frame = in_->next();
       if (!frame) break;
+      bytes += frame->payload.size();
       take(std::move(*frame), frames);
       ++count;
     }
     is_over = in_->ended();
     has_spoken_ |= count > 0;
     has_died_ = is_over && in_->end_reason() == 0 && has_spoken_ && is_direct_ && self_.trusts_closes;
-  } catch (const Error&) {
+  } catch (const Error& error) {
+    if (error.status() == Status::memory) throw;
     is_over = true;  // bytes that no process of a group sends
   }
   if (is_over) {
     in_.reset();
+    long_in_ = {};
     has_gap_ = true;
   }
   if (count == 0) return std::nullopt;
@@ -220,16 +231,33 @@ void Line::take(Frame frame, std::vector<Frame>& frames) {
     says_forking_ = life.is_forking;
     own_pause_ = std::chrono::milliseconds(life.pause_milliseconds);
     missed_ = std::move(life.missed);
+  } else if (frame.kind == long_head) {
+    begin_long(frame.payload);
   } else if (frame.kind == piece) {
-    if (!self_.is_member) long_in_.insert(long_in_.end(), frame.payload.begin(), frame.payload.end());
-    long_bytes_ += frame.payload.size();
-  } else if (frame.kind == end_of_pieces) {
-    const auto kind = ByteReader(frame.payload).get<std::uint32_t>();
-    Blob whole = std::exchange(long_in_, {});
-    if (!self_.is_member) frames.push_back({kind, std::move(whole)});
+    take_piece(frame.payload, frames);
   } else {
     frames.push_back(std::move(frame));
   }
+}
+
+void Line::begin_long(Bytes head) {
+  const auto [kind, bytes] = ByteReader(head).get<LongHead>();
+  if (!self_.is_member) expect_spare_memory(bytes, "a member's share of the state");
+  long_in_ = {{static_cast<std::uint32_t>(kind), {}}, bytes};
+}
+
+void Line::take_piece(Bytes bytes, std::vector<Frame>& frames) {
+  if (bytes.size() > long_in_.lacking) fail(Status::corrupt, "a piece beyond the end of its frame");
+  Blob& payload = long_in_.frame.payload;
+  if (!self_.is_member) {
+    payload.reserve(payload.size() + long_in_.lacking);
+    payload.insert(payload.end(), bytes.begin(), bytes.end());
+  }
+  long_bytes_ += bytes.size();
+  long_in_.lacking -= bytes.size();
+  if (long_in_.lacking > 0) return;
+  Frame whole = std::exchange(long_in_, {}).frame;
+  if (!self_.is_member) frames.push_back(std::move(whole));
 }
 
 // ---- Whether the other process is there ----------------------------------------------------------------------------

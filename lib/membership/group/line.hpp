@@ -43,7 +43,7 @@ class Line {
 
   /// Frames wait while the first connection is being made, and are dropped while a lost line has none.
   void send(std::uint32_t kind, Bytes payload);
-  /// A frame of any length, which other frames overtake. Members take none.
+  /// A frame of up to the other side's spare_memory(), which other frames overtake. Members take none.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
   /// Says that this process lives, whether it hears the other, and what its Identity says of its state.
   void beat();
@@ -54,7 +54,7 @@ class Line {
 
   /// Dials, and sends what waits. `ready`: the descriptors that have something to report, ascending.
   void write(const std::vector<int>& ready);
-  /// Appends the frames that have come. Returns what lateness() was, if anything has come.
+  /// Appends the frames that have come. Returns what lateness() was, if anything has come. Throws `memory`.
   std::optional<Seconds> read(std::vector<Frame>& frames, Clock::time_point now);
   /// What has changed since the last call, in order.
   std::vector<Reach> judge(Seconds patience, Clock::time_point now);
@@ -100,6 +100,10 @@ class Line {
     FrameStream stream;
     std::optional<ClosedInChildren> guard;
   };
+  struct ArrivingFrame {
+    Frame frame;
+    std::size_t lacking = 0;  // bytes
+  };
   struct LongFrame {
     std::uint32_t kind;
     std::shared_ptr<const Blob> payload;
@@ -112,6 +116,8 @@ class Line {
   void dial_way_back();
   void write_long();
   void take(Frame frame, std::vector<Frame>& frames);
+  void begin_long(Bytes head);
+  void take_piece(Bytes bytes, std::vector<Frame>& frames);
   [[nodiscard]] bool is_stalled() const noexcept;
 
   const Identity& self_;
@@ -130,7 +136,7 @@ class Line {
   bool is_direct_ = false;      // in_
   std::vector<Frame> waiting_;  // for out_
   std::deque<LongFrame> long_out_;
-  Blob long_in_;
+  ArrivingFrame long_in_;
   std::uint64_t long_bytes_ = 0;
   Seconds round_trip_{0};
   std::string device_out_;

@@ -103,8 +103,12 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::ranges::sort(ready);
   Names called;  // their streams may have read more than the hello
-  const auto needs_way_back = [this](Name other) { return to(other).needs_way_back(); };
+  const auto needs_way_back = [this](Name other) { return has_room_for(other) && to(other).needs_way_back(); };
   for (ProvenConnection& connection : handshakes_.step(ready, needs_way_back)) {
+    if (!has_room_for(connection.name)) {
+      reset_connection(connection.stream);  // A close in order would prove a death.
+      continue;
+    }
     called.insert(connection.name);
     Line& line = to(connection.name);
     line.take_call(std::move(connection));

@@ -30,6 +30,10 @@ class Lines {
   void prefer_device(std::string_view device) { self_.contact = Contact::of_listener(handshakes_.port(), device); }
   /// Made if there is none.
   Line& to(Name other);
+  /// Whether there is a line to `other`, or may be made on the word of another process.
+  [[nodiscard]] bool has_room_for(Name other) const noexcept {
+    return lines_.size() < kMostLines || lines_.contains(other);
+  }
   [[nodiscard]] const std::map<Name, Line>& all() const noexcept { return lines_; }
   /// This process is now one of these members, in rank order. Lines to others end when they have been lost for a while.
   void set_members(const std::vector<Name>& members);

@@ -121,4 +121,13 @@ inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, 
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 
+// These throw `corrupt` for what no process of a group says.
+inline void expect_valid(const View& view) {
+  if (view.members.size() > kMostMembers) fail(Status::corrupt, "a view of ", view.members.size(), " members");
+  if (Names(view.members).size() != view.members.size()) fail(Status::corrupt, "a view with a member twice");
+}
+inline void expect_valid(const Roster& roster) {
+  if (roster.members.size() > kMostMembers) fail(Status::corrupt, "a roster of ", roster.members.size(), " members");
+}
+
 }  // namespace gossamer::group

@@ -11,7 +11,8 @@
 #include "base/error.hpp"
 #include "lib/membership/group/view.hpp"
 
-/// Messages as bytes. A message is an aggregate for which fields(message) ties its members together.
+/// Messages as bytes. A message is an aggregate for which fields(message) ties its members together. If there is
+/// an expect_valid(message), it checks each message that is unpacked.
 namespace gossamer::group {
 
 using Blob = std::vector<std::byte>;
@@ -82,7 +83,10 @@ class Unpacker {
     const Bytes all = reader_.take(reader_.get<std::uint64_t>());
     text.assign(reinterpret_cast<const char*>(all.data()), all.size());
   }
-  void get(Names& names) { names = Names(next<std::vector<Name>>()); }
+  void get(Names& names) {
+    names = Names(next<std::vector<Name>>());
+    if (names.size() > 2 * kMostLines) fail(Status::corrupt, "a set of ", names.size(), " processes");
+  }
   template <typename T>
   void get(std::vector<T>& values) {
     for (auto left = reader_.get<std::uint64_t>(); left > 0; --left) values.push_back(next<T>());
@@ -101,6 +105,7 @@ class Unpacker {
   template <HasFields T>
   void get(T& message) {
     std::apply([this](auto&... each) { (get(each), ...); }, fields(message));
+    if constexpr (requires { expect_valid(message); }) expect_valid(message);
   }
 
   template <typename T>

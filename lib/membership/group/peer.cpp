@@ -50,7 +50,8 @@ void Peer::receive(Name from, Bytes bytes) {
     auto [of_group, content] = unpack<Envelope>(bytes);
     if (of_group != group() || of_group == 0) return;
     std::visit([&](auto& each) { on(from, std::move(each)); }, content);
-  } catch (const Error&) {
+  } catch (const Error& error) {
+    if (error.status() == Status::memory) throw;
     lines_.to(from).give_up();  // bytes that no process of a group sends
   }
 }
@@ -156,6 +157,7 @@ Roster Peer::roster() {
 }
 
 void Peer::on(Name /*from*/, const Roster& roster) {
+  for (const Address& member : roster.members) Contact::from_blob(member.contact);  // Throws before anything changes.
   last_roster_ = roster;
   known_members_.clear();
   for (const Address& member : roster.members) known_members_.insert(member.name);
@@ -164,7 +166,8 @@ void Peer::on(Name /*from*/, const Roster& roster) {
 
 void Peer::introduce(const Roster& others) {
   for (const Address& other : others.members) {
-    if (other.name != name()) lines_.to(other.name).introduce(Contact::from_blob(other.contact));
+    if (other.name == name() || !lines_.has_room_for(other.name)) continue;
+    lines_.to(other.name).introduce(Contact::from_blob(other.contact));
   }
 }
 
@@ -185,7 +188,14 @@ void Peer::contribute(const Gathered& mine) {
 }
 
 void Peer::on(Name from, const Gathered& part) {
-  if (!ballots_.is_behind(from, part.view)) gathered(part.view, part.exchange).insert_or_assign(from, part.bytes);
+  if (ballots_.is_behind(from, part.view)) return;
+  gathered(part.view, part.exchange).insert_or_assign(from, part.bytes);
+  // A member is at most one exchange ahead. Its older parts belong to views that have ended.
+  std::size_t newer = 0;
+  for (auto each = gathered_.rbegin(); each != gathered_.rend(); ++each) {
+    if (each->second.contains(from) && ++newer > 2) each->second.erase(from);
+  }
+  std::erase_if(gathered_, [](const auto& each) { return each.second.empty(); });
 }
 
 // ---- Farewells -----------------------------------------------------------------------------------------------------
@@ -333,7 +343,7 @@ void Peer::feed(Name newcomer, std::shared_ptr<const Blob> envelope) {
 }
 
 void Peer::on(Name /*from*/, Share share) {
-  intake_.add(std::move(share));
+  if (ballots_.view().number == 0) intake_.add(std::move(share));
 }
 
 std::uint64_t Peer::bytes_taken_in() const noexcept {

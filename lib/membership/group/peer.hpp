@@ -34,6 +34,9 @@ class Peer {
   [[nodiscard]] std::vector<pollfd> waits_for() const;
   /// Does what is due after a sleep on them.
   void serve(const std::vector<pollfd>& polled);
+  /// Takes an Envelope, as serve() does. Bytes that no process of a group sends end the connection to the sender.
+  /// Throws `memory` if a newcomer gets more than it can keep.
+  void receive(Name from, Bytes bytes);
   /// Sends what is to be sent, and proposes a view if that is due.
   void settle();
   /// When serve() is due at the latest.
@@ -105,7 +108,6 @@ class Peer {
   [[nodiscard]] const Names& known_members() const noexcept { return known_members_; }
 
  private:
-  void receive(Name from, Bytes bytes);
   void on(Name from, const Message& message) { ballots_.receive(from, message); }
   void on(Name from, const Knock& knock);
   void on(Name from, const Refusal& refusal);

@@ -12,6 +12,8 @@ namespace gossamer::group {
 using Name = std::uint64_t;
 
 constexpr std::size_t kMostMembers = 256;
+/// A process has lines to so many members, newcomers and processes that have just gone.
+constexpr std::size_t kMostLines = 4 * kMostMembers;
 
 /// A set of names, ascending.
 class Names {

@@ -1,0 +1,144 @@
+// Another process announces or sends more bytes than the receiver's `ulimit -v` allows. The receiver refuses them in
+// words, or forgets them. It never runs out of memory.
+#include <doctest/doctest.h>
+#include <sys/resource.h>
+
+#include <fstream>
+#include <future>
+#include <numeric>
+
+#include "lib/membership/group/peer.hpp"
+#include "tests/fuzz/processes.hpp"
+#include "tests/support/processes.hpp"
+#include "transport/tcp/inbox.hpp"
+
+namespace gossamer::test::limits_process_test {
+
+using namespace group;  // NOLINT(google-build-using-namespace): most names below are of it
+
+constexpr std::size_t kMiB = 1 << 20;
+constexpr std::uint64_t kGroup = 1;
+
+/// Runs body(cap) in a process of its own, more than half of whose `cap` bytes of addresses are free.
+Outcome under_a_cap(const std::function<void(std::size_t)>& body) {
+  const auto capped = [&](int, ForkedRanks&) {
+    std::size_t pages = 0;
+    std::ifstream("/proc/self/statm") >> pages;
+    const std::size_t cap = 2 * pages * static_cast<std::size_t>(getpagesize()) + 256 * kMiB;
+    const rlimit limit{cap, cap};
+    fuzz::promise(setrlimit(RLIMIT_AS, &limit) == 0, "the cap holds");
+    body(cap);
+    return std::string("done");
+  };
+  return run_processes(1, kHangSeconds, capped).front();
+}
+
+void check_refusal(const Outcome& outcome, std::string_view what) {
+  INFO(outcome.said);
+  CHECK(outcome.status == Status::memory);
+  CHECK(outcome.said.starts_with(what));
+  CHECK(outcome.said.ends_with("ulimit -v"));
+}
+
+/// Gives a newcomer the messages make(0), make(1), … until they have more than `bytes` bytes.
+void flood(Peer& peer, std::size_t bytes, const std::function<decltype(Envelope::content)(std::uint64_t)>& make) {
+  peer.lines().affiliate({kGroup, {}});
+  for (std::size_t sent = 0, i = 0; sent <= bytes; ++i) {
+    const Blob message = pack(Envelope{kGroup, make(i)});
+    peer.receive(2, message);
+    sent += message.size();
+  }
+}
+
+Peer newcomer() {
+  return {fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60, {}};
+}
+
+TEST_CASE("transport tcp refuses early messages beyond half of the memory, be they long or empty") {
+  for (const std::uint64_t size : {~std::uint64_t{0}, std::uint64_t{1} << 40, kMiB, std::uint64_t{0}}) {
+    CAPTURE(size);
+    const Outcome outcome = under_a_cap([size](std::size_t) {
+      tcp::Inbox inbox(0);
+      for (std::uint64_t number = 1;; ++number) inbox.arrived(inbox.begin_segment({1, number, size, 0, 0, 0}), 0);
+    });
+    check_refusal(outcome, "messages that have come before their calls");
+  }
+}
+
+TEST_CASE("a newcomer refuses a share beyond half of the memory at the share's first bytes") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    const Identity self = fuzz::identity_of(1);
+    Line line(self, 2);
+    constexpr std::uint32_t kLongHead = 3;
+    FrameStream other = fuzz::connect_line(line, false);
+    other.send(kLongHead, bytes_in(std::array<std::uint64_t, 2>{Line::kFirstKind, cap / 2 + 1}));
+    std::vector<Frame> frames;
+    line.read(frames, Clock::now());
+  });
+  check_refusal(outcome, "a member's share");
+}
+
+TEST_CASE("a newcomer refuses shares that exceed half of the memory together") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    Peer peer = newcomer();
+    flood(peer, cap, [](std::uint64_t step) { return Share{{1, 0}, step, 0, 2, Blob(kMiB), {}}; });
+  });
+  check_refusal(outcome, "the members' shares");
+}
+
+TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far ahead") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    Peer peer = newcomer();
+    flood(peer, cap, [](std::uint64_t exchange) { return Gathered{2, exchange, Blob(kMiB)}; });
+    std::vector<Name> names(kMostLines);
+    std::iota(names.begin(), names.end(), 1);
+    const Names door(names);
+    for (std::uint64_t step = 0; step < cap / (sizeof(Name) * kMostLines); ++step) {
+      peer.ballots().receive(2, Summed{2, step, door, {}});
+    }
+  });
+  CHECK(outcome.said == "done");
+}
+
+TEST_CASE("a process makes a limited number of lines on the word of others") {
+  Peer peer = newcomer();
+  const Blob contact = fuzz::some_contact().blob();
+  flood(peer, 4 * kMostLines * contact.size(), [&](Name name) { return Referral{{2 + name, contact}}; });
+  CHECK(peer.lines().all().size() == kMostLines);
+}
+
+TEST_CASE("a line gives up a process that does not read") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    const Identity self = fuzz::identity_of(1);
+    Line line(self, 2);
+    const FrameStream deaf = fuzz::connect_line(line, true);
+    const Blob answer(kMiB);
+    for (std::size_t sent = 0; sent <= cap; sent += answer.size()) {
+      line.send(Line::kFirstKind, answer);
+      line.judge(Seconds(60), Clock::now());
+    }
+  });
+  CHECK(outcome.said == "done");
+}
+
+TEST_CASE("rank 0 ends a rendezvous at which a rank sends without end") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    const Rendezvous rendezvous = fuzz::rendezvous_of(0, 2, local_port(fuzz::listen_on_loopback()));
+    auto root = std::async(std::launch::async, [&] { root_rendezvous(rendezvous, fuzz::kSilent)->allgather({}); });
+    fuzz::Caller member(rendezvous.ports.front());
+    fuzz::take_second_seat(member);
+    const fuzz::wire::Left harmless{1, 1};  // news of a parent that rank 1 does not have
+    Blob news(64 * 1024);
+    ByteWriter(news).put(harmless);
+    for (std::size_t sent = 0; sent <= cap && !member.stream.ended(); sent += news.size()) {
+      member.stream.send(fuzz::wire::left, news);
+      for (; member.stream.wants_write() && !member.stream.ended(); member.stream.next()) member.stream.flush();
+    }
+    root.get();
+  });
+  INFO(outcome.said);
+  CHECK(outcome.status == Status::peer);
+  CHECK(outcome.in_time);
+}
+
+}  // namespace gossamer::test::limits_process_test

@@ -1,0 +1,80 @@
+// The parsers of what other processes send, on seeded mutations of honest inputs, and on what scripts/fuzz.sh has
+// found.
+#include "tests/fuzz/parsers.hpp"
+
+#include <doctest/doctest.h>
+
+#include <numeric>
+#include <random>
+
+#include "lib/membership/group/peer.hpp"
+#include "tests/fuzz/processes.hpp"
+
+namespace gossamer::test::parsers_test {
+
+using namespace group;  // NOLINT(google-build-using-namespace): most names below are of it
+
+constexpr std::uint64_t kGroup = 1;
+
+/// A process with the name 1, which holds the state of step 0.
+struct Newcomer {
+  Newcomer() {
+    peer.lines().affiliate({kGroup, {}});
+    peer.ballots().hold(0);
+  }
+  void hear(decltype(Envelope::content) content) { peer.receive(2, pack(Envelope{kGroup, std::move(content)})); }
+
+  Peer peer{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60, {}};
+};
+
+TEST_CASE("every parser keeps its promises on an honest input, and on mutations of that input") {
+  constexpr unsigned kSeeds = 200;
+  for (const fuzz::Parser& parser : fuzz::parsers()) {
+    const fuzz::Input example = parser.example();
+    CAPTURE(std::string(parser.name));
+    parser.read(example);
+    for (unsigned seed = 0; seed < kSeeds; ++seed) {
+      CAPTURE(seed);
+      std::mt19937 random(seed);
+      fuzz::Input input = example;
+      for (unsigned i = 0; i <= seed % 3; ++i) {
+        input[random() % input.size()] = static_cast<std::byte>(random() % (seed % 2 == 0 ? 4 : 256));
+      }
+      CHECK_NOTHROW(parser.read(input));
+    }
+  }
+}
+
+TEST_CASE("nobody enters a view with a member twice, or with too many members") {
+  const auto enters = [](std::vector<Name> members) {
+    Newcomer newcomer;
+    newcomer.hear(Message(Decided{{.number = 2, .members = std::move(members)}}));
+    return newcomer.peer.is_member();
+  };
+  std::vector<Name> members(kMostMembers);
+  std::iota(members.begin(), members.end(), 1);
+  CHECK(enters(members));
+  members.push_back(kMostMembers + 1);
+  CHECK(!enters(members));
+  CHECK(!enters({1, 2, 2}));
+}
+
+TEST_CASE("a newcomer keeps nothing of a roster with a broken contact") {
+  Newcomer newcomer;
+  newcomer.hear(Roster{{{2, fuzz::some_contact().blob()}}});
+  newcomer.hear(Roster{{{3, fuzz::some_contact().blob()}, {4, Blob(3)}}});
+  CHECK(newcomer.peer.known_members() == Names({2}));
+}
+
+TEST_CASE("shares are complete only if all count the same number of members") {
+  const auto are_complete = [](std::uint32_t rank, std::uint32_t ranks) {
+    Newcomer newcomer;
+    newcomer.hear(Share{{1, 0}, 0, 0, 2, {}, {}});
+    newcomer.hear(Share{{1, 0}, 0, rank, ranks, {}, {}});
+    return newcomer.peer.intake().take(0).has_value();
+  };
+  CHECK(are_complete(1, 2));
+  CHECK(!are_complete(5, 6));
+}
+
+}  // namespace gossamer::test::parsers_test

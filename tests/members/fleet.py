@@ -104,9 +104,9 @@ def free_port():
 class Lab:
     """Emulated hosts. Exits with 77 where there can be none."""
 
-    def __init__(self, hosts, *links):
+    def __init__(self, hosts, *links, name="members"):
         self.hosts = hosts
-        self.name = f"members{os.getpid()}"
+        self.name = f"{name}{os.getpid()}"
         self.netlab = [str(NETLAB), "-l", self.name]
         code = subprocess.run([*self.netlab, "up", str(hosts), *links]).returncode
         if code != 0:
@@ -139,6 +139,10 @@ class Lab:
 
     def run(self, host, *command):
         subprocess.run(["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", *command], check=True)
+
+    def connections(self, host):
+        command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "ss", "-Htn", "state", "established"]
+        return len(subprocess.check_output(command).splitlines())
 
     def cut(self, some, others, how="drop"):
         """Until mend(), no packet gets from one side to the other."""

@@ -133,6 +133,18 @@ class Returns(unittest.TestCase):
                 fleet.works([*others, fleet.start(0, 0)])
 
 
+class FarHosts(unittest.TestCase):
+    def test_further_connections_come_only_with_the_traffic(self):
+        """This round trip allows 16 connections for data. Members have three more, and a fourth for a moment."""
+        with Lab(2, "100mbit", "--rtt", "90ms", name="far") as far:
+            with Fleet("", far, weights=64) as fleet:
+                fleet.works(fleet.found(2))
+                self.assertLessEqual(far.connections(0), 1 + 4)
+            with Fleet("", far, weights=1 << 18) as fleet:
+                fleet.found(2)
+                fleet.until(lambda: far.connections(0) >= 16 + 3, "no further connections come")
+
+
 if __name__ == "__main__":
     with Lab(4, "1gbit") as lab:
         unittest.main()

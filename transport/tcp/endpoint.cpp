@@ -100,8 +100,9 @@ void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
   settings_.apply(bytes.socket());
   Stream& stream = *peer.streams.emplace_back(std::make_unique<Stream>(std::move(bytes)));
   if (outcome.is_first_outgoing) {
-    const std::size_t wanted = settings_.connections_for(round_trip_seconds(stream.socket()), connected_);
-    for (std::size_t i = 1; i < wanted; ++i) handshakes_.connect_again(peer.rank, stream.socket());
+    peer.dialled = 1;
+    peer.most_dialled = settings_.connections_for(round_trip_seconds(stream.socket()), connected_);
+    dial_for(peer, 0);
   }
   if (peer.streams.size() == 2) limit_unsent(*peer.streams.front());
   if (peer.streams.size() >= 2) limit_unsent(stream);
@@ -113,6 +114,17 @@ void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
   flush(peer);
 }
 
+/// Under connections=auto further connections come with the traffic. A handshake by TLS takes milliseconds of a core,
+/// and many neighbours only get headers.
+void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
+  constexpr std::uint64_t kBytesForEach = 64 << 10;
+  peer.posted_bytes += bytes;
+  for (; peer.dialled < peer.most_dialled; ++peer.dialled) {
+    if (settings_.connections == 0 && peer.posted_bytes < peer.dialled * kBytesForEach) return;
+    handshakes_.connect_again(peer.rank, peer.streams.front()->socket());
+  }
+}
+
 // ---- Messages ------------------------------------------------------------------------------------------------------
 
 void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) {
@@ -121,6 +133,7 @@ void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
     transfer.peer = peer;
     return settle(transfer, Status::peer, 0);
   }
+  dial_for(to, data.size());
   Send& send = to.out.post(tag, data, transfer);
   flush(to);  // completes no other send: all streams that have one to complete are blocked
   if (transfer.state == Transfer::State::pending) send.posted = true;
@@ -128,6 +141,7 @@ void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
 
 void TcpEndpoint::receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
   Peer& from = connected_peer(peer);
+  dial_for(from, buffer.size());
   const bool was_full = from.in.is_full();
   from.in.post(tag, buffer, transfer);
   if (from.failed && transfer.state == Transfer::State::pending) {

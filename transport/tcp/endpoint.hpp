@@ -48,12 +48,17 @@ class TcpEndpoint final : public Endpoint {
     Outbox out;
     std::vector<std::unique_ptr<Stream>> streams;
     std::size_t turn = 0;  ///< the stream that writes next
+    /// Both numbers count connections. They are 0 unless this rank has dialled the first connection.
+    std::size_t dialled = 0;
+    std::size_t most_dialled = 0;
+    std::uint64_t posted_bytes = 0;  ///< of all sends and receives
   };
 
   Peer& peer_at(int rank);
   Peer& connected_peer(int rank);
   bool meet();
   void add_stream(RankHandshakes::Outcome outcome);
+  void dial_for(Peer& peer, std::size_t bytes);
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);

@@ -22,18 +22,19 @@ compare() {
   simulated=$("$gossamer" simulate --json "${@:3}" | number_of seconds)
   awk -v cells="$1" -v other="$2" -v own="$simulated" 'BEGIN {
     off = 100 * (own / other - 1)
-    printf "| %s | %.4g | %.4g | %+.1f %% |\n", cells, 1e3 * other, 1e3 * own, off
+    printf "| %s | %g | %g | %+.1f %% |\n", cells, sprintf("%.4g", 1e3 * other), sprintf("%.4g", 1e3 * own), off
     exit off < -10 || off > 10
   }' || touch "$work/failed"
 }
 
-# smooth_links MEGABITS: after each pause netlab.sh lets 256 KiB through at once, which no wire does. That matters
-# between racks, where links take turns. Smooth links take more of the processor, and two cores serve only a few.
-smooth_links() {
+# as_in_a_cluster MEGABITS BURST: lets the wire decide instead of TCP. No queue overflows, and no connection starts
+# slowly again after a pause. After a pause a link lets BURST bytes through at once, which no wire does.
+as_in_a_cluster() {
   local namespace device
   for namespace in $(ip netns list | awk '/^gosslab-simulator-/ { print $1 }'); do
+    ip netns exec "$namespace" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_slow_start_after_idle'
     for device in $(tc -n "$namespace" qdisc show | awk '$2 == "tbf" { print $5 }'); do
-      tc -n "$namespace" qdisc replace dev "$device" root tbf rate "$1mbit" burst 16kb latency 200ms
+      tc -n "$namespace" qdisc replace dev "$device" root tbf rate "$1mbit" burst "$2" latency 2s
     done
   done
 }
@@ -41,13 +42,14 @@ smooth_links() {
 # on_hosts HOSTS MEGABITS RACKS OP TOPOLOGY CODEC BYTES: each rack's uplink has the rate of a host's link.
 on_hosts() {
   local hosts=$1 megabits=$2 racks=$3 seconds rate in_racks=()
-  "${lab[@]}" up "$hosts" "${megabits}mbit" "$racks" "${megabits}mbit" --tcp reno
-  [ "$racks" = 0 ] || smooth_links "$megabits"
+  "${lab[@]}" up "$hosts" "${megabits}mbit" "$racks" "${megabits}mbit"
+  # Bursts matter between racks, where links take turns. Small bursts take more of the processor than 32 hosts leave.
+  as_in_a_cluster "$megabits" "$((racks > 0 ? 16 : 256))kb"
   # netlab.sh deals hosts out to the racks in turn, but the simulator fills one rack after the other.
   # shellcheck disable=SC2016  # each host's shell expands
   seconds=$(timeout 300 "${lab[@]}" run "$hosts" -- sh -c 'RANK=$((RANK % $0 * WORLD_SIZE / $0 + RANK / $0)) exec "$@"' \
-    $((racks > 0 ? racks : 1)) "$gossamer" perf --json --transport tcp -o "${4/allreduce/mean}" -t "$5" -c "$6" \
-    -b "$7" -e "$7" -w 0 -n 3 | number_of median_seconds)
+    $((racks > 0 ? racks : 1)) "$gossamer" perf --json --transport tcp:congestion=reno -o "${4/allreduce/mean}" \
+    -t "$5" -c "$6" -b "$7" -e "$7" -w 0 -n 3 | number_of median_seconds)
   "${lab[@]}" down
   rate=$((megabits * 1000 * 1448 / 1514))kbit  # TCP's share of a frame
   [ "$racks" = 0 ] || in_racks=(--racks "$racks" --uplink "$rate")
@@ -65,7 +67,7 @@ hosts_table() {
   on_hosts 16 50 0 allreduce torus:4x4 bf16 4M
   on_hosts 16 50 0 mix ring identity 2M
   on_hosts 32 25 0 allreduce ring identity 2M
-  on_hosts 32 50 0 allreduce hypercube identity 4M
+  on_hosts 32 25 0 allreduce hypercube identity 16M
 }
 
 # under_simgrid GIGABITS OP TOPOLOGY CODEC BYTES: a message passes two links of 1 µs.

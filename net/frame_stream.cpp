@@ -62,6 +62,8 @@ void FrameStream::send(std::uint32_t kind, Bytes payload) {
   }
   const Header header{kMagic, kind, static_cast<std::uint32_t>(payload.size())};
   const auto* begin = reinterpret_cast<const std::byte*>(&header);
+  // For a slow reader the buffer may never run empty.
+  if (sent_ > unsent_bytes()) out_.erase(out_.begin(), out_.begin() + static_cast<std::ptrdiff_t>(std::exchange(sent_, 0)));
   out_.insert(out_.end(), begin, begin + sizeof header);
   out_.insert(out_.end(), payload.begin(), payload.end());
   flush();

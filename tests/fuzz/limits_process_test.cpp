@@ -78,12 +78,21 @@ TEST_CASE("a newcomer refuses a share beyond half of the memory at the share's f
   check_refusal(outcome, "a member's share");
 }
 
-TEST_CASE("a newcomer refuses shares that exceed half of the memory together") {
+TEST_CASE("a newcomer refuses shares of a state that exceed half of the memory together") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    Peer peer = newcomer();
+    flood(peer, cap, [&](std::uint32_t rank) { return Share{{1, 0}, 0, rank, kMostMembers, Blob(cap / 64), {}}; });
+  });
+  check_refusal(outcome, "the members' shares");
+}
+
+TEST_CASE("a newcomer stops following when the sums of steps exceed half of the memory") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
     Peer peer = newcomer();
     flood(peer, cap, [](std::uint64_t step) { return Share{{1, 0}, step, 0, 2, Blob(kMiB), {}}; });
+    fuzz::promise(peer.is_out(), "the newcomer begins anew");
   });
-  check_refusal(outcome, "the members' shares");
+  CHECK(outcome.said == "done");
 }
 
 TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far ahead") {
@@ -116,6 +125,19 @@ TEST_CASE("a line gives up a process that does not read") {
     for (std::size_t sent = 0; sent <= cap; sent += answer.size()) {
       line.send(Line::kFirstKind, answer);
       line.judge(Seconds(60), Clock::now());
+    }
+  });
+  CHECK(outcome.said == "done");
+}
+
+TEST_CASE("a stream keeps no bytes that a slow reader has taken") {
+  const Outcome outcome = under_a_cap([](std::size_t cap) {
+    auto [near, far] = fuzz::socket_pair();
+    FrameStream writer(std::move(near), 0);
+    Blob bytes(kMiB);
+    for (std::size_t sent = 0; sent <= cap; sent += bytes.size()) {
+      writer.send(1, bytes);
+      for (; writer.unsent_bytes() > 2 * kMiB; writer.flush()) recv(far.get(), bytes.data(), bytes.size(), 0);
     }
   });
   CHECK(outcome.said == "done");

@@ -292,7 +292,7 @@ void read_envelopes(Bytes input) {
   Line way_to_peer(knocker, 1);
   connect_lines(peer.lines().to(kKnocker), way_to_peer);
   peer.lines().affiliate({kGroup, {}});
-  peer.describe_program("");
+  peer.describe_program("", 0);
   peer.ballots().hold(0);
   const std::vector<Move> moves = moves_in(input);
   if (!moves.empty() && moves.front().kind == is_founded) {

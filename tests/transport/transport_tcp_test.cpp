@@ -3,9 +3,11 @@
 #include <cstdlib>
 
 #include "net/contact.hpp"
+#include "net/frame_stream.hpp"
 #include "tests/transport/transport_conformance.hpp"
 #include "tests/transport/transport_failures.hpp"
 #include "tests/transport/transport_processes.hpp"
+#include "transport/tcp/operation.hpp"
 
 namespace gossamer::test::transport_tcp_test {
 namespace {
@@ -232,6 +234,46 @@ TEST_CASE("tcp: bytes that are no address are refused, naming the rank") {
   CHECK_THROWS_WITH_AS(endpoint->connect(3, {}, true), doctest::Contains("rank 3 sent 0 bytes"), Error);
   address[2] ^= std::byte{1};
   CHECK_THROWS_WITH_AS(endpoint->connect(3, address, true), doctest::Contains("no tcp address"), Error);
+}
+
+TEST_CASE("tcp: the last message of a rank that has left may come behind the late welcome of a further connection") {
+  constexpr std::uint32_t kWelcome = 2;
+  const std::unique_ptr<Endpoint> zero = open_tcp("tcp:connections=2", 0);
+  const Fd listener = listen_on(0);  // The test plays rank 1.
+  std::vector<std::byte> address = zero->address();
+  std::ranges::copy(Contact::of_listener(local_port(listener), "").blob(), address.begin() + 16);
+  const Bytes answer = Bytes(address).subspan(8, 8);
+  zero->connect(1, address, true);
+  const Deadline deadline = Deadline::in(World::kPatienceSeconds);
+  const auto take_call = [&] {
+    Fd socket;
+    for (; !socket.valid() && !deadline.expired(); socket = accept_on(listener)) zero->progress();
+    FrameStream stream(std::move(socket), 100);
+    while (!stream.next() && !deadline.expired()) zero->progress();
+    return stream;
+  };
+  FrameStream first = take_call();
+  first.send(kWelcome, answer);
+  FrameStream second = take_call();
+  Transfer receive;
+  zero->receive(1, 7, {}, receive);
+  first.disconnect();
+  for (int turn = 0; turn < 1000; ++turn) zero->progress();
+
+  SUBCASE("the message comes") {
+    second.send(kWelcome, answer);
+    const tcp::Head message{.tag = 7, .number = 1, .size = 0, .offset = 0, .length = 0, .after = 0};
+    ::send(second.fd(), &message, sizeof message, MSG_NOSIGNAL);
+    second.disconnect();
+    while (receive.state == Transfer::State::pending && !deadline.expired()) zero->progress();
+    CHECK(receive.status == Status::ok);
+  }
+  SUBCASE("no welcome comes") {
+    second.disconnect();
+    while (receive.state == Transfer::State::pending && !deadline.expired()) zero->progress();
+    CHECK(receive.status == Status::peer);
+  }
+  CHECK(receive.state == Transfer::State::done);
 }
 
 TEST_CASE("tcp says how ranks are connected") {

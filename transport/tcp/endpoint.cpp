@@ -91,8 +91,12 @@ void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
   Peer& peer = peer_at(outcome.rank);
   if (peer.failed) return;
   if (!outcome.no_route.empty()) {
-    if (!outcome.is_first_outgoing) return;  // those that there are will do
-    peer.no_route = outcome.no_route;
+    if (outcome.is_first_outgoing) {
+      peer.no_route = outcome.no_route;
+    } else {
+      ++peer.refused;
+      if (peer.streams.empty() || !peer.has_left()) return;  // Those that there are will do.
+    }
     peer.broken = any_broken_ = true;
     return;
   }
@@ -121,7 +125,7 @@ void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
   peer.posted_bytes += bytes;
   for (; peer.dialled < peer.most_dialled; ++peer.dialled) {
     if (settings_.connections == 0 && peer.posted_bytes < peer.dialled * kBytesForEach) return;
-    handshakes_.connect_again(peer.rank, peer.streams.front()->socket());
+    if (!handshakes_.connect_again(peer.rank, peer.streams.front()->socket())) ++peer.refused;
   }
 }
 
@@ -219,11 +223,16 @@ void TcpEndpoint::refuse(Peer& peer, const std::exception& error) {
   Log(rank_).error("transport tcp closes the connections to rank ", peer.rank, ": ", error.what());
 }
 
-/// A peer that leaves closes all its streams, and the end of one may overtake the last messages on the others. A stream
-/// that breaks may be the only one to do so, and has lost bytes.
+/// A peer that leaves closes all its streams. The end of one may overtake the last messages on the others, also on a
+/// stream whose handshake has ended only on the peer's side.
+bool TcpEndpoint::Peer::has_left() const noexcept {
+  return streams.size() + refused >= dialled && std::ranges::all_of(streams, &Stream::has_ended);
+}
+
+/// A stream that breaks may be the only one to do so, and has lost bytes.
 bool TcpEndpoint::end(Peer& peer, Stream& stream) {
   ::epoll_ctl(events_.get(), EPOLL_CTL_DEL, stream.fd(), nullptr);
-  if (!stream.is_broken() && !std::ranges::all_of(peer.streams, &Stream::has_ended)) return false;
+  if (!stream.is_broken() && !peer.has_left()) return false;
   for (const auto& other : peer.streams) {
     while (other->read(peer.in)) continue;
   }

@@ -37,6 +37,7 @@ class TcpEndpoint final : public Endpoint {
  private:
   struct Peer {
     explicit Peer(int its_rank) noexcept : rank(its_rank), in(its_rank), out(its_rank) {}
+    [[nodiscard]] bool has_left() const noexcept;
 
     int rank;
     bool connected = false;  ///< connect() has been called
@@ -48,8 +49,9 @@ class TcpEndpoint final : public Endpoint {
     Outbox out;
     std::vector<std::unique_ptr<Stream>> streams;
     std::size_t turn = 0;  ///< the stream that writes next
-    /// Both numbers count connections. They are 0 unless this rank has dialled the first connection.
+    /// These three numbers count connections. They are 0 unless this rank has dialled the first connection.
     std::size_t dialled = 0;
+    std::size_t refused = 0;
     std::size_t most_dialled = 0;
     std::uint64_t posted_bytes = 0;  ///< of all sends and receives
   };

@@ -89,12 +89,13 @@ void Handshakes::connect(int peer, Bytes address, bool same_host) {
   ranks_.connect(peer, contact.candidates(same_host), to.hello, to.answer, turn);
 }
 
-void Handshakes::connect_again(int peer, const Fd& socket) {
+bool Handshakes::connect_again(int peer, const Fd& socket) {
   const SocketAddress other = peer_address(socket);
-  if (other.length == 0) return;
+  if (other.length == 0) return false;
   Peer& to = peers_[static_cast<std::size_t>(peer)];
   ++to.hello.index;
   ranks_.connect(peer, {other}, to.hello, to.answer, RankHandshakes::Turn::only);
+  return true;
 }
 
 std::vector<RankHandshakes::Outcome> Handshakes::step() {

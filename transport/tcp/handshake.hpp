@@ -17,8 +17,8 @@ class Handshakes {
   [[nodiscard]] std::uint16_t port() const noexcept { return self_.port; }
   /// Throws `argument` for bytes that are no address().
   void connect(int peer, Bytes address, bool same_host);
-  /// Makes one more connection, over the same route as `socket`.
-  void connect_again(int peer, const Fd& socket);
+  /// Makes one more connection, over the same route as `socket`. False if `socket` is not connected any more.
+  bool connect_again(int peer, const Fd& socket);
 
   /// These three functions are those of RankHandshakes.
   std::vector<RankHandshakes::Outcome> step();

@@ -117,14 +117,14 @@ void Inbox::keep(Message& message) {
   message.own = std::make_unique_for_overwrite<std::byte[]>(message.size);
   message.target = message.own.get();
   message.waits = true;
-  waiting_bytes_ += message.size + sizeof(Message);
+  waiting_bytes_ += message.size + kBookkeeping;
 }
 
 /// Bytes that are still to come go to the receive's buffer directly.
 void Inbox::join(Message& message, Receive& receive) noexcept {
   if (message.waits) {
     if (message.begun > 0) std::memcpy(receive.buffer.data(), message.own.get(), message.size);
-    waiting_bytes_ -= message.size + sizeof(Message);
+    waiting_bytes_ -= message.size + kBookkeeping;
     message.waits = false;
     message.own.reset();
   }
@@ -139,7 +139,7 @@ void Inbox::join(Message& message, Receive& receive) noexcept {
 
 /// Bytes that are still to come go nowhere.
 void Inbox::drop(Message& message) noexcept {
-  if (std::exchange(message.waits, false)) waiting_bytes_ -= message.size + sizeof(Message);
+  if (std::exchange(message.waits, false)) waiting_bytes_ -= message.size + kBookkeeping;
   message.own.reset();
   message.target = nullptr;
   message.receive = nullptr;

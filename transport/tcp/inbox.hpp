@@ -35,6 +35,7 @@ class Inbox {
 
  private:
   static constexpr std::size_t kEnoughWaiting = std::size_t{64} << 20;
+  static constexpr std::size_t kBookkeeping = 256;  ///< bytes for each message that waits, at most
 
   Message& new_message(const Head& head);
   [[nodiscard]] bool is_matched(std::uint64_t number) const noexcept;

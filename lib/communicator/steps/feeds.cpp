@@ -29,7 +29,7 @@ Standing::Standing(group::Peer& peer)
     : view(peer.ballots().view()),
       rank(view.rank_of(peer.name())),
       step(peer.ballots().step()),
-      is_out(peer.ballots().is_out()),
+      is_out(peer.is_out()),
       is_changing(peer.ballots().is_ending() || !peer.ballots().admitted().empty()),
       invited(peer.ballots().invited()),
       admitted(peer.ballots().admitted()) {}

@@ -161,7 +161,7 @@ void Steps::describe_program() {
     text += sentence(slot->codec.empty() ? "" : ", codec ", slot->codec, "\n");
   }
   feeds_.state_bytes = kept_.bytes();
-  peer_->with([&](Peer& peer) { peer.describe_program(text + kept_.describe()); });
+  peer_->with([&](Peer& peer) { peer.describe_program(text + kept_.describe(), kept_.bytes()); });
 }
 
 /// Founders cannot see a group that is cut off or stopped, or that is founded at the same moment. Neither group can
@@ -399,7 +399,10 @@ void Steps::begin_anew() {
     return peer.acquaintances();
   });
   const group::Affiliation affiliation = peer_->look([](Peer& peer) { return peer.lines().self().affiliation; });
-  joining_ = Joining{.knock = {.step = {}, .can_follow = !joining_ || joining_->knock.can_follow}};
+  const bool has_overflowed = peer_->look([](Peer& peer) { return peer.intake().has_overflowed(); });
+  if (has_overflowed) Log(-1, config_.log).info("lacks the memory to follow the members, who will wait instead");
+  const bool can_follow = !has_overflowed && (!joining_ || joining_->knock.can_follow);
+  joining_ = Joining{.knock = {.step = {}, .can_follow = can_follow}};
   peer_.emplace(options_);
   peer_->with([&](Peer& peer) {
     peer.lines().affiliate(affiliation);
@@ -485,7 +488,7 @@ bool Steps::join() {
     std::vector<group::Share> shares;
     bool is_decided = false;
     await_members([&](Peer& peer) {
-      is_decided = peer.is_member() || peer.ballots().is_out();
+      is_decided = peer.is_member() || peer.is_out();
       const bool follows = joining_->knock.step && !joining_->is_awaited && peer.intake().feed() == joining_->feed;
       return is_decided || follows || take_state(peer, shares);
     });
@@ -507,7 +510,7 @@ bool Steps::join() {
 void Steps::end_as_follower() {
   std::optional<std::vector<group::Share>> shares;
   await_members([&](Peer& peer) {
-    if (peer.intake().feed() != joining_->feed || peer.ballots().is_out()) return true;
+    if (peer.intake().feed() != joining_->feed || peer.is_out()) return true;
     shares = peer.intake().take(step_.number + 1);
     return shares.has_value();
   });

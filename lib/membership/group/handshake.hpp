@@ -33,9 +33,10 @@ struct Identity {
   Secret secret;
   Affiliation affiliation;
   bool is_member = false;
-  bool trusts_closes = true;  ///< A close proves a death, except under quorum=majority.
-  bool is_forking = false;    ///< The process is in fork(), during which its threads may stand still.
-  Names missed;               ///< These members are lost to this one.
+  bool trusts_closes = true;   ///< A close proves a death, except under quorum=majority.
+  bool is_forking = false;     ///< The process is in fork(), during which its threads may stand still.
+  Names missed;                ///< These members are lost to this one.
+  std::size_t kept_bytes = 0;  ///< The program keeps so much memory, which a newcomer must get.
 };
 
 /// A process of this job describes itself so to any caller. It has proved nothing.

@@ -12,15 +12,20 @@ namespace gossamer::group {
 /// The shares that a newcomer has got, of the newest hand-over.
 class Intake {
  public:
-  /// Throws `memory` if the shares would exceed spare_memory().
-  void add(Share share) {
-    if (share.feed < feed_ || share.rank >= share.ranks || share.ranks > kMostMembers) return;
+  /// The shares may take spare_memory() besides `kept_bytes`. Throws `memory` if those of the state alone exceed that.
+  void add(Share share, std::size_t kept_bytes) {
+    if (has_overflowed_ || share.feed < feed_ || share.rank >= share.ranks || share.ranks > kMostMembers) return;
     if (share.feed != feed_) *this = Intake();
     feed_ = share.feed;
-    expect_spare_memory(bytes_ + bytes_of(share), "the members' shares");
+    const std::size_t beyond = std::max(bytes_ + bytes_of(share), kept_bytes) - kept_bytes;
+    if (share.step == feed_.step) expect_spare_memory(beyond, "the members' shares");
+    has_overflowed_ = beyond > spare_memory();
+    if (has_overflowed_) return shares_.clear();
     bytes_ += bytes_of(share);
     shares_[share.step].insert_or_assign(share.rank, std::move(share));
   }
+  /// Whether the sums of later steps have piled up beyond the limit. No share is kept then.
+  [[nodiscard]] bool has_overflowed() const noexcept { return has_overflowed_; }
   [[nodiscard]] const FeedId& feed() const noexcept { return feed_; }
   /// The shares of all members for this step, in rank order, once they are all here.
   std::optional<std::vector<Share>> take(std::uint64_t step) {
@@ -48,6 +53,7 @@ class Intake {
 
   FeedId feed_;
   std::size_t bytes_ = 0;
+  bool has_overflowed_ = false;
   std::map<std::uint64_t, std::map<std::uint32_t, Share>> shares_;  // by step and rank
 };
 

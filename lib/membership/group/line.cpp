@@ -242,7 +242,7 @@ void Line::take(Frame frame, std::vector<Frame>& frames) {
 
 void Line::begin_long(Bytes head) {
   const auto [kind, bytes] = ByteReader(head).get<LongHead>();
-  if (!self_.is_member) expect_spare_memory(bytes, "a member's share of the state");
+  if (!self_.is_member) expect_spare_memory(bytes - std::min(bytes, self_.kept_bytes), "a member's share");
   long_in_ = {{static_cast<std::uint32_t>(kind), {}}, bytes};
 }
 

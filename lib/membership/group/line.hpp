@@ -43,7 +43,7 @@ class Line {
 
   /// Frames wait while the first connection is being made, and are dropped while a lost line has none.
   void send(std::uint32_t kind, Bytes payload);
-  /// A frame of up to the other side's spare_memory(), which other frames overtake. Members take none.
+  /// A frame of any length that Intake allows, which other frames overtake. Members take none.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
   /// Says that this process lives, whether it hears the other, and what its Identity says of its state.
   void beat();

@@ -38,7 +38,10 @@ class Lines {
   /// This process is now one of these members, in rank order. Lines to others end when they have been lost for a while.
   void set_members(const std::vector<Name>& members);
   /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
-  void begin_steps() noexcept { in_steps_ = true; }
+  void begin_steps(std::size_t kept_bytes) noexcept {
+    in_steps_ = true;
+    self_.kept_bytes = kept_bytes;
+  }
   /// From now on members of this group that the scout sees get lines.
   void affiliate(const Affiliation& affiliation) noexcept { self_.affiliation = affiliation; }
   /// Tells all processes that a fork() begins or has ended.

@@ -89,7 +89,10 @@ class Unpacker {
   }
   template <typename T>
   void get(std::vector<T>& values) {
-    for (auto left = reader_.get<std::uint64_t>(); left > 0; --left) values.push_back(next<T>());
+    constexpr std::uint64_t kLongestList = 1 << 20;  // An element may take more bytes in memory than on the wire.
+    const auto count = reader_.get<std::uint64_t>();
+    if (count > kLongestList) fail(Status::corrupt, "a list of ", count, " elements");
+    for (std::uint64_t i = 0; i < count; ++i) values.push_back(next<T>());
   }
   template <typename T>
   void get(std::optional<T>& value) {

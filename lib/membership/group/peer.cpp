@@ -49,6 +49,9 @@ void Peer::receive(Name from, Bytes bytes) {
   try {
     auto [of_group, content] = unpack<Envelope>(bytes);
     if (of_group != group() || of_group == 0) return;
+    if (bytes.size() > Line::kLongestFrame && !std::holds_alternative<Share>(content)) {
+      fail(Status::corrupt, "a message of ", bytes.size(), " bytes");
+    }
     std::visit([&](auto& each) { on(from, std::move(each)); }, content);
   } catch (const Error& error) {
     if (error.status() == Status::memory) throw;
@@ -90,10 +93,10 @@ Clock::time_point Peer::due() const noexcept {
   return std::min(due, Clock::time_point(std::chrono::ceil<Clock::duration>(Seconds(*proposal_due_))));
 }
 
-void Peer::describe_program(std::string program) {
+void Peer::describe_program(std::string program, std::size_t kept_bytes) {
   program_hash_ = fnv1a(program.data(), program.size());
   program_ = std::move(program);
-  lines_.begin_steps();
+  lines_.begin_steps(kept_bytes);
 }
 
 // ---- Views ---------------------------------------------------------------------------------------------------------
@@ -343,7 +346,7 @@ void Peer::feed(Name newcomer, std::shared_ptr<const Blob> envelope) {
 }
 
 void Peer::on(Name /*from*/, Share share) {
-  if (ballots_.view().number == 0) intake_.add(std::move(share));
+  if (ballots_.view().number == 0) intake_.add(std::move(share), lines_.self().kept_bytes);
 }
 
 std::uint64_t Peer::bytes_taken_in() const noexcept {

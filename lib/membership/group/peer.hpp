@@ -29,12 +29,14 @@ class Peer {
   /// After a change, settle() is due.
   [[nodiscard]] Ballots& ballots() noexcept { return ballots_; }
   [[nodiscard]] bool is_member() const noexcept { return ballots_.view().number > 0 && !ballots_.is_out(); }
+  /// Whether this process can take part only under a new name.
+  [[nodiscard]] bool is_out() const noexcept { return ballots_.is_out() || intake_.has_overflowed(); }
 
   /// The descriptors to sleep on.
   [[nodiscard]] std::vector<pollfd> waits_for() const;
   /// Does what is due after a sleep on them.
   void serve(const std::vector<pollfd>& polled);
-  /// Takes an Envelope, as serve() does. Bytes that no process of a group sends end the connection to the sender.
+  /// Takes an Envelope, as serve() does. Bytes that no process of a group sends make the sender count as lost.
   /// Throws `memory` if a newcomer gets more than it can keep.
   void receive(Name from, Bytes bytes);
   /// Sends what is to be sent, and proposes a view if that is due.
@@ -43,7 +45,7 @@ class Peer {
   [[nodiscard]] Clock::time_point due() const noexcept;
 
   /// What all members must have alike, a line for each fact. Due when the steps begin: before, knocks are not heard.
-  void describe_program(std::string program);
+  void describe_program(std::string program, std::size_t kept_bytes);
   /// Says farewell to all. They take this process for dead, so it hears and decides nothing from then on.
   void leave();
   /// Like leave(), as soon as the vote has ended in which this process takes part. Later votes do not need this

@@ -65,7 +65,9 @@ def replicas_of_shards() -> bool:
     module = dist.fsdp.fully_shard(network(), mesh=mesh)
     train(module, list(module.parameters()))
     replicas = mesh.get_group("replicate")
-    stats = replicas._get_backend(torch.device("cpu"))._comm.stats()
+    # Before PyTorch 2.14 the group itself is Gossamer's, and its backend is the Gloo behind it.
+    own = replicas if hasattr(replicas, "_comm") else replicas._get_backend(torch.device("cpu"))
+    stats = own._comm.stats()
     shards = [each.to_local() for each in module.parameters()]
     return 0 < 3 * stats.bytes_sent < stats.dense_bytes and is_common(shards, replicas)
 

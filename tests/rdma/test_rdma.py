@@ -373,6 +373,15 @@ class Cuts(LabTest):
                 self.assert_says(ranks[0], "members 2")
                 self.doCleanups()
 
+    def test_the_members_go_on_when_only_their_last_messages_are_lost(self):
+        """Ranks 0 and 2 have their sums. Rank 1 has nothing more to send, and so cannot notice the cut."""
+        ranks = self.start([1, 2, 3], worker("early", 4, "on_failure=shrink patience=10"))
+        self.await_first_call()
+        time.sleep(1)  # for the messages of rank 1; an earlier cut is the easier case
+        self.change("cable", 2, "cut")
+        self.assert_codes([0, 1, 0])
+        self.assert_says(ranks[0], "members 2")
+
     def test_gossip_goes_on_where_each_rank_has_one_neighbour_on_another_host(self):
         ranks = self.cut([1, 2, 2, 3], worker("mix", MIB // 4, "on_failure=continue node=off"))
         self.assert_codes([0, 1, 1, 0])

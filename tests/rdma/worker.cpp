@@ -4,6 +4,7 @@
 //   broadcast  broadcasts from rank 0 until a call fails
 //   mix        30 mixes, and 10 more once stdin is closed
 //   steps      steps until the group has shrunk, and three more
+//   early      the same, but rank 1 sends its part of the second step at once, and the others once stdin is closed
 //   remap      all-reduces of buffers that are unmapped, emptied and freed between the calls
 //   mremap     an all-reduce of a buffer whose pages mremap has replaced
 //   fork       all-reduces, and children that read the buffer between and during the calls
@@ -91,15 +92,17 @@ class Worker {
   void steps() {
     const int founders = goss_comm_size(comm_);
     for (int after = 0; after < 3; after += goss_comm_size(comm_) < founders ? 1 : 0) {
-      goss_step step{};
-      std::fill_n(data_, count_, 1.0F);
-      check(goss_step_begin(comm_, &step));
-      check(goss_allreduce(tensor_, data_, GOSS_SUM));
-      check(goss_step_end(comm_));
-      expect(std::count(data_, data_ + count_, goss_comm_size(comm_)) == static_cast<long>(count_), "a step's sum");
+      step();
       say_ready();
     }
     std::printf("members %d\n", goss_comm_size(comm_));
+  }
+
+  void early() {
+    step();
+    say_ready();
+    if (goss_comm_rank(comm_) != 1) std::getchar();
+    steps();
   }
 
   void remap() {
@@ -168,6 +171,15 @@ class Worker {
     say_ready();
   }
 
+  void step() {
+    goss_step begun{};
+    std::fill_n(data_, count_, 1.0F);
+    check(goss_step_begin(comm_, &begun));
+    check(goss_allreduce(tensor_, data_, GOSS_SUM));
+    check(goss_step_end(comm_));
+    expect(std::count(data_, data_ + count_, goss_comm_size(comm_)) == static_cast<long>(count_), "a step's sum");
+  }
+
   template <typename Check>
   static void in_child(Check holds) {
     const pid_t child = ::fork();
@@ -197,7 +209,7 @@ int main(int argc, char** argv) {
     const std::map<std::string, void (Worker::*)()> modes = {
         {"sums", &Worker::sums},     {"loop", &Worker::loop},   {"broadcast", &Worker::broadcast},
         {"mix", &Worker::mix},       {"steps", &Worker::steps}, {"remap", &Worker::remap},
-        {"mremap", &Worker::mremap}, {"fork", &Worker::fork}};
+        {"mremap", &Worker::mremap}, {"fork", &Worker::fork},   {"early", &Worker::early}};
     expect(argc == 4 && modes.contains(argv[1]), "usage: rdma_worker MODE BYTES CONFIG");
     Worker worker(std::strtoul(argv[2], nullptr, 0));
     worker.create(argv[3]);

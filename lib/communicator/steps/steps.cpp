@@ -334,6 +334,7 @@ void Steps::enter(const Standing& now) {
 
 /// Says that this member has all sums, and waits until all have, or the view ends.
 void Steps::await_sums(const Standing& now) {
+  constexpr double kProgressSeconds = 0.05;
   const auto is_over = [&](Peer& peer) {
     const group::Ballots& ballots = peer.ballots();
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_ending() ||
@@ -342,7 +343,13 @@ void Steps::await_sums(const Standing& now) {
   peer_->with([&](Peer& peer) {
     if (!is_over(peer)) peer.ballots().say_summed(feeds_.ready(peer, now.step, !has_mixed_ && !results_.is_inflated));
   });
-  peer_->wait(config_.timeout_seconds, is_over);
+  // A send over RDMA is done before its message has arrived, and only the sender's endpoint learns of a loss. So the
+  // engine must go on, and tell the member that waits for such a message.
+  const double turn = std::min(kProgressSeconds, config_.timeout_seconds);
+  for (double waited = 0; waited < config_.timeout_seconds && !peer_->wait(turn, is_over);) {
+    comm_->team().engine->progress();
+    waited += turn;
+  }
   peer_->look([&](Peer& peer) {
     if (is_over(peer)) return;
     fail(Status::timeout, peer.name_of(*peer.ballots().unsummed().begin()), " lives, but has not ended step ", now.step,

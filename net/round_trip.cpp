@@ -17,4 +17,9 @@ Clock::duration round_trip_of(int fd) noexcept {
   return std::chrono::microseconds(info.tcpi_min_rtt == kUnknown ? 0 : info.tcpi_min_rtt);
 }
 
+void acknowledge_at_once(int fd) noexcept {
+  constexpr int kOn = 1;
+  setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &kOn, sizeof kOn);
+}
+
 }  // namespace gossamer

@@ -47,7 +47,8 @@ on_hosts() {
   as_in_a_cluster "$megabits" "$((racks > 0 ? 16 : 256))kb"
   # netlab.sh deals hosts out to the racks in turn, but the simulator fills one rack after the other.
   # shellcheck disable=SC2016  # each host's shell expands
-  seconds=$(timeout 300 "${lab[@]}" run "$hosts" -- sh -c 'RANK=$((RANK % $0 * WORLD_SIZE / $0 + RANK / $0)) exec "$@"' \
+  seconds=$(timeout 300 chrt -r 1 "${lab[@]}" run "$hosts" -- \
+    sh -c 'RANK=$((RANK % $0 * WORLD_SIZE / $0 + RANK / $0)) exec "$@"' \
     $((racks > 0 ? racks : 1)) "$gossamer" perf --json --transport tcp:congestion=reno -o "${4/allreduce/mean}" \
     -t "$5" -c "$6" -b "$7" -e "$7" -w 0 -n 3 | number_of median_seconds)
   "${lab[@]}" down
@@ -67,6 +68,7 @@ hosts_table() {
   on_hosts 16 50 0 allreduce torus:4x4 bf16 4M
   on_hosts 16 50 0 mix ring identity 2M
   on_hosts 32 25 0 allreduce ring identity 2M
+  on_hosts 32 50 0 allreduce hypercube identity 4M
   on_hosts 32 25 0 allreduce hypercube identity 16M
 }
 

@@ -12,8 +12,8 @@
 /// Ranks send these messages on their control connections, as frames of a FrameStream.
 namespace gossamer::control_wire {
 
-/// The kinds 1 and 2 are those of RankHandshakes.
-enum Kind : std::uint32_t { news = 3, farewell = 4, answer = 5, progress = 6, blob = 7 };
+/// The kinds 1 and 2 are those of RankHandshakes. Only the receiver's kernel answers a ping.
+enum Kind : std::uint32_t { news = 3, farewell = 4, answer = 5, progress = 6, blob = 7, ping = 8 };
 
 /// A rank answers a roll call with the call that it is in.
 struct Answer {

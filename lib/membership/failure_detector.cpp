@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <thread>
 
 #include "lib/membership/control_messages.hpp"
 #include "lib/membership/control_setup.hpp"
@@ -119,6 +120,7 @@ void FailureDetector::add_neighbour(Neighbour neighbour) {
   FrameStream& stream = neighbour.stream;
   stream.accept_up_to(control_wire::kLargestNews);
   notice_vanished_host(stream.fd());
+  acknowledge_at_once(stream.fd());
   epoll_event event{.events = EPOLLIN, .data = {.u64 = neighbours_.size()}};
   if (epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, stream.fd(), &event) != 0) {
     fail(Status::system, "cannot watch the lifeline to rank ", neighbour.rank, ": ", errno_text(errno));
@@ -183,7 +185,7 @@ void FailureDetector::read_frames(Neighbour& neighbour) {
       take_report(frame->payload, neighbour);
     } else if (frame->kind == control_wire::blob && neighbour.awaited != nullptr) {
       *std::exchange(neighbour.awaited, nullptr) = frame->payload;
-    } else {
+    } else if (frame->kind != control_wire::ping) {
       fail(Status::corrupt, "a message of kind ", frame->kind);
     }
   }
@@ -282,6 +284,19 @@ Clock::duration FailureDetector::round_trip() const noexcept {
   Clock::duration longest{};
   for (const Neighbour& neighbour : neighbours_) longest = std::max(longest, round_trip_of(neighbour.stream.fd()));
   return longest;
+}
+
+Clock::duration FailureDetector::measure_round_trip(Clock::duration near) {
+  constexpr int kPings = 4;
+  for (int ping = 0; ping < kPings && round_trip() > near; ++ping) {
+    for (Neighbour& neighbour : neighbours_) {
+      if (round_trip_of(neighbour.stream.fd()) <= near) continue;
+      send(neighbour, control_wire::ping, {});
+      acknowledge_at_once(neighbour.stream.fd());
+    }
+    std::this_thread::sleep_for(near);
+  }
+  return round_trip();
 }
 
 // ---- Farewell ------------------------------------------------------------------------------------------------------

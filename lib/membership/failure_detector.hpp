@@ -102,6 +102,9 @@ class FailureDetector {
   [[nodiscard]] std::string device_to(int rank) const;
   /// To the neighbour that is farthest away, see round_trip_of().
   [[nodiscard]] Clock::duration round_trip() const noexcept;
+  /// Lets the kernel measure again to the neighbours that seem farther than `near`, and returns round_trip(). Blocks
+  /// for a few times `near` at most. The neighbours' programs need not answer.
+  Clock::duration measure_round_trip(Clock::duration near);
 
   /// Tells the neighbours that this rank leaves in order: the end of its connections is then no failure.
   void farewell();

@@ -69,6 +69,7 @@ class Wiring {
   std::vector<Blob> exchange_addresses(FunctionRef<Blob()> make);
   Findings explore();
   void learn(const std::vector<Findings>& all);
+  Clock::duration longest_round_trip(const std::vector<Findings>& all);
   void make_shortcuts();
   void add_sure_shortcuts();
   void add_shortcuts(const std::vector<Findings>& all);
@@ -160,6 +161,7 @@ void Wiring::find_ways(Reception reception) {
     made_.endpoint.reset();
     all = exchange_findings();
   }
+  made_.round_trip = longest_round_trip(all);
   add_shortcuts(all);
   if (may_use_rdma()) choose_rdma(std::move(reception.rdma));
   if (shares_no_host() && !several_networks_) return;
@@ -263,6 +265,21 @@ Clock::duration Wiring::round_trip() const {
   return longest;
 }
 
+/// The first ranks connect while the bootstrap still sends to the last ranks, and may wait behind those bytes. A single
+/// late answer would make all hosts far. So ranks that disagree measure again, when the network is quiet.
+Clock::duration Wiring::longest_round_trip(const std::vector<Findings>& all) {
+  const auto [nearest, farthest] = std::ranges::minmax_element(all, {}, &Findings::round_trip);
+  const bool all_agree = nearest->round_trip > Schedule::kFar || farthest->round_trip <= Schedule::kFar;
+  if (all_agree || knows_ways()) return farthest->round_trip;
+  bootstrap_.allgather(Blob(1));  // Afterwards all longer messages have arrived.
+  Blob mine;
+  append(mine, made_.lifelines->measure_round_trip(Schedule::kFar));
+  const Blob measured = bootstrap_.allgather(mine);
+  Clock::duration longest{};
+  for (ByteReader reader(measured); reader.remaining() > 0;) longest = std::max(longest, reader.get<Clock::duration>());
+  return longest;
+}
+
 Findings Wiring::explore() {
   const std::vector<int> spares =
       without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank(), everybody_));
@@ -310,7 +327,6 @@ void Wiring::add_sure_shortcuts() {
 }
 
 void Wiring::add_shortcuts(const std::vector<Findings>& all) {
-  made_.round_trip = std::ranges::max_element(all, {}, &Findings::round_trip)->round_trip;
   // A device that no rank of the host takes to a neighbour may belong to a slow network for administration.
   for (int rank = 0; rank < bootstrap_.size() && made_.without_shortcut < 0; ++rank) {
     const Findings& theirs = all[static_cast<std::size_t>(rank)];

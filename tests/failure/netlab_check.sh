@@ -67,6 +67,13 @@ echo "$text"
 grep -q 'racks of 2, 2 hosts' <<< "$text"
 grep -q '^chosen: ring:order=measured' <<< "$text"
 
+echo "== near hosts count as near, although the rendezvous fills the link of rank 0 while they connect"
+netlab down
+netlab up 24 20mbit
+text=$(netlab run 24 -- "$gossamer" info --topology complete)
+grep '^shortcuts:' <<< "$text"
+grep -q '^shortcuts:.* uncompressed tensors' <<< "$text"
+
 echo "== nothing is left"
 netlab down
 netlab status | grep -q 'is down'

@@ -125,7 +125,11 @@ void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
   peer.posted_bytes += bytes;
   for (; peer.dialled < peer.most_dialled; ++peer.dialled) {
     if (settings_.connections == 0 && peer.posted_bytes < peer.dialled * kBytesForEach) return;
-    if (!handshakes_.connect_again(peer.rank, peer.streams.front()->socket())) ++peer.refused;
+    // The traffic may have shown a shorter round trip than the handshake has, which met those of all other ranks.
+    const Fd& first = peer.streams.front()->socket();
+    peer.most_dialled = settings_.connections_for(round_trip_seconds(first), connected_);
+    if (peer.dialled >= peer.most_dialled) return;
+    if (!handshakes_.connect_again(peer.rank, first)) ++peer.refused;
   }
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "net/round_trip.hpp"
 #include "transport/site.hpp"
 
 namespace gossamer::tcp {
@@ -165,10 +166,7 @@ void Settings::apply(const Fd& socket) const {
 }
 
 double round_trip_seconds(const Fd& socket) noexcept {
-  tcp_info info{};
-  socklen_t length = sizeof info;
-  if (getsockopt(socket.get(), IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return 0;
-  return 1e-6 * info.tcpi_rtt;
+  return Seconds(round_trip_of(socket.get())).count();
 }
 
 std::string congestion_control(const Fd& socket) {

@@ -39,7 +39,7 @@ struct Settings {
 /// From this round trip on, a lost packet costs a connection much of its rate.
 constexpr double kFarSeconds = 0.005;
 
-/// The system's estimate; 0 if it does not say.
+/// See round_trip_of().
 double round_trip_seconds(const Fd& socket) noexcept;
 std::string congestion_control(const Fd& socket);
 

@@ -50,6 +50,14 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
     return sum;
   };
   std::size_t at = 0;
+  if (count == 2 && also == nullptr) {  // The pointers of this commonest case stay in registers.
+    const std::byte* const left = from[0] + first;
+    const std::byte* const right = from[1] + first;
+    for (; at + step <= out.size(); at += step) {
+      const auto sum = hn::Add(hn::Mul(Lanes::load(d, left + at), factor), hn::Mul(Lanes::load(d, right + at), factor));
+      found = look_at(d, Lanes::store(d, sum, out.data() + at), found);
+    }
+  }
   for (; at + step <= out.size(); at += step) {
     const auto sum = sum_at(at);
     found = look_at(d, Lanes::store(d, sum, out.data() + at), found);

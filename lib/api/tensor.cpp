@@ -78,8 +78,11 @@ Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Ar
   Communicator& communicator = comm_between_steps(comm, "an all-reduce without a tensor");
   if (kind.count > 0) required(static_cast<std::byte*>(arrays.out), "out");
   TensorSlot& slot = communicator.take_unregistered(kind);
-  comm->idle_keys->note(Use::all_reduce);
-  comm->idle_keys->note_codec(kind.codec, slot.tensor->codec_spec());
+  if (slot.calls == 0) {  // All calls of a slot are of one kind.
+    slot.calls = 1;
+    comm->idle_keys->note(Use::all_reduce);
+    comm->idle_keys->note_codec(kind.codec, slot.tensor->codec_spec());
+  }
   try {
     if (kind.count > 0) required(static_cast<const std::byte*>(arrays.in), "in");
     slot.data.copy(arrays.out, arrays.in, kind.count * size_of(kind.dtype));

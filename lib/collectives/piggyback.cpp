@@ -10,7 +10,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::size_t kMostPiggybackPeers = 7;
-constexpr double kBytesOfAStep = 4096;    // So many further bytes cost about as much as a further message.
+constexpr double kBytesOfAStep = 3072;    // So many further bytes cost about as much as a further message.
 constexpr std::size_t kUnevenBytes = 64;  // A part may be longer than the others by some elements.
 
 /// Doubling along these dimensions takes half the steps of halving and gathering, but sends more bytes.
@@ -34,7 +34,8 @@ void for_message_sizes(const std::vector<RankDimension>& dimensions, Piggyback::
     for (std::size_t* const bytes : {&sizes.own, &sizes.most}) {
       *bytes = std::max(std::min(*bytes, whole), *bytes / dimensions[i].size);
     }
-    visit(i, sizes.record + sizes.own + kUnevenBytes, sizes.record + sizes.most + kUnevenBytes);
+    const std::size_t besides = sizeof(std::uint64_t) + sizes.record + kUnevenBytes;
+    visit(i, sizes.own + besides, sizes.most + besides);
     if (!merges_records(ranks_of(dimensions))) sizes.record *= dimensions[i].size;
   }
 }
@@ -111,13 +112,14 @@ Task Piggyback::abandoning(Call& /*call*/, Task task) {
 
 // ---- Records and partial sums ---------------------------------------------------------------------------------------
 
-Task Piggyback::gather(Call& call, Records records) {
+Task Piggyback::gather(Call& call, Records records, std::size_t used) {
+  used_ = used;
   return abandoning(call, gather_along_all(call, records, std::exchange(loaded_, {})));
 }
 
 Task Piggyback::merge(Call& call, MergedRecord record) {
   merged_ = record;
-  return gather(call, {record.own, record.own.size()});
+  return gather(call, {record.own, record.own.size()}, record.own.size());
 }
 
 Task Piggyback::gather_along_all(Call& call, Records records, Bytes values) {
@@ -152,7 +154,8 @@ void Piggyback::send_along(Call& call, Step& step, Records records) {
   const RankDimension& dimension = step.dimension;
   for (Link& link : step.links) {
     ByteWriter message(link.outgoing);
-    const auto put = [&](Bytes record) { message.put_bytes(record); };
+    const auto put = [&](Bytes record) { message.put_bytes(record.first(used_)); };
+    if (!merged_.merge) message.put(std::uint64_t{used_});
     merged_.merge ? put(merged_.own) : for_records_of(records, own_record_, dimension, dimension.digit, put);
     const Range part = part_of(step, link.digit);
     message.put_bytes(sums_.subspan(part.offset - first_, part.bytes));
@@ -167,8 +170,12 @@ Bytes Piggyback::take_records(ByteReader& message, const RankDimension& dimensio
     to_be_merged_[digit] = message.take(records.size).data();
     return {to_be_merged_[digit], records.size};
   }
+  const auto used = message.get<std::uint64_t>();
+  if (used < sizeof(CallHeader) || used > records.size) {
+    fail(Status::corrupt, "records of ", records.size, " bytes arrived as ", used);
+  }
   for_records_of(records, own_record_, dimension, digit,
-                 [&](MutableBytes record) { std::ranges::copy(message.take(record.size()), record.begin()); });
+                 [&](MutableBytes record) { std::ranges::copy(message.take(used), record.begin()); });
   return records.all.subspan((own_record_ + (digit - dimension.digit) * dimension.chunks_per_digit) * records.size);
 }
 

@@ -32,8 +32,9 @@ class Piggyback {
 
   /// The next gather() or merge() carries these values, and only reads them.
   void load(DType dtype, Bytes values) noexcept;
-  /// Like gather_records(), for records that begin with a CallHeader.
-  Task gather(Call& call, Records records);
+  /// Like gather_records(), for records that begin with a CallHeader. This rank sends only the first `used` bytes of
+  /// each record.
+  Task gather(Call& call, Records records, std::size_t used);
   /// Like RecordMerge::run(), for ranks that merges_records(). A record begins with its own rank's CallHeader.
   Task merge(Call& call, MergedRecord record);
   /// For ranks that have all loaded the same number of values. Sets `out` to their sum times `scale`.
@@ -83,6 +84,7 @@ class Piggyback {
   std::vector<const std::byte*> summands_;
   MergedRecord merged_;                         // It is empty while records are gathered.
   std::vector<const std::byte*> to_be_merged_;  // These are the records of a step, by digit.
+  std::size_t used_ = 0;                        // See gather().
   DType dtype_ = DType::float32;
   Bytes loaded_;
   Bytes sums_;  // gather() has found these sums, of the values from `first_` on.

@@ -118,15 +118,16 @@ void Communicator::load(TensorSlot& slot, Bytes state) {
   if (anew) tensors_.replace(slot, std::move(anew), "by the run that saved its state");
 }
 
-TensorSlot& Communicator::take_unregistered(UnregisteredKind kind) {
+TensorSlot& Communicator::take_unregistered(const UnregisteredKind& kind) {
   constexpr std::size_t kKept = 8;  // So many free slots wait for a call that is like their last call.
-  team_->expect_working();
-  if (kind.codec.empty()) kind.codec = team_->config.codec;
-  if (is_automatic(kind.codec)) kind.codec = choose_codec(*team_, kind.codec, {kind.dtype, {kind.count}});
   std::size_t others = 0;
   TensorSlot* slot = tensors_.take_free(kind, others);
   if (slot == nullptr) {
-    auto made = std::make_unique<TensorSlot>(*this, registrar_->make_unregistered(kind));
+    team_->expect_working();
+    UnregisteredKind chosen = kind;
+    if (chosen.codec.empty()) chosen.codec = team_->config.codec;
+    if (is_automatic(chosen.codec)) chosen.codec = choose_codec(*team_, chosen.codec, {kind.dtype, {kind.count}});
+    auto made = std::make_unique<TensorSlot>(*this, registrar_->make_unregistered(chosen));
     made->is_registered = false;
     made->codec = kind.codec;
     made->reduction = kind.reduction;

@@ -79,7 +79,7 @@ class Communicator {
   void load(TensorSlot& slot, Bytes state);
   /// Returns a slot for one all-reduce without a tensor. The slot is free again after collect() or
   /// TensorTable::release(). All ranks must call this function in the same order.
-  TensorSlot& take_unregistered(UnregisteredKind kind);
+  TensorSlot& take_unregistered(const UnregisteredKind& kind);
 
   // ---- Calls on tensors ---------------------------------------------------------------------------------------------
 

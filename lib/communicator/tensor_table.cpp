@@ -107,15 +107,15 @@ std::string TensorTable::name_of(std::uint32_t id) const {
 
 TensorSlot* TensorTable::take_free(const UnregisteredKind& kind, std::size_t& others) {
   const std::lock_guard lock(mutex_);
-  const auto place = std::ranges::find_if(free_, [&](const TensorSlot* slot) {
+  const auto place = std::find_if(free_.rbegin(), free_.rend(), [&](const TensorSlot* slot) {
     const Shape& shape = slot->tensor->shape();
     return kind.count == shape.dims.front() && kind.dtype == shape.dtype && kind.reduction == slot->reduction &&
            kind.codec == slot->codec;
   });
-  others = free_.size() - (place == free_.end() ? 0 : 1);
-  if (place == free_.end()) return nullptr;
+  others = free_.size() - (place == free_.rend() ? 0 : 1);
+  if (place == free_.rend()) return nullptr;
   TensorSlot* const slot = *place;
-  free_.erase(place);
+  free_.erase(std::next(place).base());
   return slot;
 }
 

@@ -24,7 +24,7 @@ constexpr auto kStartingTime = std::chrono::microseconds(100);  // A turn starts
 // A network is slower than waking up, and polling it takes time from the kernel's work on the packets: where all
 // neighbours are on other hosts, the thread sleeps early, and at once where they are far.
 constexpr unsigned kSpinTurns = 16;
-constexpr unsigned kSpinTurnsOnSharedCore = 2;
+constexpr unsigned kSpinTurnsOnSharedCore = 1;
 constexpr unsigned kYieldTurns = 4000;
 constexpr unsigned kRemoteYieldTurns = 64;
 // A rank to which the core is yielded gives it back within microseconds. A program that computes keeps it for a time
@@ -296,7 +296,7 @@ void Engine::idle(Idleness& idleness) {
     if (ready_first_ == nullptr) sleep();
     return;
   }
-  const unsigned spins = options_.has_core ? kSpinTurns : kSpinTurnsOnSharedCore;
+  const unsigned spins = options_.has_core && !yields_to_a_rank_ ? kSpinTurns : kSpinTurnsOnSharedCore;
   if (++idleness.turns < spins) return;
   const Clock::time_point now = Clock::now();
   check_peers(now);
@@ -313,6 +313,7 @@ void Engine::idle(Idleness& idleness) {
   sched_yield();
   const Clock::duration away = Clock::now() - now;
   last_idle_ += away;
+  yields_to_a_rank_ = away > kShortestYieldToARank && away <= kLongestYieldToARank;
   idleness.yielded_long = away > kLongYield;
   if (away > kLongestYieldToARank && !std::exchange(idleness.lost_slice, true)) {
     lost_slices_ = 4 * std::exchange(worked_, {}) < away ? lost_slices_ + 1 : 0;

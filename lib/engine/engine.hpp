@@ -222,6 +222,7 @@ class Engine {
   std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.
   Timeouts timeouts_;
   Clock::duration longer_spin_{};      // The thread spins for so long before it yields its core.
+  bool yields_to_a_rank_ = false;      // The last yield has shown a rank on this core, as of another container.
   Clock::time_point crowded_until_{};  // Until then yielding takes too long, and the thread sleeps instead.
   Clock::duration crowded_for_{};      // This time from a long yield to crowded_until_ doubles each time.
   Clock::time_point last_idle_{};      // The thread had nothing to do at this time.

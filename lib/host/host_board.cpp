@@ -10,21 +10,26 @@ constexpr std::size_t kLine = 64;
 constexpr int kLooks = 100;  // at the counters before a call is suspended, which takes longer than they do
 constexpr int kLooksWithoutEngine = 20000;  // A rank that has needed the engine in the last call is late by as much.
 
-/// Wakes the ranks that wait for a store of every rank. Among many ranks only the last to store does so: else each of n
-/// stores would wake up to n ranks, which find that others are still missing.
-void wake_when_complete(HostRanks& ranks, FunctionRef<bool()> have_all_stored) {
-  constexpr std::size_t kFewSleepers = 16;
-  if (ranks.group().ranks.size > kFewSleepers) {
-    std::atomic_thread_fence(std::memory_order_seq_cst);  // Of two last ranks, at least one sees the other's store.
-    if (!have_all_stored()) return;
+// A cache line takes up to half a microsecond from one core to another. These two functions ask for all lines at once.
+
+void prefetch_for_reading(Bytes memory) noexcept {
+  for (std::size_t at = 0; at < memory.size(); at += kLine) __builtin_prefetch(&memory[at]);
+}
+
+void prefetch_for_writing(Bytes memory) noexcept {
+  for (std::size_t at = 0; at < memory.size(); at += kLine) {
+#ifdef __x86_64__
+    asm volatile("prefetchw %0" : : "m"(memory[at]));  // Without -mprfchw the builtin would fetch a shared copy.
+#else
+    __builtin_prefetch(&memory[at], 1);
+#endif
   }
-  ranks.wake_sleepers();
 }
 
 }  // namespace
 
 std::size_t HostBoard::Layout::head_distance() const noexcept {
-  return (sizeof(Head) + records + kLine - 1) / kLine * kLine;
+  return (sizeof(Head) + records + kBesideHead + kLine - 1) / kLine * kLine;
 }
 
 std::size_t HostBoard::Layout::region_bytes(std::size_t ranks) const noexcept {
@@ -83,6 +88,17 @@ Task HostBoard::wait(Call& call, Awaited awaited) {
   }
 }
 
+/// Wakes the ranks that wait for a store of every rank. Among many ranks only the last to store does so: else each of n
+/// stores would wake up to n ranks, which find that others are still missing.
+void HostBoard::wake_for(const Awaited& awaited) const noexcept {
+  constexpr std::size_t kFewSleepers = 16;
+  if (size() > kFewSleepers) {
+    std::atomic_thread_fence(std::memory_order_seq_cst);  // Of two last ranks, at least one sees the other's store.
+    if (first_missing(awaited) < size()) return;
+  }
+  ranks_.wake_sleepers();
+}
+
 bool HostBoard::on_progress() {
   if (const std::size_t late = first_missing(awaited_); late < size()) {
     reached_.blame(group().ranks.peers[late]);
@@ -101,7 +117,7 @@ HostBoard::Head& HostBoard::head(std::size_t place, std::uint64_t call) const no
 }
 
 void HostBoard::show_with_record(Bytes values) const noexcept {
-  if (!is_shown_) std::ranges::copy(values, record(group().ranks.digit, gathered_ + 1) + kShortRecord);
+  if (!is_shown_) std::ranges::copy(values, values_of(group().ranks.digit, gathered_ + 1, values.size()).data());
 }
 
 HostBoard::Awaited HostBoard::show_record(Bytes own) {
@@ -112,7 +128,6 @@ HostBoard::Awaited HostBoard::show_record(Bytes own) {
     mine.data = std::exchange(data_, {});
     std::ranges::copy(own, record(group().ranks.digit, call));
     mine.calls.store(call, std::memory_order_release);
-    wake_when_complete(ranks_, [&] { return first_missing(awaited) == size(); });
   }
   return awaited;
 }
@@ -121,6 +136,7 @@ Task HostBoard::gather(Call& call, MutableBytes records, std::size_t used) {
   const std::size_t each = records.size() / size();
   const auto records_of = [&](std::size_t place) { return records.subspan(place * each, std::min(each, used)); };
   const Awaited awaited = show_record(records_of(group().ranks.digit));
+  wake_for(awaited);
   ++gathered_;
   is_shown_ = false;
   call.at("agreement in shared memory", 0, 1);
@@ -131,7 +147,8 @@ Task HostBoard::gather(Call& call, MutableBytes records, std::size_t used) {
   }
 }
 
-bool HostBoard::try_to_gather(Bytes own, FunctionRef<bool(Bytes)> accepts, double& seconds) {
+bool HostBoard::try_to_gather(Bytes own, Bytes values, FunctionRef<bool(Bytes)> accepts, double& seconds) {
+  show_with_record(values);
   const Awaited awaited = show_record(own);
   const Stopwatch watch(seconds);  // The clock is read while the record is on its way.
   int looks = 0;
@@ -140,8 +157,12 @@ bool HostBoard::try_to_gather(Bytes own, FunctionRef<bool(Bytes)> accepts, doubl
     while (awaited.counters.of(place).load(std::memory_order_acquire) < awaited.count) {
       if (++looks > kLooksWithoutEngine) return false;
     }
+    prefetch_for_reading(values_of(place, awaited.count, values.size()));
     if (!accepts({record(place, awaited.count), own.size()})) return false;
   }
+  wake_for(awaited);  // Its fence waits for this rank's stores, which have travelled meanwhile.
+  // All ranks have read the values that the next call overwrites.
+  prefetch_for_writing(values_of(group().ranks.digit, awaited.count + 1, values.size()));
   ++gathered_;
   is_shown_ = false;
   read_by_all_ = first_step_;
@@ -174,7 +195,7 @@ Task HostBoard::begin_step(Call& call, std::size_t step, Places readers) {
 void HostBoard::end_stage(std::size_t stage, std::size_t step) noexcept {
   end_unawaited_stage(stage, step);
   if (group().caches.size() > 1) return ranks_.wake_sleepers();  // Ranks then wait for some of the others only.
-  wake_when_complete(ranks_, [&] { return first_missing({counters(stage), all_, first_step_ + step + 1}) == size(); });
+  wake_for({counters(stage), all_, first_step_ + step + 1});
 }
 
 void HostBoard::end_unawaited_stage(std::size_t stage, std::size_t step) const noexcept {

@@ -40,19 +40,19 @@ class HostBoard final : private ProgressHandler {
   /// Every call begins with it. `records`: a part for each rank of the host, in their order, of which this rank has
   /// filled its own; gets those of the others. Only the first `used` bytes of each part travel.
   Task gather(Call& call, MutableBytes records, std::size_t used = SIZE_MAX);
-  /// Like gather() for records of at most kShortRecord bytes, but without the engine: looks for some microseconds
+  /// Like show_with_record() and gather() for a short record, but without the engine: looks for some microseconds
   /// whether all ranks have come, and whether `accepts` their records. If not, the function returns false, and the
   /// rank must go on to gather() the same record with the same values. The wait is added to `seconds`.
-  bool try_to_gather(Bytes record, FunctionRef<bool(Bytes)> accepts, double& seconds);
+  bool try_to_gather(Bytes record, Bytes values, FunctionRef<bool(Bytes)> accepts, double& seconds);
 
-  // A few values can stand right behind a short record, so that the other ranks get both from the same cache lines.
+  // A few values can stand behind a short record, so that the other ranks wait only once for both.
   static constexpr std::size_t kShortRecord = 32;
   [[nodiscard]] std::size_t most_values_with_record() const noexcept { return layout_.records - kShortRecord; }
-  /// To be called before gather() or try_to_gather().
+  /// To be called before gather().
   void show_with_record(Bytes values) const noexcept;
   /// The values of a rank in the last gather.
-  [[nodiscard]] const std::byte* values_with_record(std::size_t place) const noexcept {
-    return record(place, gathered_) + kShortRecord;
+  [[nodiscard]] const std::byte* values_with_record(std::size_t place, std::size_t bytes) const noexcept {
+    return values_of(place, gathered_, bytes).data();
   }
 
   /// Before gather(): tells the others where this rank's data of the call are, if they can read them there. Returns
@@ -135,6 +135,7 @@ class HostBoard final : private ProgressHandler {
   [[nodiscard]] std::size_t first_missing(const Awaited& awaited) const noexcept;
   Task reach(Call& call, const Awaited& awaited);
   Task wait(Call& call, Awaited awaited);
+  void wake_for(const Awaited& awaited) const noexcept;
   bool on_progress() override;
 
   /// What stands before a rank's records of a call.
@@ -142,13 +143,19 @@ class HostBoard final : private ProgressHandler {
     std::atomic<std::uint64_t> calls;  ///< that the rank has begun
     SharedArrays::Address data;
   };
+  /// Behind a short record so many bytes are left in the head's cache line.
+  static constexpr std::size_t kBesideHead = 64 - sizeof(Head) - kShortRecord;
   /// Of the call with this number. Each rank has two heads with records, for calls in turn: it overwrites records
   /// that are two calls old. All others have read those, since they have shown their records of the call in between.
   [[nodiscard]] Head& head(std::size_t place, std::uint64_t call) const noexcept;
   [[nodiscard]] std::byte* record(std::size_t place, std::uint64_t call) const noexcept {
     return reinterpret_cast<std::byte*>(&head(place, call) + 1);
   }
-  /// Shows this rank's record of the next call, and returns what the rank must wait for.
+  /// Longer values begin in the next cache line, since a waiting rank takes the head's line back after each store.
+  [[nodiscard]] MutableBytes values_of(std::size_t place, std::uint64_t call, std::size_t bytes) const noexcept {
+    return {record(place, call) + kShortRecord + (bytes > kBesideHead ? kBesideHead : 0), bytes};
+  }
+  /// Shows this rank's record of the next call, and returns what the rank must wait for. Wakes no rank.
   Awaited show_record(Bytes own);
 
   Engine& engine_;

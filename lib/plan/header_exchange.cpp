@@ -93,12 +93,13 @@ Task HeaderExchange::gather(Call& call, const CallHeader& mine, const Measured& 
   const MutableBytes own = record(before + own_record(dimensions_));
   write_record(own, mine, measured);
   std::ranges::copy(data, own.last(extras_.shown_bytes).begin());
+  const std::size_t used = record_bytes_ - extras_.shown_bytes + data.size();
   if (!board_) {
-    if (piggyback_ != nullptr) return piggyback_->gather(call, {records_, record_bytes_});
+    if (piggyback_ != nullptr) return piggyback_->gather(call, {records_, record_bytes_}, used);
     return gather_records(call, dimensions_, Phase::agree, {records_, record_bytes_});
   }
   if (board_->group().hosts > 1) return gather_between_hosts(call);
-  return board_->gather(call, records_, record_bytes_ - extras_.shown_bytes + data.size());
+  return board_->gather(call, records_, used);
 }
 
 Task HeaderExchange::gather_between_hosts(Call& call) {

@@ -298,7 +298,7 @@ Task Plan::broadcast_from(std::byte* data, int root) {
 // ---- Between calls --------------------------------------------------------------------------------------------------
 
 void Plan::begin_unregistered(std::uint64_t number) {
-  if (state_.progress.calls > 0) state_.reset_codec();
+  if (state_.progress.calls > 0 && !sums_at_once()) state_.reset_codec();
   state_.progress = {.calls = number};
   unregistered_->set_number(number);
 }

@@ -80,9 +80,10 @@ static void verify(Rival rival, Arrays* a) {
   }
 }
 
-/* The first call is not timed, since it waits for the other ranks. */
+/* The first half of the calls is not timed. Those calls wait for the other ranks, and use up the burst that an emulated
+ * link allows after a slower rival. */
 static double seconds_of(Rival rival, Arrays* a, int calls) {
-  rival(a);
+  for (int i = 0; i < calls; ++i) rival(a);
   const double start = MPI_Wtime();
   for (int i = 0; i < calls; ++i) rival(a);
   double seconds = (MPI_Wtime() - start) / calls;

@@ -246,11 +246,10 @@ void MemorySum::tell_finite(bool finite) noexcept {
 
 bool MemorySum::try_at_once(Call& call, const CallHeader& header, MutableBytes data, double scale, bool& is_finite) {
   if (!summed_by_all() || board_->has_begun()) return false;
-  board_->show_with_record(data);
   const Bytes mine = std::as_bytes(std::span(&header, 1));
   const auto is_same = [&](Bytes theirs) { return is_same_but_rank(theirs, mine); };
   call.time = {};
-  if (!board_->try_to_gather(mine, is_same, call.time.total)) return false;
+  if (!board_->try_to_gather(mine, data, is_same, call.time.total)) return false;
   is_finite = sum_all(data.data(), scale);
   call.traffic = traffic();
   return true;
@@ -258,9 +257,11 @@ bool MemorySum::try_at_once(Call& call, const CallHeader& header, MutableBytes d
 
 /// When the ranks have agreed, all have written. The result is the same on all, since all add in the same order.
 bool MemorySum::sum_all(std::byte* data, double scale) {
-  summands_.clear();
-  for (std::size_t place = 0; place < ranks(); ++place) summands_.push_back(board_->values_with_record(place));
-  return kernels::sum(share().dtype, summands_, scale, {data, bytes_of(count())}, nullptr);
+  const std::size_t bytes = bytes_of(count());
+  summands_.resize(ranks());
+  for (std::size_t place = 0; place < ranks(); ++place) summands_[place] = board_->values_with_record(place, bytes);
+  summands_[own()] = data;  // The copy on the board has moved to the other ranks' caches.
+  return kernels::sum(share().dtype, summands_, scale, {data, bytes}, nullptr);
 }
 
 // ---- Through the slots ---------------------------------------------------------------------------------------------

@@ -33,7 +33,8 @@ TEST_CASE("the peers of shortcuts name each other, and are among those that rank
 TEST_CASE("small calls on a ring take the steps of a hypercube, and between far hosts those of direct exchanges") {
   CHECK(latencies(16, {}, 16, "identity") == 4);
   CHECK(latencies(12, {}, 16, "identity") == 3);
-  CHECK(latencies(16, {}, 4000, "identity") == 4 + 1);  // Only the first step halves the values.
+  CHECK(latencies(16, {}, 3000, "identity") == 4 + 1);  // Only the first step halves the values.
+  CHECK(latencies(16, {}, 4000, "identity") == 4 + 2);
   CHECK(latencies(16, kFarTrip, 16, "identity") == 2);
   for (int ranks = 3; ranks <= 8; ++ranks) {
     CAPTURE(ranks);

@@ -12,7 +12,8 @@ Clock::duration round_trip_of(int fd) noexcept {
   tcp_info info{};
   socklen_t length = sizeof info;
   constexpr std::size_t kNeeded = offsetof(tcp_info, tcpi_min_rtt) + sizeof info.tcpi_min_rtt;
-  if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0 || length < kNeeded) return {};
+  if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return {};
+  if (length < kNeeded) return std::chrono::microseconds(info.tcpi_rtt);  // Linux before 4.6 has only the mean.
   constexpr auto kUnknown = ~decltype(info.tcpi_min_rtt){};
   return std::chrono::microseconds(info.tcpi_min_rtt == kUnknown ? 0 : info.tcpi_min_rtt);
 }

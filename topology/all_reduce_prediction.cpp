@@ -25,7 +25,7 @@ constexpr double kSummaryBytes = 56;
 constexpr double kMostGatheredBytes = 32 * kKiB;
 constexpr double kMostMergedBytes = 512;
 constexpr std::size_t kPeersAtOnce = 7;
-constexpr double kBytesOfAStep = 4 * kKiB;
+constexpr double kBytesOfAStep = 3 * kKiB;
 
 // See Shortcuts and Schedule.
 constexpr double kFarRoundTrip = 4e-3;

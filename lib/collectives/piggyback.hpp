@@ -14,6 +14,7 @@ namespace gossamer {
 /// without messages of their own.
 ///
 /// Along each dimension a rank exchanges one message with each peer: the records that the rank has so far, and values.
+/// Gathered records travel without their unused ends, after 64 bits that say how many bytes of each record are used.
 /// While the values are long, a peer gets only the part that this peer sums (recursive halving). Then every peer gets
 /// all that is left (recursive doubling). The sums stay in this object until finish(), so a refused call changes
 /// nothing. Ranks that make other calls send other values or none, and only their records count.

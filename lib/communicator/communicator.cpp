@@ -120,10 +120,10 @@ void Communicator::load(TensorSlot& slot, Bytes state) {
 
 TensorSlot& Communicator::take_unregistered(const UnregisteredKind& kind) {
   constexpr std::size_t kKept = 8;  // So many free slots wait for a call that is like their last call.
+  team_->expect_working();
   std::size_t others = 0;
   TensorSlot* slot = tensors_.take_free(kind, others);
   if (slot == nullptr) {
-    team_->expect_working();
     UnregisteredKind chosen = kind;
     if (chosen.codec.empty()) chosen.codec = team_->config.codec;
     if (is_automatic(chosen.codec)) chosen.codec = choose_codec(*team_, chosen.codec, {kind.dtype, {kind.count}});

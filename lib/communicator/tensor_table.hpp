@@ -40,11 +40,11 @@ struct TensorSlot {
   std::string chosen;  ///< It says why the tensor has its codec, and is empty if the program has named the codec.
 
   Reduction reduction = Reduction::sum;  ///< Only an all-reduce without a tensor has another.
+  std::atomic<std::uint64_t> calls = 0;  ///< IdleKeys has been told of so many calls.
 
   // Only a registered tensor has the next fields.
   IdleKeys* idle_keys = nullptr;
-  std::atomic<std::uint64_t> calls = 0;  ///< `idle_keys` has been told of so many calls.
-  std::unique_ptr<Average> average;      ///< It is null until the tensor is the first of an average's list.
+  std::unique_ptr<Average> average;  ///< It is null until the tensor is the first of an average's list.
 
   // The next fields belong to the call under way.
   HostView data;   ///< The call writes its result here.

@@ -9,7 +9,7 @@
 namespace gossamer {
 namespace {
 
-// The engine is driven during calls only. After a longer gap than this, time counts anew for timeouts.
+// The engine may rest between calls. After a longer gap than this, time counts anew for timeouts.
 constexpr auto kUndrivenGap = std::chrono::seconds(1);
 // So often a rank looks for long messages, and reports the progress of long calls.
 constexpr int kLooksPerTimeout = 4;

@@ -346,10 +346,11 @@ void Steps::await_sums(const Standing& now) {
   // A send over RDMA is done before its message has arrived, and only the sender's endpoint learns of a loss. So the
   // engine must go on, and tell the member that waits for such a message.
   const double turn = std::min(kProgressSeconds, config_.timeout_seconds);
-  for (double waited = 0; waited < config_.timeout_seconds && !peer_->wait(turn, is_over);) {
+  double waited = 0;
+  do {
     comm_->team().engine->progress();
     waited += turn;
-  }
+  } while (!peer_->wait(turn, is_over) && waited < config_.timeout_seconds);
   peer_->look([&](Peer& peer) {
     if (is_over(peer)) return;
     fail(Status::timeout, peer.name_of(*peer.ballots().unsummed().begin()), " lives, but has not ended step ", now.step,

@@ -299,4 +299,19 @@ TEST_CASE("refused calls block no later one, where hosts have different numbers 
   });
 }
 
+TEST_CASE("a call on a communicator that has failed leaves its output as it was") {
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, kInproc + "node=off timeout=5");
+    const float in = 1;
+    float out = 0;
+    const auto sum = [&] { return goss_comm_allreduce(comm.get(), &in, &out, 1, GOSS_FLOAT32, GOSS_SUM, nullptr); };
+    ok(sum(), "with the other rank");
+    if (rank == 1) return;
+    expect(sum() != GOSS_OK, "a sum without the other rank has succeeded");
+    out = 7;
+    expect(sum() != GOSS_OK && out == 7, "the output is ", out);
+  });
+}
+
 }  // namespace gossamer::test::unregistered_test

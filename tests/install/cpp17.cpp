@@ -148,14 +148,15 @@ void ends_in_any_order(goss::Comm comm) {
 
 }  // namespace
 
-int main() {
+int main(int argc, char** /*argv*/) {
+  const bool sends_by_mpi = argc > 1;
 #ifndef USE_ENV
   expect_error(GOSS_ERR_ARGUMENT, "MPI_Init", [] { connect(""); });
   MPI_Init(nullptr, nullptr);
 #endif
-  goss::Comm comm = connect("mixing=mean every=2");
+  goss::Comm comm = connect(sends_by_mpi ? "mixing=mean every=2 transport=mpi node=off" : "mixing=mean every=2");
 #ifndef USE_ENV
-  MPI_Finalize();
+  if (!sends_by_mpi) MPI_Finalize();
 #endif
   expect(comm.size() == 3, "three ranks");
   averages_by_weight(comm);
@@ -166,4 +167,7 @@ int main() {
   comm.barrier();
   expect(comm.stats().bytes_sent > 0, "statistics");
   ends_in_any_order(std::move(comm));
+#ifndef USE_ENV
+  if (sends_by_mpi) MPI_Finalize();
+#endif
 }

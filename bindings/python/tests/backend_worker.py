@@ -119,7 +119,11 @@ if rank < 2:
     check("a smaller group", pair, 2)
 with mock.patch.dict(os.environ, GOSSAMER_CODEC="int8"):
     compressed = dist.new_group()
-for dtype, op, wanted in (torch.int64, dist.ReduceOp.SUM, total), (torch.float32, dist.ReduceOp.MAX, size):
+for dtype, op, wanted in (
+    (torch.int64, dist.ReduceOp.SUM, total),
+    (torch.float32, dist.ReduceOp.MAX, size),
+    (torch.int32, dist.ReduceOp.MIN, 1),
+):
     exact = torch.arange(50000, dtype=dtype) * (rank + 1)
     dist.all_reduce(exact, op, compressed)
     check(f"{dtype} under a codec", exact, torch.arange(50000) * wanted)

@@ -390,6 +390,20 @@ TEST_CASE("NaN in one of the lists of a model fails all its lists, and the next 
   });
 }
 
+TEST_CASE("when one of the lists of a model is refused, the others wait for the corrected list") {
+  on_ranks(2, "transport=inproc node=off granularity=bundle", [](int rank, goss_comm* comm) {
+    Step step(comm, Model(2, {GOSS_FLOAT32, {300}}));
+    step.fill(rank, 0);
+    goss_request* request = nullptr;
+    ok(goss_iaverage(1, step.tensors.data(), step.data.data(), nullptr, &request), "goss_iaverage");
+    void* const wrong = rank == 1 ? nullptr : step.data[1];
+    fails(goss_average(1, &step.tensors[1], &wrong, nullptr), GOSS_ERR_ARGUMENT, {"rank 1", "'t1'"}, "goss_average");
+    ok(goss_average(1, &step.tensors[1], &step.data[1], nullptr), "goss_average");
+    ok(goss_wait(&request), "goss_wait");
+    step.expect_exact_means({1, 1}, 0);
+  });
+}
+
 TEST_CASE("a residual that an uncompressed tensor was given goes into its next average") {
   on_ranks(2, kWays[1], [](int rank, goss_comm* comm) {
     Step step(comm, {{GOSS_FLOAT32, {1}}});

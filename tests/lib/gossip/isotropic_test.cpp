@@ -2,9 +2,11 @@
 #include <doctest/doctest.h>
 
 #include <array>
+#include <set>
 #include <utility>
 
 #include "base/token.hpp"
+#include "compress/codec.hpp"
 #include "compress/low_rank/flat_spectrum.hpp"
 #include "compress/staging.hpp"
 #include "lib/state/matrices.hpp"
@@ -300,6 +302,16 @@ TEST_CASE("every codec keeps the ranks alike and finite, and goes on from a save
       CHECK_NOTHROW(on_ranks(3, config + " codec=" + codec, rest_train_and_resume<false>));
     }
     CHECK_NOTHROW(on_ranks(3, "node=2 codec=" + codec, rest_train_and_resume<true>));
+  }
+}
+
+TEST_CASE("each codec of the registry does the same with its defaults, unless outer steps refuse the codec") {
+  const std::set<std::string_view> with_momentum_or_votes = {"signsgd", "signum", "dgc", "sgc"};
+  for (const CodecEntry& entry : codecs()) {
+    if (with_momentum_or_votes.contains(entry.name)) continue;
+    const std::string config = sentence("node=off codec=", entry.name);
+    INFO(config);
+    CHECK_NOTHROW(on_ranks(3, config, rest_train_and_resume<false>));
   }
 }
 

@@ -128,18 +128,17 @@ HWY_INLINE bool finite(Bytes values) {
   const typename Lanes::D d;
   const std::size_t step = hn::Lanes(d) * Lanes::kBytes;
   auto found = nothing_found(d);
-  std::size_t at = 0;
-  for (; at + 2 * step <= values.size(); at += 2 * step) {
-    hwy::Prefetch(values.data() + at + kPrefetchBytes);
-    hwy::Prefetch(values.data() + at + step + kPrefetchBytes);
-    found = look_at(d, Lanes::load(d, values.data() + at), found);
-    found = look_at(d, Lanes::load(d, values.data() + at + step), found);
+  // A core reads several distant parts at once faster than a single part, since the hardware prefetches each part.
+  constexpr std::size_t kParts = 4;
+  const std::size_t part = values.size() / (kParts * step) * step;
+  for (std::size_t at = 0; at < part; at += step) {
+    for (std::size_t i = 0; i < kParts; ++i) found = look_at(d, Lanes::load(d, values.data() + i * part + at), found);
   }
-  HWY_ALIGN std::byte tail[2 * hn::MaxLanes(d) * Lanes::kBytes] = {};
+  std::size_t at = kParts * part;
+  for (; at + step <= values.size(); at += step) found = look_at(d, Lanes::load(d, values.data() + at), found);
+  HWY_ALIGN std::byte tail[hn::MaxLanes(d) * Lanes::kBytes] = {};
   if (at < values.size()) std::memcpy(tail, values.data() + at, values.size() - at);
-  found = look_at(d, Lanes::load(d, tail), found);
-  found = look_at(d, Lanes::load(d, tail + step), found);
-  return nothing_in(d, found);
+  return nothing_in(d, look_at(d, Lanes::load(d, tail), found));
 }
 
 bool all_finite(DType type, Bytes values) {

@@ -91,6 +91,20 @@ TEST_CASE("kernels: one value that is not finite is seen wherever it stands") {
   });
 }
 
+TEST_CASE("kernels: all_finite finds a NaN at every place") {
+  constexpr std::size_t kCount = 251;
+  on_every_target([] {
+    for (const DType type : {DType::float32, DType::float64, DType::float16, DType::bfloat16}) {
+      for (std::size_t at = 0; at < kCount; ++at) {
+        INFO(label(type, kCount), ", at ", at);
+        Elements values(type, std::vector<float>(kCount, 1.0F));
+        values.set(type, at, NAN);
+        CHECK_FALSE(kernels::all_finite(type, values.span()));
+      }
+    }
+  });
+}
+
 TEST_CASE("kernels: a float16 sum beyond its range counts as not finite") {
   on_every_target([] {
     Elements values(DType::float16, std::vector<float>(40, 60000.0F));

@@ -28,6 +28,8 @@ struct Transfer {
   std::size_t bytes = 0;  ///< once done: bytes received
   int peer = -1;
   bool lent = false;  ///< set by the caller: the buffer may go as soon as the transfer is abandoned
+  /// The caller sets this if progress() follows soon. A send may then wait, in order to leave together with others.
+  bool may_wait = false;
   /// Called once, by progress(), when a pending transfer becomes done; never by send() and receive().
   void (*notify)(Transfer&) noexcept = nullptr;
   void* context = nullptr;  ///< free for the caller, for use in notify

@@ -258,14 +258,24 @@ bool Engine::resume_ready() {
 
 bool Engine::turn() {
   bool busy = start_submitted();
-  if (!halted_ && endpoint_->progress()) {
-    busy = true;
-    silent_ = false;
-  }
+  busy |= move_messages();
   busy |= call_handlers();
   busy |= resume_ready();
+  // Calls that wait only for their own sends go on in this turn. No send stays behind when a job is published.
+  if (sends_may_wait_) {
+    busy |= move_messages();
+    busy |= resume_ready();
+  }
+  if (sends_may_wait_) busy |= move_messages();
   busy |= publish_finished();
   return busy;
+}
+
+bool Engine::move_messages() {
+  sends_may_wait_ = false;
+  if (halted_ || !endpoint_->progress()) return false;
+  silent_ = false;
+  return true;
 }
 
 bool Engine::call_handlers() {

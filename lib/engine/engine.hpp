@@ -165,6 +165,7 @@ class Engine {
   void drive(Predicate&& finished);
   bool turn();
   void idle(Idleness& idleness);
+  bool move_messages();
   bool call_handlers();
   void note_crowd(Clock::time_point now) noexcept;
   void sleep();
@@ -217,6 +218,7 @@ class Engine {
   std::vector<ProgressHandler*> handlers_;
   Schedule schedule_;
   bool halted_ = false;             // The endpoint has halted, since the communicator has failed.
+  bool sends_may_wait_ = false;     // A send has been allowed to wait for the end of this turn.
   bool silent_ = true;              // No message has moved since last_check_.
   Clock::time_point last_check_{};  // check_peers() last did its work then.
   std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.

@@ -42,7 +42,8 @@ std::optional<std::size_t> Wait::conclude() {
   leave_list();
   const bool ended = transfer_.state != Transfer::State::pending;
   if (ended && transfer_.status != Status::ok) engine_.on_failure(failure_of_transfer());
-  if (ended && transfer_.status == Status::ok && waiter_) engine_.timeouts_.on_answer(transfer_.peer, call_);
+  const bool waited_for_peer = waiter_ && !transfer_.may_wait;
+  if (ended && transfer_.status == Status::ok && waited_for_peer) engine_.timeouts_.on_answer(transfer_.peer, call_);
   if (engine_.has_failed_.load(std::memory_order_relaxed)) {
     const Failure failure = *engine_.fatal_failure();
     fail(failure.status, failure.sentence, "; this rank was in ", call_.describe());
@@ -75,6 +76,12 @@ bool Flight::refused(int peer) noexcept {
 void Flight::send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic) {
   transfer_.context = nullptr;
   if (refused(peer)) return;
+  // With several jobs, other messages for this peer often follow in the same turn. Between far hosts a pending send
+  // could cost a pipeline a further latency.
+  constexpr std::size_t kShortSend = std::size_t{16} << 10;  // A system call costs more than so many bytes.
+  transfer_.may_wait = engine_.active_jobs_.load(std::memory_order_relaxed) > 1 && data.size() < kShortSend &&
+                       !engine_.schedule_.is_far();
+  engine_.sends_may_wait_ |= transfer_.may_wait;
   engine_.endpoint_->send(peer, tag ^ engine_.options_.tag_salt, data, transfer_);
   traffic.sent += data.size();
 }
@@ -82,6 +89,7 @@ void Flight::send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic) {
 void Flight::receive(int peer, std::uint64_t tag, MutableBytes buffer) {
   transfer_.context = nullptr;
   if (refused(peer)) return;
+  transfer_.may_wait = false;
   engine_.endpoint_->receive(peer, tag ^ engine_.options_.tag_salt, buffer, transfer_);
 }
 

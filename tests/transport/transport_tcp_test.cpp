@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include <cstdlib>
+#include <deque>
 
 #include "net/contact.hpp"
 #include "net/frame_stream.hpp"
@@ -67,6 +68,32 @@ TEST_CASE("tcp conformance over several connections, and with small buffers") {
           conformance.run(world);
         }));
       }
+    }
+  }
+}
+
+TEST_CASE("tcp: sends that may wait leave with the next progress, in their order, and nobody sleeps before") {
+  for (const char* transport : {"tcp", "tcp:connections=3"}) {
+    const Pair pair(transport);
+    pair.exchange(1);
+    constexpr std::array<std::size_t, 5> kLengths = {7, 0, 1009, 100003, 1};
+    std::deque<conformance::Outgoing> sent;
+    for (std::uint32_t i = 0; i < 41; ++i) {
+      conformance::Outgoing& out = sent.emplace_back(kLengths[i % kLengths.size()], i);
+      out.transfer.may_wait = i % 3 != 2;
+      pair.zero->send(1, 7, out.buffer, out.transfer);
+    }
+    CHECK(sent.front().transfer.state == Transfer::State::pending);
+    CHECK_FALSE(pair.zero->arm());
+    CHECK(pair.zero->progress());
+    CHECK(sent.front().transfer.state == Transfer::State::done);
+    CHECK(pair.zero->arm());
+    for (std::uint32_t i = 0; i < sent.size(); ++i) {
+      conformance::Incoming in(sent[i].buffer.size());
+      pair.one->receive(0, 7, in.buffer, in.transfer);
+      pair.complete(in.transfer, "a receive");
+      pair.complete(sent[i].transfer, "a send");
+      conformance::expect_pattern(in.received(), in.buffer.size(), i, transport);
     }
   }
 }

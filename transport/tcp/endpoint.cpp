@@ -143,7 +143,11 @@ void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
   }
   dial_for(to, data.size());
   Send& send = to.out.post(tag, data, transfer);
-  flush(to);  // completes no other send: all streams that have one to complete are blocked
+  if (to.awaits_flush || transfer.may_wait) {
+    if (!std::exchange(to.awaits_flush, true)) to_flush_.push_back(&to);
+  } else {
+    flush(to);  // completes no other send: all streams that have one to complete are blocked
+  }
   if (transfer.state == Transfer::State::pending) send.posted = true;
 }
 
@@ -176,7 +180,7 @@ Received TcpEndpoint::received_from(int peer) const noexcept {
 }
 
 bool TcpEndpoint::progress() {
-  bool moved = false;
+  bool moved = flush_waiting();
   std::array<epoll_event, 16> events;
   const int count = ::epoll_wait(events_.get(), events.data(), static_cast<int>(events.size()), 0);
   bool has_handshakes = handshakes_.is_connecting();
@@ -256,6 +260,16 @@ bool TcpEndpoint::flush(Peer& peer) {
     idle = wrote ? 0 : idle + 1;
   }
   watch(peer);
+  return moved;
+}
+
+bool TcpEndpoint::flush_waiting() {
+  bool moved = false;
+  for (Peer* const peer : to_flush_) {
+    peer->awaits_flush = false;
+    if (!peer->failed) moved |= flush(*peer);
+  }
+  to_flush_.clear();
   return moved;
 }
 

@@ -31,7 +31,7 @@ class TcpEndpoint final : public Endpoint {
   void halt() noexcept override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   [[nodiscard]] int event_fd() const noexcept override { return events_.get(); }
-  bool arm() override { return !any_broken_; }
+  bool arm() override { return !any_broken_ && to_flush_.empty(); }
   [[nodiscard]] std::string describe() const override;
 
  private:
@@ -44,6 +44,7 @@ class TcpEndpoint final : public Endpoint {
     bool same_host = false;
     bool broken = false;  ///< progress() has to fail its transfers
     bool failed = false;
+    bool awaits_flush = false;  ///< The peer is in to_flush_.
     std::string no_route;
     Inbox in;
     Outbox out;
@@ -66,6 +67,7 @@ class TcpEndpoint final : public Endpoint {
   bool end(Peer& peer, Stream& stream);
   void refuse(Peer& peer, const std::exception& error);
   bool flush(Peer& peer);
+  bool flush_waiting();
   void watch(Peer& peer);
   void watch(int fd, std::uint32_t events, std::uint64_t key);
   void close(Stream& stream) noexcept;
@@ -77,6 +79,7 @@ class TcpEndpoint final : public Endpoint {
   Fd events_;
   Handshakes handshakes_;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null until either side connects
+  std::vector<Peer*> to_flush_;               ///< Sends to these peers wait for progress().
   std::size_t connected_ = 0;
   bool any_broken_ = false;
   bool halted_ = false;

@@ -50,7 +50,7 @@ ALONE = Method("", is_tuned=True, title="no exchange")
 
 # The potential's loss is the noisiest, and its trainings are the shortest.
 OF_OUTER_STEPS = Recipe(1800, {"potential": 0.004, "LSTM": 0.03, "attention": 0.002}, (0.9,), {"potential": 3})
-ISO = [Method("int4", "every=30 outer=iso"), Method("efsign:block=1024", "every=30 outer=iso")]
+ISO = [Method("int4", "every=30 outer=iso"), Method("efsign:block=1024", "every=30 outer=iso:rate=2.3,momentum=0.3")]
 NESTEROV = Method("int4", "every=30 outer=nesterov:rate=1,momentum=0.75")
 RIVAL = Method("identity", "every=30 outer=iso", is_dense=True, title="dense Adam with `every=30 outer=iso`")
 

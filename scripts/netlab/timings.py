@@ -96,6 +96,7 @@ def memory() -> float:
             for gradient, residual in zip(gradients, residuals, strict=True):
                 residual += gradient
                 gradient.fill(0)
+            comm.barrier()  # Ranks that share a core may run one after the other.
             seconds.append(slowest(comm, start))
     return statistics.median(seconds)
 

@@ -43,7 +43,9 @@ class Buffers {
     session.barrier();
     const Clock::time_point start = Clock::now();
     for (std::size_t i = 0; i < batch_; ++i) call(work + i * pristine_.size());
-    return seconds_since(start) / static_cast<double>(batch_);
+    const double seconds = seconds_since(start);
+    session.barrier();  // A rank that copied its next inputs now could take the core of a rank that is still timed.
+    return seconds / static_cast<double>(batch_);
   }
 
   [[nodiscard]] std::size_t batch() const noexcept { return batch_; }

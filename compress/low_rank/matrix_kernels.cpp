@@ -108,11 +108,22 @@ HWY_INLINE void for_all(const Block& block, std::size_t rows, std::size_t rank) 
   return for_each_block<1>(block, rows, rank);
 }
 
+/// Unless the pointers are null, a matrix is added to the matrix of a product. Both pointers have its layout.
+struct Addition {
+  const float* added = nullptr;
+  float* sums = nullptr;
+
+  [[nodiscard]] Addition from(std::size_t at) const {
+    return added == nullptr ? *this : Addition{added + at, sums + at};
+  }
+};
+
 struct RowProducts {
   Matrix<const float> matrix;
   Factor factor;
   float* out;
   bool add;  ///< adds to `out` instead of replacing it: for all but the first block of columns
+  Addition addition;
 
   template <std::size_t R, std::size_t K>
   HWY_NOINLINE HWY_ATTR void run(std::size_t row, std::size_t k) const {
@@ -122,7 +133,9 @@ struct RowProducts {
   template <std::size_t R, std::size_t K>
   HWY_INLINE void add_columns(std::size_t row, std::size_t k, std::size_t col) const {
     const D d;
-    const float* HWY_RESTRICT from = matrix.data + row * matrix.stride + col;
+    const std::size_t stride = matrix.stride;
+    const float* const from = matrix.data + row * stride + col;
+    const Addition first = k == 0 ? addition.from(row * stride + col) : Addition{};
     const float* HWY_RESTRICT columns = factor.data + k * factor.stride + col;
     V sums[R][K];
     for (auto& sum_row : sums) {
@@ -130,7 +143,14 @@ struct RowProducts {
     }
     for_each_vector(d, std::min(kSumColumns, matrix.cols - col), [&](const auto& access, std::size_t j) HWY_ATTR {
       V values[R];
-      for (std::size_t i = 0; i < R; ++i) values[i] = access.load(d, from + i * matrix.stride + j);
+      for (std::size_t i = 0; i < R; ++i) values[i] = access.load(d, from + i * stride + j);
+      if (first.added != nullptr) {
+        prefetch_next_rows<R>(from + j, stride);
+        prefetch_next_rows<R>(first.added + j, stride);
+        for (std::size_t i = 0; i < R; ++i)
+          values[i] = hn::Add(values[i], access.load(d, first.added + i * stride + j));
+        for (std::size_t i = 0; i < R; ++i) access.store(d, values[i], first.sums + i * stride + j);
+      }
       for (std::size_t c = 0; c < K; ++c) {
         const V column = access.load(d, columns + c * factor.stride + j);
         for (std::size_t i = 0; i < R; ++i) sums[i][c] = hn::MulAdd(values[i], column, sums[i][c]);
@@ -209,7 +229,7 @@ struct OuterProducts {
   }
 };
 
-void project_rows(Matrix<const float> matrix, Factor factor, float* out) {
+HWY_NOINLINE void row_products(Matrix<const float> matrix, Addition addition, Factor factor, float* out) {
   // The part of the factor that every block of rows reads stays in the second-level cache.
   constexpr std::size_t kFactorFloats = std::size_t{1} << 18;
   const std::size_t width = std::max<std::size_t>(kFactorFloats / std::max<std::size_t>(factor.rank, 4), 16) / 16 * 16;
@@ -217,9 +237,18 @@ void project_rows(Matrix<const float> matrix, Factor factor, float* out) {
   do {
     const std::size_t cols = std::min(width, matrix.cols - col);
     const Factor part{factor.data + col, factor.rank, factor.stride};
-    for_all(RowProducts{matrix.block(0, col, matrix.rows, cols), part, out, col != 0}, matrix.rows, factor.rank);
+    const RowProducts products{matrix.block(0, col, matrix.rows, cols), part, out, col != 0, addition.from(col)};
+    for_all(products, matrix.rows, factor.rank);
     col += cols;
   } while (col < matrix.cols);
+}
+
+void project_rows(Matrix<const float> matrix, Factor factor, float* out) {
+  row_products(matrix, {}, factor, out);
+}
+
+void add_and_project_rows(Matrix<float> matrix, const float* added, Factor factor, float* out) {
+  row_products({matrix.data, matrix.rows, matrix.cols, matrix.stride}, {added, matrix.data}, factor, out);
 }
 
 void project_columns(Matrix<const float> matrix, Factor factor, Matrix<float> sums) {
@@ -309,6 +338,7 @@ HWY_AFTER_NAMESPACE();
 namespace gossamer::skinny {
 
 HWY_EXPORT(project_rows);
+HWY_EXPORT(add_and_project_rows);
 HWY_EXPORT(project_columns);
 HWY_EXPORT(reconstruct);
 HWY_EXPORT(subtract);
@@ -330,6 +360,13 @@ void project_rows(Matrix<const float> matrix, Factor factor, float* out) {
   in_pieces(matrix.rows, piece_of(matrix.cols, 8), [&](std::size_t row, std::size_t rows) {
     HWY_DYNAMIC_DISPATCH(project_rows)
     (matrix.block(row, 0, rows, matrix.cols), factor, out + row * factor.rank);
+  });
+}
+
+void add_and_project_rows(Matrix<float> matrix, const float* added, Factor factor, float* out) {
+  in_pieces(matrix.rows, piece_of(matrix.cols, 24), [&](std::size_t row, std::size_t rows) {
+    HWY_DYNAMIC_DISPATCH(add_and_project_rows)
+    (matrix.block(row, 0, rows, matrix.cols), added + row * matrix.stride, factor, out + row * factor.rank);
   });
 }
 

@@ -33,6 +33,9 @@ struct Factor {
 /// out(i, k) = Σ_j matrix(i, j) · factor(j, k): `out` is row-major, matrix.rows × factor.rank, without gaps.
 /// Rows are added up in parts of 8192 columns at most, each over the lanes of a vector.
 void project_rows(Matrix<const float> matrix, Factor factor, float* out);
+/// Adds `added`, which has the layout of `matrix`, to `matrix`, and does project_rows() in the same pass. The factor's
+/// rank is at least 1.
+void add_and_project_rows(Matrix<float> matrix, const float* added, Factor factor, float* out);
 
 /// sums(k, j) = Σ_i factor(i, k) · matrix(i, j), added up over i in order: `sums` is factor.rank × matrix.cols.
 void project_columns(Matrix<const float> matrix, Factor factor, Matrix<float> sums);

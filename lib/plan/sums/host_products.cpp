@@ -2,15 +2,9 @@
 
 #include <algorithm>
 
-#include "base/threads.hpp"
 #include "compress/kernels/kernels.hpp"
 
 namespace gossamer {
-namespace {
-
-constexpr std::size_t kFloatsAtOnce = std::size_t{1} << 16;  // of the tensor: stay in the second-level cache
-
-}  // namespace
 
 HostProducts::HostProducts(const FactorCodec& codec)
     : sides_(codec.sides()),
@@ -26,25 +20,16 @@ void HostProducts::begin(std::span<float> tensor, std::span<const float> residua
 
 Task HostProducts::multiply(CoroutineHome& /*home*/, std::span<const float> factor, bool transposed) {
   if (transposed) {
-    add_residual(0, sides_.rows);
+    if (!residual_.empty()) kernels::add(tensor_, residual_);
     products_.transposed_times(products_.left(factor), 0, std::span(product_).first(sides_.cols * rank_));
+  } else if (residual_.empty()) {
+    products_.times(products_.right(factor), 0, std::span(product_).first(sides_.rows * rank_));
   } else {
-    // Kernels multiply up to eight rows at a time.
-    const std::size_t at_once = std::max<std::size_t>(kFloatsAtOnce / std::max<std::size_t>(sides_.cols, 1) / 8, 1) * 8;
-    in_pieces(sides_.rows, at_once, [&](std::size_t row, std::size_t rows) {
-      add_residual(row, rows);
-      products_.times(products_.right(factor), row * rank_, std::span(product_).subspan(row * rank_, rows * rank_));
-    });
+    skinny::add_and_project_rows({tensor_.data(), sides_.rows, sides_.cols, sides_.cols}, residual_.data(),
+                                 products_.right(factor), product_.data());
   }
   residual_ = {};
   co_return;
-}
-
-void HostProducts::add_residual(std::size_t first_row, std::size_t rows) noexcept {
-  if (residual_.empty()) return;
-  const std::size_t first = first_row * sides_.cols;
-  const std::size_t count = rows * sides_.cols;
-  kernels::add(tensor_.subspan(first, count), residual_.subspan(first, count));
 }
 
 void HostProducts::take_result(const FactorCodec& codec, float mean, std::span<float> residual) const {

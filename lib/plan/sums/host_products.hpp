@@ -7,8 +7,7 @@
 
 namespace gossamer {
 
-/// The products of a FactorCodec's tensor in host memory. The first product of a call adds the residual to the tensor,
-/// rows at a time: these are then in the cache for their product.
+/// The products of a FactorCodec's tensor in host memory. The first product of a call adds the residual to the tensor.
 class HostProducts final : public TensorProducts {
  public:
   explicit HostProducts(const FactorCodec& codec);
@@ -23,8 +22,6 @@ class HostProducts final : public TensorProducts {
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return product_.size() * sizeof(float); }
 
  private:
-  void add_residual(std::size_t first_row, std::size_t rows) noexcept;
-
   low_rank::Sides sides_;
   std::size_t rank_;
   ThinProducts products_;

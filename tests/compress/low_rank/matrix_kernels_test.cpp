@@ -179,6 +179,27 @@ TEST_CASE("replace gives the bits of a subtraction and of a scaled reconstructio
   }
 }
 
+TEST_CASE("matrix kernels: add_and_project_rows gives the bits of an addition and of project_rows") {
+  for (const Case& shape : kCases) {
+    INFO(shape.rows, " x ", shape.cols, ", rank ", shape.rank);
+    const Problem problem(shape);
+    const std::size_t stride = shape.cols + 1;
+    const std::vector<float> before = random_values(shape.rows * stride, 4);
+    const std::vector<float> added = random_values(before.size(), 5);
+    std::vector<float> sums = before;
+    for (std::size_t i = 0; i < sums.size(); ++i) sums[i] += i % stride < shape.cols ? added[i] : 0;
+    on_every_target([&] {
+      std::vector<float> wanted(shape.rows * shape.rank);
+      skinny::project_rows({sums.data(), shape.rows, shape.cols, stride}, problem.right_factor(), wanted.data());
+      std::vector<float> values = before;
+      std::vector<float> product(wanted.size());
+      skinny::add_and_project_rows({values.data(), shape.rows, shape.cols, stride}, added.data(),
+                                   problem.right_factor(), product.data());
+      CHECK((values == sums && product == wanted));
+    });
+  }
+}
+
 TEST_CASE(
     "subtraction takes the float64 product off what is there, with the same bits wherever multiply-add is fused") {
   for (const Case& shape : kCases) {

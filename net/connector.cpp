@@ -77,7 +77,9 @@ Connector::Progress Connector::note_failure(std::size_t candidate, const std::st
 
 std::string Connector::report() const {
   std::string text;
-  const auto add = [&](const std::string& part) { text += (text.empty() ? "" : "; ") + part; };
+  const auto add = [&](const std::string& part) {
+    if (text.find(part) == std::string::npos) text += (text.empty() ? "" : "; ") + part;
+  };
   for (const std::string& failure : failures_) add(failure);
   for (const Attempt& attempt : attempts_) add(address_of(attempt).text() + ": no answer");
   return text.empty() ? "no address" : text;

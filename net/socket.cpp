@@ -173,6 +173,13 @@ int connect_result(const Fd& socket) {
   return reached_itself ? ECONNREFUSED : 0;
 }
 
+void keep_alive(const Fd& socket) noexcept {
+  constexpr int kOn = 1;
+  constexpr int kIdleSeconds = 20;
+  setsockopt(socket.get(), SOL_SOCKET, SO_KEEPALIVE, &kOn, sizeof kOn);
+  setsockopt(socket.get(), IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
+}
+
 SocketAddress peer_address(const Fd& socket) {
   return name_of(socket, getpeername);
 }

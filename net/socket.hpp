@@ -63,6 +63,9 @@ Fd accept_on(const Fd& listener);
 Fd start_connect(const SocketAddress& to);
 /// What start_connect() has come to: 0 connected, EINPROGRESS not yet, else the errno of the failure.
 int connect_result(const Fd& socket);
+/// Firewalls forget connections that are silent for minutes, as between outer steps. This function prevents that.
+void keep_alive(const Fd& socket) noexcept;
+
 /// The address of the other side; of length 0 if there is none.
 SocketAddress peer_address(const Fd& socket);
 std::string peer_text(const Fd& socket);

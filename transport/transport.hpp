@@ -16,6 +16,10 @@
 
 namespace gossamer {
 
+namespace tcp {
+class StreamPool;
+}
+
 /// One posted send or receive. The caller owns the Transfer and its buffer, and must not move or free them until the
 /// transfer is done. After Endpoint::abandon() the caller may free the Transfer, and the buffer if it is `lent`; other
 /// buffers once the endpoint has halted or is destroyed.
@@ -125,6 +129,8 @@ struct EndpointContext {
   double timeout_seconds = 30;  ///< for which a peer may stall
   RdmaPlan rdma = {};
   Secret secret = {};  ///< If set, tcp encrypts its connections. No other transport can.
+                       /// Unless this is null, tcp borrows its connections here, and opens no port.
+  std::shared_ptr<tcp::StreamPool> streams = nullptr;
 };
 
 /// One line of the registry.

@@ -52,8 +52,7 @@ void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
 /// With all ranks of the bootstrap. `comm` has steps if the ranks have looked for a living group already.
 void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const Belonging& job,
                  const MpiChoice& mpi = {}) {
-  bootstrap.alarm = std::make_shared<Alarm>();
-  comm.communicator = make_communicator(bootstrap, config, mpi);
+  expect_same_configuration(bootstrap, [&] { return mpi.configuration(config, bootstrap.rank()); });
   const bool has_looked = comm.steps != nullptr;
   // Some ranks may be in more groups than others.
   const std::size_t number = std::ranges::max(all_or_none<std::size_t>(bootstrap, [&](std::size_t& mine) {
@@ -64,6 +63,9 @@ void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config,
     add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, has_looked, number));
     if (!has_looked && bootstrap.rank() == 0) comm.steps->finder().expect_no_group(bootstrap.size());
   });
+  bootstrap.alarm = std::make_shared<Alarm>();
+  bootstrap.port = comm.steps->port();
+  comm.communicator = make_communicator(bootstrap, config, mpi);
   comm.steps->found(bootstrap);
 }
 

@@ -1,13 +1,10 @@
 #pragma once
 
-#include <sys/eventfd.h>
-
 #include <cerrno>
 #include <mutex>
 #include <string>
 
-#include "base/error.hpp"
-#include "net/socket.hpp"
+#include "net/event.hpp"
 
 namespace gossamer {
 
@@ -15,16 +12,12 @@ namespace gossamer {
 /// Any thread may use it.
 class Alarm {
  public:
-  Alarm() : event_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-    if (!event_.valid()) fail(Status::system, "cannot create an event descriptor: ", errno_text(errno));
-  }
-
   /// The first reason counts.
   void raise(const std::string& reason) {
     const std::lock_guard lock(mutex_);
     if (!reason_.empty()) return;
     reason_ = reason;
-    eventfd_write(event_.get(), 1);
+    event_.raise();
   }
   /// Empty before raise().
   [[nodiscard]] std::string reason() const {
@@ -32,10 +25,10 @@ class Alarm {
     return reason_;
   }
   /// Readable from raise() on.
-  [[nodiscard]] int descriptor() const noexcept { return event_.get(); }
+  [[nodiscard]] int descriptor() const noexcept { return event_.fd(); }
 
  private:
-  Fd event_;
+  Event event_;
   mutable std::mutex mutex_;
   std::string reason_;
 };

@@ -18,12 +18,9 @@ namespace gossamer {
 
 class Carrier;
 
-/// How this rank has reached another.
-struct Way {
-  std::string device;       ///< see local_device()
-  std::string device_back;  ///< by which the other has reached this one
-  Clock::duration round_trip{};
-};
+namespace group {
+class Port;
+}
 
 /// Lets ranks exchange small blobs while they make a communicator. Not used afterwards. For one thread at a time.
 class Bootstrap {
@@ -35,14 +32,15 @@ class Bootstrap {
   virtual std::vector<std::byte> allgather(Bytes mine) = 0;
   /// The network device by which this rank has met others, see local_device(). Empty if it has met them by other means.
   [[nodiscard]] virtual std::string device() const { return {}; }
-  /// By rank, if the ranks are in touch with all others already and tell each other when one fails; else empty.
-  /// May block and throw as allgather() does.
-  [[nodiscard]] virtual std::vector<Way> ways() const { return {}; }
+  /// Whether the ranks are the members of a view. They are in touch already, and tell each other when one fails.
+  [[nodiscard]] virtual bool is_of_view() const noexcept { return false; }
 
   /// Ends the communicator that is made by this bootstrap; null: nothing does.
   std::shared_ptr<Alarm> alarm;
   /// Carries the communicator's messages in place of the configured transport. Null on all ranks or on none.
   std::shared_ptr<Carrier> carrier;
+  /// Unless this is null, all connections by Gossamer's own TCP go by this port. Null on all ranks or on none.
+  std::shared_ptr<group::Port> port;
 };
 
 /// Exchanges blobs by the caller's function, which must stay callable as long as the Bootstrap lives.

@@ -425,13 +425,24 @@ void Engine::release() noexcept {
 
 void Engine::linger(double seconds, const std::function<bool()>& finished) {
   const Deadline deadline = Deadline::in(seconds);
+  drive_alone([&] { drive([&] { return finished() || has_failed_.load() || deadline.expired(); }); });
+}
+
+void Engine::abort(const Failure& failure) {
+  drive_alone([&] {
+    fail_all(failure);
+    halt_endpoint();
+  });
+}
+
+void Engine::drive_alone(FunctionRef<void()> work) {
   {
     std::unique_lock lock(mutex_);
     ++callers_;
     driver_left_.wait(lock, [this] { return !is_driven_; });
     is_driven_ = true;
   }
-  drive([&] { return finished() || has_failed_.load() || deadline.expired(); });
+  work();
   {
     std::lock_guard lock(mutex_);
     --callers_;

@@ -12,6 +12,7 @@
 
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "base/function_ref.hpp"
 #include "base/task.hpp"
 #include "lib/engine/flight.hpp"
 #include "lib/engine/schedule.hpp"
@@ -102,6 +103,8 @@ class Engine {
   void release() noexcept;
   /// Drives without a job until `finished` returns true, the communicator fails or `seconds` have passed.
   void linger(double seconds, const std::function<bool()>& finished);
+  /// Fails all calls, unless they have failed already, and halts the endpoint. Waits until no other thread drives.
+  void abort(const Failure& failure);
 
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> fatal_failure() const;
@@ -172,6 +175,7 @@ class Engine {
   bool try_to_drive();
   void stop_driving();
   void progress_loop();
+  void drive_alone(FunctionRef<void()> work);
 
   void check_peers(Clock::time_point now);
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;

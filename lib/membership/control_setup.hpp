@@ -1,27 +1,27 @@
 #pragma once
 
-#include <map>
+#include <functional>
 
-#include "net/contact.hpp"
-#include "net/rank_handshakes.hpp"
+#include "lib/membership/control_network.hpp"
 
 namespace gossamer {
 
 struct ControlSetup {
   int rank;
-  const Contact& self;
-  std::map<int, Contact> contacts;  ///< These are the neighbours and the spares.
+  std::span<const int> neighbours;
   std::span<const int> spares;
+  std::span<const std::vector<std::byte>> addresses;  ///< The index is the rank, as in `same_host`.
   std::span<const char> same_host;
   double timeout_seconds;
-  std::function<void()> work;    ///< It is called on each turn, and may throw.
-  std::vector<int> descriptors;  ///< A turn begins when one of them is readable.
-  Secret secret;
+  std::function<void()> work;  ///< It is called on each turn, and may throw.
+  int descriptor;              ///< A turn begins when this descriptor is readable.
+
+  /// "rank 3 (host node4)"
+  [[nodiscard]] std::string name_of(int other) const;
 };
 
-/// Connects to the ranks below this one, and to those above that cannot connect. Hands each connection to `take` at
-/// once. It blocks and throws as FailureDetector::connect() says.
-void make_control_connections(Acceptor& acceptor, const ControlSetup& setup,
-                              const std::function<void(int rank, FrameStream stream, bool is_spare)>& take);
+/// Hands each connection to `take` at once. It blocks and throws as FailureDetector::connect() says.
+void make_control_connections(ControlNetwork& network, const ControlSetup& setup,
+                              const std::function<void(ControlNetwork::Outcome, bool is_spare)>& take);
 
 }  // namespace gossamer

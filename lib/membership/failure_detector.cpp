@@ -1,7 +1,5 @@
 #include "lib/membership/failure_detector.hpp"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
@@ -12,37 +10,18 @@
 
 #include "lib/membership/control_messages.hpp"
 #include "lib/membership/control_setup.hpp"
-#include "net/device.hpp"
 #include "net/open_files.hpp"
-#include "net/round_trip.hpp"
 
 namespace gossamer {
 namespace {
 
 constexpr std::uint64_t kAlarm = ~std::uint64_t{0};  // It stands in epoll's events in place of a neighbour's index.
-constexpr std::size_t kMostStrangers = 1024;         // Only an attack makes more connections at once.
-
-void notice_vanished_host(int fd) {
-  const auto set = [fd](int level, int option, int value) { setsockopt(fd, level, option, &value, sizeof value); };
-  set(SOL_SOCKET, SO_KEEPALIVE, 1);
-  set(IPPROTO_TCP, TCP_KEEPIDLE, 2);
-  set(IPPROTO_TCP, TCP_KEEPINTVL, 1);  // Several keepalives may be lost.
-  set(IPPROTO_TCP, TCP_KEEPCNT, FailureDetector::kVanishedSeconds - 2);
-  set(IPPROTO_TCP, TCP_USER_TIMEOUT, FailureDetector::kVanishedSeconds * 1000);
-}
 
 }  // namespace
 
-FailureDetector::FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm,
-                                 const Secret& secret)
-    : rank_(rank),
-      acceptor_(listen_on(0), {kMostStrangers, sizeof(RankHandshakes::Hello)}),
-      epoll_(epoll_create1(EPOLL_CLOEXEC)),
-      alarm_(std::move(alarm)),
-      secret_(secret) {
-  if (acceptor_.fd() < 0) fail(Status::system, "cannot listen for lifelines: ", errno_text(errno));
+FailureDetector::FailureDetector(int rank, std::unique_ptr<ControlNetwork> network, std::shared_ptr<Alarm> alarm)
+    : rank_(rank), network_(std::move(network)), epoll_(epoll_create1(EPOLL_CLOEXEC)), alarm_(std::move(alarm)) {
   if (!epoll_.valid()) fail(Status::system, "cannot create an epoll descriptor: ", errno_text(errno));
-  self_ = Contact::of_listener(acceptor_.port(), interface);
   epoll_event event{.events = EPOLLIN | EPOLLONESHOT, .data = {.u64 = kAlarm}};
   if (alarm_ && epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, alarm_->descriptor(), &event) != 0) {
     fail(Status::system, "cannot watch an event descriptor: ", errno_text(errno));
@@ -52,29 +31,24 @@ FailureDetector::FailureDetector(int rank, std::string_view interface, std::shar
 void FailureDetector::connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
                               std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
   const std::size_t count = neighbours.size() + spares.size();
-  make_room_for_files(count, sentence("a rank with ", count, " neighbours"));
+  make_room_for_files(count, sentence("a rank with ", count, " neighbours"),
+                      3 * count);  // A line and its data connection take three files more.
   size_ = static_cast<int>(addresses.size());
   const auto work = [this] {
-    if (meanwhile_.work) meanwhile_.work();
     if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
   };
-  ControlSetup setup{rank_,  self_, {}, spares, same_host, timeout_seconds, work, {wait_fd(), meanwhile_.descriptor},
-                     secret_};
-  for (const std::span<const int> ranks : {neighbours, spares}) {
-    for (const int rank : ranks) setup.contacts[rank] = Contact::from_blob(addresses[static_cast<std::size_t>(rank)]);
-  }
+  const ControlSetup setup{rank_, neighbours, spares, addresses, same_host, timeout_seconds, work, wait_fd()};
   try {
-    make_control_connections(acceptor_, setup, [&](int rank, FrameStream stream, bool is_spare) {
-      Neighbour reached{rank, setup.contacts.at(rank).host, std::move(stream)};
+    make_control_connections(*network_, setup, [&](ControlNetwork::Outcome made, bool is_spare) {
+      Neighbour reached{made.rank, setup.name_of(made.rank), std::move(made.connection)};
       is_spare ? spares_.push_back(std::move(reached)) : add_neighbour(std::move(reached));
     });
   } catch (const Error& error) {
     // poll() has passed on a failure that a neighbour reported. A failure of this rank is still to be told.
-    if (reported_.empty() && !meanwhile_.work) announce({-1, error.status(), error.what()});
+    if (reported_.empty()) announce({-1, error.status(), error.what()});
     throw;
   }
-  acceptor_.close();
-  meanwhile_ = {};
+  network_.reset();
 }
 
 void FailureDetector::keep_spares(std::span<const int> ranks) {
@@ -87,11 +61,11 @@ std::vector<std::vector<std::byte>> FailureDetector::exchange(Bytes mine, double
   std::vector<std::vector<std::byte>> blobs(static_cast<std::size_t>(size_));
   const auto await = [&](bool is_due) {
     for (Neighbour& neighbour : neighbours_) {
-      neighbour.stream.accept_up_to(is_due ? control_wire::kLargestBlob : control_wire::kLargestNews);
+      neighbour.connection->accept_up_to(is_due ? control_wire::kLargestBlob : control_wire::kLargestNews);
       neighbour.awaited = is_due ? &blobs[static_cast<std::size_t>(neighbour.rank)] : nullptr;
     }
   };
-  const auto is_busy = [](const Neighbour& each) { return each.awaited != nullptr || each.stream.wants_write(); };
+  const auto is_busy = [](const Neighbour& each) { return each.awaited != nullptr || each.connection->wants_write(); };
   await(true);
   send_to_all(control_wire::blob, mine, nullptr);
   const Deadline deadline = Deadline::in(timeout_seconds);
@@ -101,7 +75,7 @@ std::vector<std::vector<std::byte>> FailureDetector::exchange(Bytes mine, double
     if (busy == neighbours_.end()) break;
     if (deadline.expired()) {
       failure = {busy->rank, Status::timeout,
-                 sentence(busy->name(), " did not tell rank ", rank_, " its address within ", timeout_seconds, " s")};
+                 sentence(busy->name, " did not tell rank ", rank_, " its address within ", timeout_seconds, " s")};
       break;
     }
     std::vector<pollfd> ready = {{wait_fd(), POLLIN, 0}};
@@ -117,12 +91,9 @@ void FailureDetector::adopt(FailureDetector& other) {
 }
 
 void FailureDetector::add_neighbour(Neighbour neighbour) {
-  FrameStream& stream = neighbour.stream;
-  stream.accept_up_to(control_wire::kLargestNews);
-  notice_vanished_host(stream.fd());
-  acknowledge_at_once(stream.fd());
+  neighbour.connection->accept_up_to(control_wire::kLargestNews);
   epoll_event event{.events = EPOLLIN, .data = {.u64 = neighbours_.size()}};
-  if (epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, stream.fd(), &event) != 0) {
+  if (epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, neighbour.connection->fd(), &event) != 0) {
     fail(Status::system, "cannot watch the lifeline to rank ", neighbour.rank, ": ", errno_text(errno));
   }
   neighbours_.push_back(std::move(neighbour));
@@ -150,31 +121,30 @@ void FailureDetector::take_alarm() {
 
 void FailureDetector::serve(Neighbour& neighbour) {
   if (neighbour.closed) return;
-  neighbour.stream.flush();
   try {
     read_frames(neighbour);
   } catch (const Error& error) {
     close(neighbour);
     take_failure({neighbour.rank, Status::corrupt,
-                  sentence(neighbour.name(), " sent bytes on its lifeline that are no news: ", error.what())},
+                  sentence(neighbour.name, " sent bytes on its lifeline that are no news: ", error.what())},
                  neighbour);
     return;
   }
-  if (!neighbour.stream.ended()) {
+  if (!neighbour.connection->end()) {
     watch(neighbour);
     return;
   }
-  const int reason = neighbour.stream.end_reason();
+  const int reason = *neighbour.connection->end();
   close(neighbour);
   if (neighbour.farewell) return;
   const bool reset = reason == 0 || reason == ECONNRESET || reason == EPIPE;
   take_failure({neighbour.rank, Status::peer,
-                sentence(neighbour.name(), reset ? " died: its connection closed" : " is lost: " + errno_text(reason))},
+                sentence(neighbour.name, reset ? " died: its connection closed" : " is lost: " + errno_text(reason))},
                neighbour);
 }
 
 void FailureDetector::read_frames(Neighbour& neighbour) {
-  while (const std::optional<Frame> frame = neighbour.stream.next()) {
+  while (const std::optional<Frame> frame = neighbour.connection->next()) {
     if (frame->kind == control_wire::news) {
       take_failure(control_wire::decode_failure(frame->payload, size_), neighbour);
     } else if (frame->kind == control_wire::farewell) {
@@ -247,24 +217,24 @@ void FailureDetector::send_to_all(std::uint32_t kind, Bytes payload, const Neigh
 
 void FailureDetector::send(Neighbour& neighbour, std::uint32_t kind, Bytes payload) {
   if (neighbour.closed || neighbour.farewell) return;
-  neighbour.stream.send(kind, payload);
+  neighbour.connection->send(kind, payload);
   watch(neighbour);
 }
 
 /// While the stream has more to send, epoll also reports that its socket takes more.
 void FailureDetector::watch(Neighbour& neighbour) {
-  if (neighbour.stream.wants_write() == neighbour.watched_for_write) return;
-  neighbour.watched_for_write = neighbour.stream.wants_write();
+  if (neighbour.connection->wants_write() == neighbour.watched_for_write) return;
+  neighbour.watched_for_write = neighbour.connection->wants_write();
   epoll_event event{};
   event.events = neighbour.watched_for_write ? EPOLLIN | EPOLLOUT : EPOLLIN;
   event.data.u64 = static_cast<std::uint64_t>(&neighbour - neighbours_.data());
-  epoll_ctl(epoll_.get(), EPOLL_CTL_MOD, neighbour.stream.fd(), &event);
+  epoll_ctl(epoll_.get(), EPOLL_CTL_MOD, neighbour.connection->fd(), &event);
 }
 
 void FailureDetector::close(Neighbour& neighbour) {
-  epoll_ctl(epoll_.get(), EPOLL_CTL_DEL, neighbour.stream.fd(), nullptr);
+  epoll_ctl(epoll_.get(), EPOLL_CTL_DEL, neighbour.connection->fd(), nullptr);
   neighbour.closed = true;
-  neighbour.stream.disconnect();
+  neighbour.connection->disconnect();
 }
 
 const FailureDetector::Neighbour* FailureDetector::find(int rank) const noexcept {
@@ -277,12 +247,12 @@ const FailureDetector::Neighbour* FailureDetector::find(int rank) const noexcept
 
 std::string FailureDetector::device_to(int rank) const {
   const Neighbour* const found = find(rank);
-  return found == nullptr ? "" : local_device(found->stream.fd());
+  return found == nullptr ? "" : found->connection->device();
 }
 
 Clock::duration FailureDetector::round_trip() const noexcept {
   Clock::duration longest{};
-  for (const Neighbour& neighbour : neighbours_) longest = std::max(longest, round_trip_of(neighbour.stream.fd()));
+  for (const Neighbour& neighbour : neighbours_) longest = std::max(longest, neighbour.connection->round_trip());
   return longest;
 }
 
@@ -290,9 +260,7 @@ Clock::duration FailureDetector::measure_round_trip(Clock::duration near) {
   constexpr int kPings = 4;
   for (int ping = 0; ping < kPings && round_trip() > near; ++ping) {
     for (Neighbour& neighbour : neighbours_) {
-      if (round_trip_of(neighbour.stream.fd()) <= near) continue;
-      send(neighbour, control_wire::ping, {});
-      acknowledge_at_once(neighbour.stream.fd());
+      if (neighbour.connection->round_trip() > near) send(neighbour, control_wire::ping, {});
     }
     std::this_thread::sleep_for(near);
   }
@@ -304,14 +272,13 @@ Clock::duration FailureDetector::measure_round_trip(Clock::duration near) {
 void FailureDetector::farewell() {
   for (Neighbour& neighbour : neighbours_) {
     if (neighbour.closed) continue;
-    neighbour.stream.send(control_wire::farewell, {});
+    neighbour.connection->send(control_wire::farewell, {});
     watch(neighbour);
   }
 }
 
 void FailureDetector::close_copies() const noexcept {
-  for (const Neighbour& neighbour : neighbours_) ::close(neighbour.stream.fd());
-  ::close(acceptor_.fd());
+  for (const Neighbour& neighbour : neighbours_) ::close(neighbour.connection->fd());
   ::close(epoll_.get());
 }
 

@@ -16,9 +16,8 @@
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
 #include "lib/bootstrap/alarm.hpp"
+#include "lib/membership/control_network.hpp"
 #include "lib/membership/roll_call.hpp"
-#include "net/acceptor.hpp"
-#include "net/contact.hpp"
 
 namespace gossamer {
 
@@ -34,6 +33,7 @@ struct Failure {
 /// notice at once, since its kernel closes the connections; when a host vanishes, within 10 seconds (`kVanishedSeconds`
 /// of unanswered keepalives). They do not notice a process that is merely stopped, for which its kernel answers, nor
 /// the death of a process whose child, forked without exec, holds the connections open: see close_copies().
+/// Under on_failure=continue and shrink the connections go by a group::Port, whose heartbeats decide who is lost.
 ///
 /// News floods the graph: every rank passes on news that is new to it, so that all ranks of a connected graph learn of
 /// a failure after at most as many hops as its diameter. For one thread at a time. Only connect() and exchange()
@@ -43,17 +43,14 @@ class FailureDetector {
   static constexpr std::size_t kLongestSentence = 500;
   static constexpr int kVanishedSeconds = 8;
 
-  /// Opens a listening socket on all interfaces. `interface`: the network device whose addresses the neighbours are to
-  /// try first; empty: any. `alarm`: once it is raised, poll() returns a failure; may be null. With a secret
-  /// the connections are TLS. Throws `system`.
-  FailureDetector(int rank, std::string_view interface, std::shared_ptr<Alarm> alarm = nullptr,
-                  const Secret& secret = {});
+  /// Once `alarm` is raised, poll() returns a failure. Throws `system`.
+  FailureDetector(int rank, std::unique_ptr<ControlNetwork> network, std::shared_ptr<Alarm> alarm = nullptr);
   /// Closes the connections. Without a farewell() before, the neighbours report this rank as dead.
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;
 
-  /// How neighbours reach this rank: a blob for the bootstrap.
-  [[nodiscard]] std::vector<std::byte> address() const { return self_.short_blob(); }
+  /// How neighbours reach this rank: a blob for the bootstrap. Only before connect().
+  [[nodiscard]] std::vector<std::byte> address() const { return network_->address(); }
   /// Connects to the neighbours, each of which calls connect(), too. To be called once. `addresses` and `same_host` are
   /// indexed by rank. Connections from anybody else are ignored. On failure the neighbours already connected are told,
   /// and it throws `system` (no route to a rank; with the addresses tried and the error of each), `timeout` (names a
@@ -61,9 +58,6 @@ class FailureDetector {
   /// one as a spare, too. That one is not reached, seconds after the last neighbour, is no failure.
   void connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
                std::span<const char> same_host, double timeout_seconds, std::span<const int> spares = {});
-  /// connect() also calls `work` on each turn, and when `descriptor` is readable. It must not block. To
-  /// announce a failure of either is then left to the caller.
-  void while_connecting(int descriptor, std::function<void()> work) { meanwhile_ = {descriptor, std::move(work)}; }
   /// Makes neighbours of the spares among `ranks`, and closes the connections to the other spares. Both ends decide
   /// alike.
   void keep_spares(std::span<const int> ranks);
@@ -118,19 +112,12 @@ class FailureDetector {
  private:
   struct Neighbour {
     int rank;
-    std::string host;
-    FrameStream stream;
+    std::string name;
+    std::unique_ptr<ControlConnection> connection;
     std::optional<Clock::time_point> farewell{};  ///< when it was read
     bool closed = false;
     bool watched_for_write = false;
     std::vector<std::byte>* awaited = nullptr;  ///< exchange() waits for a blob of this neighbour, and wants it here
-
-    [[nodiscard]] std::string name() const { return sentence("rank ", rank, " (host ", host, ")"); }
-  };
-
-  struct Meanwhile {
-    int descriptor = -1;
-    std::function<void()> work;
   };
 
   void add_neighbour(Neighbour neighbour);
@@ -148,12 +135,9 @@ class FailureDetector {
 
   int rank_;
   int size_ = 0;
-  Acceptor acceptor_;
+  std::unique_ptr<ControlNetwork> network_;  // It is null after connect().
   Fd epoll_;
-  Contact self_;
   std::shared_ptr<Alarm> alarm_;
-  Secret secret_;
-  Meanwhile meanwhile_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
   std::vector<Neighbour> spares_;      // not read until keep_spares()
   std::set<int> reported_;             // ranks of which there has been news

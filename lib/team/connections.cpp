@@ -10,6 +10,7 @@
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/engine/schedule.hpp"
+#include "lib/membership/group/port.hpp"
 #include "lib/team/greeting.hpp"
 #include "lib/team/network_endpoints.hpp"
 #include "lib/team/rdma_probe.hpp"
@@ -84,13 +85,9 @@ class Wiring {
   [[nodiscard]] bool is_near(int rank) const { return host_of(rank) == host_of(bootstrap_.rank()); }
   [[nodiscard]] bool shares_no_host() const;
   [[nodiscard]] bool may_use_rdma() const;
-  [[nodiscard]] std::string device_to(int rank) const;
-  [[nodiscard]] Clock::duration round_trip() const;
-  /// With devices and round trips known, lifelines connect beside the transport, which saves two round trips.
-  [[nodiscard]] bool knows_ways() const noexcept { return !ways_.empty(); }
   /// Addresses are long. So many ranks tell them only to their neighbours, by the lifelines.
   [[nodiscard]] bool tells_only_neighbours() const {
-    return has_many_ranks(bootstrap_) && made_.lifelines && !knows_ways();
+    return has_many_ranks(bootstrap_) && made_.lifelines && !bootstrap_.is_of_view();
   }
 
   Bootstrap& bootstrap_;
@@ -100,7 +97,6 @@ class Wiring {
   std::span<const int> everybody_;
   std::vector<int> neighbours_;  // with the peers of shortcuts, once the ranks know that they have them
   std::vector<Card> cards_;
-  std::vector<Way> ways_;                                      // see Bootstrap::ways()
   std::map<std::uint64_t, std::vector<std::string>> devices_;  // that lead to neighbours, by host
   Connections made_;
   RdmaChoice rdma_;
@@ -114,7 +110,8 @@ Connections Wiring::connect(Reception reception) {
                    .interface = without_rdma_ports(config_.interface),
                    .survives = config_.survives || config_.shrinks,
                    .timeout_seconds = config_.timeout_seconds,
-                   .secret = config_.encrypt == Encrypt::off ? Secret() : config_.secret};
+                   .secret = config_.encrypt == Encrypt::off ? Secret() : config_.secret,
+                   .streams = bootstrap_.port ? bootstrap_.port->streams() : nullptr};
   if (bootstrap_.carrier) {
     connect_by_carrier(*bootstrap_.carrier);
     return std::move(made_);
@@ -151,16 +148,10 @@ void Wiring::find_ways(Reception reception) {
     }
   }
   cards_ = std::move(reception.cards);
-  ways_ = std::move(reception.ways);
   made_.context.any_wants_ucx = std::ranges::any_of(cards_, &Card::wants_ucx);
   note_use_of_ucx();
   made_.lifelines = std::move(reception.lifelines);
-  std::vector<Findings> all = exchange_findings();
-  if (knows_ways() && several_networks_) {
-    ways_.clear();  // the two ends of a link might choose different networks; one lifeline gives both the same
-    made_.endpoint.reset();
-    all = exchange_findings();
-  }
+  const std::vector<Findings> all = exchange_findings();
   made_.round_trip = longest_round_trip(all);
   add_shortcuts(all);
   if (may_use_rdma()) choose_rdma(std::move(reception.rdma));
@@ -182,7 +173,6 @@ void Wiring::note_use_of_ucx() {
 
 std::vector<Findings> Wiring::exchange_findings() {
   std::vector<Findings> all;
-  addresses_.clear();
   for (const Blob& blob : gather_blobs(bootstrap_, [&] { return tell(explore()); })) {
     ByteReader reader(blob);
     all.push_back(Findings::take(reader));
@@ -254,23 +244,12 @@ void Wiring::connect_lifelines(std::vector<int> spares) {
   made_.lifelines->connect(peers, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
 }
 
-std::string Wiring::device_to(int rank) const {
-  return knows_ways() ? ways_[static_cast<std::size_t>(rank)].device : made_.lifelines->device_to(rank);
-}
-
-Clock::duration Wiring::round_trip() const {
-  if (!knows_ways()) return made_.lifelines->round_trip();
-  Clock::duration longest{};
-  for (const int rank : neighbours_) longest = std::max(longest, ways_[static_cast<std::size_t>(rank)].round_trip);
-  return longest;
-}
-
 /// The first ranks connect while the bootstrap still sends to the last ranks, and may wait behind those bytes. A single
 /// late answer would make all hosts far. So ranks that disagree measure again, when the network is quiet.
 Clock::duration Wiring::longest_round_trip(const std::vector<Findings>& all) {
   const auto [nearest, farthest] = std::ranges::minmax_element(all, {}, &Findings::round_trip);
   const bool all_agree = nearest->round_trip > Schedule::kFar || farthest->round_trip <= Schedule::kFar;
-  if (all_agree || knows_ways()) return farthest->round_trip;
+  if (all_agree || bootstrap_.is_of_view()) return farthest->round_trip;
   bootstrap_.allgather(Blob(1));  // Afterwards all longer messages have arrived.
   Blob mine;
   append(mine, made_.lifelines->measure_round_trip(Schedule::kFar));
@@ -283,9 +262,9 @@ Clock::duration Wiring::longest_round_trip(const std::vector<Findings>& all) {
 Findings Wiring::explore() {
   const std::vector<int> spares =
       without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank(), everybody_));
-  if (!knows_ways()) connect_lifelines(spares);
+  connect_lifelines(spares);
 
-  Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = round_trip()};
+  Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = made_.lifelines->round_trip()};
   const auto is_known = [&](const std::string& device) {
     return device.empty() || std::ranges::find(findings.devices, device) != findings.devices.end();
   };
@@ -297,12 +276,11 @@ Findings Wiring::explore() {
       findings.sees_files &= cards_[static_cast<std::size_t>(neighbour)].file.is_visible();
       continue;
     }
-    note(device_to(neighbour));
-    if (knows_ways()) note(ways_[static_cast<std::size_t>(neighbour)].device_back);
+    note(made_.lifelines->device_to(neighbour));
   }
   for (const int spare : spares) {
-    findings.has_shortcuts &= knows_ways() || made_.lifelines->has_reached(spare);
-    const std::string device = device_to(spare);
+    findings.has_shortcuts &= made_.lifelines->has_reached(spare);
+    const std::string device = made_.lifelines->device_to(spare);
     if (is_known(device)) continue;
     findings.has_shortcuts &= findings.device_of_shortcuts.empty() || findings.device_of_shortcuts == device;
     findings.device_of_shortcuts = device;
@@ -400,7 +378,7 @@ void Wiring::connect_endpoints() {
       return made_.endpoint->address();
     });
   }
-  if (knows_ways()) return reach_neighbours();
+  if (bootstrap_.is_of_view()) return reach_neighbours();
   all_or_none(bootstrap_, [this] { reach_neighbours(); });
 }
 
@@ -410,17 +388,12 @@ void Wiring::reach_neighbours() {
   std::ranges::copy(without_neighbours(rdma_.plan.peers), std::back_inserter(peers));  // the witnesses
   try {
     for (const int peer : peers) endpoint.connect(peer, addresses_[static_cast<std::size_t>(peer)], is_near(peer));
-    if (knows_ways()) {
-      made_.lifelines->while_connecting(endpoint.event_fd(), [&endpoint] {
-        while (endpoint.progress() || !endpoint.arm()) continue;
-      });
-      connect_lifelines({});
-    }
     greet(made_, peers, kConnectingShare * config_.timeout_seconds);
   } catch (const Error& error) {
     // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
     // calls already must not take this rank's timeout for their own.
-    if (made_.lifelines) made_.lifelines->announce({-1, knows_ways() ? Status::peer : error.status(), error.what()});
+    if (made_.lifelines)
+      made_.lifelines->announce({-1, bootstrap_.is_of_view() ? Status::peer : error.status(), error.what()});
     throw;
   }
 }
@@ -453,9 +426,10 @@ Card Card::take(ByteReader& reader) {
 Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
-  lifelines = std::make_unique<FailureDetector>(bootstrap.rank(),
-                                                config.interface.empty() ? bootstrap.device() : config.interface,
-                                                bootstrap.alarm, config.secret);
+  const std::string device = config.interface.empty() ? bootstrap.device() : config.interface;
+  auto network = bootstrap.port ? control_by_lines(bootstrap.port, device)
+                                : control_by_sockets(bootstrap.rank(), device, config.secret);
+  lifelines = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.alarm);
   card.lifeline = lifelines->address();
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());

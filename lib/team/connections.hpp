@@ -56,7 +56,6 @@ struct Reception {
   std::unique_ptr<FailureDetector> lifelines;
   Fd witness;               ///< the card's file
   std::vector<Card> cards;  ///< of all ranks, once they have exchanged them
-  std::vector<Way> ways;    ///< see Bootstrap::ways()
   RdmaReport rdma;          ///< this rank's, before the probe
 };
 
@@ -69,8 +68,8 @@ constexpr double kConnectingShare = 0.8;
 /// Then by the configured transport, until a message has come from every neighbour. Collective and blocking. If it
 /// fails on one rank, all ranks throw.
 ///
-/// `reception`: without cards the ranks open and exchange them here. With ways, both kinds connect at once, and a rank
-/// may return before another fails, which its lifelines then report.
+/// `reception`: without cards the ranks open and exchange them here. A member of a view may return
+/// before another fails, which its lifelines then report.
 Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
                           Reception reception = {});
 

@@ -12,7 +12,10 @@ namespace {
 /// Exchanges blobs over the connections that the team has.
 class TeamBootstrap final : public Bootstrap {
  public:
-  explicit TeamBootstrap(TeamCall& call) noexcept : call_(call) { carrier = call.team().carrier; }
+  explicit TeamBootstrap(TeamCall& call) noexcept : call_(call) {
+    carrier = call.team().carrier;
+    port = call.team().port;
+  }
   [[nodiscard]] int rank() const noexcept override { return call_.team().rank; }
   [[nodiscard]] int size() const noexcept override { return call_.team().size; }
   [[nodiscard]] std::string device() const override { return call_.team().device; }

@@ -21,6 +21,9 @@
 namespace gossamer {
 
 class Carrier;
+namespace group {
+class Port;
+}
 
 /// One set of connected ranks. build_team() fills the fields, and afterwards the ranks never change: when members come
 /// or go, the communicator gets another team. Any thread may call the member functions.
@@ -95,7 +98,8 @@ class Team {
   std::unique_ptr<Nccl> nccl;             ///< Null unless sums_by_nccl().
   std::unique_ptr<GpuGroup> gpus;
 
-  std::shared_ptr<Carrier> carrier;  ///< See Bootstrap::carrier.
+  std::shared_ptr<Carrier> carrier;   ///< See Bootstrap::carrier.
+  std::shared_ptr<group::Port> port;  ///< See Bootstrap::port.
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().
   /// Only connect_proxies() uses these two fields. The endpoint is null if `endpoint` reaches all ranks that are

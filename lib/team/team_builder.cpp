@@ -15,6 +15,7 @@
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/connections.hpp"
 #include "lib/team/link_probe.hpp"
+#include "lib/team/own_port.hpp"
 #include "transport/carrier.hpp"
 #include "transport/tcp/settings.hpp"
 
@@ -57,6 +58,12 @@ struct Introduction {
   }
 };
 
+std::vector<Introduction> gather_introductions(Bootstrap& bootstrap, FunctionRef<Blob()> introduce) {
+  std::vector<Introduction> all;
+  for (const Blob& blob : gather_blobs(bootstrap, introduce)) all.push_back(Introduction::of(blob));
+  return all;
+}
+
 /// Cores that each of the host's ranks can use, but no more than read memory much faster than fewer.
 std::size_t cores_for_each(const Cores& cores, std::size_t ranks) {
   constexpr std::size_t kMost = 8;
@@ -94,8 +101,10 @@ class TeamBuilder {
   /// These are all other steps. `all` has the introductions by rank.
   void build(const std::vector<Introduction>& all, Reception reception);
 
- private:
+  /// This is the first of those steps.
   void compare_configurations(const std::vector<Introduction>& all);
+
+ private:
   [[noreturn]] void fail_for_configuration(std::size_t rank);
   void open_traces(const std::vector<Introduction>& all);
   void make_topology(const Links* links);
@@ -123,7 +132,7 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Reception receptio
   compare_configurations(all);
   open_traces(all);
   for (const Introduction& each : all) reception.cards.push_back(each.card);
-  reception.ways = bootstrap_.ways();
+  team_.port = bootstrap_.port;
   team_.device = bootstrap_.device();
   team_.carrier = bootstrap_.carrier;
   const Links links = choose_topology();
@@ -429,13 +438,28 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     if (before != nullptr) team->warnings = before->warnings;
     builder.emplace(bootstrap, *team, before);
     builder->introduce(mine, own_place(bootstrap, before));
+    const bool has_network = !find_transport(Spec::parse(team->config.transport).name).same_process;
+    if (team->config.survives && has_network && !bootstrap.carrier) bootstrap.port = open_port_of_rank(team->config);
     mine.card = reception.open(bootstrap, team->config);
     return mine.blob();
   };
-  std::vector<Introduction> all;
-  for (const Blob& blob : gather_blobs(bootstrap, introduce)) all.push_back(Introduction::of(blob));
+  const std::vector<Introduction> all = gather_introductions(bootstrap, introduce);
   builder->build(all, std::move(reception));
   return team;
+}
+
+void expect_same_configuration(Bootstrap& bootstrap, FunctionRef<Config()> configuration) {
+  std::optional<Team> team;
+  std::optional<TeamBuilder> builder;
+  const std::vector<Introduction> all = gather_introductions(bootstrap, [&] {
+    Config config = checked(configuration());
+    config.trace.clear();
+    Introduction mine;
+    builder.emplace(bootstrap, team.emplace(std::move(config), bootstrap.rank(), bootstrap.size()), nullptr);
+    builder->introduce(mine, {});
+    return mine.blob();
+  });
+  builder->compare_configurations(all);
 }
 
 }  // namespace gossamer

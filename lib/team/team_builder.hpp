@@ -15,4 +15,8 @@ namespace gossamer {
 std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> configuration,
                                  const Team* before = nullptr);
 
+/// Makes only the first exchange of build_team(), and throws like that function if the configurations differ. So ranks
+/// whose next exchanges depend on their configuration get a clear error.
+void expect_same_configuration(Bootstrap& bootstrap, FunctionRef<Config()> configuration);
+
 }  // namespace gossamer

@@ -50,8 +50,8 @@ void flood(Peer& peer, std::size_t bytes, const std::function<decltype(Envelope:
   }
 }
 
-Peer newcomer() {
-  return {fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60, {}};
+Lines lines_of_newcomer() {
+  return {fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
 }
 
 TEST_CASE("transport tcp refuses early messages beyond half of the memory, be they long or empty") {
@@ -80,7 +80,8 @@ TEST_CASE("a newcomer refuses a share beyond half of the memory at the share's f
 
 TEST_CASE("a newcomer refuses shares of a state that exceed half of the memory together") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Peer peer = newcomer();
+    Lines lines = lines_of_newcomer();
+    Peer peer(lines);
     flood(peer, cap, [&](std::uint32_t rank) { return Share{{1, 0}, 0, rank, kMostMembers, Blob(cap / 64), {}}; });
   });
   check_refusal(outcome, "the members' shares");
@@ -88,7 +89,8 @@ TEST_CASE("a newcomer refuses shares of a state that exceed half of the memory t
 
 TEST_CASE("a newcomer stops following when the sums of steps exceed half of the memory") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Peer peer = newcomer();
+    Lines lines = lines_of_newcomer();
+    Peer peer(lines);
     flood(peer, cap, [](std::uint64_t step) { return Share{{1, 0}, step, 0, 2, Blob(kMiB), {}}; });
     fuzz::promise(peer.is_out(), "the newcomer begins anew");
   });
@@ -97,7 +99,8 @@ TEST_CASE("a newcomer stops following when the sums of steps exceed half of the 
 
 TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far ahead") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Peer peer = newcomer();
+    Lines lines = lines_of_newcomer();
+    Peer peer(lines);
     flood(peer, cap, [](std::uint64_t exchange) { return Gathered{2, exchange, Blob(kMiB)}; });
     std::vector<Name> names(kMostLines);
     std::iota(names.begin(), names.end(), 1);
@@ -110,7 +113,8 @@ TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far a
 }
 
 TEST_CASE("a process makes a limited number of lines on the word of others") {
-  Peer peer = newcomer();
+  Lines lines = lines_of_newcomer();
+  Peer peer(lines);
   const Blob contact = fuzz::some_contact().blob();
   flood(peer, 4 * kMostLines * contact.size(), [&](Name name) { return Referral{{2 + name, contact}}; });
   CHECK(peer.lines().all().size() == kMostLines);

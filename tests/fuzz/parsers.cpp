@@ -6,6 +6,7 @@
 #include "base/philox.hpp"
 #include "lib/bootstrap/rendezvous_acceptor.hpp"
 #include "lib/membership/control_messages.hpp"
+#include "lib/membership/group/control_inboxes.hpp"
 #include "lib/membership/group/peer.hpp"
 #include "tests/fuzz/processes.hpp"
 #include "tests/fuzz/script.hpp"
@@ -73,7 +74,7 @@ Input some_news() {
 
 // ---- The data of transport tcp -------------------------------------------------------------------------------------
 
-enum SegmentMove : std::uint8_t { bytes_come, receive_is_posted, receive_is_abandoned, segment_moves };
+enum SegmentMove : std::uint8_t { bytes_come, receive_is_posted, receive_is_abandoned, session_changes, segment_moves };
 
 void read_segments(Bytes input) {
   struct Posted {
@@ -82,6 +83,7 @@ void read_segments(Bytes input) {
   };
   std::deque<Posted> posted;
   tcp::Inbox inbox(0);
+  std::uint64_t session = 0;
   std::array streams{tcp::Stream(ByteStream(Fd())), tcp::Stream(ByteStream(Fd()))};
   const auto is_pending = [](const Posted& each) { return each.transfer.state == Transfer::State::pending; };
   tolerate_errors([&] {
@@ -91,6 +93,12 @@ void read_segments(Bytes input) {
       } else if (move.kind % segment_moves == receive_is_posted) {
         Posted& receive = posted.emplace_back(Posted{Input(move.payload.size())});
         inbox.post(move.who, receive.buffer, receive.transfer);
+      } else if (move.kind % segment_moves == session_changes) {
+        ++session;
+        for (tcp::Stream& stream : streams) {
+          stream.suspend();
+          stream.resume({session, session});
+        }
       } else if (move.who < posted.size() && is_pending(posted[move.who])) {
         inbox.abandon(*static_cast<tcp::Receive*>(static_cast<tcp::Operation*>(posted[move.who].transfer.handle)));
         posted[move.who] = {};
@@ -115,6 +123,9 @@ Input some_segments() {
   add_move(script, 0, receive_is_abandoned);
   add_segment(0, {.tag = 1, .number = 1, .size = 8, .offset = 0, .length = 4, .after = 0});
   add_move(script, 1, receive_is_posted, Input(4));
+  add_move(script, 0, session_changes);
+  add_segment(0, {.tag = 1, .number = 3, .size = 4, .offset = 0, .length = 4, .after = 0});
+  add_segment(0, {.tag = 1, .number = 0, .size = 0, .offset = 0, .length = 0, .after = 0});
   return script;
 }
 
@@ -212,7 +223,7 @@ void read_hellos(Bytes input) {
   for (const Move& move : moves_in(input)) {
     Caller caller(door.port());
     caller.stream.send(move.kind, move.payload);
-    for (const ProvenConnection& connection : door.step(ready, [](Name) { return true; })) {
+    for (const ProvenConnection& connection : door.step(ready, [](Name, Purpose) { return true; })) {
       promise(connection.name > self.name, "a caller has a name of its own");
     }
   }
@@ -226,7 +237,7 @@ Input a_hello() {
   const std::vector ready{listener.get()};
   IncomingHandshakes door(door_self, std::move(listener));
   Caller asker(door.port());
-  door.step(ready, [](Name) { return true; });
+  door.step(ready, [](Name, Purpose) { return true; });
   const Frame challenge = wire::await_frame(asker.stream, Deadline::in(60)).value();
   const Fd recorder = listen_on_loopback();
   OutgoingHandshake caller(self, 1, {Contact{0, local_port(recorder), {}, {}}.candidates(true).front()});
@@ -253,7 +264,12 @@ void read_line(Bytes input) {
     }
   });
   std::size_t bytes = 0;
-  for (const Frame& frame : frames) bytes += frame.payload.size();
+  ControlInboxes inboxes;
+  inboxes.open();
+  for (const Frame& frame : frames) {
+    bytes += frame.payload.size();
+    inboxes.take(2, frame);
+  }
   promise(bytes <= input.size(), "a line makes no bytes up");
 }
 
@@ -263,6 +279,7 @@ Input a_long_frame() {
   FrameStream other = connect_line(line, true);
   line.send_long(Line::kFirstKind, std::make_shared<const Blob>(10));
   line.write({});
+  ControlInboxes::send(line, 1, control_wire::farewell, {});
   Input script;
   while (const std::optional<Frame> frame = other.next()) add_move(script, 0, frame->kind, frame->payload);
   return script;
@@ -270,8 +287,8 @@ Input a_long_frame() {
 
 /// Lets the two ends of a line find each other.
 void connect_lines(Line& one, Line& other) {
-  one.take_call({0, some_contact(), connect_line(other, false), false, true});
-  other.take_call({0, some_contact(), connect_line(one, false), false, true});
+  one.take_call({0, some_contact(), connect_line(other, false), false, Purpose::way_back});
+  other.take_call({0, some_contact(), connect_line(one, false), false, Purpose::way_back});
   std::vector<Frame> frames;
   for (Line* const line : {&one, &other, &one, &other}) {
     line->read(frames, Clock::now());
@@ -287,7 +304,8 @@ constexpr Name kKnocker = 4;
 
 /// The process has the name 1. It is a newcomer, unless its first move founds a group with the names 2 and 3.
 void read_envelopes(Bytes input) {
-  Peer peer(identity_of(1), listen_on_loopback(), "", 60, {});
+  Lines lines(identity_of(1), listen_on_loopback(), "", 60);
+  Peer peer(lines);
   const Identity knocker = identity_of(kKnocker);
   Line way_to_peer(knocker, 1);
   connect_lines(peer.lines().to(kKnocker), way_to_peer);
@@ -325,7 +343,7 @@ Input envelopes_of(bool is_founder) {
   const View second{.number = 2, .members = {1, 2, kKnocker}, .step = is_founder ? 1U : 0U};
   if (is_founder) {
     add_move(script, 0, is_founded);
-    add(kKnocker, Knock{.program = fnv1a("", 0), .step = 1, .holds = true, .trial = contact, .unreached = Names({2})});
+    add(kKnocker, Knock{.program = fnv1a("", 0), .step = 1, .holds = true, .unreached = Names({2})});
     add_move(script, 0, has_summed);
     for (const Name member : {2, 3}) add(member, Message(Summed{1, 0, {}, {}}));
     add(3, Farewell{1, {1, 0}, 1});
@@ -335,7 +353,6 @@ Input envelopes_of(bool is_founder) {
   } else {
     add(2, Roster{{{2, contact}, {3, contact}}});
     add(2, Referral{{kKnocker, contact}});
-    add(2, TrialNews{contact, "refused", false});
     for (const std::uint32_t rank : {0, 1}) add(2 + rank, Share{{1, 0}, 0, rank, 2, Blob(3), {{{"int8", Blob(2)}}}});
     add(3, Refusal{"another\nprogram"});
     add(2, Message(Decided{second}));

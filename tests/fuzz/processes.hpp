@@ -78,7 +78,8 @@ inline group::Identity identity_of(group::Name name) {
 /// Gives the line a connection, and returns the other end.
 inline FrameStream connect_line(group::Line& line, bool is_outgoing) {
   auto [near, far] = socket_pair();
-  line.take_call({0, some_contact(), FrameStream(std::move(near), 0), false, is_outgoing});
+  line.take_call({0, some_contact(), FrameStream(std::move(near), 0), false,
+                  is_outgoing ? group::Purpose::way_back : group::Purpose::line});
   return {std::move(far), group::Line::kLongestFrame};
 }
 

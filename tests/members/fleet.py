@@ -140,9 +140,10 @@ class Lab:
     def run(self, host, *command):
         subprocess.run(["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", *command], check=True)
 
-    def connections(self, host):
-        command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "ss", "-Htn", "state", "established"]
-        return len(subprocess.check_output(command).splitlines())
+    def connections(self, host, state="established"):
+        """Both ends of each."""
+        command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "ss", "-Htn", "state", state]
+        return {tuple(line.split()[2:4]) for line in subprocess.check_output(command, text=True).splitlines()}
 
     def cut(self, some, others, how="drop"):
         """Until mend(), no packet gets from one side to the other."""

@@ -15,7 +15,7 @@ from proxy import Proxy
 SECRET = "a text of more than sixteen letters"
 TCP = "transport=tcp node=off"
 MAGIC = b"GSM1"
-CHALLENGE, START_TLS, CARD, TRIAL = 101, 104, 105, 201
+CHALLENGE, START_TLS, CARD = 101, 104, 105
 HANDSHAKE, ALERT, CHANGE_CIPHER, DATA = 22, 21, 20, 23
 # The worker's gradients lie between -1 and 0, so that most floats end in one of two bytes.
 FLOAT_ENDS = (0xBE, 0xBF)
@@ -64,7 +64,7 @@ class Reading(unittest.TestCase):
             for each in list(proxy.connections):
                 for stream in bytes(each.up), bytes(each.down):
                     kinds, records = split(stream)
-                    self.assertIn(kinds, ([], [CHALLENGE], [START_TLS], [CARD], [TRIAL]))
+                    self.assertIn(kinds, ([], [CHALLENGE], [START_TLS], [CARD]))
                     self.assertLessEqual({kind for kind, _ in records[:1]}, {HANDSHAKE})
                     self.assertLessEqual({kind for kind, _ in records[1:]}, {CHANGE_CIPHER, DATA})
 
@@ -143,18 +143,15 @@ class Meddling(unittest.TestCase):
 
     def test_ranks_whose_connections_are_relayed_to_other_ranks_make_no_sum_by_them(self):
         with watched() as (proxy, fleet, members):
-            known = {each.port for each in proxy.connections} | {fleet.port}
-            doors = {each.port for each in proxy.connections if each.down.startswith(MAGIC)}
-            seen, relayed = [], []
+            doors = sorted({each.port for each in proxy.connections if each.down.startswith(MAGIC)})
+            chance, relayed = random.Random(1), []
 
             def route(port):
-                """The ports of the next view trade places once."""
-                if port in known or port in doors or relayed:
+                """Half of the calls to a member, for lines and for data, reach another member."""
+                if port not in doors or chance.random() < 0.5:
                     return port
-                others = [each for each in seen if each != port]
-                seen.append(port)
-                relayed.extend(others[-1:])
-                return others[-1] if others else port
+                relayed.append(port)
+                return doors[doors.index(port) - 1]
 
             proxy.route = route
             members.append(fleet.start(environment={"GOSSAMER_SECRET": SECRET}))

@@ -1,6 +1,5 @@
 """Four hosts between which the network is cut. Exit code 77 where there can be no such hosts."""
 
-import re
 import time
 import unittest
 
@@ -47,32 +46,57 @@ class Cuts(unittest.TestCase):
 
 
 class Firewalls(unittest.TestCase):
-    def test_a_newcomer_that_cannot_have_all_its_connections_is_not_let_in(self):
+    def setUp(self):
         self.addCleanup(lab.mend)
-        with Fleet("transport=tcp:ports=30000-30009 meet=10.77.0.1:29600 log=info", lab) as fleet:
-            members = fleet.found(3)
-            for ports, words in [
-                ("30000-30009", "cannot connect to the data port of this process (10.77.0.4:3000"),
-                ("32768-60999", "for heartbeats (10.77.0.3:"),
-            ]:
-                lab.cut([2], [3], f"tcp dport {ports} tcp flags == syn reject with tcp reset")
-                newcomer = fleet.start(None, 3, "timeout=2")
-                self.assertEqual(newcomer.wait(), 3)
-                self.assertIn(words, re.sub(r"(127.0.0.1|\[::1]):.*?; ", "", newcomer.said))
+
+    def pass_only(self, ports):
+        lab.cut(range(4), range(4), f"tcp dport != {{ {ports} }} tcp flags & (syn | ack) == syn reject with tcp reset")
+
+    def test_one_port_serves_all_purposes_and_views(self):
+        for config in "", "topology=auto", "encrypt=off":
+            secret = {"GOSSAMER_SECRET": "sixteen letters!"} if config else {}
+            with self.subTest(config), Fleet(f"meet=10.77.0.1:29600 port=29599 {config}", lab) as fleet:
+                self.pass_only("29599, 29600")
+                fleet.founders = 3
+                members = [fleet.start(rank, rank, environment=secret) for rank in range(3)]
+                fleet.works(members)
+                self.pass_only("29600")
+                members.append(fleet.start(None, 3, environment=secret))
+                fleet.works(members)
+                members.pop(1).kill()
+                fleet.works(members)
+                self.assertEqual([len(lab.connections(host, "listening")) for host in (0, 2, 3)], [1, 1, 1])
+
+    def test_survivors_go_on_by_the_connections_that_they_have(self):
+        with Fleet("codec=int8 patience=60", lab, weights=1 << 20) as fleet:
+            members = fleet.found(4)
+            before = lab.connections(0)
+            self.pass_only("1")
+            members.pop(1).kill()
+            fleet.works(members)
+            self.assertLess(lab.connections(0), before)
+
+    def test_a_newcomer_that_gets_no_data_connection_is_not_let_in(self):
+        """Both sides name a device for data. The newcomer's device leads nowhere, and it has no route to theirs."""
+        for host, address in (0, "10.78.0.1/24"), (3, "10.79.0.4/24"):
+            lab.run(host, "ip", "link", "add", "dead", "type", "veth", "peer", "name", "end")
+            self.addCleanup(lab.run, host, "ip", "link", "delete", "dead")
+            lab.run(host, "ip", "address", "add", address, "dev", "dead")
+            lab.run(host, "ip", "link", "set", "dead", "up")
+        with Fleet("interface=dead log=info", lab) as fleet:
+            members = fleet.found(1)
+            newcomer = fleet.start(None, 3, "timeout=3")
+            self.assertEqual(newcomer.wait(), 3)
+            self.assertIn("for data (10.78.0.1:", newcomer.said)
             fleet.works(members)
             self.assertNotIn("entered in", members[0].said)
 
     def test_a_view_that_cannot_connect_drops_its_newcomer(self):
-        """It passes its trials at one address, offers its transport at another, and may not call the members' ports."""
-        self.addCleanup(lab.mend)
-        lab.set_firewalls({host: [3] for host in range(3)}, "tcp dport 30000-30009 tcp flags == syn reject")
-        lab.run(3, "ip", "link", "add", "dead", "type", "veth", "peer", "name", "end")
-        lab.run(3, "ip", "address", "add", "10.78.0.4/24", "dev", "dead")
-        lab.run(3, "ip", "link", "set", "dead", "up")
-        self.addCleanup(lab.run, 3, "ip", "link", "delete", "dead")
-        with Fleet("transport=tcp:ports=30000-30009", lab) as fleet:
+        """UCX has ports of its own."""
+        lab.cut([0, 1, 2], [3], "tcp dport != 29600 tcp flags & (syn | ack) == syn reject with tcp reset")
+        with Fleet("transport=ucx meet=10.77.0.1:29600", lab) as fleet:
             members = fleet.found(3)
-            newcomer = fleet.start(None, 3, "interface=dead")
+            newcomer = fleet.start(None, 3)
             self.assertEqual(newcomer.wait(), 3)
             self.assertIn("the members have let it in 2 times", newcomer.said)
             fleet.works(members)
@@ -135,14 +159,14 @@ class Returns(unittest.TestCase):
 
 class FarHosts(unittest.TestCase):
     def test_further_connections_come_only_with_the_traffic(self):
-        """This round trip allows 16 connections for data. Members have three more, and a fourth for a moment."""
+        """This round trip allows 16 connections for data. Members have two more, and a third for a moment."""
         with Lab(2, "100mbit", "--rtt", "90ms", name="far") as far:
             with Fleet("", far, weights=64) as fleet:
                 fleet.works(fleet.found(2))
-                self.assertLessEqual(far.connections(0), 1 + 4)
+                self.assertLessEqual(len(far.connections(0)), 1 + 3)
             with Fleet("", far, weights=1 << 18) as fleet:
                 fleet.found(2)
-                fleet.until(lambda: far.connections(0) >= 16 + 3, "no further connections come")
+                fleet.until(lambda: len(far.connections(0)) >= 16 + 2, "no further connections come")
 
 
 if __name__ == "__main__":

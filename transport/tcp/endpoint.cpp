@@ -14,6 +14,8 @@
 #include "base/log.hpp"
 #include "net/device.hpp"
 #include "net/open_files.hpp"
+#include "transport/tcp/handshake.hpp"
+#include "transport/tcp/stream_pool.hpp"
 
 namespace gossamer::tcp {
 namespace {
@@ -33,16 +35,22 @@ void limit_unsent(const Stream& stream) {
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
 }
 
+std::unique_ptr<StreamSource> source_for(const EndpointContext& context, const Settings& settings) {
+  if (!context.streams) return std::make_unique<Handshakes>(context, settings.ports, settings.devices);
+  if (settings.devices != context.devices) expect_addresses(contact_on(settings.devices, 0), settings.devices);
+  return context.streams->lease();
+}
+
 }  // namespace
 
 TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
     : rank_(context.rank),
       settings_(options, context),
       events_(::epoll_create1(EPOLL_CLOEXEC)),
-      handshakes_(context, settings_.ports, settings_.devices),
+      source_(source_for(context, settings_)),
       peers_(static_cast<std::size_t>(context.size)) {
   if (!events_.valid()) fail(Status::system, "transport tcp: no descriptor for events: ", errno_text(errno));
-  for (const pollfd& each : handshakes_.waits_for()) watch(each.fd, kReadable, kHandshake);
+  for (const pollfd& each : source_->waits_for()) watch(each.fd, kReadable, kHandshake);
 }
 
 TcpEndpoint::Peer& TcpEndpoint::peer_at(int rank) {
@@ -65,7 +73,7 @@ void TcpEndpoint::connect(int peer, Bytes address, bool same_host) {
   // All peers so far may be far away, and have their further connections yet to come.
   const std::size_t peers = connected_ + 1;
   make_room_for_files(1, "a connection of transport tcp", peers * settings_.connections_for(same_host ? 0 : 1, peers));
-  handshakes_.connect(peer, address, same_host);
+  source_->connect(peer, address, same_host);
   {
     const std::lock_guard lock(description_mutex_);
     Peer& to = peer_at(peer);
@@ -78,32 +86,31 @@ void TcpEndpoint::connect(int peer, Bytes address, bool same_host) {
 
 /// Goes on with connections that are yet to be made.
 bool TcpEndpoint::meet() {
-  std::vector<RankHandshakes::Outcome> outcomes = handshakes_.step();
-  for (RankHandshakes::Outcome& outcome : outcomes) add_stream(std::move(outcome));
-  for (const pollfd& each : handshakes_.waits_for()) {
+  std::vector<StreamSource::Arrival> arrivals = source_->step();
+  for (StreamSource::Arrival& arrival : arrivals) add_stream(std::move(arrival));
+  for (const pollfd& each : source_->waits_for()) {
     watch(each.fd, (each.events & POLLOUT) != 0 ? kWritable : kReadable, kHandshake);
   }
-  return !outcomes.empty();
+  return !arrivals.empty();
 }
 
-void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
+void TcpEndpoint::add_stream(StreamSource::Arrival arrival) {
   const std::lock_guard lock(description_mutex_);
-  Peer& peer = peer_at(outcome.rank);
-  if (peer.failed) return;
-  if (!outcome.no_route.empty()) {
-    if (outcome.is_first_outgoing) {
-      peer.no_route = outcome.no_route;
+  Peer& peer = peer_at(arrival.rank);
+  if (!arrival.stream) {
+    if (arrival.is_first_outgoing) {
+      peer.no_route = arrival.no_route;
     } else {
-      ++peer.refused;
+      ++peer.unawaited;
       if (peer.streams.empty() || !peer.has_left()) return;  // Those that there are will do.
     }
     peer.broken = any_broken_ = true;
     return;
   }
-  auto [bytes, rest] = outcome.stream.release();
-  settings_.apply(bytes.socket());
-  Stream& stream = *peer.streams.emplace_back(std::make_unique<Stream>(std::move(bytes)));
-  if (outcome.is_first_outgoing) {
+  Stream& stream = *peer.streams.emplace_back(std::move(arrival.stream));
+  if (peer.failed) return stream.close();
+  if (!std::exchange(stream.has_settings, true)) settings_.apply(stream.socket());
+  if (arrival.is_first_outgoing) {
     peer.dialled = 1;
     peer.most_dialled = settings_.connections_for(round_trip_seconds(stream.socket()), connected_);
     dial_for(peer, 0);
@@ -111,7 +118,7 @@ void TcpEndpoint::add_stream(RankHandshakes::Outcome outcome) {
   if (peer.streams.size() == 2) limit_unsent(*peer.streams.front());
   if (peer.streams.size() >= 2) limit_unsent(stream);
   try {
-    stream.absorb(peer.in, rest);
+    stream.absorb_unread(peer.in);
   } catch (const std::exception& error) {
     refuse(peer, error);
   }
@@ -129,7 +136,7 @@ void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
     const Fd& first = peer.streams.front()->socket();
     peer.most_dialled = settings_.connections_for(round_trip_seconds(first), connected_);
     if (peer.dialled >= peer.most_dialled) return;
-    if (!handshakes_.connect_again(peer.rank, first)) ++peer.refused;
+    if (!source_->connect_again(peer.rank, first)) ++peer.unawaited;
   }
 }
 
@@ -183,7 +190,7 @@ bool TcpEndpoint::progress() {
   bool moved = flush_waiting();
   std::array<epoll_event, 16> events;
   const int count = ::epoll_wait(events_.get(), events.data(), static_cast<int>(events.size()), 0);
-  bool has_handshakes = handshakes_.is_connecting();
+  bool has_handshakes = source_->is_connecting();
   for (int i = 0; i < count; ++i) {
     const epoll_event& event = events[static_cast<std::size_t>(i)];
     if (event.data.u64 == kHandshake) {
@@ -234,7 +241,7 @@ void TcpEndpoint::refuse(Peer& peer, const std::exception& error) {
 /// A peer that leaves closes all its streams. The end of one may overtake the last messages on the others, also on a
 /// stream whose handshake has ended only on the peer's side.
 bool TcpEndpoint::Peer::has_left() const noexcept {
-  return streams.size() + refused >= dialled && std::ranges::all_of(streams, &Stream::has_ended);
+  return streams.size() + unawaited >= dialled && std::ranges::all_of(streams, &Stream::has_ended);
 }
 
 /// A stream that breaks may be the only one to do so, and has lost bytes.
@@ -321,16 +328,24 @@ void TcpEndpoint::halt() noexcept {
   }
   const std::lock_guard lock(description_mutex_);
   halted_ = true;
+  give_back_streams();
+}
+
+void TcpEndpoint::give_back_streams() noexcept {
   for (const auto& peer : peers_) {
     if (peer == nullptr) continue;
-    for (const auto& stream : peer->streams) close(*stream);
+    for (std::unique_ptr<Stream>& stream : std::exchange(peer->streams, {})) {
+      ::epoll_ctl(events_.get(), EPOLL_CTL_DEL, stream->fd(), nullptr);
+      if (peer->broken) stream->close();
+      source_->give_back(peer->rank, std::move(stream));
+    }
   }
 }
 
 std::string TcpEndpoint::describe() const {
   const std::lock_guard lock(description_mutex_);
   if (halted_) return last_description_;
-  std::string text = sentence("transport tcp: port ", handshakes_.port(), "; ", settings_.text(), '\n');
+  std::string text = sentence("transport tcp: port ", source_->port(), "; ", settings_.text(), '\n');
   for (const auto& peer : peers_) {
     if (peer == nullptr || !peer->connected) continue;
     text += sentence("  rank ", peer->rank, ": ");
@@ -378,6 +393,7 @@ TcpEndpoint::~TcpEndpoint() {
   while (has_unsent() && !deadline.expired()) {
     if (!progress()) ::usleep(50);
   }
+  give_back_streams();
 }
 
 }  // namespace gossamer::tcp

@@ -5,9 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "transport/tcp/handshake.hpp"
 #include "transport/tcp/settings.hpp"
-#include "transport/tcp/stream.hpp"
+#include "transport/tcp/stream_source.hpp"
 
 namespace gossamer::tcp {
 
@@ -22,7 +21,7 @@ class TcpEndpoint final : public Endpoint {
   TcpEndpoint(const TcpEndpoint&) = delete;
   TcpEndpoint& operator=(const TcpEndpoint&) = delete;
 
-  [[nodiscard]] std::vector<std::byte> address() const override { return handshakes_.address(); }
+  [[nodiscard]] std::vector<std::byte> address() const override { return source_->address(); }
   void connect(int peer, Bytes address, bool same_host) override;
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) override;
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) override;
@@ -52,7 +51,7 @@ class TcpEndpoint final : public Endpoint {
     std::size_t turn = 0;  ///< the stream that writes next
     /// These three numbers count connections. They are 0 unless this rank has dialled the first connection.
     std::size_t dialled = 0;
-    std::size_t refused = 0;
+    std::size_t unawaited = 0;  ///< These were refused, or need not come.
     std::size_t most_dialled = 0;
     std::uint64_t posted_bytes = 0;  ///< of all sends and receives
   };
@@ -60,7 +59,7 @@ class TcpEndpoint final : public Endpoint {
   Peer& peer_at(int rank);
   Peer& connected_peer(int rank);
   bool meet();
-  void add_stream(RankHandshakes::Outcome outcome);
+  void add_stream(StreamSource::Arrival arrival);
   void dial_for(Peer& peer, std::size_t bytes);
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
@@ -72,12 +71,13 @@ class TcpEndpoint final : public Endpoint {
   void watch(int fd, std::uint32_t events, std::uint64_t key);
   void close(Stream& stream) noexcept;
   void fail_broken() noexcept;
+  void give_back_streams() noexcept;
   [[nodiscard]] bool has_unsent() const noexcept;
 
   int rank_;
   Settings settings_;
   Fd events_;
-  Handshakes handshakes_;
+  std::unique_ptr<StreamSource> source_;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null until either side connects
   std::vector<Peer*> to_flush_;               ///< Sends to these peers wait for progress().
   std::size_t connected_ = 0;

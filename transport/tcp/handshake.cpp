@@ -20,9 +20,7 @@ constexpr std::uint32_t kHelloIndices = 64;
 Acceptor listen_in(const PortRange& ports, int size) {
   // The limit is above the number of connections that all peers make at once.
   const Acceptor::Limits limits{64 + 16 * static_cast<std::size_t>(std::min(size, 64)), sizeof(RankHandshakes::Hello)};
-  if (Fd listener = listen_within(ports); listener.valid()) return {std::move(listener), limits};
-  fail(Status::system, "transport tcp: cannot listen on a port from ", ports.first, " to ", ports.second, ": ",
-       errno_text(errno));
+  return {listen_on_one_of(ports), limits};
 }
 
 bool is_equal(const SocketAddress& one, const sockaddr* other) {
@@ -52,17 +50,31 @@ void keep_addresses_of(const std::vector<std::string>& devices, std::vector<Sock
 
 }  // namespace
 
+Fd listen_on_one_of(const PortRange& ports) {
+  if (Fd listener = listen_within(ports); listener.valid()) return listener;
+  fail(Status::system, "transport tcp: cannot listen on a port from ", ports.first, " to ", ports.second, ": ",
+       errno_text(errno));
+}
+
+Contact contact_on(const std::vector<std::string>& devices, std::uint16_t port) {
+  Contact contact = Contact::of_listener(port, devices.empty() ? "" : devices.front());
+  keep_addresses_of(devices, contact.addresses);
+  return contact;
+}
+
+void expect_addresses(const Contact& contact, const std::vector<std::string>& devices) {
+  if (devices.empty() || !contact.addresses.empty()) return;
+  fail(Status::argument, "transport tcp: ", devices.front(), " is no network device of this host with an IP address");
+}
+
 Handshakes::Handshakes(const EndpointContext& context, const PortRange& ports, const std::vector<std::string>& devices)
     : rank_(context.rank),
       acceptor_(listen_in(ports, context.size)),
-      self_(Contact::of_listener(acceptor_.port(), devices.empty() ? "" : devices.front())),
+      self_(contact_on(devices, acceptor_.port())),
       ranks_(acceptor_, self_.token, context.secret, context.timeout_seconds),
       answer_(random_token()),
       peers_(static_cast<std::size_t>(context.size)) {
-  keep_addresses_of(devices, self_.addresses);
-  if (!devices.empty() && self_.addresses.empty()) {
-    fail(Status::argument, "transport tcp: ", devices.front(), " is no network device of this host with an IP address");
-  }
+  expect_addresses(self_, devices);
 }
 
 std::vector<std::byte> Handshakes::address() const {
@@ -98,11 +110,17 @@ bool Handshakes::connect_again(int peer, const Fd& socket) {
   return true;
 }
 
-std::vector<RankHandshakes::Outcome> Handshakes::step() {
-  return ranks_.step([this](int peer, std::uint32_t index) {
+std::vector<StreamSource::Arrival> Handshakes::step() {
+  const auto admit = [this](int peer, std::uint32_t index) {
     const bool is_other_rank = peer >= 0 && peer < std::ssize(peers_) && peer != rank_;
     return is_other_rank && index < kHelloIndices ? std::optional(answer_) : std::nullopt;
-  });
+  };
+  std::vector<Arrival> arrivals;
+  for (RankHandshakes::Outcome& each : ranks_.step(admit)) {
+    std::unique_ptr<Stream> stream = each.no_route.empty() ? Stream::after_handshake(std::move(each.stream)) : nullptr;
+    arrivals.push_back({each.rank, std::move(stream), each.is_first_outgoing, std::move(each.no_route)});
+  }
+  return arrivals;
 }
 
 }  // namespace gossamer::tcp

@@ -12,7 +12,7 @@ namespace gossamer::tcp {
 /// Stands before each segment of a message. All ranks run one version, and processors of one byte order.
 struct Head {
   std::uint64_t tag;
-  std::uint64_t number;  ///< of the message among those to this peer, from 1
+  std::uint64_t number;  ///< of the message among those to this peer, from 1; 0: see Stream::resume()
   std::uint64_t size;    ///< of the message
   std::uint64_t offset;  ///< of the segment in its message
   std::uint32_t length;  ///< of the segment

@@ -18,8 +18,6 @@
 namespace gossamer::tcp {
 namespace {
 
-constexpr std::size_t kMostConnections = 64;
-
 constexpr std::array kKeys = {
     Key{"connections", "auto",
         "TCP connections to each neighbour, 1 to 64; auto: 1, and where a round trip takes longer than 5 ms, one for "
@@ -146,11 +144,7 @@ std::string Settings::text() const {
 }
 
 void Settings::apply(const Fd& socket) const {
-  // Firewalls forget connections that are silent for minutes, as between outer steps.
-  constexpr int kOn = 1;
-  constexpr int kIdleSeconds = 20;
-  setsockopt(socket.get(), SOL_SOCKET, SO_KEEPALIVE, &kOn, sizeof kOn);
-  setsockopt(socket.get(), IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
+  keep_alive(socket);
   for (const auto& [option, bytes] : {std::pair(SO_SNDBUF, send_buffer_bytes), {SO_RCVBUF, receive_buffer_bytes}}) {
     if (bytes > 0) setsockopt(socket.get(), SOL_SOCKET, option, &bytes, sizeof bytes);
   }

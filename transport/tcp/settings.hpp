@@ -39,6 +39,9 @@ struct Settings {
 /// From this round trip on, a lost packet costs a connection much of its rate.
 constexpr double kFarSeconds = 0.005;
 
+/// The key `connections` allows so many to each peer.
+constexpr std::size_t kMostConnections = 64;
+
 /// See round_trip_of().
 double round_trip_seconds(const Fd& socket) noexcept;
 std::string congestion_control(const Fd& socket);

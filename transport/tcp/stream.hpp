@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "net/byte_stream.hpp"
+#include "net/frame_stream.hpp"
 #include "transport/tcp/inbox.hpp"
 #include "transport/tcp/outbox.hpp"
 
@@ -21,11 +21,25 @@ struct Batch {
 class Stream {
  public:
   explicit Stream(ByteStream bytes);
+  /// The handshake may have read beyond its last frame, so absorb_unread() is due before read().
+  static std::unique_ptr<Stream> after_handshake(FrameStream connection);
+
+  /// A stream of a StreamPool serves one endpoint after the other. Each process numbers these *sessions* from 1.
+  struct Sessions {
+    std::uint64_t own;
+    std::uint64_t other;
+  };
+  /// Begins a session, by a Head with the number 0 and the receiver's session as its tag. Until such a head has come,
+  /// the stream skips all segments: they belong to earlier sessions.
+  void resume(const Sessions& sessions);
+  /// Ends a session. The stream refers to no inbox and no outbox afterwards.
+  void suspend();
 
   /// Reads what has come. False if there was nothing. Throws `corrupt` for what no rank sends.
   bool read(Inbox& inbox);
   /// Takes bytes as if they had been read.
   void absorb(Inbox& inbox, Bytes bytes);
+  void absorb_unread(Inbox& inbox) { absorb(inbox, std::exchange(unread_, {})); }
   /// Writes one batch. False if nothing was written.
   bool write(Outbox& outbox, const Batch& batch);
 
@@ -44,18 +58,26 @@ class Stream {
   void close() noexcept { bytes_.close(); }
 
   std::uint32_t watched_for = kUnwatched;  ///< the events that the endpoint's epoll reports
+  bool has_settings = false;               ///< An endpoint has applied its Settings to the socket.
 
  private:
   static constexpr std::size_t kStaging = std::size_t{32} << 10;
   static constexpr std::size_t kMostSegments = 16;
 
   bool read_once(Inbox& inbox);
+  void take_head(Inbox& inbox);
+  bool write_backlog();
   void arrive(Inbox& inbox, std::size_t bytes) noexcept;
-  std::size_t gather(Outbox& outbox, const Batch& batch, std::array<iovec, 2 * kMostSegments>& parts,
-                     std::size_t& total) noexcept;
+  void take_segments(Outbox& outbox, const Batch& batch) noexcept;
+  std::size_t list_unwritten(std::array<iovec, 2 * kMostSegments>& parts) const noexcept;
   void wrote(Outbox& outbox, std::size_t bytes) noexcept;
 
   ByteStream bytes_;
+  std::uint64_t session_ = 0;           ///< It stays 0 outside a pool.
+  std::uint64_t arriving_session_ = 0;  ///< The segments that arrive are for this session.
+  std::size_t skipped_ = 0;             ///< So many bytes of an earlier session's segment have yet to come.
+  std::vector<std::byte> unread_;       ///< The handshake has read these bytes.
+  std::vector<std::byte> backlog_;      ///< These bytes go out before any further segment.
 
   // The segment that is being read.
   Head head_{};
@@ -68,7 +90,8 @@ class Stream {
   bool blocked_ = false;
   std::array<Segment, kMostSegments> segments_{};
   std::size_t count_ = 0;
-  std::size_t written_ = 0;  ///< of the first segment with its head
+  std::size_t written_ = 0;    ///< of the first segment with its head
+  std::size_t unwritten_ = 0;  ///< of all segments with their heads
 };
 
 }  // namespace gossamer::tcp

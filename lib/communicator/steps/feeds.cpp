@@ -94,7 +94,7 @@ group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, bool can_
   bool any_behind = false;
   bool all_follow = true;
   for (const auto& [newcomer, visitor] : peer.visitors()) {
-    if (!visitor.has_passed) continue;
+    if (!peer.lines().data().reach(newcomer)) continue;
     const auto fed = fed_.find(newcomer);
     const bool follows = can_be_followed && visitor.knock.can_follow && state_bytes > kSmallState;
     all_follow &= follows;

@@ -4,11 +4,11 @@
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
+#include "lib/team/own_port.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
 #include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/fragments.hpp"
-#include "transport/tcp/settings.hpp"
 
 namespace gossamer {
 
@@ -42,30 +42,33 @@ class Setbacks {
   bool was_cut_off_ = false;
 };
 
-/// Transports other than tcp have no key for their ports, and obey the site.
-PortRange data_ports_of(const Config& config) {
-  const Spec spec = Spec::parse(config.transport);
-  const Options options("transport tcp", spec.name == "tcp" ? spec : Spec(), tcp::Settings::keys());
-  return tcp::Settings(options, {.interface = config.interface}).ports;
+/// No later view reads the file again.
+Config with_secret(Config config) {
+  config.secret = read_secret(config.secret_file);
+  return config;
 }
 
-std::unique_ptr<Team> team_of_one(Config config) {
+/// A newcomer has this team until it is let in. The team opens no port of its own.
+std::unique_ptr<Team> team_of_one(Config config, std::shared_ptr<group::Port> port) {
   const auto copy = [](void*, const void* mine, void* all, std::size_t bytes) {
     std::memcpy(all, mine, bytes);
     return 0;
   };
   config.trace.clear();
-  return build_team(*callback_bootstrap({0, 1, copy, nullptr}), [&] { return config; });
+  const std::unique_ptr<Bootstrap> alone = callback_bootstrap({0, 1, copy, nullptr});
+  alone->port = std::move(port);
+  return build_team(*alone, [&] { return config; });
 }
 
 /// A newcomer has registered its tensors alone, and may have chosen other codecs than the members have.
-void take_over(std::span<const CarriedTensor> carried, Communicator& comm, const Config& config) {
+void take_over(std::span<const CarriedTensor> carried, Communicator& comm,
+               FunctionRef<std::unique_ptr<Team>()> make_team) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
   const auto codec_of = [](const TensorSlot* slot) { return slot->tensor->plan().registered_codec(); };
   if (std::ranges::equal(carried, slots, {}, &CarriedTensor::codec, codec_of)) {
     for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*slots[i]->tensor).restore(carried[i].state);
   } else {
-    comm.change_team(team_of_one(config), carried);
+    comm.change_team(make_team(), carried);
   }
   for (const TensorSlot* const slot : slots) {
     if (Fragments* const parts = slot->tensor->fragments()) parts->forget_sent_model();
@@ -89,19 +92,15 @@ bool reaches_all_members(Peer& peer) {
 Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Belonging& job,
              std::unique_ptr<group::Attendance> attendance)
     : comm_(comm),
-      config_(config),
+      config_(with_secret(config)),
       job_(job),
       attendance_(std::move(attendance)),
       options_{.meeting = group::Meeting(config.meet, job.family, attendance_->number(), job.port),
-               .secret = read_secret(config.secret_file),
+               .identity = identity_for(config_),
                .interface = config.interface,
                .patience_seconds = config.patience_seconds,
-               .timeout_seconds = config.timeout_seconds,
-               .data_ports = data_ports_of(config),
-               .trusts_closes = !config.needs_majority},
-      peer_(std::in_place, options_) {
-  config_.secret = options_.secret;  // No later view reads the file again.
-}
+               .timeout_seconds = config.timeout_seconds},
+      peer_(std::in_place, options_) {}
 
 Steps::~Steps() {
   try {
@@ -182,6 +181,14 @@ Standing Steps::standing() {
   return peer_->look([](Peer& peer) { return Standing(peer); });
 }
 
+/// The last team would keep the port open.
+void Steps::leave_group() noexcept {
+  if (!peer_) return;
+  const std::shared_ptr<group::Port> own = port();
+  peer_.reset();
+  own->close();
+}
+
 /// A process whose step fails leaves the group, so that the others need not wait for it.
 template <typename Work>
 auto Steps::or_leave(Work&& work) {
@@ -193,7 +200,7 @@ auto Steps::or_leave(Work&& work) {
   } catch (const std::bad_alloc&) {
     failure_.emplace(Status::memory, "out of memory");
   }
-  peer_.reset();
+  leave_group();
   attendance_.reset();
   step_.rank = -1;
   throw Error(*failure_);
@@ -315,6 +322,7 @@ void Steps::enter(const Standing& now) {
   Config config = config_;
   if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
   const int size = comm_->team().size;
+  comm_->team().engine->abort({-1, Status::peer, "the members have changed"});  // The next team needs the connections.
   std::unique_ptr<Team> team = build_team(
       *peer_->bootstrap(now.view.number), [&] { return config; }, &comm_->team());
   calls_.change_team(*comm_, std::move(team));
@@ -386,7 +394,7 @@ void Steps::await_view(const Standing& now) {
 // ---- A process that is no member gets the group's state, follows the members, and is let in -------------------------
 
 void Steps::become_newcomer() {
-  comm_ = std::make_unique<Communicator>(team_of_one(config_));
+  comm_ = std::make_unique<Communicator>(team_of_one(config_, port()));
   joining_ = Joining();
 }
 
@@ -411,6 +419,7 @@ void Steps::begin_anew() {
   if (has_overflowed) Log(-1, config_.log).info("lacks the memory to follow the members, who will wait instead");
   const bool can_follow = !has_overflowed && (!joining_ || joining_->knock.can_follow);
   joining_ = Joining{.knock = {.step = {}, .can_follow = can_follow}};
+  leave_group();
   peer_.emplace(options_);
   peer_->with([&](Peer& peer) {
     peer.lines().affiliate(affiliation);
@@ -423,10 +432,10 @@ void Steps::begin_anew() {
   step_.rank = -1;
 }
 
-/// `seconds`: since the last call. A trial may fail for a while because a member is dying, or a link is down.
+/// `seconds`: since the last call. A connection may fail for a while because a member is dying, or a link is down.
 void Steps::mind_obstacle(const std::string& obstacle, double seconds) {
   constexpr double kWarningSeconds = 2;
-  constexpr std::string_view kCure = "; a firewall must pass the ports in docs/security.md";
+  constexpr std::string_view kCure = "; interface= must name a network that all members share";
   const double before = joining_->blocked_seconds;
   const double now = joining_->blocked_seconds = obstacle.empty() ? 0 : before + seconds;
   if (now > config_.timeout_seconds) fail(Status::system, "this process cannot join: ", obstacle, kCure);
@@ -486,7 +495,8 @@ void Steps::arrive(std::span<const group::Share> shares) {
   joining_->knock.holds = false;
   joining_->is_awaited = shares.front().tensors.has_value();
   step_.size = static_cast<int>(shares.size());
-  if (joining_->is_awaited) take_over(Feeds::tensors_in(shares, *comm_), *comm_, config_);
+  if (joining_->is_awaited)
+    take_over(Feeds::tensors_in(shares, *comm_), *comm_, [this] { return team_of_one(config_, port()); });
 }
 
 /// Returns when this process is a member or was left out, or with false when it can follow the members for a step.

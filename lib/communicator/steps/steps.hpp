@@ -30,6 +30,8 @@ class Steps {
   ~Steps();
   Steps(Steps&&) = delete;
 
+  /// The founders make their first team by this port.
+  [[nodiscard]] const std::shared_ptr<group::Port>& port() const noexcept { return peer_->port(); }
   /// See Attendance.
   [[nodiscard]] std::size_t group_number() const noexcept { return attendance_->number(); }
   /// Looks for a group that is there. Refers to this object, and is of no use after one of the next two functions.
@@ -66,12 +68,13 @@ class Steps {
     group::Knock knock{};
     group::FeedId feed{};  // whose state it has
     bool is_awaited = false;
-    double blocked_seconds = 0;  // for which a trial has failed
+    double blocked_seconds = 0;  // for which a data connection has failed
   };
 
   // These functions are for members.
   template <typename Work>
   auto or_leave(Work&& work);
+  void leave_group() noexcept;
   void post(FunctionRef<void(StepCalls::Fate)> to_calls);
   [[nodiscard]] Standing standing();
   void describe_program();

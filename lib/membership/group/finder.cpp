@@ -86,7 +86,7 @@ Finder::Outcome Finder::choose() {
     if (answer == Answer::member) reached.push_back(members.front());
     if (answer == Answer::refusal) {
       // Whoever lacks the secret must not keep those who have it from starting.
-      if (!options_.secret.is_set()) fail(Status::mismatch, refusal_);
+      if (!options_.identity.secret.is_set()) fail(Status::mismatch, refusal_);
       refusing_.insert(members.front().affiliation.group);
     }
     if (answer == Answer::one_way) unreached_ = members.front().address.text();

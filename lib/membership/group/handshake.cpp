@@ -6,7 +6,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 6;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 7;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
 enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, start_tls = 104, card = 105 };
@@ -32,12 +32,15 @@ struct Hello {
   Name door;
   Name name;
   std::uint64_t ends;  // This is hash_of_ends() as the caller sees them.
-  std::uint64_t is_way_back;
+  Purpose purpose;
+  std::uint64_t token;  // This is the token of the door's contact, or 0.
   ContactBlob contact;
+  ContactBlob data_contact;
 };
 struct Welcome {
   std::uint64_t ends;
   ContactBlob contact;
+  ContactBlob data_contact;
 };
 
 ContactBlob blob_of(const Contact& contact) {
@@ -47,6 +50,10 @@ ContactBlob blob_of(const Contact& contact) {
 std::uint64_t hash_of_ends(const FrameStream& stream) {
   const std::string ends = ends_text(stream.socket());
   return fnv1a(ends.data(), ends.size());
+}
+
+bool needs_tls(const Identity& self, Purpose purpose) noexcept {
+  return self.secret.is_set() && (purpose != Purpose::data || self.encrypts_data);
 }
 
 /// Throws `corrupt` for any other frame.
@@ -66,10 +73,9 @@ IncomingHandshakes::IncomingHandshakes(const Identity& self, Fd listener)
           std::move(listener),
           {.connections = kMostMembers + 64, .frame_bytes = kLongestFrame, .rest = std::chrono::milliseconds(100)}) {}
 
-std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready,
-                                                       FunctionRef<bool(Name)> needs_way_back) {
+std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready, Welcomes is_welcome) {
   std::vector<ProvenConnection> proven;
-  const auto handshake = [&](Acceptor::Connection& caller) { return is_settled(caller, needs_way_back, proven); };
+  const auto handshake = [&](Acceptor::Connection& caller) { return is_settled(caller, is_welcome, proven); };
   acceptor_.serve(handshake);
   if (!std::ranges::binary_search(ready, acceptor_.fd())) return proven;
   acceptor_.accept(handshake, [this](Acceptor::Connection& caller) {
@@ -80,29 +86,31 @@ std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& r
   return proven;
 }
 
-bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, FunctionRef<bool(Name)> needs_way_back,
+bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_welcome,
                                     std::vector<ProvenConnection>& proven) {
   try {
     const std::optional<Frame> frame = caller.stream.next();
     if (!frame) return caller.stream.ended() || seconds_since(caller.since) > Connector::kHandshakeSeconds;
-    if (frame->kind == card) {
+    if (frame->kind == card && !self_.has_fixed_ranks) {
       const Contact sender{0, content_of<std::uint16_t>(*frame, card), {}, {caller.address}};
       cards_.push_back(sender.candidates(false).front());
       return true;
     }
-    if (self_.secret.is_set() && !caller.stream.is_encrypted()) {
-      if (frame->kind != start_tls) return true;
+    if (frame->kind == start_tls && self_.secret.is_set() && !caller.stream.is_encrypted()) {
       caller.stream.encrypt(self_.secret, TlsRole::server);
-      return is_settled(caller, needs_way_back, proven);
+      return is_settled(caller, is_welcome, proven);
     }
     const auto said = content_of<Hello>(*frame, hello);
     if (said.head != ChallengeHead{self_.job, kVersion} || said.door != self_.name) return true;
-    const bool is_way_back = said.is_way_back != 0;
-    if (said.name == 0 || said.name == self_.name || (is_way_back && !needs_way_back(said.name))) return true;
+    if (said.name == 0 || said.name == self_.name || said.purpose > Purpose::data) return true;
+    if (needs_tls(self_, said.purpose) && !caller.stream.is_encrypted()) return true;
+    const bool needs_token = self_.has_fixed_ranks || said.purpose == Purpose::data;
+    if ((needs_token && said.token != self_.contact.token) || !is_welcome(said.name, said.purpose)) return true;
+    const Contact data_contact = Contact::from_blob(said.data_contact);
     const Contact contact = Contact::from_blob(said.contact);
     const std::uint64_t ends = hash_of_ends(caller.stream);
-    caller.stream.send(welcome, bytes_in(Welcome{ends, blob_of(self_.contact)}));
-    proven.push_back({said.name, contact, std::move(caller.stream), said.ends == ends, is_way_back});
+    caller.stream.send(welcome, bytes_in(Welcome{ends, blob_of(self_.contact), blob_of(self_.data_contact)}));
+    proven.push_back({said.name, contact, std::move(caller.stream), said.ends == ends, said.purpose, data_contact});
   } catch (const Error&) {  // No process of a group sends such bytes.
   }
   return true;
@@ -111,10 +119,11 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, FunctionRef<bo
 // ---- The side that calls -------------------------------------------------------------------------------------------
 
 OutgoingHandshake::OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses,
-                                     bool is_way_back)
+                                     Purpose purpose, std::uint64_t token)
     : self_(self),
       wanted_(wanted),
-      is_way_back_(is_way_back),
+      purpose_(purpose),
+      token_(token),
       connector_(std::move(addresses), kLongestFrame, [this](Connector::Attempt& attempt, const Frame& frame) {
         return attempt.transcript.empty() ? take_challenge(attempt, frame) : take_welcome(attempt, frame);
       }) {}
@@ -126,7 +135,11 @@ OutgoingHandshake::~OutgoingHandshake() {
 std::optional<ProvenConnection> OutgoingHandshake::step() {
   std::optional<FrameStream> stream = connector_.step();
   if (!stream) return std::nullopt;
-  return ProvenConnection{wanted_, welcomed_by_, std::move(*stream), is_direct_, is_way_back_};
+  return ProvenConnection{wanted_, welcomed_by_, std::move(*stream), is_direct_, purpose_, data_contact_};
+}
+
+bool OutgoingHandshake::has_no_route() noexcept {
+  return has_failed() && std::ranges::none_of(connector_.attempts(), &Connector::Attempt::connected);
 }
 
 bool OutgoingHandshake::has_said_hello() noexcept {
@@ -157,10 +170,18 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
                         secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
     return Progress::failed;
   }
-  if (self_.secret.is_set()) attempt.stream.send(start_tls, {});
-  attempt.stream.encrypt(self_.secret, TlsRole::client);
-  const Hello said{
-      head, wanted_, self_.name, hash_of_ends(attempt.stream), is_way_back_ ? 1U : 0U, blob_of(self_.contact)};
+  if (needs_tls(self_, purpose_)) {
+    attempt.stream.send(start_tls, {});
+    attempt.stream.encrypt(self_.secret, TlsRole::client);
+  }
+  const Hello said{head,
+                   wanted_,
+                   self_.name,
+                   hash_of_ends(attempt.stream),
+                   purpose_,
+                   token_,
+                   blob_of(self_.contact),
+                   blob_of(self_.data_contact)};
   attempt.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
   attempt.stream.send(hello, attempt.transcript);
   return Progress::none;
@@ -169,6 +190,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
 Connector::Progress OutgoingHandshake::take_welcome(const Connector::Attempt& attempt, const Frame& frame) {
   const auto said = content_of<Welcome>(frame, welcome);
   welcomed_by_ = Contact::from_blob(said.contact);
+  data_contact_ = Contact::from_blob(said.data_contact);
   is_direct_ = said.ends == hash_of_ends(attempt.stream);
   return Progress::succeeded;
 }

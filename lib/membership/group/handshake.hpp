@@ -30,7 +30,12 @@ struct Identity {
   std::uint64_t job = 0;
   Name name = 0;
   Contact contact;
+  Contact data_contact;  ///< Data connections must use these addresses. Without any they go the way of the line.
   Secret secret;
+  bool encrypts_data = true;  ///< Under encrypt=off data connections do without the secret.
+  /// The process is a rank of one communicator, as under on_failure=continue. Callers must know the token of its
+  /// contact. A rank that is lost cannot return, so a stopped process is not lost while its kernel answers.
+  bool has_fixed_ranks = false;
   Affiliation affiliation;
   bool is_member = false;
   bool trusts_closes = true;   ///< A close proves a death, except under quorum=majority.
@@ -46,13 +51,21 @@ struct Sighting {
   Affiliation affiliation;  ///< It is empty unless the process is a member.
 };
 
+/// What a connection is for.
+enum class Purpose : std::uint64_t {
+  line,      ///< The caller sends on this half of a Line.
+  way_back,  ///< The side that listens sends, since that side cannot connect to the caller.
+  data,      ///< The connection goes to the transport.
+};
+
 /// Both sides of this connection have proved who they are. The name and the contact are those of the other side.
 struct ProvenConnection {
   Name name;
   Contact contact;
   FrameStream stream;
-  bool is_direct = false;    ///< Both sides have seen the same addresses and ports.
-  bool is_way_back = false;  ///< The side that listens sends on it, since that side cannot connect to the caller.
+  bool is_direct = false;  ///< Both sides have seen the same addresses and ports.
+  Purpose purpose = Purpose::line;
+  Contact data_contact{};
 };
 
 /// This is the side of the handshake that listens, for all callers.
@@ -62,17 +75,17 @@ class IncomingHandshakes {
   IncomingHandshakes(const Identity& self, Fd listener);
 
   [[nodiscard]] std::uint16_t port() const { return acceptor_.port(); }
-  /// Continues all handshakes, and returns those that have succeeded. Line::write() describes `ready`. A caller that
-  /// offers a way back is welcome only if `needs_way_back`.
-  std::vector<ProvenConnection> step(const std::vector<int>& ready, FunctionRef<bool(Name)> needs_way_back);
+  using Welcomes = FunctionRef<bool(Name, Purpose)>;
+  /// Continues all handshakes, and returns those that have succeeded. Line::write() describes `ready`. A caller is
+  /// turned away unless it `is_welcome`.
+  std::vector<ProvenConnection> step(const std::vector<int>& ready, Welcomes is_welcome);
   /// Returns where the callers listen that have left a card instead of a hello since the last call.
   std::vector<SocketAddress> take_cards() noexcept { return std::exchange(cards_, {}); }
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const { acceptor_.add_to(ready); }
 
  private:
-  bool is_settled(Acceptor::Connection& caller, FunctionRef<bool(Name)> needs_way_back,
-                  std::vector<ProvenConnection>& proven);
+  bool is_settled(Acceptor::Connection& caller, Welcomes is_welcome, std::vector<ProvenConnection>& proven);
 
   const Identity& self_;
   Acceptor acceptor_;
@@ -85,7 +98,9 @@ class OutgoingHandshake {
  public:
   /// `wanted` is the name of the process, or 0 only to see who of this job is there. A member that so sees a process
   /// outside all groups leaves a card, which says where the member listens. `self` must outlive this object.
-  OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses, bool is_way_back = false);
+  /// `token` is that of the other process's contact, if that is known.
+  OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses,
+                    Purpose purpose = Purpose::line, std::uint64_t token = 0);
   ~OutgoingHandshake();
   OutgoingHandshake(OutgoingHandshake&&) = delete;
 
@@ -97,6 +112,10 @@ class OutgoingHandshake {
   [[nodiscard]] bool has_said_hello() noexcept;
   /// Says whether attempts have failed as often as there are addresses.
   [[nodiscard]] bool has_failed() const noexcept { return connector_.failed(); }
+  /// Says whether attempts have failed so, and no address is about to answer.
+  [[nodiscard]] bool has_no_route() noexcept;
+  /// See Connector::report().
+  [[nodiscard]] std::string report() const { return connector_.report(); }
   /// Says why a process of this job and this one do not take each other. It is empty if that has not happened.
   [[nodiscard]] const std::string& refusal() const noexcept {
     return refusal_.empty() ? connector_.refusal() : refusal_;
@@ -112,9 +131,11 @@ class OutgoingHandshake {
 
   const Identity& self_;
   Name wanted_;
-  bool is_way_back_;
+  Purpose purpose_;
+  std::uint64_t token_;
   Connector connector_;  // The transcript of an attempt is the hello.
   Contact welcomed_by_;
+  Contact data_contact_;
   bool is_direct_ = false;
   std::optional<Sighting> seen_;
   std::string refusal_;

@@ -37,6 +37,13 @@ constexpr std::size_t kPieceBytes = 16 * 1024;
 constexpr std::size_t kPiecesAtOnce = 256;  // before other lines have their turn
 constexpr std::size_t kMostUnsent = 4 * Line::kLongestFrame;
 
+tcp_info info_of(const FrameStream& stream) noexcept {
+  tcp_info info{};
+  socklen_t length = sizeof info;
+  getsockopt(stream.fd(), IPPROTO_TCP, TCP_INFO, &info, &length);
+  return info;
+}
+
 void tune(const FrameStream& stream) noexcept {
   const int unsent = 2 * kPieceBytes;  // short frames wait behind no more
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
@@ -63,7 +70,7 @@ void Line::prefer(const SocketAddress& address) {
 void Line::take_call(ProvenConnection connection) {
   if (has_died_) return;
   introduce(connection.contact);
-  if (connection.is_way_back) return take_outgoing(std::move(connection));
+  if (connection.purpose == Purpose::way_back) return take_outgoing(std::move(connection));
   prefer(Contact{0, connection.contact.port, {}, {peer_address(connection.stream.socket())}}.candidates(false).front());
   if (handshake_ && handshake_->has_failed()) handshake_.reset();  // the way may be open again
   was_called_ = true;
@@ -89,7 +96,8 @@ void Line::take_incoming(ProvenConnection connection) {
 void Line::take_outgoing(ProvenConnection connection) {
   handshake_.reset();
   introduce(connection.contact);
-  has_dialled_ = !connection.is_way_back;
+  data_contact_ = connection.data_contact;
+  has_dialled_ = connection.purpose == Purpose::line;
   if (has_dialled_) prefer(peer_address(connection.stream.socket()));
   out_since_ = Clock::now();
   out_ = std::make_unique<Outgoing>(std::move(connection.stream));
@@ -114,7 +122,7 @@ void Line::give_up() noexcept {
 
 void Line::dial() {
   if (has_died_ || addresses_.empty()) return;
-  if (!handshake_) handshake_.emplace(self_, other_, addresses_);
+  if (!handshake_) handshake_.emplace(self_, other_, addresses_, Purpose::line, token());
   if (std::optional<ProvenConnection> connection = handshake_->step()) take_outgoing(std::move(*connection));
 }
 
@@ -123,12 +131,18 @@ void Line::dial_way_back() {
   constexpr int kRoundTrips = 4;
   if (hears_ || was_called_ || !has_dialled_) return way_back_.reset();
   if (Clock::now() - std::max(heard_, out_since_) < kHeadStart + kRoundTrips * round_trip_) return;
-  if (!way_back_) way_back_.emplace(self_, other_, std::vector{addresses_.front()}, true);
+  if (!way_back_) way_back_.emplace(self_, other_, std::vector{addresses_.front()}, Purpose::way_back, token());
   if (std::optional<ProvenConnection> connection = way_back_->step()) take_incoming(std::move(*connection));
 }
 
-Way Line::way() const {
-  return {device_out_, device_in_, out_ ? round_trip_of(out_->stream.fd()) : Clock::duration()};
+Clock::duration Line::shortest_round_trip() const noexcept {
+  return out_ ? round_trip_of(out_->stream.fd()) : Clock::duration();
+}
+
+std::vector<SocketAddress> Line::data_addresses() const {
+  if (!data_contact_.addresses.empty()) return data_contact_.candidates(false);
+  if (!out_ || !has_dialled_) return {};
+  return {peer_address(out_->stream.socket())};
 }
 
 // ---- Sending -------------------------------------------------------------------------------------------------------
@@ -276,10 +290,15 @@ void Line::excuse(Clock::duration absence) noexcept {
 /// Whether the system has sent the same packet in vain several times. It would wait twice as long each time, also after
 /// the way is open again.
 bool Line::is_stalled() const noexcept {
-  tcp_info info{};
-  socklen_t length = sizeof info;
-  return out_ && getsockopt(out_->stream.fd(), IPPROTO_TCP, TCP_INFO, &info, &length) == 0 &&
-         info.tcpi_retransmits >= 2;
+  return out_ && info_of(out_->stream).tcpi_retransmits >= 2;
+}
+
+/// The kernel of a stopped process goes on acknowledging heartbeats, or the probes of its full buffer.
+bool Line::is_only_stopped(Seconds patience) const noexcept {
+  if (!out_) return false;
+  const tcp_info info = info_of(out_->stream);
+  const bool is_unanswered = info.tcpi_retransmits > 0 || info.tcpi_probes > 1;
+  return !is_unanswered || std::chrono::milliseconds(info.tcpi_last_ack_recv) <= patience;
 }
 
 std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
@@ -291,7 +310,8 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
     reach_ = Reach::dead;
     return {Reach::dead};
   }
-  if (const bool hears = in_ && lateness(now) <= patience; std::exchange(hears_, hears) != hears) beat();
+  const bool hears = in_ && (lateness(now) <= patience || (self_.has_fixed_ranks && is_only_stopped(patience)));
+  if (std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
   const bool is_up = out_ && hears_ && is_heard_;
   // A process that cannot be called may yet call, and offer a way back.
@@ -316,9 +336,10 @@ void Line::add_to(std::vector<pollfd>& ready) const {
 }
 
 Clock::time_point Line::due(Clock::time_point now) const noexcept {
-  constexpr std::chrono::milliseconds kTurnOfWayBack{50};
+  constexpr std::chrono::milliseconds kTurnOfDialling{50};
   if (in_ && in_->has_frame()) return now;  // Frames have come with the welcome of a way back.
-  return out_ && has_dialled_ && !hears_ && !was_called_ ? now + kTurnOfWayBack : Clock::time_point::max();
+  const bool dials = out_ ? has_dialled_ && !hears_ && !was_called_ : handshake_.has_value();
+  return dials ? now + kTurnOfDialling : Clock::time_point::max();
 }
 
 bool Line::is_due(const std::vector<int>& ready) const noexcept {

@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "lib/bootstrap/bootstrap.hpp"
 #include "lib/membership/group/ballots.hpp"
 #include "lib/membership/group/handshake.hpp"
 #include "lib/membership/group/packing.hpp"
@@ -79,16 +78,28 @@ class Line {
   [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::found && says_member_; }
   /// See OutgoingHandshake::refusal().
   [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
-  /// Whether NAT, a proxy or a firewall is in the way. Other connections may then work in one direction only.
-  [[nodiscard]] bool is_indirect() const noexcept { return !is_direct_ || !was_called_ || !has_dialled_; }
+  /// The attempts to call the other process; null unless they are under way.
+  [[nodiscard]] OutgoingHandshake* call() noexcept { return handshake_ ? &*handshake_ : nullptr; }
+  /// Of two ends that have found each other, exactly one dials first. That end has called the other with success.
+  [[nodiscard]] bool dials_first() const noexcept { return has_dialled_ && (!was_called_ || self_.name < other_); }
+  /// Where this process can dial data connections; empty if nowhere.
+  [[nodiscard]] std::vector<SocketAddress> data_addresses() const;
+  /// Whether either process has named a device for data, so that the line proves little about their way.
+  [[nodiscard]] bool has_data_device() const noexcept {
+    return !data_contact_.addresses.empty() || !self_.data_contact.addresses.empty();
+  }
+  /// Whether heartbeats are missing on a connection that has not ended.
+  [[nodiscard]] bool is_silent() const noexcept { return in_ && !(hears_ && is_heard_); }
   [[nodiscard]] bool can_send() const noexcept { return out_ != nullptr; }
   /// Whether the system has all that was to be sent, or the line is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
   /// Bytes of long frames that have come so far.
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
   [[nodiscard]] Seconds round_trip() const noexcept { return round_trip_; }
-  /// Of the last connections.
-  [[nodiscard]] Way way() const;
+  /// The kernel's present figure, which may be lower than that after the handshake.
+  [[nodiscard]] Clock::duration shortest_round_trip() const noexcept;
+  /// See local_device(). Both ends name the network of the same connection.
+  [[nodiscard]] const std::string& device() const noexcept { return dials_first() ? device_out_ : device_in_; }
 
   /// Whether the other process is or was a member.
   bool of_member = false;
@@ -119,10 +130,13 @@ class Line {
   void begin_long(Bytes head);
   void take_piece(Bytes bytes, std::vector<Frame>& frames);
   [[nodiscard]] bool is_stalled() const noexcept;
+  [[nodiscard]] bool is_only_stopped(Seconds patience) const noexcept;
+  [[nodiscard]] std::uint64_t token() const noexcept { return contact_ ? contact_->token : 0; }
 
   const Identity& self_;
   Name other_;
   std::optional<Contact> contact_;
+  Contact data_contact_;
   std::vector<SocketAddress> addresses_;  // that which has worked first
   std::optional<OutgoingHandshake> handshake_;
   std::optional<OutgoingHandshake> way_back_;

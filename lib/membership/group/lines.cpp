@@ -12,8 +12,17 @@ constexpr std::chrono::microseconds kPauseForEachMember{31'250};
 }  // namespace
 
 Lines::Lines(Identity self, Fd listener, std::string_view interface, double patience_seconds)
-    : self_(std::move(self)), handshakes_(self_, std::move(listener)), patience_(patience_seconds) {
-  prefer_device(interface);
+    : self_(std::move(self)),
+      handshakes_(self_, std::move(listener)),
+      preferred_device_(interface),
+      patience_(patience_seconds) {
+  self_.contact = Contact::of_listener(handshakes_.port(), interface);
+  self_.data_contact.port = handshakes_.port();
+}
+
+void Lines::prefer_device(std::string_view device) {
+  if (device.empty() || std::exchange(preferred_device_, device) == device) return;
+  self_.contact.addresses = Contact::of_listener(handshakes_.port(), device).addresses;
 }
 
 Line& Lines::to(Name other) {
@@ -58,7 +67,7 @@ void Lines::beat(Clock::time_point now) {
 
 void Lines::serve_scout(Clock::time_point now) {
   for (const SocketAddress& address : handshakes_.take_cards()) scout_.follow_card(address);
-  if (is_first_) scout_.keep_in_touch(members_, now);
+  if (is_first_ && self_.is_member) scout_.keep_in_touch(members_, now);
   for (const Sighting& member : scout_.step(now)) {
     if (member.affiliation.group == self_.affiliation.group) to(member.name).prefer(member.address);
   }
@@ -68,12 +77,14 @@ std::vector<pollfd> Lines::waits_for() const {
   std::vector<pollfd> ready;
   handshakes_.add_to(ready);
   scout_.add_to(ready);
+  data_.add_to(ready);
   for (const auto& [other, line] : lines_) line.add_to(ready);
   return ready;
 }
 
 Clock::time_point Lines::due() const noexcept {
   Clock::time_point first = std::min(next_beat_, scout_.due());
+  if (data_.is_busy()) first = std::min(first, served_ + std::chrono::milliseconds(50));
   for (const auto& [other, line] : lines_) first = std::min(first, line.due(served_));
   return first;
 }
@@ -94,6 +105,27 @@ void Lines::excuse_absence(Clock::time_point now) {
   for (auto& [other, line] : lines_) line.excuse(absence);
 }
 
+/// Returns the processes whose lines have got a connection. Their streams may have read more than the hello.
+Names Lines::take_calls(const std::vector<int>& ready) {
+  const auto is_welcome = [this](Name other, Purpose purpose) {
+    if (purpose == Purpose::data) return lines_.contains(other) && to(other).can_send();
+    return purpose == Purpose::line || (has_room_for(other) && to(other).needs_way_back());
+  };
+  Names called;
+  for (ProvenConnection& connection : handshakes_.step(ready, is_welcome)) {
+    if (connection.purpose == Purpose::data) {
+      data_.take_call(std::move(connection));
+    } else if (has_room_for(connection.name)) {
+      called.insert(connection.name);
+      Line& line = to(connection.name);
+      line.take_call(std::move(connection));
+    } else {
+      reset_connection(connection.stream);  // A close in order would prove a death.
+    }
+  }
+  return called;
+}
+
 std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   const Clock::time_point now = Clock::now();
   excuse_absence(now);
@@ -102,17 +134,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
     if (each.revents != 0) ready.push_back(each.fd);
   }
   std::ranges::sort(ready);
-  Names called;  // their streams may have read more than the hello
-  const auto needs_way_back = [this](Name other) { return has_room_for(other) && to(other).needs_way_back(); };
-  for (ProvenConnection& connection : handshakes_.step(ready, needs_way_back)) {
-    if (!has_room_for(connection.name)) {
-      reset_connection(connection.stream);  // A close in order would prove a death.
-      continue;
-    }
-    called.insert(connection.name);
-    Line& line = to(connection.name);
-    line.take_call(std::move(connection));
-  }
+  const Names called = take_calls(ready);
   serve_scout(now);
   if (now >= next_beat_) {
     next_beat_ = now + std::chrono::duration_cast<Clock::duration>(patience_.interval());
@@ -120,6 +142,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::vector<Event> events;
   for (auto& [other, line] : lines_) serve(other, line, ready, called.contains(other), events);
+  data_.step(lines_, ready);
   forget_lost(now);
   return events;
 }
@@ -129,7 +152,10 @@ void Lines::forget_lost(Clock::time_point now) {
     auto& [other, line] = *each;
     const bool is_lost = line.reach() && line.reach() != Reach::found;
     const bool is_forgotten = is_lost && !members_.contains(other) && line.silence(now) > kUntilForgotten;
-    if (is_forgotten) line.give_up();
+    if (is_forgotten) {
+      line.give_up();
+      data_.notice(other, Reach::lost);
+    }
     each = is_forgotten ? lines_.erase(each) : std::next(each);
   }
 }
@@ -146,7 +172,10 @@ void Lines::serve(Name other, Line& line, const std::vector<int>& ready, bool ha
     for (Frame& frame : frames) events.push_back({other, std::move(frame)});
     line.write(ready);
   }
-  for (const Reach reach : line.judge(patience, now)) events.push_back({other, reach});
+  for (const Reach reach : line.judge(patience, now)) {
+    data_.notice(other, reach);
+    events.push_back({other, reach});
+  }
 }
 
 }  // namespace gossamer::group

@@ -3,7 +3,7 @@
 #include <map>
 #include <variant>
 
-#include "lib/membership/group/line.hpp"
+#include "lib/membership/group/data_connections.hpp"
 #include "lib/membership/group/patience.hpp"
 #include "lib/membership/group/scout.hpp"
 
@@ -27,7 +27,8 @@ class Lines {
 
   [[nodiscard]] const Identity& self() const noexcept { return self_; }
   /// Lets others try the addresses of this network device first.
-  void prefer_device(std::string_view device) { self_.contact = Contact::of_listener(handshakes_.port(), device); }
+  void prefer_device(std::string_view device);
+  [[nodiscard]] const DataConnections& data() const noexcept { return data_; }
   /// Made if there is none.
   Line& to(Name other);
   /// Whether there is a line to `other`, or may be made on the word of another process.
@@ -37,6 +38,8 @@ class Lines {
   [[nodiscard]] const std::map<Name, Line>& all() const noexcept { return lines_; }
   /// This process is now one of these members, in rank order. Lines to others end when they have been lost for a while.
   void set_members(const std::vector<Name>& members);
+  /// This process has left its group. Callers are no longer told of the group.
+  void resign() noexcept { self_.is_member = false; }
   /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
   void begin_steps(std::size_t kept_bytes) noexcept {
     in_steps_ = true;
@@ -58,6 +61,7 @@ class Lines {
 
  private:
   void beat(Clock::time_point now);
+  Names take_calls(const std::vector<int>& ready);
   void serve_scout(Clock::time_point now);
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
@@ -65,6 +69,8 @@ class Lines {
 
   Identity self_;
   IncomingHandshakes handshakes_;
+  DataConnections data_{self_, handshakes_.port()};
+  std::string preferred_device_;
   Patience patience_;
   std::map<Name, Line> lines_;
   Names members_;

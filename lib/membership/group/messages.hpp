@@ -12,15 +12,7 @@ struct Knock {
   std::optional<std::uint64_t> step;  ///< before which it has the group's state
   bool holds = false;                 ///< with that of the tensors: it can be a member in this step
   bool can_follow = true;             ///< it can take sums from the members while they go on
-  Blob trial{};                       ///< the Contact at which it listens as it will for data, see Trials
-  bool has_passed = false;            ///< its own trial of the member to which it says this
   Names unreached{};                  ///< the members to which it has no line
-};
-/// A member's answer to a Knock, until both have passed their trials.
-struct TrialNews {
-  Blob contact;           ///< at which the member listens as it will for lifelines
-  std::string obstacle;   ///< to the member's trial of the newcomer; empty if it has met none
-  bool suffices = false;  ///< The trials that have passed are enough, so no obstacle matters.
 };
 /// The answer to a Knock of another program.
 struct Refusal {
@@ -90,7 +82,7 @@ struct Share {
 
 struct Envelope {
   std::uint64_t group = 0;  ///< see Affiliation
-  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share, TrialNews, Referral> content;
+  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share, Referral> content;
 };
 
 // clang-format off
@@ -105,9 +97,8 @@ inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
 inline auto fields(Knock& m) {
-  return std::tie(m.program, m.step, m.holds, m.can_follow, m.trial, m.has_passed, m.unreached);
+  return std::tie(m.program, m.step, m.holds, m.can_follow,  m.unreached);
 }
-inline auto fields(TrialNews& m) { return std::tie(m.contact, m.obstacle, m.suffices); }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
 inline auto fields(Referral& m) { return std::tie(m.newcomer); }

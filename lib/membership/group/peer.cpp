@@ -24,14 +24,8 @@ std::string difference(std::string_view theirs, std::string_view mine) {
 
 }  // namespace
 
-std::vector<pollfd> Peer::waits_for() const {
-  std::vector<pollfd> ready = lines_.waits_for();
-  trials_.add_to(ready);
-  return ready;
-}
-
-void Peer::serve(const std::vector<pollfd>& polled) {
-  for (const Lines::Event& event : lines_.serve(polled)) {
+void Peer::serve(const std::vector<Lines::Event>& events) {
+  for (const Lines::Event& event : events) {
     leave_if_free();
     if (has_left_) return;
     if (const Reach* const reach = std::get_if<Reach>(&event.what)) {
@@ -40,8 +34,6 @@ void Peer::serve(const std::vector<pollfd>& polled) {
       receive(event.from, frame.payload);
     }
   }
-  if (is_member()) trials_.close_if_idle();
-  trials_.step();
   settle();
 }
 
@@ -64,11 +56,7 @@ void Peer::send(Name to, const Envelope& envelope) {
 }
 
 void Peer::notice(Name other, Reach reach) {
-  if (reach != Reach::found) {
-    visitors_.erase(other);
-    trials_.forget(other);
-    obstacles_.erase(other);
-  }
+  if (reach != Reach::found) visitors_.erase(other);
   if (!said_farewell_.contains(other)) ballots_.notice(other, reach);
 }
 
@@ -87,10 +75,8 @@ void Peer::settle() {
 }
 
 Clock::time_point Peer::due() const noexcept {
-  constexpr std::chrono::milliseconds kTrialsTurn{50};
-  const Clock::time_point due = trials_.is_trying() ? std::min(lines_.due(), Clock::now() + kTrialsTurn) : lines_.due();
-  if (!proposal_due_) return due;
-  return std::min(due, Clock::time_point(std::chrono::ceil<Clock::duration>(Seconds(*proposal_due_))));
+  if (!proposal_due_) return Clock::time_point::max();
+  return Clock::time_point(std::chrono::ceil<Clock::duration>(Seconds(*proposal_due_)));
 }
 
 void Peer::describe_program(std::string program, std::size_t kept_bytes) {
@@ -119,7 +105,6 @@ void Peer::follow_view() {
     alarm_ = std::make_shared<Alarm>();
   }
   lines_.set_members(view.members);
-  if (followed_.number == 0) trials_.close();  // the transport may need the port
   gathered_.erase(gathered_.begin(), gathered_.lower_bound({view.number, 0}));
   intake_ = {};
   known_members_ = Names(view.members) - Names({name()});
@@ -127,7 +112,6 @@ void Peer::follow_view() {
     // Newcomers of the same view have yet to hear of each other.
     if (followed_.number > 0 && followed_.rank_of(member) < 0) send(member, {group(), roster()});
     visitors_.erase(member);
-    trials_.forget(member);
   }
   followed_ = view;
 }
@@ -251,12 +235,8 @@ void Peer::knock(Knock knock) {
   knock.program = program_hash_;
   ballots_.hold(knock.holds ? knock.step : std::nullopt);
   if (ballots_.view().number > 0) return;
-  knock.trial = trials_.contact(data_ports_, interface_);
   knock.unreached = unreached();
-  for (const auto& [other, line] : lines_.all()) {
-    knock.has_passed = trials_.has_passed(other);
-    send(other, {group(), knock});
-  }
+  for (const auto& [other, line] : lines_.all()) send(other, {group(), knock});
 }
 
 void Peer::on(Name from, const Knock& knock) {
@@ -270,14 +250,7 @@ void Peer::on(Name from, const Knock& knock) {
   visitor.knocked = Clock::now();
   visitor.view = view.number;
   refer(from, visitor);
-  if (!visitor.has_passed) {
-    trials_.begin(from, knock.trial);
-    const bool has_passed = trials_.has_passed(from);
-    visitor.has_passed =
-        lines_.to(from).is_indirect() ? knock.has_passed || has_passed : knock.has_passed && has_passed;
-    send(from, {group(), TrialNews{trials_.contact({}, interface_), trials_.obstacle(from), visitor.has_passed}});
-  }
-  if (visitor.has_passed && view.members.size() < kMostMembers) {
+  if (lines_.data().reach(from) && view.members.size() < kMostMembers) {
     ballots_.knock(from, knock.holds ? knock.step : std::nullopt);
   }
 }
@@ -288,13 +261,6 @@ void Peer::refer(Name newcomer, Visitor& visitor) {
   if (!contact) return;
   for (const Name member : members) send(member, {group(), Referral{{newcomer, contact->blob()}}});
   visitor.referred = visitor.referred | members;
-}
-
-void Peer::on(Name from, const TrialNews& news) {
-  if (ballots_.view().number > 0) return;
-  trials_.begin(from, news.contact);
-  obstacles_[from] = printable(news.obstacle);
-  if (news.suffices) obstacles_.erase(from);
 }
 
 Names Peer::unreached() const {
@@ -319,13 +285,11 @@ std::string Peer::missing_line() const {
 }
 
 std::string Peer::obstacle() const {
-  for (const auto& [member, theirs] : obstacles_) {
-    const auto line = lines_.all().find(member);
-    if (line == lines_.all().end() || !line->second.contact()) continue;
-    const std::string who = "the member on host " + printable(line->second.contact()->host);
-    if (!theirs.empty()) return sentence(who, " cannot connect to the data port of this process (", theirs, ")");
-    const std::string own = trials_.obstacle(member);
-    if (!own.empty()) return sentence("this process cannot connect to ", who, " for heartbeats (", own, ")");
+  for (const auto& [other, line] : lines_.all()) {
+    const std::string answers = lines_.data().obstacle(other);
+    if (answers.empty() || !known_members_.contains(other)) continue;
+    return sentence("this process cannot connect to the member on host ", printable(line.contact()->host),
+                    " for data (", answers, "), nor that member to this process");
   }
   return "";
 }

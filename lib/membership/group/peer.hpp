@@ -9,7 +9,6 @@
 #include "lib/bootstrap/alarm.hpp"
 #include "lib/membership/group/intake.hpp"
 #include "lib/membership/group/lines.hpp"
-#include "lib/membership/group/trials.hpp"
 
 namespace gossamer::group {
 
@@ -17,25 +16,19 @@ namespace gossamer::group {
 /// its Ballots. For one thread at a time, see PeerThread. No function blocks.
 class Peer {
  public:
-  /// See Lines. `data_ports`: on one of which the transport of this process will listen.
-  Peer(Identity self, Fd listener, const std::string& interface, double patience_seconds, PortRange data_ports)
-      : lines_(std::move(self), std::move(listener), interface, patience_seconds),
-        ballots_(name()),
-        interface_(interface),
-        data_ports_(std::move(data_ports)) {}
+  /// `lines` must outlive the peer.
+  explicit Peer(Lines& lines) : lines_(lines), ballots_(name()) {}
 
   [[nodiscard]] Name name() const noexcept { return lines_.self().name; }
-  [[nodiscard]] Lines& lines() noexcept { return lines_; }
+  [[nodiscard]] Lines& lines() const noexcept { return lines_; }
   /// After a change, settle() is due.
   [[nodiscard]] Ballots& ballots() noexcept { return ballots_; }
   [[nodiscard]] bool is_member() const noexcept { return ballots_.view().number > 0 && !ballots_.is_out(); }
   /// Whether this process can take part only under a new name.
   [[nodiscard]] bool is_out() const noexcept { return ballots_.is_out() || intake_.has_overflowed(); }
 
-  /// The descriptors to sleep on.
-  [[nodiscard]] std::vector<pollfd> waits_for() const;
-  /// Does what is due after a sleep on them.
-  void serve(const std::vector<pollfd>& polled);
+  /// Takes what Lines::serve() has returned.
+  void serve(const std::vector<Lines::Event>& events);
   /// Takes an Envelope, as serve() does. Bytes that no process of a group sends make the sender count as lost.
   /// Throws `memory` if a newcomer gets more than it can keep.
   void receive(Name from, Bytes bytes);
@@ -76,9 +69,8 @@ class Peer {
   struct Visitor {
     Knock knock;
     Clock::time_point knocked;
-    std::uint64_t view = 0;   ///< whose roster it has
-    bool has_passed = false;  ///< the trials between it and this member
-    Names referred{};         ///< the members that this member has asked to call the newcomer
+    std::uint64_t view = 0;  ///< whose roster it has
+    Names referred{};        ///< the members that this member has asked to call the newcomer
   };
   /// The newcomers that have knocked.
   [[nodiscard]] const std::map<Name, Visitor>& visitors() const noexcept { return visitors_; }
@@ -93,9 +85,9 @@ class Peer {
   /// The processes that this one knows and that may live.
   [[nodiscard]] Roster acquaintances() const;
   void introduce(const Roster& others);
-  /// Asks all processes that this one knows. Sets `knock.program` and what belongs to trials. Throws `system`.
+  /// Asks all processes that this one knows. Sets `knock.program` and `knock.unreached`.
   void knock(Knock knock);
-  /// Why a trial between this process and a member has failed the last time; empty if none has.
+  /// Names a member to which this process has a line but gets no data connection; empty if there is none.
   [[nodiscard]] std::string obstacle() const;
   /// Names a known member to which this process has no line, with the addresses of both; empty if there is none.
   [[nodiscard]] std::string missing_line() const;
@@ -117,7 +109,6 @@ class Peer {
   void on(Name from, const Gathered& part);
   void on(Name from, const Farewell& farewell);
   void on(Name from, Share share);
-  void on(Name from, const TrialNews& news);
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
   void refer(Name newcomer, Visitor& visitor);
   [[nodiscard]] Names unreached() const;
@@ -129,11 +120,8 @@ class Peer {
   [[nodiscard]] Roster roster();
   [[nodiscard]] std::string why_ending() const;
 
-  Lines lines_;
+  Lines& lines_;
   Ballots ballots_;
-  Trials trials_;
-  std::string interface_;
-  PortRange data_ports_;
   std::optional<double> proposal_due_;  // seconds of Clock
   bool is_leaving_ = false;             // in order
   bool has_left_ = false;
@@ -150,7 +138,6 @@ class Peer {
 
   Intake intake_;
   std::string refusal_;
-  std::map<Name, std::string> obstacles_;  // to the members' trials of this process
   Names known_members_;
   Roster last_roster_;
 };

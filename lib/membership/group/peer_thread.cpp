@@ -2,7 +2,6 @@
 
 #include <csignal>
 
-#include "base/token.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "net/open_files.hpp"
 
@@ -14,27 +13,15 @@ class ViewBootstrap final : public Bootstrap {
   ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds)
       : thread_(thread), view_(peer.ballots().view()), rank_(view_.rank_of(peer.name())), seconds_(timeout_seconds) {
     alarm = peer.alarm();
+    port = thread.port();
     for (const Name member : view_.members) {
-      if (device_.empty() && member != peer.name()) device_ = peer.lines().to(member).way().device;
+      if (device_.empty() && member != peer.name()) device_ = peer.lines().to(member).device();
     }
   }
   [[nodiscard]] int rank() const noexcept override { return rank_; }
   [[nodiscard]] int size() const noexcept override { return static_cast<int>(view_.members.size()); }
   [[nodiscard]] std::string device() const override { return device_; }
-  [[nodiscard]] std::vector<Way> ways() const override {
-    // Newcomers of one view may still be dialling each other.
-    thread_.wait(seconds_, [this](Peer& peer) {
-      expect_view();
-      const auto is_dialled = [&](Name member) { return member == peer.name() || peer.lines().to(member).can_send(); };
-      return std::ranges::all_of(view_.members, is_dialled);
-    });
-    return thread_.look([this](Peer& peer) {
-      std::vector<Way> all;
-      for (const Name member : view_.members)
-        all.push_back(member == peer.name() ? Way() : peer.lines().to(member).way());
-      return all;
-    });
-  }
+  [[nodiscard]] bool is_of_view() const noexcept override { return true; }
 
   std::vector<std::byte> allgather(Bytes mine) override {
     const Gathered part{view_.number, exchanges_++, {mine.begin(), mine.end()}};
@@ -85,25 +72,24 @@ auto fields(Founder& founder) {
   return std::tie(founder.address, founder.run);
 }
 
-Identity new_identity(const PeerThread::Options& options) {
-  Identity self;
+std::shared_ptr<Port> open_port(const PeerThread::Options& options) {
+  make_room_for_files(1, "a member of a group", 4 * kMostMembers);
+  Identity self = options.identity;
   self.job = options.meeting.job();
-  self.name = random_token() | 1;  // not 0
-  self.secret = options.secret;
-  self.trusts_closes = options.trusts_closes;
-  return self;
+  return std::make_shared<Port>(std::move(self), options.meeting.listen(), options.interface, options.patience_seconds);
+}
+
+Lines& lines_of(Port& port) {
+  const std::lock_guard lock(port.mutex());
+  return port.lines();
 }
 
 }  // namespace
 
-PeerThread::PeerThread(const Options& options)
-    : options_(options),
-      wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-      peer_(new_identity(options), options.meeting.listen(), options.interface, options.patience_seconds,
-            options.data_ports) {
-  if (!wake_.valid()) fail(Status::system, "cannot create an event descriptor: ", errno_text(errno));
-  make_room_for_files(1, "a member of a group", 4 * kMostMembers);
-  thread_ = std::thread([this] { run(); });
+PeerThread::PeerThread(const Options& options) : options_(options), port_(open_port(options)), peer_(lines_of(*port_)) {
+  const std::lock_guard lock(port_->mutex());
+  port_->set_protocol(
+      Port::Protocol{[this](const auto& events) { peer_.serve(events); }, [this] { return peer_.due(); }});
 }
 
 PeerThread::~PeerThread() {
@@ -118,62 +104,13 @@ PeerThread::~PeerThread() {
   } catch (const std::exception&) {
     // The others then take this process for dead.
   }
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  eventfd_write(wake_.get(), 1);
-  thread_.join();
-}
-
-void PeerThread::run() noexcept {
-  sigset_t all;
-  sigfillset(&all);
-  pthread_sigmask(SIG_BLOCK, &all, nullptr);  // signals are for the program's threads
-  try {
-    serve();
-  } catch (...) {
-    const std::lock_guard lock(mutex_);
-    failure_ = std::current_exception();
-    served_.notify_all();
-  }
-}
-
-void PeerThread::serve() {
-  std::unique_lock lock(mutex_);
-  while (!stopping_) {
-    std::vector<pollfd> ready = peer_.waits_for();
-    ready.push_back({wake_.get(), POLLIN, 0});
-    const Clock::time_point due = peer_.due();
-    lock.unlock();
-    wait_for(ready, Seconds(due - Clock::now()).count());
-    eventfd_t count = 0;
-    if (ready.back().revents != 0) eventfd_read(wake_.get(), &count);
-    lock.lock();
-    peer_.serve(ready);
-    served_.notify_all();
-  }
+  const std::lock_guard lock(port_->mutex());
+  port_->set_protocol(std::nullopt);
+  peer_.lines().resign();
 }
 
 bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
-  constexpr double kSliceSeconds = 0.25;
-  const auto has_answer = [&] {
-    if (failure_) std::rethrow_exception(failure_);
-    return is_over(peer_);
-  };
-  std::unique_lock lock(mutex_);
-  for (double left = seconds; left > 0; left -= kSliceSeconds) {
-    if (served_.wait_for(lock, Seconds(std::min(left, kSliceSeconds)), has_answer)) return true;
-  }
-  return has_answer();
-}
-
-void PeerThread::announce_fork(bool is_forking) noexcept {
-  try {
-    look([&](Peer& peer) { peer.lines().announce_fork(is_forking); });
-  } catch (const std::exception&) {
-    // A long fork then counts as silence.
-  }
+  return port_->wait(seconds, [&] { return is_over(peer_); });
 }
 
 void PeerThread::learn_places(double seconds) {
@@ -191,11 +128,7 @@ void PeerThread::search(double seconds) {
 void PeerThread::found(Bootstrap& founders, std::uint64_t run) {
   const std::vector<Blob> all = gather_blobs(founders, [&] {
     if (!knows_places_) learn_places(options_.timeout_seconds / 2);  // The other founders wait meanwhile.
-    const std::string device = options_.interface.empty() ? founders.device() : options_.interface;
-    return with([&](Peer& peer) {
-      peer.lines().prefer_device(device);
-      return pack(Founder{{peer.name(), peer.lines().self().contact.blob()}, run});
-    });
+    return look([&](Peer& peer) { return pack(Founder{{peer.name(), peer.lines().self().contact.blob()}, run}); });
   });
   // Nobody goes on before all know the group: what a founder says in it would be lost on the others.
   all_or_none(founders, [&] {

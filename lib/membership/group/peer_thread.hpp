@@ -1,30 +1,27 @@
 #pragma once
 
-#include <condition_variable>
 #include <memory>
 #include <mutex>
-#include <thread>
 
 #include "base/function_ref.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 #include "lib/membership/group/errands.hpp"
 #include "lib/membership/group/meeting.hpp"
 #include "lib/membership/group/peer.hpp"
+#include "lib/membership/group/port.hpp"
 
 namespace gossamer::group {
 
-/// A Peer with a new name, and the thread that lets it give signs of life and vote whatever the program does. The
+/// A Peer with a new name, and the Port whose thread lets it give signs of life and vote whatever the program does. The
 /// functions are for one other thread at a time.
 class PeerThread {
  public:
   struct Options {
     Meeting meeting;
-    Secret secret;
+    Identity identity;  ///< It lacks the job and the name.
     std::string interface;
     double patience_seconds;
     double timeout_seconds;
-    PortRange data_ports;  ///< on one of which the transport will listen
-    bool trusts_closes;    ///< see Identity
   };
 
   static constexpr double kMomentSeconds = 0.1;
@@ -32,22 +29,24 @@ class PeerThread {
   /// `options` must outlive this object. Throws `system`.
   explicit PeerThread(const Options& options);
   /// Says farewell, and waits two seconds at most until that is sent. After Peer::leave_in_order() it first waits for
-  /// the end of a vote, also for two seconds at most.
+  /// the end of a vote, also for two seconds at most. The port stays open while a team uses it.
   ~PeerThread();
   PeerThread(PeerThread&&) = delete;
+
+  [[nodiscard]] const std::shared_ptr<Port>& port() const noexcept { return port_; }
 
   /// Returns work(peer), for which the thread pauses. For work that changes nothing that the thread waits for.
   template <typename Work>
   auto look(Work&& work) {
-    const std::lock_guard lock(mutex_);
-    if (failure_) std::rethrow_exception(failure_);
+    const std::lock_guard lock(port_->mutex());
+    port_->lines();  // It throws if the thread has failed.
     return work(peer_);
   }
   /// The same for any work, which the peer then settles.
   template <typename Work>
   auto with(Work&& work) {
     return look([&](Peer& peer) {
-      eventfd_write(wake_.get(), 1);
+      port_->wake();
       if constexpr (std::is_void_v<decltype(work(peer))>) {
         work(peer);
         peer.settle();
@@ -77,23 +76,14 @@ class PeerThread {
   [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view);
 
  private:
-  void run() noexcept;
-  void serve();
   void learn_places(double seconds);
-  void announce_fork(bool is_forking) noexcept;
 
   const Options& options_;
   bool knows_places_ = false;
   Errands<std::vector<MeetingPlace>> looking_up_;
   Errands<bool> publishing_;
-  Fd wake_;
-  std::mutex mutex_;  // guards the members up to thread_
-  std::condition_variable served_;
-  Peer peer_;
-  bool stopping_ = false;
-  std::exception_ptr failure_;
-  ForkNotice fork_notice_{[this](bool is_forking) { announce_fork(is_forking); }};
-  std::thread thread_;
+  std::shared_ptr<Port> port_;
+  Peer peer_;  // The port's mutex guards the peer.
 };
 
 }  // namespace gossamer::group

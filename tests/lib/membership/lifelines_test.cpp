@@ -23,7 +23,7 @@ std::vector<int> ring_neighbours(int rank, int size) {
 }
 
 std::unique_ptr<FailureDetector> join_ring(int rank, ForkedRanks& team) {
-  auto lifelines = std::make_unique<FailureDetector>(rank, "");
+  auto lifelines = std::make_unique<FailureDetector>(rank, control_by_sockets(rank, "", {}));
   const auto addresses = team.allgather(rank, lifelines->address());
   const std::vector<char> same_host(addresses.size(), 1);
   lifelines->connect(ring_neighbours(rank, team.size), addresses, same_host, 30);
@@ -239,7 +239,7 @@ std::string hello(std::uint64_t token, std::int32_t rank) {
 
 TEST_CASE("whatever strangers send to the listening port, the ranks connect") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    FailureDetector lifelines(rank, "");
+    FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
     const auto addresses = team.allgather(rank, lifelines.address());
     const Contact contact = Contact::from_blob(addresses[0]);
     std::vector<Fd> strangers;
@@ -274,7 +274,7 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
   };
   for (const std::string& bytes : garbage) {
     const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-      FailureDetector lifelines(rank, "");
+      FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
       const auto addresses = team.allgather(rank, lifelines.address());
       if (rank == 1) {
         const Contact contact = Contact::from_blob(addresses[0]);
@@ -300,7 +300,7 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
 
 TEST_CASE("a connection that ends in the middle of a message is a death") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    FailureDetector lifelines(rank, "");
+    FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
     const auto addresses = team.allgather(rank, lifelines.address());
     if (rank == 1) {
       const Contact contact = Contact::from_blob(addresses[0]);
@@ -319,7 +319,7 @@ TEST_CASE("a connection that ends in the middle of a message is a death") {
 
 TEST_CASE("a rank that never connects is named, also on ranks that would wait longer for it") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    FailureDetector lifelines(rank, "");
+    FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
     const auto addresses = team.allgather(rank, lifelines.address());
     std::string said = "stayed away";
     if (rank != 2) {
@@ -341,7 +341,7 @@ TEST_CASE("a rank that never connects is named, also on ranks that would wait lo
 
 TEST_CASE("when there is no route to a rank, the sentence names it, its addresses and the error of each") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    auto lifelines = std::make_unique<FailureDetector>(rank, "");
+    auto lifelines = std::make_unique<FailureDetector>(rank, control_by_sockets(rank, "", {}));
     const auto addresses = team.allgather(rank, lifelines->address());
     if (rank == 0) lifelines.reset();
     team.barrier();
@@ -355,8 +355,8 @@ TEST_CASE("when there is no route to a rank, the sentence names it, its addresse
 }
 
 TEST_CASE("lifelines connect ranks that are threads of one process") {
-  FailureDetector zero(0, "");
-  FailureDetector one(1, "");
+  FailureDetector zero(0, control_by_sockets(0, "", {}));
+  FailureDetector one(1, control_by_sockets(1, "", {}));
   const std::vector<std::vector<std::byte>> addresses = {zero.address(), one.address()};
   std::thread other([&] { one.connect(std::vector<int>{0}, addresses, std::vector<char>{1, 1}, 30); });
   zero.connect(std::vector<int>{1}, addresses, std::vector<char>{1, 1}, 30);
@@ -366,7 +366,7 @@ TEST_CASE("lifelines connect ranks that are threads of one process") {
 }
 
 TEST_CASE("a single rank has no news and no farewell to wait for") {
-  FailureDetector alone(0, "");
+  FailureDetector alone(0, control_by_sockets(0, "", {}));
   alone.connect({}, std::vector<std::vector<std::byte>>{alone.address()}, std::vector<char>{1}, 1);
   CHECK(!alone.poll());
   alone.farewell();

@@ -1,0 +1,73 @@
+#include "lib/membership/group/data_connections.hpp"
+
+#include <algorithm>
+
+namespace gossamer::group {
+
+bool DataConnections::reach(Name other) const {
+  const auto link = links_.find(other);
+  return link != links_.end() && link->second.dials.has_value();
+}
+
+std::string DataConnections::obstacle(Name other) const {
+  const auto link = links_.find(other);
+  return link == links_.end() || link->second.dials.has_value() ? "" : link->second.obstacle;
+}
+
+void DataConnections::take_call(ProvenConnection connection) {
+  Link& link = links_[connection.name];
+  if (!link.dials.has_value()) {
+    link.dials = false;
+    link.calls.remove_if([](OutgoingHandshake& call) { return !call.has_said_hello(); });
+  }
+  pool_->add(connection.name, std::move(connection.stream));
+}
+
+void DataConnections::notice(Name other, Reach reach) {
+  is_busy_ = true;
+  if (reach == Reach::found) return;
+  links_.erase(other);
+  pool_->drop(other);
+}
+
+void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<int>& ready) {
+  if (!std::exchange(is_busy_, false) && !std::ranges::binary_search(ready, pool_->demand().fd())) return;
+  pool_->demand().clear();
+  for (const auto& [other, line] : lines) {
+    if (line.reach() == Reach::found) is_busy_ |= dial(other, line, links_[other]);
+  }
+}
+
+/// Says whether work is left.
+bool DataConnections::dial(Name other, const Line& line, Link& link) {
+  constexpr double kNoRouteSeconds = 4;  // This is enough for both sides to try eight addresses.
+  // The side that dials first may not reach a named device. It may also believe in connections that this side has lost.
+  const double second_turn_seconds = line.has_data_device() ? 1 : 3;
+  const double waited = seconds_since(link.since);
+  if (link.dials.value_or(line.dials_first() || waited > second_turn_seconds)) {
+    for (const std::size_t lacking = pool_->lacking(other); link.calls.size() < lacking;) {
+      link.calls.emplace_back(self_, other, line.data_addresses(), Purpose::data, line.contact()->token);
+    }
+  }
+  link.calls.remove_if([&](OutgoingHandshake& call) {
+    std::optional<ProvenConnection> connection = call.step();
+    if (connection) {
+      link.dials = true;
+      pool_->add(other, std::move(connection->stream));
+    } else if (!link.dials.has_value() && call.has_no_route() && !line.data_addresses().empty()) {
+      link.obstacle = call.report();
+      if (waited > kNoRouteSeconds) pool_->note_no_route(other, link.obstacle);
+    }
+    return connection.has_value();
+  });
+  return !link.dials.has_value() || !link.calls.empty();
+}
+
+void DataConnections::add_to(std::vector<pollfd>& ready) const {
+  ready.push_back({pool_->demand().fd(), POLLIN, 0});
+  for (const auto& [other, link] : links_) {
+    for (const OutgoingHandshake& call : link.calls) call.add_to(ready);
+  }
+}
+
+}  // namespace gossamer::group

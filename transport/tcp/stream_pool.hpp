@@ -1,0 +1,58 @@
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <set>
+
+#include "net/event.hpp"
+#include "transport/tcp/stream_source.hpp"
+
+namespace gossamer::tcp {
+
+/// Holds the connections of a process that outlast its endpoints. The owner of the process's port makes the
+/// connections, and one endpoint after the other borrows them. Any thread may call the member functions.
+///
+/// Two endpoints of a pool must not have the same peer at the same time.
+class StreamPool : public std::enable_shared_from_this<StreamPool> {
+ public:
+  /// A random number stands for each process.
+  using Process = std::uint64_t;
+
+  StreamPool(Process self, std::uint16_t port) : self_(self), port_(port) {}
+
+  /// Returns the source for one endpoint.
+  [[nodiscard]] std::unique_ptr<StreamSource> lease();
+
+  // ---- For the owner of the port
+  // -------------------------------------------------------------------------------------
+  /// This event is raised when lacking() may have grown.
+  [[nodiscard]] const Event& demand() const noexcept { return demand_; }
+  /// Says how many more connections to `other` are wanted. The first is wanted before any endpoint asks for it.
+  [[nodiscard]] std::size_t lacking(Process other);
+  void add(Process other, FrameStream connection);
+  /// Tells the endpoints that wait for a first connection to `other` why none comes.
+  void note_no_route(Process other, std::string report);
+  /// Closes the connections to `other`. Those that are lent close when they come back.
+  void drop(Process other);
+
+ private:
+  class Lease;
+  struct Streams {
+    std::vector<std::unique_ptr<Stream>> idle;
+    std::set<const Stream*> lent;
+    std::size_t wanted = 1;
+    std::string no_route;
+
+    [[nodiscard]] std::size_t count() const noexcept { return idle.size() + lent.size(); }
+  };
+
+  const Process self_;
+  const std::uint16_t port_;
+  Event demand_;
+  std::mutex mutex_;  // This mutex guards the following fields.
+  std::map<Process, Streams> streams_;
+  std::set<const Event*> supplies_;  // Each lease waits for one of these events.
+  std::uint64_t sessions_ = 0;
+};
+
+}  // namespace gossamer::tcp

@@ -59,7 +59,8 @@ std::optional<SavedState::Origin> SavedState::origin_for(const StateOwner& owner
   return header_.owner == fingerprint(owner) ? origin_ : std::nullopt;
 }
 
-std::vector<std::byte> SavedState::for_newcomer(std::size_t gossip_floats) const {
+std::vector<std::byte> SavedState::for_newcomer(Bytes gossip) const {
+  const std::size_t gossip_floats = gossip.size() / sizeof(float);
   std::vector<std::byte> bytes(bytes_for(header_.codec_count + gossip_floats));
   Header header = header_;
   header.residual_count = 0;
@@ -68,7 +69,7 @@ std::vector<std::byte> SavedState::for_newcomer(std::size_t gossip_floats) const
   writer.put(header);
   writer.put(origin_.value());
   writer.put_bytes(codec_);
-  writer.put_bytes(gossip_.last(gossip_floats * sizeof(float)));
+  writer.put_bytes(gossip);
   writer.put(checksum_of(writer.written()));
   return bytes;
 }

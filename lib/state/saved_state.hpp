@@ -84,9 +84,9 @@ class SavedState {
   /// Tells the state from others.
   [[nodiscard]] std::uint64_t checksum() const noexcept { return checksum_; }
 
-  /// The same state for a newcomer: without the residual, and with only the last `gossip_floats` of gossip's memory.
+  /// The same state for a newcomer: without the residual, and with `gossip` as gossip's memory.
   /// Not for states without an origin.
-  [[nodiscard]] std::vector<std::byte> for_newcomer(std::size_t gossip_floats) const;
+  [[nodiscard]] std::vector<std::byte> for_newcomer(Bytes gossip) const;
 
   /// Of a state with so many floats.
   static std::size_t bytes_for(std::size_t floats) noexcept {

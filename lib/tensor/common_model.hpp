@@ -37,6 +37,10 @@ class CommonModel {
   /// The type in which a and u are kept for a tensor of type `type`.
   static DType precision_for(DType type) noexcept { return type == DType::float64 ? type : DType::float32; }
   [[nodiscard]] DType precision() const noexcept { return precision_for(type_); }
+  [[nodiscard]] DType type() const noexcept { return type_; }
+  [[nodiscard]] std::size_t count() const noexcept { return count_; }
+  /// Only the rule's factors may be changed.
+  [[nodiscard]] std::optional<OuterRule>& rule() noexcept { return rule_; }
   /// False until the first exchange has ended.
   [[nodiscard]] bool is_known() const noexcept { return memory_.back() != 0; }
   void mark_known() noexcept { memory_.back() = 1; }

@@ -125,6 +125,7 @@ void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes 
   Plan& part = *fragment.plan;
   part.progress() = {.calls = plan_.progress().rounds++};
   if (plan_.refusal()) part.refuse(*plan_.refusal());
+  journal_.watch(part);
 }
 
 /// After prepare(), once the common model is known: replaces values_ by m.
@@ -143,10 +144,10 @@ Task Fragments::exchange(const Fragment& fragment, Step step) {
   if (step == Step::flush) part.mark_flush();
   if (common_.is_known()) {
     co_await average_changes(fragment, step);
-    common_.take(step, values);
+    journal_.move(step, values, part);
   } else {
     co_await part.all_reduce(values.values.data(), part.exact() ? Op::mean : Op::mean_of_models);
-    common_.set(values);
+    journal_.move(std::nullopt, values, part);
   }
 }
 
@@ -187,8 +188,13 @@ void Fragments::begin_again(Call& call, std::byte* data, const Fragment& fragmen
   start(fragment);
 }
 
-void Fragments::forget_sent_model() noexcept {
-  if (const Fragment* const owed = marked_by(-arrived_)) arrived_ = -(mark_of(*owed) + 0.5F);
+std::optional<std::uint64_t> Fragments::owed() const noexcept {
+  const Fragment* const fragment = marked_by(-arrived_);
+  return fragment == nullptr ? std::nullopt : std::optional(static_cast<std::uint64_t>(fragment - fragments_.data()));
+}
+
+void Fragments::owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept {
+  arrived_ = fragment && *fragment < fragments_.size() ? -(mark_of(fragments_[*fragment]) + 0.5F) : 0;
 }
 
 void Fragments::start(const Fragment& fragment) {
@@ -207,7 +213,7 @@ void Fragments::start(const Fragment& fragment) {
 void Fragments::take_late(const Fragment& fragment) {
   const CommonModel::Part values = part_of(values_, fragment);
   const CommonModel::Part correction = part_of(correction_, fragment);
-  common_.take(Step::outer, values);
+  journal_.move(Step::outer, values, *fragment.plan);
   common_.get(values);
   kernels::add_scaled(values.type, values.values, correction.values, -1);
   kernels::copy(values.values, correction.values.data());

@@ -6,6 +6,7 @@
 
 #include "lib/plan/sharded/isotropic_mean.hpp"
 #include "lib/tensor/gossip.hpp"
+#include "lib/tensor/move_journal.hpp"
 
 namespace gossamer {
 
@@ -30,7 +31,7 @@ class Fragments final : public ModelExchange {
   /// Does what is due in the call of goss_mix that the tensor has just counted.
   Task run(Call& call, std::byte* data) override;
   Task flush(Call& call, std::byte* data) override;
-  [[nodiscard]] bool takes_outer_steps() const noexcept override { return true; }
+  [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
   /// and not during a call. Due before state(), add_residual() and the destructor.
   void wait();
@@ -49,8 +50,10 @@ class Fragments final : public ModelExchange {
     failure_ = nullptr;
     owed_ = nullptr;
   }
-  /// For a newcomer, whose state has a member's x'. An owed exchange then sends the model of the call that applies it.
-  void forget_sent_model() noexcept;
+  /// The number of the fragment whose exchange is owed.
+  [[nodiscard]] std::optional<std::uint64_t> owed() const noexcept;
+  /// A newcomer has no x'. So an exchange that it owes sends the model of the call that applies the exchange.
+  void owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept;
   /// Of coroutines, which the driving thread may make while the program's makes those of the next call.
   [[nodiscard]] CoroutineHome& home() noexcept { return home_; }
 
@@ -88,6 +91,7 @@ class Fragments final : public ModelExchange {
   Plan& plan_;
   std::vector<Fragment> fragments_;
   CommonModel common_;
+  MoveJournal journal_{common_};
   // Both hold numbers of the common model's precision, for the longest fragment.
   std::vector<float> values_;      // x − a, then m
   std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=

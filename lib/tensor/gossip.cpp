@@ -51,7 +51,7 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
 Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
     : plan_(plan), rounds_(rounds), outer_(outer), exchange_(make_exchange(plan, fingerprint(), outer)) {
   const std::optional<OuterRule> rule = outer_rule(outer, plan.team().size);
-  if (rule && !exchange_->takes_outer_steps()) common_.emplace(plan.shape(), rule);
+  if (rule && journal() == nullptr) common_.emplace(plan.shape(), rule);
 }
 
 Fragments* Gossip::fragments() const noexcept {

@@ -13,6 +13,7 @@
 namespace gossamer {
 
 class Fragments;
+class MoveJournal;
 
 /// The exchange that goss_mix makes. There is a subclass for each kind of gossip method.
 class ModelExchange {
@@ -25,8 +26,8 @@ class ModelExchange {
   virtual Task flush(Call& call, std::byte* data) { return run(call, data); }
   /// Null if rounds are all-reduces.
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
-  /// Whether the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
-  [[nodiscard]] virtual bool takes_outer_steps() const noexcept { return false; }
+  /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
+  [[nodiscard]] virtual MoveJournal* journal() noexcept { return nullptr; }
   /// The memory that is saved with the tensor.
   [[nodiscard]] virtual std::vector<std::span<float>> state() {
     return mixer() != nullptr ? mixer()->state() : std::vector<std::span<float>>();
@@ -60,6 +61,8 @@ class Gossip {
   [[nodiscard]] bool has_mixer() const noexcept { return exchange_->mixer() != nullptr; }
   /// Null without fragments= and late=.
   [[nodiscard]] Fragments* fragments() const noexcept;
+  /// See ModelExchange.
+  [[nodiscard]] MoveJournal* journal() const noexcept { return exchange_->journal(); }
   [[nodiscard]] bool settled() const noexcept;
   [[nodiscard]] double weight() const noexcept { return has_mixer() ? exchange_->mixer()->weight() : 1; }
   /// See Mixer and ModelExchange.

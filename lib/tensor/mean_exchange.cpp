@@ -46,8 +46,9 @@ Task MeanOfChanges::begin(Call& call, Bytes model) {
   const DType type = plan_.shape().dtype;
   const Op uncompressed = plan_.exact() ? Op::mean : Op::mean_of_models;
   std::ranges::copy(model, changes_.begin());
+  journal_.watch(plan_);
   co_await plan_.reduce(changes_.data(), uncompressed);
-  common_.set({type, changes_});
+  journal_.move(std::nullopt, {type, changes_}, plan_);
   if (type != common_.precision()) {
     // A sum of 16-bit floats is rounded in every hop, so that even equal models have another mean. The mean of the
     // models' distances from that mean corrects it.
@@ -65,10 +66,11 @@ Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step)
     common_.subtract_from(changes);
   }
   const bool flattens = isotropic_ && step == CommonModel::Step::outer;
+  journal_.watch(plan_);
   Task mean = flattens ? isotropic_->run(changes_.data()) : plan_.reduce(changes_.data(), op);
   co_await mean;
   const Stopwatch watch(call.time.reduce);
-  common_.take(step, changes);
+  journal_.move(step, changes, plan_);
 }
 
 GroupMean::Group::Group(const Plan& plan, std::size_t size)

@@ -7,6 +7,7 @@
 #include "lib/plan/sums/summation.hpp"
 #include "lib/tensor/common_model.hpp"
 #include "lib/tensor/gossip.hpp"
+#include "lib/tensor/move_journal.hpp"
 
 /// Gossip rounds that are all-reduces.
 namespace gossamer {
@@ -31,7 +32,7 @@ class MeanOfChanges final : public ModelExchange {
   MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule);
   Task run(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::outer); }
   Task flush(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::flush); }
-  [[nodiscard]] bool takes_outer_steps() const noexcept override { return true; }
+  [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   [[nodiscard]] std::vector<std::span<float>> state() override;
   [[nodiscard]] bool settled() const noexcept override { return !plan_.team().engine->any_failed(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
@@ -43,6 +44,7 @@ class MeanOfChanges final : public ModelExchange {
 
   Plan& plan_;
   CommonModel common_;
+  MoveJournal journal_{common_};
   std::vector<std::byte> changes_;          // the caller's model stays as it is if the call fails
   std::optional<IsotropicMean> isotropic_;  // It exists under outer=iso, if the tensor has matrices.
 };

@@ -67,6 +67,8 @@ class Tensor {
   [[nodiscard]] Gossip* gossip() const noexcept { return gossip_.get(); }
   /// Null unless this tensor, or its bucket's vector, is mixed in fragments.
   [[nodiscard]] Fragments* fragments() const;
+  /// Null unless this tensor's own exchanges move a common model.
+  [[nodiscard]] MoveJournal* journal() const noexcept { return gossip_ ? gossip_->journal() : nullptr; }
   void forget_gossip();
   /// The spec of the outer optimiser. It is the configuration's, unless a loaded state has brought another.
   [[nodiscard]] std::string_view outer() const noexcept { return outer_; }

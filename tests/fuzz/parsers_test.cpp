@@ -24,7 +24,8 @@ struct Newcomer {
   }
   void hear(decltype(Envelope::content) content) { peer.receive(2, pack(Envelope{kGroup, std::move(content)})); }
 
-  Peer peer{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60, {}};
+  Lines lines{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
+ Peer peer{lines};
 };
 
 TEST_CASE("every parser keeps its promises on an honest input, and on mutations of that input") {

@@ -156,6 +156,29 @@ class Newcomers(unittest.TestCase):
                 for ended in followed:
                     self.assertEqual(ended[4:], fleet.results()[ended.step][0][4:])
 
+    def test_a_newcomer_follows_outer_steps_with_the_bits_of_the_members(self):
+        """The state is complete if the newcomer has the members' bits as a member, too, which Fleet checks."""
+        for config, flush in [
+            ("outer=none", 0),
+            ("codec=int8 outer=nesterov", 0),
+            ("codec=int4 outer=iso", 0),
+            ("codec=powersgd outer=iso", 2),
+            ("codec=int4 outer=iso node=2", 0),
+            ("codec=topk:ratio=0.05 outer=slowmo fragments=3", 2),
+            ("codec=int4 outer=iso fragments=2 late=1", 5),
+            ("codec=int8 outer=nesterov fragments=2 late=3", 5),
+        ]:
+            arguments = {"weights": LARGE, "mode": "mix", "flush": flush}
+            with self.subTest(config), Fleet(f"mixing=mean every=6 log=info {config}", **arguments) as fleet:
+                members = fleet.found(3)
+                newcomer = fleet.start()
+                fleet.works([*members, newcomer], steps=6)
+                self.assertEqual(newcomer.said.count("bytes of the state"), 1, newcomer.said)
+                followed = [each for each in newcomer.ended if each.rank < 0]
+                self.assertTrue(followed)
+                for ended in followed:
+                    self.assertEqual(ended[4:], fleet.results()[ended.step][0][4:])
+
     def test_a_process_alone_founds_nothing(self):
         with Fleet("timeout=1") as fleet:
             for environment in {}, {"SLURM_PROCID": "0", "SLURM_NTASKS": "1"}, {"PMI_RANK": "0", "PMI_SIZE": "1"}:

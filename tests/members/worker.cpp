@@ -165,7 +165,8 @@ int main(int count, char** words) {
     const goss_step step = training.begin();
     const auto number = static_cast<double>(step.number);
     if (number >= arguments.number("steps", 1e18)) return 0;
-    std::this_thread::sleep_for(Seconds(arguments.number("sleep", 0.005)));
+    const bool skips = step.rank < 0 && arguments.text("mode") == "mix";  // as the manual advises
+    if (!skips) std::this_thread::sleep_for(Seconds(arguments.number("sleep", 0.005)));
     training.make(step, number == arguments.number("nan", -1));
     if (number + 1 == arguments.number("after", 0)) test::plan_death(arguments.text("die"));
     if (is_first && !arguments.text("fork").empty()) fork_child();

@@ -334,7 +334,9 @@ class Group(Closing):
         for index in range(self._length):
             if self._open is not step:
                 return
-            yield self._give(step, index)
+            given = self._give(step, index)
+            if step.rank >= 0:  # A follower catches up by leaving its steps out.
+                yield given
             if self._open is step:  # otherwise the program has flushed
                 self._count_local_step()
 
@@ -359,15 +361,15 @@ class Group(Closing):
         assert isinstance(outer, OuterSteps)
         self._open = None
         self._expect_same_parameters()
-        self._progress.local_steps = max(self._progress.local_steps, 0)
+        progress = self._progress
+        progress.local_steps = max(progress.local_steps, 0)
         if not flushes:
             outer.count_until_due()
-        heard = outer.exchange(flushes, self._note)
+        heard = outer.exchange(flushes, self._note._replace(steps=progress.steps, local_steps=progress.local_steps))
+        if self.rank < 0:  # The members' programs may have flushed in a step that this process has left out.
+            progress.steps, progress.local_steps = heard.steps // heard.ranks, heard.local_steps // heard.ranks
         self._progress.first_batch -= self.comm.size * (self._every - self._length)  # a short step leaves no gap
         self._count_batches_of_newcomers(heard)
-        if heard.loaded and self.rank < 0 and not (outer.is_loaded and heard.loaded == heard.ranks):
-            self._leave()
-            raise Error(Status.MISMATCH, "the members have loaded weights while this process joined: start it again")
         lacks_weights = self.rank >= 0 and 0 < heard.loaded < heard.ranks
         with self._between_steps() as is_member:
             if is_member:

@@ -13,7 +13,7 @@ _CHECKSUM_BITS = 20  # so that the squares of thousands of ranks add up without 
 
 
 class Note(NamedTuple):
-    """A rank's note has 0 or 1 in each field. The sum of all ranks' notes has the same form."""
+    """A rank's note has 0 or 1 in most fields. The sum of all ranks' notes has the same form."""
 
     ranks: int = 1
     flushes: int = 0
@@ -22,6 +22,8 @@ class Note(NamedTuple):
     sick: int = 0  #: the weights were not finite
     new: int = 0  #: a newcomer that has yet to compare its state with the members'
     idle: int = 0  #: a newcomer that lacks a part of that state, and so contributes nothing
+    steps: int = 0  #: with the next field: the Progress of a member under outer steps, for newcomers that follow
+    local_steps: int = 0
 
 
 class Tally(NamedTuple):

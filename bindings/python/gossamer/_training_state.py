@@ -19,6 +19,7 @@ from ._trees import Parts, put_together, take_apart
 _MOMENTS = "optimizer.state"
 _GROUPS = "optimizer.param_groups"
 _TEXT_HEADER = struct.Struct("<II")  # the text's length and checksum
+_SMALL_BLOCK = 16 << 10  # bytes; a newcomer that has followed outer steps gets such blocks once more when it is let in
 
 
 def _form(tensor: torch.Tensor) -> list[Any]:
@@ -55,7 +56,8 @@ class TrainingState:
         later = take_apart({_MOMENTS: self._first_moments()}).tensors
         for name, tensor in {**later, **take_apart(self._tree()).tensors, **self._module_tensors()}.items():
             self._keep(name, tensor)
-        self._comm.keep("text", self._text)
+        for start in range(0, len(self._text), _SMALL_BLOCK):
+            self._comm.keep(f"text from {start}", memoryview(self._text)[start : start + _SMALL_BLOCK])
 
     def offer(self) -> None:
         """Brings the kept memory up to date, before a step begins."""

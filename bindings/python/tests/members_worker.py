@@ -1,4 +1,5 @@
-"""A rank of gossamer.torch.Group. Arguments: config, optimiser, steps. Prints a line after every step: number, batch,
+"""A rank of gossamer.torch.Group. Arguments: config, optimiser, steps, and perhaps "flush" or "load".
+Prints a line after every step: number, batch,
 rank, size, a hash of parameters and learning rate as the step began, the loss."""
 
 import hashlib
@@ -45,6 +46,10 @@ def train(steps) -> None:
         optimizer.zero_grad()
         print(step.number, step.batch, step.rank, step.size, before, float(loss.detach()), flush=True)
         time.sleep(0.01)
+        if step.number % 13 == 12 and "flush" in sys.argv:
+            group.flush()
+        if step.number in (6, 11, 16, 21) and "load" in sys.argv:
+            model.load_state_dict(model.state_dict())
 
 
 print("ready", flush=True)

@@ -49,9 +49,10 @@ class Rank:
 
 
 class Groups(unittest.TestCase):
-    def train(self, config: str, optimiser: str, every: int) -> None:
+    def train(self, config: str, optimiser: str, every: int, *habits: str) -> None:
         """Two founders, of which rank 0 is killed; a third process has been waiting to join then."""
         arguments = [f"{config} job={uuid.uuid4().hex} meet=127.0.0.1 patience=5 timeout=120", optimiser, "403"]
+        arguments += habits
         place = {"WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(free_port())}
         newcomer = Rank(arguments)
         self.addCleanup(newcomer.end)
@@ -85,6 +86,12 @@ class Groups(unittest.TestCase):
 
     def test_outer_steps_in_fragments_with_late_results(self) -> None:
         self.train("every=7 fragments=2 late=1 codec=int4", "sgd", 403)
+
+    def test_the_members_flush_in_steps_that_the_newcomer_leaves_out(self) -> None:
+        self.train("every=20 codec=int4", "sgd", 13, "flush")
+
+    def test_the_members_load_weights_while_the_newcomer_follows(self) -> None:
+        self.train("every=5 codec=int4", "sgd", 5, "load")
 
     def test_what_would_let_ranks_drift_apart_is_refused(self) -> None:
         import torch

@@ -1,6 +1,7 @@
 #include "lib/communicator/steps/feeds.hpp"
 
 #include "lib/tensor/checkpoint.hpp"
+#include "lib/tensor/move_journal.hpp"
 
 namespace gossamer {
 namespace {
@@ -9,16 +10,37 @@ constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the m
 constexpr std::uint64_t kStepsToGain = 4;
 constexpr std::uint64_t kMostPutOff = 8;  // steps
 
+Bytes portable_part(const SavedState& state, Tensor& tensor) {
+  return state.gossip().last(Checkpoint(tensor).portable_floats() * sizeof(float));
+}
+
+bool is_mixed(const TensorSlot* slot) noexcept {
+  return slot->tensor->plan().progress().mixes > 0 || slot->tensor->gossip() != nullptr;
+}
+
+/// Adds the common model that this process has followed.
+void complete(group::HandedTensor& handed, Tensor& tensor) {
+  if (tensor.journal() == nullptr || tensor.journal()->checksum() != handed.followed) {
+    fail(Status::corrupt, "the members have another common model of '", tensor.name(), "'");
+  }
+  group::Blob own;
+  save_state(tensor, own);
+  handed.state = SavedState(handed.state, tensor.name()).for_newcomer(portable_part(state_in(own, tensor), tensor));
+}
+
 /// Each tensor's state comes from one member.
-std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm) {
+std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm,
+                                             bool has_followed) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
   std::vector<group::HandedTensor> states;
   group::Blob own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     Tensor& tensor = *slots[i]->tensor;
     save_state(tensor, own);
-    states.push_back(
-        {tensor.plan().registered_codec(), state_in(own, tensor).for_newcomer(Checkpoint(tensor).portable_floats())});
+    const SavedState state = state_in(own, tensor);
+    group::HandedTensor& handed = states.emplace_back(group::HandedTensor{tensor.plan().registered_codec(), {}});
+    if (has_followed && tensor.journal() != nullptr) handed.followed = tensor.journal()->checksum();
+    handed.state = state.for_newcomer(handed.followed ? Bytes() : portable_part(state, tensor));
   }
   return states;
 }
@@ -47,16 +69,28 @@ void Feeds::send(group::PeerThread& peer, group::Name to, const Standing& now, g
                      .rank = static_cast<std::uint32_t>(now.rank),
                      .ranks = static_cast<std::uint32_t>(now.view.members.size()),
                      .bytes = std::move(bytes),
-                     .tensors = {}};
-  if (now.admitted.contains(to)) share.tensors = states_from(share.rank, share.ranks, comm);
+                     .tensors = {},
+                     .is_awaited = now.admitted.contains(to)};
+  const bool is_first = share.step == share.feed.step;
+  const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
+  fed_.at(to).owes_sequel = share.has_sequel = share.is_awaited && mixes && !is_first;
+  if (share.is_awaited || (is_first && mixes)) {
+    share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
+  }
   peer.feed(to, std::move(share));
 }
 
 void Feeds::begin_step(group::PeerThread& peer, const Standing& now, KeptMemory& kept, const Communicator& comm) {
   drop_uninvited(now);
+  const auto rank = static_cast<std::uint32_t>(now.rank);
+  const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
   for (const group::Name newcomer : now.invited) {
-    if (!fed_.try_emplace(newcomer, Fed{{now.view.number, now.step}}).second) continue;
-    send(peer, newcomer, now, kept.share(static_cast<std::size_t>(now.rank), now.view.members.size()), comm);
+    const auto [entry, is_new] = fed_.try_emplace(newcomer, Fed{{now.view.number, now.step}});
+    if (is_new) send(peer, newcomer, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
+    if (Fed& fed = entry->second; std::exchange(fed.owes_sequel, false)) {
+      peer.feed(newcomer,
+                {fed.feed, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
+    }
   }
 }
 
@@ -89,14 +123,14 @@ bool Feeds::is_ready(Fed& fed, const group::Knock& knock, std::uint64_t step) co
   return lag == 0 || step >= fed.gained_at + kStepsToGain;
 }
 
-group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, bool can_be_followed) {
+group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, Moment moment) {
   group::Names ready;
   bool any_behind = false;
   bool all_follow = true;
   for (const auto& [newcomer, visitor] : peer.visitors()) {
     if (!peer.lines().data().reach(newcomer)) continue;
     const auto fed = fed_.find(newcomer);
-    const bool follows = can_be_followed && visitor.knock.can_follow && state_bytes > kSmallState;
+    const bool follows = moment.can_be_followed && visitor.knock.can_follow && state_bytes > kSmallState;
     all_follow &= follows;
     if (!follows || (fed != fed_.end() && is_ready(fed->second, visitor.knock, step))) {
       ready.insert(newcomer);
@@ -104,6 +138,9 @@ group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, bool can_
       any_behind |= fed != fed_.end();
     }
   }
+  // A new view would have to make the owed exchange again. The next step applies that exchange.
+  awaits_exchange_ = moment.owes_exchange && all_follow && !ready.empty() && !awaits_exchange_;
+  if (awaits_exchange_) return {};
   put_off_ = any_behind && all_follow && !ready.empty() ? put_off_ + 1 : 0;
   return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }
@@ -123,13 +160,14 @@ group::Blob Feeds::results_in(std::span<const group::Share> shares) {
   return all;
 }
 
-std::vector<CarriedTensor> Feeds::tensors_in(std::span<const group::Share> shares, const Communicator& comm) {
+std::vector<CarriedTensor> Feeds::tensors_in(std::span<group::Share> shares, const Communicator& comm) {
   std::vector<CarriedTensor> carried;
   for (const TensorSlot* const slot : comm.tensors().registered()) {
-    const std::optional<std::vector<group::HandedTensor>>& handed = shares[carried.size() % shares.size()].tensors;
+    std::optional<std::vector<group::HandedTensor>>& handed = shares[carried.size() % shares.size()].tensors;
     const std::size_t place = carried.size() / shares.size();
     const std::string& name = slot->tensor->name();
     if (!handed || place >= handed->size()) fail(Status::corrupt, "no state of '", name, "' came");
+    if ((*handed)[place].followed) complete((*handed)[place], *slot->tensor);
     carried.push_back({(*handed)[place].codec, SavedState((*handed)[place].state, name)});
   }
   return carried;

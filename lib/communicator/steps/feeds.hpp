@@ -30,16 +30,20 @@ class Feeds {
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
   void begin_step(group::PeerThread& peer, const Standing& now, KeptMemory& kept, const Communicator& comm);
   [[nodiscard]] bool any() const noexcept { return !fed_.empty(); }
+  struct Moment {
+    bool can_be_followed;  ///< The step's calls allow that.
+    bool owes_exchange;    ///< A late exchange is under way.
+  };
   /// When this member has all sums of a step: the newcomers for whom it would wait. A new view voids all hand-overs, so
-  /// those who are ready wait some steps for the others. `can_be_followed`: as far as the calls are concerned.
-  [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, bool can_be_followed);
+  /// those who are ready wait some steps for the others.
+  [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, Moment moment);
   /// When the step has ended: sends its results to those who are still invited.
   void end_step(group::PeerThread& peer, const Standing& now, Bytes results, const Communicator& comm);
 
   /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
   static group::Blob results_in(std::span<const group::Share> shares);
   /// Returns the codecs and states of all tensors. The states refer to the shares. Throws `corrupt`.
-  static std::vector<CarriedTensor> tensors_in(std::span<const group::Share> shares, const Communicator& comm);
+  static std::vector<CarriedTensor> tensors_in(std::span<group::Share> shares, const Communicator& comm);
 
   /// Of the kept memory.
   std::size_t state_bytes = 0;
@@ -50,6 +54,7 @@ class Feeds {
     std::size_t result_bytes = 0;  // of all members, so far
     std::uint64_t least_lag = std::numeric_limits<std::uint64_t>::max();
     std::uint64_t gained_at = 0;  // the step in which the lag has last shrunk
+    bool owes_sequel = false;
   };
 
   void drop_uninvited(const Standing& now);
@@ -57,7 +62,8 @@ class Feeds {
   void send(group::PeerThread& peer, group::Name to, const Standing& now, group::Blob bytes, const Communicator& comm);
 
   std::map<group::Name, Fed> fed_;
-  std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not
+  std::uint64_t put_off_ = 0;     // steps for which newcomers have been ready while others were not
+  bool awaits_exchange_ = false;  // The last step has put newcomers off for that reason.
 };
 
 }  // namespace gossamer

@@ -3,7 +3,9 @@
 namespace gossamer {
 namespace {
 
-MutableBytes part_of(MutableBytes block, std::size_t rank, std::size_t ranks) {
+MutableBytes part_of(MutableBytes block, std::size_t rank, std::size_t ranks, KeptMemory::Blocks which) {
+  constexpr std::size_t kSmallBytes = 16 << 10;
+  if (which == KeptMemory::Blocks::small && block.size() > kSmallBytes) return block.first(0);
   constexpr std::size_t kGrain = 64;  // no number is cut in two
   const std::size_t grains = (block.size() + kGrain - 1) / kGrain;
   const auto border = [&](std::size_t index) { return std::min(grains * index / ranks * kGrain, block.size()); };
@@ -29,23 +31,23 @@ std::string KeptMemory::describe() const {
   return text;
 }
 
-group::Blob KeptMemory::share(std::size_t rank, std::size_t ranks) {
+group::Blob KeptMemory::share(std::size_t rank, std::size_t ranks, Blocks which) {
   std::size_t size = 0;
-  for (const auto& [name, block] : blocks_) size += part_of(block, rank, ranks).size();
+  for (const auto& [name, block] : blocks_) size += part_of(block, rank, ranks, which).size();
   group::Blob copy(size);
   ByteWriter writer(copy);
   for (const auto& [name, block] : blocks_) {
-    const Bytes part = part_of(block, rank, ranks);
+    const Bytes part = part_of(block, rank, ranks, which);
     copier_.copy(writer.take(part.size()).data(), part.data(), part.size());
   }
   return copy;
 }
 
-void KeptMemory::write(std::span<const group::Share> shares) {
+void KeptMemory::write(std::span<const group::Share> shares, Blocks which) {
   for (const group::Share& share : shares) {
     ByteReader reader(share.bytes);
     for (const auto& [name, block] : blocks_) {
-      const MutableBytes part = part_of(block, share.rank, shares.size());
+      const MutableBytes part = part_of(block, share.rank, shares.size(), which);
       copier_.copy(part.data(), reader.take(part.size()).data(), part.size());
     }
     reader.expect_end();

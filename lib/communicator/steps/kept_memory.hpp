@@ -12,6 +12,10 @@ namespace gossamer {
 /// The program's memory that newcomers get: see goss_comm_keep().
 class KeptMemory {
  public:
+  /// A newcomer may leave its local steps out while it follows outer steps. So it gets the small blocks, which hold
+  /// counters and settings, once more when it is let in.
+  enum class Blocks { all, small };
+
   /// Replaces the block of that name; an empty one removes it.
   void keep(const std::string& name, MutableBytes block);
   [[nodiscard]] std::size_t bytes() const noexcept;
@@ -20,9 +24,9 @@ class KeptMemory {
 
   /// A copy of one rank's part of each block. Blocks of one length are cut alike: where members differ, as in an
   /// optimiser's moments between outer steps, a newcomer has all that belongs to one weight from one member.
-  [[nodiscard]] group::Blob share(std::size_t rank, std::size_t ranks);
+  [[nodiscard]] group::Blob share(std::size_t rank, std::size_t ranks, Blocks which);
   /// Writes the shares of all ranks. Throws `corrupt`.
-  void write(std::span<const group::Share> shares);
+  void write(std::span<const group::Share> shares, Blocks which);
 
  private:
   std::map<std::string, MutableBytes> blocks_;

@@ -4,9 +4,29 @@
 
 #include "lib/communicator/average/average.hpp"
 #include "lib/tensor/checkpoint.hpp"
+#include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
 namespace {
+
+/// What a mix has done to its tensor's state.
+struct MixResult {
+  std::uint64_t mixes = 0;
+  group::Blob journal{};  // It is empty if the tensor has no common model. Otherwise it stands for the values.
+  std::optional<std::uint64_t> owed{};
+};
+auto fields(MixResult& result) {
+  return std::tie(result.mixes, result.journal, result.owed);
+}
+
+void follow_mix(const MixResult& result, Tensor& tensor) {
+  tensor.plan().progress().mixes = result.mixes;
+  if (result.journal.empty()) return;
+  if (tensor.journal() == nullptr)
+    fail(Status::corrupt, "only the members have a common model of '", tensor.name(), "'");
+  tensor.journal()->replay(result.journal);
+  if (Fragments* const parts = tensor.fragments()) parts->owe_as_newcomer(result.owed);
+}
 
 /// Of one call, as a newcomer gets it.
 struct CallResult {
@@ -18,18 +38,24 @@ struct CallResult {
   double total = 0;            // of the weights, in an average
   std::uint8_t refusal = 0;    // The members have refused an average with this Status, for the next reason.
   std::string reason{};
+  std::optional<MixResult> mix{};
 };
 
 auto fields(CallResult& result) {
   return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes, result.checksum, result.total,
-                  result.refusal, result.reason);
+                  result.refusal, result.reason, result.mix);
 }
 
-/// Returns `values`.
-Bytes replay(const CallResult& result, const Shape& shape, MutableBytes values) {
-  SumTranscript::replay(result.bytes, shape, values);
-  if (checksum_of(values) != result.checksum) fail(Status::corrupt, "'", result.tensor, "' comes out with other bits");
-  return values;
+/// Returns the call's values, for which it may use `room`.
+Bytes values_of(const CallResult& result, const Tensor& tensor, MutableBytes room) {
+  if (result.mix && !result.mix->journal.empty()) {
+    tensor.journal()->common().get({tensor.shape().dtype, room});
+    return room;
+  }
+  if (!result.is_transcript) return ByteReader(result.bytes).take(room.size());
+  SumTranscript::replay(result.bytes, tensor.shape(), room);
+  if (checksum_of(room) != result.checksum) fail(Status::corrupt, "'", result.tensor, "' comes out with other bits");
+  return room;
 }
 
 }  // namespace
@@ -84,6 +110,7 @@ void StepCalls::post(const Exchange& wanted, Communicator::Form form, Fate fate)
   if (fate != Fate::followed) save_input(wanted);
   Posted& call = add_exchange(wanted, fate != Fate::followed);
   call.is_open = true;
+  if (fate == Fate::followed && !wanted.op) tensor.count_mix();
   if (fate == Fate::made) start(call, form);
 }
 
@@ -139,6 +166,8 @@ void StepCalls::start(Posted& call, Communicator::Form form) {
     each.transcript = {};
     each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
   });
+  if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && !call.wanted.op)
+    journal->open();
   const std::optional<Error> error = error_of(
       [&] { call.average ? slot.comm->start(call.average->list, form) : slot.comm->start(call.wanted, form); });
   call.is_running = !error;
@@ -155,6 +184,7 @@ void StepCalls::finish(Posted& call, ProgramStream* stream) {
 }
 
 void StepCalls::end(Posted& call, const std::optional<Error>& error) {
+  if (MoveJournal* const journal = call.wanted.slot.tensor->journal()) call.journal = journal->close();
   for_tensors_of(call, [&](Posted& each) {
     each.wanted.slot.tensor->plan().transcribe(nullptr);
     each.error = error;
@@ -278,7 +308,12 @@ StepCalls::Results StepCalls::results() {
       result.refusal = static_cast<std::uint8_t>(call->error->status());
       result.reason = call->error->what();
     }
-    if (call->error) continue;
+    if (!call->wanted.op) {
+      const Fragments* const parts = tensor.fragments();
+      result.mix = {slot.tensor->plan().progress().mixes, call->journal,
+                    parts != nullptr ? parts->owed() : std::nullopt};
+    }
+    if (call->error || !call->journal.empty()) continue;
     const MutableBytes values = room_for(tensor.shape());
     slot.data.copy(values.data(), call->wanted.data, values.size());
     if (std::optional<group::Blob> shorter = transcript_of(*call, values)) {
@@ -302,6 +337,7 @@ void StepCalls::take_results(Bytes results) {
   }
   for (std::size_t i = 0; i < all.size(); ++i) {
     TensorSlot& slot = calls[i]->wanted.slot;
+    if (all[i].mix) follow_mix(*all[i].mix, *slot.tensor);
     if (all[i].refusal != 0) {
       calls[i]->error.emplace(static_cast<Status>(all[i].refusal), all[i].reason);
       continue;
@@ -310,9 +346,7 @@ void StepCalls::take_results(Bytes results) {
       calls[i]->error.emplace(Status::numeric, sentence("the members have met NaN or Inf in '", all[i].tensor, "'"));
       continue;
     }
-    const Shape& shape = slot.tensor->shape();
-    const Bytes result =
-        all[i].is_transcript ? replay(all[i], shape, room_for(shape)) : ByteReader(all[i].bytes).take(shape.bytes());
+    const Bytes result = values_of(all[i], *slot.tensor, room_for(slot.tensor->shape()));
     slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
     if (calls[i]->average) calls[i]->average->set_total(all[i].total);
   }

@@ -71,6 +71,7 @@ class StepCalls {
     bool is_running = false;  // on the communicator
     std::optional<Error> error{};
     SumTranscript transcript{};
+    group::Blob journal{};  // See MoveJournal.
     /// Each tensor of an average is posted, and has the average here. The first tensor makes the call for all.
     std::shared_ptr<PostedAverage> average{};
   };

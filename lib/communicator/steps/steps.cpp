@@ -60,6 +60,19 @@ std::unique_ptr<Team> team_of_one(Config config, std::shared_ptr<group::Port> po
   return build_team(*alone, [&] { return config; });
 }
 
+bool owes_exchange(const TensorSlot* slot) {
+  const Fragments* const parts = slot->tensor->fragments();
+  return parts != nullptr && parts->owed();
+}
+
+std::uint64_t checksum_of_common_models(const Communicator& comm) {
+  std::uint64_t sum = 0;
+  for (const TensorSlot* const slot : comm.tensors().registered()) {
+    if (const MoveJournal* const journal = slot->tensor->journal()) sum += journal->checksum();
+  }
+  return sum;
+}
+
 /// A newcomer has registered its tensors alone, and may have chosen other codecs than the members have.
 void take_over(std::span<const CarriedTensor> carried, Communicator& comm,
                FunctionRef<std::unique_ptr<Team>()> make_team) {
@@ -71,7 +84,8 @@ void take_over(std::span<const CarriedTensor> carried, Communicator& comm,
     comm.change_team(make_team(), carried);
   }
   for (const TensorSlot* const slot : slots) {
-    if (Fragments* const parts = slot->tensor->fragments()) parts->forget_sent_model();
+    Fragments* const parts = slot->tensor->fragments();
+    if (owes_exchange(slot)) parts->owe_as_newcomer(parts->owed());
   }
 }
 
@@ -211,6 +225,9 @@ Steps::Step Steps::begin() {
   comm_->tensors().expect_no_calls();
   has_begun_ = true;
   or_leave([this] {
+    // The members may have reset their tensors for new weights, which a follower gets only with a new state.
+    if (joining_ && joining_->common_models && joining_->common_models != checksum_of_common_models(*comm_))
+      begin_anew();
     for (;;) {
       describe_program();
       if (joining_ && !join()) return;
@@ -233,9 +250,11 @@ Steps::Step Steps::begin() {
 
 void Steps::post(const Exchange& wanted, Communicator::Form form) {
   Tensor& tensor = *wanted.slot.tensor;
-  if (!wanted.op && tensor.gossip() == nullptr && Spec::parse(config_.mixing).name != "mean")
-    tensor.expect_mix_between_ranks();
-  has_mixed_ |= !wanted.op;
+  if (!wanted.op) {
+    const bool is_mean = config_.mixing.starts_with("mean");
+    if (!is_mean && tensor.gossip() == nullptr) tensor.expect_mix_between_ranks();
+    can_be_followed_ &= is_mean && !tensor.role().bucket;
+  }
   post([&](StepCalls::Fate fate) { calls_.post(wanted, form, fate); });
 }
 
@@ -348,8 +367,10 @@ void Steps::await_sums(const Standing& now) {
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_ending() ||
            ballots.is_out();
   };
+  const Feeds::Moment moment{can_be_followed_ && !results_.is_inflated,
+                             feeds_.any() && std::ranges::any_of(comm_->tensors().registered(), owes_exchange)};
   peer_->with([&](Peer& peer) {
-    if (!is_over(peer)) peer.ballots().say_summed(feeds_.ready(peer, now.step, !has_mixed_ && !results_.is_inflated));
+    if (!is_over(peer)) peer.ballots().say_summed(feeds_.ready(peer, now.step, moment));
   });
   // A send over RDMA is done before its message has arrived, and only the sender's endpoint learns of a loss. So the
   // engine must go on, and tell the member that waits for such a message.
@@ -489,18 +510,36 @@ bool Steps::take_state(Peer& peer, std::vector<group::Share>& shares) {
 }
 
 /// The program has the state before the step of the shares, once it has applied the results in them.
-void Steps::arrive(std::span<const group::Share> shares) {
+void Steps::arrive(std::span<group::Share> shares) {
   joining_->feed = shares.front().feed;
   joining_->knock.step = shares.front().step;
   joining_->knock.holds = false;
-  joining_->is_awaited = shares.front().tensors.has_value();
+  joining_->is_awaited = shares.front().is_awaited;
+  joining_->lacks_sequel = shares.front().has_sequel;
   step_.size = static_cast<int>(shares.size());
-  if (joining_->is_awaited)
+  if (shares.front().tensors)
     take_over(Feeds::tensors_in(shares, *comm_), *comm_, [this] { return team_of_one(config_, port()); });
+}
+
+/// Returns the shares that lead to `step`, or nothing if the hand-over has become void.
+std::optional<std::vector<group::Share>> Steps::await_shares(std::uint64_t step) {
+  std::optional<std::vector<group::Share>> shares;
+  await_members([&](Peer& peer) {
+    if (peer.intake().feed() != joining_->feed || peer.is_out()) return true;
+    shares = peer.intake().take(step);
+    return shares.has_value();
+  });
+  if (!shares) joining_->knock.step.reset();
+  return shares;
+}
+
+void Steps::await_sequel() {
+  if (const auto shares = await_shares(*joining_->knock.step + 1)) kept_.write(*shares, KeptMemory::Blocks::small);
 }
 
 /// Returns when this process is a member or was left out, or with false when it can follow the members for a step.
 bool Steps::join() {
+  if (std::exchange(joining_->lacks_sequel, false)) await_sequel();
   for (;;) {
     joining_->knock.holds = joining_->is_awaited;
     std::vector<group::Share> shares;
@@ -518,7 +557,7 @@ bool Steps::join() {
       step_ = {*joining_->knock.step, 0, -1, step_.size};
       return false;
     }
-    kept_.write(shares);
+    kept_.write(shares, KeptMemory::Blocks::all);
     arrive(shares);
     Log(-1, config_.log).info("has the ", kept_.bytes(), " bytes of the state before step ", shares.front().step);
   }
@@ -526,23 +565,19 @@ bool Steps::join() {
 
 /// Without results the step is void: the next one begins with a new state.
 void Steps::end_as_follower() {
-  std::optional<std::vector<group::Share>> shares;
-  await_members([&](Peer& peer) {
-    if (peer.intake().feed() != joining_->feed || peer.is_out()) return true;
-    shares = peer.intake().take(step_.number + 1);
-    return shares.has_value();
-  });
-  joining_->knock.step.reset();
+  std::optional<std::vector<group::Share>> shares = await_shares(step_.number + 1);
+  joining_->common_models.reset();
   if (!shares) return;
   try {
     calls_.take_results(Feeds::results_in(*shares));
+    arrive(*shares);
+    joining_->common_models = checksum_of_common_models(*comm_);
   } catch (const Error& error) {
     if (error.status() != Status::corrupt) throw;
     Log(-1, config_.log).info("cannot follow the members, who will wait instead: ", error.what());
     joining_->knock.can_follow = false;
-    return begin_anew();
+    begin_anew();
   }
-  arrive(*shares);
 }
 
 }  // namespace gossamer

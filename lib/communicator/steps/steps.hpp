@@ -68,7 +68,9 @@ class Steps {
     group::Knock knock{};
     group::FeedId feed{};  // whose state it has
     bool is_awaited = false;
-    double blocked_seconds = 0;  // for which a data connection has failed
+    bool lacks_sequel = false;                     // See Share::has_sequel.
+    std::optional<std::uint64_t> common_models{};  // Their checksum, after a step that the process has followed.
+    double blocked_seconds = 0;                    // for which a data connection has failed
   };
 
   // These functions are for members.
@@ -87,9 +89,11 @@ class Steps {
 
   // These functions are for newcomers.
   bool join();
+  std::optional<std::vector<group::Share>> await_shares(std::uint64_t step);
+  void await_sequel();
   bool take_state(group::Peer& peer, std::vector<group::Share>& shares);
   void end_as_follower();
-  void arrive(std::span<const group::Share> shares);
+  void arrive(std::span<group::Share> shares);
   void await_members(FunctionRef<bool(group::Peer&)> is_over);
   void begin_anew();
   void count_drop();
@@ -109,9 +113,9 @@ class Steps {
   Step step_{0, 0, 0, 1};
   bool has_begun_ = false;
   bool in_step_ = false;
-  bool is_described_ = false;  // the program, to peer_
-  bool has_mixed_ = false;
-  std::uint64_t entered_ = 0;  // the number of the view that comm_'s team serves
+  bool is_described_ = false;    // the program, to peer_
+  bool can_be_followed_ = true;  // No journal records gossip with neighbours, or the outer steps of a bucket.
+  std::uint64_t entered_ = 0;    // the number of the view that comm_'s team serves
   std::optional<Joining> joining_;
   bool may_have_siblings_ = false;        // groups of other ranks of the founders' run
   std::set<std::uint64_t> other_groups_;  // that a warning has named

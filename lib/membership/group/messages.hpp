@@ -68,6 +68,8 @@ struct FeedId {
 struct HandedTensor {
   std::string codec;
   Blob state;
+  /// The state lacks the common model, which the newcomer has followed. That model has this checksum.
+  std::optional<std::uint64_t> followed{};
 };
 /// A member's share of what brings a newcomer to the beginning of a step: first of the state, then of each step's sums.
 struct Share {
@@ -76,8 +78,12 @@ struct Share {
   std::uint32_t rank = 0;
   std::uint32_t ranks = 0;
   Blob bytes;
-  /// If the members wait for the newcomer before this step: the states of the tensors that fall to this rank.
+  /// The states of the tensors that fall to this rank. They come if the newcomer is awaited, or is to follow outer
+  /// steps.
   std::optional<std::vector<HandedTensor>> tensors;
+  bool is_awaited = false;  ///< The members wait for the newcomer before this step.
+  /// The small blocks of the kept memory come next, as the share of the following step.
+  bool has_sequel = false;
 };
 
 struct Envelope {
@@ -107,8 +113,8 @@ inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); 
 inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
 inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_from); }
 inline auto fields(FeedId& m) { return std::tie(m.view, m.step); }
-inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state); }
-inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, m.bytes, m.tensors); }
+inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state, m.followed); }
+inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_sequel); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 

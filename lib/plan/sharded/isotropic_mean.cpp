@@ -5,6 +5,7 @@
 #include "base/threads.hpp"
 #include "compress/low_rank/flat_spectrum.hpp"
 #include "compress/staging.hpp"
+#include "lib/plan/sums/sum_transcript.hpp"
 
 namespace gossamer {
 namespace {
@@ -136,7 +137,10 @@ Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residua
 
   flatten(arrays.shard);
   find_owners(arrays.data);
-  const OwnerLevel::Once once{means_, part_of(residual, team.rank), context};
+  // A rank that shares its host sees only some of the payloads.
+  SumTranscript* const transcript = proxy_level_ ? nullptr : plan_.state().transcript;
+  if (transcript != nullptr) transcript->begin(context, 1).sharded_dims = shards_.whole().dims;
+  const OwnerLevel::Once once{means_, part_of(residual, team.rank), context, transcript};
   co_await owner_level_.all_gather(values_, once);
   add_residual(once.dropped, {}, ranks);  // A residual has the unit of a rank's changes, and the next mean divides it.
 }

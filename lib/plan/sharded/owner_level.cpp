@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "compress/staging.hpp"
+#include "lib/plan/sums/sum_transcript.hpp"
 
 namespace gossamer {
 namespace {
@@ -273,10 +274,14 @@ Task OwnerLevel::all_gather(Values values, Once once) {
   const auto shard_of = [&](std::size_t number) {
     return std::span(reinterpret_cast<float*>(values[number]), shards_.of(owner(number)).count);
   };
-  const auto decode = [&](std::size_t number, std::size_t message) {
+  const auto decode = [&](std::size_t number, std::size_t message, Bytes bytes) {
     const std::span<float> chunk = part_of(shard_of(number), *once.streams[number], message);
     std::ranges::fill(chunk, 0.0F);
     once.streams[number]->add(1, chunk);
+    if (once.transcript == nullptr) return;
+    const ElementRange shard = shards_.of(owner(number));
+    const Chunk place{.data = nullptr, .count = shard.count, .offset = shard.offset, .index = message};
+    once.transcript->chunks.push_back({place, {bytes.begin(), bytes.end()}});
   };
   Bytes payload;  // All proxies get the same payload.
   const auto make = [&](std::size_t row, std::size_t message, MutableBytes slot) {
@@ -290,7 +295,7 @@ Task OwnerLevel::all_gather(Values values, Once once) {
       std::ranges::copy(part_of(shard_of(0), stream, message), dropped.begin());
       stream.add(-1, dropped);
     }
-    decode(0, message);
+    decode(0, message, payload);
     return payload;
   };
   const auto take = [&](std::size_t message, std::span<const Bytes> arrived) {
@@ -299,7 +304,7 @@ Task OwnerLevel::all_gather(Values values, Once once) {
       if (message >= exchange_.incoming[row].messages) continue;
       if (message == 0) once.streams[row + 1]->expect(shard_of(row + 1), once.context);
       once.streams[row + 1]->open(message, arrived[row]);
-      decode(row + 1, message);
+      decode(row + 1, message, arrived[row]);
     }
   };
   co_await exchange_.run(Phase::all_gather, {make, {}, take});

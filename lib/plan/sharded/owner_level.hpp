@@ -10,6 +10,8 @@
 
 namespace gossamer {
 
+struct SumTranscript;
+
 /// The lower level of a sharded tensor's plan: messages between the owners and their proxies. A value is encoded only
 /// once, and goes straight to the rank that needs it.
 ///
@@ -44,6 +46,7 @@ class OwnerLevel {
     ShardMemory::Streams& streams;  ///< There is a stream for each owner.
     std::span<float> dropped;       ///< It gets what the payloads lack of the shard, unless it is empty.
     StepContext context;
+    SumTranscript* transcript;  ///< It gets all payloads, unless it is null.
   };
   Task all_gather(Values values, Once once);
 

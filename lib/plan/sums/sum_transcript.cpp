@@ -5,17 +5,20 @@
 
 #include "compress/linear_codec.hpp"
 #include "compress/staging.hpp"
+#include "lib/gossip/payload_stream.hpp"
 #include "lib/plan/sums/lossy_sum.hpp"
+#include "lib/state/shares.hpp"
 
 namespace gossamer {
 namespace {
 
-/// Before the codec's spec, and then the pieces: chunks or vectors.
+/// Before the codec's spec, the sharded dimensions, and then the pieces: chunks or vectors.
 struct Head {
   RandomStream shared;
   std::int32_t ranks;
   float mean;
   std::uint64_t spec_bytes;
+  std::uint64_t sharded_dims;
 };
 /// Before its bytes.
 struct Piece {
@@ -66,16 +69,47 @@ void replay_chunks(Codec& codec, ByteReader& pieces, Chunk tensor, const StepCon
   }
 }
 
+/// The shards are rows of the array `whole`.
+void replay_shards(const std::string& codec, const Shape& whole, ByteReader& pieces, std::span<float> values,
+                   const StepContext& context) {
+  std::vector<std::byte> payload;  // It is aligned, as in a call.
+  while (pieces.remaining() > 0) {
+    const auto first = ByteReader(pieces).get<Piece>();
+    if (first.count == 0 || first.offset > values.size() || first.count > values.size() - first.offset) {
+      fail(Status::corrupt, "a transcript exceeds its tensor");
+    }
+    Shape shard = whole;
+    shard.dims.front() = first.count / (values.size() / whole.dims.front());
+    const std::unique_ptr<PayloadStream> stream = make_payload_stream(codec_of_shares(codec, shard, 1), shard);
+    stream->expect(values.subspan(first.offset, first.count), context);
+    for (std::size_t message = 0; message < stream->messages(); ++message) {
+      const Bytes taken = pieces.take(pieces.get<Piece>().bytes);
+      payload.assign(taken.begin(), taken.end());
+      stream->open(message, payload);
+      stream->add(1, values.subspan(first.offset + stream->first(message), stream->count(message)));
+    }
+  }
+}
+
+Shape take_sharded_shape(ByteReader& reader, std::size_t dims, std::size_t count) {
+  Shape whole{DType::float32, {}};
+  double product = 1;  // A double cannot overflow unnoticed.
+  while (whole.dims.size() < dims) product *= static_cast<double>(whole.dims.emplace_back(reader.get<std::size_t>()));
+  if (product != static_cast<double>(count)) fail(Status::corrupt, "a transcript has shards of another tensor");
+  return whole;
+}
+
 }  // namespace
 
 std::vector<std::byte> SumTranscript::encode(const std::string& codec) {
-  std::size_t bytes = sizeof(Head) + codec.size();
+  std::size_t bytes = sizeof(Head) + codec.size() + std::span(sharded_dims).size_bytes();
   for (const FinishedChunk& each : chunks) bytes += sizeof(Piece) + each.payload.size();
   for (const std::span<const float> sum : vectors) bytes += sizeof(Piece) + sum.size_bytes();
   std::vector<std::byte> all(bytes);
   ByteWriter writer(all);
-  writer.put(Head{shared, ranks, mean, codec.size()});
+  writer.put(Head{shared, ranks, mean, codec.size(), sharded_dims.size()});
   writer.put_bytes(std::as_bytes(std::span(codec)));
+  writer.put_bytes(std::as_bytes(std::span(sharded_dims)));
   std::ranges::sort(chunks, {},
                     [](const FinishedChunk& each) { return std::pair(each.chunk.offset, each.chunk.index); });
   for (const auto& [chunk, payload] : chunks) put_piece(writer, {chunk.offset, chunk.count, payload.size()}, payload);
@@ -98,9 +132,14 @@ void SumTranscript::replay(Bytes encoded, const Shape& shape, MutableBytes resul
   ByteReader reader(encoded);
   const auto head = reader.get<Head>();
   const Bytes spec = reader.take(head.spec_bytes);
-  const CodecChoice choice =
-      make_codec({reinterpret_cast<const char*>(spec.data()), spec.size()}, {DType::float32, shape.dims});
+  const std::string codec(reinterpret_cast<const char*>(spec.data()), spec.size());
   std::vector<float> values(shape.count());
+  if (head.sharded_dims > 0) {
+    const Shape whole = take_sharded_shape(reader, head.sharded_dims, values.size());
+    replay_shards(codec, whole, reader, values, {head.shared, head.shared, head.ranks});
+    return stage_out(shape.dtype, values, result);
+  }
+  const CodecChoice choice = make_codec(codec, {DType::float32, shape.dims});
   const Chunk tensor{reinterpret_cast<std::byte*>(values.data()), values.size()};
   if (LinearCodec* const linear = choice.codec->linear()) {
     RecordedSums sums(reader, linear->vectors());

@@ -15,10 +15,13 @@ struct SumTranscript {
   float mean = 1;
   std::vector<FinishedChunk> chunks;        ///< of a Codec
   std::vector<std::vector<float>> vectors;  ///< the sums of a LinearCodec
+  /// Unless this is empty, the owners of shards have sent the chunks by a PayloadStream each, and the shards are rows
+  /// of an array with these dimensions. A chunk then has the range of its shard, and the index of its message.
+  std::vector<std::size_t> sharded_dims;
 
   /// Forgets what there is.
   SumTranscript& begin(const StepContext& context, float mean_of_call) {
-    return *this = {context.shared, context.ranks, mean_of_call, {}, {}};
+    return *this = {context.shared, context.ranks, mean_of_call, {}, {}, {}};
   }
   [[nodiscard]] bool is_empty() const noexcept { return ranks == 0; }
   /// The same bytes on all ranks.

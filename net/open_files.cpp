@@ -1,6 +1,7 @@
 #include "net/open_files.hpp"
 
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -13,6 +14,8 @@ namespace gossamer {
 namespace {
 
 std::size_t count_open_files() {
+  struct stat folder {};  // From Linux 6.2 on, the folder's size is the number of files.
+  if (::stat("/proc/self/fd", &folder) == 0 && folder.st_size > 0) return static_cast<std::size_t>(folder.st_size);
   std::error_code error;
   const std::filesystem::directory_iterator files("/proc/self/fd", error);
   if (error) return 0;

@@ -388,7 +388,9 @@ void Wiring::reach_neighbours() {
   std::ranges::copy(without_neighbours(rdma_.plan.peers), std::back_inserter(peers));  // the witnesses
   try {
     for (const int peer : peers) endpoint.connect(peer, addresses_[static_cast<std::size_t>(peer)], is_near(peer));
-    greet(made_, peers, kConnectingShare * config_.timeout_seconds);
+    const bool are_proven =
+        bootstrap_.is_of_view() && made_.clear_way.empty();  // All go by the connections of the port.
+    if (!are_proven) greet(made_, peers, kConnectingShare * config_.timeout_seconds);
   } catch (const Error& error) {
     // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
     // calls already must not take this rank's timeout for their own.

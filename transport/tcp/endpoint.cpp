@@ -355,7 +355,8 @@ std::string TcpEndpoint::describe() const {
       text += "not connected yet";
     } else {
       const Fd& socket = peer->streams.front()->socket();
-      const std::string device = local_device(socket.get());
+      std::optional<std::string>& known = peer->streams.front()->device;
+      const std::string& device = known ? *known : known.emplace(local_device(socket.get()));
       const std::size_t count = peer->streams.size();
       text += sentence(count, count == 1 ? " connection" : " connections", " to ", peer_text(socket),
                        device.empty() ? "" : " over " + device,

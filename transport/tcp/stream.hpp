@@ -58,6 +58,7 @@ class Stream {
   void close() noexcept { bytes_.close(); }
 
   std::uint32_t watched_for = kUnwatched;  ///< the events that the endpoint's epoll reports
+  std::optional<std::string> device;       ///< It keeps the answer of local_device(), which is slow.
   bool has_settings = false;               ///< An endpoint has applied its Settings to the socket.
 
  private:

@@ -31,8 +31,7 @@ FailureDetector::FailureDetector(int rank, std::unique_ptr<ControlNetwork> netwo
 void FailureDetector::connect(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
                               std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
   const std::size_t count = neighbours.size() + spares.size();
-  make_room_for_files(count, sentence("a rank with ", count, " neighbours"),
-                      3 * count);  // A line and its data connection take three files more.
+  make_room_for_files(count, sentence("a rank with ", count, " neighbours"));
   size_ = static_cast<int>(addresses.size());
   const auto work = [this] {
     if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);

@@ -86,10 +86,8 @@ TEST_CASE("an endpoint gets only the messages of its own session, wherever the e
 TEST_CASE("a pool asks for another connection when the other process has closed an idle one") {
   const Pools pools;
   pools.connect();
-  pools.of[1]->drop(1);
-  const Endpoints both = pools.open();
   CHECK(pools.of[0]->lacking(2) == 0);
-  both[0]->connect(1, both[1]->address(), false);
+  pools.of[1]->drop(1);
   CHECK(pools.of[0]->lacking(2) == 1);
 }
 

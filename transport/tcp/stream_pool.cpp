@@ -117,7 +117,8 @@ std::unique_ptr<StreamSource> StreamPool::lease() {
 
 std::size_t StreamPool::lacking(Process other) {
   const std::lock_guard lock(mutex_);
-  const Streams& streams = streams_[other];
+  Streams& streams = streams_[other];
+  std::erase_if(streams.idle, is_hung_up);
   return streams.wanted - std::min(streams.wanted, streams.count());
 }
 

@@ -287,6 +287,13 @@ class Group(Closing):
     def _end_training(self) -> None:
         self._open = None
         self.comm.step_end()
+        if self.rank < 0 and isinstance(self._exchanges, OuterSteps):
+            warnings.warn(
+                "gossamer: the training has ended before this process became a member. Its buffers and the objects in "
+                "keep= are out of date, so save the model on a process whose group.rank is 0",
+                RuntimeWarning,
+                stacklevel=3,
+            )
         with self._between_steps() as is_member:
             if is_member:
                 self._catch_up()

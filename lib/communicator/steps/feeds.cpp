@@ -138,9 +138,10 @@ group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, Moment mo
       any_behind |= fed != fed_.end();
     }
   }
-  // A new view would have to make the owed exchange again. The next step applies that exchange.
-  awaits_exchange_ = moment.owes_exchange && all_follow && !ready.empty() && !awaits_exchange_;
-  if (awaits_exchange_) return {};
+  // A new view would have to make the owed exchange again, so newcomers wait for the step that applies it. They wait
+  // only once, since that step may begin the next exchange.
+  has_awaited_exchange_ &= !ready.empty();
+  if (moment.owes_exchange && all_follow && !ready.empty() && !std::exchange(has_awaited_exchange_, true)) return {};
   put_off_ = any_behind && all_follow && !ready.empty() ? put_off_ + 1 : 0;
   return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }

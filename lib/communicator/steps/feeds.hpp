@@ -62,8 +62,8 @@ class Feeds {
   void send(group::PeerThread& peer, group::Name to, const Standing& now, group::Blob bytes, const Communicator& comm);
 
   std::map<group::Name, Fed> fed_;
-  std::uint64_t put_off_ = 0;     // steps for which newcomers have been ready while others were not
-  bool awaits_exchange_ = false;  // The last step has put newcomers off for that reason.
+  std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not
+  bool has_awaited_exchange_ = false;
 };
 
 }  // namespace gossamer

@@ -1,5 +1,6 @@
 #include "lib/membership/control_network.hpp"
 #include "lib/membership/group/port.hpp"
+#include "net/open_files.hpp"
 
 namespace gossamer {
 namespace group {
@@ -126,6 +127,9 @@ class LineNetwork final : public ControlNetwork {
   }
 
   std::vector<Outcome> step() override {
+    constexpr std::size_t kFilesOfPeer = 4;  // These are the line, a data connection and an event.
+    if (!std::exchange(has_room_, true))
+      make_room_for_files(kFilesOfPeer * awaited_.size(), sentence("a rank with ", awaited_.size(), " neighbours"));
     session_->state().lines_changed.clear();
     std::vector<Outcome> outcomes;
     std::erase_if(awaited_, [&](const Awaited& each) {
@@ -175,6 +179,7 @@ class LineNetwork final : public ControlNetwork {
   Port& port_;
   Blob address_;
   std::vector<Awaited> awaited_;
+  bool has_room_ = false;
 };
 
 }  // namespace

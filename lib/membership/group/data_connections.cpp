@@ -31,7 +31,10 @@ void DataConnections::notice(Name other, Reach reach) {
 }
 
 void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<int>& ready) {
-  if (!std::exchange(is_busy_, false) && !std::ranges::binary_search(ready, pool_->demand().fd())) return;
+  constexpr double kCheckSeconds = 2;  // No descriptor reports that the other side has closed an idle connection.
+  const bool is_due = std::exchange(is_busy_, false) || next_check_.expired();
+  if (!is_due && !std::ranges::binary_search(ready, pool_->demand().fd())) return;
+  next_check_ = Deadline::in(kCheckSeconds);
   pool_->demand().clear();
   for (const auto& [other, line] : lines) {
     if (line.reach() == Reach::found) is_busy_ |= dial(other, line, links_[other]);
@@ -40,11 +43,10 @@ void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<
 
 /// Says whether work is left.
 bool DataConnections::dial(Name other, const Line& line, Link& link) {
-  constexpr double kNoRouteSeconds = 4;  // This is enough for both sides to try eight addresses.
-  // The side that dials first may not reach a named device. It may also believe in connections that this side has lost.
-  const double second_turn_seconds = line.has_data_device() ? 1 : 3;
+  constexpr double kNoRouteSeconds = 4;    // This is enough for both sides to try eight addresses.
+  constexpr double kHeadStartSeconds = 1;  // The side that dials first may not reach a named device.
   const double waited = seconds_since(link.since);
-  if (link.dials.value_or(line.dials_first() || waited > second_turn_seconds)) {
+  if (link.dials.value_or(line.dials_first() || (line.has_data_device() && waited > kHeadStartSeconds))) {
     for (const std::size_t lacking = pool_->lacking(other); link.calls.size() < lacking;) {
       link.calls.emplace_back(self_, other, line.data_addresses(), Purpose::data, line.contact()->token);
     }

@@ -47,6 +47,7 @@ class DataConnections {
   std::shared_ptr<tcp::StreamPool> pool_;
   std::map<Name, Link> links_;
   bool is_busy_ = false;
+  Deadline next_check_ = Deadline::in(0);
 };
 
 }  // namespace gossamer::group

@@ -52,6 +52,11 @@ std::uint64_t hash_of_ends(const FrameStream& stream) {
   return fnv1a(ends.data(), ends.size());
 }
 
+/// A data connection may go in the clear, and must not give the token away.
+ContactBlob contact_for(const Identity& self, Purpose purpose) {
+  return blob_of(purpose == Purpose::data ? Contact() : self.contact);
+}
+
 bool needs_tls(const Identity& self, Purpose purpose) noexcept {
   return self.secret.is_set() && (purpose != Purpose::data || self.encrypts_data);
 }
@@ -109,7 +114,7 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
     const Contact data_contact = Contact::from_blob(said.data_contact);
     const Contact contact = Contact::from_blob(said.contact);
     const std::uint64_t ends = hash_of_ends(caller.stream);
-    caller.stream.send(welcome, bytes_in(Welcome{ends, blob_of(self_.contact), blob_of(self_.data_contact)}));
+    caller.stream.send(welcome, bytes_in(Welcome{ends, contact_for(self_, said.purpose), blob_of(self_.data_contact)}));
     proven.push_back({said.name, contact, std::move(caller.stream), said.ends == ends, said.purpose, data_contact});
   } catch (const Error&) {  // No process of a group sends such bytes.
   }
@@ -180,7 +185,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
                    hash_of_ends(attempt.stream),
                    purpose_,
                    token_,
-                   blob_of(self_.contact),
+                   contact_for(self_, purpose_),
                    blob_of(self_.data_contact)};
   attempt.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
   attempt.stream.send(hello, attempt.transcript);

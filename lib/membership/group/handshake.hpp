@@ -33,8 +33,7 @@ struct Identity {
   Contact data_contact;  ///< Data connections must use these addresses. Without any they go the way of the line.
   Secret secret;
   bool encrypts_data = true;  ///< Under encrypt=off data connections do without the secret.
-  /// The process is a rank of one communicator, as under on_failure=continue. Callers must know the token of its
-  /// contact. A rank that is lost cannot return, so a stopped process is not lost while its kernel answers.
+  /// The process is a rank of one communicator, as under on_failure=continue. Callers must know its contact's token.
   bool has_fixed_ranks = false;
   Affiliation affiliation;
   bool is_member = false;
@@ -42,6 +41,10 @@ struct Identity {
   bool is_forking = false;     ///< The process is in fork(), during which its threads may stand still.
   Names missed;                ///< These members are lost to this one.
   std::size_t kept_bytes = 0;  ///< The program keeps so much memory, which a newcomer must get.
+  bool has_begun_steps = false;
+
+  /// Without a group a lost process cannot return. So the evidence must be stronger: a stopped process is not lost.
+  [[nodiscard]] bool is_lenient() const noexcept { return !is_member && !has_begun_steps; }
 };
 
 /// A process of this job describes itself so to any caller. It has proved nothing.

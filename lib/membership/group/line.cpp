@@ -47,6 +47,8 @@ tcp_info info_of(const FrameStream& stream) noexcept {
 void tune(const FrameStream& stream) noexcept {
   const int unsent = 2 * kPieceBytes;  // short frames wait behind no more
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
+  const int on = 1;  // The first repetitions of a heartbeat come without growing pauses, so a short outage ends sooner.
+  setsockopt(stream.fd(), IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &on, sizeof on);
   constexpr std::string_view kCongestion = "bbr";  // which loss does not slow down; where it is refused, the system's
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_CONGESTION, kCongestion.data(), kCongestion.size());
 }
@@ -117,6 +119,7 @@ void Line::give_up() noexcept {
   out_->guard.reset();
   reset_connection(out_->stream);
   out_.reset();
+  out_since_ = Clock::now();
   has_gap_ = true;
 }
 
@@ -304,15 +307,18 @@ bool Line::is_only_stopped(Seconds patience) const noexcept {
 std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   constexpr Seconds kFirstConnections{3};
   constexpr Seconds kFirstCall{1};
+  constexpr Seconds kLastFrames{1};
   if (reach_ == Reach::dead) return {};
   if (has_died_) {
     give_up();
     reach_ = Reach::dead;
     return {Reach::dead};
   }
-  const bool hears = in_ && (lateness(now) <= patience || (self_.has_fixed_ranks && is_only_stopped(patience)));
+  const bool hears = in_ && (lateness(now) <= patience || (self_.is_lenient() && is_only_stopped(patience)));
   if (std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
+  // The end of one connection may overtake a farewell on the other.
+  if (self_.is_lenient() && reach_ == Reach::found && !out_ && hears_ && now - out_since_ < kLastFrames) return {};
   const bool is_up = out_ && hears_ && is_heard_;
   // A process that cannot be called may yet call, and offer a way back.
   const bool is_hopeless =
@@ -338,7 +344,7 @@ void Line::add_to(std::vector<pollfd>& ready) const {
 Clock::time_point Line::due(Clock::time_point now) const noexcept {
   constexpr std::chrono::milliseconds kTurnOfDialling{50};
   if (in_ && in_->has_frame()) return now;  // Frames have come with the welcome of a way back.
-  const bool dials = out_ ? has_dialled_ && !hears_ && !was_called_ : handshake_.has_value();
+  const bool dials = out_ ? has_dialled_ && !hears_ && !was_called_ : !has_died_ && !addresses_.empty();
   return dials ? now + kTurnOfDialling : Clock::time_point::max();
 }
 

@@ -141,9 +141,9 @@ class Line {
   std::optional<OutgoingHandshake> handshake_;
   std::optional<OutgoingHandshake> way_back_;
   std::unique_ptr<Outgoing> out_;
-  Clock::time_point out_since_{};
-  bool has_dialled_ = false;  // out_
-  bool was_called_ = false;   // The other side has dialled some in_.
+  Clock::time_point out_since_{};  // out_ has come or gone at this time.
+  bool has_dialled_ = false;       // out_
+  bool was_called_ = false;        // The other side has dialled some in_.
   std::optional<FrameStream> in_;
   // On in_, after the handshake. A reset before may look like an end in order: sending the welcome takes the error.
   bool has_spoken_ = false;

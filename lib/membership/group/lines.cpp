@@ -1,9 +1,12 @@
 #include "lib/membership/group/lines.hpp"
 
+#include "lib/membership/failure_detector.hpp"
+
 namespace gossamer::group {
 namespace {
 
-constexpr Seconds kWithNewcomers{2};    // whose links are full of the state, and lose packets
+constexpr Seconds kWithNewcomers{2};  // whose links are full of the state, and lose packets
+constexpr Seconds kWithoutGroup{FailureDetector::kVanishedSeconds};
 constexpr Seconds kUntilForgotten{10};  // a process outside the group can call again
 constexpr std::size_t kMostWatchingAll = 8;
 /// Members that are not watched pause so long for each member of the group. So each gets 32 such heartbeats a second.
@@ -47,7 +50,7 @@ void Lines::announce_fork(bool is_forking) {
 void Lines::beat(Clock::time_point now) {
   Names missed;
   Names watched({predecessor_});
-  const bool is_sparse = in_steps_ && members_.size() > kMostWatchingAll;
+  const bool is_sparse = self_.has_begun_steps && members_.size() > kMostWatchingAll;
   for (const auto& [other, line] : lines_) {
     if (!is_sparse || !members_.contains(other)) continue;
     if (line.reach() != Reach::found) watched.insert(other);
@@ -163,8 +166,9 @@ void Lines::forget_lost(Clock::time_point now) {
 void Lines::serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events) {
   const Clock::time_point now = served_;
   const bool among_members = self_.is_member && line.of_member;
-  const Seconds patience =
-      std::max(patience_.at(now, line.round_trip()), among_members && in_steps_ ? Seconds(0) : kWithNewcomers);
+  const Seconds least = among_members && self_.has_begun_steps ? Seconds(0) : kWithNewcomers;
+  const Seconds patience = self_.is_lenient() ? std::max(patience_.least(line.round_trip()), kWithoutGroup)
+                                              : std::max(patience_.at(now, line.round_trip()), least);
   if (has_called || line.is_due(ready) || line.lateness(now) > patience) {
     std::vector<Frame> frames;
     const std::optional<Seconds> silence = line.read(frames, now);

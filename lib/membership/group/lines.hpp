@@ -42,7 +42,7 @@ class Lines {
   void resign() noexcept { self_.is_member = false; }
   /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
   void begin_steps(std::size_t kept_bytes) noexcept {
-    in_steps_ = true;
+    self_.has_begun_steps = true;
     self_.kept_bytes = kept_bytes;
   }
   /// From now on members of this group that the scout sees get lines.
@@ -76,7 +76,6 @@ class Lines {
   Names members_;
   bool is_first_ = false;  // of the members
   Name predecessor_ = 0;   // the rank before this one, around the ring
-  bool in_steps_ = false;
   Scout scout_{self_};
   Clock::time_point served_ = Clock::now();
   Clock::time_point next_beat_ = served_;

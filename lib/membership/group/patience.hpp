@@ -14,6 +14,11 @@ class Patience {
 
   /// Between two signs of life.
   [[nodiscard]] Seconds interval() const noexcept { return least_ / 5; }
+  /// Without what observe() has learnt.
+  [[nodiscard]] Seconds least(Seconds round_trip) const noexcept {
+    constexpr double kRoundTrips = 4;  // in which a lost packet has been sent again, and answered
+    return std::max(least_, kRoundTrips * round_trip);
+  }
   /// On a line with this round trip.
   [[nodiscard]] Seconds at(Clock::time_point now, Seconds round_trip) const noexcept {
     return std::max(least(round_trip), kMargin * longest(now));
@@ -32,10 +37,6 @@ class Patience {
   static constexpr double kMargin = 2;
   static constexpr Seconds kHalfLife{20};
 
-  [[nodiscard]] Seconds least(Seconds round_trip) const noexcept {
-    constexpr double kRoundTrips = 4;  // in which a lost packet has been sent again, and answered
-    return std::max(least_, kRoundTrips * round_trip);
-  }
   [[nodiscard]] Seconds longest(Clock::time_point now) const noexcept {
     return longest_ * std::exp2(-std::min((now - observed_) / kHalfLife, 64.0));
   }

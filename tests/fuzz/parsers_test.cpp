@@ -25,7 +25,7 @@ struct Newcomer {
   void hear(decltype(Envelope::content) content) { peer.receive(2, pack(Envelope{kGroup, std::move(content)})); }
 
   Lines lines{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
- Peer peer{lines};
+  Peer peer{lines};
 };
 
 TEST_CASE("every parser keeps its promises on an honest input, and on mutations of that input") {
@@ -65,6 +65,14 @@ TEST_CASE("a newcomer keeps nothing of a roster with a broken contact") {
   newcomer.hear(Roster{{{2, fuzz::some_contact().blob()}}});
   newcomer.hear(Roster{{{3, fuzz::some_contact().blob()}, {4, Blob(3)}}});
   CHECK(newcomer.peer.known_members() == Names({2}));
+}
+
+TEST_CASE("a roster that arrives after the view does not make a member its own peer") {
+  Newcomer newcomer;
+  newcomer.hear(Message(Decided{{.number = 2, .members = {1, 2}}}));
+  REQUIRE(newcomer.peer.is_member());
+  newcomer.hear(Roster{{{1, fuzz::some_contact().blob()}, {2, fuzz::some_contact().blob()}}});
+  CHECK(!newcomer.peer.known_members().contains(1));
 }
 
 TEST_CASE("shares are complete only if all count the same number of members") {

@@ -145,10 +145,11 @@ Roster Peer::roster() {
 
 void Peer::on(Name /*from*/, const Roster& roster) {
   for (const Address& member : roster.members) Contact::from_blob(member.contact);  // Throws before anything changes.
+  introduce(roster);
+  if (is_member()) return;  // A member knows the others by its view. The roster names that member, too.
   last_roster_ = roster;
   known_members_.clear();
   for (const Address& member : roster.members) known_members_.insert(member.name);
-  introduce(roster);
 }
 
 void Peer::introduce(const Roster& others) {

@@ -47,6 +47,6 @@ without 'who is left out asks elsewhere' 'members_ | elsewhere' 'members_'
 without 'who works in an old view is told' 'if (view < view_.number) send(other, Decided{view_});' ''
 without 'a lost newcomer ends the wait' '.empty()) return true;
   return std::ranges::all_of(now_.admitted,' '.empty()) {}
-  return std::ranges::all_of((now_.admitted & door_) - turned_away_,'
+  return std::ranges::all_of((now_.admitted & pending_) - turned_away_,'
 without 'only one ballot is let pass' 'now_.yield = Yield::has_yielded;' 'now_.yield = Yield::no;'
 exit $missed

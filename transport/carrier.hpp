@@ -11,7 +11,7 @@
 namespace gossamer {
 
 /// A network that the caller brings, such as the caller's MPI. The ranks reach each other by their numbers. So the
-/// ranks exchange no addresses, open no sockets and have no lifelines.
+/// ranks exchange no addresses, open no sockets and have no control connections.
 class Carrier {
  public:
   virtual ~Carrier() = default;

@@ -86,7 +86,7 @@ class Endpoint {
   /// done before its message was lost. Only endpoints with a network of their own report such peers.
   virtual std::optional<int> take_lost_peer() noexcept { return std::nullopt; }
   /// Tells whose fault a lost connection is. While the link is `in_doubt`, progress() is finding that out. Endpoints
-  /// that share their network with the lifelines need not know: the lifelines are then lost, too.
+  /// that share their network with the control connections need not know: the control connections are then lost, too.
   [[nodiscard]] virtual OwnLink link() const noexcept { return OwnLink::up; }
   /// The caller has learnt that `peer` is dead, or has ended. The silence of that peer says nothing about this rank's
   /// link.

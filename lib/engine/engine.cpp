@@ -44,7 +44,7 @@ constexpr int kSleepMilliseconds = 5;
 constexpr auto kSleepBetweenPolls = std::chrono::microseconds(20);  // It applies while a handler must poll.
 
 constexpr auto kCheckInterval = std::chrono::milliseconds(5);
-// The lifelines may take so long to say why a connection was lost.
+// The control connections may take so long to say why a connection was lost.
 constexpr auto kDoubtInterval = std::chrono::milliseconds(500);
 // The last messages of a rank that has said farewell may take so long.
 constexpr auto kLastMessages = std::chrono::seconds(3);
@@ -63,17 +63,17 @@ void watch(int epoll, int fd) {
 
 }  // namespace
 
-Engine::Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& options)
+Engine::Engine(Endpoint& endpoint, FailureDetector* detector, const Options& options)
     : endpoint_(&endpoint),
-      lifelines_(lifelines),
+      detector_(detector),
       options_(options),
       schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))),
-      timeouts_(options.rank, options.timeout_seconds, lifelines, waiting_) {
+      timeouts_(options.rank, options.timeout_seconds, detector, waiting_) {
   if (VirtualTime::active() != nullptr) return;  // A simulated rank has no descriptors and no threads.
   epoll_ = checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1");
   options_.sleeper->add_to(epoll_);
   watch(epoll_, endpoint_->event_fd());
-  if (lifelines_ != nullptr) watch(epoll_, lifelines_->wait_fd());
+  if (detector_ != nullptr) watch(epoll_, detector_->wait_fd());
   if (options_.progress_thread) progress_ = std::thread([this] { progress_loop(); });
 }
 
@@ -408,8 +408,8 @@ void Engine::progress() {
 }
 
 void Engine::poll_failures() {
-  if (lifelines_ == nullptr || !try_to_drive()) return;
-  read_lifelines();
+  if (detector_ == nullptr || !try_to_drive()) return;
+  read_detector();
   stop_driving();
 }
 
@@ -472,12 +472,12 @@ void Engine::check_peers(Clock::time_point now) {
   last_check_ = now;
   timeouts_.on_driven(now);
   schedule_.check(now, std::exchange(silent_, true));
-  if (lifelines_ != nullptr) read_lifelines();
+  if (detector_ != nullptr) read_detector();
   if (!halted_) timeouts_.look_for_long_messages(*endpoint_, now);
   timeouts_.count_answers(now);
   end_doubts(now);
-  if (lifelines_ != nullptr) check_lost_peers(now);
-  if (lifelines_ != nullptr) check_farewells(now);
+  if (detector_ != nullptr) check_lost_peers(now);
+  if (detector_ != nullptr) check_farewells(now);
   if (has_failed_.load(std::memory_order_relaxed)) return;
   if (const auto failure = timeouts_.check(now, with_delays(Timeouts::kRollCallInterval))) fail_all(*failure);
 }
@@ -488,10 +488,10 @@ Clock::duration Engine::with_delays(Clock::duration interval) const noexcept {
   return interval + kRoundTrips * schedule_.round_trip();
 }
 
-/// Once the communicator has failed, only the lifelines tell which ranks die: all ranks then close their connections of
-/// the transport.
-void Engine::read_lifelines() {
-  while (const std::optional<Failure> failure = lifelines_->poll()) {
+/// Once the communicator has failed, only the control connections tell which ranks die: all ranks then close their
+/// connections of the transport.
+void Engine::read_detector() {
+  while (const std::optional<Failure> failure = detector_->poll()) {
     const bool is_death = failure->status == Status::peer && is_other_rank(failure->rank);
     if (has_failed_.load(std::memory_order_relaxed) && is_death) {
       std::lock_guard lock(mutex_);
@@ -521,7 +521,7 @@ void Engine::mark_failed(const Failure& failure) {
   }
   any_failed_.store(true, std::memory_order_release);
   endpoint_->forget(failure.rank);
-  if (lifelines_ != nullptr) lifelines_->announce(failure);
+  if (detector_ != nullptr) detector_->announce(failure);
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
     if (awaits_failed_rank(*wait)) make_ready(*wait);
   }
@@ -535,7 +535,7 @@ void Engine::fail_all(const Failure& failure) {
     has_failed_.store(true);
     if (failure.status == Status::peer && failure.rank >= 0) failed_ranks_.insert(failed_ranks_.begin(), failure.rank);
   }
-  if (lifelines_ != nullptr) lifelines_->announce(failure);
+  if (detector_ != nullptr) detector_->announce(failure);
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) make_ready(*wait);
 }
 
@@ -571,12 +571,12 @@ bool Engine::awaits_failed_rank(const Wait& wait) const noexcept {
 
 // ---- Lost connections ----------------------------------------------------------------------------------------------
 
-/// Returns whether a transfer has failed for a reason that only the lifelines can tell. A lost connection does not say
-/// which rank is to blame: a survivor that gives up because another rank has died closes its connections, too. Nor does
-/// an error of the system: the shared memory of a rank that has died can no longer be opened.
+/// Returns whether a transfer has failed for a reason that only the control connections can tell. A lost connection
+/// does not say which rank is to blame: a survivor that gives up because another rank has died closes its connections,
+/// too. Nor does an error of the system: the shared memory of a rank that has died can no longer be opened.
 bool Engine::in_doubt(const Transfer& transfer) const noexcept {
   const bool may_be_a_death = transfer.status == Status::peer || transfer.status == Status::system;
-  return transfer.state == Transfer::State::done && may_be_a_death && lifelines_ != nullptr &&
+  return transfer.state == Transfer::State::done && may_be_a_death && detector_ != nullptr &&
          !has_failed_.load(std::memory_order_relaxed) && !failed(transfer.peer);
 }
 
@@ -597,11 +597,11 @@ void Engine::end_doubts(Clock::time_point now) {
 void Engine::check_lost_peers(Clock::time_point now) {
   if (has_failed_.load(std::memory_order_relaxed)) return;
   while (const std::optional<int> peer = endpoint_->take_lost_peer()) lost_peers_.emplace_back(*peer, now);
-  for (int rank = 0; !lost_peers_.empty() && rank < lifelines_->size(); ++rank) {
-    if (lifelines_->farewell_of(rank)) endpoint_->forget(rank);
+  for (int rank = 0; !lost_peers_.empty() && rank < detector_->size(); ++rank) {
+    if (detector_->farewell_of(rank)) endpoint_->forget(rank);
   }
   std::erase_if(lost_peers_, [this](const auto& lost) {
-    return failed(lost.first) || !lifelines_->has_reached(lost.first) || lifelines_->farewell_of(lost.first);
+    return failed(lost.first) || !detector_->has_reached(lost.first) || detector_->farewell_of(lost.first);
   });
   for (const auto& [peer, since] : lost_peers_) {
     if (is_doubt_over(peer, now - since)) return on_failure(failure_of_connection(peer, Status::peer));
@@ -624,7 +624,7 @@ Failure Engine::failure_of_connection(int peer, Status status) const {
 void Engine::check_farewells(Clock::time_point now) {
   for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
     if (!wait->call_.awaits_ranks() || !wait->call_.needs_all_ranks() || wait->queued_) continue;
-    const std::optional<Clock::time_point> farewell = lifelines_->farewell_of(wait->transfer_.peer);
+    const std::optional<Clock::time_point> farewell = detector_->farewell_of(wait->transfer_.peer);
     const Clock::time_point since = std::max(wait->since_, timeouts_.counted_from());
     if (!farewell || now - std::max(*farewell, since) < with_delays(kLastMessages)) continue;
     return on_failure({wait->transfer_.peer, Status::peer,

@@ -69,8 +69,8 @@ class Engine {
     std::uint64_t tag_salt = 0;  ///< XORed with every message's tag; the same on all ranks
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
   };
-  /// `endpoint` and `lifelines` outlive the engine. `lifelines` is null where ranks are threads of one process.
-  Engine(Endpoint& endpoint, FailureDetector* lifelines, const Options& options);
+  /// `endpoint` and `detector` outlive the engine. `detector` is null where ranks are threads of one process.
+  Engine(Endpoint& endpoint, FailureDetector* detector, const Options& options);
   ~Engine();
   Engine(const Engine&) = delete;
   Engine& operator=(const Engine&) = delete;
@@ -94,8 +94,8 @@ class Engine {
   }
   /// Makes progress without blocking, unless another thread drives.
   void progress();
-  /// Reads news of failures from the lifelines, unless another thread drives. Moves no messages. For a communicator
-  /// that has failed: it is no longer driven.
+  /// Reads news of failures from the control connections, unless another thread drives. Moves no messages. For a
+  /// communicator that has failed: it is no longer driven.
   void poll_failures();
   /// Makes the progress thread, if there is one, drive also while no job runs, until release() has been called as often
   /// as hold().
@@ -179,7 +179,7 @@ class Engine {
 
   void check_peers(Clock::time_point now);
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;
-  void read_lifelines();
+  void read_detector();
   void on_failure(const Failure& failure);
   [[nodiscard]] bool is_other_rank(int rank) const noexcept { return rank >= 0 && rank != options_.rank; }
   void mark_failed(const Failure& failure);
@@ -192,7 +192,7 @@ class Engine {
   void check_farewells(Clock::time_point now);
 
   Endpoint* endpoint_;
-  FailureDetector* lifelines_;
+  FailureDetector* detector_;
   Options options_;
 
   mutable std::mutex mutex_;                // It guards the members up to failed_ranks_.

@@ -51,8 +51,8 @@ void Timeouts::look_for_long_messages(const Endpoint& endpoint, Clock::time_poin
 /// rank joins must not excuse for ever that it stays away from one: to a call that awaits ranks, messages of calls that
 /// began a timeout later are no answer.
 void Timeouts::count_answers(Clock::time_point now) {
-  if (lifelines_ != nullptr) {
-    if (const std::optional<Clock::time_point> begun = lifelines_->take_progress()) count_progress(*begun, now);
+  if (detector_ != nullptr) {
+    if (const std::optional<Clock::time_point> begun = detector_->take_progress()) count_progress(*begun, now);
   }
   if (!std::exchange(any_answer_, false)) return;
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
@@ -69,8 +69,8 @@ void Timeouts::count_answers(Clock::time_point now) {
 void Timeouts::report_progress(Clock::time_point begun, Clock::time_point now) {
   const Clock::duration interval = timeout() / kLooksPerTimeout;
   const bool is_known = now - reported_at_ < interval && reported_begun_ - begun < interval;
-  if (lifelines_ == nullptr || now - begun < interval || is_known) return;
-  lifelines_->report_progress(begun);
+  if (detector_ == nullptr || now - begun < interval || is_known) return;
+  detector_->report_progress(begun);
   count_progress(begun, now);
 }
 
@@ -89,23 +89,23 @@ std::optional<Failure> Timeouts::check(Clock::time_point now, Clock::duration in
   for (Wait* wait = waiting_; wait != nullptr && counted_from_ <= oldest_allowed; wait = wait->next_) {
     if (wait->since_ <= oldest_allowed && !wait->queued_) overdue = wait;
   }
-  if (overdue != nullptr && lifelines_ == nullptr) return blame_peer(*overdue, now);
-  if (lifelines_ != nullptr && waiting_ != nullptr && (overdue != nullptr || !lifelines_->roll().empty())) {
+  if (overdue != nullptr && detector_ == nullptr) return blame_peer(*overdue, now);
+  if (detector_ != nullptr && waiting_ != nullptr && (overdue != nullptr || !detector_->roll().empty())) {
     return call_roll(overdue, now, interval);
   }
   return std::nullopt;
 }
 
 /// When one rank is missing, all ranks that wait for it, directly or not, reach the timeout together. So the first of
-/// them says over the lifelines which call it is in, which makes all ranks that are in a call say theirs. To blame is a
-/// rank that stays silent; if none does, the ranks that are in another call than most; if all are in one call, the peer
-/// of the overdue wait.
+/// them says over the control connections which call it is in, which makes all ranks that are in a call say theirs. To
+/// blame is a rank that stays silent; if none does, the ranks that are in another call than most; if all are in one
+/// call, the peer of the overdue wait.
 std::optional<Failure> Timeouts::call_roll(const Wait* overdue, Clock::time_point now, Clock::duration interval) {
   // A roll call ends the communicator within three intervals, unless the missing rank has come. An older one is over.
   const bool outdated = overdue != nullptr && now - roll_answered_ > 4 * interval;
-  if (outdated && lifelines_->roll().contains(rank_)) lifelines_->call_roll();
-  if (!lifelines_->roll().contains(rank_)) {
-    lifelines_->answer_roll(longest_call());
+  if (outdated && detector_->roll().contains(rank_)) detector_->call_roll();
+  if (!detector_->roll().contains(rank_)) {
+    detector_->answer_roll(longest_call());
     roll_answered_ = now;
   }
   if (now - roll_answered_ < interval) return std::nullopt;
@@ -113,10 +113,10 @@ std::optional<Failure> Timeouts::call_roll(const Wait* overdue, Clock::time_poin
   const Clock::time_point young = now - timeout() / 2;
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
     const bool long_enough = wait->since_ <= std::min(roll_answered_, young) && !wait->queued_;
-    if (long_enough && !lifelines_->roll().contains(wait->transfer_.peer)) return blame_peer(*wait, now);
+    if (long_enough && !detector_->roll().contains(wait->transfer_.peer)) return blame_peer(*wait, now);
   }
   if (overdue == nullptr || now - roll_answered_ < 3 * interval) return std::nullopt;
-  const std::optional<Minority> minority = minority_of(lifelines_->roll(), lifelines_->size());
+  const std::optional<Minority> minority = minority_of(detector_->roll(), detector_->size());
   if (!minority || !overdue->call_.awaits_ranks()) return blame_peer(*overdue, now);
   return Failure{minority->lowest_rank, Status::timeout,
                  sentence(minority->sentence, ": no answer for ", time_waited(*overdue, now))};

@@ -16,9 +16,9 @@ class Timeouts {
   /// On a network without delay, the ranks may take so long to say which call they are in.
   static constexpr auto kRollCallInterval = std::chrono::milliseconds(500);
 
-  /// `waiting` is the head of the engine's list of waits. `lifelines` may be null. Both outlive this object.
-  Timeouts(int rank, double seconds, FailureDetector* lifelines, Wait* const& waiting) noexcept
-      : rank_(rank), seconds_(seconds), lifelines_(lifelines), waiting_(waiting) {}
+  /// `waiting` is the head of the engine's list of waits. `detector` may be null. Both outlive this object.
+  Timeouts(int rank, double seconds, FailureDetector* detector, Wait* const& waiting) noexcept
+      : rank_(rank), seconds_(seconds), detector_(detector), waiting_(waiting) {}
 
   /// Notes that a call has waited for bytes from or to `peer`, and that they have come or gone.
   void on_answer(int peer, const Call& call);
@@ -44,7 +44,7 @@ class Timeouts {
 
   int rank_;
   double seconds_;
-  FailureDetector* lifelines_;
+  FailureDetector* detector_;
   Wait* const& waiting_;
   Clock::time_point last_driven_ = Clock::now();
   Clock::time_point counted_from_ = last_driven_;

@@ -8,7 +8,7 @@ LoadedStates::Use LoadedStates::use_of(const SavedState& state, const SavedState
                                        std::string_view tensor, std::uint64_t calls) const {
   if (origin.ranks > 0 && rank_ >= origin.ranks) return Use::without_residual;
   const bool one_of_several = !loaded_.empty() && calls == calls_ && origin.ranks == origin_.ranks &&
-                              heir_of(origin) == heir_of(origin_) &&
+                              residual_owner_of(origin) == residual_owner_of(origin_) &&
                               std::ranges::find(loaded_, id_of(state, origin)) == loaded_.end();
   if (!one_of_several) return Use::all;
   const SavedState::Header& now = state.header();

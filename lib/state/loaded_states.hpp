@@ -33,7 +33,7 @@ class LoadedStates {
   void forget() noexcept { loaded_.clear(); }
 
   /// The rank to which the residual of this state falls, if it says whose it is.
-  [[nodiscard]] int heir_of(const SavedState::Origin& origin) const noexcept {
+  [[nodiscard]] int residual_owner_of(const SavedState::Origin& origin) const noexcept {
     return origin.ranks > 0 ? origin.rank % ranks_ : rank_;
   }
 

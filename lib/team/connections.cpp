@@ -20,7 +20,7 @@
 namespace gossamer {
 namespace {
 
-/// What a rank has found out by its lifelines.
+/// What a rank has found out by its control connections.
 struct Findings {
   static constexpr std::size_t kMostDevices = 8;
 
@@ -58,14 +58,14 @@ class Wiring {
         everybody_(peers.everybody),
         neighbours_(peers.neighbours.begin(), peers.neighbours.end()) {}
 
-  Connections connect(Reception reception);
+  Connections connect(Listener listener);
 
  private:
   void connect_by_carrier(Carrier& carrier);
-  void find_ways(Reception reception);
+  void find_ways(Listener listener);
   void note_use_of_ucx();
   std::vector<Findings> exchange_findings();
-  void connect_lifelines(std::vector<int> spares);
+  void connect_detector(std::vector<int> spares);
   Blob tell(const Findings& findings);
   std::vector<Blob> exchange_addresses(FunctionRef<Blob()> make);
   Findings explore();
@@ -85,9 +85,9 @@ class Wiring {
   [[nodiscard]] bool is_near(int rank) const { return host_of(rank) == host_of(bootstrap_.rank()); }
   [[nodiscard]] bool shares_no_host() const;
   [[nodiscard]] bool may_use_rdma() const;
-  /// Addresses are long. So many ranks tell them only to their neighbours, by the lifelines.
+  /// Addresses are long. So many ranks tell them only to their neighbours, by the control connections.
   [[nodiscard]] bool tells_only_neighbours() const {
-    return has_many_ranks(bootstrap_) && made_.lifelines && !bootstrap_.is_of_view();
+    return has_many_ranks(bootstrap_) && made_.detector && !bootstrap_.is_of_view();
   }
 
   Bootstrap& bootstrap_;
@@ -104,7 +104,7 @@ class Wiring {
   bool several_networks_ = false;  // some hosts have several that lead to other hosts
 };
 
-Connections Wiring::connect(Reception reception) {
+Connections Wiring::connect(Listener listener) {
   made_.context = {.rank = bootstrap_.rank(),
                    .size = bootstrap_.size(),
                    .interface = without_rdma_ports(config_.interface),
@@ -117,7 +117,7 @@ Connections Wiring::connect(Reception reception) {
     return std::move(made_);
   }
   if (!find_transport(Spec::parse(config_.transport).name).same_process) {
-    find_ways(std::move(reception));
+    find_ways(std::move(listener));
   } else if (merges_records(places_.size())) {
     add_sure_shortcuts();
   }
@@ -135,26 +135,26 @@ void Wiring::connect_by_carrier(Carrier& carrier) {
   });
 }
 
-void Wiring::find_ways(Reception reception) {
-  if (reception.cards.empty()) {
+void Wiring::find_ways(Listener listener) {
+  if (listener.cards.empty()) {
     const auto open = [&] {
       Blob blob;
-      reception.open(bootstrap_, config_).append_to(blob);
+      listener.open(bootstrap_, config_).append_to(blob);
       return blob;
     };
     for (const Blob& blob : gather_blobs(bootstrap_, open)) {
       ByteReader reader(blob);
-      reception.cards.push_back(Card::take(reader));
+      listener.cards.push_back(Card::take(reader));
     }
   }
-  cards_ = std::move(reception.cards);
+  cards_ = std::move(listener.cards);
   made_.context.any_wants_ucx = std::ranges::any_of(cards_, &Card::wants_ucx);
   note_use_of_ucx();
-  made_.lifelines = std::move(reception.lifelines);
+  made_.detector = std::move(listener.detector);
   const std::vector<Findings> all = exchange_findings();
   made_.round_trip = longest_round_trip(all);
   add_shortcuts(all);
-  if (may_use_rdma()) choose_rdma(std::move(reception.rdma));
+  if (may_use_rdma()) choose_rdma(std::move(listener.rdma));
   if (shares_no_host() && !several_networks_) return;
   made_.endpoint.reset();
   addresses_.clear();
@@ -202,7 +202,7 @@ std::vector<Blob> Wiring::exchange_addresses(FunctionRef<Blob()> make) {
   Blob mine;
   std::vector<Blob> all;
   all_or_none(bootstrap_, [&] { mine = make(); });
-  all_or_none(bootstrap_, [&] { all = made_.lifelines->exchange(mine, kConnectingShare * config_.timeout_seconds); });
+  all_or_none(bootstrap_, [&] { all = made_.detector->exchange(mine, kConnectingShare * config_.timeout_seconds); });
   return all;
 }
 
@@ -227,11 +227,11 @@ void Wiring::choose_rdma(RdmaReport own) {
   if (rdma_.is_used) made_.clear_way = "RDMA";
 }
 
-void Wiring::connect_lifelines(std::vector<int> spares) {
+void Wiring::connect_detector(std::vector<int> spares) {
   std::vector<Blob> addresses;
   std::vector<char> same_host;
   for (std::size_t rank = 0; rank < cards_.size(); ++rank) {
-    addresses.push_back(cards_[rank].lifeline);
+    addresses.push_back(cards_[rank].control_address);
     same_host.push_back(is_near(static_cast<int>(rank)) ? 1 : 0);
   }
   std::vector<int> peers = neighbours_;
@@ -241,7 +241,7 @@ void Wiring::connect_lifelines(std::vector<int> spares) {
       std::erase(spares, witness);
     }
   }
-  made_.lifelines->connect(peers, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
+  made_.detector->connect(peers, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
 }
 
 /// The first ranks connect while the bootstrap still sends to the last ranks, and may wait behind those bytes. A single
@@ -252,7 +252,7 @@ Clock::duration Wiring::longest_round_trip(const std::vector<Findings>& all) {
   if (all_agree || bootstrap_.is_of_view()) return farthest->round_trip;
   bootstrap_.allgather(Blob(1));  // Afterwards all longer messages have arrived.
   Blob mine;
-  append(mine, made_.lifelines->measure_round_trip(Schedule::kFar));
+  append(mine, made_.detector->measure_round_trip(Schedule::kFar));
   const Blob measured = bootstrap_.allgather(mine);
   Clock::duration longest{};
   for (ByteReader reader(measured); reader.remaining() > 0;) longest = std::max(longest, reader.get<Clock::duration>());
@@ -262,9 +262,9 @@ Clock::duration Wiring::longest_round_trip(const std::vector<Findings>& all) {
 Findings Wiring::explore() {
   const std::vector<int> spares =
       without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank(), everybody_));
-  connect_lifelines(spares);
+  connect_detector(spares);
 
-  Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = made_.lifelines->round_trip()};
+  Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = made_.detector->round_trip()};
   const auto is_known = [&](const std::string& device) {
     return device.empty() || std::ranges::find(findings.devices, device) != findings.devices.end();
   };
@@ -276,11 +276,11 @@ Findings Wiring::explore() {
       findings.sees_files &= cards_[static_cast<std::size_t>(neighbour)].file.is_visible();
       continue;
     }
-    note(made_.lifelines->device_to(neighbour));
+    note(made_.detector->device_to(neighbour));
   }
   for (const int spare : spares) {
-    findings.has_shortcuts &= made_.lifelines->has_reached(spare);
-    const std::string device = made_.lifelines->device_to(spare);
+    findings.has_shortcuts &= made_.detector->has_reached(spare);
+    const std::string device = made_.detector->device_to(spare);
     if (is_known(device)) continue;
     findings.has_shortcuts &= findings.device_of_shortcuts.empty() || findings.device_of_shortcuts == device;
     findings.device_of_shortcuts = device;
@@ -314,7 +314,7 @@ void Wiring::add_shortcuts(const std::vector<Findings>& all) {
   }
   if (made_.without_shortcut < 0) make_shortcuts();
   const std::vector<int> more = without_neighbours(made_.shortcuts.peers());
-  made_.lifelines->keep_spares(more);
+  made_.detector->keep_spares(more);
   neighbours_.insert(neighbours_.end(), more.begin(), more.end());
 }
 
@@ -356,7 +356,7 @@ std::unique_ptr<Endpoint> Wiring::open_transport(const std::vector<int>& peers) 
   Routes routes;
   const std::vector<std::string>& devices = made_.context.devices;
   for (const int neighbour : peers) {
-    const auto device = std::ranges::find(devices, made_.lifelines->device_to(neighbour));
+    const auto device = std::ranges::find(devices, made_.detector->device_to(neighbour));
     routes[neighbour] = device == devices.end() ? 0 : static_cast<std::size_t>(device - devices.begin());
   }
   std::vector<std::unique_ptr<Endpoint>> endpoints;
@@ -394,8 +394,8 @@ void Wiring::reach_neighbours() {
   } catch (const Error& error) {
     // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
     // calls already must not take this rank's timeout for their own.
-    if (made_.lifelines)
-      made_.lifelines->announce({-1, bootstrap_.is_of_view() ? Status::peer : error.status(), error.what()});
+    if (made_.detector)
+      made_.detector->announce({-1, bootstrap_.is_of_view() ? Status::peer : error.status(), error.what()});
     throw;
   }
 }
@@ -403,8 +403,8 @@ void Wiring::reach_neighbours() {
 }  // namespace
 
 void Card::append_to(Blob& blob) const {
-  append_counted(blob, lifeline);
-  if (lifeline.empty()) return;
+  append_counted(blob, control_address);
+  if (control_address.empty()) return;
   append_number(blob, (wants_ucx ? 1U : 0U) | (expects_rdma ? 2U : 0U) | (allows_tcp ? 4U : 0U));
   append_number(blob, static_cast<std::uint32_t>(file.process));
   append_number(blob, static_cast<std::uint32_t>(file.descriptor));
@@ -414,8 +414,8 @@ void Card::append_to(Blob& blob) const {
 
 Card Card::take(ByteReader& reader) {
   Card card;
-  append_bytes(card.lifeline, take_counted(reader));
-  if (card.lifeline.empty()) return card;
+  append_bytes(card.control_address, take_counted(reader));
+  if (card.control_address.empty()) return card;
   const std::uint64_t flags = take_number(reader);
   card.wants_ucx = (flags & 1U) != 0;
   card.expects_rdma = (flags & 2U) != 0;
@@ -425,14 +425,14 @@ Card Card::take(ByteReader& reader) {
   return card;
 }
 
-Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
+Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
   const std::string device = config.interface.empty() ? bootstrap.device() : config.interface;
   auto network = bootstrap.port ? control_by_lines(bootstrap.port, device)
                                 : control_by_sockets(bootstrap.rank(), device, config.secret);
-  lifelines = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.alarm);
-  card.lifeline = lifelines->address();
+  detector = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.alarm);
+  card.control_address = detector->address();
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
@@ -445,8 +445,8 @@ Card Reception::open(const Bootstrap& bootstrap, const Config& config) {
 }
 
 Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
-                          Reception reception) {
-  return Wiring(bootstrap, config, places, peers).connect(std::move(reception));
+                          Listener listener) {
+  return Wiring(bootstrap, config, places, peers).connect(std::move(listener));
 }
 
 }  // namespace gossamer

@@ -19,7 +19,7 @@ namespace gossamer {
 
 /// How a rank reaches its neighbours.
 struct Connections {
-  std::unique_ptr<FailureDetector> lifelines;  ///< null where ranks are threads of one process
+  std::unique_ptr<FailureDetector> detector;  ///< null where ranks are threads of one process
   std::unique_ptr<Endpoint> endpoint;
   EndpointContext context;       ///< with which the endpoint has been opened
   Clock::duration round_trip{};  ///< the longest between neighbours, of any rank
@@ -41,7 +41,7 @@ struct Card {
   void append_to(Blob& blob) const;
   static Card take(ByteReader& reader);
 
-  Blob lifeline;              ///< see FailureDetector::address()
+  Blob control_address;       ///< see FailureDetector::address()
   OpenFile file;              ///< that ranks see if they may open this rank's files
   bool wants_ucx = false;     ///< see Site::reason_for_ucx
   bool expects_rdma = false;  ///< see RdmaOffer::is_relevant()
@@ -49,11 +49,11 @@ struct Card {
 };
 
 /// Where neighbours find this rank until they have connected.
-struct Reception {
+struct Listener {
   /// Opens it, unless ranks are threads of one process. Throws `system`.
   Card open(const Bootstrap& bootstrap, const Config& config);
 
-  std::unique_ptr<FailureDetector> lifelines;
+  std::unique_ptr<FailureDetector> detector;
   Fd witness;               ///< the card's file
   std::vector<Card> cards;  ///< of all ranks, once they have exchanged them
   RdmaReport rdma;          ///< this rank's, before the probe
@@ -63,14 +63,14 @@ struct Reception {
 /// the ranks that wait for it in the bootstrap run into the timeout.
 constexpr double kConnectingShare = 0.8;
 
-/// Connects this rank to its peers. First by lifelines: they tell the transport over which network devices the ranks
-/// reach each other, and whether those of a host may share memory. Ranks with RDMA ports then try where these lead.
-/// Then by the configured transport, until a message has come from every neighbour. Collective and blocking. If it
-/// fails on one rank, all ranks throw.
+/// Connects this rank to its peers. First by control connections: they tell the transport over which network devices
+/// the ranks reach each other, and whether those of a host may share memory. Ranks with RDMA ports then try where these
+/// lead. Then by the configured transport, until a message has come from every neighbour. Collective and blocking. If
+/// it fails on one rank, all ranks throw.
 ///
-/// `reception`: without cards the ranks open and exchange them here. A member of a view may return
-/// before another fails, which its lifelines then report.
+/// `listener`: without cards the ranks open and exchange them here. A member of a view may return
+/// before another fails, which its control connections then report.
 Connections connect_ranks(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, const Peers& peers,
-                          Reception reception = {});
+                          Listener listener = {});
 
 }  // namespace gossamer

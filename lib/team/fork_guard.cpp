@@ -20,8 +20,8 @@ void in_parent() noexcept {
   mutex.unlock();
 }
 void in_new_child() noexcept {
-  for (const FailureDetector* lifelines : guarded) {
-    if (lifelines != nullptr) lifelines->close_copies();
+  for (const FailureDetector* detector : guarded) {
+    if (detector != nullptr) detector->close_copies();
   }
   guarded.clear();
   ++forks;
@@ -30,16 +30,16 @@ void in_new_child() noexcept {
 
 }  // namespace
 
-ForkGuard::ForkGuard(const FailureDetector* lifelines) : lifelines_(lifelines), forks_(forks) {
+ForkGuard::ForkGuard(const FailureDetector* detector) : detector_(detector), forks_(forks) {
   static const int registered = pthread_atfork(before_fork, in_parent, in_new_child);
   if (registered != 0) fail(Status::memory, "no memory for a handler of fork()");
   const std::lock_guard lock(mutex);
-  guarded.push_back(lifelines);
+  guarded.push_back(detector);
 }
 
 ForkGuard::~ForkGuard() {
   const std::lock_guard lock(mutex);
-  guarded.erase(std::ranges::find(guarded, lifelines_));
+  guarded.erase(std::ranges::find(guarded, detector_));
 }
 
 bool ForkGuard::in_child() const noexcept {

@@ -5,12 +5,12 @@
 namespace gossamer {
 
 /// Tells a process that was forked from this one that the communicator is not its own, and closes its copies of the
-/// lifelines. These would keep the connections open when this process dies, so that no neighbour would notice the
-/// death.
+/// control connections. These would keep the connections open when this process dies, so that no neighbour would notice
+/// the death.
 class ForkGuard {
  public:
-  /// `lifelines` must outlive this object, and be connected; null if there are none.
-  explicit ForkGuard(const FailureDetector* lifelines);
+  /// `detector` must outlive this object, and be connected; null if there are none.
+  explicit ForkGuard(const FailureDetector* detector);
   ~ForkGuard();
   ForkGuard(const ForkGuard&) = delete;
   ForkGuard& operator=(const ForkGuard&) = delete;
@@ -19,7 +19,7 @@ class ForkGuard {
   [[nodiscard]] bool in_child() const noexcept;
 
  private:
-  const FailureDetector* lifelines_;
+  const FailureDetector* detector_;
   unsigned forks_;
 };
 

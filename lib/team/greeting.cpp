@@ -58,11 +58,11 @@ class Greetings {
   [[nodiscard]] Endpoint& endpoint() const noexcept { return *connections_.endpoint; }
 
   void sleep(const Deadline& deadline) const {
-    FailureDetector* const lifelines = connections_.lifelines.get();
+    FailureDetector* const detector = connections_.detector.get();
     std::vector<pollfd> ready = {{endpoint().event_fd(), POLLIN, 0}};
-    if (lifelines != nullptr) {
-      if (const std::optional<Failure> failure = lifelines->poll()) throw Error(failure->status, failure->sentence);
-      ready.push_back({lifelines->wait_fd(), POLLIN, 0});
+    if (detector != nullptr) {
+      if (const std::optional<Failure> failure = detector->poll()) throw Error(failure->status, failure->sentence);
+      ready.push_back({detector->wait_fd(), POLLIN, 0});
     }
     constexpr double kTurnSeconds = 0.1;
     wait_for(ready, std::min(deadline.remaining_seconds(), kTurnSeconds));
@@ -86,7 +86,7 @@ void greet(const Connections& connections, std::span<const int> neighbours, doub
     fail(status, "rank ", missing->neighbour, " and rank ", context.rank, " have met, but ", what, " over RDMA port ",
          context.rdma.ports.front(), "; transport=tcp does without RDMA");
   }
-  const std::string met = connections.lifelines ? connections.lifelines->device_to(missing->neighbour) : "";
+  const std::string met = connections.detector ? connections.detector->device_to(missing->neighbour) : "";
   fail(status, "rank ", missing->neighbour, " and rank ", context.rank, " have met", met.empty() ? "" : " over " + met,
        ", but ", what,
        context.interface.empty() ? "; interface=<device> chooses the network"

@@ -8,7 +8,7 @@ namespace gossamer {
 
 /// Exchanges an empty message with each neighbour: a network that swallows packets shows now, not in the first call.
 /// Blocking. Throws `timeout` or `system`, naming a neighbour from which nothing came, or the failure of which the
-/// lifelines tell.
+/// control connections tell.
 void greet(const Connections& connections, std::span<const int> neighbours, double timeout_seconds);
 
 }  // namespace gossamer

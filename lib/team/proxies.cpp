@@ -97,17 +97,17 @@ void connect_proxies(TeamCall& call) {
   const std::vector<int> peers = unconnected_peers(team);
   if (std::ranges::max(call.gather(peers.size())) > 0) {
     TeamBootstrap bootstrap(call);
-    Reception reception;
-    reception.rdma.had_rdma = team.has_rdma;
+    Listener listener;
+    listener.rdma.had_rdma = team.has_rdma;
     Connections added;
     try {
-      added = connect_ranks(bootstrap, team.config, team.places, {peers}, std::move(reception));
+      added = connect_ranks(bootstrap, team.config, team.places, {peers}, std::move(listener));
     } catch (const Error& error) {
       fail(error.status(), "a sharded tensor needs connections between all hosts: ", error.what());
     }
     team.endpoint_with_proxies = std::make_unique<JoinedEndpoints>(team, std::move(added.endpoint), peers);
     CoroutineHome home;
-    team.engine->run(home, take_connections(home, team, added.lifelines.get()));
+    team.engine->run(home, take_connections(home, team, added.detector.get()));
   }
   team.reaches_proxies = true;
 }

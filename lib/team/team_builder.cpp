@@ -99,7 +99,7 @@ class TeamBuilder {
   /// This is the first step, in which no other rank takes part.
   void introduce(Introduction& mine, const Place& place);
   /// These are all other steps. `all` has the introductions by rank.
-  void build(const std::vector<Introduction>& all, Reception reception);
+  void build(const std::vector<Introduction>& all, Listener listener);
 
   /// This is the first of those steps.
   void compare_configurations(const std::vector<Introduction>& all);
@@ -112,7 +112,7 @@ class TeamBuilder {
   void share_memory(const Links& links);
   void mix_by_hosts(const Links& links);
   [[nodiscard]] std::vector<int> shortcut_members() const;
-  void connect(Reception reception);
+  void connect(Listener listener);
   void warn_of_clear_data(std::string_view way);
   void warn_of_cut_buffers();
   void mind_nccl_between_hosts();
@@ -128,16 +128,16 @@ class TeamBuilder {
   bool has_default_topology_ = true;  // No rank names one. The configuration is equal to that of topology=ring.
 };
 
-void TeamBuilder::build(const std::vector<Introduction>& all, Reception reception) {
+void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener) {
   compare_configurations(all);
   open_traces(all);
-  for (const Introduction& each : all) reception.cards.push_back(each.card);
+  for (const Introduction& each : all) listener.cards.push_back(each.card);
   team_.port = bootstrap_.port;
   team_.device = bootstrap_.device();
   team_.carrier = bootstrap_.carrier;
   const Links links = choose_topology();
   share_memory(links);
-  connect(std::move(reception));
+  connect(std::move(listener));
   if (is_automatic(config_.codec))
     team_.codec_costs =
         before_ != nullptr ? inherit_costs(bootstrap_, *before_) : measure_codecs(bootstrap_, team_, links);
@@ -254,7 +254,7 @@ std::vector<int> TeamBuilder::shortcut_members() const {
   return members;
 }
 
-void TeamBuilder::connect(Reception reception) {
+void TeamBuilder::connect(Listener listener) {
   const std::vector<int> neighbours = team_.neighbours();
   const std::vector<int> members = shortcut_members();
   // Registrations and barriers go between all ranks, also where the ranks of a host share memory.
@@ -263,7 +263,7 @@ void TeamBuilder::connect(Reception reception) {
   const Peers peers{neighbours, members, needs_everybody ? team_.owners : std::span<const int>()};
   Connections connections;
   try {
-    connections = connect_ranks(bootstrap_, config_, team_.places, peers, std::move(reception));
+    connections = connect_ranks(bootstrap_, config_, team_.places, peers, std::move(listener));
   } catch (const Error& error) {
     if (neighbours.size() <= team_.topology->neighbours(team_.rank).size() || !config_.is_isotropic) throw;
     fail(error.status(), error.what(), ". outer=iso connects all hosts with each other; if only the topology's ",
@@ -280,7 +280,7 @@ void TeamBuilder::connect(Reception reception) {
   warn_of_cut_buffers();
   team_.has_rdma = !connections.context.rdma.peers.empty();
   team_.shortcuts = std::move(connections.shortcuts);
-  team_.failure_detector = std::move(connections.lifelines);
+  team_.failure_detector = std::move(connections.detector);
   team_.endpoint = std::move(connections.endpoint);
   team_.fork_guard.emplace(team_.failure_detector.get());
   start_engine(neighbours);
@@ -429,8 +429,8 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
 std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> configuration, const Team* before) {
   std::unique_ptr<Team> team;
   std::optional<TeamBuilder> builder;
-  Reception reception;
-  reception.rdma.had_rdma = before != nullptr && before->has_rdma;
+  Listener listener;
+  listener.rdma.had_rdma = before != nullptr && before->has_rdma;
   const auto introduce = [&] {
     Introduction mine;
     team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
@@ -440,11 +440,11 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     builder->introduce(mine, own_place(bootstrap, before));
     const bool has_network = !find_transport(Spec::parse(team->config.transport).name).same_process;
     if (team->config.survives && has_network && !bootstrap.carrier) bootstrap.port = open_port_of_rank(team->config);
-    mine.card = reception.open(bootstrap, team->config);
+    mine.card = listener.open(bootstrap, team->config);
     return mine.blob();
   };
   const std::vector<Introduction> all = gather_introductions(bootstrap, introduce);
-  builder->build(all, std::move(reception));
+  builder->build(all, std::move(listener));
   return team;
 }
 

@@ -294,21 +294,21 @@ void connect_lines(Line& one, Line& other) {
     line->read(frames, Clock::now());
     line->judge(Seconds(60), Clock::now());
   }
-  promise(one.reach() == Reach::found, "two lines find each other");
+  promise(one.reach() == Reach::alive, "two lines find each other");
 }
 
 enum EnvelopeMove : std::uint8_t { envelope_comes, is_founded, has_summed, is_lost, has_died, envelope_moves };
 
 constexpr std::uint64_t kGroup = 1;
-constexpr Name kKnocker = 4;
+constexpr Name kNewcomer = 4;
 
 /// The process has the name 1. It is a newcomer, unless its first move founds a group with the names 2 and 3.
 void read_envelopes(Bytes input) {
   Lines lines(identity_of(1), listen_on_loopback(), "", 60);
   Peer peer(lines);
-  const Identity knocker = identity_of(kKnocker);
+  const Identity knocker = identity_of(kNewcomer);
   Line way_to_peer(knocker, 1);
-  connect_lines(peer.lines().to(kKnocker), way_to_peer);
+  connect_lines(peer.lines().to(kNewcomer), way_to_peer);
   peer.lines().affiliate({kGroup, {}});
   peer.describe_program("", 0);
   peer.ballots().hold(0);
@@ -328,7 +328,7 @@ void read_envelopes(Bytes input) {
     promise(view.members.size() <= kMostMembers, "a view keeps the limit");
     promise(Names(view.members).size() == view.members.size(), "a member has one rank");
     promise(peer.contacts().size() <= view.members.size() && peer.missing_line().size() < 4096, "words are short");
-    if (const std::optional<std::vector<Share>> shares = peer.intake().take(peer.intake().feed().step)) {
+    if (const std::optional<std::vector<Share>> shares = peer.share_inbox().take(peer.share_inbox().transfer().step)) {
       for (const Share& share : *shares) promise(share.rank < shares->size(), "each share has a place");
     }
   }
@@ -340,19 +340,19 @@ Input envelopes_of(bool is_founder) {
     add_move(script, static_cast<unsigned>(from - 2), envelope_comes, pack(Envelope{kGroup, std::move(content)}));
   };
   const Blob contact = some_contact().short_blob();
-  const View second{.number = 2, .members = {1, 2, kKnocker}, .step = is_founder ? 1U : 0U};
+  const View second{.number = 2, .members = {1, 2, kNewcomer}, .step = is_founder ? 1U : 0U};
   if (is_founder) {
     add_move(script, 0, is_founded);
-    add(kKnocker, Knock{.program = fnv1a("", 0), .step = 1, .holds = true, .unreached = Names({2})});
+    add(kNewcomer, JoinRequest{.program = fnv1a("", 0), .step = 1, .holds = true, .unreached = Names({2})});
     add_move(script, 0, has_summed);
     for (const Name member : {2, 3}) add(member, Message(Summed{1, 0, {}, {}}));
     add(3, Farewell{1, {1, 0}, 1});
     add_move(script, 1, has_died);
-    add(2, Message(Promise{.view = 1, .ballot = {1, 1}, .accepted_in = {}, .accepted = {}, .dead = {}, .door = {}}));
+    add(2, Message(Promise{.view = 1, .ballot = {1, 1}, .accepted_in = {}, .accepted = {}, .dead = {}, .pending = {}}));
     add(2, Message(Accepted{1, {1, 1}}));
   } else {
     add(2, Roster{{{2, contact}, {3, contact}}});
-    add(2, Referral{{kKnocker, contact}});
+    add(2, Referral{{kNewcomer, contact}});
     for (const std::uint32_t rank : {0, 1}) add(2 + rank, Share{{1, 0}, 0, rank, 2, Blob(3), {{{"int8", Blob(2)}}}});
     add(3, Refusal{"another\nprogram"});
     add(2, Message(Decided{second}));

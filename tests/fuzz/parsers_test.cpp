@@ -80,7 +80,7 @@ TEST_CASE("shares are complete only if all count the same number of members") {
     Newcomer newcomer;
     newcomer.hear(Share{{1, 0}, 0, 0, 2, {}, {}});
     newcomer.hear(Share{{1, 0}, 0, rank, ranks, {}, {}});
-    return newcomer.peer.intake().take(0).has_value();
+    return newcomer.peer.share_inbox().take(0).has_value();
   };
   CHECK(are_complete(1, 2));
   CHECK(!are_complete(5, 6));

@@ -48,7 +48,7 @@ class Phases(unittest.TestCase):
                     self.others_go_on(fleet, [members[rank]])
 
     def test_of_the_newcomer_in_a_hand_over(self):
-        for plan in "dial:10", "knock:1", "knock:4", "knock:7", "entry:1", "entry:5", "sum:1", "summed:2":
+        for plan in "dial:10", "join:1", "join:4", "join:7", "entry:1", "entry:5", "sum:1", "summed:2":
             with self.subTest(plan), Fleet(CONFIG, weights=WEIGHTS) as fleet:
                 fleet.found(3)
                 self.others_go_on(fleet, [fleet.start(die=plan)])

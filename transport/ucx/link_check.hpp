@@ -9,9 +9,9 @@
 
 namespace gossamer::ucx {
 
-/// Finds out whose link has failed when a connection over RDMA is lost. The lifelines cannot tell, since they use
-/// another network. The check sends an empty message to each witness, whose adapter acknowledges the message whatever
-/// the witness is doing.
+/// Finds out whose link has failed when a connection over RDMA is lost. The control connections cannot tell, since they
+/// use another network. The check sends an empty message to each witness, whose adapter acknowledges the message
+/// whatever the witness is doing.
 class LinkCheck {
  public:
   explicit LinkCheck(const RdmaPlan& plan);

@@ -59,7 +59,8 @@ constexpr std::array kRdma = {
     /// Soft-RoCE takes UCX's 7 for "without end", and would never report a lost link.
     Setting{"RC_RETRY_COUNT", "6", {"7"}},
     /// UCX's keepalive needs answers from the peer's software, and so takes a rank that is stopped for dead. The
-    /// lifelines notice deaths, the adapter notices a lost link, and `timeout` alone decides about a rank that stalls.
+    /// control connections notice deaths, the adapter notices a lost link, and `timeout` alone decides about a rank
+    /// that stalls.
     Setting{"KEEPALIVE_INTERVAL", "inf", {"20000000.00us", "60000000.00us"}},
 };
 /// UCX 1.22 looks for the routes of all ports at the device of the first port that it has asked about. The probe finds

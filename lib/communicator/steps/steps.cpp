@@ -1,13 +1,10 @@
 #include "lib/communicator/steps/steps.hpp"
 
-#include <cstring>
-
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/team/own_port.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
-#include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
@@ -48,57 +45,9 @@ Config with_secret(Config config) {
   return config;
 }
 
-/// A newcomer has this team until it is let in. The team opens no port of its own.
-std::unique_ptr<Team> team_of_one(Config config, std::shared_ptr<group::Port> port) {
-  const auto copy = [](void*, const void* mine, void* all, std::size_t bytes) {
-    std::memcpy(all, mine, bytes);
-    return 0;
-  };
-  config.trace.clear();
-  const std::unique_ptr<Bootstrap> alone = callback_bootstrap({0, 1, copy, nullptr});
-  alone->port = std::move(port);
-  return build_team(*alone, [&] { return config; });
-}
-
 bool owes_exchange(const TensorSlot* slot) {
   const Fragments* const parts = slot->tensor->fragments();
   return parts != nullptr && parts->owed();
-}
-
-std::uint64_t checksum_of_common_models(const Communicator& comm) {
-  std::uint64_t sum = 0;
-  for (const TensorSlot* const slot : comm.tensors().registered()) {
-    if (const MoveJournal* const journal = slot->tensor->journal()) sum += journal->checksum();
-  }
-  return sum;
-}
-
-/// A newcomer has registered its tensors alone, and may have chosen other codecs than the members have.
-void take_over(std::span<const CarriedTensor> carried, Communicator& comm,
-               FunctionRef<std::unique_ptr<Team>()> make_team) {
-  const std::vector<TensorSlot*> slots = comm.tensors().registered();
-  const auto codec_of = [](const TensorSlot* slot) { return slot->tensor->plan().registered_codec(); };
-  if (std::ranges::equal(carried, slots, {}, &CarriedTensor::codec, codec_of)) {
-    for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*slots[i]->tensor).restore(carried[i].state);
-  } else {
-    comm.change_team(make_team(), carried);
-  }
-  for (const TensorSlot* const slot : slots) {
-    Fragments* const parts = slot->tensor->fragments();
-    if (owes_exchange(slot)) parts->owe_as_newcomer(parts->owed());
-  }
-}
-
-void expect_group(const Peer& peer) {
-  if (peer.has_group_ended()) fail(Status::peer, "all members have ended before this process could join them");
-}
-
-bool reaches_all_members(Peer& peer) {
-  const auto is_reached = [&](group::Name member) {
-    const auto line = peer.lines().all().find(member);
-    return line != peer.lines().all().end() && line->second.reach() == group::Reach::found;
-  };
-  return !peer.known_members().empty() && std::ranges::all_of(peer.known_members(), is_reached);
 }
 
 }  // namespace
@@ -155,7 +104,7 @@ void Steps::keep(const std::string& name, MutableBytes memory) {
 }
 
 void Steps::forget(const TensorSlot& slot) {
-  calls_.forget(slot);
+  step_log_.forget(slot);
   is_described_ = false;
 }
 
@@ -173,7 +122,7 @@ void Steps::describe_program() {
       text += sentence(", packed matrices of hash ", matrices.hash(0));
     text += sentence(slot->codec.empty() ? "" : ", codec ", slot->codec, "\n");
   }
-  feeds_.state_bytes = kept_.bytes();
+  state_transfer_.state_bytes = kept_.bytes();
   peer_->with([&](Peer& peer) { peer.describe_program(text + kept_.describe(), kept_.bytes()); });
 }
 
@@ -191,8 +140,8 @@ void Steps::warn_of_other_groups() {
   }
 }
 
-Standing Steps::standing() {
-  return peer_->look([](Peer& peer) { return Standing(peer); });
+GroupStatus Steps::group_status() {
+  return peer_->look([](Peer& peer) { return GroupStatus(peer); });
 }
 
 /// The last team would keep the port open.
@@ -226,24 +175,27 @@ Steps::Step Steps::begin() {
   has_begun_ = true;
   or_leave([this] {
     // The members may have reset their tensors for new weights, which a follower gets only with a new state.
-    if (joining_ && joining_->common_models && joining_->common_models != checksum_of_common_models(*comm_))
-      begin_anew();
+    if (newcomer_ && newcomer_->has_reset_tensors()) begin_anew();
     for (;;) {
       describe_program();
-      if (joining_ && !join()) return;
-      const Standing now = standing();
+      if (const std::optional<std::uint64_t> followed = newcomer_ ? newcomer_->begin_step() : std::nullopt) {
+        step_ = {*followed, 0, -1, newcomer_->members()};
+        return;
+      }
+      const GroupStatus now = group_status();
       if (now.is_out) {
         begin_anew();
         continue;
       }
+      newcomer_.reset();
       const std::uint64_t batch = now.view.first_batch(now.step) + static_cast<std::uint64_t>(now.rank);
       step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
       peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
       warn_of_other_groups();
-      return feeds_.begin_step(*peer_, now, kept_, *comm_);
+      return state_transfer_.begin_step(*peer_, now, kept_, *comm_);
     }
   });
-  calls_.begin(feeds_.any());
+  step_log_.begin(state_transfer_.any());
   in_step_ = true;
   return step_;
 }
@@ -255,29 +207,32 @@ void Steps::post(const Exchange& wanted, Communicator::Form form) {
     if (!is_mean && tensor.gossip() == nullptr) tensor.expect_mix_between_ranks();
     can_be_followed_ &= is_mean && !tensor.role().bucket;
   }
-  post([&](StepCalls::Fate fate) { calls_.post(wanted, form, fate); });
+  post([&](StepLog::Fate fate) { step_log_.post(wanted, form, fate); });
 }
 
 void Steps::post(const AverageList& list, Communicator::Form form) {
-  post([&](StepCalls::Fate fate) { calls_.post(list, form, fate); });
+  post([&](StepLog::Fate fate) { step_log_.post(list, form, fate); });
 }
 
-void Steps::post(FunctionRef<void(StepCalls::Fate)> to_calls) {
+void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
   const bool can_be_made = peer_->look([this](Peer& peer) {
     const group::Ballots& ballots = peer.ballots();
     return ballots.view().number == entered_ && !ballots.is_ending() && ballots.admitted().empty();
   });
-  using Fate = StepCalls::Fate;
-  to_calls(joining_ ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
-  if (!joining_) peer_->look([this](Peer& peer) { peer.reach({step_.number, calls_.exchanges()}); });
+  using Fate = StepLog::Fate;
+  to_log(newcomer_ ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
+  if (!newcomer_) peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); });
 }
 
 void Steps::end() {
   if (!in_step_ && !failure_) fail(Status::argument, "no step has begun: call goss_step_begin first");
-  calls_.expect_collected();
+  step_log_.expect_collected();
   in_step_ = false;
   or_leave([this] {
-    if (joining_) return end_as_follower();
+    if (newcomer_) {
+      if (!newcomer_->end_step(step_log_)) begin_anew();
+      return;
+    }
     try {
       if (end_as_member()) return;
     } catch (const Error& error) {
@@ -286,10 +241,10 @@ void Steps::end() {
       const bool may_be_out = error.status() == Status::timeout || error.status() == Status::peer;
       if (!may_be_out || !peer_->wait(kNewsSeconds, [](Peer& peer) { return peer.ballots().is_out(); })) throw;
     }
-    calls_.restore();
+    step_log_.restore();
     begin_anew();
   });
-  if (const std::optional<Error> error = calls_.common_error()) throw Error(*error);
+  if (const std::optional<Error> error = step_log_.common_error()) throw Error(*error);
 }
 
 // ---- The end of a step ---------------------------------------------------------------------------------------------
@@ -298,8 +253,8 @@ void Steps::end() {
 bool Steps::end_as_member() {
   peer_->look([this](Peer& peer) { peer.reach({step_.number, group::Position::kAtEnd}); });
   Setbacks setbacks(config_.timeout_seconds);
-  Standing now = standing();
-  for (; now.step == step_.number; now = standing()) {
+  GroupStatus now = group_status();
+  for (; now.step == step_.number; now = group_status()) {
     if (now.is_out) return false;
     if (now.is_changing) {
       await_view(now);
@@ -320,23 +275,23 @@ bool Steps::end_as_member() {
     }
   }
   drops_ = 0;
-  feeds_.end_step(*peer_, now, results_.bytes, *comm_);
+  state_transfer_.end_step(*peer_, now, results_.bytes, *comm_);
   // Not those of the newest view, which some members may know already and others not.
   step_.rank = comm_->team().rank;
   step_.size = comm_->team().size;
   return true;
 }
 
-void Steps::make_sums(const Standing& now) {
+void Steps::make_sums(const GroupStatus& now) {
   if (entered_ != now.view.number) {
     enter(now);
-    calls_.repeat();
+    step_log_.repeat();
   }
-  calls_.expect_results(*comm_);
-  results_ = feeds_.any() ? calls_.results() : StepCalls::Results();
+  step_log_.expect_results(*comm_);
+  results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 
-void Steps::enter(const Standing& now) {
+void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
   Config config = config_;
   if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
@@ -344,7 +299,7 @@ void Steps::enter(const Standing& now) {
   comm_->team().engine->abort({-1, Status::peer, "the members have changed"});  // The next team needs the connections.
   std::unique_ptr<Team> team = build_team(
       *peer_->bootstrap(now.view.number), [&] { return config; }, &comm_->team());
-  calls_.change_team(*comm_, std::move(team));
+  step_log_.change_team(*comm_, std::move(team));
   entered_ = now.view.number;
   const Log log(now.rank, config_.log);
   log.info("view ", entered_, " has ", comm_->team().size, " members from step ", now.step, " on; entered in ",
@@ -360,17 +315,18 @@ void Steps::enter(const Standing& now) {
 }
 
 /// Says that this member has all sums, and waits until all have, or the view ends.
-void Steps::await_sums(const Standing& now) {
+void Steps::await_sums(const GroupStatus& now) {
   constexpr double kProgressSeconds = 0.05;
   const auto is_over = [&](Peer& peer) {
     const group::Ballots& ballots = peer.ballots();
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_ending() ||
            ballots.is_out();
   };
-  const Feeds::Moment moment{can_be_followed_ && !results_.is_inflated,
-                             feeds_.any() && std::ranges::any_of(comm_->tensors().registered(), owes_exchange)};
+  const StateTransfer::Moment moment{
+      can_be_followed_ && !results_.is_inflated,
+      state_transfer_.any() && std::ranges::any_of(comm_->tensors().registered(), owes_exchange)};
   peer_->with([&](Peer& peer) {
-    if (!is_over(peer)) peer.ballots().say_summed(feeds_.ready(peer, now.step, moment));
+    if (!is_over(peer)) peer.ballots().say_summed(state_transfer_.ready(peer, now.step, moment));
   });
   // A send over RDMA is done before its message has arrived, and only the sender's endpoint learns of a loss. So the
   // engine must go on, and tell the member that waits for such a message.
@@ -388,7 +344,7 @@ void Steps::await_sums(const Standing& now) {
 }
 
 /// Waits for the vote, and before that for newcomers, as long as their programs say that they wait, too.
-void Steps::await_view(const Standing& now) {
+void Steps::await_view(const GroupStatus& now) {
   constexpr double kTurnSeconds = 1;
   const auto is_over = [&](Peer& peer) {
     const group::Ballots& ballots = peer.ballots();
@@ -412,11 +368,11 @@ void Steps::await_view(const Standing& now) {
   }
 }
 
-// ---- A process that is no member gets the group's state, follows the members, and is let in -------------------------
+// ---- Becoming a newcomer --------------------------------------------------------------------------------------------
 
 void Steps::become_newcomer() {
   comm_ = std::make_unique<Communicator>(team_of_one(config_, port()));
-  joining_ = Joining();
+  newcomer_.emplace(*peer_, config_, kept_, *comm_, true);
 }
 
 /// Each attempt of a newcomer that cannot work with the members holds them up. The first may have failed by chance.
@@ -427,21 +383,21 @@ void Steps::count_drop() {
        " times, and could make no sum with it", setback_.empty() ? " in time" : ": " + setback_);
 }
 
-/// Under a new name, with the old one's acquaintances.
+/// Makes this process a newcomer with a new name. It keeps the addresses of the processes that it knows.
 void Steps::begin_anew() {
   count_drop();
-  if (!joining_) Log(comm_->team().rank, config_.log).warn("the others go on without this rank, which joins them anew");
+  if (!newcomer_)
+    Log(comm_->team().rank, config_.log).warn("the others go on without this rank, which joins them anew");
   const group::Roster known = peer_->look([](Peer& peer) {
-    expect_group(peer);
+    peer.expect_group();
     return peer.acquaintances();
   });
   const group::Affiliation affiliation = peer_->look([](Peer& peer) { return peer.lines().self().affiliation; });
-  const bool has_overflowed = peer_->look([](Peer& peer) { return peer.intake().has_overflowed(); });
+  const bool has_overflowed = peer_->look([](Peer& peer) { return peer.share_inbox().has_overflowed(); });
   if (has_overflowed) Log(-1, config_.log).info("lacks the memory to follow the members, who will wait instead");
-  const bool can_follow = !has_overflowed && (!joining_ || joining_->knock.can_follow);
-  joining_ = Joining{.knock = {.step = {}, .can_follow = can_follow}};
+  const bool can_follow = !has_overflowed && (!newcomer_ || newcomer_->can_follow());
   leave_group();
-  peer_.emplace(options_);
+  newcomer_.emplace(peer_.emplace(options_), config_, kept_, *comm_, can_follow);
   peer_->with([&](Peer& peer) {
     peer.lines().affiliate(affiliation);
     peer.introduce(known);
@@ -449,135 +405,8 @@ void Steps::begin_anew() {
   peer_->search();
   is_described_ = false;
   entered_ = 0;
-  feeds_ = {};
+  state_transfer_ = {};
   step_.rank = -1;
-}
-
-/// `seconds`: since the last call. A connection may fail for a while because a member is dying, or a link is down.
-void Steps::mind_obstacle(const std::string& obstacle, double seconds) {
-  constexpr double kWarningSeconds = 2;
-  constexpr std::string_view kCure = "; interface= must name a network that all members share";
-  const double before = joining_->blocked_seconds;
-  const double now = joining_->blocked_seconds = obstacle.empty() ? 0 : before + seconds;
-  if (now > config_.timeout_seconds) fail(Status::system, "this process cannot join: ", obstacle, kCure);
-  if (before <= kWarningSeconds && now > kWarningSeconds) {
-    Log(-1, config_.log).warn("this process cannot join yet: ", obstacle, kCure);
-  }
-}
-
-/// Knocks until `is_over`. The members may be in a long step: while all of them answer, this process is more patient.
-void Steps::await_members(FunctionRef<bool(Peer&)> is_over) {
-  constexpr double kKnockSeconds = 0.05;
-  constexpr double kSearchSeconds = 1;
-  constexpr double kWhileAllAnswer = 10;  // times the timeout
-  double waited = 0;                      // since the last bytes of shares
-  Clock::time_point searched = Clock::now();
-  std::uint64_t bytes = 0;
-  do {
-    mind_obstacle(peer_->look([](Peer& peer) { return peer.obstacle(); }), kKnockSeconds);
-    const bool all_answer = peer_->with([&](Peer& peer) {
-      if (!peer.refusal().empty()) fail(Status::mismatch, "this process cannot join: ", peer.refusal());
-      expect_group(peer);
-      peer.knock(joining_->knock);
-      if (const std::uint64_t now = peer.bytes_taken_in(); std::exchange(bytes, now) != now) waited = 0;
-      return reaches_all_members(peer);
-    });
-    const double most = config_.timeout_seconds * (all_answer ? kWhileAllAnswer : 1);
-    waited += kKnockSeconds;
-    if (waited > most) {
-      const std::string missing = peer_->look([](Peer& peer) { return peer.missing_line(); });
-      fail(Status::timeout, "this process has not been let in within ", most, " s: ",
-           all_answer ? "the members end no step, or are as many as can be"
-                      : "it must reach every member, and looks for them at " + options_.meeting.words(),
-           missing.empty() ? "" : "; ", missing);
-    }
-    if (!all_answer && seconds_since(searched) > kSearchSeconds) {
-      peer_->search();
-      searched = Clock::now();
-    }
-  } while (!peer_->wait(kKnockSeconds, is_over));
-}
-
-/// Takes the shares of a state that is newer than this process's, which then holds none until it has written them.
-bool Steps::take_state(Peer& peer, std::vector<group::Share>& shares) {
-  const group::FeedId feed = peer.intake().feed();
-  if (feed == joining_->feed) return false;
-  std::optional<std::vector<group::Share>> all = peer.intake().take(feed.step);
-  if (!all) return false;
-  shares = std::move(*all);
-  peer.ballots().hold(std::nullopt);
-  return true;
-}
-
-/// The program has the state before the step of the shares, once it has applied the results in them.
-void Steps::arrive(std::span<group::Share> shares) {
-  joining_->feed = shares.front().feed;
-  joining_->knock.step = shares.front().step;
-  joining_->knock.holds = false;
-  joining_->is_awaited = shares.front().is_awaited;
-  joining_->lacks_sequel = shares.front().has_sequel;
-  step_.size = static_cast<int>(shares.size());
-  if (shares.front().tensors)
-    take_over(Feeds::tensors_in(shares, *comm_), *comm_, [this] { return team_of_one(config_, port()); });
-}
-
-/// Returns the shares that lead to `step`, or nothing if the hand-over has become void.
-std::optional<std::vector<group::Share>> Steps::await_shares(std::uint64_t step) {
-  std::optional<std::vector<group::Share>> shares;
-  await_members([&](Peer& peer) {
-    if (peer.intake().feed() != joining_->feed || peer.is_out()) return true;
-    shares = peer.intake().take(step);
-    return shares.has_value();
-  });
-  if (!shares) joining_->knock.step.reset();
-  return shares;
-}
-
-void Steps::await_sequel() {
-  if (const auto shares = await_shares(*joining_->knock.step + 1)) kept_.write(*shares, KeptMemory::Blocks::small);
-}
-
-/// Returns when this process is a member or was left out, or with false when it can follow the members for a step.
-bool Steps::join() {
-  if (std::exchange(joining_->lacks_sequel, false)) await_sequel();
-  for (;;) {
-    joining_->knock.holds = joining_->is_awaited;
-    std::vector<group::Share> shares;
-    bool is_decided = false;
-    await_members([&](Peer& peer) {
-      is_decided = peer.is_member() || peer.is_out();
-      const bool follows = joining_->knock.step && !joining_->is_awaited && peer.intake().feed() == joining_->feed;
-      return is_decided || follows || take_state(peer, shares);
-    });
-    if (is_decided) {
-      if (!standing().is_out) joining_.reset();
-      return true;
-    }
-    if (shares.empty()) {
-      step_ = {*joining_->knock.step, 0, -1, step_.size};
-      return false;
-    }
-    kept_.write(shares, KeptMemory::Blocks::all);
-    arrive(shares);
-    Log(-1, config_.log).info("has the ", kept_.bytes(), " bytes of the state before step ", shares.front().step);
-  }
-}
-
-/// Without results the step is void: the next one begins with a new state.
-void Steps::end_as_follower() {
-  std::optional<std::vector<group::Share>> shares = await_shares(step_.number + 1);
-  joining_->common_models.reset();
-  if (!shares) return;
-  try {
-    calls_.take_results(Feeds::results_in(*shares));
-    arrive(*shares);
-    joining_->common_models = checksum_of_common_models(*comm_);
-  } catch (const Error& error) {
-    if (error.status() != Status::corrupt) throw;
-    Log(-1, config_.log).info("cannot follow the members, who will wait instead: ", error.what());
-    joining_->knock.can_follow = false;
-    begin_anew();
-  }
 }
 
 }  // namespace gossamer

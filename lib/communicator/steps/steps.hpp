@@ -4,7 +4,7 @@
 #include <optional>
 #include <set>
 
-#include "lib/communicator/steps/feeds.hpp"
+#include "lib/communicator/steps/newcomer.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/finder.hpp"
 
@@ -41,7 +41,7 @@ class Steps {
 
   /// Founds a group of the ranks for which `founders` has made the communicator, with an alarm. Collective.
   void found(Bootstrap& founders);
-  /// When finder() has found a group. This process has a team of its own until its first step ends.
+  /// Joins the group that finder() has found. This process has a team of its own until its first step ends.
   void become_newcomer();
 
   // ---- The program's calls -----------------------------------------------------------------------------------------
@@ -51,53 +51,33 @@ class Steps {
   void end();
   [[nodiscard]] bool in_step() const noexcept { return in_step_; }
   [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
-  /// Within a step; see StepCalls.
+  /// These three functions are for use within a step. See StepLog.
   void post(const Exchange& wanted, Communicator::Form form);
   void post(const AverageList& list, Communicator::Form form);
-  void collect(TensorSlot& slot, ProgramStream* stream) { calls_.collect(slot, stream); }
-  /// Of a tensor that is being destroyed.
+  void collect(TensorSlot& slot, ProgramStream* stream) { step_log_.collect(slot, stream); }
+  /// Forgets a tensor that is being destroyed.
   void forget(const TensorSlot& slot);
 
-  /// Of this process and of the group; −1 while the process is no member.
+  /// The rank is −1 while the process is no member.
   [[nodiscard]] int rank() const noexcept { return step_.rank; }
   [[nodiscard]] int size() const noexcept { return step_.size; }
 
  private:
-  /// Where a process is that is no member.
-  struct Joining {
-    group::Knock knock{};
-    group::FeedId feed{};  // whose state it has
-    bool is_awaited = false;
-    bool lacks_sequel = false;                     // See Share::has_sequel.
-    std::optional<std::uint64_t> common_models{};  // Their checksum, after a step that the process has followed.
-    double blocked_seconds = 0;                    // for which a data connection has failed
-  };
-
-  // These functions are for members.
   template <typename Work>
   auto or_leave(Work&& work);
   void leave_group() noexcept;
-  void post(FunctionRef<void(StepCalls::Fate)> to_calls);
-  [[nodiscard]] Standing standing();
+  void post(FunctionRef<void(StepLog::Fate)> to_log);
+  [[nodiscard]] GroupStatus group_status();
   void describe_program();
   void warn_of_other_groups();
   bool end_as_member();
-  void make_sums(const Standing& now);
-  void enter(const Standing& now);
-  void await_sums(const Standing& now);
-  void await_view(const Standing& now);
+  void make_sums(const GroupStatus& now);
+  void enter(const GroupStatus& now);
+  void await_sums(const GroupStatus& now);
+  void await_view(const GroupStatus& now);
 
-  // These functions are for newcomers.
-  bool join();
-  std::optional<std::vector<group::Share>> await_shares(std::uint64_t step);
-  void await_sequel();
-  bool take_state(group::Peer& peer, std::vector<group::Share>& shares);
-  void end_as_follower();
-  void arrive(std::span<group::Share> shares);
-  void await_members(FunctionRef<bool(group::Peer&)> is_over);
   void begin_anew();
   void count_drop();
-  void mind_obstacle(const std::string& obstacle, double seconds);
 
   std::unique_ptr<Communicator>& comm_;
   Config config_;
@@ -107,21 +87,21 @@ class Steps {
   std::optional<group::PeerThread> peer_;  // none after failure_
   std::optional<Error> failure_;
   KeptMemory kept_;
-  StepCalls calls_;
-  Feeds feeds_;
+  StepLog step_log_;
+  StateTransfer state_transfer_;
 
   Step step_{0, 0, 0, 1};
   bool has_begun_ = false;
   bool in_step_ = false;
-  bool is_described_ = false;    // the program, to peer_
-  bool can_be_followed_ = true;  // No journal records gossip with neighbours, or the outer steps of a bucket.
-  std::uint64_t entered_ = 0;    // the number of the view that comm_'s team serves
-  std::optional<Joining> joining_;
+  bool is_described_ = false;             // the program, to peer_
+  bool can_be_followed_ = true;           // No journal records gossip with neighbours, or the outer steps of a bucket.
+  std::uint64_t entered_ = 0;             // the number of the view that comm_'s team serves
+  std::optional<Newcomer> newcomer_;      // It is empty while this process is a member.
   bool may_have_siblings_ = false;        // groups of other ranks of the founders' run
   std::set<std::uint64_t> other_groups_;  // that a warning has named
   int drops_ = 0;                         // of this process as a newcomer, since it last ended a step as a member
   std::string setback_;                   // why the last view made no sums
-  StepCalls::Results results_;            // of this step, while newcomers follow
+  StepLog::Results results_;              // of this step, while newcomers follow
 };
 
 }  // namespace gossamer

@@ -182,7 +182,7 @@ void Pairwise::move_halfway(Bytes from, Bytes to) {
 }
 
 /// Whether a message of `bytes` bytes has come. A message of any other size fails the communicator. A lost connection
-/// does not: whether the neighbour has failed, the lifelines will tell.
+/// does not: whether the neighbour has failed, the control connections will tell.
 bool Pairwise::arrived_whole(const Flight& flight, int rank, std::size_t bytes) {
   if (flight.status() == Status::ok && flight.bytes() == bytes) return true;
   if (flight.status() != Status::peer) {

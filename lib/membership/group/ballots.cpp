@@ -10,17 +10,17 @@ void Ballots::receive(Name from, const Message& message) {
 
 void Ballots::send(const Names& to, const Message& message) {
   for (const Name each : to) {
-    if (each != self_) letters_.push_back({each, message});
+    if (each != self_) outgoing_.push_back({each, message});
   }
   if (to.contains(self_)) receive(self_, message);
 }
 
 void Ballots::notice(Name other, Reach reach) {
-  if (reach == Reach::found) return lost_.erase(other);
+  if (reach == Reach::alive) return lost_.erase(other);
   lost_.insert(other);
   if (reach == Reach::dead) dead_.insert(other);
   turn_away(other);
-  now_.hurt |= members_.contains(other);
+  now_.is_revoked |= members_.contains(other);
   count_promises();
 }
 
@@ -29,18 +29,18 @@ void Ballots::excuse(Name other, std::uint64_t view) {
   count_promises();
 }
 
-// ---- The door ------------------------------------------------------------------------------------------------------
+// ---- Newcomers -----------------------------------------------------------------------------------------------------
 
-void Ballots::knock(Name newcomer, std::optional<std::uint64_t> holds) {
+void Ballots::add_pending(Name newcomer, std::optional<std::uint64_t> holds) {
   if (view_.number == 0 || members_.contains(newcomer) || lost_.contains(newcomer)) return;
-  door_.insert(newcomer);
+  pending_.insert(newcomer);
   holds_.erase(newcomer);
   if (holds) holds_.emplace(newcomer, *holds);
 }
 
 void Ballots::turn_away(Name newcomer) {
-  if (door_.contains(newcomer)) turned_away_.insert(newcomer);
-  door_.erase(newcomer);
+  if (pending_.contains(newcomer)) turned_away_.insert(newcomer);
+  pending_.erase(newcomer);
   holds_.erase(newcomer);
 }
 
@@ -54,13 +54,14 @@ bool Ballots::holds(Name newcomer, std::uint64_t step) const {
 void Ballots::say_summed(const Names& ready) {
   if (is_out_ || is_ending() || now_.is_summed || !now_.admitted.empty()) return;
   now_.is_summed = true;
-  send(members_, Summed{view_.number, step_, door_ - std::exchange(turned_away_, {}), ready});
+  send(members_, Summed{view_.number, step_, pending_ - std::exchange(turned_away_, {}), ready});
 }
 
 void Ballots::on(Name from, const Summed& summed) {
   if (is_behind(from, summed.view)) return;
-  Tally& tally = tallies_.try_emplace({summed.view, summed.step}, Tally{{}, summed.door, summed.ready}).first->second;
-  tally = {tally.members | Names({from}), tally.door & summed.door, tally.ready & summed.ready};
+  Tally& tally =
+      tallies_.try_emplace({summed.view, summed.step}, Tally{{}, summed.pending, summed.ready}).first->second;
+  tally = {tally.members | Names({from}), tally.pending & summed.pending, tally.ready & summed.ready};
   // A member is at most one step ahead, or in the first step of a later view.
   constexpr std::size_t kMostTallies = 64;
   if (tallies_.size() > kMostTallies) tallies_.erase(std::prev(tallies_.end()));
@@ -76,8 +77,8 @@ void Ballots::count_sums() {
   if (!now_.is_summed || !unsummed().empty()) return;
   const Tally tally = tallies_.at({view_.number, step_});
   finish_step();
-  now_.invited = tally.door;
-  now_.admitted = tally.door & tally.ready;
+  now_.invited = tally.pending;
+  now_.admitted = tally.pending & tally.ready;
 }
 
 void Ballots::learn_finished(std::uint64_t view, std::uint64_t steps) {
@@ -98,7 +99,7 @@ bool Ballots::wants_change() const {
   if (is_ending()) return true;
   if (now_.admitted.empty()) return false;
   // With one newcomer lost, the others are not waited for: they may be lost to a member that waits for this one.
-  if (!(now_.admitted - (door_ - turned_away_)).empty()) return true;
+  if (!(now_.admitted - (pending_ - turned_away_)).empty()) return true;
   return std::ranges::all_of(now_.admitted, [this](Name newcomer) { return holds(newcomer, step_); });
 }
 
@@ -188,8 +189,8 @@ View Ballots::choose(const Names& promised) const {
 }
 
 void Ballots::add_newcomers(View& next) const {
-  Names newcomers = door_ - dead_;
-  for (const auto& [member, promise] : now_.proposal->promises) newcomers = newcomers & promise.door;
+  Names newcomers = pending_ - dead_;
+  for (const auto& [member, promise] : now_.proposal->promises) newcomers = newcomers & promise.pending;
   // The old members stay the majority, unless there is only one.
   const std::size_t most = std::min(std::max<std::size_t>(2 * next.members.size() - 1, 2), kMostMembers);
   for (const Name newcomer : newcomers) {
@@ -234,7 +235,7 @@ void Ballots::on(Name from, const Prepare& prepare) {
   now_.promised = prepare.ballot;
   if (now_.yield == Yield::no && from != self_) now_.yield = Yield::once;
   const std::uint64_t steps = step_ + (now_.is_summed ? 1 : 0);
-  send(from, Promise{view_.number, prepare.ballot, now_.accepted_in, now_.accepted, steps, dead_ & members_, door_,
+  send(from, Promise{view_.number, prepare.ballot, now_.accepted_in, now_.accepted, steps, dead_ & members_, pending_,
                      now_.gave_up});
 }
 
@@ -264,7 +265,7 @@ void Ballots::enter(const View& next) {
   members_ = Names(next.members);
   step_ = next.step;
   now_ = {};
-  now_.hurt = !(lost_ & members_).empty();
+  now_.is_revoked = !(lost_ & members_).empty();
   for (const Name member : members_) turn_away(member);
   tallies_.erase(tallies_.begin(), tallies_.lower_bound({view_.number, step_}));
   send(newcomers, Decided{next});  // the proposer may be dead, or out of their reach

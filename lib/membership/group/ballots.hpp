@@ -26,8 +26,8 @@ struct Ballot {
 struct Summed {
   std::uint64_t view = 0;
   std::uint64_t step = 0;
-  Names door;   ///< newcomers that wait at the sender's door
-  Names ready;  ///< those for whom the sender would wait before the next step
+  Names pending;  ///< These newcomers have asked the sender to let them join.
+  Names ready;    ///< those for whom the sender would wait before the next step
 };
 /// Begins a ballot among the members of `view`.
 struct Prepare {
@@ -42,7 +42,7 @@ struct Promise {
   View accepted;            ///< in an earlier ballot; number 0: none
   std::uint64_t steps = 0;  ///< of which the sender has all sums
   Names dead;
-  Names door;
+  Names pending;
   bool gave_up = false;  ///< the sender's sums have failed before it knew of any other reason to end the view
 };
 struct Accept {
@@ -61,7 +61,7 @@ using Message = std::variant<Summed, Prepare, Promise, Accept, Accepted, Decided
 
 /// What a process knows of its line to another.
 enum class Reach {
-  found,
+  alive,
   lost,  ///< messages may be missing, even if the line comes back
   dead   ///< proven: the other will never vote again
 };
@@ -73,7 +73,7 @@ enum class Reach {
 /// missing if both ends are told Reach::lost.
 class Ballots {
  public:
-  struct Letter {
+  struct Outgoing {
     Name to;
     Message message;
   };
@@ -85,8 +85,8 @@ class Ballots {
   void hold(std::optional<std::uint64_t> step) noexcept { held_ = step; }
   void receive(Name from, const Message& message);
   /// A newcomer asks to join, and says which step it holds.
-  void knock(Name newcomer, std::optional<std::uint64_t> holds);
-  /// Stops waiting for `newcomer`, until its next knock.
+  void add_pending(Name newcomer, std::optional<std::uint64_t> holds);
+  /// Stops waiting for `newcomer`, until its next request.
   void turn_away(Name newcomer);
   void notice(Name other, Reach reach);
   /// `other` has left for good, and has taken part in no vote of this view or a later one. See
@@ -95,7 +95,7 @@ class Ballots {
   /// The members cannot make sums in this view any more. If all of them still answer, those on probation are dropped.
   void give_up_view() noexcept {
     now_.gave_up |= !is_ending();
-    now_.hurt = true;
+    now_.is_revoked = true;
   }
   /// This member has all sums of step(). `ready`: see Summed. Without effect once the view is_ending().
   void say_summed(const Names& ready);
@@ -106,7 +106,7 @@ class Ballots {
   /// Proposes a view if that is due. To be called after every other function, and at the time that it returns. Times
   /// have any unit. `elsewhere`: other processes, which may know of a newer view.
   std::optional<double> tick(double now, double patience, const Names& elsewhere);
-  std::vector<Letter> take_letters() noexcept { return std::exchange(letters_, {}); }
+  std::vector<Outgoing> take_outgoing() noexcept { return std::exchange(outgoing_, {}); }
 
   [[nodiscard]] const View& view() const noexcept { return view_; }
   /// The number of steps whose sums all members have, and may apply.
@@ -116,13 +116,13 @@ class Ballots {
   /// Whether it is out because it was on probation in a view that made no sums.
   [[nodiscard]] bool is_dropped() const noexcept { return is_dropped_; }
   /// Whether the view makes no further sums.
-  [[nodiscard]] bool is_ending() const noexcept { return now_.hurt || now_.has_promised(); }
+  [[nodiscard]] bool is_ending() const noexcept { return now_.is_revoked || now_.has_promised(); }
   [[nodiscard]] bool wants_change() const;
   /// The number of the first view on whose successor this process has not begun to vote.
   [[nodiscard]] std::uint64_t first_view_without_vote() const noexcept {
     return view_.number + (now_.has_promised() ? 1 : 0);
   }
-  /// Newcomers that waited at every member's door when the last step ended.
+  /// These newcomers were pending with every member when the last step ended.
   [[nodiscard]] const Names& invited() const noexcept { return now_.invited; }
   /// Those of them for whom all members wait: step() is made in the next view.
   [[nodiscard]] const Names& admitted() const noexcept { return now_.admitted; }
@@ -134,8 +134,8 @@ class Ballots {
   /// What members have said at the end of a step.
   struct Tally {
     Names members;
-    Names door;   // of all of them
-    Names ready;  // likewise
+    Names pending;  // of all of them
+    Names ready;    // likewise
   };
   /// This process's own ballot.
   struct Proposal {
@@ -149,7 +149,7 @@ class Ballots {
   /// All that ends with a view.
   struct OfView {
     bool is_summed = false;  // step_
-    bool hurt = false;
+    bool is_revoked = false;
     bool gave_up = false;
     Names invited;
     Names admitted;
@@ -189,7 +189,7 @@ class Ballots {
 
   Name self_;
   std::minstd_rand random_;
-  std::vector<Letter> letters_;
+  std::vector<Outgoing> outgoing_;
   View view_;
   Names members_;  // of view_
   std::uint64_t step_ = 0;
@@ -201,9 +201,9 @@ class Ballots {
   Names lost_;
   Names dead_;
   std::map<Name, std::uint64_t> excused_;  // from which view on
-  Names door_;
+  Names pending_;
   Names turned_away_;                    // since this member last said that it has summed
-  std::map<Name, std::uint64_t> holds_;  // as newcomers at the door have said
+  std::map<Name, std::uint64_t> holds_;  // as pending newcomers have said
 };
 
 }  // namespace gossamer::group

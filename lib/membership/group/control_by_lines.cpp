@@ -168,7 +168,7 @@ class LineNetwork final : public ControlNetwork {
     std::map<Name, ControlInboxes::Inbox>& inboxes = session_->state().inboxes;
     Line& line = port_.lines().to(other.address.name);
     line.introduce(other.contact);
-    if (line.reach() == Reach::found) inboxes.try_emplace(other.address.name);
+    if (line.reach() == Reach::alive) inboxes.try_emplace(other.address.name);
     if (line.reach() == Reach::dead) inboxes[other.address.name].end = 0;
     if (inboxes.contains(other.address.name)) return "";
     if (line.call() != nullptr && line.call()->has_no_route() && other.patience.expired()) return line.call()->report();

@@ -49,7 +49,7 @@ void ControlInboxes::notice(Name other, Reach reach, bool is_silent) noexcept {
   for (auto& [number, session] : sessions_) {
     session.lines_changed.raise();
     const auto inbox = session.inboxes.find(other);
-    if (reach != Reach::found && inbox != session.inboxes.end()) end_inbox(inbox->second, is_silent ? ETIMEDOUT : 0);
+    if (reach != Reach::alive && inbox != session.inboxes.end()) end_inbox(inbox->second, is_silent ? ETIMEDOUT : 0);
   }
 }
 

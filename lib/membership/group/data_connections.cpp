@@ -25,7 +25,7 @@ void DataConnections::take_call(ProvenConnection connection) {
 
 void DataConnections::notice(Name other, Reach reach) {
   is_busy_ = true;
-  if (reach == Reach::found) return;
+  if (reach == Reach::alive) return;
   links_.erase(other);
   pool_->drop(other);
 }
@@ -37,7 +37,7 @@ void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<
   next_check_ = Deadline::in(kCheckSeconds);
   pool_->demand().clear();
   for (const auto& [other, line] : lines) {
-    if (line.reach() == Reach::found) is_busy_ |= dial(other, line, links_[other]);
+    if (line.reach() == Reach::alive) is_busy_ |= dial(other, line, links_[other]);
   }
 }
 

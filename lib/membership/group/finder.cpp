@@ -56,7 +56,7 @@ std::vector<Finder::Members> Finder::candidates() {
   return groups;
 }
 
-/// What a process says at its door is believed only when a line to it works: then it has proved the secret.
+/// What a process says at its port is believed only when a line to it works: then it has proved the secret.
 Finder::Answer Finder::approach(const Members& members) {
   peer_.with([&](Peer& peer) {
     for (const Sighting& each : members) peer.lines().to(each.name).prefer(each.address);

@@ -27,13 +27,14 @@ struct Challenge {
   Affiliation affiliation;
 };
 struct Hello {
-  // The challenge travels in the clear. By these two fields a door sees whether the caller has really meant that door.
+  // The challenge travels in the clear. By these two fields a callee sees whether the caller has really meant that
+  // callee.
   ChallengeHead head;
-  Name door;
+  Name callee;
   Name name;
   std::uint64_t ends;  // This is hash_of_ends() as the caller sees them.
   Purpose purpose;
-  std::uint64_t token;  // This is the token of the door's contact, or 0.
+  std::uint64_t token;  // This is the token of the callee's contact, or 0.
   ContactBlob contact;
   ContactBlob data_contact;
 };
@@ -106,7 +107,7 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
       return is_settled(caller, is_welcome, proven);
     }
     const auto said = content_of<Hello>(*frame, hello);
-    if (said.head != ChallengeHead{self_.job, kVersion} || said.door != self_.name) return true;
+    if (said.head != ChallengeHead{self_.job, kVersion} || said.callee != self_.name) return true;
     if (said.name == 0 || said.name == self_.name || said.purpose > Purpose::data) return true;
     if (needs_tls(self_, said.purpose) && !caller.stream.is_encrypted()) return true;
     const bool needs_token = self_.has_fixed_ranks || said.purpose == Purpose::data;

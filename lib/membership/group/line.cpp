@@ -202,7 +202,7 @@ void Line::write_long() {
 }
 
 bool Line::is_flushed() const noexcept {
-  if (reach_ && reach_ != Reach::found) return true;
+  if (reach_ && reach_ != Reach::alive) return true;
   return out_ && !out_->stream.wants_write();
 }
 
@@ -318,7 +318,7 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   if (std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
   // The end of one connection may overtake a farewell on the other.
-  if (self_.is_lenient() && reach_ == Reach::found && !out_ && hears_ && now - out_since_ < kLastFrames) return {};
+  if (self_.is_lenient() && reach_ == Reach::alive && !out_ && hears_ && now - out_since_ < kLastFrames) return {};
   const bool is_up = out_ && hears_ && is_heard_;
   // A process that cannot be called may yet call, and offer a way back.
   const bool is_hopeless =
@@ -328,7 +328,7 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   if ((std::exchange(has_gap_, false) || is_down) && reach_ != Reach::lost) {
     changes.push_back(*(reach_ = Reach::lost));
   }
-  if (is_up && reach_ != Reach::found) changes.push_back(*(reach_ = Reach::found));
+  if (is_up && reach_ != Reach::alive) changes.push_back(*(reach_ = Reach::alive));
   return changes;
 }
 

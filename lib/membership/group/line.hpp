@@ -42,7 +42,7 @@ class Line {
 
   /// Frames wait while the first connection is being made, and are dropped while a lost line has none.
   void send(std::uint32_t kind, Bytes payload);
-  /// A frame of any length that Intake allows, which other frames overtake. Members take none.
+  /// A frame of any length that ShareInbox allows, which other frames overtake. Members take none.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
   /// Says that this process lives, whether it hears the other, and what its Identity says of its state.
   void beat();
@@ -75,7 +75,7 @@ class Line {
   /// When read() and write() are due, even if no descriptor is ready.
   [[nodiscard]] Clock::time_point due(Clock::time_point now) const noexcept;
   /// Whether the line works, and the other process says that it is a member.
-  [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::found && says_member_; }
+  [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::alive && says_member_; }
   /// See OutgoingHandshake::refusal().
   [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
   /// The attempts to call the other process; null unless they are under way.

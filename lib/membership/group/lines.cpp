@@ -53,11 +53,11 @@ void Lines::beat(Clock::time_point now) {
   const bool is_sparse = self_.has_begun_steps && members_.size() > kMostWatchingAll;
   for (const auto& [other, line] : lines_) {
     if (!is_sparse || !members_.contains(other)) continue;
-    if (line.reach() != Reach::found) watched.insert(other);
-    if (line.reach() == Reach::found) watched = std::move(watched) | line.missed();
+    if (line.reach() != Reach::alive) watched.insert(other);
+    if (line.reach() == Reach::alive) watched = std::move(watched) | line.missed();
     if (line.reach() == Reach::lost) missed.insert(other);  // Each member sees a death for itself.
   }
-  const bool watches_all = !is_sparse || to(predecessor_).reach() != Reach::found;
+  const bool watches_all = !is_sparse || to(predecessor_).reach() != Reach::alive;
   const bool has_news = !(missed - self_.missed).empty();
   self_.missed = std::move(missed);
   const auto pause = std::chrono::ceil<std::chrono::milliseconds>(kPauseForEachMember * members_.size());
@@ -153,7 +153,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
 void Lines::forget_lost(Clock::time_point now) {
   for (auto each = lines_.begin(); each != lines_.end();) {
     auto& [other, line] = *each;
-    const bool is_lost = line.reach() && line.reach() != Reach::found;
+    const bool is_lost = line.reach() && line.reach() != Reach::alive;
     const bool is_forgotten = is_lost && !members_.contains(other) && line.silence(now) > kUntilForgotten;
     if (is_forgotten) {
       line.give_up();

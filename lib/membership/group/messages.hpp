@@ -7,14 +7,14 @@
 namespace gossamer::group {
 
 /// A newcomer's program waits to join.
-struct Knock {
+struct JoinRequest {
   std::uint64_t program = 0;          ///< hash of what all members must have alike
   std::optional<std::uint64_t> step;  ///< before which it has the group's state
   bool holds = false;                 ///< with that of the tensors: it can be a member in this step
   bool can_follow = true;             ///< it can take sums from the members while they go on
   Names unreached{};                  ///< the members to which it has no line
 };
-/// The answer to a Knock of another program.
+/// The answer to a JoinRequest of another program.
 struct Refusal {
   std::string program;  ///< the members', a line for each fact
 };
@@ -54,13 +54,13 @@ struct Farewell {
   /// See Ballots::excuse(). Nothing if the sender leaves after an error, which must not let a minority go on.
   std::optional<std::uint64_t> excused_from;
 };
-/// Tells one hand-over of the state from others.
-struct FeedId {
+/// Tells one transfer of the state from others.
+struct TransferId {
   std::uint64_t view = 0;
   std::uint64_t step = 0;  ///< before which the members have copied their state
 
-  friend bool operator==(const FeedId&, const FeedId&) = default;
-  friend bool operator<(const FeedId& one, const FeedId& other) noexcept {
+  friend bool operator==(const TransferId&, const TransferId&) = default;
+  friend bool operator<(const TransferId& one, const TransferId& other) noexcept {
     return std::pair(one.view, one.step) < std::pair(other.view, other.step);
   }
 };
@@ -73,7 +73,7 @@ struct HandedTensor {
 };
 /// A member's share of what brings a newcomer to the beginning of a step: first of the state, then of each step's sums.
 struct Share {
-  FeedId feed;
+  TransferId transfer;
   std::uint64_t step = 0;
   std::uint32_t rank = 0;
   std::uint32_t ranks = 0;
@@ -88,21 +88,21 @@ struct Share {
 
 struct Envelope {
   std::uint64_t group = 0;  ///< see Affiliation
-  std::variant<Message, Knock, Refusal, Roster, Gathered, Farewell, Share, Referral> content;
+  std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Farewell, Share, Referral> content;
 };
 
 // clang-format off
 inline auto fields(View& m) { return std::tie(m.number, m.members, m.step, m.batch, m.on_probation, m.dropped); }
 inline auto fields(Ballot& m) { return std::tie(m.round, m.proposer); }
-inline auto fields(Summed& m) { return std::tie(m.view, m.step, m.door, m.ready); }
+inline auto fields(Summed& m) { return std::tie(m.view, m.step, m.pending, m.ready); }
 inline auto fields(Prepare& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Promise& m) {
-  return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.door, m.gave_up);
+  return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.pending, m.gave_up);
 }
 inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
-inline auto fields(Knock& m) {
+inline auto fields(JoinRequest& m) {
   return std::tie(m.program, m.step, m.holds, m.can_follow,  m.unreached);
 }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
@@ -112,9 +112,9 @@ inline auto fields(Roster& m) { return std::tie(m.members); }
 inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); }
 inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
 inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_from); }
-inline auto fields(FeedId& m) { return std::tie(m.view, m.step); }
+inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state, m.followed); }
-inline auto fields(Share& m) { return std::tie(m.feed, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_sequel); }
+inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_sequel); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 

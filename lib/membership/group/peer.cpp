@@ -56,7 +56,7 @@ void Peer::send(Name to, const Envelope& envelope) {
 }
 
 void Peer::notice(Name other, Reach reach) {
-  if (reach != Reach::found) visitors_.erase(other);
+  if (reach != Reach::alive) pending_joins_.erase(other);
   if (!said_farewell_.contains(other)) ballots_.notice(other, reach);
 }
 
@@ -70,7 +70,7 @@ void Peer::settle() {
   do proposal_due_ = ballots_.tick(now, lines_.patience().count(), others);
   while (proposal_due_ && *proposal_due_ <= now);
   follow_view();
-  for (Ballots::Letter& letter : ballots_.take_letters()) send(letter.to, {group(), std::move(letter.message)});
+  for (Ballots::Outgoing& each : ballots_.take_outgoing()) send(each.to, {group(), std::move(each.message)});
   if (alarm_ && (ballots_.is_ending() || ballots_.is_out())) alarm_->raise(why_ending());
 }
 
@@ -106,12 +106,12 @@ void Peer::follow_view() {
   }
   lines_.set_members(view.members);
   gathered_.erase(gathered_.begin(), gathered_.lower_bound({view.number, 0}));
-  intake_ = {};
+  share_inbox_ = {};
   known_members_ = Names(view.members) - Names({name()});
   for (const Name member : view.members) {
     // Newcomers of the same view have yet to hear of each other.
     if (followed_.number > 0 && followed_.rank_of(member) < 0) send(member, {group(), roster()});
-    visitors_.erase(member);
+    pending_joins_.erase(member);
   }
   followed_ = view;
 }
@@ -200,7 +200,7 @@ void Peer::leave_if_free() {
 void Peer::leave() {
   if (std::exchange(has_left_, true)) return;
   proposal_due_.reset();
-  for (Ballots::Letter& letter : ballots_.take_letters()) send(letter.to, {group(), std::move(letter.message)});
+  for (Ballots::Outgoing& each : ballots_.take_outgoing()) send(each.to, {group(), std::move(each.message)});
   // A step that has not ended will not end with this member.
   const Position made{ballots_.step(), position_.step == ballots_.step() ? position_.calls : 0};
   const Farewell farewell{ballots_.view().number,
@@ -226,48 +226,50 @@ void Peer::miss_those_who_left() {
   });
 }
 
-bool Peer::has_group_ended() const noexcept {
-  return !known_members_.empty() && (known_members_ - said_farewell_).empty();
-}
-
-// ---- The door ------------------------------------------------------------------------------------------------------
-
-void Peer::knock(Knock knock) {
-  knock.program = program_hash_;
-  ballots_.hold(knock.holds ? knock.step : std::nullopt);
-  if (ballots_.view().number > 0) return;
-  knock.unreached = unreached();
-  for (const auto& [other, line] : lines_.all()) send(other, {group(), knock});
-}
-
-void Peer::on(Name from, const Knock& knock) {
-  const View& view = ballots_.view();
-  if (!is_member() || program_.empty() || view.rank_of(from) >= 0 || lines_.to(from).reach() != Reach::found) return;
-  if (knock.program != program_hash_)
-    return send(from, {group(), Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
-  Visitor& visitor = visitors_[from];
-  if (visitor.view != view.number) send(from, {group(), roster()});
-  visitor.knock = knock;
-  visitor.knocked = Clock::now();
-  visitor.view = view.number;
-  refer(from, visitor);
-  if (lines_.data().reach(from) && view.members.size() < kMostMembers) {
-    ballots_.knock(from, knock.holds ? knock.step : std::nullopt);
+void Peer::expect_group() const {
+  if (!known_members_.empty() && (known_members_ - said_farewell_).empty()) {
+    fail(Status::peer, "all members have ended before this process could join them");
   }
 }
 
-void Peer::refer(Name newcomer, Visitor& visitor) {
-  const Names members = (visitor.knock.unreached & known_members_) - visitor.referred;
+// ---- Newcomers -----------------------------------------------------------------------------------------------------
+
+void Peer::ask_to_join(JoinRequest request) {
+  request.program = program_hash_;
+  ballots_.hold(request.holds ? request.step : std::nullopt);
+  if (ballots_.view().number > 0) return;
+  request.unreached = unreached();
+  for (const auto& [other, line] : lines_.all()) send(other, {group(), request});
+}
+
+void Peer::on(Name from, const JoinRequest& request) {
+  const View& view = ballots_.view();
+  if (!is_member() || program_.empty() || view.rank_of(from) >= 0 || lines_.to(from).reach() != Reach::alive) return;
+  if (request.program != program_hash_)
+    return send(from, {group(), Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
+  PendingJoin& pending = pending_joins_[from];
+  if (pending.view != view.number) send(from, {group(), roster()});
+  pending.request = request;
+  pending.asked = Clock::now();
+  pending.view = view.number;
+  refer(from, pending);
+  if (lines_.data().reach(from) && view.members.size() < kMostMembers) {
+    ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
+  }
+}
+
+void Peer::refer(Name newcomer, PendingJoin& pending) {
+  const Names members = (pending.request.unreached & known_members_) - pending.referred;
   const std::optional<Contact>& contact = lines_.to(newcomer).contact();
   if (!contact) return;
   for (const Name member : members) send(member, {group(), Referral{{newcomer, contact->blob()}}});
-  visitor.referred = visitor.referred | members;
+  pending.referred = pending.referred | members;
 }
 
 Names Peer::unreached() const {
   Names members = known_members_;
   for (const auto& [other, line] : lines_.all()) {
-    if (line.reach() == Reach::found) members.erase(other);
+    if (line.reach() == Reach::alive) members.erase(other);
   }
   return members;
 }
@@ -301,17 +303,17 @@ void Peer::on(Name /*from*/, const Refusal& refusal) {
 
 void Peer::turn_away_silent(Seconds longest) {
   for (const Name newcomer : Names(ballots_.admitted())) {
-    const auto visitor = visitors_.find(newcomer);
-    if (visitor == visitors_.end() || Clock::now() - visitor->second.knocked > longest) ballots_.turn_away(newcomer);
+    const auto pending = pending_joins_.find(newcomer);
+    if (pending == pending_joins_.end() || Clock::now() - pending->second.asked > longest) ballots_.turn_away(newcomer);
   }
 }
 
-void Peer::feed(Name newcomer, std::shared_ptr<const Blob> envelope) {
+void Peer::send_share(Name newcomer, std::shared_ptr<const Blob> envelope) {
   lines_.to(newcomer).send_long(kEnvelope, std::move(envelope));
 }
 
 void Peer::on(Name /*from*/, Share share) {
-  if (ballots_.view().number == 0) intake_.add(std::move(share), lines_.self().kept_bytes);
+  if (ballots_.view().number == 0) share_inbox_.add(std::move(share), lines_.self().kept_bytes);
 }
 
 std::uint64_t Peer::bytes_taken_in() const noexcept {

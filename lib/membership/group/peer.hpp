@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "lib/bootstrap/alarm.hpp"
-#include "lib/membership/group/intake.hpp"
 #include "lib/membership/group/lines.hpp"
+#include "lib/membership/group/share_inbox.hpp"
 
 namespace gossamer::group {
 
@@ -25,7 +25,7 @@ class Peer {
   [[nodiscard]] Ballots& ballots() noexcept { return ballots_; }
   [[nodiscard]] bool is_member() const noexcept { return ballots_.view().number > 0 && !ballots_.is_out(); }
   /// Whether this process can take part only under a new name.
-  [[nodiscard]] bool is_out() const noexcept { return ballots_.is_out() || intake_.has_overflowed(); }
+  [[nodiscard]] bool is_out() const noexcept { return ballots_.is_out() || share_inbox_.has_overflowed(); }
 
   /// Takes what Lines::serve() has returned.
   void serve(const std::vector<Lines::Event>& events);
@@ -37,7 +37,7 @@ class Peer {
   /// When serve() is due at the latest.
   [[nodiscard]] Clock::time_point due() const noexcept;
 
-  /// What all members must have alike, a line for each fact. Due when the steps begin: before, knocks are not heard.
+  /// What all members must have alike, a line for each fact. Due when the steps begin: before, requests are not heard.
   void describe_program(std::string program, std::size_t kept_bytes);
   /// Says farewell to all. They take this process for dead, so it hears and decides nothing from then on.
   void leave();
@@ -66,18 +66,18 @@ class Peer {
     return gathered_[{view, exchange}];
   }
 
-  struct Visitor {
-    Knock knock;
-    Clock::time_point knocked;
+  struct PendingJoin {
+    JoinRequest request;
+    Clock::time_point asked;
     std::uint64_t view = 0;  ///< whose roster it has
     Names referred{};        ///< the members that this member has asked to call the newcomer
   };
-  /// The newcomers that have knocked.
-  [[nodiscard]] const std::map<Name, Visitor>& visitors() const noexcept { return visitors_; }
-  /// Turns away the newcomers whose last knock is older than `longest`.
+  /// The newcomers that have asked to join.
+  [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
+  /// Turns away the newcomers whose last request is older than `longest`.
   void turn_away_silent(Seconds longest);
   /// `envelope`: with a Share, packed.
-  void feed(Name newcomer, std::shared_ptr<const Blob> envelope);
+  void send_share(Name newcomer, std::shared_ptr<const Blob> envelope);
   [[nodiscard]] std::uint64_t group() const noexcept { return lines_.self().affiliation.group; }
 
   // ---- Newcomers ---------------------------------------------------------------------------------------------------
@@ -85,32 +85,32 @@ class Peer {
   /// The processes that this one knows and that may live.
   [[nodiscard]] Roster acquaintances() const;
   void introduce(const Roster& others);
-  /// Asks all processes that this one knows. Sets `knock.program` and `knock.unreached`.
-  void knock(Knock knock);
+  /// Asks all processes that this one knows. Sets `request.program` and `request.unreached`.
+  void ask_to_join(JoinRequest request);
   /// Names a member to which this process has a line but gets no data connection; empty if there is none.
   [[nodiscard]] std::string obstacle() const;
   /// Names a known member to which this process has no line, with the addresses of both; empty if there is none.
   [[nodiscard]] std::string missing_line() const;
-  [[nodiscard]] Intake& intake() noexcept { return intake_; }
+  [[nodiscard]] ShareInbox& share_inbox() noexcept { return share_inbox_; }
   /// Bytes of shares that have come, also of unfinished ones.
   [[nodiscard]] std::uint64_t bytes_taken_in() const noexcept;
   /// How this program differs from the members'; empty unless one has said so.
   [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
-  /// Whether all known_members() have said farewell.
-  [[nodiscard]] bool has_group_ended() const noexcept;
+  /// Throws `peer` if all known_members() have said farewell.
+  void expect_group() const;
   /// The other members, by the last roster or view.
   [[nodiscard]] const Names& known_members() const noexcept { return known_members_; }
 
  private:
   void on(Name from, const Message& message) { ballots_.receive(from, message); }
-  void on(Name from, const Knock& knock);
+  void on(Name from, const JoinRequest& request);
   void on(Name from, const Refusal& refusal);
   void on(Name from, const Roster& roster);
   void on(Name from, const Gathered& part);
   void on(Name from, const Farewell& farewell);
   void on(Name from, Share share);
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
-  void refer(Name newcomer, Visitor& visitor);
+  void refer(Name newcomer, PendingJoin& pending);
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
@@ -134,9 +134,9 @@ class Peer {
   std::map<Name, Position> left_;  // where members said farewell, until they count as missing
   Names said_farewell_;
   std::map<std::pair<std::uint64_t, std::uint64_t>, std::map<Name, Blob>> gathered_;  // by view and exchange
-  std::map<Name, Visitor> visitors_;
+  std::map<Name, PendingJoin> pending_joins_;
 
-  Intake intake_;
+  ShareInbox share_inbox_;
   std::string refusal_;
   Names known_members_;
   Roster last_roster_;

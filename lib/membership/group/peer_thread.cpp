@@ -157,10 +157,10 @@ void PeerThread::publish(const Log& log) {
   }
 }
 
-void PeerThread::feed(Name newcomer, Share share) {
+void PeerThread::send_share(Name newcomer, Share share) {
   const std::uint64_t group = look([](Peer& peer) { return peer.group(); });
   auto envelope = std::make_shared<const Blob>(pack(Envelope{group, std::move(share)}));  // while the thread goes on
-  with([&](Peer& peer) { peer.feed(newcomer, std::move(envelope)); });
+  with([&](Peer& peer) { peer.send_share(newcomer, std::move(envelope)); });
 }
 
 std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view) {

@@ -34,6 +34,7 @@ class PeerThread {
   PeerThread(PeerThread&&) = delete;
 
   [[nodiscard]] const std::shared_ptr<Port>& port() const noexcept { return port_; }
+  [[nodiscard]] const Meeting& meeting() const noexcept { return options_.meeting; }
 
   /// Returns work(peer), for which the thread pauses. For work that changes nothing that the thread waits for.
   template <typename Work>
@@ -70,7 +71,7 @@ class PeerThread {
   /// only. A failure is a warning, perhaps of a later call.
   void publish(const Log& log);
   /// Sends a share behind the steps.
-  void feed(Name newcomer, Share share);
+  void send_share(Name newcomer, Share share);
   /// Between the members of the present view, which has this number. Its exchanges throw `peer` once the view ends, and
   /// so does a communicator that is made by it.
   [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view);

@@ -58,7 +58,7 @@ Message harmed(Message message, Harm harm, std::mt19937_64& random) {
 }
 
 /// An endpoint that changes one of the messages that its rank sends. Once a rank has failed, it ends all pending
-/// transfers as a lost connection would, because there are no lifelines here that tell the other ranks.
+/// transfers as a lost connection would, because there are no control connections here that tell the other ranks.
 class TamperingEndpoint final : public Endpoint {
  public:
   struct Plan {

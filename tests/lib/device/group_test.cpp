@@ -289,7 +289,7 @@ TEST_CASE("a rank whose NCCL fails does not leave the others waiting") {
     ok(goss_barrier(comm), "barrier");
     fail_on(1);
     const goss_status status = goss_allreduce(tensor.get(), data.data(), GOSS_MEAN);
-    // Threads have no lifelines, by which ranks hear of each other's failures.
+    // Threads have no control connections, by which ranks hear of each other's failures.
     expect(status == (rank % 2 == 1 ? GOSS_ERR_SYSTEM : GOSS_ERR_TIMEOUT), "rank ", rank, ": ", goss_last_error());
   });
   fail_on(SIZE_MAX);

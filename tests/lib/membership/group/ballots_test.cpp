@@ -62,17 +62,17 @@ TEST_CASE("members pass a view on to its newcomers") {
   Ballots ballots = first_of(2);
   const View next{.number = 2, .members = {1, 2, 3}};
   ballots.receive(2, Decided{next});
-  const std::vector<Ballots::Letter> letters = ballots.take_letters();
-  REQUIRE(letters.size() == 1);
-  CHECK(letters.front().to == 3);
-  CHECK(std::get<Decided>(letters.front().message).view == next);
+  const std::vector<Ballots::Outgoing> outgoing = ballots.take_outgoing();
+  REQUIRE(outgoing.size() == 1);
+  CHECK(outgoing.front().to == 3);
+  CHECK(std::get<Decided>(outgoing.front().message).view == next);
 }
 
 // The second may lack the share of another member, which in turn waits for the first.
 TEST_CASE("a member that loses one of two admitted newcomers does not wait for the other") {
   Ballots ballots = first_of(1);
   const Names newcomers({2, 3});
-  for (const Name each : newcomers) ballots.knock(each, std::nullopt);
+  for (const Name each : newcomers) ballots.add_pending(each, std::nullopt);
   ballots.say_summed(newcomers);
   REQUIRE(ballots.admitted().size() == 2);
   CHECK_FALSE(ballots.wants_change());
@@ -94,7 +94,7 @@ View proposal_after_giving_up(const Names& answering, std::uint64_t steps) {
   ballots.tick(0, 1, {});
   ballots.tick(0, 1, {});
   for (const Name member : answering) ballots.receive(member, Promise{2, {1, 1}, {}, {}, steps, {}, {}});
-  return std::get<Accept>(ballots.take_letters().back().message).next;
+  return std::get<Accept>(ballots.take_outgoing().back().message).next;
 }
 
 TEST_CASE("a view that makes no sums drops its newcomers, unless a member is missing or they have ended a step") {

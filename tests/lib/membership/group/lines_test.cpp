@@ -59,7 +59,7 @@ Reach verdict_on_close(bool is_relayed, bool trusts_closes) {
   std::optional<Relay> relay(std::in_place, judge.self().contact.port);
   other->to(1).prefer(loopback_at(is_relayed ? relay->port() : judge.self().contact.port));
   const Deadline deadline = Deadline::in(gossamer::test::kHangSeconds);
-  while (judge.to(2).reach() != Reach::found) {
+  while (judge.to(2).reach() != Reach::alive) {
     REQUIRE(!deadline.expired());
     serve_once(*other);
     relay->step();
@@ -67,7 +67,7 @@ Reach verdict_on_close(bool is_relayed, bool trusts_closes) {
   }
   relay.reset();
   other.reset();
-  while (judge.to(2).reach() == Reach::found) {
+  while (judge.to(2).reach() == Reach::alive) {
     REQUIRE(!deadline.expired());
     serve_once(judge);
   }

@@ -119,17 +119,18 @@ class RandomSchedule {
     return processes_.size();
   }
   void add_newcomer(double delay) {
-    passes(delay, [this] { knock_until_in(add_process()); });
+    passes(delay, [this] { ask_until_in(add_process()); });
   }
-  void knock_until_in(Name name) {
+  void ask_until_in(Name name) {
     if (!alive_.contains(name) || process(name).place.first > 0) return;
-    act(name, [this](Process& newcomer) { knock(newcomer); });
-    after(kPatience, [=, this] { knock_until_in(name); });
+    act(name, [this](Process& newcomer) { ask_to_join(newcomer); });
+    after(kPatience, [=, this] { ask_until_in(name); });
   }
-  void knock(const Process& newcomer) {
+  void ask_to_join(const Process& newcomer) {
     for (const Name other : alive_ - Names({newcomer.name})) {
-      post(newcomer.name, other,
-           [name = newcomer.name, holds = newcomer.holds](Process& member) { member.ballots.knock(name, holds); });
+      post(newcomer.name, other, [name = newcomer.name, holds = newcomer.holds](Process& member) {
+        member.ballots.add_pending(name, holds);
+      });
     }
   }
 
@@ -137,8 +138,8 @@ class RandomSchedule {
     const std::optional<double> due = one.ballots.tick(now_, kPatience, alive_);
     if (due && due != one.tick) after(*due - now_ + 1e-9, [this, name = one.name] { act(name, [](Process&) {}); });
     one.tick = due;
-    for (Ballots::Letter& letter : one.ballots.take_letters()) {
-      post(one.name, letter.to, [from = one.name, message = std::move(letter.message)](Process& other) {
+    for (Ballots::Outgoing& each : one.ballots.take_outgoing()) {
+      post(one.name, each.to, [from = one.name, message = std::move(each.message)](Process& other) {
         other.ballots.receive(from, message);
       });
     }
@@ -165,13 +166,13 @@ class RandomSchedule {
     if (models_.emplace(place.second, one.model).first->second != one.model) throw Broken("members have other bits");
     const std::uint64_t batch = view.first_batch(place.second) + static_cast<std::uint64_t>(view.rank_of(one.name));
     if (!batches_.emplace(batch, one.name).second) throw Broken("a batch is given out twice");
-    for (const Name newcomer : one.ballots.admitted()) feed(one, newcomer);
+    for (const Name newcomer : one.ballots.admitted()) send_share(one, newcomer);
     if (!one.ballots.admitted().empty()) return;
     after(slowness_ * uniform(2, 6),
           [this, name = one.name, place] { act(name, [this, place](Process& member) { contribute(member, place); }); });
   }
 
-  void feed(const Process& member, Name to) {
+  void send_share(const Process& member, Name to) {
     const std::size_t feeders = member.ballots.view().members.size();
     post(member.name, to,
          [this, from = member.name, place = member.place, model = member.model, feeders](Process& one) {
@@ -179,7 +180,7 @@ class RandomSchedule {
            if (one.place.first > 0 || one.parts[place].size() < feeders || place != one.parts.rbegin()->first) return;
            one.model = model;
            one.ballots.hold(one.holds = place.second);
-           knock(one);
+           ask_to_join(one);
          });
   }
 
@@ -219,7 +220,7 @@ class RandomSchedule {
     if (!alive_.contains(one) || !alive_.contains(other)) return;
     if (!reaches(one, other)) return after(kPatience, [=, this] { find(one, other); });
     act(one, [=, this](Process& noticing) {
-      if (alive_.contains(other)) noticing.ballots.notice(other, Reach::found);
+      if (alive_.contains(other)) noticing.ballots.notice(other, Reach::alive);
     });
   }
 

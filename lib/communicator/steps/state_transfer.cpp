@@ -1,4 +1,4 @@
-#include "lib/communicator/steps/feeds.hpp"
+#include "lib/communicator/steps/state_transfer.hpp"
 
 #include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/move_journal.hpp"
@@ -6,7 +6,7 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer is fed
+constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer gets it
 constexpr std::uint64_t kStepsToGain = 4;
 constexpr std::uint64_t kMostPutOff = 8;  // steps
 
@@ -47,7 +47,7 @@ std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks
 
 }  // namespace
 
-Standing::Standing(group::Peer& peer)
+GroupStatus::GroupStatus(group::Peer& peer)
     : view(peer.ballots().view()),
       rank(view.rank_of(peer.name())),
       step(peer.ballots().step()),
@@ -56,46 +56,48 @@ Standing::Standing(group::Peer& peer)
       invited(peer.ballots().invited()),
       admitted(peer.ballots().admitted()) {}
 
-void Feeds::drop_uninvited(const Standing& now) {
-  std::erase_if(fed_, [&](const auto& each) {
-    return each.second.feed.view != now.view.number || !now.invited.contains(each.first);
+void StateTransfer::drop_uninvited(const GroupStatus& now) {
+  std::erase_if(receivers_, [&](const auto& each) {
+    return each.second.transfer.view != now.view.number || !now.invited.contains(each.first);
   });
 }
 
-void Feeds::send(group::PeerThread& peer, group::Name to, const Standing& now, group::Blob bytes,
-                 const Communicator& comm) {
-  group::Share share{.feed = fed_.at(to).feed,
+void StateTransfer::send(group::PeerThread& peer, group::Name to, const GroupStatus& now, group::Blob bytes,
+                         const Communicator& comm) {
+  group::Share share{.transfer = receivers_.at(to).transfer,
                      .step = now.step,
                      .rank = static_cast<std::uint32_t>(now.rank),
                      .ranks = static_cast<std::uint32_t>(now.view.members.size()),
                      .bytes = std::move(bytes),
                      .tensors = {},
                      .is_awaited = now.admitted.contains(to)};
-  const bool is_first = share.step == share.feed.step;
+  const bool is_first = share.step == share.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
-  fed_.at(to).owes_sequel = share.has_sequel = share.is_awaited && mixes && !is_first;
+  receivers_.at(to).owes_sequel = share.has_sequel = share.is_awaited && mixes && !is_first;
   if (share.is_awaited || (is_first && mixes)) {
     share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
   }
-  peer.feed(to, std::move(share));
+  peer.send_share(to, std::move(share));
 }
 
-void Feeds::begin_step(group::PeerThread& peer, const Standing& now, KeptMemory& kept, const Communicator& comm) {
+void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, KeptMemory& kept,
+                               const Communicator& comm) {
   drop_uninvited(now);
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
   for (const group::Name newcomer : now.invited) {
-    const auto [entry, is_new] = fed_.try_emplace(newcomer, Fed{{now.view.number, now.step}});
+    const auto [entry, is_new] = receivers_.try_emplace(newcomer, Receiver{{now.view.number, now.step}});
     if (is_new) send(peer, newcomer, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
-    if (Fed& fed = entry->second; std::exchange(fed.owes_sequel, false)) {
-      peer.feed(newcomer,
-                {fed.feed, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
+    if (Receiver& receiver = entry->second; std::exchange(receiver.owes_sequel, false)) {
+      peer.send_share(
+          newcomer,
+          {receiver.transfer, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
     }
   }
 }
 
 /// A share is a hash of all results, by which the newcomer sees that members have written them alike, and a part.
-void Feeds::end_step(group::PeerThread& peer, const Standing& now, Bytes results, const Communicator& comm) {
+void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, Bytes results, const Communicator& comm) {
   drop_uninvited(now);
   if (!any()) return;
   const auto border = [&](int rank) {
@@ -104,38 +106,38 @@ void Feeds::end_step(group::PeerThread& peer, const Standing& now, Bytes results
   group::Blob share = group::pack(checksum_of(results));
   const Bytes part = results.subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
-  for (auto& [newcomer, fed] : fed_) {
-    fed.result_bytes += results.size();
+  for (auto& [newcomer, receiver] : receivers_) {
+    receiver.result_bytes += results.size();
     send(peer, newcomer, now, share, comm);
   }
 }
 
-bool Feeds::is_ready(Fed& fed, const group::Knock& knock, std::uint64_t step) const {
-  if (!knock.step || *knock.step < fed.feed.step) {
+bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const {
+  if (!request.step || *request.step < receiver.transfer.step) {
     // The state is still on its way. The results behind it must not pile up without end.
-    return fed.result_bytes > 2 * state_bytes && step >= fed.feed.step + kStepsToGain;
+    return receiver.result_bytes > 2 * state_bytes && step >= receiver.transfer.step + kStepsToGain;
   }
-  const std::uint64_t lag = step - std::min(step, *knock.step);
-  if (lag < fed.least_lag) {
-    fed.least_lag = lag;
-    fed.gained_at = step;
+  const std::uint64_t lag = step - std::min(step, *request.step);
+  if (lag < receiver.least_lag) {
+    receiver.least_lag = lag;
+    receiver.gained_at = step;
   }
-  return lag == 0 || step >= fed.gained_at + kStepsToGain;
+  return lag == 0 || step >= receiver.gained_at + kStepsToGain;
 }
 
-group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, Moment moment) {
+group::Names StateTransfer::ready(const group::Peer& peer, std::uint64_t step, Moment moment) {
   group::Names ready;
   bool any_behind = false;
   bool all_follow = true;
-  for (const auto& [newcomer, visitor] : peer.visitors()) {
+  for (const auto& [newcomer, pending] : peer.pending_joins()) {
     if (!peer.lines().data().reach(newcomer)) continue;
-    const auto fed = fed_.find(newcomer);
-    const bool follows = moment.can_be_followed && visitor.knock.can_follow && state_bytes > kSmallState;
+    const auto receiver = receivers_.find(newcomer);
+    const bool follows = moment.can_be_followed && pending.request.can_follow && state_bytes > kSmallState;
     all_follow &= follows;
-    if (!follows || (fed != fed_.end() && is_ready(fed->second, visitor.knock, step))) {
+    if (!follows || (receiver != receivers_.end() && is_ready(receiver->second, pending.request, step))) {
       ready.insert(newcomer);
     } else {
-      any_behind |= fed != fed_.end();
+      any_behind |= receiver != receivers_.end();
     }
   }
   // A new view would have to make the owed exchange again, so newcomers wait for the step that applies it. They wait
@@ -146,7 +148,7 @@ group::Names Feeds::ready(const group::Peer& peer, std::uint64_t step, Moment mo
   return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }
 
-group::Blob Feeds::results_in(std::span<const group::Share> shares) {
+group::Blob StateTransfer::results_in(std::span<const group::Share> shares) {
   group::Blob all;
   std::vector<std::uint64_t> hashes;
   for (const group::Share& share : shares) {
@@ -161,7 +163,7 @@ group::Blob Feeds::results_in(std::span<const group::Share> shares) {
   return all;
 }
 
-std::vector<CarriedTensor> Feeds::tensors_in(std::span<group::Share> shares, const Communicator& comm) {
+std::vector<CarriedTensor> StateTransfer::tensors_in(std::span<group::Share> shares, const Communicator& comm) {
   std::vector<CarriedTensor> carried;
   for (const TensorSlot* const slot : comm.tensors().registered()) {
     std::optional<std::vector<group::HandedTensor>>& handed = shares[carried.size() % shares.size()].tensors;

@@ -12,7 +12,7 @@ namespace gossamer {
 
 /// The all-reduces, averages and mixes of one step, with all that it takes to make them again among other members:
 /// their inputs, and the tensors' states before the first of them.
-class StepCalls {
+class StepLog {
  public:
   /// What becomes of a call when it is posted.
   enum class Fate { made, deferred, followed };
@@ -24,20 +24,20 @@ class StepCalls {
   void post(const AverageList& list, Communicator::Form form, Fate fate);
   /// Waits for the tensor's call, see Communicator::collect().
   void collect(TensorSlot& slot, ProgramStream* stream);
-  /// Of a tensor that is being destroyed.
+  /// Forgets a tensor that is being destroyed.
   void forget(const TensorSlot& slot);
-  /// Calls that need other ranks, so far.
+  /// Counts the calls so far that need other ranks.
   [[nodiscard]] std::size_t exchanges() const noexcept { return exchanges_; }
   /// Throws `argument` if the program has not waited for a call.
   void expect_collected() const;
   /// Throws what has cut a call short; as `peer` if that is another rank's trouble.
   void expect_results(const Communicator& comm) const;
-  /// After that: the `numeric` that a call has on all ranks, or the refusal of an average.
+  /// Returns an error that a call has on all ranks: `numeric`, or the refusal of an average.
   [[nodiscard]] std::optional<Error> common_error() const;
 
   /// Moves the tensors to another team, as they were before this step's exchanges. See Communicator::change_team().
   void change_team(Communicator& comm, std::unique_ptr<Team> team);
-  /// After that: makes all calls again.
+  /// Makes all calls again, after change_team().
   void repeat();
   /// Puts the inputs back.
   void restore();

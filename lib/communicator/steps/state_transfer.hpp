@@ -4,14 +4,14 @@
 #include <map>
 
 #include "lib/communicator/steps/kept_memory.hpp"
-#include "lib/communicator/steps/step_calls.hpp"
+#include "lib/communicator/steps/step_log.hpp"
 #include "lib/membership/group/peer_thread.hpp"
 
 namespace gossamer {
 
 /// What the group has agreed on, at one moment.
-struct Standing {
-  explicit Standing(group::Peer& peer);
+struct GroupStatus {
+  explicit GroupStatus(group::Peer& peer);
 
   group::View view;
   int rank;
@@ -25,43 +25,44 @@ struct Standing {
 /// A member's part in bringing newcomers up to date. Each member sends its share of the kept memory, and then of the
 /// results of every step, by which the newcomer follows the group. When it has caught up, or will not, the members wait
 /// for it, and add the states of their tensors.
-class Feeds {
+class StateTransfer {
  public:
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
-  void begin_step(group::PeerThread& peer, const Standing& now, KeptMemory& kept, const Communicator& comm);
-  [[nodiscard]] bool any() const noexcept { return !fed_.empty(); }
+  void begin_step(group::PeerThread& peer, const GroupStatus& now, KeptMemory& kept, const Communicator& comm);
+  [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
   struct Moment {
     bool can_be_followed;  ///< The step's calls allow that.
     bool owes_exchange;    ///< A late exchange is under way.
   };
-  /// When this member has all sums of a step: the newcomers for whom it would wait. A new view voids all hand-overs, so
+  /// When this member has all sums of a step: the newcomers for whom it would wait. A new view voids all transfers, so
   /// those who are ready wait some steps for the others.
   [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, Moment moment);
   /// When the step has ended: sends its results to those who are still invited.
-  void end_step(group::PeerThread& peer, const Standing& now, Bytes results, const Communicator& comm);
+  void end_step(group::PeerThread& peer, const GroupStatus& now, Bytes results, const Communicator& comm);
 
   /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
   static group::Blob results_in(std::span<const group::Share> shares);
   /// Returns the codecs and states of all tensors. The states refer to the shares. Throws `corrupt`.
   static std::vector<CarriedTensor> tensors_in(std::span<group::Share> shares, const Communicator& comm);
 
-  /// Of the kept memory.
+  /// The kept memory has this size.
   std::size_t state_bytes = 0;
 
  private:
-  struct Fed {
-    group::FeedId feed;
+  struct Receiver {
+    group::TransferId transfer;
     std::size_t result_bytes = 0;  // of all members, so far
     std::uint64_t least_lag = std::numeric_limits<std::uint64_t>::max();
     std::uint64_t gained_at = 0;  // the step in which the lag has last shrunk
     bool owes_sequel = false;
   };
 
-  void drop_uninvited(const Standing& now);
-  [[nodiscard]] bool is_ready(Fed& fed, const group::Knock& knock, std::uint64_t step) const;
-  void send(group::PeerThread& peer, group::Name to, const Standing& now, group::Blob bytes, const Communicator& comm);
+  void drop_uninvited(const GroupStatus& now);
+  [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
+  void send(group::PeerThread& peer, group::Name to, const GroupStatus& now, group::Blob bytes,
+            const Communicator& comm);
 
-  std::map<group::Name, Fed> fed_;
+  std::map<group::Name, Receiver> receivers_;
   std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not
   bool has_awaited_exchange_ = false;
 };

@@ -9,16 +9,17 @@
 
 namespace gossamer::group {
 
-/// The shares that a newcomer has got, of the newest hand-over.
-class Intake {
+/// The shares that a newcomer has got, of the newest transfer.
+class ShareInbox {
  public:
   /// The shares may take spare_memory() besides `kept_bytes`. Throws `memory` if those of the state alone exceed that.
   void add(Share share, std::size_t kept_bytes) {
-    if (has_overflowed_ || share.feed < feed_ || share.rank >= share.ranks || share.ranks > kMostMembers) return;
-    if (share.feed != feed_) *this = Intake();
-    feed_ = share.feed;
+    if (has_overflowed_ || share.transfer < transfer_ || share.rank >= share.ranks || share.ranks > kMostMembers)
+      return;
+    if (share.transfer != transfer_) *this = ShareInbox();
+    transfer_ = share.transfer;
     const std::size_t beyond = std::max(bytes_ + bytes_of(share), kept_bytes) - kept_bytes;
-    if (share.step == feed_.step) expect_spare_memory(beyond, "the members' shares");
+    if (share.step == transfer_.step) expect_spare_memory(beyond, "the members' shares");
     has_overflowed_ = beyond > spare_memory();
     if (has_overflowed_) return shares_.clear();
     bytes_ += bytes_of(share);
@@ -26,7 +27,7 @@ class Intake {
   }
   /// Whether the sums of later steps have piled up beyond the limit. No share is kept then.
   [[nodiscard]] bool has_overflowed() const noexcept { return has_overflowed_; }
-  [[nodiscard]] const FeedId& feed() const noexcept { return feed_; }
+  [[nodiscard]] const TransferId& transfer() const noexcept { return transfer_; }
   /// The shares of all members for this step, in rank order, once they are all here.
   std::optional<std::vector<Share>> take(std::uint64_t step) {
     const auto found = shares_.find(step);
@@ -51,7 +52,7 @@ class Intake {
     return bytes;
   }
 
-  FeedId feed_;
+  TransferId transfer_;
   std::size_t bytes_ = 0;
   bool has_overflowed_ = false;
   std::map<std::uint64_t, std::map<std::uint32_t, Share>> shares_;  // by step and rank

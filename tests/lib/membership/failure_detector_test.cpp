@@ -10,7 +10,7 @@
 
 #include "tests/support/processes.hpp"
 
-namespace gossamer::test::lifelines_test {
+namespace gossamer::test::failure_detector_test {
 namespace {
 
 constexpr double kNewsSeconds = 2;  // within which all ranks must know of a death
@@ -23,21 +23,21 @@ std::vector<int> ring_neighbours(int rank, int size) {
 }
 
 std::unique_ptr<FailureDetector> join_ring(int rank, ForkedRanks& team) {
-  auto lifelines = std::make_unique<FailureDetector>(rank, control_by_sockets(rank, "", {}));
-  const auto addresses = team.allgather(rank, lifelines->address());
+  auto detector = std::make_unique<FailureDetector>(rank, control_by_sockets(rank, "", {}));
+  const auto addresses = team.allgather(rank, detector->address());
   const std::vector<char> same_host(addresses.size(), 1);
-  lifelines->connect(ring_neighbours(rank, team.size), addresses, same_host, 30);
+  detector->connect(ring_neighbours(rank, team.size), addresses, same_host, 30);
   team.barrier();
-  return lifelines;
+  return detector;
 }
 
 /// The next news within `seconds`. Sleeps on wait_fd() as the engine does.
-std::optional<Failure> await_news(FailureDetector& lifelines, double seconds) {
+std::optional<Failure> await_news(FailureDetector& detector, double seconds) {
   const Deadline deadline = Deadline::in(seconds);
   for (;;) {
-    if (std::optional<Failure> failure = lifelines.poll()) return failure;
+    if (std::optional<Failure> failure = detector.poll()) return failure;
     if (deadline.expired()) return std::nullopt;
-    pollfd ready{lifelines.wait_fd(), POLLIN, 0};
+    pollfd ready{detector.wait_fd(), POLLIN, 0};
     wait_for({&ready, 1}, deadline.remaining_seconds());
   }
 }
@@ -48,12 +48,12 @@ std::string text_of(const std::optional<Failure>& failure) {
 }
 
 /// Says farewell and polls until all neighbours have done so, too. Returns any news that comes meanwhile.
-std::string leave(FailureDetector& lifelines) {
-  lifelines.farewell();
+std::string leave(FailureDetector& detector) {
+  detector.farewell();
   const Deadline deadline = Deadline::in(kHangSeconds);
   while (!deadline.expired()) {
-    if (const auto failure = await_news(lifelines, 0.01)) return text_of(failure);
-    if (lifelines.all_said_farewell()) return "left in peace";
+    if (const auto failure = await_news(detector, 0.01)) return text_of(failure);
+    if (detector.all_said_farewell()) return "left in peace";
   }
   return "some neighbour never said goodbye";
 }
@@ -77,9 +77,9 @@ TEST_CASE("all survivors of a ring learn which rank was killed, even if each exi
     CAPTURE(size);
     CAPTURE(victim);
     auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks& team) {
-      const auto lifelines = join_ring(rank, team);
+      const auto detector = join_ring(rank, team);
       if (rank == victim) kill(getpid(), SIGKILL);
-      return text_of(await_news(*lifelines, kNewsSeconds));
+      return text_of(await_news(*detector, kNewsSeconds));
     });
     CHECK(outcomes[static_cast<std::size_t>(victim)].signal == SIGKILL);
     outcomes.erase(outcomes.begin() + victim);
@@ -91,12 +91,12 @@ TEST_CASE("all survivors of a ring learn which rank was killed, even if each exi
 TEST_CASE("a failure that a rank announces reaches every other rank once, with its sentence") {
   constexpr int size = 7;
   auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    const auto lifelines = join_ring(rank, team);
-    if (rank == 0) lifelines->announce({3, Status::timeout, "rank 3 did not answer in hop 2 of 6"});
-    const std::string first = rank == 0 ? "" : text_of(await_news(*lifelines, kHangSeconds));
+    const auto detector = join_ring(rank, team);
+    if (rank == 0) detector->announce({3, Status::timeout, "rank 3 did not answer in hop 2 of 6"});
+    const std::string first = rank == 0 ? "" : text_of(await_news(*detector, kHangSeconds));
     team.barrier();
-    const auto second = await_news(*lifelines, 0.05);
-    const std::string parting = leave(*lifelines);
+    const auto second = await_news(*detector, 0.05);
+    const std::string parting = leave(*detector);
     return first + (second ? " and again" : "") + ", " + parting;
   });
   CHECK(outcomes[0].said == ", left in peace");
@@ -108,46 +108,46 @@ TEST_CASE("a failure that a rank announces reaches every other rank once, with i
 TEST_CASE("news of several ranks is returned one by one, and long sentences are cut") {
   const std::string tale(2000, 'x');
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    const auto lifelines = join_ring(rank, team);
+    const auto detector = join_ring(rank, team);
     if (rank == 0) {
-      lifelines->announce({0, Status::corrupt, tale});
-      lifelines->announce({-1, Status::system, "b\nc"});
-      return leave(*lifelines);
+      detector->announce({0, Status::corrupt, tale});
+      detector->announce({-1, Status::system, "b\nc"});
+      return leave(*detector);
     }
-    const auto first = await_news(*lifelines, kHangSeconds);
-    const auto second = await_news(*lifelines, kHangSeconds);
+    const auto first = await_news(*detector, kHangSeconds);
+    const auto second = await_news(*detector, kHangSeconds);
     if (text_of(first) != "0|6|" + std::string(FailureDetector::kLongestSentence, 'x')) return text_of(first);
     if (text_of(second) != "-1|9|b c") return text_of(second);
-    return leave(*lifelines);
+    return leave(*detector);
   });
   check_said(outcomes, "left in peace");
 }
 
 /// Waits until another rank has answered the roll call, answers it, and polls until all ranks have. Returns the roll.
-std::string roll_of(FailureDetector& lifelines, const std::string& own_call) {
+std::string roll_of(FailureDetector& detector, const std::string& own_call) {
   const Deadline deadline = Deadline::in(kHangSeconds);
-  while (lifelines.roll().size() < static_cast<std::size_t>(lifelines.size()) && !deadline.expired()) {
-    if (!lifelines.roll().empty()) lifelines.answer_roll(own_call);
-    if (const auto failure = await_news(lifelines, 0.001)) return text_of(failure);
+  while (detector.roll().size() < static_cast<std::size_t>(detector.size()) && !deadline.expired()) {
+    if (!detector.roll().empty()) detector.answer_roll(own_call);
+    if (const auto failure = await_news(detector, 0.001)) return text_of(failure);
   }
   std::string text;
-  for (const auto& [rank, call] : lifelines.roll()) text += sentence(rank, " ", call, ";");
+  for (const auto& [rank, call] : detector.roll()) text += sentence(rank, " ", call, ";");
   return text;
 }
 
 TEST_CASE("a roll call tells every rank which call each rank is in, and a new roll call forgets the old one") {
   constexpr int size = 6;
   const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    const auto lifelines = join_ring(rank, team);
-    if (rank == 2) lifelines->answer_roll("call 2");
-    const std::string first = roll_of(*lifelines, sentence("call ", rank));
+    const auto detector = join_ring(rank, team);
+    if (rank == 2) detector->answer_roll("call 2");
+    const std::string first = roll_of(*detector, sentence("call ", rank));
     team.barrier();
     if (rank == 4) {
-      lifelines->call_roll();
-      lifelines->answer_roll("later");
+      detector->call_roll();
+      detector->answer_roll("later");
     }
-    while (lifelines->roll().contains(rank) && rank != 4) await_news(*lifelines, 0.001);
-    const std::string second = roll_of(*lifelines, "later");
+    while (detector->roll().contains(rank) && rank != 4) await_news(*detector, 0.001);
+    const std::string second = roll_of(*detector, "later");
     team.barrier();
     return first + second;
   });
@@ -157,32 +157,32 @@ TEST_CASE("a roll call tells every rank which call each rank is in, and a new ro
 
 TEST_CASE("a rank that leaves after its farewell is no failure") {
   const auto outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    auto lifelines = join_ring(rank, team);
+    auto detector = join_ring(rank, team);
     if (rank == 2) {
-      lifelines->farewell();
-      lifelines.reset();
+      detector->farewell();
+      detector.reset();
       team.barrier();
       team.barrier();
       return "left in peace";
     }
     team.barrier();
-    const auto failure = await_news(*lifelines, 0.1);
+    const auto failure = await_news(*detector, 0.1);
     if (failure) return text_of(failure);
-    if (lifelines->all_said_farewell()) return "a neighbour is there that has not said farewell";
+    if (detector->all_said_farewell()) return "a neighbour is there that has not said farewell";
     team.barrier();
-    return leave(*lifelines);
+    return leave(*detector);
   });
   check_said(outcomes, "left in peace");
 }
 
 TEST_CASE("a stopped rank is no failure, and learns what it has missed when it goes on") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    const auto lifelines = join_ring(rank, team);
+    const auto detector = join_ring(rank, team);
     if (rank == 1) raise(SIGSTOP);
-    if (rank == 1) return text_of(await_news(*lifelines, kHangSeconds));
-    if (rank == 2) return text_of(await_news(*lifelines, kHangSeconds));
-    const auto failure = await_news(*lifelines, 0.3);
-    lifelines->announce({-1, Status::timeout, "enough"});
+    if (rank == 1) return text_of(await_news(*detector, kHangSeconds));
+    if (rank == 2) return text_of(await_news(*detector, kHangSeconds));
+    const auto failure = await_news(*detector, 0.3);
+    detector->announce({-1, Status::timeout, "enough"});
     kill(team.pid[1], SIGCONT);
     return failure ? text_of(failure) : "-1|4|enough";
   });
@@ -191,26 +191,26 @@ TEST_CASE("a stopped rank is no failure, and learns what it has missed when it g
 
 TEST_CASE("wait_fd() becomes readable when there is news, and not before") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    const auto lifelines = join_ring(rank, team);
+    const auto detector = join_ring(rank, team);
     if (rank == 1) {
       team.barrier();
-      lifelines->announce({-1, Status::system, "news"});
-      return leave(*lifelines);
+      detector->announce({-1, Status::system, "news"});
+      return leave(*detector);
     }
-    if (lifelines->poll()) return "news too early";
-    pollfd ready{lifelines->wait_fd(), POLLIN, 0};
+    if (detector->poll()) return "news too early";
+    pollfd ready{detector->wait_fd(), POLLIN, 0};
     wait_for({&ready, 1}, 0.05);
     if (ready.revents != 0) return "readable without a reason";
     team.barrier();
     wait_for({&ready, 1}, kHangSeconds);
     if (ready.revents == 0) return "not readable";
-    if (!lifelines->poll()) return "no news";
-    return leave(*lifelines);
+    if (!detector->poll()) return "no news";
+    return leave(*detector);
   });
   check_said(outcomes, "left in peace");
 }
 
-/// Connects to the listening socket of `contact` without the protocol of lifelines.
+/// Connects to the listening socket of `contact` without the protocol of control connections.
 Fd connect_raw(const Contact& contact) {
   Fd socket = start_connect(contact.candidates(true).at(0));
   const Deadline deadline = Deadline::in(kHangSeconds);
@@ -239,8 +239,8 @@ std::string hello(std::uint64_t token, std::int32_t rank) {
 
 TEST_CASE("whatever strangers send to the listening port, the ranks connect") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
-    const auto addresses = team.allgather(rank, lifelines.address());
+    FailureDetector detector(rank, control_by_sockets(rank, "", {}));
+    const auto addresses = team.allgather(rank, detector.address());
     const Contact contact = Contact::from_blob(addresses[0]);
     std::vector<Fd> strangers;
     if (rank == 1) {
@@ -254,8 +254,8 @@ TEST_CASE("whatever strangers send to the listening port, the ranks connect") {
     }
     team.barrier();
     const std::vector<int> other = {1 - rank};
-    lifelines.connect(other, addresses, std::vector<char>{1, 1}, 30);
-    return leave(lifelines);
+    detector.connect(other, addresses, std::vector<char>{1, 1}, 30);
+    return leave(detector);
   });
   check_said(outcomes, "left in peace");
 }
@@ -274,8 +274,8 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
   };
   for (const std::string& bytes : garbage) {
     const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-      FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
-      const auto addresses = team.allgather(rank, lifelines.address());
+      FailureDetector detector(rank, control_by_sockets(rank, "", {}));
+      const auto addresses = team.allgather(rank, detector.address());
       if (rank == 1) {
         const Contact contact = Contact::from_blob(addresses[0]);
         const Fd socket = connect_raw(contact);
@@ -285,8 +285,8 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
       }
       std::optional<Failure> failure;
       try {
-        lifelines.connect(std::vector<int>{1}, addresses, std::vector<char>{1, 1}, 30);
-        failure = await_news(lifelines, kHangSeconds);
+        detector.connect(std::vector<int>{1}, addresses, std::vector<char>{1, 1}, 30);
+        failure = await_news(detector, kHangSeconds);
       } catch (const Error& error) {
         failure = Failure{1, error.status(), error.what()};  // the invalid bytes came together with the hello
       }
@@ -300,8 +300,8 @@ TEST_CASE("a neighbour that sends invalid bytes is reported as failed") {
 
 TEST_CASE("a connection that ends in the middle of a message is a death") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
-    const auto addresses = team.allgather(rank, lifelines.address());
+    FailureDetector detector(rank, control_by_sockets(rank, "", {}));
+    const auto addresses = team.allgather(rank, detector.address());
     if (rank == 1) {
       const Contact contact = Contact::from_blob(addresses[0]);
       const Fd socket = connect_raw(contact);
@@ -310,21 +310,21 @@ TEST_CASE("a connection that ends in the middle of a message is a death") {
       send_raw(socket, frame(3, packed(1, 5) + "half a sentence").substr(0, 20));
       return "";
     }
-    lifelines.connect(std::vector<int>{1}, addresses, std::vector<char>{1, 1}, 30);
+    detector.connect(std::vector<int>{1}, addresses, std::vector<char>{1, 1}, 30);
     team.barrier();
-    return text_of(await_news(lifelines, kHangSeconds));
+    return text_of(await_news(detector, kHangSeconds));
   });
   CHECK(outcomes[0].said == sentence("1|5|rank 1 (host ", host_name(), ") died: its connection closed"));
 }
 
 TEST_CASE("a rank that never connects is named, also on ranks that would wait longer for it") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    FailureDetector lifelines(rank, control_by_sockets(rank, "", {}));
-    const auto addresses = team.allgather(rank, lifelines.address());
+    FailureDetector detector(rank, control_by_sockets(rank, "", {}));
+    const auto addresses = team.allgather(rank, detector.address());
     std::string said = "stayed away";
     if (rank != 2) {
       try {
-        lifelines.connect(std::vector<int>{1 - rank, 2}, addresses, std::vector<char>{1, 1, 1}, rank == 0 ? 3 : 30);
+        detector.connect(std::vector<int>{1 - rank, 2}, addresses, std::vector<char>{1, 1, 1}, rank == 0 ? 3 : 30);
         said = "connected";
       } catch (const Error& error) {
         said = sentence(static_cast<int>(error.status()), "|", error.what());
@@ -341,11 +341,11 @@ TEST_CASE("a rank that never connects is named, also on ranks that would wait lo
 
 TEST_CASE("when there is no route to a rank, the sentence names it, its addresses and the error of each") {
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-    auto lifelines = std::make_unique<FailureDetector>(rank, control_by_sockets(rank, "", {}));
-    const auto addresses = team.allgather(rank, lifelines->address());
-    if (rank == 0) lifelines.reset();
+    auto detector = std::make_unique<FailureDetector>(rank, control_by_sockets(rank, "", {}));
+    const auto addresses = team.allgather(rank, detector->address());
+    if (rank == 0) detector.reset();
     team.barrier();
-    if (rank == 1) lifelines->connect(std::vector<int>{0}, addresses, std::vector<char>{1, 1}, 30);
+    if (rank == 1) detector->connect(std::vector<int>{0}, addresses, std::vector<char>{1, 1}, 30);
     return "";
   });
   CAPTURE(outcomes[1].said);
@@ -374,4 +374,4 @@ TEST_CASE("a single rank has no news and no farewell to wait for") {
 }
 
 }  // namespace
-}  // namespace gossamer::test::lifelines_test
+}  // namespace gossamer::test::failure_detector_test

@@ -1,4 +1,4 @@
-#include "lib/communicator/steps/step_calls.hpp"
+#include "lib/communicator/steps/step_log.hpp"
 
 #include <algorithm>
 
@@ -28,7 +28,7 @@ void follow_mix(const MixResult& result, Tensor& tensor) {
   if (Fragments* const parts = tensor.fragments()) parts->owe_as_newcomer(result.owed);
 }
 
-/// Of one call, as a newcomer gets it.
+/// A newcomer gets this of each call.
 struct CallResult {
   std::string tensor;
   bool is_finite = true;
@@ -70,7 +70,7 @@ SavedState state_in(const group::Blob& state, const Tensor& tensor) {
   return {state, tensor.name(), SavedState::Checksum::without};
 }
 
-void StepCalls::begin(bool transcribes) {
+void StepLog::begin(bool transcribes) {
   calls_.clear();
   exchanging_.clear();
   exchanges_ = 0;
@@ -78,27 +78,27 @@ void StepCalls::begin(bool transcribes) {
   transcribes_ = transcribes;
 }
 
-/// Of all tensors at once: those of a model share a codec, which works as soon as the last of them is posted.
-void StepCalls::save_states(const Communicator& comm) {
+/// Saves all states at once, since a model's tensors share a codec that works as soon as the last of them is posted.
+void StepLog::save_states(const Communicator& comm) {
   if (has_states_) return;
   for (TensorSlot* const slot : comm.tensors().registered()) save_state(*slot->tensor, copies_[slot].state);
   has_states_ = true;
 }
 
-StepCalls::Posted* StepCalls::exchange_on(const TensorSlot& slot) {
+StepLog::Posted* StepLog::exchange_on(const TensorSlot& slot) {
   const auto found = exchanging_.find(&slot);
   return found == exchanging_.end() ? nullptr : found->second;
 }
 
 // ---- The program's calls -------------------------------------------------------------------------------------------
 
-void StepCalls::expect_no_exchange(const TensorSlot& slot) {
+void StepLog::expect_no_exchange(const TensorSlot& slot) {
   if (exchange_on(slot) == nullptr) return;
   fail(Status::argument, "'", slot.tensor->name(), "' has been exchanged in this step, and has its result only after ",
        "goss_step_end: call that first");
 }
 
-void StepCalls::post(const Exchange& wanted, Communicator::Form form, Fate fate) {
+void StepLog::post(const Exchange& wanted, Communicator::Form form, Fate fate) {
   Tensor& tensor = *wanted.slot.tensor;
   expect_no_exchange(wanted.slot);
   if (!wanted.op) tensor.prepare_gossip();
@@ -115,7 +115,7 @@ void StepCalls::post(const Exchange& wanted, Communicator::Form form, Fate fate)
 }
 
 /// The call itself refuses data that are NULL, and a tensor that is listed twice.
-void StepCalls::post(const AverageList& list, Communicator::Form form, Fate fate) {
+void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) {
   const auto has_input = [&](const std::byte* data) { return fate != Fate::followed && data != nullptr; };
   // Backwards, since a tensor that is listed twice is posted with its first data.
   for (std::size_t i = list.entries.size(); i-- > 0;) {
@@ -135,14 +135,14 @@ void StepCalls::post(const AverageList& list, Communicator::Form form, Fate fate
   if (fate == Fate::made) start(first, form);
 }
 
-void StepCalls::save_input(const Exchange& wanted) {
+void StepLog::save_input(const Exchange& wanted) {
   save_states(*wanted.slot.comm);
   group::Blob& input = copies_[&wanted.slot].input;
   input.resize(wanted.slot.tensor->shape().bytes());
   wanted.slot.data.copy(input.data(), wanted.data, input.size());
 }
 
-StepCalls::Posted& StepCalls::add_exchange(const Exchange& wanted, bool has_input) {
+StepLog::Posted& StepLog::add_exchange(const Exchange& wanted, bool has_input) {
   Posted& call = calls_.emplace_back(Posted{
       .wanted = wanted, .exchanges = true, .flushes = wanted.slot.tensor->next_mix_flushes(), .has_input = has_input});
   exchanging_.emplace(&wanted.slot, &call);
@@ -151,12 +151,12 @@ StepCalls::Posted& StepCalls::add_exchange(const Exchange& wanted, bool has_inpu
 }
 
 /// Visits the call itself, or all tensors of the average that the call makes.
-void StepCalls::for_tensors_of(Posted& call, FunctionRef<void(Posted&)> visit) {
+void StepLog::for_tensors_of(Posted& call, FunctionRef<void(Posted&)> visit) {
   if (!call.average) return visit(call);
   for (const AverageList::Entry& entry : call.average->list.entries) visit(*exchange_on(*entry.slot));
 }
 
-void StepCalls::start(Posted& call, Communicator::Form form) {
+void StepLog::start(Posted& call, Communicator::Form form) {
   TensorSlot& slot = call.wanted.slot;
   if (call.average && call.average->list.entries.front().slot != &slot) return;
   // An average may spread NaN over tensors whose sums have ended.
@@ -174,7 +174,7 @@ void StepCalls::start(Posted& call, Communicator::Form form) {
   if (error) end(call, error);
 }
 
-void StepCalls::finish(Posted& call, ProgramStream* stream) {
+void StepLog::finish(Posted& call, ProgramStream* stream) {
   if (!std::exchange(call.is_running, false)) return;
   TensorSlot& slot = call.wanted.slot;
   end(call, error_of([&] { slot.comm->collect(slot, stream); }));
@@ -183,7 +183,7 @@ void StepCalls::finish(Posted& call, ProgramStream* stream) {
   call.average->is_refused = slot.average->was_refused();
 }
 
-void StepCalls::end(Posted& call, const std::optional<Error>& error) {
+void StepLog::end(Posted& call, const std::optional<Error>& error) {
   if (MoveJournal* const journal = call.wanted.slot.tensor->journal()) call.journal = journal->close();
   for_tensors_of(call, [&](Posted& each) {
     each.wanted.slot.tensor->plan().transcribe(nullptr);
@@ -191,14 +191,14 @@ void StepCalls::end(Posted& call, const std::optional<Error>& error) {
   });
 }
 
-void StepCalls::collect(TensorSlot& slot, ProgramStream* stream) {
+void StepLog::collect(TensorSlot& slot, ProgramStream* stream) {
   if (Posted* const call = exchange_on(slot)) {
     call->is_open = false;
     finish(*call, stream);
   }
 }
 
-void StepCalls::forget(const TensorSlot& slot) {
+void StepLog::forget(const TensorSlot& slot) {
   if (Posted* const call = exchange_on(slot)) {
     for_tensors_of(*call, [this](Posted& each) { finish(each, nullptr); });
     if (call->average)
@@ -209,13 +209,13 @@ void StepCalls::forget(const TensorSlot& slot) {
   calls_.remove_if([&](const Posted& call) { return &call.wanted.slot == &slot; });
 }
 
-void StepCalls::expect_collected() const {
+void StepLog::expect_collected() const {
   const auto open = std::ranges::find(calls_, true, &Posted::is_open);
   if (open == calls_.end()) return;
   fail(Status::argument, "a call on '", open->wanted.slot.tensor->name(), "' is under way; wait for it first");
 }
 
-void StepCalls::expect_results(const Communicator& comm) const {
+void StepLog::expect_results(const Communicator& comm) const {
   const auto is_cut_short = [](const Posted& call) {
     return call.error && call.error->status() != Status::numeric && !(call.average && call.average->is_refused);
   };
@@ -228,14 +228,14 @@ void StepCalls::expect_results(const Communicator& comm) const {
   throw Error(is_of_other ? Status::peer : failure->status, failure->sentence);
 }
 
-std::optional<Error> StepCalls::common_error() const {
+std::optional<Error> StepLog::common_error() const {
   const auto failed = std::ranges::find_if(calls_, [](const Posted& call) { return call.error.has_value(); });
   return failed == calls_.end() ? std::nullopt : failed->error;
 }
 
 // ---- Among other members -------------------------------------------------------------------------------------------
 
-void StepCalls::change_team(Communicator& comm, std::unique_ptr<Team> team) {
+void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   save_states(comm);
   for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
   std::vector<CarriedTensor> carried;
@@ -245,7 +245,7 @@ void StepCalls::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   comm.change_team(std::move(team), carried);
 }
 
-void StepCalls::restore() {
+void StepLog::restore() {
   for (Posted& call : calls_) {
     call.error.reset();
     if (call.average) {
@@ -258,7 +258,7 @@ void StepCalls::restore() {
   }
 }
 
-void StepCalls::repeat() {
+void StepLog::repeat() {
   restore();
   for (Posted& call : calls_) {
     Tensor& tensor = *call.wanted.slot.tensor;
@@ -275,20 +275,20 @@ void StepCalls::repeat() {
 // ---- For newcomers that follow -------------------------------------------------------------------------------------
 
 /// Ranks may post their calls in any order.
-std::vector<StepCalls::Posted*> StepCalls::exchanges_by_name() {
+std::vector<StepLog::Posted*> StepLog::exchanges_by_name() {
   std::vector<Posted*> all;
   for (const auto& [slot, call] : exchanging_) all.push_back(call);
   std::ranges::sort(all, {}, [](const Posted* call) { return call->wanted.slot.tensor->name(); });
   return all;
 }
 
-MutableBytes StepCalls::room_for(const Shape& shape) {
+MutableBytes StepLog::room_for(const Shape& shape) {
   values_.resize(std::max(values_.size(), shape.bytes()));
   return MutableBytes(values_).first(shape.bytes());
 }
 
 /// Nothing if a newcomer could not replay the transcript. A member checks that until one replay has given the result.
-std::optional<group::Blob> StepCalls::transcript_of(Posted& call, Bytes result) {
+std::optional<group::Blob> StepLog::transcript_of(Posted& call, Bytes result) {
   const Tensor& tensor = *call.wanted.slot.tensor;
   if (call.transcript.is_empty()) return std::nullopt;
   group::Blob encoded = call.transcript.encode(tensor.codec_spec());
@@ -297,7 +297,7 @@ std::optional<group::Blob> StepCalls::transcript_of(Posted& call, Bytes result) 
   return replays ? std::optional(std::move(encoded)) : std::nullopt;
 }
 
-StepCalls::Results StepCalls::results() {
+StepLog::Results StepLog::results() {
   Results results;
   std::vector<CallResult> all;
   for (Posted* const call : exchanges_by_name()) {
@@ -328,7 +328,7 @@ StepCalls::Results StepCalls::results() {
   return results;
 }
 
-void StepCalls::take_results(Bytes results) {
+void StepLog::take_results(Bytes results) {
   const auto all = group::unpack<std::vector<CallResult>>(results);
   const std::vector<Posted*> calls = exchanges_by_name();
   const auto name_of = [](const Posted* call) { return call->wanted.slot.tensor->name(); };

@@ -12,6 +12,7 @@
 #include <set>
 #include <system_error>
 #include <thread>
+#include <utility>
 #include <vector>
 
 namespace gossamer {
@@ -32,9 +33,11 @@ struct Shared {
   FunctionRef<void(std::size_t)> work;
   std::size_t count;
   std::atomic<std::size_t> next{0};
-  std::atomic<std::size_t> helpers{0};
+  std::size_t helpers = 0;
   std::atomic<bool> failed{false};
   std::exception_ptr error{};
+  std::uint64_t number = 0;  // Later work has a higher number.
+  Shared* older = nullptr;
 
   void help() noexcept {
     try {
@@ -70,31 +73,40 @@ class Pool {
     resize();
   }
 
-  /// False if there is nobody to help, or all help another thread.
+  /// Returns false if there is nobody to help.
   bool run(Shared& shared) {
-    std::unique_lock lock(mutex_);
-    if (helpers_ == 0 || shared_ != nullptr) return false;
-    shared_ = &shared;
-    ++number_;
+    if (helpers_ == 0) return false;
+    std::unique_lock lock(mutex_, std::defer_lock);
+    acquire(lock);
+    shared.older = std::exchange(newest_, &shared);
+    shared.number = ++news_;
     lock.unlock();
-    work_available_.notify_all();
+    has_news_.notify_all();
     shared.help();
-    stay_awake_for([&] { return shared.helpers == 0; });
-    lock.lock();
-    shared_ = nullptr;
-    helpers_left_.wait(lock, [&] { return shared.helpers == 0; });
+    acquire(lock);
+    help_until([&] { return shared.helpers == 0; }, shared.number, lock);
+    Shared** link = &newest_;
+    while (*link != &shared) link = &(*link)->older;
+    *link = shared.older;
     return true;
   }
 
  private:
+  /// The mutex is held only for moments, and a thread that slept for it would wake up late.
+  static void acquire(std::unique_lock<std::mutex>& lock) {
+    if (!lock.try_lock()) stay_awake_for([&] { return lock.try_lock(); });
+    if (!lock) lock.lock();
+  }
+
   void resize() {
     const std::size_t wanted = wanted_.empty() ? 0 : *wanted_.rbegin() - 1;
     if (wanted == threads_.size()) return;
     {
       const std::lock_guard lock(mutex_);
       helpers_ = wanted;
+      ++news_;
     }
-    work_available_.notify_all();
+    has_news_.notify_all();
     for (std::size_t i = wanted; i < threads_.size(); ++i) threads_[i].join();
     threads_.resize(std::min(wanted, threads_.size()));
     try {
@@ -106,15 +118,17 @@ class Pool {
 
   void serve(std::size_t number) {
     std::unique_lock lock(mutex_);
-    std::uint64_t last = 0;
-    while (true) {
-      work_available_.wait(lock, [&] { return number >= helpers_ || number_ != last; });
-      if (number >= helpers_) return;
-      last = number_;
-      if (shared_ != nullptr) help(*shared_, lock);
-      lock.unlock();
-      stay_awake_for([&] { return number_ != last; });
-      lock.lock();
+    help_until([&] { return number >= helpers_; }, 0, lock);
+  }
+
+  /// Helps with work whose number is above `after`, and with the oldest first.
+  void help_until(FunctionRef<bool()> is_over, std::uint64_t after, std::unique_lock<std::mutex>& lock) {
+    while (!is_over()) {
+      Shared* oldest = nullptr;
+      for (Shared* each = newest_; each != nullptr && each->number > after; each = each->older) {
+        if (each->next < each->count) oldest = each;
+      }
+      oldest != nullptr ? help(*oldest, lock) : await_news(lock);
     }
   }
 
@@ -122,8 +136,18 @@ class Pool {
     ++shared.helpers;
     lock.unlock();
     shared.help();
-    lock.lock();
-    if (--shared.helpers == 0) helpers_left_.notify_all();
+    acquire(lock);
+    if (--shared.helpers > 0) return;
+    ++news_;
+    has_news_.notify_all();
+  }
+
+  void await_news(std::unique_lock<std::mutex>& lock) {
+    const auto has_news = [this, known = news_.load()] { return news_ != known; };
+    lock.unlock();
+    stay_awake_for(has_news);
+    acquire(lock);
+    has_news_.wait(lock, has_news);
   }
 
   std::mutex changing_;  // guards wanted_ and threads_
@@ -131,11 +155,10 @@ class Pool {
   std::vector<std::thread> threads_;
 
   std::mutex mutex_;  // guards changes of what follows, and of Shared::helpers
-  std::condition_variable work_available_;
-  std::condition_variable helpers_left_;
-  std::size_t helpers_ = 0;
-  Shared* shared_ = nullptr;
-  std::atomic<std::uint64_t> number_{0};  // of shared_
+  std::condition_variable has_news_;
+  std::atomic<std::size_t> helpers_{0};
+  Shared* newest_ = nullptr;
+  std::atomic<std::uint64_t> news_{0};  // It counts new work, ended work, and changes of helpers_.
 
   const pid_t process_ = ::getpid();
 };

@@ -23,7 +23,8 @@ class Threads {
 
 /// Calls work(i) for all i below `count`, on several threads if there are any free, and returns when all have ended.
 /// What `work` computes must not depend on who calls it, and in which order. When a call throws, those that
-/// have not begun are left out, and the exception is thrown here.
+/// have not begun are left out, and the exception is thrown here. `work` may share out work itself. A caller that waits
+/// may help with later work of other callers, so work must not wait for a lock.
 void share_work(std::size_t count, FunctionRef<void(std::size_t i)> work);
 
 /// Calls work(first, size) for ranges that together are [0, total). All but the last have `piece` elements, whatever

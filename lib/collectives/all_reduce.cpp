@@ -29,6 +29,7 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   const std::span<const double> shares = dimensions.size() == 1 ? dimensions.front().shares : std::span<const double>();
   partition = choose_partition(codec, shape, {ranks, slots, kind, options.message_bytes, shares});
   in_place = !lossy && !options.make_device_reducer;
+  is_batched = lossy && !options.make_device_reducer;
   if (!lossy && !in_place) {
     // The partition is the same on all ranks, but messages of a tensor on a device need buffers.
     receive_buffers = 2;

@@ -41,6 +41,7 @@ struct AllReducePlan {
   Partition partition;
   ReducerSize reducer;
   bool in_place;                  ///< messages are sent from and received into the tensor, which is in host memory
+  bool is_batched = false;        ///< The work on chunks may join a WorkBatch.
   bool framed;                    ///< a message carries several chunks, as a frame: see Pipeline
   std::size_t receive_buffers;    ///< of one pipeline
   std::size_t payload_bytes = 0;  ///< of the longest payload

@@ -188,7 +188,8 @@ Task Pipeline::reduce_scatter_ring(const RankDimension& dimension, Segment segme
   post(dimension.previous(), tag(dimension, Phase::reduce_scatter, 0));
   if (segment.fresh) co_await begin_slab();
   co_await send_slot();
-  const Bytes first = partial_sum(segment.of_digit(dimension, dimension.digit + n - 1));
+  Bytes first;
+  co_await compute([&] { first = partial_sum(segment.of_digit(dimension, dimension.digit + n - 1)); });
   co_await reduced();
   send(dimension.next(), tag(dimension, Phase::reduce_scatter, 0), reducer_->checked(first));
   for (std::size_t step = 0; step + 1 < n; ++step) {
@@ -199,11 +200,12 @@ Task Pipeline::reduce_scatter_ring(const RankDimension& dimension, Segment segme
     const Bytes incoming = take(bytes);
     const Segment theirs = segment.of_digit(dimension, dimension.digit + 2 * n - step - 2);
     if (last) {
-      keep(theirs, incoming);
+      co_await compute([&] { keep(theirs, incoming); });
       co_await reduced();
     } else {
       co_await send_slot();
-      const Bytes sum = pass(theirs, incoming);
+      Bytes sum;
+      co_await compute([&] { sum = pass(theirs, incoming); });
       co_await reduced();
       send(dimension.next(), tag(dimension, Phase::reduce_scatter, step + 1), reducer_->checked(sum));
     }
@@ -224,7 +226,8 @@ Task Pipeline::reduce_scatter_direct(const RankDimension& dimension, Segment seg
     while (sent + 1 < n && goes_ahead(sent, j - 1)) {
       ++sent;
       co_await send_slot();
-      const Bytes theirs = partial_sum(segment.of_digit(dimension, dimension.digit + sent));
+      Bytes theirs;
+      co_await compute([&] { theirs = partial_sum(segment.of_digit(dimension, dimension.digit + sent)); });
       co_await reduced();
       send(dimension.peers[(dimension.digit + sent) % n], tag(dimension, Phase::reduce_scatter, dimension.digit),
            reducer_->checked(theirs));
@@ -233,7 +236,7 @@ Task Pipeline::reduce_scatter_direct(const RankDimension& dimension, Segment seg
     const std::size_t bytes = co_await arrival();
     Segment own = segment.of_digit(dimension, dimension.digit);
     own.fresh = segment.fresh && j == 1;
-    keep(own, take(bytes));
+    co_await compute([&] { keep(own, take(bytes)); });
     co_await reduced();
   }
 }
@@ -260,7 +263,7 @@ Task Pipeline::all_gather_ring(const RankDimension& dimension, Segment segment) 
       co_await send_slot();
       send(dimension.next(), tag(dimension, Phase::all_gather, step + 1), incoming);
     }
-    place(dimension, received(step), own_chunks, incoming);
+    co_await compute([&] { place(dimension, received(step), own_chunks, incoming); });
     co_await reduced();
   }
 }
@@ -285,7 +288,7 @@ Task Pipeline::all_gather_direct(const RankDimension& dimension, Segment segment
     }
     call_->at("all-gather", j - 1, n - 1);
     const std::size_t bytes = co_await arrival();
-    place(dimension, segment.of_digit(dimension, sender(j)), own_chunks, take(bytes));
+    co_await compute([&] { place(dimension, segment.of_digit(dimension, sender(j)), own_chunks, take(bytes)); });
     co_await reduced();
   }
 }
@@ -306,7 +309,7 @@ Task Pipeline::one_slab(std::size_t slab) {
     segment.fresh = false;
   }
   co_await send_slot();
-  finish({slab, segment.first, 1, plan_.dimensions.empty() || partition.gathered});
+  co_await compute([&] { finish({slab, segment.first, 1, plan_.dimensions.empty() || partition.gathered}); });
   co_await reduced();
   finished_ = reducer_->checked(finished_);
   for (auto dimension = plan_.dimensions.rbegin(); dimension != plan_.dimensions.rend(); ++dimension) {

@@ -57,6 +57,9 @@ class Pipeline {
   Task all_gather_direct(const RankDimension& dimension, Segment segment);
 
   // Codec work on the chunks of a segment.
+  WorkBatch::Work compute(FunctionRef<void()> work) const noexcept {
+    return call_->compute(plan_.is_batched ? plan_.partition.chunk_count : 0, work);
+  }
   template <typename Visit>
   void for_chunks(const Segment& segment, Bytes incoming, Visit&& visit) const;
   template <typename Make>

@@ -79,6 +79,10 @@ class Call : public CoroutineHome {
     step_ = step;
     steps_ = steps;
   }
+  /// `co_await` does a codec's work on so many values, perhaps on another thread. See WorkBatch.
+  WorkBatch::Work compute(std::size_t values, FunctionRef<void()> work) const noexcept {
+    return {engine.batch_for(values), *this, values, work};
+  }
   /// Says that all ranks that the call needs have made it, too.
   void all_joined() noexcept { awaits_ranks_ = false; }
   /// True until all_joined(): a timeout may mean that a rank is in another call.

@@ -171,17 +171,17 @@ void Engine::run(CoroutineHome& home, Task body) {
 /// A job that starts may check its data for NaN. So of many jobs only some start in each turn: the messages of the
 /// first ones are then under way while the next ones check.
 bool Engine::start_submitted() {
-  if (to_start_ == nullptr && !take_submitted()) return false;
+  if ((to_start_ == nullptr && !take_submitted()) || batch_.has_enough()) return false;
   const auto start_first = [this] {
     Job* const job = to_start_;
     to_start_ = job->next;
     job->task.start();
   };
   start_first();
-  if (to_start_ == nullptr) return true;
+  if (to_start_ == nullptr || batch_.has_enough()) return true;
   const Clock::time_point until = Clock::now() + kStartingTime;
   do start_first();
-  while (to_start_ != nullptr && Clock::now() < until);
+  while (to_start_ != nullptr && !batch_.has_enough() && Clock::now() < until);
   return true;
 }
 
@@ -257,10 +257,27 @@ bool Engine::resume_ready() {
 // ---- Turns of the driving thread -----------------------------------------------------------------------------------
 
 bool Engine::turn() {
-  bool busy = start_submitted();
-  busy |= move_messages();
+  const bool has_started = start_submitted();
+  return advance() || has_started;
+}
+
+/// A program that polls may not come back soon, so no work stays behind. Work that arises meanwhile is done at once.
+void Engine::finish_batch() {
+  if (batch_.empty()) return;
+  is_batching_ = false;
+  advance();
+  is_batching_ = true;
+}
+
+/// Lets the jobs go on that have started.
+bool Engine::advance() {
+  bool busy = move_messages();
   busy |= call_handlers();
   busy |= resume_ready();
+  if (!batch_.empty()) {
+    batch_.run();
+    busy = true;
+  }
   // Calls that wait only for their own sends go on in this turn. No send stays behind when a job is published.
   if (sends_may_wait_) {
     busy |= move_messages();
@@ -403,6 +420,7 @@ void Engine::stop_driving() {
 void Engine::progress() {
   if (!try_to_drive()) return;
   turn();
+  finish_batch();
   check_peers(Clock::now());
   stop_driving();
 }

@@ -18,6 +18,7 @@
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
 #include "lib/engine/timeouts.hpp"
+#include "lib/engine/work_batch.hpp"
 #include "lib/membership/failure_detector.hpp"
 #include "transport/transport.hpp"
 
@@ -68,6 +69,7 @@ class Engine {
     bool survives = false;       ///< on_failure=continue: gossip goes on without failed ranks
     std::uint64_t tag_salt = 0;  ///< XORed with every message's tag; the same on all ranks
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
+    std::size_t threads = 1;                                         ///< So many threads share the work of codecs.
   };
   /// `endpoint` and `detector` outlive the engine. `detector` is null where ranks are threads of one process.
   Engine(Endpoint& endpoint, FailureDetector* detector, const Options& options);
@@ -126,6 +128,10 @@ class Engine {
   // ---- For the driving thread --------------------------------------------------------------------------------------
 
   [[nodiscard]] Schedule& schedule() noexcept { return schedule_; }
+  /// Returns the batch for work on so many values, or null if that work is best done at once.
+  [[nodiscard]] WorkBatch* batch_for(std::size_t values) noexcept {
+    return batch_.takes(values) && is_batching_ && active_jobs_.load(std::memory_order_relaxed) > 1 ? &batch_ : nullptr;
+  }
   /// Goes on with an endpoint that passes on to the present endpoint, and reaches further ranks. It must outlive the
   /// engine.
   void switch_to(Endpoint& endpoint);
@@ -167,6 +173,8 @@ class Engine {
   template <typename Predicate>
   void drive(Predicate&& finished);
   bool turn();
+  bool advance();
+  void finish_batch();
   void idle(Idleness& idleness);
   bool move_messages();
   bool call_handlers();
@@ -221,6 +229,8 @@ class Engine {
   Job* finished_ = nullptr;
   std::vector<ProgressHandler*> handlers_;
   Schedule schedule_;
+  WorkBatch batch_{options_.threads};
+  bool is_batching_ = true;
   bool halted_ = false;             // The endpoint has halted, since the communicator has failed.
   bool sends_may_wait_ = false;     // A send has been allowed to wait for the end of this turn.
   bool silent_ = true;              // No message has moved since last_check_.

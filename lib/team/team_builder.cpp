@@ -313,7 +313,8 @@ void TeamBuilder::warn_once(std::string text) {
 }
 
 void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
-  team_.threads.emplace(config_.threads > 0 ? config_.threads : cores_for_each(team_.cores, team_.ranks_on_cores));
+  const std::size_t threads = config_.threads > 0 ? config_.threads : cores_for_each(team_.cores, team_.ranks_on_cores);
+  team_.threads.emplace(threads);
   const Engine::Options options{
       .rank = team_.rank,
       .timeout_seconds = config_.timeout_seconds,
@@ -322,7 +323,8 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .has_core = team_.ranks_on_cores <= team_.cores.count,
       .survives = config_.survives,
       .tag_salt = tag_salt_,
-      .sleeper = team_.sleeper};
+      .sleeper = team_.sleeper,
+      .threads = threads};
   team_.engine = std::make_unique<Engine>(*team_.endpoint, team_.failure_detector.get(), options);
 }
 

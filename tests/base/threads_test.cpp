@@ -80,6 +80,23 @@ TEST_CASE("several threads work together, and other callers do not wait for them
   CHECK(workers.size() == 4);
 }
 
+TEST_CASE("a thread without work helps with the work that another thread shares out") {
+  const Threads two(2);
+  for (const bool is_callers : {false, true}) {
+    const std::thread::id caller = std::this_thread::get_id();
+    std::atomic<int> outer{0};
+    std::atomic<int> inner{0};
+    const auto meet = [](std::atomic<int>& here) {
+      for (++here; here < 2;) std::this_thread::yield();
+    };
+    share_work(2, [&](std::size_t) {
+      meet(outer);
+      if ((std::this_thread::get_id() == caller) == is_callers) share_work(2, [&](std::size_t) { meet(inner); });
+    });
+    CHECK(inner == 2);
+  }
+}
+
 TEST_CASE("an exception in one piece reaches the caller, and the threads work on") {
   for (const std::size_t threads : {1U, 3U}) {
     const Threads some(threads);

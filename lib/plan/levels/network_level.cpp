@@ -84,8 +84,11 @@ Task NetworkLevel::all_reduce(std::byte* data, CallHeader header) {
     header.is_finite = *device_data_finite_;
   } else if (!exact()) {
     return_residual();
-    const Stopwatch watch(call_.time.encode);
-    header.is_finite = sum_->can_take(data);
+    // A linear codec passes over the whole tensor next, and gains more from the cache than from a batch.
+    co_await call_.compute(state_.codec().linear() != nullptr ? 0 : setup_.shape.count(), [&] {
+      const Stopwatch watch(call_.time.encode);
+      header.is_finite = sum_->can_take(data);
+    });
   }
   Summation& sum = next_sum(header.op);
   if (!device_data_finite_) co_await sum.prepare(call_, data);

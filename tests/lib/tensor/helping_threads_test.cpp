@@ -1,6 +1,8 @@
 // Threads that help a rank to compress.
 #include <doctest/doctest.h>
 
+#include <cmath>
+
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::test::helping_threads_test {
@@ -26,7 +28,58 @@ std::vector<std::vector<float>> results_with(int threads, const std::string& cod
   return results;
 }
 
+/// Sums a tensor for each codec, all at once, twice. Rank 0 spoils one tensor in the first call. Returns the last
+/// rank's results and residuals.
+std::vector<std::vector<float>> concurrent_results(int ranks, const std::string& config,
+                                                   const std::vector<std::string>& codecs) {
+  const Dims dims = {2053, 257};
+  const std::size_t count = count_of(dims);
+  std::vector<std::vector<float>> results;
+  ThreadGroup group(ranks);
+  run_ranks(ranks, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc timeout=300 " + config);
+    std::vector<TensorHandle> tensors;
+    for (const std::string& codec : codecs)
+      tensors.push_back(make_tensor(comm.get(), sentence(tensors.size()), dims, codec));
+    for (int call = 0; call < 2; ++call) {
+      std::vector data(codecs.size(), normal_values(kSeed, rank, call, count));
+      if (rank == 0 && call == 0) data[0].back() = NAN;
+      std::vector<goss_request*> requests(codecs.size());
+      for (std::size_t i = 0; i < codecs.size(); ++i) {
+        const std::size_t each = rank == 1 ? codecs.size() - 1 - i : i;
+        ok(goss_iallreduce(tensors[each].get(), data[each].data(), GOSS_MEAN, &requests[each]), codecs[each]);
+      }
+      for (std::size_t i = 0; i < codecs.size(); ++i) {
+        expect(goss_wait(&requests[i]) == (i == 0 && call == 0 ? GOSS_ERR_NUMERIC : GOSS_OK), codecs[i], ": ",
+               goss_last_error());
+        if (rank == ranks - 1 && call == 1)
+          results.insert(results.end(), {data[i], residual_of(tensors[i].get(), count)});
+      }
+    }
+  });
+  return results;
+}
+
 }  // namespace
+
+TEST_CASE("threads that work on several calls side by side change no bit") {
+  const auto compare = [](int ranks, const std::string& config, int threads, const std::vector<std::string>& codecs) {
+    const auto alone = concurrent_results(ranks, config + " threads=1", codecs);
+    const auto helped = concurrent_results(ranks, sentence(config, " threads=", threads), codecs);
+    for (std::size_t i = 0; i < alone.size(); ++i)
+      CHECK_MESSAGE(same_bits(alone[i], helped[i]), config, ", ", codecs[i / 2]);
+  };
+  std::vector<std::string> codecs = {"int4", "qsgd:ef=on", "efsign", "randomk"};
+  std::ranges::copy_if(lossy_codecs(), std::back_inserter(codecs), [](const std::string& codec) {
+    return !codec.starts_with("atomo") && codec != "gradiveq";
+  });  // These are slow.
+  compare(3, "node=off topology=ring", 3, codecs);
+  const std::vector<std::string> few = {"int8", "topk", "int4", "topk:merge=reselect"};
+  compare(4, "node=off topology=torus:2x2 progress=polling", 2, few);
+  compare(3, "node=off topology=complete", 2, few);
+  compare(4, "node=2", 2, few);
+  compare(1, "progress=polling", 20, std::vector<std::string>(67, "int8"));  // A batch holds 64 calls.
+}
 
 TEST_CASE("threads change no bit of a result") {
   INFO("seed " << kSeed);

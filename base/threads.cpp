@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cfenv>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -38,6 +39,7 @@ struct Shared {
   std::exception_ptr error{};
   std::uint64_t number = 0;  // Later work has a higher number.
   Shared* older = nullptr;
+  std::fenv_t arithmetic{};  // Helpers round, and flush to zero, as the work's owner does.
 
   void help() noexcept {
     try {
@@ -76,6 +78,7 @@ class Pool {
   /// Returns false if there is nobody to help.
   bool run(Shared& shared) {
     if (helpers_ == 0) return false;
+    std::fegetenv(&shared.arithmetic);
     std::unique_lock lock(mutex_, std::defer_lock);
     acquire(lock);
     shared.older = std::exchange(newest_, &shared);
@@ -135,7 +138,11 @@ class Pool {
   void help(Shared& shared, std::unique_lock<std::mutex>& lock) {
     ++shared.helpers;
     lock.unlock();
+    std::fenv_t own;
+    std::fegetenv(&own);
+    std::fesetenv(&shared.arithmetic);
     shared.help();
+    std::fesetenv(&own);
     acquire(lock);
     if (--shared.helpers > 0) return;
     ++news_;

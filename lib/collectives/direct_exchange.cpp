@@ -35,6 +35,7 @@ Task side_by_side(Call& call, Task first, Task second) {
 
 Task side_by_side(Call& call, std::span<Task> tasks) {
   for (Task& task : tasks) task = telling_others(call, std::move(task));
+  call.engine.add_parallel_tasks(tasks.size());
   for (Task& task : tasks) task.start();
   std::exception_ptr error;
   for (Task& task : tasks) {
@@ -44,6 +45,7 @@ Task side_by_side(Call& call, std::span<Task> tasks) {
       if (!error) error = std::current_exception();
     }
   }
+  call.engine.remove_parallel_tasks(tasks.size());
   if (error) std::rethrow_exception(error);
 }
 

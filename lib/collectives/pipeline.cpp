@@ -329,8 +329,11 @@ Task Pipeline::one_slab(std::size_t slab) {
     co_await send_slot();
   }
   co_await reduced();
-  const Stopwatch watch(call_->time.decode);
-  reducer_->settle();
+  // Only gathered contributions leave work to do.
+  co_await call_->compute(plan_.is_batched && partition.gathered ? partition.chunk_count : 0, [&] {
+    const Stopwatch watch(call_->time.decode);
+    reducer_->settle();
+  });
 }
 
 Task Pipeline::guarded(std::size_t slab) {

@@ -276,6 +276,7 @@ bool Engine::advance() {
   busy |= resume_ready();
   if (!batch_.empty()) {
     batch_.run();
+    resume_ready();
     busy = true;
   }
   // Calls that wait only for their own sends go on in this turn. No send stays behind when a job is published.
@@ -314,6 +315,7 @@ void Engine::drive(Predicate&& finished) {
       idle(idleness);
     }
   }
+  if (!options_.progress_thread) finish_batch();
 }
 
 void Engine::idle(Idleness& idleness) {

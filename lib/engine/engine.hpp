@@ -130,8 +130,12 @@ class Engine {
   [[nodiscard]] Schedule& schedule() noexcept { return schedule_; }
   /// Returns the batch for work on so many values, or null if that work is best done at once.
   [[nodiscard]] WorkBatch* batch_for(std::size_t values) noexcept {
-    return batch_.takes(values) && is_batching_ && active_jobs_.load(std::memory_order_relaxed) > 1 ? &batch_ : nullptr;
+    if (!batch_.takes(values) || !is_batching_) return nullptr;
+    return active_jobs_.load(std::memory_order_relaxed) > 1 || parallel_tasks_ > 1 ? &batch_ : nullptr;
   }
+  /// A job runs so many tasks side by side, from now on or no longer.
+  void add_parallel_tasks(std::size_t count) noexcept { parallel_tasks_ += count; }
+  void remove_parallel_tasks(std::size_t count) noexcept { parallel_tasks_ -= count; }
   /// Goes on with an endpoint that passes on to the present endpoint, and reaches further ranks. It must outlive the
   /// engine.
   void switch_to(Endpoint& endpoint);
@@ -231,6 +235,7 @@ class Engine {
   Schedule schedule_;
   WorkBatch batch_{options_.threads};
   bool is_batching_ = true;
+  std::size_t parallel_tasks_ = 0;
   bool halted_ = false;             // The endpoint has halted, since the communicator has failed.
   bool sends_may_wait_ = false;     // A send has been allowed to wait for the end of this turn.
   bool silent_ = true;              // No message has moved since last_check_.

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <array>
 #include <coroutine>
 #include <cstddef>
 #include <exception>
+#include <vector>
 
 #include "base/function_ref.hpp"
 
@@ -24,7 +24,7 @@ class WorkBatch {
         : batch_(batch), call_(call), values_(values), work_(work) {}
 
     [[nodiscard]] bool await_ready() const noexcept { return batch_ == nullptr; }
-    void await_suspend(std::coroutine_handle<> waiter) noexcept {
+    void await_suspend(std::coroutine_handle<> waiter) {
       waiter_ = waiter;
       batch_->add(*this);
     }
@@ -45,13 +45,11 @@ class WorkBatch {
     Work* next_ = nullptr;  // The next work has the same call.
   };
 
-  explicit WorkBatch(std::size_t threads) noexcept : threads_(threads) {}
+  explicit WorkBatch(std::size_t threads);
 
-  /// Whether the batch has room, and work on so many values is worth another thread.
-  [[nodiscard]] bool takes(std::size_t values) const noexcept {
-    return values >= kFewestValues && threads_ > 1 && calls_ < lists_.size();
-  }
-  [[nodiscard]] bool empty() const noexcept { return calls_ == 0; }
+  /// Whether work on so many values is worth another thread.
+  [[nodiscard]] bool takes(std::size_t values) const noexcept { return values >= kFewestValues && threads_ > 1; }
+  [[nodiscard]] bool empty() const noexcept { return lists_.empty(); }
   /// Whether all threads have work. Further calls would only push the data of these calls out of the cache.
   [[nodiscard]] bool has_enough() const noexcept;
   /// Does all work, and then resumes its coroutines. These may add work for the next run().
@@ -67,11 +65,11 @@ class WorkBatch {
     std::size_t values;
   };
 
-  void add(Work& work) noexcept;
+  void add(Work& work);
 
   std::size_t threads_;
-  std::array<List, 64> lists_{};
-  std::size_t calls_ = 0;  // So many lists are in use.
+  std::vector<List> lists_;
+  std::vector<List> running_;
 };
 
 }  // namespace gossamer

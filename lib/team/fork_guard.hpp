@@ -9,7 +9,7 @@ namespace gossamer {
 /// the death.
 class ForkGuard {
  public:
-  /// `detector` must outlive this object, and be connected; null if there are none.
+  /// `detector` must outlive this object, and be connected. It may be null.
   explicit ForkGuard(const FailureDetector* detector);
   ~ForkGuard();
   ForkGuard(const ForkGuard&) = delete;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cfenv>
 #include <functional>
 #include <mutex>
 #include <set>
@@ -95,6 +96,19 @@ TEST_CASE("a thread without work helps with the work that another thread shares 
     });
     CHECK(inner == 2);
   }
+}
+
+TEST_CASE("helpers compute in the floating-point mode that the caller has set since they began") {
+  const Threads two(2);
+  std::atomic<int> here{0};
+  std::vector<int> modes(2);
+  std::fesetround(FE_UPWARD);
+  share_work(2, [&](std::size_t i) {
+    for (++here; here < 2;) std::this_thread::yield();
+    modes[i] = std::fegetround();
+  });
+  std::fesetround(FE_TONEAREST);
+  CHECK(modes == std::vector<int>(2, FE_UPWARD));
 }
 
 TEST_CASE("an exception in one piece reaches the caller, and the threads work on") {

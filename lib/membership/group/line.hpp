@@ -80,7 +80,7 @@ class Line {
   [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
   /// The attempts to call the other process; null unless they are under way.
   [[nodiscard]] OutgoingHandshake* call() noexcept { return handshake_ ? &*handshake_ : nullptr; }
-  /// Of two ends that have found each other, exactly one dials first. That end has called the other with success.
+  /// Of the two ends of a working line, exactly one dials first. That end has called the other with success.
   [[nodiscard]] bool dials_first() const noexcept { return has_dialled_ && (!was_called_ || self_.name < other_); }
   /// Where this process can dial data connections; empty if nowhere.
   [[nodiscard]] std::vector<SocketAddress> data_addresses() const;

@@ -354,7 +354,7 @@ TEST_CASE("when there is no route to a rank, the sentence names it, its addresse
   CHECK(outcomes[1].said.find("Connection refused") != std::string::npos);
 }
 
-TEST_CASE("lifelines connect ranks that are threads of one process") {
+TEST_CASE("control connections join ranks that are threads of one process") {
   FailureDetector zero(0, control_by_sockets(0, "", {}));
   FailureDetector one(1, control_by_sockets(1, "", {}));
   const std::vector<std::vector<std::byte>> addresses = {zero.address(), one.address()};

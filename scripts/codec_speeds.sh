@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# scripts/codec_speeds.sh hosts | growth | ddp
+# scripts/codec_speeds.sh hosts | threads | growth | ddp
 # Times the release build under the main codecs, in turn, and writes the table into docs/performance.md. Needs root.
-#   hosts    ResNet-50's gradients between emulated hosts, beside Open MPI; and on one rank with one and two threads
+#   hosts    ResNet-50's gradients between emulated hosts, beside Open MPI
+#   threads  the same gradients on a single rank, with one thread and with two
 #   growth   one tensor of 100 MiB, and one of ten times that size; needs 16 GiB of memory
 #   ddp      training steps under DistributedDataParallel, beside PyTorch's own hooks
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
-case ${1:-} in hosts|growth|ddp) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
+case ${1:-} in hosts|threads|growth|ddp) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 for target in gossamer gossamer_command gossamer-perf-openmpi; do build release $target; done
 export LD_LIBRARY_PATH=$root/build/release PYTHONPATH=$root/bindings/python
 perf=("$root/build/release/tools/gossamer" perf --json)
@@ -47,13 +48,24 @@ on_hosts() {
 }
 
 hosts_table() {
-  local threads times
   header ms "Open MPI" memory
   on_hosts 4 1gbit "four hosts, 1 Gbit/s"
   on_hosts 2 10gbit "two hosts, 10 Gbit/s"
-  for threads in 1 2; do
-    times=$(cells chrt -r 1 "${perf[@]}" --ranks 1 --tensors resnet50 -n 5 -w 2 --config threads=$threads)
-    echo "| one rank, \`threads=$threads\` |$times | |"
+}
+
+# alone CODEC THREADS
+alone() { chrt -r 1 "${perf[@]}" --ranks 1 --tensors resnet50 -n 15 -w 2 -c "$1" --config "threads=$2" | milliseconds; }
+
+threads_table() {
+  local codec way
+  printf '| ms | `threads=1` | `threads=2` | two processes with `threads=1` |\n|---|---:|---:|---:|\n'
+  for codec in "${codecs[@]:1}"; do
+    rm -f "$work"/times.*
+    for _ in 1 2 3 4 5; do
+      for way in 1 2; do alone "$codec" $way >>"$work/times.$way"; done
+      { alone "$codec" 1 & alone "$codec" 1; wait; } | sort -n | tail -n 1 >>"$work/times.both"
+    done
+    echo "| \`$codec\` |$(for way in 1 2 both; do printf ' %s |' "$(sort -n "$work/times.$way" | sed -n 3p)"; done)"
   done
 }
 

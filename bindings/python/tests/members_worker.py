@@ -1,6 +1,6 @@
 """A rank of gossamer.torch.Group. Arguments: config, optimiser, steps, and perhaps "flush" or "load".
-Prints a line after every step: number, batch,
-rank, size, a hash of parameters and learning rate as the step began, the loss."""
+After every step it prints the number, the batch, the rank, the size, a hash, and the loss. The hash is of the
+parameters and the learning rate as the step began."""
 
 import hashlib
 import os

@@ -33,7 +33,7 @@ endif()
 if(GOSSAMER_SANITIZE STREQUAL "thread")
   # The thread sanitizer makes the other tests take hours, and those are about arithmetic.
   list(FILTER test_sources INCLUDE REGEX
-    "/(device_streams|fragments|members|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests|shards)_test[.]cpp$")
+    "/(device_streams|fragments|helping_threads|members|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests|shards)_test[.]cpp$")
 endif()
 set(GOSSAMER_TEST_PART "" CACHE STRING "K/N builds only every Nth file of unit tests, from file number K on")
 if(GOSSAMER_TEST_PART MATCHES "^([1-9][0-9]*)/([1-9][0-9]*)$")

@@ -136,12 +136,6 @@ void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
     const Fd& first = peer.streams.front()->socket();
     peer.most_dialled = settings_.connections_for(round_trip_seconds(first), connected_);
     if (peer.dialled >= peer.most_dialled) return;
-    const bool is_automatic =
-        settings_.connections == 0 && settings_.send_buffer_bytes == 0 && settings_.receive_buffer_bytes == 0;
-    if (is_automatic && peer.dialled == 1 && suffices_alone(first)) {
-      peer.posted_bytes = 0;
-      return;
-    }
     if (!source_->connect_again(peer.rank, first)) ++peer.unawaited;
   }
 }

@@ -20,8 +20,8 @@ namespace {
 
 constexpr std::array kKeys = {
     Key{"connections", "auto",
-        "TCP connections to each neighbour, 1 to 64; auto: 1, and where a round trip takes longer than 5 ms, up to one "
-        "for each 5 ms, at most 16"},
+        "TCP connections to each neighbour, 1 to 64; auto: 1, and where a round trip takes longer than 5 ms, one for "
+        "each 5 ms, at most 16"},
     Key{"congestion", "auto",
         "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 5 ms on, "
         "if the system offers it, else the system's"},
@@ -157,18 +157,6 @@ void Settings::apply(const Fd& socket) const {
   } else if (round_trip_seconds(socket) >= kFarSeconds) {
     set_congestion(socket, "bbr");
   }
-}
-
-bool suffices_alone(const Fd& socket) {
-  constexpr double kLongestSeconds = 0.02;
-  if (round_trip_seconds(socket) >= kLongestSeconds || congestion_control(socket) != "bbr") return false;
-  tcp_info info{};
-  socklen_t length = sizeof info;
-  getsockopt(socket.get(), IPPROTO_TCP, TCP_INFO, &info, &length);
-  // Only one side dials, so the window for receiving counts, too.
-  constexpr std::uint64_t kLargestWindow = 1 << 20;
-  return std::max<std::uint64_t>(std::uint64_t{info.tcpi_snd_cwnd} * info.tcpi_snd_mss, info.tcpi_rcv_space) <
-         kLargestWindow;
 }
 
 double round_trip_seconds(const Fd& socket) noexcept {

@@ -42,9 +42,6 @@ constexpr double kFarSeconds = 0.005;
 /// The key `connections` allows so many to each peer.
 constexpr std::size_t kMostConnections = 64;
 
-/// Whether this connection fills its link alone, so far. Several connections under BBR share a link unevenly, and a
-/// message waits for the slowest. They pay only over long round trips, or where the window outgrows a socket's buffer.
-bool suffices_alone(const Fd& socket);
 /// See round_trip_of().
 double round_trip_seconds(const Fd& socket) noexcept;
 std::string congestion_control(const Fd& socket);

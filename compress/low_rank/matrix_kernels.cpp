@@ -268,8 +268,43 @@ void subtract(Factor left, Factor right, Matrix<float> out) {
   outer_products({left, right, out, out.data});
 }
 
+/// Both products of a low rank K fit the registers. So all arithmetic is done while the core waits for memory.
+template <std::size_t K>
+HWY_NOINLINE void replace_in_one_pass(Matrix<float> values, Product whole, float scale, Product part, float* rest) {
+  constexpr std::size_t kFloatsAhead = 256;
+  const D d;
+  for (std::size_t row = 0; row < values.rows; ++row) {
+    V of_whole[K];
+    V of_part[K];
+    for (std::size_t k = 0; k < K; ++k) {
+      of_whole[k] = hn::Set(d, whole.left.data[k * whole.left.stride + row]);
+      of_part[k] = hn::Set(d, -part.left.data[k * part.left.stride + row]);
+    }
+    float* const replaced = values.data + row * values.stride;
+    float* const kept = rest + row * values.stride;
+    for_each_vector(d, values.cols, [&](const auto& access, std::size_t j) HWY_ATTR {
+      hwy::Prefetch(replaced + j + kFloatsAhead);
+      hwy::Prefetch(kept + j + kFloatsAhead);
+      V sum = hn::Zero(d);
+      V difference = access.load(d, replaced + j);
+      for (std::size_t k = 0; k < K; ++k) {
+        sum = hn::MulAdd(access.load(d, whole.right.data + k * whole.right.stride + j), of_whole[k], sum);
+        difference = hn::MulAdd(access.load(d, part.right.data + k * part.right.stride + j), of_part[k], difference);
+      }
+      access.store(d, hn::Mul(sum, hn::Set(d, scale)), replaced + j);
+      access.store(d, difference, kept + j);
+    });
+  }
+}
+
 /// A block of `values` stays in the second-level cache from the first product to the second.
 void replace(Matrix<float> values, const Product& whole, float scale, const Product& part, float* rest) {
+  constexpr std::size_t kMostColsOfOnePass = 8192;  // The right factors then stay in that cache.
+  if (rest != nullptr && part.left.rank == whole.left.rank && values.cols <= kMostColsOfOnePass) {
+    if (whole.left.rank == 1) return replace_in_one_pass<1>(values, whole, scale, part, rest);
+    if (whole.left.rank == 2) return replace_in_one_pass<2>(values, whole, scale, part, rest);
+    if (whole.left.rank == 4) return replace_in_one_pass<4>(values, whole, scale, part, rest);
+  }
   constexpr std::size_t kRowsOfBlock = 24;  // This is a multiple of every kRows.
   constexpr std::size_t kColsOfBlock = 2048;
   const auto from = [](Factor factor, std::size_t first) {

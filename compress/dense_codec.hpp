@@ -71,7 +71,11 @@ class BlockCodec : public DenseCodec {
   template <typename Work>
   void for_pieces(std::size_t count, const Work& work) const noexcept {
     const std::size_t block = block_for(count);
-    in_pieces(count, std::max<std::size_t>(kPieceValues / block, 1) * block, work);
+    const std::size_t piece = std::max<std::size_t>(kPieceValues / block, 1) * block;
+    in_pieces(count, std::max<std::size_t>(kValuesOfThread / piece, 1) * piece,
+              [&](std::size_t first, std::size_t size) {
+                for (std::size_t at = 0; at < size; at += piece) work(first + at, std::min(piece, size - at));
+              });
   }
   /// Begins a payload of `count` values in `slot`, whose first max_payload(count) bytes it has. encode_piece() writes
   /// the blocks.
@@ -108,7 +112,8 @@ class BlockCodec : public DenseCodec {
   }
 
  private:
-  static constexpr std::size_t kPieceValues = std::size_t{1} << 15;  // with the residual 256 KiB
+  static constexpr std::size_t kPieceValues = 4096;  // A piece stays in the first-level cache from kernel to kernel.
+  static constexpr std::size_t kValuesOfThread = std::size_t{1} << 15;  // A thread takes so many values at a time.
 
   /// The blocks of `values` values, from number `first` on.
   template <typename Memory>

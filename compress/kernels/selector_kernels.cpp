@@ -5,8 +5,8 @@
 #include <hwy/cache_control.h>
 #include <hwy/highway.h>
 
+#include <algorithm>
 #include <bit>
-#include <cmath>
 
 #include "compress/kernels/selector-inl.hpp"
 #include "compress/kernels/selector_kernels.hpp"
@@ -98,35 +98,50 @@ std::size_t pick_above(std::span<const float> values, std::uint32_t above, std::
   return found;
 }
 
+constexpr std::size_t kMarksOfWord = 64;
+
+/// Bit i of the result says whether the key of values[i] + added[i] is above `bound`.
+HWY_INLINE std::uint64_t mark_sums_above(const float* values, const float* added, hn::Vec<Keys> bound) {
+  constexpr std::size_t kFloatsOfLine = 16;
+  const Keys d;
+  const auto magnitude = hn::Set(d, static_cast<std::int32_t>(kMaxKey));
+  for (std::size_t i = 0; i < kMarksOfWord; i += kFloatsOfLine) {
+    hwy::Prefetch(values + i + kPrefetchFloats);
+    hwy::Prefetch(added + i + kPrefetchFloats);
+  }
+  std::uint64_t marks = 0;
+  for (std::size_t i = 0; i < kMarksOfWord; i += hn::Lanes(d)) {
+    const auto sums = hn::Add(hn::LoadU(Floats(), values + i), hn::LoadU(Floats(), added + i));
+    marks |= mask_bits(d, hn::Gt(hn::And(hn::BitCast(d, sums), magnitude), bound)) << i;
+  }
+  return marks;
+}
+
 PickedSums pick_sums_above(std::span<const float> values, std::span<const float> added, std::uint32_t above,
                            std::uint32_t first_index, const PickedEntries& out) {
-  const Keys d;
-  const Floats floats;
-  const std::size_t lanes = hn::Lanes(d);
-  const auto bound = hn::Set(d, static_cast<std::int32_t>(above));
-  const auto magnitude = hn::Set(d, static_cast<std::int32_t>(kMaxKey));
-  const auto infinity = hn::Set(d, 0x7f800000);
-  auto largest = hn::Zero(d);
+  constexpr std::uint32_t kInfinity = 0x7f800000;
+  above = std::min(above, kInfinity - 1);  // So every sum that is not finite is picked.
+  const auto bound = hn::Set(Keys(), static_cast<std::int32_t>(above));
   std::size_t found = 0;
   std::size_t i = 0;
-  for (; i + lanes <= values.size(); i += lanes) {
-    hwy::Prefetch(values.data() + i + kPrefetchFloats);
-    hwy::Prefetch(added.data() + i + kPrefetchFloats);
-    const auto sums = hn::Add(hn::LoadU(floats, values.data() + i), hn::LoadU(floats, added.data() + i));
-    const auto keys = hn::And(hn::BitCast(d, sums), magnitude);
-    largest = hn::Max(largest, keys);
-    const auto chosen = hn::Gt(keys, bound);
-    if (HWY_LIKELY(hn::AllFalse(d, chosen))) continue;
-    found += store_picked(sums, chosen, static_cast<std::uint32_t>(first_index + i), out.indices + found,
-                          out.values + found);
+  for (; i + kMarksOfWord <= values.size(); i += kMarksOfWord) {
+    std::uint64_t marks = mark_sums_above(values.data() + i, added.data() + i, bound);
+    // A branch that the core mispredicts holds up the reading. Hardly any word has more than four marks.
+    do {
+      for (int turn = 0; turn < 4; ++turn, marks &= marks - 1) {
+        out.indices[found] = static_cast<std::uint32_t>(i) + static_cast<std::uint32_t>(std::countr_zero(marks));
+        found += marks != 0 ? 1 : 0;
+      }
+    } while (HWY_UNLIKELY(marks != 0));
   }
-  bool finite = hn::AllTrue(d, hn::Lt(largest, infinity));
   for (; i < values.size(); ++i) {
-    const float sum = values[i] + added[i];
-    finite = finite && std::isfinite(sum);
-    if (key_of(sum) <= above) continue;
-    out.indices[found] = static_cast<std::uint32_t>(first_index + i);
-    out.values[found++] = sum;
+    if (key_of(values[i] + added[i]) > above) out.indices[found++] = static_cast<std::uint32_t>(i);
+  }
+  bool finite = true;
+  for (std::size_t j = 0; j < found; ++j) {
+    out.values[j] = values[out.indices[j]] + added[out.indices[j]];
+    out.indices[j] += first_index;
+    finite &= key_of(out.values[j]) < kInfinity;
   }
   return {found, finite};
 }

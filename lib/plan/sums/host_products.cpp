@@ -18,7 +18,7 @@ void HostProducts::begin(std::span<float> tensor, std::span<const float> residua
   products_.set(tensor.data());
 }
 
-Task HostProducts::multiply(CoroutineHome& /*home*/, std::span<const float> factor, bool transposed) {
+void HostProducts::multiply(std::span<const float> factor, bool transposed) {
   if (transposed) {
     if (!residual_.empty()) kernels::add(tensor_, residual_);
     products_.transposed_times(products_.left(factor), 0, std::span(product_).first(sides_.cols * rank_));
@@ -29,7 +29,6 @@ Task HostProducts::multiply(CoroutineHome& /*home*/, std::span<const float> fact
                                  products_.right(factor), product_.data());
   }
   residual_ = {};
-  co_return;
 }
 
 void HostProducts::take_result(const FactorCodec& codec, float mean, std::span<float> residual) const {

@@ -8,14 +8,15 @@
 namespace gossamer {
 
 /// The products of a FactorCodec's tensor in host memory. The first product of a call adds the residual to the tensor.
-class HostProducts final : public TensorProducts {
+class HostProducts {
  public:
   explicit HostProducts(const FactorCodec& codec);
 
   /// Before each call. `residual`: as long as `tensor`, or empty.
   void begin(std::span<float> tensor, std::span<const float> residual) noexcept;
-  Task multiply(CoroutineHome& home, std::span<const float> factor, bool transposed) override;
-  void read(std::size_t offset, std::span<float> out) const noexcept override;
+  /// TensorProducts describes these two functions.
+  void multiply(std::span<const float> factor, bool transposed);
+  void read(std::size_t offset, std::span<float> out) const noexcept;
   /// After the codec's call: replaces the tensor by `mean` times the sum. `residual` gets what this rank has not sent,
   /// unless that span is empty.
   void take_result(const FactorCodec& codec, float mean, std::span<float> residual) const;

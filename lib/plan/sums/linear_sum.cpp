@@ -14,7 +14,7 @@ LinearSum::LinearSum(const SumRanks& ranks, const Shape& shape, TensorState& sta
 }
 
 Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
-  vectors_.begin(call, tensor, products_ ? &*products_ : nullptr);
+  vectors_.begin(call, tensor, products_ ? this : nullptr);
   vectors_.transcribe(state_.transcript != nullptr ? &state_.transcript->begin(context, mean).vectors : nullptr);
   if (products_) {
     products_->begin(tensor, state_.residual);
@@ -26,11 +26,15 @@ Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, Step
     std::ranges::fill(state_.residual, 0.0F);
     add_residual(tensor, {}, mean);
   } else if (products_) {
-    products_->take_result(*codec_.factors(), mean, state_.residual);
+    co_await vectors_.compute([&] { products_->take_result(*codec_.factors(), mean, state_.residual); });
   } else {
     take_result(tensor, mean);
   }
   vectors_.end();
+}
+
+Task LinearSum::multiply(CoroutineHome& /*home*/, std::span<const float> factor, bool transposed) {
+  co_await vectors_.compute([&] { products_->multiply(factor, transposed); });
 }
 
 /// Writes the result into `tensor`. The residual becomes this rank's input minus its own part of the sum. So it stays

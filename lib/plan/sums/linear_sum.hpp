@@ -9,7 +9,7 @@
 namespace gossamer {
 
 /// The sum of a LinearCodec.
-class LinearSum final : public LossySum {
+class LinearSum final : public LossySum, private TensorProducts {
  public:
   LinearSum(const SumRanks& ranks, const Shape& shape, TensorState& state);
 
@@ -19,6 +19,8 @@ class LinearSum final : public LossySum {
 
  private:
   Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
+  Task multiply(CoroutineHome& home, std::span<const float> factor, bool transposed) override;
+  void read(std::size_t offset, std::span<float> out) const noexcept override { products_->read(offset, out); }
   void take_result(std::span<float> tensor, float mean);
 
   LinearCodec& codec_;

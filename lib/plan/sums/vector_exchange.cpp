@@ -47,6 +47,15 @@ void VectorExchange::resume(double& seconds) noexcept {
   since_ = Clock::now();
 }
 
+Task VectorExchange::compute(FunctionRef<void()> work) {
+  pause();
+  co_await call_->compute(tensor_.size(), [&] {
+    const Stopwatch watch(*spent_);
+    work();
+  });
+  resume(*spent_);
+}
+
 Task VectorExchange::sum(std::size_t index, Fill fill) {
   pause();
   Vector& vector = vectors_[index];

@@ -20,6 +20,8 @@ class VectorExchange final : public VectorSums {
   void begin(Call& call, std::span<float> tensor, TensorProducts* products = nullptr) noexcept;
   /// Appends the sums of vectors to `sums`; null: does not.
   void transcribe(std::vector<std::vector<float>>* sums) noexcept { transcript_ = sums; }
+  /// Does work on the whole tensor, see Call::compute(). The time in which the work waits does not count.
+  Task compute(FunctionRef<void()> work);
   void end() noexcept { pause(); }
   /// Whether the call under way has summed the tensor itself.
   [[nodiscard]] bool tensor_summed() const noexcept { return tensor_summed_; }

@@ -50,11 +50,10 @@ TEST_CASE("the first product adds the residual once, and every product is that o
 
       HostProducts products(factors);
       products.begin(tensor, residual);
-      CoroutineHome home;
       for (const bool transposed : {transposed_first, !transposed_first}) {
         const std::vector<float> factor =
             normal_values(kSeed, 2, transposed ? 1 : 0, rank * shape.dims[transposed ? 0 : 1]);
-        products.multiply(home, factor, transposed).run();
+        products.multiply(factor, transposed);
         std::vector<float> product(rank * shape.dims[transposed ? 1 : 0]);
         products.read(0, std::span(product).first(1));
         products.read(1, std::span(product).subspan(1));

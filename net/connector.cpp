@@ -13,7 +13,8 @@ void reset_connection(FrameStream& stream) noexcept {
   stream.disconnect();
 }
 
-Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer, const Secret& secret)
+Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer,
+                     const Secret& secret)
     : Connector(std::move(candidates), answer.payload.size(), [answer](Attempt&, const Frame& frame) {
         return frame.kind == answer.kind && frame.payload == answer.payload ? Progress::succeeded : Progress::failed;
       }) {

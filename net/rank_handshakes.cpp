@@ -20,7 +20,10 @@ Frame frame_with(std::uint32_t kind, const Value& value) {
 }  // namespace
 
 RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds)
-    : acceptor_(acceptor), token_(token), secret_(secret), second_turn_seconds_(std::min(kLongestSecondTurnSeconds, timeout_seconds / 3)) {}
+    : acceptor_(acceptor),
+      token_(token),
+      secret_(secret),
+      second_turn_seconds_(std::min(kLongestSecondTurnSeconds, timeout_seconds / 3)) {}
 
 void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer,
                              Turn turn) {

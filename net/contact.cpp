@@ -10,6 +10,7 @@
 #include <cstring>
 #include <memory>
 
+#include "base/blob.hpp"
 #include "base/error.hpp"
 #include "base/token.hpp"
 
@@ -100,21 +101,17 @@ std::string Contact::addresses_text() const {
 }
 
 std::vector<std::byte> Contact::short_blob() const {
-  std::vector<std::byte> bytes(kBlobBytes);
-  ByteWriter writer(bytes);
-  writer.put(token);
-  writer.put(port);
-  const std::string_view name = std::string_view(host).substr(0, kHostBytes);
-  writer.put(static_cast<std::uint8_t>(name.size()));
-  writer.put_bytes(std::as_bytes(std::span(name)));
-  writer.put(static_cast<std::uint8_t>(addresses.size()));
+  Blob bytes;
+  append(bytes, token);
+  append(bytes, port);
+  append_text(bytes, std::string_view(host).substr(0, kHostBytes));
+  append_number(bytes, addresses.size());
   for (const SocketAddress& address : addresses) {
     const bool is_ipv6 = address.storage.ss_family == AF_INET6;
-    writer.put(static_cast<std::uint8_t>(is_ipv6 ? 6 : 4));
+    append_number(bytes, is_ipv6 ? 6 : 4);
     const Raw raw = raw_of(address);
-    writer.put_bytes(Bytes(raw).first(is_ipv6 ? sizeof(in6_addr) : sizeof(in_addr)));
+    append_bytes(bytes, Bytes(raw).first(is_ipv6 ? sizeof(in6_addr) : sizeof(in_addr)));
   }
-  bytes.resize(writer.written().size());
   return bytes;
 }
 
@@ -129,15 +126,14 @@ Contact Contact::from_blob(Bytes blob) {
   Contact contact;
   contact.token = reader.get<std::uint64_t>();
   contact.port = reader.get<std::uint16_t>();
-  const Bytes name = reader.take(reader.get<std::uint8_t>());
-  contact.host.assign(reinterpret_cast<const char*>(name.data()), name.size());
-  const std::size_t count = reader.get<std::uint8_t>();
-  if (name.size() > kHostBytes || count > kMostAddresses) {
-    fail(Status::corrupt, "a contact has a name of ", name.size(), " bytes and ", count, " addresses");
+  contact.host = take_text(reader);
+  const std::uint64_t count = take_number(reader);
+  if (contact.host.size() > kHostBytes || count > kMostAddresses) {
+    fail(Status::corrupt, "a contact has a name of ", contact.host.size(), " bytes and ", count, " addresses");
   }
   for (std::size_t i = 0; i < count; ++i) {
-    const auto version = reader.get<std::uint8_t>();
-    if (version != 4 && version != 6) fail(Status::corrupt, "an address says it is IP version ", int{version});
+    const std::uint64_t version = take_number(reader);
+    if (version != 4 && version != 6) fail(Status::corrupt, "an address says it is IP version ", version);
     const Bytes raw = reader.take(version == 6 ? sizeof(in6_addr) : sizeof(in_addr));
     contact.addresses.push_back(make_address(version == 6 ? AF_INET6 : AF_INET, raw.data()));
   }

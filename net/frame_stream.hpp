@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/bytes.hpp"
+#include "base/blob.hpp"
 #include "net/byte_stream.hpp"
 
 namespace gossamer {
@@ -17,13 +17,6 @@ struct Frame {
   std::uint32_t kind = 0;
   std::vector<std::byte> payload;
 };
-
-/// The bytes of a value without padding.
-template <typename T>
-Bytes bytes_in(const T& value) noexcept {
-  static_assert(std::has_unique_object_representations_v<T>);
-  return std::as_bytes(std::span(&value, 1));
-}
 
 /// `text` from another process as messages and logs show it: control characters become spaces.
 std::string printable(std::string_view text);

@@ -11,12 +11,6 @@ constexpr std::uint32_t kRankHello = 1;
 constexpr std::uint32_t kRankWelcome = 2;
 constexpr double kLongestSecondTurnSeconds = 4;  // enough to try eight addresses, or to send a lost packet twice more
 
-template <typename Value>
-Frame frame_with(std::uint32_t kind, const Value& value) {
-  const Bytes bytes = std::as_bytes(std::span(&value, 1));
-  return {kind, {bytes.begin(), bytes.end()}};
-}
-
 }  // namespace
 
 RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds)
@@ -28,7 +22,7 @@ RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Se
 void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer,
                              Turn turn) {
   const auto begin = [candidates = std::move(candidates), hello, answer, secret = secret_] {
-    return Connector(candidates, frame_with(kRankHello, hello), frame_with(kRankWelcome, answer), secret);
+    return Connector(candidates, Frame{kRankHello, blob_with(hello)}, Frame{kRankWelcome, blob_with(answer)}, secret);
   };
   outgoing_.push_back({rank, hello.index, turn, begin});
 }
@@ -78,7 +72,7 @@ bool RankHandshakes::answer_hello(FrameStream& stream, const Admission& admit, s
     const std::optional<std::uint64_t> answer = admit(hello.rank, hello.index);
     // A rank tries several addresses at once, and goes on with the one that is answered.
     if (!answer || !answered_.emplace(hello.rank, hello.index).second) return true;
-    stream.send(kRankWelcome, frame_with(kRankWelcome, *answer).payload);
+    stream.send(kRankWelcome, bytes_in(*answer));
     outcomes.push_back({hello.rank, std::move(stream)});
   } catch (const Error&) {  // No rank sends such bytes.
   }

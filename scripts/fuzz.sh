@@ -26,7 +26,7 @@ unit members lib/membership/control_messages.cpp transport/tcp/{inbox,outbox,str
   lib/membership/group/{ballots,control_inboxes,data_connections,handshake,line,lines,peer,scout}.cpp &
 members=$!
 mapfile -t sources < <(find net -name '*.cpp' ! -name round_trip.cpp ! -name spare_memory.cpp | sort)
-unit others base/{bytes,error,log,sentence,token}.cpp "${sources[@]}" lib/bootstrap/rendezvous*.cpp
+unit others base/{blob,bytes,error,log,sentence,token}.cpp "${sources[@]}" lib/bootstrap/rendezvous*.cpp
 unit round_trip net/round_trip.cpp  # whose header excludes its neighbours'
 unit parsers tests/fuzz/{parsers,libfuzzer}.cpp
 wait $members

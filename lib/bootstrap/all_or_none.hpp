@@ -3,9 +3,9 @@
 #include <cstddef>
 #include <vector>
 
+#include "base/blob.hpp"
 #include "base/error.hpp"
 #include "base/function_ref.hpp"
-#include "lib/bootstrap/blob.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 
 /// The steps in which ranks make a communicator. All functions are collective and blocking.

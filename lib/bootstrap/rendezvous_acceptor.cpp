@@ -93,7 +93,7 @@ bool RendezvousAcceptor::settled(Connection& connection) {
     while (const std::optional<Frame> frame = connection.stream.next()) {
       if (connection.transcript.empty()) {
         const ChallengedHello said{checked_hello(connection, *frame), random_token()};
-        connection.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
+        connection.transcript = blob_with(said);
         connection.stream.send(wire::challenge, bytes_in(said.challenge));
         continue;
       }

@@ -45,8 +45,7 @@ std::vector<Frame> RendezvousChildren::read() {
   const std::size_t most_bytes = largest_frame() + wire::kLargestBlob;  // The second part is for news.
   children_.remove_if([&](Child& child) {
     if (!read_child(child, most_bytes, frames)) return false;
-    const wire::Left left{child.seat, rendezvous_.rank};
-    frames.push_back({wire::left, {bytes_in(left).begin(), bytes_in(left).end()}});
+    frames.push_back({wire::left, blob_with(wire::Left{child.seat, rendezvous_.rank})});
     return true;
   });
   return frames;

@@ -49,10 +49,7 @@ std::vector<std::byte> MemberBootstrap::allgather(Bytes mine) {
 std::vector<std::byte> MemberBootstrap::relay(Bytes mine) {
   const std::size_t bytes = mine.size() * static_cast<std::size_t>(rendezvous_.size);
   parent_.stream.accept_up_to(std::max(bytes, wire::kLargestFailure));
-  std::vector<std::byte> held(sizeof(wire::BlobHead) + mine.size());
-  ByteWriter writer(held);
-  writer.put(wire::BlobHead{rendezvous_.rank, static_cast<std::uint32_t>(mine.size())});
-  writer.put_bytes(mine);
+  Blob held = blob_with(wire::BlobHead{rendezvous_.rank, static_cast<std::uint32_t>(mine.size())}, mine);
   Deadline deadline = patience();
   std::optional<Deadline> holding = Deadline::in(wire::kHoldingSeconds);
   for (;;) {
@@ -96,7 +93,7 @@ std::optional<std::vector<std::byte>> MemberBootstrap::hear_parent(std::size_t b
 void MemberBootstrap::hear_children(std::vector<std::byte>& held) {
   for (const Frame& frame : children_.read()) {
     if (frame.kind == wire::blobs || frame.kind == wire::last_blobs) {
-      held.insert(held.end(), frame.payload.begin(), frame.payload.end());
+      append_bytes(held, frame.payload);
     } else {
       parent_.stream.send(frame.kind, frame.payload);
     }

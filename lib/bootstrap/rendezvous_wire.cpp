@@ -7,11 +7,7 @@ namespace gossamer::rendezvous_wire {
 
 void send_failure(FrameStream& stream, const Error& error) {
   const std::string_view why = std::string_view(error.what()).substr(0, kLargestFailure - sizeof(std::int32_t));
-  std::vector<std::byte> message(sizeof(std::int32_t) + why.size());
-  ByteWriter writer(message);
-  writer.put(static_cast<std::int32_t>(error.status()));
-  writer.put_bytes(std::as_bytes(std::span(why)));
-  stream.send(failure, message);
+  stream.send(failure, blob_with(static_cast<std::int32_t>(error.status()), std::as_bytes(std::span(why))));
 }
 
 Error error_in(Bytes payload) {
@@ -19,8 +15,7 @@ Error error_in(Bytes payload) {
   const auto status = reader.get<std::int32_t>();
   const Bytes text = reader.take(reader.remaining());
   const bool known = status > static_cast<int>(Status::ok) && status <= static_cast<int>(Status::internal);
-  return {known ? static_cast<Status>(status) : Status::internal,
-          std::string(reinterpret_cast<const char*>(text.data()), text.size())};
+  return {known ? static_cast<Status>(status) : Status::internal, std::string(chars_in(text))};
 }
 
 std::string host_in(std::string_view address) {

@@ -2,6 +2,7 @@
 #include <atomic>
 #include <utility>
 
+#include "base/blob.hpp"
 #include "lib/bootstrap/launcher_store.hpp"
 
 namespace gossamer {
@@ -37,8 +38,7 @@ std::vector<std::byte> StoreBootstrap::allgather(Bytes mine) {
   std::vector<std::byte> all;
   for (int first = 0; first < size(); first += step) {
     const auto ranks = static_cast<std::size_t>(end_of(first) - first);
-    const std::vector<std::byte> bundle = store_->get(first, bundles, ranks * mine.size());
-    all.insert(all.end(), bundle.begin(), bundle.end());
+    append_bytes(all, store_->get(first, bundles, ranks * mine.size()));
   }
   return all;
 }
@@ -59,10 +59,7 @@ int StoreBootstrap::ranks_of_bundle(std::size_t bytes) const noexcept {
 
 std::vector<std::byte> StoreBootstrap::get_blobs(const std::string& key, int first, int end, std::size_t bytes) {
   std::vector<std::byte> blobs;
-  for (int other = first; other < end; ++other) {
-    const std::vector<std::byte> theirs = store_->get(other, key, bytes);
-    blobs.insert(blobs.end(), theirs.begin(), theirs.end());
-  }
+  for (int other = first; other < end; ++other) append_bytes(blobs, store_->get(other, key, bytes));
   return blobs;
 }
 

@@ -13,18 +13,8 @@ struct AnswerHead {
   std::int32_t rank;
 };
 
-template <typename Head>
-std::vector<std::byte> joined(const Head& head, std::string_view text) {
-  std::vector<std::byte> bytes(sizeof(Head) + text.size());
-  ByteWriter writer(bytes);
-  writer.put(head);
-  writer.put_bytes(std::as_bytes(std::span(text)));
-  return bytes;
-}
-
 std::string rest_of(ByteReader& reader) {
-  const Bytes bytes = reader.take(reader.remaining());
-  return one_line({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+  return one_line(chars_in(reader.take(reader.remaining())));
 }
 
 }  // namespace
@@ -34,12 +24,12 @@ std::string one_line(std::string_view text) {
 }
 
 std::vector<std::byte> encode(const Failure& failure) {
-  return joined(NewsHead{failure.rank, static_cast<std::int32_t>(failure.status)},
-                std::string_view(failure.sentence).substr(0, FailureDetector::kLongestSentence));
+  const std::string_view text = std::string_view(failure.sentence).substr(0, FailureDetector::kLongestSentence);
+  return blob_with(NewsHead{failure.rank, static_cast<std::int32_t>(failure.status)}, std::as_bytes(std::span(text)));
 }
 
 std::vector<std::byte> encode(const Answer& answer) {
-  return joined(AnswerHead{answer.roll_call, answer.rank}, answer.call);
+  return blob_with(AnswerHead{answer.roll_call, answer.rank}, std::as_bytes(std::span(answer.call)));
 }
 
 Failure decode_failure(Bytes payload, int size) {

@@ -175,7 +175,7 @@ void FailureDetector::announce(const Failure& failure) {
 void FailureDetector::report_progress(Clock::time_point begun) {
   const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun);
   const control_wire::ProgressReport report{++reports_, static_cast<std::uint32_t>(age.count())};
-  send_to_all(control_wire::progress, std::as_bytes(std::span(&report, 1)), nullptr);
+  send_to_all(control_wire::progress, bytes_in(report), nullptr);
 }
 
 /// Reports that ranks make at the same time have the same number: each rank passes on one of them.

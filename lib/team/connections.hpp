@@ -5,8 +5,8 @@
 #include <span>
 #include <vector>
 
+#include "base/blob.hpp"
 #include "base/open_file.hpp"
-#include "lib/bootstrap/blob.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 #include "lib/collectives/shortcuts.hpp"
 #include "lib/config/config.hpp"

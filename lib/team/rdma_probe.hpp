@@ -3,8 +3,8 @@
 #include <span>
 #include <vector>
 
+#include "base/blob.hpp"
 #include "base/function_ref.hpp"
-#include "lib/bootstrap/blob.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 #include "lib/team/rdma_choice.hpp"
 

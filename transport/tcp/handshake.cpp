@@ -78,11 +78,10 @@ Handshakes::Handshakes(const EndpointContext& context, const PortRange& ports, c
 }
 
 std::vector<std::byte> Handshakes::address() const {
-  std::vector<std::byte> bytes(2 * sizeof(std::uint64_t) + Contact::kBlobBytes);
-  ByteWriter writer(bytes);
-  writer.put(kMagic);
-  writer.put(answer_);
-  writer.put_bytes(self_.blob());
+  Blob bytes;
+  append(bytes, kMagic);
+  append(bytes, answer_);
+  append_bytes(bytes, self_.blob());
   return bytes;
 }
 

@@ -22,11 +22,7 @@ std::uint64_t ControlInboxes::open() {
 }
 
 void ControlInboxes::send(Line& line, std::uint64_t session, std::uint32_t kind, Bytes payload) {
-  Blob bytes(sizeof(ControlHead) + payload.size());
-  ByteWriter writer(bytes);
-  writer.put(ControlHead{session, kind});
-  writer.put_bytes(payload);
-  line.send(kControlFrame, bytes);
+  line.send(kControlFrame, blob_with(ControlHead{session, kind}, payload));
 }
 
 void ControlInboxes::take(Name from, const Frame& frame) {

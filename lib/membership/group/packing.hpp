@@ -7,7 +7,7 @@
 #include <variant>
 #include <vector>
 
-#include "base/bytes.hpp"
+#include "base/blob.hpp"
 #include "base/error.hpp"
 #include "lib/membership/group/view.hpp"
 
@@ -15,7 +15,7 @@
 /// an expect_valid(message), it checks each message that is unpacked.
 namespace gossamer::group {
 
-using Blob = std::vector<std::byte>;
+using gossamer::Blob;
 
 template <typename T>
 concept HasFields = requires(T& value) {
@@ -26,7 +26,7 @@ class Packer {
  public:
   template <typename T>
   requires std::is_arithmetic_v<T>
-  void put(T number) { append(std::as_bytes(std::span(&number, 1))); }
+  void put(T number) { append(bytes_, number); }
   void put(const Blob& bytes) { put_all(bytes); }
   void put(const std::string& text) { put_all(std::as_bytes(std::span(text))); }
   void put(const Names& names) { put(std::vector(names.begin(), names.end())); }
@@ -53,14 +53,9 @@ class Packer {
   Blob take() noexcept { return std::move(bytes_); }
 
  private:
-  void append(Bytes more) {
-    const std::size_t size = bytes_.size();
-    bytes_.resize(size + more.size());
-    std::ranges::copy(more, bytes_.begin() + static_cast<std::ptrdiff_t>(size));
-  }
   void put_all(Bytes more) {
     put(std::uint64_t{more.size()});
-    append(more);
+    append_bytes(bytes_, more);
   }
 
   Blob bytes_;
@@ -79,10 +74,7 @@ class Unpacker {
     const Bytes all = reader_.take(reader_.get<std::uint64_t>());
     bytes.assign(all.begin(), all.end());
   }
-  void get(std::string& text) {
-    const Bytes all = reader_.take(reader_.get<std::uint64_t>());
-    text.assign(reinterpret_cast<const char*>(all.data()), all.size());
-  }
+  void get(std::string& text) { text = chars_in(reader_.take(reader_.get<std::uint64_t>())); }
   void get(Names& names) {
     names = Names(next<std::vector<Name>>());
     if (names.size() > 2 * kMostLines) fail(Status::corrupt, "a set of ", names.size(), " processes");

@@ -1,4 +1,4 @@
-#include "lib/bootstrap/blob.hpp"
+#include "base/blob.hpp"
 
 #include "base/error.hpp"
 
@@ -42,8 +42,7 @@ void append_text(Blob& blob, std::string_view text) {
 }
 
 std::string take_text(ByteReader& reader) {
-  const Bytes bytes = take_counted(reader);
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+  return std::string(chars_in(take_counted(reader)));
 }
 
 }  // namespace gossamer

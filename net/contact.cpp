@@ -6,7 +6,6 @@
 #include <netinet/in.h>
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <memory>
 
@@ -19,40 +18,6 @@ namespace {
 
 constexpr std::size_t kMostAddresses = 8;
 constexpr std::size_t kHostBytes = 64;
-
-using Raw = std::array<std::byte, 16>;  // an IPv4 address takes the first four
-
-SocketAddress make_address(int family, const void* raw) {
-  SocketAddress address;
-  address.storage.ss_family = static_cast<sa_family_t>(family);
-  if (family == AF_INET6) {
-    std::memcpy(&reinterpret_cast<sockaddr_in6&>(address.storage).sin6_addr, raw, sizeof(in6_addr));
-    address.length = sizeof(sockaddr_in6);
-  } else {
-    std::memcpy(&reinterpret_cast<sockaddr_in&>(address.storage).sin_addr, raw, sizeof(in_addr));
-    address.length = sizeof(sockaddr_in);
-  }
-  return address;
-}
-
-Raw raw_of(const SocketAddress& address) {
-  Raw raw{};
-  if (address.storage.ss_family == AF_INET6) {
-    std::memcpy(raw.data(), &reinterpret_cast<const sockaddr_in6&>(address.storage).sin6_addr, sizeof(in6_addr));
-  } else {
-    std::memcpy(raw.data(), &reinterpret_cast<const sockaddr_in&>(address.storage).sin_addr, sizeof(in_addr));
-  }
-  return raw;
-}
-
-SocketAddress with_port(SocketAddress address, std::uint16_t port) {
-  if (address.storage.ss_family == AF_INET6) {
-    reinterpret_cast<sockaddr_in6&>(address.storage).sin6_port = htons(port);
-  } else {
-    reinterpret_cast<sockaddr_in&>(address.storage).sin_port = htons(port);
-  }
-  return address;
-}
 
 /// When to try an address: 0 first, then 1 to 3; −1 never.
 int turn_of(const ifaddrs& entry, std::string_view interface) {
@@ -107,10 +72,8 @@ std::vector<std::byte> Contact::short_blob() const {
   append_text(bytes, std::string_view(host).substr(0, kHostBytes));
   append_number(bytes, addresses.size());
   for (const SocketAddress& address : addresses) {
-    const bool is_ipv6 = address.storage.ss_family == AF_INET6;
-    append_number(bytes, is_ipv6 ? 6 : 4);
-    const Raw raw = raw_of(address);
-    append_bytes(bytes, Bytes(raw).first(is_ipv6 ? sizeof(in6_addr) : sizeof(in_addr)));
+    append_number(bytes, address.is_ipv6() ? 6 : 4);
+    append_bytes(bytes, address.ip());
   }
   return bytes;
 }
@@ -135,7 +98,7 @@ Contact Contact::from_blob(Bytes blob) {
     const std::uint64_t version = take_number(reader);
     if (version != 4 && version != 6) fail(Status::corrupt, "an address says it is IP version ", version);
     const Bytes raw = reader.take(version == 6 ? sizeof(in6_addr) : sizeof(in_addr));
-    contact.addresses.push_back(make_address(version == 6 ? AF_INET6 : AF_INET, raw.data()));
+    contact.addresses.push_back(SocketAddress::of_ip(raw));
   }
   return contact;
 }
@@ -143,12 +106,11 @@ Contact Contact::from_blob(Bytes blob) {
 std::vector<SocketAddress> Contact::candidates(bool same_host) const {
   std::vector<SocketAddress> all;
   if (same_host) {
-    const in_addr loopback{htonl(INADDR_LOOPBACK)};
-    all.push_back(make_address(AF_INET, &loopback));
-    all.push_back(make_address(AF_INET6, &in6addr_loopback));
+    all.push_back(SocketAddress::of_ip(bytes_in(htonl(INADDR_LOOPBACK))));
+    all.push_back(SocketAddress::of_ip(std::as_bytes(std::span(in6addr_loopback.s6_addr))));
   }
   all.insert(all.end(), addresses.begin(), addresses.end());
-  for (SocketAddress& address : all) address = with_port(address, port);
+  for (SocketAddress& address : all) address = address.with_port(port);
   return all;
 }
 

@@ -23,21 +23,13 @@ struct RouteRequest {
   rtattr attribute{};
   std::array<std::byte, sizeof(in6_addr)> address{};
 
-  explicit RouteRequest(const sockaddr_storage& to) {
-    const void* ip = &reinterpret_cast<const sockaddr_in&>(to).sin_addr;
-    std::size_t bytes = sizeof(in_addr);
-    route.rtm_family = AF_INET;
-    if (to.ss_family == AF_INET6) {
-      const in6_addr& wide = reinterpret_cast<const sockaddr_in6&>(to).sin6_addr;
-      const bool is_mapped = IN6_IS_ADDR_V4MAPPED(&wide);  // of IPv4, on a socket for both
-      ip = is_mapped ? &wide.s6_addr[sizeof wide - sizeof(in_addr)] : wide.s6_addr;
-      bytes = is_mapped ? sizeof(in_addr) : sizeof wide;
-      route.rtm_family = is_mapped ? AF_INET : AF_INET6;
-    }
-    route.rtm_dst_len = static_cast<unsigned char>(8 * bytes);
+  explicit RouteRequest(const SocketAddress& to) {
+    const Bytes ip = to.ip();
+    route.rtm_family = to.is_ipv6() ? AF_INET6 : AF_INET;
+    route.rtm_dst_len = static_cast<unsigned char>(8 * ip.size());
     attribute.rta_type = RTA_DST;
-    attribute.rta_len = static_cast<unsigned short>(RTA_LENGTH(bytes));
-    std::memcpy(address.data(), ip, bytes);
+    attribute.rta_len = static_cast<unsigned short>(RTA_LENGTH(ip.size()));
+    std::memcpy(address.data(), ip.data(), ip.size());
     header.nlmsg_type = RTM_GETROUTE;
     header.nlmsg_flags = NLM_F_REQUEST;
     header.nlmsg_len = static_cast<std::uint32_t>(NLMSG_LENGTH(sizeof route) + RTA_ALIGN(attribute.rta_len));
@@ -45,7 +37,7 @@ struct RouteRequest {
 };
 
 /// The number of the device by which packets go to an address. 0 if the kernel does not say.
-unsigned outgoing_device(const sockaddr_storage& to) {
+unsigned outgoing_device(const SocketAddress& to) {
   const Fd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE));
   const RouteRequest request(to);
   if (::send(kernel.get(), &request, request.header.nlmsg_len, 0) < 0) return 0;
@@ -81,12 +73,11 @@ bool leads_out_with_address(const std::string& device) {
 }  // namespace
 
 std::string local_device(int socket) {
-  sockaddr_storage other{};
-  socklen_t length = sizeof other;
-  if (getpeername(socket, reinterpret_cast<sockaddr*>(&other), &length) != 0) return {};
-  if (other.ss_family != AF_INET && other.ss_family != AF_INET6) return {};
+  SocketAddress other{.length = sizeof(sockaddr_storage)};
+  if (getpeername(socket, reinterpret_cast<sockaddr*>(&other.storage), &other.length) != 0) return {};
+  if (other.storage.ss_family != AF_INET && !other.is_ipv6()) return {};
   std::array<char, IF_NAMESIZE> name{};
-  if (if_indextoname(outgoing_device(other), name.data()) == nullptr) return {};
+  if (if_indextoname(outgoing_device(other.neutral()), name.data()) == nullptr) return {};
   return leads_out_with_address(name.data()) ? name.data() : "";
 }
 

@@ -13,6 +13,7 @@
 #include <memory>
 #include <system_error>
 
+#include "base/blob.hpp"
 #include "base/token.hpp"
 
 namespace gossamer {
@@ -30,8 +31,9 @@ Fd open_socket(int family) {
   return socket;
 }
 
-bool bind_and_listen(const Fd& socket, const sockaddr* address, socklen_t length) {
-  return bind(socket.get(), address, length) == 0 && listen(socket.get(), SOMAXCONN) == 0;
+bool bind_and_listen(const Fd& socket, const SocketAddress& address) {
+  return bind(socket.get(), reinterpret_cast<const sockaddr*>(&address.storage), address.length) == 0 &&
+         listen(socket.get(), SOMAXCONN) == 0;
 }
 
 SocketAddress name_of(const Fd& socket, int (*get_name)(int, sockaddr*, socklen_t*)) {
@@ -39,22 +41,6 @@ SocketAddress name_of(const Fd& socket, int (*get_name)(int, sockaddr*, socklen_
   address.length = sizeof address.storage;
   if (get_name(socket.get(), reinterpret_cast<sockaddr*>(&address.storage), &address.length) != 0) address.length = 0;
   return address;
-}
-
-/// The same on both ends: a listener for IPv6 shows IPv4 addresses in another form, and each host has its own numbers
-/// for interfaces.
-std::string neutral_text(SocketAddress address) {
-  if (address.storage.ss_family != AF_INET6) return address.text();
-  auto& ipv6 = reinterpret_cast<sockaddr_in6&>(address.storage);
-  ipv6.sin6_scope_id = 0;
-  if (!IN6_IS_ADDR_V4MAPPED(&ipv6.sin6_addr)) return address.text();
-  sockaddr_in ipv4{};
-  ipv4.sin_family = AF_INET;
-  ipv4.sin_port = ipv6.sin6_port;
-  std::memcpy(&ipv4.sin_addr, &ipv6.sin6_addr.s6_addr[sizeof(in6_addr) - sizeof(in_addr)], sizeof(in_addr));
-  std::memcpy(&address.storage, &ipv4, sizeof ipv4);
-  address.length = sizeof ipv4;
-  return address.text();
 }
 
 std::vector<SocketAddress> look_up(const std::string& host, std::uint16_t port, int flags, int& error) {
@@ -81,35 +67,66 @@ void Fd::reset() noexcept {
   fd_ = -1;
 }
 
+SocketAddress SocketAddress::of_ip(Bytes ip) noexcept {
+  SocketAddress address;
+  if (ip.size() == sizeof(in6_addr)) {
+    address.storage.ss_family = AF_INET6;
+    std::memcpy(&reinterpret_cast<sockaddr_in6&>(address.storage).sin6_addr, ip.data(), sizeof(in6_addr));
+    address.length = sizeof(sockaddr_in6);
+  } else {
+    address.storage.ss_family = AF_INET;
+    std::memcpy(&reinterpret_cast<sockaddr_in&>(address.storage).sin_addr, ip.data(), sizeof(in_addr));
+    address.length = sizeof(sockaddr_in);
+  }
+  return address;
+}
+
+Bytes SocketAddress::ip() const noexcept {
+  if (is_ipv6()) return std::as_bytes(std::span(reinterpret_cast<const sockaddr_in6&>(storage).sin6_addr.s6_addr));
+  return bytes_in(reinterpret_cast<const sockaddr_in&>(storage).sin_addr.s_addr);
+}
+
+std::uint16_t SocketAddress::port() const noexcept {
+  static_assert(offsetof(sockaddr_in, sin_port) == offsetof(sockaddr_in6, sin6_port));
+  return ntohs(reinterpret_cast<const sockaddr_in&>(storage).sin_port);
+}
+
+SocketAddress SocketAddress::with_port(std::uint16_t number) const noexcept {
+  SocketAddress address = *this;
+  reinterpret_cast<sockaddr_in&>(address.storage).sin_port = htons(number);
+  return address;
+}
+
+SocketAddress SocketAddress::neutral() const noexcept {
+  if (!is_ipv6()) return *this;
+  const bool is_mapped = IN6_IS_ADDR_V4MAPPED(&reinterpret_cast<const sockaddr_in6&>(storage).sin6_addr);
+  return of_ip(is_mapped ? ip().last(sizeof(in_addr)) : ip()).with_port(port());
+}
+
 std::string SocketAddress::text() const {
   std::array<char, NI_MAXHOST> host{};
-  std::array<char, NI_MAXSERV> port{};
-  if (getnameinfo(reinterpret_cast<const sockaddr*>(&storage), length, host.data(), host.size(), port.data(),
-                  port.size(), NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
+  std::array<char, NI_MAXSERV> service{};
+  if (getnameinfo(reinterpret_cast<const sockaddr*>(&storage), length, host.data(), host.size(), service.data(),
+                  service.size(), NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
     return "an unknown address";
   }
   const std::string name = host.data();
-  return (storage.ss_family == AF_INET6 ? "[" + name + "]" : name) + ":" + port.data();
+  return (is_ipv6() ? "[" + name + "]" : name) + ":" + service.data();
 }
 
 Fd listen_on(std::uint16_t port) {
   if (Fd socket = open_socket(AF_INET6); socket.valid()) {
     const int off = 0;
     setsockopt(socket.get(), IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off);
-    sockaddr_in6 any{};
-    any.sin6_family = AF_INET6;
-    any.sin6_addr = in6addr_any;
-    any.sin6_port = htons(port);
-    if (bind_and_listen(socket, reinterpret_cast<const sockaddr*>(&any), sizeof any)) return socket;
+    const SocketAddress any = SocketAddress::of_ip(std::as_bytes(std::span(in6addr_any.s6_addr)));
+    if (bind_and_listen(socket, any.with_port(port))) return socket;
     if (errno != EADDRNOTAVAIL && errno != EAFNOSUPPORT) return {};
   }
   // IPv6 is switched off.
   Fd socket = open_socket(AF_INET);
   if (!socket.valid()) return socket;
-  sockaddr_in any{};
-  any.sin_family = AF_INET;
-  any.sin_port = htons(port);
-  if (bind_and_listen(socket, reinterpret_cast<const sockaddr*>(&any), sizeof any)) return socket;
+  const SocketAddress any = SocketAddress::of_ip(bytes_in(INADDR_ANY));
+  if (bind_and_listen(socket, any.with_port(port))) return socket;
   return {};
 }
 
@@ -118,7 +135,7 @@ Fd listen_at(const std::string& host, std::uint16_t port) {
   for (const SocketAddress& address : look_up(host, port, AI_NUMERICHOST, not_in_numbers)) {
     Fd socket = open_socket(address.storage.ss_family);
     if (!socket.valid()) return socket;
-    if (bind_and_listen(socket, reinterpret_cast<const sockaddr*>(&address.storage), address.length)) return socket;
+    if (bind_and_listen(socket, address)) return socket;
     if (errno != EADDRNOTAVAIL) return {};
   }
   return listen_on(port);
@@ -135,11 +152,7 @@ Fd listen_within(const PortRange& ports) {
 }
 
 std::uint16_t local_port(const Fd& socket) {
-  const SocketAddress address = name_of(socket, getsockname);
-  if (address.storage.ss_family == AF_INET6) {
-    return ntohs(reinterpret_cast<const sockaddr_in6&>(address.storage).sin6_port);
-  }
-  return ntohs(reinterpret_cast<const sockaddr_in&>(address.storage).sin_port);
+  return name_of(socket, getsockname).port();
 }
 
 Fd accept_on(const Fd& listener) {
@@ -189,8 +202,8 @@ std::string peer_text(const Fd& socket) {
 }
 
 std::string ends_text(const Fd& socket) {
-  const std::string own = neutral_text(name_of(socket, getsockname));
-  const std::string other = neutral_text(peer_address(socket));
+  const std::string own = name_of(socket, getsockname).neutral().text();
+  const std::string other = peer_address(socket).neutral().text();
   return std::min(own, other) + " " + std::max(own, other);
 }
 

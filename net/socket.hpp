@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/bytes.hpp"
+
 namespace gossamer {
 
 /// Owns a file descriptor.
@@ -40,6 +42,17 @@ struct SocketAddress {
   sockaddr_storage storage{};
   socklen_t length = 0;
 
+  /// `ip` has the 4 bytes of IPv4 or the 16 bytes of IPv6, in the network's order. The port is 0.
+  static SocketAddress of_ip(Bytes ip) noexcept;
+
+  [[nodiscard]] bool is_ipv6() const noexcept { return storage.ss_family == AF_INET6; }
+  /// Returns the bytes that of_ip() takes. They lie within this object.
+  [[nodiscard]] Bytes ip() const noexcept;
+  [[nodiscard]] std::uint16_t port() const noexcept;
+  [[nodiscard]] SocketAddress with_port(std::uint16_t number) const noexcept;
+  /// Returns a form that is the same on both ends of a connection: a listener for IPv6 shows IPv4 addresses in another
+  /// form, and each host has its own numbers for interfaces.
+  [[nodiscard]] SocketAddress neutral() const noexcept;
   /// "10.0.0.3:4242" or "[fe80::1]:4242".
   [[nodiscard]] std::string text() const;
 };

@@ -98,8 +98,7 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
     const std::optional<Frame> frame = caller.stream.next();
     if (!frame) return caller.stream.ended() || seconds_since(caller.since) > Connector::kHandshakeSeconds;
     if (frame->kind == card && !self_.has_fixed_ranks) {
-      const Contact sender{0, content_of<std::uint16_t>(*frame, card), {}, {caller.address}};
-      cards_.push_back(sender.candidates(false).front());
+      cards_.push_back(caller.address.with_port(content_of<std::uint16_t>(*frame, card)));
       return true;
     }
     if (frame->kind == start_tls && self_.secret.is_set() && !caller.stream.is_encrypted()) {

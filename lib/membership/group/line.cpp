@@ -73,7 +73,7 @@ void Line::take_call(ProvenConnection connection) {
   if (has_died_) return;
   introduce(connection.contact);
   if (connection.purpose == Purpose::way_back) return take_outgoing(std::move(connection));
-  prefer(Contact{0, connection.contact.port, {}, {peer_address(connection.stream.socket())}}.candidates(false).front());
+  prefer(peer_address(connection.stream.socket()).with_port(connection.contact.port));
   if (handshake_ && handshake_->has_failed()) handshake_.reset();  // the way may be open again
   was_called_ = true;
   take_incoming(std::move(connection));

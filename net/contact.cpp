@@ -1,17 +1,15 @@
 #include "net/contact.hpp"
 
 #include <arpa/inet.h>
-#include <ifaddrs.h>
 #include <net/if.h>
 #include <netinet/in.h>
 
 #include <algorithm>
-#include <cstring>
-#include <memory>
 
 #include "base/blob.hpp"
 #include "base/error.hpp"
 #include "base/token.hpp"
+#include "net/device.hpp"
 
 namespace gossamer {
 namespace {
@@ -20,34 +18,25 @@ constexpr std::size_t kMostAddresses = 8;
 constexpr std::size_t kHostBytes = 64;
 
 /// When to try an address: 0 first, then 1 to 3; −1 never.
-int turn_of(const ifaddrs& entry, std::string_view interface) {
-  if (entry.ifa_addr == nullptr || (entry.ifa_flags & IFF_UP) == 0) return -1;
-  const int family = entry.ifa_addr->sa_family;
-  if (family != AF_INET && family != AF_INET6) return -1;
-  const auto& ipv6 = reinterpret_cast<const sockaddr_in6&>(*entry.ifa_addr);
-  // A link-local address is of no use elsewhere: it needs the number of an interface there.
-  if (family == AF_INET6 && IN6_IS_ADDR_LINKLOCAL(&ipv6.sin6_addr)) return -1;
-  if (interface == entry.ifa_name) return 0;
-  if ((entry.ifa_flags & IFF_LOOPBACK) != 0) {  // Where routers lead to each host, its address is on that device.
-    const auto& ipv4 = reinterpret_cast<const sockaddr_in&>(*entry.ifa_addr);
-    const bool is_own_only =
-        family == AF_INET ? ntohl(ipv4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET : IN6_IS_ADDR_LOOPBACK(&ipv6.sin6_addr);
+int turn_of(const DeviceAddress& entry, std::string_view interface) {
+  if ((entry.flags & IFF_UP) == 0) return -1;
+  if (interface == entry.label) return 0;
+  const SocketAddress& address = entry.address;
+  if ((entry.flags & IFF_LOOPBACK) != 0) {  // Where routers lead to each host, its address is on that device.
+    const bool is_own_only = address.is_ipv6()
+                                 ? std::ranges::equal(address.ip(), std::as_bytes(std::span(in6addr_loopback.s6_addr)))
+                                 : address.ip().front() == std::byte{IN_LOOPBACKNET};
     return is_own_only ? -1 : 3;
   }
-  return family == AF_INET ? 1 : 2;
+  return address.is_ipv6() ? 2 : 1;
 }
 
 std::vector<SocketAddress> addresses_of_host(std::string_view interface) {
-  ifaddrs* list = nullptr;
-  if (getifaddrs(&list) != 0) return {};
-  const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, freeifaddrs);
+  const std::vector<DeviceAddress> all = device_addresses();
   std::vector<SocketAddress> addresses;
   for (int turn = 0; turn <= 3; ++turn) {
-    for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
-      if (turn_of(*entry, interface) != turn || addresses.size() == kMostAddresses) continue;
-      SocketAddress& address = addresses.emplace_back();
-      address.length = entry->ifa_addr->sa_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
-      std::memcpy(&address.storage, entry->ifa_addr, address.length);
+    for (const DeviceAddress& entry : all) {
+      if (turn_of(entry, interface) == turn && addresses.size() < kMostAddresses) addresses.push_back(entry.address);
     }
   }
   return addresses;

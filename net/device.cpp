@@ -6,12 +6,11 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstring>
 #include <memory>
-
-#include "net/socket.hpp"
 
 namespace gossamer {
 namespace {
@@ -55,22 +54,26 @@ unsigned outgoing_device(const SocketAddress& to) {
   return 0;
 }
 
-bool leads_out_with_address(const std::string& device) {
+}  // namespace
+
+std::vector<DeviceAddress> device_addresses() {
   ifaddrs* list = nullptr;
-  if (getifaddrs(&list) != 0) return false;
+  if (getifaddrs(&list) != 0) return {};
   const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, freeifaddrs);
+  std::vector<DeviceAddress> all;
   for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
-    if (entry->ifa_addr == nullptr || (entry->ifa_flags & IFF_LOOPBACK) != 0) continue;
+    if (entry->ifa_addr == nullptr) continue;
     const int family = entry->ifa_addr->sa_family;
     const auto& ipv6 = reinterpret_cast<const sockaddr_in6&>(*entry->ifa_addr);
     const bool is_usable = family == AF_INET || (family == AF_INET6 && !IN6_IS_ADDR_LINKLOCAL(&ipv6.sin6_addr));
-    const std::string label = entry->ifa_name;  // of a second address perhaps "eth0:1"
-    if (is_usable && label.substr(0, label.find(':')) == device) return true;
+    if (!is_usable) continue;
+    SocketAddress address;
+    address.length = family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
+    std::memcpy(&address.storage, entry->ifa_addr, address.length);
+    all.push_back({entry->ifa_name, entry->ifa_flags, address});
   }
-  return false;
+  return all;
 }
-
-}  // namespace
 
 std::string local_device(int socket) {
   SocketAddress other{.length = sizeof(sockaddr_storage)};
@@ -78,7 +81,10 @@ std::string local_device(int socket) {
   if (other.storage.ss_family != AF_INET && !other.is_ipv6()) return {};
   std::array<char, IF_NAMESIZE> name{};
   if (if_indextoname(outgoing_device(other.neutral()), name.data()) == nullptr) return {};
-  return leads_out_with_address(name.data()) ? name.data() : "";
+  const auto leads_out = [&](const DeviceAddress& each) {
+    return each.device() == name.data() && (each.flags & IFF_LOOPBACK) == 0;
+  };
+  return std::ranges::any_of(device_addresses(), leads_out) ? name.data() : "";
 }
 
 }  // namespace gossamer

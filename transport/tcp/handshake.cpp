@@ -1,15 +1,12 @@
 #include "transport/tcp/handshake.hpp"
 
-#include <ifaddrs.h>
-#include <netinet/in.h>
-
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <memory>
 
 #include "base/error.hpp"
 #include "base/token.hpp"
+#include "net/device.hpp"
 
 namespace gossamer::tcp {
 namespace {
@@ -23,28 +20,15 @@ Acceptor listen_in(const PortRange& ports, int size) {
   return {listen_on_one_of(ports), limits};
 }
 
-bool is_equal(const SocketAddress& one, const sockaddr* other) {
-  if (other == nullptr || other->sa_family != one.storage.ss_family) return false;
-  if (other->sa_family == AF_INET6) {
-    return std::memcmp(&reinterpret_cast<const sockaddr_in6&>(one.storage).sin6_addr,
-                       &reinterpret_cast<const sockaddr_in6*>(other)->sin6_addr, sizeof(in6_addr)) == 0;
-  }
-  return reinterpret_cast<const sockaddr_in&>(one.storage).sin_addr.s_addr ==
-         reinterpret_cast<const sockaddr_in*>(other)->sin_addr.s_addr;
-}
-
 /// Keeps the addresses that one of the network devices has.
 void keep_addresses_of(const std::vector<std::string>& devices, std::vector<SocketAddress>& addresses) {
-  ifaddrs* list = nullptr;
-  if (devices.empty() || getifaddrs(&list) != 0) return;
-  const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, freeifaddrs);
+  if (devices.empty()) return;
+  const std::vector<DeviceAddress> all = device_addresses();
   std::erase_if(addresses, [&](const SocketAddress& address) {
-    for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
-      const std::string label = entry->ifa_name;  // A second address may have a label like "eth0:1".
-      const bool is_chosen = std::ranges::find(devices, label.substr(0, label.find(':'))) != devices.end();
-      if (is_chosen && is_equal(address, entry->ifa_addr)) return false;
-    }
-    return true;
+    return std::ranges::none_of(all, [&](const DeviceAddress& each) {
+      const bool is_chosen = std::ranges::find(devices, each.device()) != devices.end();
+      return is_chosen && std::ranges::equal(each.address.ip(), address.ip());
+    });
   });
 }
 

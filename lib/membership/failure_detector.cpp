@@ -9,7 +9,6 @@
 #include <thread>
 
 #include "lib/membership/control_messages.hpp"
-#include "lib/membership/control_setup.hpp"
 #include "net/open_files.hpp"
 
 namespace gossamer {
@@ -33,21 +32,67 @@ void FailureDetector::connect(std::span<const int> neighbours, std::span<const s
   const std::size_t count = neighbours.size() + spares.size();
   make_room_for_files(count, sentence("a rank with ", count, " neighbours"));
   size_ = static_cast<int>(addresses.size());
-  const auto work = [this] {
-    if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
-  };
-  const ControlSetup setup{rank_, neighbours, spares, addresses, same_host, timeout_seconds, work, wait_fd()};
   try {
-    make_control_connections(*network_, setup, [&](ControlNetwork::Outcome made, bool is_spare) {
-      Neighbour reached{made.rank, setup.name_of(made.rank), std::move(made.connection)};
-      is_spare ? spares_.push_back(std::move(reached)) : add_neighbour(std::move(reached));
-    });
+    reach_all(neighbours, addresses, same_host, timeout_seconds, spares);
   } catch (const Error& error) {
     // poll() has passed on a failure that a neighbour reported. A failure of this rank is still to be told.
     if (reported_.empty()) announce({-1, error.status(), error.what()});
     throw;
   }
   network_.reset();
+}
+
+/// Each neighbour is served as soon as it is reached, so that news travels while other neighbours are missing.
+void FailureDetector::reach_all(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
+                                std::span<const char> same_host, double timeout_seconds, std::span<const int> spares) {
+  constexpr double kTurnSeconds = 0.05;
+  constexpr double kOthersSeconds = 1;  // Neighbours that connect so soon after a failure are still told of it.
+  constexpr double kSparesSeconds = 4;  // This is enough to send a lost first packet twice more.
+  const Deadline deadline = Deadline::in(timeout_seconds);
+  const auto is_near = [&](int rank) { return same_host[static_cast<std::size_t>(rank)] != 0; };
+  std::set<int> missing(neighbours.begin(), neighbours.end());
+  missing.insert(spares.begin(), spares.end());
+  for (const int rank : missing) {
+    network_->connect(rank, addresses[static_cast<std::size_t>(rank)], is_near(rank), timeout_seconds);
+  }
+  const auto name_of = [&](int rank) {
+    return sentence("rank ", rank, " (host ", Contact::from_blob(addresses[static_cast<std::size_t>(rank)]).host, ")");
+  };
+  const auto cure = [&](int rank) {
+    if (is_near(rank)) return std::string();
+    return sentence("; nor has rank ", rank, " connected to ", Contact::from_blob(network_->address()).addresses_text(),
+                    ". ", kCureForNoRoute);
+  };
+  const auto is_spare = [&](int rank) { return std::ranges::find(spares, rank) != spares.end(); };
+  std::string no_route;           // This is the error of the first neighbour that could not be reached.
+  std::optional<Deadline> grace;  // It begins with that error, or when only spares are missing.
+  while (!missing.empty()) {
+    for (ControlNetwork::Outcome& outcome : network_->step()) {
+      missing.erase(outcome.rank);
+      if (const bool spare = is_spare(outcome.rank); outcome.connection) {
+        Neighbour reached{outcome.rank, name_of(outcome.rank), std::move(outcome.connection)};
+        spare ? spares_.push_back(std::move(reached)) : add_neighbour(std::move(reached));
+      } else if (no_route.empty() && !spare) {
+        no_route = sentence("no route from rank ", rank_, " to ", name_of(outcome.rank), ": ", outcome.no_route,
+                            cure(outcome.rank));
+        grace = Deadline::in(kOthersSeconds);
+      }
+    }
+    if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
+    const auto neighbour = std::ranges::find_if_not(missing, is_spare);
+    const bool lacks_neighbour = neighbour != missing.end();
+    if (!lacks_neighbour && !grace) grace = Deadline::in(std::min(kSparesSeconds, deadline.remaining_seconds()));
+    if (missing.empty() || (grace && grace->expired())) break;
+    if (lacks_neighbour && deadline.expired()) {
+      const std::string report = network_->report(*neighbour);
+      fail(Status::timeout, name_of(*neighbour), " did not answer rank ", rank_, "'s lifeline within ", timeout_seconds,
+           " s", report.empty() ? "" : ": " + report + cure(*neighbour));
+    }
+    std::vector<pollfd> ready = network_->waits_for();
+    ready.push_back({wait_fd(), POLLIN, 0});
+    wait_for(ready, std::min(deadline.remaining_seconds(), kTurnSeconds));
+  }
+  if (!no_route.empty()) fail(Status::system, no_route);
 }
 
 void FailureDetector::keep_spares(std::span<const int> ranks) {

@@ -120,6 +120,8 @@ class FailureDetector {
     std::vector<std::byte>* awaited = nullptr;  ///< exchange() waits for a blob of this neighbour, and wants it here
   };
 
+  void reach_all(std::span<const int> neighbours, std::span<const std::vector<std::byte>> addresses,
+                 std::span<const char> same_host, double timeout_seconds, std::span<const int> spares);
   void add_neighbour(Neighbour neighbour);
   [[nodiscard]] const Neighbour* find(int rank) const noexcept;
   void take_alarm();

@@ -28,39 +28,52 @@ struct OpenSsl {
   static const OpenSsl& get();
 
   // NOLINTBEGIN(readability-identifier-naming): the names are OpenSSL's
-  int (*OPENSSL_init_ssl)(std::uint64_t options, const void* settings);
-  void (*ERR_clear_error)();
-  const Method* (*EVP_sha256)();
+  int (*OPENSSL_init_ssl)(std::uint64_t options, const void* settings) = find("OPENSSL_init_ssl");
+  void (*ERR_clear_error)() = find("ERR_clear_error");
+  const Method* (*EVP_sha256)() = find("EVP_sha256");
   void* (*HMAC)(const Method*, const void* key, int key_bytes, const void* data, std::size_t bytes, void* out,
-                unsigned* out_bytes);
+                unsigned* out_bytes) = find("HMAC");
 
-  const Method* (*BIO_s_mem)();
-  Buffer* (*BIO_new)(const Method*);
-  int (*BIO_write)(Buffer*, const void* data, int bytes);
-  long (*BIO_ctrl)(Buffer*, int command, long number, void* pointer);
+  const Method* (*BIO_s_mem)() = find("BIO_s_mem");
+  Buffer* (*BIO_new)(const Method*) = find("BIO_new");
+  int (*BIO_write)(Buffer*, const void* data, int bytes) = find("BIO_write");
+  long (*BIO_ctrl)(Buffer*, int command, long number, void* pointer) = find("BIO_ctrl");
 
-  const Method* (*TLS_method)();
-  Context* (*SSL_CTX_new)(const Method*);
-  long (*SSL_CTX_ctrl)(Context*, int command, long number, void* pointer);
-  int (*SSL_CTX_set_ciphersuites)(Context*, const char* names);
-  int (*SSL_CTX_set_num_tickets)(Context*, std::size_t count);
-  void (*SSL_CTX_set_psk_client_callback)(Context*, ClientKey*);
-  void (*SSL_CTX_set_psk_server_callback)(Context*, ServerKey*);
+  const Method* (*TLS_method)() = find("TLS_method");
+  Context* (*SSL_CTX_new)(const Method*) = find("SSL_CTX_new");
+  long (*SSL_CTX_ctrl)(Context*, int command, long number, void* pointer) = find("SSL_CTX_ctrl");
+  int (*SSL_CTX_set_ciphersuites)(Context*, const char* names) = find("SSL_CTX_set_ciphersuites");
+  int (*SSL_CTX_set_num_tickets)(Context*, std::size_t count) = find("SSL_CTX_set_num_tickets");
+  void (*SSL_CTX_set_psk_client_callback)(Context*, ClientKey*) = find("SSL_CTX_set_psk_client_callback");
+  void (*SSL_CTX_set_psk_server_callback)(Context*, ServerKey*) = find("SSL_CTX_set_psk_server_callback");
 
-  Connection* (*SSL_new)(Context*);
-  void (*SSL_free)(Connection*);
-  void (*SSL_set_bio)(Connection*, Buffer* input, Buffer* output);
-  int (*SSL_set_ex_data)(Connection*, int index, void* data);
-  void* (*SSL_get_ex_data)(const Connection*, int index);
-  void (*SSL_set_verify)(Connection*, int mode, void* callback);
-  void (*SSL_set_connect_state)(Connection*);
-  void (*SSL_set_accept_state)(Connection*);
-  int (*SSL_do_handshake)(Connection*);
-  int (*SSL_session_reused)(const Connection*);
-  int (*SSL_read_ex)(Connection*, void* data, std::size_t room, std::size_t* bytes);
-  int (*SSL_write_ex)(Connection*, const void* data, std::size_t bytes, std::size_t* taken);
-  int (*SSL_get_error)(const Connection*, int result);
+  Connection* (*SSL_new)(Context*) = find("SSL_new");
+  void (*SSL_free)(Connection*) = find("SSL_free");
+  void (*SSL_set_bio)(Connection*, Buffer* input, Buffer* output) = find("SSL_set_bio");
+  int (*SSL_set_ex_data)(Connection*, int index, void* data) = find("SSL_set_ex_data");
+  void* (*SSL_get_ex_data)(const Connection*, int index) = find("SSL_get_ex_data");
+  void (*SSL_set_verify)(Connection*, int mode, void* callback) = find("SSL_set_verify");
+  void (*SSL_set_connect_state)(Connection*) = find("SSL_set_connect_state");
+  void (*SSL_set_accept_state)(Connection*) = find("SSL_set_accept_state");
+  int (*SSL_do_handshake)(Connection*) = find("SSL_do_handshake");
+  int (*SSL_session_reused)(const Connection*) = find("SSL_session_reused");
+  int (*SSL_read_ex)(Connection*, void* data, std::size_t room, std::size_t* bytes) = find("SSL_read_ex");
+  int (*SSL_write_ex)(Connection*, const void* data, std::size_t bytes, std::size_t* taken) = find("SSL_write_ex");
+  int (*SSL_get_error)(const Connection*, int result) = find("SSL_get_error");
   // NOLINTEND(readability-identifier-naming)
+
+ private:
+  /// A symbol takes the type of the pointer that it initialises.
+  struct Symbol {
+    void* address;
+    template <typename Function>
+    operator Function*() const noexcept {
+      return reinterpret_cast<Function*>(address);
+    }
+  };
+
+  OpenSsl();
+  static Symbol find(const char* name);
 };
 
 }  // namespace gossamer

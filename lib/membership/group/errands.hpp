@@ -2,8 +2,8 @@
 
 #include <condition_variable>
 #include <csignal>
-#include <exception>
 #include <functional>
+#include <future>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -23,14 +23,14 @@ class Errands {
   /// to run, and the call does not wait. Returns or throws what the last errand to end has given, but only once.
   std::optional<Result> run(std::function<Result()> errand, double seconds) {
     std::unique_lock lock(desk_->mutex);
-    desk_->next = std::move(errand);
+    desk_->next = std::packaged_task<Result()>(std::move(errand));
     if (!desk_->is_busy) {
       std::thread(work, desk_).detach();
       desk_->is_busy = true;
       desk_->idle.wait_for(lock, Seconds(seconds), [this] { return !desk_->is_busy; });
     }
-    if (desk_->failure) std::rethrow_exception(std::exchange(desk_->failure, nullptr));
-    return std::exchange(desk_->result, std::nullopt);
+    if (!desk_->last.valid()) return std::nullopt;
+    return desk_->last.get();
   }
 
  private:
@@ -38,9 +38,8 @@ class Errands {
     std::mutex mutex;  // guards the other members
     std::condition_variable idle;
     bool is_busy = false;
-    std::function<Result()> next;
-    std::optional<Result> result;
-    std::exception_ptr failure;
+    std::packaged_task<Result()> next;
+    std::future<Result> last;  // It is that of the last errand to end.
   };
 
   static void work(const std::shared_ptr<Desk>& desk) noexcept {
@@ -48,18 +47,12 @@ class Errands {
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, nullptr);  // signals are for the program's threads
     std::unique_lock lock(desk->mutex);
-    while (const std::function<Result()> errand = std::exchange(desk->next, nullptr)) {
+    while (desk->next.valid()) {
+      std::packaged_task<Result()> errand = std::exchange(desk->next, {});
       lock.unlock();
-      std::optional<Result> result;
-      std::exception_ptr failure;
-      try {
-        result = errand();
-      } catch (...) {
-        failure = std::current_exception();
-      }
+      errand();
       lock.lock();
-      desk->result = std::move(result);
-      desk->failure = std::move(failure);
+      desk->last = errand.get_future();
     }
     desk->is_busy = false;
     desk->idle.notify_all();

@@ -24,7 +24,7 @@ class Connector {
     std::size_t candidate;  ///< This is the index of the address.
     Clock::time_point since;
     bool connected = false;
-    std::vector<std::byte> transcript{};  ///< The handshake notes here what it must remember.
+    bool has_replied = false;  ///< A handshake of two rounds notes here that it has made the first.
   };
   enum class Progress { none, succeeded, failed };
   /// A handshake gets each frame that arrives. If it throws an Error, the attempt has failed.
@@ -43,6 +43,11 @@ class Connector {
   std::optional<FrameStream> step();
   /// Says whether attempts have failed as often as there are addresses.
   [[nodiscard]] bool failed() const noexcept { return failures_.size() == candidates_.size(); }
+  /// After failed(), this lets step() try each address once more.
+  void restart() noexcept {
+    begun_ = 0;
+    failures_.clear();
+  }
   /// Returns a text like "10.0.0.3:4242: Connection refused; [::1]:4242: no answer".
   [[nodiscard]] std::string report() const;
   /// Says which process has had another secret; empty if none has.

@@ -21,10 +21,9 @@ RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Se
 
 void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer,
                              Turn turn) {
-  const auto begin = [candidates = std::move(candidates), hello, answer, secret = secret_] {
-    return Connector(candidates, Frame{kRankHello, blob_with(hello)}, Frame{kRankWelcome, blob_with(answer)}, secret);
-  };
-  outgoing_.push_back({rank, hello.index, turn, begin});
+  Connector connector(std::move(candidates), Frame{kRankHello, blob_with(hello)},
+                      Frame{kRankWelcome, blob_with(answer)}, secret_);
+  outgoing_.push_back({rank, hello.index, turn, std::move(connector)});
 }
 
 std::vector<RankHandshakes::Outcome> RankHandshakes::step(const Admission& admit) {
@@ -48,7 +47,7 @@ bool RankHandshakes::is_over(Outgoing& outgoing, std::vector<Outcome>& outcomes)
   }
   if (!outgoing.connector.failed() || (outgoing.turn == Turn::first && waited < 1)) return false;
   if (outgoing.turn == Turn::second) {  // The other rank may have turned it away for an attempt that has failed since.
-    outgoing.connector = outgoing.begin();
+    outgoing.connector.restart();
     outgoing.since = Clock::now();
     return ++outgoing.tries > kSecondTries;
   }

@@ -50,8 +50,7 @@ class RankHandshakes {
     int rank;
     std::uint32_t index;
     Turn turn;
-    std::function<Connector()> begin;
-    Connector connector = begin();
+    Connector connector;
     Clock::time_point since = Clock::now();
     int tries = 1;
   };

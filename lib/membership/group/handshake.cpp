@@ -130,7 +130,7 @@ OutgoingHandshake::OutgoingHandshake(const Identity& self, Name wanted, std::vec
       purpose_(purpose),
       token_(token),
       connector_(std::move(addresses), kLongestFrame, [this](Connector::Attempt& attempt, const Frame& frame) {
-        return attempt.transcript.empty() ? take_challenge(attempt, frame) : take_welcome(attempt, frame);
+        return attempt.has_replied ? take_welcome(attempt, frame) : take_challenge(attempt, frame);
       }) {}
 
 OutgoingHandshake::~OutgoingHandshake() {
@@ -148,7 +148,7 @@ bool OutgoingHandshake::has_no_route() noexcept {
 }
 
 bool OutgoingHandshake::has_said_hello() noexcept {
-  return std::ranges::any_of(connector_.attempts(), [](const auto& each) { return !each.transcript.empty(); });
+  return std::ranges::any_of(connector_.attempts(), &Connector::Attempt::has_replied);
 }
 
 Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attempt, const Frame& frame) {
@@ -187,8 +187,8 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
                    token_,
                    contact_for(self_, purpose_),
                    blob_of(self_.data_contact)};
-  attempt.transcript.assign(bytes_in(said).begin(), bytes_in(said).end());
-  attempt.stream.send(hello, attempt.transcript);
+  attempt.has_replied = true;
+  attempt.stream.send(hello, bytes_in(said));
   return Progress::none;
 }
 

@@ -136,7 +136,7 @@ class OutgoingHandshake {
   Name wanted_;
   Purpose purpose_;
   std::uint64_t token_;
-  Connector connector_;  // The transcript of an attempt is the hello.
+  Connector connector_;
   Contact welcomed_by_;
   Contact data_contact_;
   bool is_direct_ = false;

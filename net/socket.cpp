@@ -14,7 +14,6 @@
 #include <system_error>
 
 #include "base/blob.hpp"
-#include "base/token.hpp"
 
 namespace gossamer {
 namespace {
@@ -141,16 +140,6 @@ Fd listen_at(const std::string& host, std::uint16_t port) {
   return listen_on(port);
 }
 
-Fd listen_within(const PortRange& ports) {
-  const std::uint32_t count = ports.second - ports.first + 1U;
-  const std::uint64_t begin = random_token() % count;  // ranks that start together do not all try the same ports
-  for (std::uint32_t i = 0; i < count; ++i) {
-    Fd listener = listen_on(static_cast<std::uint16_t>(ports.first + (begin + i) % count));
-    if (listener.valid() || (errno != EADDRINUSE && errno != EACCES)) return listener;
-  }
-  return {};
-}
-
 std::uint16_t local_port(const Fd& socket) {
   return name_of(socket, getsockname).port();
 }
@@ -195,10 +184,6 @@ void keep_alive(const Fd& socket) noexcept {
 
 SocketAddress peer_address(const Fd& socket) {
   return name_of(socket, getpeername);
-}
-
-std::string peer_text(const Fd& socket) {
-  return peer_address(socket).text();
 }
 
 std::string ends_text(const Fd& socket) {

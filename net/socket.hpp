@@ -67,8 +67,6 @@ Fd listen_on(std::uint16_t port);
 /// Listens on the address `host` alone if it is a numeric one of this host, else on all interfaces: a name may stand
 /// for the loopback address here and for another address on other hosts.
 Fd listen_at(const std::string& host, std::uint16_t port);
-/// Listens on a free one of these ports, of all interfaces.
-Fd listen_within(const PortRange& ports);
 std::uint16_t local_port(const Fd& socket);
 /// Accepts the next connection that waits. Invalid if none does.
 Fd accept_on(const Fd& listener);
@@ -81,7 +79,6 @@ void keep_alive(const Fd& socket) noexcept;
 
 /// The address of the other side; of length 0 if there is none.
 SocketAddress peer_address(const Fd& socket);
-std::string peer_text(const Fd& socket);
 /// The addresses and ports of both ends of a connection. Both ends get the same text, unless a proxy or NAT is between
 /// them.
 std::string ends_text(const Fd& socket);

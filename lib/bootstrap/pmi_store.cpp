@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstdlib>
 
 #include "base/deadline.hpp"
 #include "base/number.hpp"
@@ -107,8 +106,7 @@ class Connection {
     space_ = ask("cmd=get_my_kvsname", deadline).value("kvsname");
   }
   static int descriptor() {
-    const char* text = std::getenv("PMI_FD");
-    const auto fd = parse_number<int>(text == nullptr ? "" : text);
+    const auto fd = parse_number<int>(variable_value("PMI_FD"));
     if (!fd) fail(Status::argument, "PMI_FD is not set: no launcher with PMI has started this process");
     return *fd;
   }
@@ -137,8 +135,7 @@ class Connection {
 };
 
 int from_environment(const char* name) {
-  const char* text = std::getenv(name);
-  const auto number = parse_number<int>(text == nullptr ? "" : text);
+  const auto number = parse_number<int>(variable_value(name));
   if (!number) fail(Status::argument, name, " is not set, or no number");
   return *number;
 }

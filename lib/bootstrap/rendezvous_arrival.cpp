@@ -67,7 +67,7 @@ RendezvousParent MemberArrival::join() {
 bool MemberArrival::joined_at(std::uint16_t port, Deadline& deadline) {
   Fd socket = dial(port, deadline);
   if (!socket.valid()) return false;
-  const std::string address = peer_text(socket);
+  const std::string address = peer_address(socket).text();
   std::string device = local_device(socket.get());
   parent_ = RendezvousParent{FrameStream(std::move(socket), wire::kLargestFailure), root_text(), std::move(device)};
   answered_ = false;

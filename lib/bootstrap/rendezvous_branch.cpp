@@ -21,7 +21,8 @@ Acceptor listen_for_children(const Rendezvous& rendezvous) {
 }
 
 Fd connect_to_parent(const wire::Invitation& invitation, const Fd& root, const Deadline& deadline) {
-  const std::string host = wire::host_in(invitation.is_beside_root != 0 ? peer_text(root) : invitation.address.data());
+  const std::string host =
+      wire::host_in(invitation.is_beside_root != 0 ? peer_address(root).text() : invitation.address.data());
   int error = 0;
   const std::vector<SocketAddress> addresses = resolve(host, invitation.port, error);
   if (addresses.empty()) fail(Status::system, host, ": ", gai_strerror(error));

@@ -358,7 +358,7 @@ std::string TcpEndpoint::describe() const {
       std::optional<std::string>& known = peer->streams.front()->device;
       const std::string& device = known ? *known : known.emplace(local_device(socket.get()));
       const std::size_t count = peer->streams.size();
-      text += sentence(count, count == 1 ? " connection" : " connections", " to ", peer_text(socket),
+      text += sentence(count, count == 1 ? " connection" : " connections", " to ", peer_address(socket).text(),
                        device.empty() ? "" : " over " + device,
                        peer->streams.front()->is_encrypted() ? ", TLS 1.3" : "", ", congestion control ",
                        congestion_control(socket), ", round trip ", 1e3 * round_trip_seconds(socket), " ms");

@@ -35,7 +35,13 @@ void keep_addresses_of(const std::vector<std::string>& devices, std::vector<Sock
 }  // namespace
 
 Fd listen_on_one_of(const PortRange& ports) {
-  if (Fd listener = listen_within(ports); listener.valid()) return listener;
+  const std::uint32_t count = ports.second - ports.first + 1U;
+  const std::uint64_t begin = random_token() % count;  // Ranks that start together do not all try the same ports.
+  for (std::uint32_t i = 0; i < count; ++i) {
+    Fd listener = listen_on(static_cast<std::uint16_t>(ports.first + (begin + i) % count));
+    if (listener.valid()) return listener;
+    if (errno != EADDRINUSE && errno != EACCES) break;
+  }
   fail(Status::system, "transport tcp: cannot listen on a port from ", ports.first, " to ", ports.second, ": ",
        errno_text(errno));
 }

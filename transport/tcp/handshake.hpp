@@ -6,7 +6,7 @@
 
 namespace gossamer::tcp {
 
-/// Throws `system` if no port is free.
+/// Listens on all interfaces. Throws `system` if no port is free.
 Fd listen_on_one_of(const PortRange& ports);
 /// Returns how peers reach `port` by the addresses of `devices`, or by all addresses if there are no devices.
 Contact contact_on(const std::vector<std::string>& devices, std::uint16_t port);

@@ -136,14 +136,10 @@ std::string Meeting::text_of_file() const {
 }
 
 std::vector<Meeting::Host> Meeting::hosts() const {
-  return hosts_in(file_.empty() ? list_ : text_of_file());
-}
-
-std::vector<Meeting::Host> Meeting::hosts_in(std::string_view list) const {
   constexpr std::size_t kLongestName = 1000;
-  std::vector<Host> hosts;
-  for (std::string item : items_of(list)) {
-    if (item.find('=') != std::string::npos && !hosts.empty()) continue;  // as Open MPI's "node1 slots=4"
+  std::vector<Host> all;
+  for (std::string item : items_of(file_.empty() ? list_ : text_of_file())) {
+    if (item.find('=') != std::string::npos && !all.empty()) continue;  // as Open MPI's "node1 slots=4"
     const auto expect = [&, shown = printable(item.substr(0, 80))](bool is_right) {
       if (is_right) return;
       fail(Status::argument, words_, " has '", shown, "', which is not like node1, node[1-4]:29600 or [::1]:29600");
@@ -160,10 +156,10 @@ std::vector<Meeting::Host> Meeting::hosts_in(std::string_view list) const {
     if (is_ipv6 && item.starts_with('[') && item.ends_with(']')) item = item.substr(1, item.size() - 2);
     std::vector<std::string> names;
     expect(item.size() <= kLongestName && expand(item, names));
-    for (std::string& name : names) hosts.push_back({std::move(name), counts_ranks ? std::uint16_t{0} : *port});
-    if (hosts.size() > kMostHosts) fail(Status::argument, words_, " names more than ", kMostHosts, " hosts");
+    for (std::string& name : names) all.push_back({std::move(name), counts_ranks ? std::uint16_t{0} : *port});
+    if (all.size() > kMostHosts) fail(Status::argument, words_, " names more than ", kMostHosts, " hosts");
   }
-  return hosts;
+  return all;
 }
 
 Fd Meeting::listen() const {

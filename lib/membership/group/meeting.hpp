@@ -45,7 +45,6 @@ class Meeting {
   };
   [[nodiscard]] std::string text_of_file() const;
   [[nodiscard]] std::vector<Host> hosts() const;
-  [[nodiscard]] std::vector<Host> hosts_in(std::string_view list) const;
 
   std::uint64_t job_;
   std::string list_;

@@ -104,9 +104,9 @@ TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far a
     flood(peer, cap, [](std::uint64_t exchange) { return Gathered{2, exchange, Blob(kMiB)}; });
     std::vector<Name> names(kMostLines);
     std::iota(names.begin(), names.end(), 1);
-    const Names door(names);
+    const Names pending(names);
     for (std::uint64_t step = 0; step < cap / (sizeof(Name) * kMostLines); ++step) {
-      peer.ballots().receive(2, Summed{2, step, door, {}});
+      peer.ballots().receive(2, Summed{2, step, pending, {}});
     }
   });
   CHECK(outcome.said == "done");

@@ -219,25 +219,25 @@ void read_hellos(Bytes input) {
   const Identity self = identity_of(1);
   Fd listener = listen_on_loopback();
   const std::vector ready{listener.get()};
-  IncomingHandshakes door(self, std::move(listener));
+  IncomingHandshakes incoming(self, std::move(listener));
   for (const Move& move : moves_in(input)) {
-    Caller caller(door.port());
+    Caller caller(incoming.port());
     caller.stream.send(move.kind, move.payload);
-    for (const ProvenConnection& connection : door.step(ready, [](Name, Purpose) { return true; })) {
+    for (const ProvenConnection& connection : incoming.step(ready, [](Name, Purpose) { return true; })) {
       promise(connection.name > self.name, "a caller has a name of its own");
     }
   }
 }
 
-/// Records what a real caller says to a door.
+/// Records what a real caller says to the side that listens.
 Input a_hello() {
-  const Identity door_self = identity_of(1);
+  const Identity callee = identity_of(1);
   const Identity self = identity_of(2);
   Fd listener = listen_on_loopback();
   const std::vector ready{listener.get()};
-  IncomingHandshakes door(door_self, std::move(listener));
-  Caller asker(door.port());
-  door.step(ready, [](Name, Purpose) { return true; });
+  IncomingHandshakes incoming(callee, std::move(listener));
+  Caller asker(incoming.port());
+  incoming.step(ready, [](Name, Purpose) { return true; });
   const Frame challenge = wire::await_frame(asker.stream, Deadline::in(60)).value();
   const Fd recorder = listen_on_loopback();
   OutgoingHandshake caller(self, 1, {Contact{0, local_port(recorder), {}, {}}.candidates(true).front()});
@@ -306,8 +306,8 @@ constexpr Name kNewcomer = 4;
 void read_envelopes(Bytes input) {
   Lines lines(identity_of(1), listen_on_loopback(), "", 60);
   Peer peer(lines);
-  const Identity knocker = identity_of(kNewcomer);
-  Line way_to_peer(knocker, 1);
+  const Identity newcomer = identity_of(kNewcomer);
+  Line way_to_peer(newcomer, 1);
   connect_lines(peer.lines().to(kNewcomer), way_to_peer);
   peer.lines().affiliate({kGroup, {}});
   peer.describe_program("", 0);

@@ -132,9 +132,9 @@ class Meddling(unittest.TestCase):
             self.assertNotIn("entered in", members[0].said)
 
     def test_a_newcomer_that_is_relayed_to_another_job_with_the_same_secret_stays_out(self):
-        door, other = free_port(), free_port()
-        with watched(f"meet=127.0.0.1:{door} log=info", size=1) as (proxy, fleet, members):
-            proxy.route = lambda port: door if port == other else port
+        member_port, other = free_port(), free_port()
+        with watched(f"meet=127.0.0.1:{member_port} log=info", size=1) as (proxy, fleet, members):
+            proxy.route = lambda port: member_port if port == other else port
             config = f"job=another meet=127.0.0.1:{other} timeout=2"
             stranger = fleet.start(config=config, environment={"GOSSAMER_SECRET": SECRET})
             self.assertEqual((stranger.wait(), stranger.begun), (3, []))
@@ -143,15 +143,15 @@ class Meddling(unittest.TestCase):
 
     def test_ranks_whose_connections_are_relayed_to_other_ranks_make_no_sum_by_them(self):
         with watched() as (proxy, fleet, members):
-            doors = sorted({each.port for each in proxy.connections if each.down.startswith(MAGIC)})
+            member_ports = sorted({each.port for each in proxy.connections if each.down.startswith(MAGIC)})
             chance, relayed = random.Random(1), []
 
             def route(port):
                 """Half of the calls to a member, for lines and for data, reach another member."""
-                if port not in doors or chance.random() < 0.5:
+                if port not in member_ports or chance.random() < 0.5:
                     return port
                 relayed.append(port)
-                return doors[doors.index(port) - 1]
+                return member_ports[member_ports.index(port) - 1]
 
             proxy.route = route
             members.append(fleet.start(environment={"GOSSAMER_SECRET": SECRET}))

@@ -1,15 +1,21 @@
 #include "lib/collectives/all_reduce.hpp"
 
 #include <algorithm>
+#include <exception>
+#include <new>
 
-#include "lib/collectives/pipelines.hpp"
+#include "lib/collectives/pipeline.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 
-AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_rank, Codec& codec, const Shape& shape,
-                             const AllReduceOptions& options)
+AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_rank, Codec& codec_of_tensor,
+                             const Shape& shape, const AllReduceOptions& options)
     : dimensions(dimensions_of_rank),
+      codec(codec_of_tensor),
       round(options.round),
+      on_device(options.on_device),
+      dtype(shape.dtype),
       element_bytes(size_of(shape.dtype)),
       kind(reducer_kind(codec, options.gathered)) {
   const bool lossy = kind != ReducerKind::in_place;
@@ -28,8 +34,8 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   const std::size_t slots = (messages * message_chunks + payloads) * options.budget;
   const std::span<const double> shares = dimensions.size() == 1 ? dimensions.front().shares : std::span<const double>();
   partition = choose_partition(codec, shape, {ranks, slots, kind, options.message_bytes, shares});
-  in_place = !lossy && !options.make_device_reducer;
-  is_batched = lossy && !options.make_device_reducer;
+  in_place = !lossy && !on_device;
+  is_batched = lossy && !on_device;
   if (!lossy && !in_place) {
     // The partition is the same on all ranks, but messages of a tensor on a device need buffers.
     receive_buffers = 2;
@@ -43,28 +49,65 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
       partition.pipelines * (messages * Slots::room_for(message_bytes) + payloads * Slots::room_for(payload_bytes));
 }
 
-AllReduce::AllReduce(Engine& engine, const std::vector<RankDimension>& dimensions, Codec& codec, const Shape& shape,
-                     const AllReduceOptions& options)
-    : plan_(dimensions, codec, shape, options) {
-  if (options.slots == nullptr) own_slots_.emplace(plan_.slot_bytes);
-  Slots& slots = options.slots != nullptr ? *options.slots : *own_slots_;
+AllReduce::AllReduce(Engine& engine, AllReducePlan plan, Slots* shared, MakeReducer make)
+    : engine_(engine), plan_(std::move(plan)), make_reducer_(std::move(make)) {
+  Slots& slots = shared != nullptr ? *shared : own_slots_.emplace(plan_.slot_bytes);
   slots.restart();
-  const DType dtype = shape.dtype;
-  const auto on_processor = [plan = &plan_, codec = &codec, dtype](Slots& memory) {
-    return make_reducer(plan->kind, *codec, dtype, plan->reducer, memory);
-  };
-  pipelines_ = std::make_unique<Pipelines>(engine, plan_);
   for (std::size_t i = 0; i < plan_.partition.pipelines; ++i) {
-    pipelines_->add(options.make_device_reducer ? options.make_device_reducer(plan_, slots) : on_processor(slots),
-                    slots);
+    pipelines_.push_back(std::make_unique<Pipeline>(engine, plan_, reducer_in(slots), slots));
   }
-  if (!options.make_device_reducer) pipelines_->add_when_far(on_processor);
 }
 
 AllReduce::~AllReduce() = default;
 
+std::unique_ptr<Reducer> AllReduce::reducer_in(Slots& slots) const {
+  if (make_reducer_) return make_reducer_(slots);
+  return make_reducer(plan_.kind, plan_.codec, plan_.dtype, plan_.reducer, slots);
+}
+
+Pipeline* AllReduce::next(std::size_t busy, Call& call, const Operands& operands) {
+  if (busy < plan_.partition.pipelines) return pipelines_[busy].get();
+  if (busy == Tag::kMaxPipelines || plan_.on_device || !engine_.schedule().is_far()) return nullptr;
+  if (busy < pipelines_.size()) return pipelines_[busy].get();
+  try {
+    auto slots = std::make_unique<Slots>(plan_.slot_bytes / plan_.partition.pipelines);
+    std::unique_ptr<Reducer> reducer = reducer_in(*slots);
+    pipelines_.push_back(std::make_unique<Pipeline>(engine_, plan_, std::move(reducer), *slots, std::move(slots)));
+  } catch (const std::bad_alloc&) {
+    return nullptr;  // the others will do
+  }
+  pipelines_.back()->begin(call, operands);
+  return pipelines_.back().get();
+}
+
 Task AllReduce::run(Call& call, Operands operands) {
-  return pipelines_->run(call, operands);
+  for (const auto& pipeline : pipelines_) pipeline->begin(call, operands);
+  const std::size_t slabs = plan_.partition.slabs();
+  std::exception_ptr error;
+  std::size_t begun = 0;
+  std::size_t busy = 0;
+  while (busy > 0 || begun < slabs) {
+    for (; begun < slabs; ++begun, ++busy) {
+      Pipeline* const pipeline = next(busy, call, operands);
+      if (pipeline == nullptr) break;
+      pipeline->start(begun);
+    }
+    Pipeline& oldest = *pipelines_.front();
+    try {
+      co_await oldest.task.joined();
+    } catch (...) {
+      if (!error) error = std::current_exception();
+      begun = slabs;
+    }
+    oldest.task = Task();
+    if (begun == slabs) oldest.end();
+    std::rotate(pipelines_.begin(), pipelines_.begin() + 1, pipelines_.end());
+    --busy;
+  }
+  if (error) std::rethrow_exception(error);
+  const bool finite = std::ranges::all_of(pipelines_, [](const auto& pipeline) { return pipeline->finite(); });
+  std::erase_if(pipelines_, [](const auto& pipeline) { return pipeline->is_extra(); });
+  if (!finite) fail_for_sum(call.name());
 }
 
 }  // namespace gossamer

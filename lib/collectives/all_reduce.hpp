@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -14,8 +15,7 @@
 
 namespace gossamer {
 
-class Pipelines;
-struct AllReducePlan;
+class Pipeline;
 
 /// Options of an all-reduce besides its codec and shape.
 struct AllReduceOptions {
@@ -23,10 +23,7 @@ struct AllReduceOptions {
   bool gathered = false;   ///< every rank gets every rank's payload; no partial sums are sent
   std::size_t budget = 1;  ///< slots take at most a quarter of the tensor, divided by this number
   std::size_t message_bytes = kMessageBytes;
-  Slots* slots = nullptr;  ///< memory of slot_bytes or more, which all-reduces use in turn; null: own memory
-  /// Makes a pipeline's reducer for a tensor in device memory, which takes its slots from `slots`. Empty: the tensor is
-  /// in host memory.
-  FunctionRef<std::unique_ptr<Reducer>(const AllReducePlan& plan, Slots& slots)> make_device_reducer{};
+  bool on_device = false;  ///< The tensor is in device memory.
 };
 
 /// Buffer and message sizes of an all-reduce, computed before any memory is allocated.
@@ -35,7 +32,10 @@ struct AllReducePlan {
                 const AllReduceOptions& options);
 
   const std::vector<RankDimension>& dimensions;
+  Codec& codec;
   int round;
+  bool on_device;
+  DType dtype;
   std::size_t element_bytes;
   ReducerKind kind;
   Partition partition;
@@ -52,24 +52,36 @@ struct AllReducePlan {
 
 /// All-reduce of one array with one codec: reduce-scatter along dimension 1, 2, …, then all-gather along the same
 /// dimensions in reverse order. Serves every codec and topology. Made once per tensor, with all the memory its calls
-/// need.
+/// need. Between far hosts a call on host memory may add pipelines, which it frees when it ends.
+///
+/// Slabs begin and end in their order. Each rank decides for itself how many are under way, but at most
+/// Tag::kMaxPipelines are, so that their tags differ.
 class AllReduce {
  public:
-  /// `dimensions`, `codec` and `options.slots` must outlive this object.
-  AllReduce(Engine& engine, const std::vector<RankDimension>& dimensions, Codec& codec, const Shape& shape,
-            const AllReduceOptions& options);
+  using MakeReducer = std::function<std::unique_ptr<Reducer>(Slots&)>;
+
+  /// The plan's dimensions and codec must outlive this object, and so must `shared`. That memory has the plan's
+  /// slot_bytes or more, and several all-reduces may use it in turn. If it is null, this object allocates its own.
+  /// `make` takes the place of make_reducer(). A tensor on a device needs it, and then only the constructor calls it.
+  AllReduce(Engine& engine, AllReducePlan plan, Slots* shared = nullptr, MakeReducer make = {});
   ~AllReduce();
 
   /// When the coroutine ends, `operands.data` holds the result. If `operands.check_finite` is set, a result that is not
   /// finite makes all ranks throw `numeric`.
   Task run(Call& call, Operands operands);
-  /// Bytes of slots that this object has allocated; 0 with `options.slots`.
+  /// Bytes of slots that this object has allocated; 0 with `shared` slots.
   [[nodiscard]] std::size_t held_bytes() const noexcept { return own_slots_ ? own_slots_->size() : 0; }
 
  private:
+  [[nodiscard]] std::unique_ptr<Reducer> reducer_in(Slots& slots) const;
+  /// The pipeline for the next slab while `busy` slabs are under way; null if there should be no more.
+  Pipeline* next(std::size_t busy, Call& call, const Operands& operands);
+
+  Engine& engine_;
   AllReducePlan plan_;
+  MakeReducer make_reducer_;
   std::optional<Slots> own_slots_;
-  std::unique_ptr<Pipelines> pipelines_;
+  std::vector<std::unique_ptr<Pipeline>> pipelines_;  // The busy ones come first, in the order of their slabs.
 };
 
 }  // namespace gossamer

@@ -53,17 +53,14 @@ DryRun::DryRun(const Team& team, const std::vector<RankDimension>& dimensions, c
       slot_memory_(plan_.slot_bytes),
       slots_(slot_memory_.bytes()),
       call_(*team.engine, "dry run"),
-      pipelines_(*team.engine, plan_) {
-  const auto make_reducer = [this](Slots& /*slots*/) { return std::make_unique<DryReducer>(plan_, codec_); };
-  for (std::size_t i = 0; i < plan_.partition.pipelines; ++i) pipelines_.add(make_reducer(slots_), slots_);
-  pipelines_.add_when_far(make_reducer);
-}
+      all_reduce_(*team.engine, plan_, &slots_,
+                  [this](Slots& /*slots*/) { return std::make_unique<DryReducer>(plan_, codec_); }) {}
 
 void DryRun::run(Station& station) {
   call_.begin("all-reduce", Tag::of_call(Tag::id_of(call_.name()), calls_++));
   call_.all_joined();
   station.weigh = [this](Bytes message) { return weigh(message); };
-  call_.engine.run(call_, pipelines_.run(call_, {.data = tensor_.bytes().data()}));
+  call_.engine.run(call_, all_reduce_.run(call_, {.data = tensor_.bytes().data()}));
   station.weigh = nullptr;
 }
 

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "lib/collectives/pipelines.hpp"
+#include "lib/collectives/all_reduce.hpp"
 #include "lib/team/team.hpp"
 #include "tools/simulate/mapping.hpp"
 #include "tools/simulate/station.hpp"
@@ -34,7 +34,7 @@ class DryRun {
   Slots slots_;
   Call call_;
   std::uint64_t calls_ = 0;
-  Pipelines pipelines_;
+  AllReduce all_reduce_;
 };
 
 }  // namespace gossamer::simulation

@@ -7,38 +7,28 @@
 namespace gossamer {
 namespace {
 
-std::size_t slot_bytes(const SumRanks& ranks, const Shape& shape, Codec& codec) {
-  const auto none = [](const AllReducePlan&, Slots&) { return std::unique_ptr<Reducer>(); };  // tells the plan enough
-  return AllReducePlan(ranks.dimensions_for(codec, shape.count()), codec, shape,
-                       {.message_bytes = ranks.team.config.message_bytes, .make_device_reducer = none})
-      .slot_bytes;
-}
-
 /// Every step between neighbours has its work done on the device; only payloads travel through host memory.
 class DeviceSteps final : public DeviceMethod {
  public:
-  DeviceSteps(const SumRanks& ranks, const Shape& shape, Codec& codec, const DeviceWork& work)
-      : exact_(codec.in_place() != nullptr),
+  DeviceSteps(const SumRanks& ranks, const AllReducePlan& plan, const DeviceWork& work)
+      : exact_(plan.codec.in_place() != nullptr),
         nonfinite_is_error_(ranks.team.config.nonfinite_is_error),
-        messages_(slot_bytes(ranks, shape, codec), work.place),
+        messages_(plan.slot_bytes, work.place),
         slots_(messages_.bytes()) {
     std::span<const std::uint8_t> digits;
-    if (IntegerSum* const integers = codec.sends_digits()) {
-      auto encoder = std::make_unique<DeviceDigits>(work, ranks, *integers, shape.count());
+    if (IntegerSum* const integers = plan.codec.sends_digits()) {
+      auto encoder = std::make_unique<DeviceDigits>(work, ranks, *integers, plan.partition.count);
       digits = encoder->digits();
       encoder_ = std::move(encoder);
-    } else if (SendsLargest* const largest = codec.sends_largest()) {
-      encoder_ = std::make_unique<DeviceSelection>(work, *largest, shape.count());
+    } else if (SendsLargest* const largest = plan.codec.sends_largest()) {
+      encoder_ = std::make_unique<DeviceSelection>(work, *largest, plan.partition.count);
     }
-    const auto make = [&](const AllReducePlan& plan, Slots& slots) {
-      if (!encoder_) return make_device_reducer(work, *codec.device_format(), plan.longest, plan.framed);
-      if (digits.empty()) return make_device_merge_reducer(work, *codec.mergeable(), plan.reducer, slots);
-      return make_device_digit_reducer(work, *codec.sends_digits(), digits, plan.reducer, slots);
+    const auto make = [&](Slots& slots) {
+      if (!encoder_) return make_device_reducer(work, *plan.codec.device_format(), plan.longest, plan.framed);
+      if (digits.empty()) return make_device_merge_reducer(work, *plan.codec.mergeable(), plan.reducer, slots);
+      return make_device_digit_reducer(work, *plan.codec.sends_digits(), digits, plan.reducer, slots);
     };
-    all_reduce_ = std::make_unique<AllReduce>(
-        *ranks.team.engine, ranks.dimensions_for(codec, shape.count()), codec, shape,
-        AllReduceOptions{
-            .message_bytes = ranks.team.config.message_bytes, .slots = &slots_, .make_device_reducer = make});
+    all_reduce_ = std::make_unique<AllReduce>(work.engine, plan, &slots_, make);
   }
 
   Task run(Call& call, cuda::Values values, float mean, StepContext context) override {
@@ -69,7 +59,9 @@ class DeviceSteps final : public DeviceMethod {
 
 std::unique_ptr<DeviceMethod> make_device_steps(const SumRanks& ranks, const Shape& shape, Codec& codec,
                                                 const DeviceWork& work) {
-  return std::make_unique<DeviceSteps>(ranks, shape, codec, work);
+  const AllReducePlan plan(ranks.dimensions_for(codec, shape.count()), codec, shape,
+                           {.message_bytes = ranks.team.config.message_bytes, .on_device = true});
+  return std::make_unique<DeviceSteps>(ranks, plan, work);
 }
 
 }  // namespace gossamer

@@ -7,8 +7,8 @@ namespace gossamer {
 ExactReduction::ExactReduction(const Team& team, Reduction reduction, const Shape& shape, std::size_t most_shown)
     : reduction_(reduction), dtype_(shape.dtype), bytes_(shape.bytes()), codec_(make_combination(reduction, dtype_)) {
   if (bytes_ <= most_shown) return;
-  all_reduce_.emplace(*team.engine, team.shortcuts.for_sum(team.dimensions, bytes_), *codec_, shape,
-                      AllReduceOptions{.message_bytes = team.config.message_bytes});
+  all_reduce_.emplace(*team.engine, AllReducePlan(team.shortcuts.for_sum(team.dimensions, bytes_), *codec_, shape,
+                                                  {.message_bytes = team.config.message_bytes}));
 }
 
 Task ExactReduction::run(Call& call, std::byte* data, double /*mean*/, StepContext /*context*/) {

@@ -11,33 +11,26 @@ namespace {
 // Only exact plans measure densities. After this number of calls under other plans, a call takes an exact one.
 constexpr std::uint32_t kStale = 32;
 
-std::size_t most_slots(const SumRanks& ranks, const Shape& shape, const std::vector<ReductionPlan>& plans) {
-  std::size_t most = 0;
-  for (const ReductionPlan& plan : plans) {
-    const AllReducePlan needs(ranks.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
-                              shape, {.gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes});
-    most = std::max(most, needs.slot_bytes);
-  }
-  return most;
-}
-
 }  // namespace
 
 StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state)
-    : LossySum(shape, state), dimensions_(ranks.summed()), slots_(most_slots(ranks, shape_, state.plans)) {
+    : LossySum(shape, state), dimensions_(ranks.summed()) {
+  std::vector<AllReducePlan> needs;
   for (const ReductionPlan& plan : state_.plans) {
-    all_reduces_.push_back(std::make_unique<AllReduce>(
-        *ranks.team.engine, ranks.dimensions_for(*plan.codec->stepwise(), shape.count()), *plan.codec->stepwise(),
-        shape_,
-        AllReduceOptions{
-            .gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes, .slots = &slots_}));
+    Codec& of_plan = *plan.codec->stepwise();
+    const AllReduceOptions options{.gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes};
+    needs.emplace_back(ranks.dimensions_for(of_plan, shape.count()), of_plan, shape_, options);
+  }
+  slots_.emplace(std::ranges::max_element(needs, {}, &AllReducePlan::slot_bytes)->slot_bytes);
+  for (const AllReducePlan& each : needs) {
+    all_reduces_.push_back(std::make_unique<AllReduce>(*ranks.team.engine, each, &*slots_));
   }
   if (!codec().maxima().empty()) maxima_ = std::make_unique<MaximaExchange>(ranks, codec().maxima().size());
   if (chooses()) choose({});
 }
 
 std::size_t StepwiseSum::memory_bytes() const noexcept {
-  return LossySum::memory_bytes() + slots_.size() + (maxima_ ? maxima_->memory_bytes() : 0);
+  return LossySum::memory_bytes() + slots_->size() + (maxima_ ? maxima_->memory_bytes() : 0);
 }
 
 /// A codec that sends the largest values gets them from here: so the sum of tensor and residual need not be stored

@@ -35,7 +35,7 @@ class StepwiseSum final : public LossySum {
   TopKSelector selector_;
   SparseVector largest_;        // what this rank sends of the sum of tensor and residual
   bool largest_known_ = false;  // whether look() has found it for the call under way
-  Slots slots_;
+  std::optional<Slots> slots_;
   std::vector<std::unique_ptr<AllReduce>> all_reduces_;  // one for each plan
   std::unique_ptr<MaximaExchange> maxima_;               // null unless the codec has maxima
   std::size_t taken_ = 0;                                // number of the plan that calls take now

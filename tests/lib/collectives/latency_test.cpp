@@ -22,8 +22,8 @@ class Calls {
       lockstep_.engine(rank).schedule().set_round_trip(round_trip);
       codecs_.push_back(make_codec(codec, shape_).codec);
       calls_.push_back(std::make_unique<Call>(lockstep_.engine(rank), "w"));
-      all_reduces_.push_back(std::make_unique<AllReduce>(lockstep_.engine(rank), lockstep_.team(rank).dimensions,
-                                                         *codecs_.back()->stepwise(), shape_, AllReduceOptions{}));
+      const AllReducePlan plan(lockstep_.team(rank).dimensions, *codecs_.back()->stepwise(), shape_, {});
+      all_reduces_.push_back(std::make_unique<AllReduce>(lockstep_.engine(rank), plan));
     }
   }
 

@@ -3,19 +3,20 @@
 #include <memory>
 #include <vector>
 
+#include "lib/collectives/device_reducer.hpp"
 #include "lib/device/device_memory.hpp"
-#include "lib/plan/device/device_encoder.hpp"
 #include "lib/plan/sums/maxima_exchange.hpp"
 
 namespace gossamer {
 
 /// Rounds a tensor's values to the digits of an IntegerSum on the device.
-class DeviceDigits final : public DeviceEncoder {
+class DeviceDigits {
  public:
   /// `count`: elements of the tensor.
   DeviceDigits(const DeviceWork& work, const SumRanks& ranks, IntegerSum& codec, std::size_t count);
 
-  Task run(Call& call, cuda::Values values, float scale, StepContext context) override;
+  /// The values become scale · (values + residual), and then, if there is a residual, what is not sent.
+  Task run(Call& call, cuda::Values values, float scale, StepContext context);
   /// Of the last run, one for each element, in host memory.
   [[nodiscard]] std::span<const std::uint8_t> digits() const noexcept {
     return {reinterpret_cast<const std::uint8_t*>(digits_.bytes().data()), count_};

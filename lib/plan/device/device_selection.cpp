@@ -12,7 +12,7 @@ DeviceSelection::DeviceSelection(const DeviceWork& work, SendsLargest& codec, st
       entries_((1 + 2 * most_) * sizeof(float), work.place),
       work_(work.engine, stream_, work.clock) {}
 
-Task DeviceSelection::run(Call& call, cuda::Values values, float scale, StepContext /*context*/) {
+Task DeviceSelection::run(Call& call, cuda::Values values, float scale) {
   auto* const number = reinterpret_cast<std::uint32_t*>(entries_.bytes().data());
   *number = 0;
   cuda::Largest work;

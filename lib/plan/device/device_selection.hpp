@@ -1,18 +1,19 @@
 #pragma once
 
+#include "lib/collectives/device_reducer.hpp"
 #include "lib/device/device_memory.hpp"
-#include "lib/plan/device/device_encoder.hpp"
 
 namespace gossamer {
 
 /// Chooses on the device what a codec sends of a tensor in device memory.
-class DeviceSelection final : public DeviceEncoder {
+class DeviceSelection {
  public:
   /// `count`: elements of the tensor, less than 2^32.
   DeviceSelection(const DeviceWork& work, SendsLargest& codec, std::size_t count);
 
-  /// Takes the largest values and hands them to the codec.
-  Task run(Call& call, cuda::Values values, float scale, StepContext context) override;
+  /// Takes the largest values and hands them to the codec. The values become scale · (values + residual), and then,
+  /// if there is a residual, what is not sent.
+  Task run(Call& call, cuda::Values values, float scale);
 
  private:
   const cuda::Kernels& kernels_;

@@ -15,18 +15,17 @@ class DeviceSteps final : public DeviceMethod {
         nonfinite_is_error_(ranks.team.config.nonfinite_is_error),
         messages_(plan.slot_bytes, work.place),
         slots_(messages_.bytes()) {
-    std::span<const std::uint8_t> digits;
     if (IntegerSum* const integers = plan.codec.sends_digits()) {
-      auto encoder = std::make_unique<DeviceDigits>(work, ranks, *integers, plan.partition.count);
-      digits = encoder->digits();
-      encoder_ = std::move(encoder);
+      digits_ = std::make_unique<DeviceDigits>(work, ranks, *integers, plan.partition.count);
     } else if (SendsLargest* const largest = plan.codec.sends_largest()) {
-      encoder_ = std::make_unique<DeviceSelection>(work, *largest, plan.partition.count);
+      selection_ = std::make_unique<DeviceSelection>(work, *largest, plan.partition.count);
     }
     const auto make = [&](Slots& slots) {
-      if (!encoder_) return make_device_reducer(work, *plan.codec.device_format(), plan.longest, plan.framed);
-      if (digits.empty()) return make_device_merge_reducer(work, *plan.codec.mergeable(), plan.reducer, slots);
-      return make_device_digit_reducer(work, *plan.codec.sends_digits(), digits, plan.reducer, slots);
+      Codec& codec = plan.codec;
+      if (digits_)
+        return make_device_digit_reducer(work, *codec.sends_digits(), digits_->digits(), plan.reducer, slots);
+      if (selection_) return make_device_merge_reducer(work, *codec.mergeable(), plan.reducer, slots);
+      return make_device_reducer(work, *codec.device_format(), plan.longest, plan.framed);
     };
     all_reduce_ = std::make_unique<AllReduce>(work.engine, plan, &slots_, make);
   }
@@ -41,7 +40,8 @@ class DeviceSteps final : public DeviceMethod {
       operands.input_scale = mean;
     }
     operands.check_finite = !exact_ || nonfinite_is_error_;
-    if (encoder_) co_await encoder_->run(call, values, mean, context);
+    if (digits_) co_await digits_->run(call, values, mean, context);
+    if (selection_) co_await selection_->run(call, values, mean);
     co_await all_reduce_->run(call, operands);
   }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return messages_.bytes().size(); }
@@ -51,7 +51,9 @@ class DeviceSteps final : public DeviceMethod {
   bool nonfinite_is_error_;  // in exact sums; lossy codecs know no other way
   PinnedBuffer messages_;
   Slots slots_;
-  std::unique_ptr<DeviceEncoder> encoder_;  // null if every step encodes values on the device
+  // The next two fields are both null if every step encodes values on the device.
+  std::unique_ptr<DeviceDigits> digits_;
+  std::unique_ptr<DeviceSelection> selection_;
   std::unique_ptr<AllReduce> all_reduce_;
 };
 

@@ -4,75 +4,43 @@
 #include <cmath>
 #include <limits>
 
+#include "base/function_ref.hpp"
 #include "compress/linear_codec.hpp"
 
 namespace gossamer {
 namespace {
 
-/// Bytes of payloads and scales that a rank sends when all-reducing `count` elements.
-class PredictedTraffic {
- public:
-  PredictedTraffic(std::size_t count, std::span<const Dimension> dimensions,
-                   const std::optional<Density>& measured) noexcept
-      : count_(count), dimensions_(dimensions), measured_(measured) {
-    for (const Dimension& dimension : dimensions_) ranks_ *= dimension.size;
+/// Bytes of the payload of a sum of `contributions` of the `ranks` contributions, each of `count` elements.
+std::size_t typical_partial_sum(Codec& codec, std::size_t count, std::size_t contributions, std::size_t ranks,
+                                const std::optional<Density>& measured) noexcept {
+  if (const Sparse* sparse = measured ? codec.sparse() : nullptr) {
+    const double density = measured->of(contributions, ranks);
+    return contributions == 1 ? sparse->typical_own(count, density) : sparse->typical_union(count, density);
   }
+  if (const MergeableCodec* merging = codec.mergeable())
+    return merging->typical_sum(count, static_cast<int>(contributions));
+  return codec.typical_payload(count);
+}
 
-  [[nodiscard]] double gathered(Codec& codec) const noexcept {
-    return static_cast<double>(ranks_ - 1) * payload(codec, 1);
-  }
-  /// Partial sums in the reduce-scatter, complete sums in the all-gather.
-  [[nodiscard]] double merged(MergeableCodec& codec) const noexcept {
-    double bytes = 0;
-    double share = 1;  // of the tensor: the part that this rank still reduces
-    std::size_t contributions = 1;
-    for (const Dimension& dimension : dimensions_) {
-      share /= static_cast<double>(dimension.size);
-      for (std::size_t t = 1; t < dimension.size; ++t) {
-        bytes += share * payload(codec, contributions * (dimension.direct ? 1 : t));
-      }
-      contributions *= dimension.size;
+/// Bytes that a rank sends in a reduce-scatter if a sum of t contributions has payload(t) bytes.
+double scattered_bytes(std::span<const Dimension> dimensions, FunctionRef<double(std::size_t)> payload) {
+  double bytes = 0;
+  double share = 1;  // This rank still reduces this part of the tensor.
+  std::size_t contributions = 1;
+  for (const Dimension& dimension : dimensions) {
+    share /= static_cast<double>(dimension.size);
+    for (std::size_t t = 1; t < dimension.size; ++t) {
+      bytes += share * payload(contributions * (dimension.direct ? 1 : t));
     }
-    const double result =
-        codec.finishes() ? static_cast<double>(codec.typical_payload(count_)) : payload(codec, ranks_);
-    return bytes + all_reduce_share() / 2 * result;
+    contributions *= dimension.size;
   }
-  [[nodiscard]] double encoded_again(Codec& codec) const noexcept { return all_reduce_share() * payload(codec, 1); }
-  [[nodiscard]] double summed(double bytes) const noexcept { return all_reduce_share() * bytes; }
-
- private:
-  /// Bytes of the payload of a sum of `contributions` contributions.
-  [[nodiscard]] double payload(Codec& codec, std::size_t contributions) const noexcept {
-    const Sparse* sparse = measured_ ? codec.sparse() : nullptr;
-    const MergeableCodec* merging = codec.mergeable();
-    std::size_t bytes = 0;
-    if (sparse != nullptr) {
-      const double density = measured_->of(contributions, ranks_);
-      bytes = contributions == 1 ? sparse->typical_own(count_, density) : sparse->typical_union(count_, density);
-    } else {
-      bytes = merging != nullptr ? merging->typical_sum(count_, static_cast<int>(contributions))
-                                 : codec.typical_payload(count_);
-    }
-    return static_cast<double>(bytes);
-  }
-  /// Bytes that a rank sends to all-reduce a vector, divided by the vector's bytes: 2(n − 1)/n on every topology.
-  [[nodiscard]] double all_reduce_share() const noexcept {
-    return 2.0 * static_cast<double>(ranks_ - 1) / static_cast<double>(ranks_);
-  }
-
-  std::size_t count_;
-  std::span<const Dimension> dimensions_;
-  std::size_t ranks_ = 1;
-  const std::optional<Density>& measured_;
-};
-
-bool is_exact(const CodecChoice& choice) noexcept {
-  Codec* codec = choice.codec->stepwise();
-  return codec == nullptr || choice.gathered || codec->mergeable() != nullptr || codec->in_place() != nullptr;
+  return bytes;
 }
 
 ReductionPlan plan_of(std::string_view name, CodecChoice choice) {
-  const bool exact = is_exact(choice);
+  Codec* const codec = choice.codec->stepwise();
+  const bool exact =
+      codec == nullptr || choice.gathered || codec->mergeable() != nullptr || codec->in_place() != nullptr;
   return {std::string(name), std::move(choice.spec), std::move(choice.codec), choice.gathered, exact};
 }
 
@@ -89,13 +57,24 @@ double Density::of(std::size_t contributions, std::size_t ranks) const noexcept 
 
 double predicted_bytes(const ReductionPlan& plan, const Shape& shape, std::span<const Dimension> dimensions,
                        const std::optional<Density>& measured) {
-  const PredictedTraffic traffic(shape.count(), dimensions, measured);
-  if (const LinearCodec* linear = plan.codec->linear()) return traffic.summed(typical_bytes(*linear));
+  std::size_t ranks = 1;
+  for (const Dimension& dimension : dimensions) ranks *= dimension.size;
+  // In an all-reduce a rank sends 2(n − 1)/n times the bytes of the vector, on every topology.
+  const double times = 2.0 * static_cast<double>(ranks - 1) / static_cast<double>(ranks);
+  if (const LinearCodec* linear = plan.codec->linear()) return times * typical_bytes(*linear);
+
   Codec& codec = *plan.codec->stepwise();
-  const double scales = traffic.summed(static_cast<double>(codec.maxima().size_bytes()));
-  if (plan.gathered) return scales + traffic.gathered(codec);
-  if (MergeableCodec* merging = codec.mergeable()) return scales + traffic.merged(*merging);
-  return scales + traffic.encoded_again(codec);
+  const std::size_t count = shape.count();
+  const auto payload = [&](std::size_t contributions) {
+    return static_cast<double>(typical_partial_sum(codec, count, contributions, ranks, measured));
+  };
+  const double scales = times * static_cast<double>(codec.maxima().size_bytes());
+  if (plan.gathered) return scales + static_cast<double>(ranks - 1) * payload(1);
+  MergeableCodec* const merging = codec.mergeable();
+  if (merging == nullptr) return scales + times * payload(1);
+  // The reduce-scatter sends partial sums, and the all-gather sends complete sums.
+  const double result = merging->finishes() ? static_cast<double>(codec.typical_payload(count)) : payload(ranks);
+  return scales + (scattered_bytes(dimensions, payload) + times / 2 * result);
 }
 
 std::vector<ReductionPlan> reduction_plans(std::string_view text, const Shape& shape,
@@ -125,8 +104,7 @@ const ReductionPlan& cheapest(std::span<const ReductionPlan> plans, bool exact) 
   const auto cost = [&](const ReductionPlan& plan) {
     return exact && !plan.exact ? std::numeric_limits<double>::infinity() : plan.cost();
   };
-  return *std::min_element(plans.begin(), plans.end(),
-                           [&](const ReductionPlan& a, const ReductionPlan& b) { return cost(a) < cost(b); });
+  return *std::ranges::min_element(plans, {}, cost);
 }
 
 std::vector<ReductionPlan> plans_to_take(CodecChoice& choice, const Shape& shape,

@@ -2,14 +2,16 @@
 
 #include <algorithm>
 
-#include "base/error.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 
 GpuSum::GpuSum(GpuGroup& group, const Shape& shape)
     : GroupSum(shape, group.ranks().size, group.ranks().digit),
       group_(group),
+      each_(elements_per_share(shape, group.ranks().size)),
+      rest_(shape.count() - each_ * group.ranks().size),
       records_(group.ranks().size),
       stream_(group.nccl_.stream().join()),
       work_(group.engine_, stream_, group.clock_) {}
@@ -22,8 +24,8 @@ Task GpuSum::reduce_scatter(Call& call, const std::byte* data, std::byte* share,
   const Nccl::Op op = mean ? Nccl::Op::mean : Nccl::Op::sum;
   co_await take_turn(call, Phase::reduce_scatter, true);
   use_turn([&] {
-    if (each() > 0) group_.nccl_.reduce_scatter(data, values(share, 0, each()), op);
-    if (rest() > 0) group_.nccl_.reduce_to_last(rest_of(data), values(share, each(), rest()), op);
+    if (each_ > 0) group_.nccl_.reduce_scatter(data, values(share, 0, each_), op);
+    if (rest_ > 0) group_.nccl_.reduce_to_last(rest_of(data), values(share, each_, rest_), op);
   });
   co_await finish(call, 0);
 }
@@ -32,12 +34,12 @@ Task GpuSum::all_gather(Call& call, const std::byte* share, std::byte* data, boo
   co_await take_turn(call, Phase::all_gather, finite);
   const bool all_finite = std::ranges::all_of(records_, [](const Record& each) { return each.finite != 0; });
   use_turn([&] {
-    if (each() > 0 && all_finite) group_.nccl_.all_gather(values(share, 0, each()), data);
-    if (rest() > 0 && all_finite) {
-      group_.nccl_.broadcast_from_last(values(share, each(), rest()).data, values(rest_of(data), 0, rest()));
+    if (each_ > 0 && all_finite) group_.nccl_.all_gather(values(share, 0, each_), data);
+    if (rest_ > 0 && all_finite) {
+      group_.nccl_.broadcast_from_last(values(share, each_, rest_).data, values(rest_of(data), 0, rest_));
     }
   });
-  expect_finite(call, all_finite);
+  if (!all_finite) fail_for_sum(call.name());
   co_await finish(call, 1);
 }
 

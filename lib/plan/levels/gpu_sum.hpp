@@ -32,12 +32,14 @@ class GpuSum final : public GroupSum {
   void use_turn(FunctionRef<void()> work);
   Task finish(Call& call, std::size_t step);
   [[nodiscard]] Nccl::Values values(const std::byte* data, std::size_t first, std::size_t count) const;
-  /// The elements of the whole tensor after every rank's each().
+  /// The elements of the whole tensor after every rank's each_.
   [[nodiscard]] const std::byte* rest_of(const std::byte* data) const {
-    return data + bytes_of(each() * records_.size());
+    return data + bytes_of(each_ * records_.size());
   }
 
   GpuGroup& group_;
+  std::size_t each_;             // Every share has so many elements.
+  std::size_t rest_;             // The last share has so many more.
   std::vector<Record> records_;  // messages may still arrive here after a failure
   DeviceStream stream_;          // NCCL's
   StreamSignal work_;

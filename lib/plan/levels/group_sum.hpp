@@ -13,7 +13,8 @@ namespace gossamer {
 class GroupSum {
  public:
   /// The first `shares` ranks of the group get a share; this rank has number `place`.
-  GroupSum(const Shape& shape, std::size_t shares, std::size_t place);
+  GroupSum(const Shape& shape, std::size_t shares, std::size_t place)
+      : offset_(share_range(shape, shares, place).offset), share_(share_shape(shape, shares, place)) {}
   virtual ~GroupSum() = default;
   GroupSum(const GroupSum&) = delete;
   GroupSum& operator=(const GroupSum&) = delete;
@@ -31,16 +32,9 @@ class GroupSum {
   virtual Task all_gather(Call& call, const std::byte* share, std::byte* data, bool finite) = 0;
 
  protected:
-  /// Elements that every share has. The last one has rest() more.
-  [[nodiscard]] std::size_t each() const noexcept { return each_; }
-  [[nodiscard]] std::size_t rest() const noexcept { return rest_; }
   [[nodiscard]] std::size_t bytes_of(std::size_t elements) const noexcept { return elements * size_of(share_.dtype); }
-  /// Throws `numeric` if some rank has no share.
-  static void expect_finite(const Call& call, bool finite);
 
  private:
-  std::size_t each_;
-  std::size_t rest_;
   std::size_t offset_;
   Shape share_;
 };

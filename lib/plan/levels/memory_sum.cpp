@@ -8,6 +8,7 @@
 #include "base/threads.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/engine/buffer.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 namespace {
@@ -85,14 +86,14 @@ MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape, bool 
       places_(board_->group(), size_of(shape.dtype) == 2),
       has_own_cuts_(has_own_cuts),
       sharing_(has_own_cuts ? board_->group().sharing : ranks()),
-      part_elements_(board_->slot_bytes() / shares() / kLine * kLine / size_of(shape.dtype)),
+      part_elements_(board_->slot_bytes() / sharing_ / kLine * kLine / size_of(shape.dtype)),
       shares_(ranks()) {
   summands_.reserve(ranks());
 }
 
 MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape) : MemorySum(std::move(board), shape, true) {
   std::vector<ElementRange> ranges;
-  for (std::size_t place = 0; place < ranks(); ++place) ranges.push_back(share_range(shape, shares(), place));
+  for (std::size_t place = 0; place < ranks(); ++place) ranges.push_back(share_range(shape, sharing_, place));
   set_shares(ranges);
   is_short_ = board_->group().hosts == 1 &&
               shape.bytes() <= std::min(most_summed_by_all(board_->group()), board_->most_values_with_record());
@@ -120,10 +121,10 @@ Task MemorySum::prepare(Call& call, const std::byte* data) {
   values_ = {.in = data};
   arrays_ = {};
   if (summed_by_all()) {
-    board_->show_with_record({data, bytes_of(count())});
+    board_->show_with_record({data, bytes_of(count_)});
     return {};
   }
-  shown_ = has_own_cuts_ && board_->show(data, bytes_of(count()));
+  shown_ = has_own_cuts_ && board_->show(data, bytes_of(count_));
   // Calls without a tensor share a board: in the last one all ranks may have read this slot.
   return shown_ ? Task() : write_first_step(call, board_->all());
 }
@@ -204,7 +205,7 @@ Task MemorySum::all_gather(Call& call, const std::byte* share, std::byte* data, 
     board_->end_stage(HostBoard::kLast, 0);
     board_->end_call(1);
   }
-  expect_finite(call, all_finite);
+  if (!all_finite) fail_for_sum(call.name());
   co_await run(call, Plans::all_gather);
 }
 
@@ -214,7 +215,7 @@ Task MemorySum::all_reduce(Call& call, std::byte* data, double scale, bool check
   call.traffic += traffic();
   const bool finite = sum_all(data, scale);  // in less time than it takes to read the clock
   board_->end_call(0);
-  expect_finite(call, finite || !check);
+  if (check && !finite) fail_for_sum(call.name());
   return {};
 }
 
@@ -222,11 +223,11 @@ Task MemorySum::all_reduce_by_shares(Call& call, bool check) {
   co_await meet(call);
   call.traffic += traffic();
   co_await run(call, Plans::all_reduce);
-  expect_finite(call, !check || board_->all_finite());
+  if (check && !board_->all_finite()) fail_for_sum(call.name());
 }
 
 Traffic MemorySum::traffic() const noexcept {
-  const std::size_t all = bytes_of(count());
+  const std::size_t all = bytes_of(count_);
   if (summed_by_all()) return {all, (ranks() - 1) * all};
   const std::size_t own_share = bytes_of_share(own());
   std::size_t in_cache = 0;  // the shares that this rank sums over its cache
@@ -257,7 +258,7 @@ bool MemorySum::try_at_once(Call& call, const CallHeader& header, MutableBytes d
 
 /// When the ranks have agreed, all have written. The result is the same on all, since all add in the same order.
 bool MemorySum::sum_all(std::byte* data, double scale) {
-  const std::size_t bytes = bytes_of(count());
+  const std::size_t bytes = bytes_of(count_);
   summands_.resize(ranks());
   for (std::size_t place = 0; place < ranks(); ++place) summands_[place] = board_->values_with_record(place, bytes);
   summands_[own()] = data;  // The copy on the board has moved to the other ranks' caches.
@@ -277,7 +278,7 @@ template <typename Work>
 void MemorySum::for_each_share(const Work& work) const {
   for (std::size_t i = 0; i < places_.cache.size(); ++i) {
     for (const std::vector<std::size_t>& cache : places_.caches) {
-      if (cache[i] < shares()) work(places_.cache[i], cache[i]);
+      if (cache[i] < sharing_) work(places_.cache[i], cache[i]);
     }
   }
 }
@@ -318,7 +319,7 @@ void MemorySum::sum_share(std::size_t step) {
 
 void MemorySum::sum_in_cache(std::size_t step) {
   for (const std::size_t sharer : places_.counterparts) {
-    if (sharer >= shares()) continue;
+    if (sharer >= sharing_) continue;
     collect_values(sharer, step);
     kernels::sum(share().dtype, summands_, values_.scale, sums_in_slot(own(), sharer, step), nullptr);
   }
@@ -337,7 +338,7 @@ void MemorySum::write_sum(std::size_t step) {
 
 void MemorySum::fetch_sums(std::size_t step) {
   for (const std::size_t sharer : places_.counterparts) {
-    if (sharer >= shares() || sharer == own()) continue;
+    if (sharer >= sharing_ || sharer == own()) continue;
     kernels::copy(sums_in_slot(sharer, sharer, step), sums_in_slot(own(), sharer, step).data());
   }
 }

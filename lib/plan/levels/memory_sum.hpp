@@ -87,8 +87,6 @@ class MemorySum final : public GroupSum {
 
   [[nodiscard]] std::size_t ranks() const noexcept { return board_->group().ranks.size; }
   [[nodiscard]] std::size_t own() const noexcept { return board_->group().ranks.digit; }
-  [[nodiscard]] std::size_t count() const noexcept { return count_; }
-  [[nodiscard]] std::size_t shares() const noexcept { return sharing_; }
   [[nodiscard]] bool by_cache() const noexcept { return places_.counterparts.size() > 1; }
   /// Where the rank's share begins in a tensor's values.
   [[nodiscard]] std::size_t offset_of(std::size_t place) const noexcept { return bytes_of(shares_[place].offset); }

@@ -28,7 +28,7 @@ Pipeline::Pipeline(Engine& engine, const AllReducePlan& plan, std::unique_ptr<Re
       receives_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)},
       sends_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)} {
   for (std::size_t i = 0; i < plan.receive_buffers; ++i) incoming_.push_back(slots.take(plan.message_bytes));
-  if (!in_place()) {
+  if (!plan_.in_place) {
     for (MutableBytes& slot : outgoing_) slot = slots.take(plan.message_bytes);
   }
   if (!plan.framed) return;
@@ -39,7 +39,7 @@ Pipeline::Pipeline(Engine& engine, const AllReducePlan& plan, std::unique_ptr<Re
 
 void Pipeline::begin(Call& call, const Operands& operands) {
   call_ = &call;
-  operands_ = operands;
+  tensor_ = operands.data;
   reducer_->begin(operands);
 }
 
@@ -107,8 +107,7 @@ void Pipeline::finish(const Segment& segment) {
 
 void Pipeline::append_finished(std::size_t at, Bytes frame) {
   std::memcpy(finished_frame_.data() + at, frame.data(), frame.size());
-  finished_bytes_ = at + frame.size();
-  finished_ = finished_frame_.first(finished_bytes_);
+  finished_ = finished_frame_.first(at + frame.size());
 }
 
 /// Puts the finished chunks of another rank of the dimension into the tensor. They arrive in the order in which this
@@ -132,19 +131,15 @@ void Pipeline::place(const RankDimension& dimension, const Segment& theirs, std:
     order_.push_back(chunk);
   }
   frame.expect_end();
-  if (dimension.index > 0) append_finished(finished_bytes_, incoming);
+  if (dimension.index > 0) append_finished(finished_.size(), incoming);
 }
 
 // ---- Messages ------------------------------------------------------------------------------------------------------
 
-MutableBytes Pipeline::values_of(const Segment& segment) const {
-  const Chunk chunk = plan_.partition.chunks(segment.slab, segment.first, segment.chunks);
-  return {operands_.data + chunk.offset * plan_.element_bytes, chunk.count * plan_.element_bytes};
-}
-
 std::optional<MutableBytes> Pipeline::landing(const Segment& segment) const {
-  if (!in_place()) return {};
-  return values_of(segment);
+  if (!plan_.in_place) return {};
+  const Chunk chunk = plan_.partition.chunks(segment.slab, segment.first, segment.chunks);
+  return MutableBytes(tensor_ + chunk.offset * plan_.element_bytes, chunk.count * plan_.element_bytes);
 }
 
 std::uint64_t Pipeline::tag(const RankDimension& dimension, Phase phase, std::size_t index) const {
@@ -253,7 +248,7 @@ Task Pipeline::all_gather_ring(const RankDimension& dimension, Segment segment) 
   for (std::size_t step = 0; step + 1 < n; ++step) {
     const bool last = step + 2 == n;
     if (!last) {
-      if (!in_place()) co_await last_send();  // which may still read the buffer of the next receive
+      if (!plan_.in_place) co_await last_send();  // which may still read the buffer of the next receive
       post(dimension.previous(), tag(dimension, Phase::all_gather, step + 1), landing(received(step + 1)));
     }
     call_->at("all-gather", step, n - 1);

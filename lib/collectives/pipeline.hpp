@@ -72,9 +72,6 @@ class Pipeline {
   void append_finished(std::size_t at, Bytes frame);
 
   // Messages.
-  [[nodiscard]] bool in_place() const noexcept { return plan_.in_place; }
-  /// The values of a segment in the tensor, for codecs that send and receive values in place.
-  [[nodiscard]] MutableBytes values_of(const Segment& segment) const;
   /// The part of the tensor that a finished segment is received into, if values are received in place. Empty: any
   /// receive buffer will do.
   [[nodiscard]] std::optional<MutableBytes> landing(const Segment& segment) const;
@@ -103,7 +100,7 @@ class Pipeline {
   std::unique_ptr<Reducer> reducer_;
   Call* call_ = nullptr;    // the call under way
   std::uint32_t slab_ = 0;  // the one under way, as its tags call it
-  Operands operands_;
+  std::byte* tensor_ = nullptr;
   std::size_t steps_;  // messages of a slab that wait for each other
 
   Schedule::Part part_;
@@ -117,9 +114,8 @@ class Pipeline {
   std::size_t sent_ = 0;                  // sends posted so far
 
   // A message of several chunks is a frame: for each chunk its payload's length (32 bits) and the payload.
-  MutableBytes payload_slot_;    // one payload, before it is copied into a frame
-  MutableBytes finished_frame_;  // frame of the finished chunks that this rank has
-  std::size_t finished_bytes_ = 0;
+  MutableBytes payload_slot_;       // one payload, before it is copied into a frame
+  MutableBytes finished_frame_;     // frame of the finished chunks that this rank has
   std::vector<std::size_t> order_;  // chunk numbers of the payloads in finished_frame_
   Bytes finished_;                  // the message with the finished chunks that this rank has
 };

@@ -36,19 +36,20 @@ bool are_same(DType type, const std::byte* values, std::span<const float> floats
 
 }  // namespace
 
-ShardedLevels::ShardedLevels(const Team& team, Call& call, TensorState& state, Setup setup)
+ShardedLevels::ShardedLevels(const Team& team, Call& call, TensorState& state, Shards shards,
+                             std::shared_ptr<HostBoard> board, const std::string& codec)
     : team_(team),
       call_(call),
       state_(state),
-      shards_(std::move(setup.shards)),
+      shards_(std::move(shards)),
       proxies_(team),
-      random_(setup.random),
-      headers_(team, setup.board, {}),
+      random_(team, call.name(), 1),  // Payloads are never merged, so codecs encode as for a single rank.
+      headers_(team, board, {}),
       owner_level_(team, call, shards_, proxies_),
       values_(proxies_.owners().size()),
       is_unchanged_(static_cast<std::size_t>(team.size)) {
-  if (setup.board) proxy_level_.emplace(call, std::move(setup.board), shards_, proxies_);
-  const CodecChoice choice = make_codec(setup.codec, shards_.whole());
+  if (board) proxy_level_.emplace(call, std::move(board), shards_, proxies_);
+  const CodecChoice choice = make_codec(codec, shards_.whole());
   if (is_uncompressed(*choice.codec)) {
     if (!proxy_level_ && ShortShards::suits(shards_)) short_shards_.emplace(call, shards_);
     return;
@@ -57,7 +58,7 @@ ShardedLevels::ShardedLevels(const Team& team, Call& call, TensorState& state, S
   dense_calls_ = choice.dense_calls;
   std::vector<Shape> shapes;
   for (const int owner : proxies_.owners()) shapes.push_back(shards_.shape_of(owner));
-  state.shards = std::make_unique<ShardMemory>(setup.codec, std::move(shapes), proxies_.own.size());
+  state.shards = std::make_unique<ShardMemory>(codec, std::move(shapes), proxies_.own.size());
 }
 
 MutableBytes ShardedLevels::part_of(const ShardArrays& arrays, int rank) const noexcept {

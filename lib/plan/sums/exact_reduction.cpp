@@ -12,11 +12,7 @@ ExactReduction::ExactReduction(const Team& team, Reduction reduction, const Shap
 }
 
 Task ExactReduction::run(Call& call, std::byte* data, double /*mean*/, StepContext /*context*/) {
-  if (all_reduce_) {
-    Operands operands;
-    operands.data = data;
-    return all_reduce_->run(call, operands);
-  }
+  if (all_reduce_) return all_reduce_->run(call, {.data = data});
   if (shown_.empty()) return {};
   std::copy_n(shown_.front(), bytes_, data);
   for (const std::byte* const theirs : shown_.subspan(1)) combine(reduction_, dtype_, {theirs, bytes_}, {data, bytes_});

@@ -15,9 +15,7 @@ MaximaExchange::MaximaExchange(const SumRanks& ranks, std::size_t count)
                   {ranks.dimensions_for(*maximum_, count), *maximum_, {DType::float32, {count}}, {.round = kRound}}) {}
 
 Task MaximaExchange::run(Call& call, std::span<float> maxima) {
-  Operands operands;
-  operands.data = reinterpret_cast<std::byte*>(maxima.data());
-  co_await all_reduce_.run(call, operands);
+  return all_reduce_.run(call, {.data = reinterpret_cast<std::byte*>(maxima.data())});
 }
 
 }  // namespace gossamer

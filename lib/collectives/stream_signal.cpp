@@ -34,8 +34,7 @@ bool StreamSignal::on_progress() {
     if (!stream_.has_reached_mark()) return false;
     ended_.raise();
   } catch (const Error& error) {
-    const int rank = engine_.rank();
-    engine_.fail_all({rank, error.status(), sentence("rank ", rank, ": ", error.what())});
+    engine_.tell_others(error.status(), error.what());
   }
   watch(false);
   return true;

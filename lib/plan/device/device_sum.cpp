@@ -23,11 +23,7 @@ bool DeviceSum::suits(const Shape& shape, const TensorState& state) {
 }
 
 DeviceSum::DeviceSum(const SumRanks& ranks, const Shape& shape, TensorState& state, const DeviceAllocation& place)
-    : count_(shape.count()),
-      exact_(state.codec().stepwise() != nullptr && state.codec().stepwise()->in_place() != nullptr),
-      state_(state),
-      stream_(place),
-      not_finite_(sizeof(std::uint32_t), place) {
+    : count_(shape.count()), state_(state), stream_(place), not_finite_(sizeof(std::uint32_t), place) {
   stream_.run([](cuda::Stream) { return DeviceKernels::get().functions->load(); });
   if (!state.residual.empty()) residual_.emplace(count_ * sizeof(float), place);
   const DeviceWork work{*ranks.team.engine, *DeviceKernels::get().functions, place, clock_};
@@ -41,7 +37,7 @@ DeviceSum::DeviceSum(const SumRanks& ranks, const Shape& shape, TensorState& sta
 /// Reads the tensor once more than the sum needs: a refused call changes nothing, while the sum's steps change the
 /// values in place.
 bool DeviceSum::can_take(const std::byte* data) {
-  if (exact_) return true;  // NaN shows in the sum
+  if (is_uncompressed(state_.codec())) return true;  // NaN shows in the sum
   auto* const not_finite = reinterpret_cast<std::uint32_t*>(not_finite_.bytes().data());
   *not_finite = 0;
   stream_.run([&](cuda::Stream stream) {

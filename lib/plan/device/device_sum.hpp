@@ -40,7 +40,6 @@ class DeviceSum {
   void take_residual();
 
   std::size_t count_;
-  bool exact_;  // the codec sends the values themselves
   TensorState& state_;
   DeviceStream stream_;
   PinnedBuffer not_finite_;               // set by the kernel of can_take()

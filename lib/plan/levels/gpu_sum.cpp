@@ -56,8 +56,7 @@ void GpuSum::use_turn(FunctionRef<void()> work) {
   try {
     work();
   } catch (const Error& error) {
-    const int rank = group_.engine_.rank();
-    group_.engine_.fail_all({rank, error.status(), sentence("rank ", rank, ": ", error.what())});
+    group_.engine_.tell_others(error.status(), error.what());
     throw;
   }
   group_.turns_.pass();

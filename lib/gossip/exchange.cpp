@@ -17,8 +17,9 @@ Status status_of(const Note& note) noexcept {
 
 }  // namespace
 
-MessageSlots::MessageSlots(Engine& engine, const Mixer& mixer)
+MessageSlots::MessageSlots(Engine& engine, const Mixer& mixer, Retire retire)
     : engine_(engine),
+      retire_(std::move(retire)),
       capacity_(mixer.capacity() + sizeof(Note)),
       same_for_all_(mixer.same_for_all()),
       slots_(mixer.ahead()) {}
@@ -37,13 +38,14 @@ void MessageSlots::make_room(std::size_t in, std::size_t out) {
   failed_.assign(in, 0);
 }
 
-void MessageSlots::give_up(Flight& flight) noexcept {
+/// The rounds go on, and so need another buffer in place of one that the endpoint may still use.
+void MessageSlots::give_up(Flight& flight, Buffer& buffer) {
+  if (!flight.under_way()) return;
   flight.abandon();
-  settled_ = false;
+  retire_(std::make_shared<Buffer>(std::exchange(buffer, Buffer(capacity_))));
 }
 
 void MessageSlots::give_up_all() noexcept {
-  settled_ = false;
   for (Slot& slot : slots_) {
     for (Flight& flight : slot.receives) flight.abandon();
     for (Flight& flight : slot.sends) flight.abandon();
@@ -74,9 +76,10 @@ class MessageSlots::Round {
       for (; posted < std::min(messages, message + ahead); ++posted) post_receives(posted);
       for (; sent < std::min(messages, message + ahead); ++sent) post_sends(sent);
       call_.at("gossip", message, messages);
+      Slot& slot = slots_.slot_of(message);
       for (std::size_t j = 0; j < around_.in.size(); ++j) {
         if (failed(j)) continue;
-        const std::optional<std::size_t> bytes = co_await slots_.slot_of(message).receives[j].outcome(call_);
+        const std::optional<std::size_t> bytes = co_await slot.receives[j].outcome(call_);
         if (bytes) {
           arrived(message, j, *bytes);
         } else {
@@ -86,8 +89,8 @@ class MessageSlots::Round {
       if (message == 0) read_notes();
       // The message sent may be the model's own memory, which receive() changes.
       for (std::size_t j = 0; j < around_.out.size(); ++j) {
-        Flight& send = slots_.slot_of(message).sends[j];
-        if (!(co_await send.outcome(call_)).has_value()) slots_.give_up(send);
+        const std::optional<std::size_t> bytes = co_await slot.sends[j].outcome(call_);
+        if (!bytes) slots_.give_up(slot.sends[j], slot.own[slots_.same_for_all_ ? 0 : j]);
       }
       const Stopwatch watch(call_.time.reduce);
       mixer_.receive(message, std::span<const Bytes>(slots_.payloads_).first(around_.in.size()));
@@ -150,11 +153,7 @@ class MessageSlots::Round {
     slots_.failed_[j] = 1;
     slots_.notes_[j] = {.weight = 0};
     slots_.payloads_[j] = {};
-    for (Slot& slot : slots_.slots_) {
-      if (!slot.receives[j].under_way()) continue;
-      slots_.give_up(slot.receives[j]);
-      slots_.abandoned_.push_back(std::exchange(slot.arrived[j], Buffer(slots_.capacity_)));
-    }
+    for (Slot& slot : slots_.slots_) slots_.give_up(slot.receives[j], slot.arrived[j]);
     mixer_.neighbour_failed(j);
   }
   /// When the first messages of all in-neighbours are there.

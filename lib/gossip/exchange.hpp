@@ -1,6 +1,8 @@
 #pragma once
 
 #include <deque>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -14,14 +16,17 @@ namespace gossamer {
 /// from each neighbour. They grow with the neighbourhood.
 class MessageSlots {
  public:
-  /// For rounds of this mixer.
-  MessageSlots(Engine& engine, const Mixer& mixer);
+  /// Keeps memory that a message may still reach; see Team::retire().
+  using Retire = std::function<void(std::shared_ptr<void>)>;
+  /// The slots serve rounds of this mixer. `retire` gets the buffers of transfers that a failed neighbour leaves open.
+  MessageSlots(Engine& engine, const Mixer& mixer, Retire retire);
 
   /// The messages of one round, between the mixer's begin() and end(): sends `note` and what the mixer encodes to all
   /// out-neighbours, and gives the mixer the notes and messages of all in-neighbours. If this rank's model or an
   /// in-neighbour's has NaN or Inf, as their notes say, the mixer is told not to apply the round. If a neighbour fails
   /// and the communicator goes on (on_failure=continue), the round goes on without the messages of that neighbour that
-  /// have not come when this rank hears of the failure.
+  /// have not come when this rank hears of the failure. An error ends the team, and messages may then still reach
+  /// this object.
   Task exchange(Call& call, const Neighbourhood& around, Mixer& mixer, Note note);
 
   /// A rank whose model keeps the round from being applied.
@@ -31,9 +36,6 @@ class MessageSlots {
   };
   /// After a round: this rank or an in-neighbour, if one of them is a culprit.
   [[nodiscard]] std::optional<Culprit> culprit() const noexcept { return culprit_; }
-  /// False after an error or a neighbour's failure: messages may still reach this memory, which must stay until the
-  /// endpoint is destroyed.
-  [[nodiscard]] bool settled() const noexcept { return settled_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
 
  private:
@@ -48,10 +50,11 @@ class MessageSlots {
 
   Slot& slot_of(std::size_t message) noexcept { return slots_[message % slots_.size()]; }
   void make_room(std::size_t in, std::size_t out);
-  void give_up(Flight& flight) noexcept;
+  void give_up(Flight& flight, Buffer& buffer);
   void give_up_all() noexcept;
 
   Engine& engine_;
+  Retire retire_;
   std::size_t capacity_;  // bytes of a message
   bool same_for_all_;     // see Mixer::same_for_all()
   std::vector<Slot> slots_;
@@ -59,8 +62,6 @@ class MessageSlots {
   std::vector<Bytes> payloads_;
   std::vector<Note> notes_;
   std::vector<char> failed_;
-  std::vector<Buffer> abandoned_;  // messages of failed neighbours may still reach these
-  bool settled_ = true;
   std::optional<Culprit> culprit_;
 };
 

@@ -43,7 +43,6 @@ class Fragments final : public ModelExchange {
   [[nodiscard]] std::vector<std::span<float>> state_to_save() { return state_without(owed_); }
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
-  [[nodiscard]] bool settled() const noexcept override { return !plan_.team().engine->any_failed(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return memory_bytes_; }
   /// After wait(): forgets how the last exchange has ended, since its state is replaced.
   void forget_exchange() noexcept {

@@ -111,14 +111,14 @@ Task Gossip::compare_rounds(Call& call) {
   std::erase_if(around.in, [&](const Edge& edge) { return team.engine->failed(edge.rank); });
   around.out = around.in;
   NotesOnly notes(has_mixer() ? exchange_->mixer()->capacity() : 0);
-  MessageSlots& slots = comparisons_.emplace_back(*team.engine, notes);
+  const auto slots = std::make_shared<MessageSlots>(*team.engine, notes, std::bind_front(&Team::retire, &team));
   const Note note{.method = fingerprint(), .round = static_cast<std::uint32_t>(plan_.progress().rounds)};
-  co_await slots.exchange(call, around, notes, note);
-  if (slots.settled()) comparisons_.pop_back();
-}
-
-bool Gossip::settled() const noexcept {
-  return !plan_.team().engine->fatal_failure() && exchange_->settled() && comparisons_.empty();
+  try {
+    co_await slots->exchange(call, around, notes, note);
+  } catch (...) {
+    team.retire(slots);
+    throw;
+  }
 }
 
 std::optional<double> Gossip::given_to(int rank) const noexcept {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -34,8 +33,6 @@ class ModelExchange {
   }
   /// The first round that was made without the failed neighbour `rank`; empty if there is none.
   [[nodiscard]] virtual std::optional<std::uint64_t> missing_since(int /*rank*/) const { return std::nullopt; }
-  /// False: messages may still reach this object's memory, which must stay until the endpoint is destroyed.
-  [[nodiscard]] virtual bool settled() const noexcept { return true; }
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept = 0;
 };
 
@@ -63,7 +60,6 @@ class Gossip {
   [[nodiscard]] Fragments* fragments() const noexcept;
   /// See ModelExchange.
   [[nodiscard]] MoveJournal* journal() const noexcept { return exchange_->journal(); }
-  [[nodiscard]] bool settled() const noexcept;
   [[nodiscard]] double weight() const noexcept { return has_mixer() ? exchange_->mixer()->weight() : 1; }
   /// See Mixer and ModelExchange.
   [[nodiscard]] std::optional<double> given_to(int rank) const noexcept;
@@ -90,8 +86,7 @@ class Gossip {
   GossipRounds& rounds_;
   std::string_view outer_;
   std::unique_ptr<ModelExchange> exchange_;
-  std::optional<CommonModel> common_;    // for an outer optimiser after an exchange that takes no outer steps itself
-  std::list<MessageSlots> comparisons_;  // for compare_rounds(); kept if messages may still arrive
+  std::optional<CommonModel> common_;  // for an outer optimiser after an exchange that takes no outer steps itself
 };
 
 }  // namespace gossamer

@@ -17,7 +17,6 @@ class HostExchange final : public ModelExchange {
 
   Task run(Call& call, std::byte* data) override;
   [[nodiscard]] Mixer* mixer() const noexcept override { return exchange_.mixer(); }
-  [[nodiscard]] bool settled() const noexcept override { return exchange_.settled(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:

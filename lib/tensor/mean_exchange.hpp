@@ -34,7 +34,6 @@ class MeanOfChanges final : public ModelExchange {
   Task flush(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::flush); }
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   [[nodiscard]] std::vector<std::span<float>> state() override;
-  [[nodiscard]] bool settled() const noexcept override { return !plan_.team().engine->any_failed(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:

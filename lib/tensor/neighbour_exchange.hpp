@@ -33,7 +33,6 @@ class NeighbourExchange final : public ModelExchange {
   [[nodiscard]] bool takes_nonfinite() const noexcept { return nonfinite_may_pass_; }
   [[nodiscard]] Mixer* mixer() const noexcept override { return mixer_.get(); }
   [[nodiscard]] std::optional<std::uint64_t> missing_since(int rank) const override;
-  [[nodiscard]] bool settled() const noexcept override { return slots_.settled(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:

@@ -122,7 +122,7 @@ Fragments* Checkpoint::own_fragments() const noexcept {
 /// The end of gossip's memory, which is of use to any rank of any team.
 std::vector<std::span<float>> Checkpoint::portable_memory() const {
   std::vector<std::span<float>> all = gossip_memory();
-  if (all.empty() || (mixed_.gossip()->has_mixer() && outer_in_floats_of(mixed_) == 0)) return {};
+  if (all.empty() || (mixed_.mixer() != nullptr && outer_in_floats_of(mixed_) == 0)) return {};
   all.erase(all.begin(), all.end() - static_cast<std::ptrdiff_t>(portable_spans(mixed_)));
   return all;
 }
@@ -211,7 +211,7 @@ void Checkpoint::restore(const SavedState& saved) {
   if (saved.header().gossip_count == 0) return;
   mixed_.prepare_gossip();
   const std::uint64_t floats = saved.header().gossip_count;
-  const bool has_mixer = mixed_.gossip() != nullptr && mixed_.gossip()->has_mixer();
+  const bool has_mixer = mixed_.mixer() != nullptr;
   const bool takes_all = !has_mixer && floats_in(gossip_memory()) == floats;
   const GossipMemory memory(takes_all ? gossip_memory() : portable_memory(), mixed_, from);
   if (has_mixer ? memory.saved_floats() <= floats : memory.saved_floats() == floats)
@@ -326,7 +326,7 @@ std::vector<std::span<float>> Checkpoint::gossip_memory_for(const SavedState& sa
          "other tensors: load it with the granularity= and the tensors with which it was saved");
   }
   GossipMemory all(gossip_memory(), mixed_, from);
-  const bool has_mixer = mixed_.gossip()->has_mixer();
+  const bool has_mixer = mixed_.mixer() != nullptr;
   const bool same = mixed_.gossip()->state_fingerprint() == header.gossip && all.saved_floats() == header.gossip_count;
   const bool own = from.ranks == 0 || from.rank == team_.rank || !mixed_.gossip()->has_own_state();
   if (same && own) return all.spans;

@@ -71,9 +71,9 @@ std::uint32_t Gossip::fingerprint_of(const Team& team, std::string_view outer) n
 }
 
 std::uint32_t Gossip::state_fingerprint() const {
-  if (!has_mixer() && has_own_state()) return fingerprint() ^ static_cast<std::uint32_t>(plan_.placement());
+  if (mixer() == nullptr && has_own_state()) return fingerprint() ^ static_cast<std::uint32_t>(plan_.placement());
   const HostMixing* const hosts = plan_.host_mixing();
-  if (hosts == nullptr || !has_mixer()) return fingerprint();
+  if (hosts == nullptr || mixer() == nullptr) return fingerprint();
   const std::span<const int> partners = hosts->partners();
   const std::string& graph = hosts->hosts().spec();
   std::uint64_t hash = fnv1a(graph.data(), graph.size(), fingerprint() ^ hosts->hosts().fingerprint());
@@ -87,7 +87,7 @@ Task Gossip::mix(Call& call, std::byte* data, MixStep step) {
       call.tag = next_round_tag();
       co_await compare_rounds(call);
     }
-    call.tag = has_mixer() ? next_round_tag() : plan_.next_tag();
+    call.tag = mixer() != nullptr ? next_round_tag() : plan_.next_tag();
     if (step.flushes) plan_.mark_flush();
   }
   Task exchange = step.flushes ? exchange_->flush(call, data) : exchange_->run(call, data);
@@ -110,7 +110,7 @@ Task Gossip::compare_rounds(Call& call) {
   around = graph.ranks_of(std::move(around));
   std::erase_if(around.in, [&](const Edge& edge) { return team.engine->failed(edge.rank); });
   around.out = around.in;
-  NotesOnly notes(has_mixer() ? exchange_->mixer()->capacity() : 0);
+  NotesOnly notes(mixer() != nullptr ? mixer()->capacity() : 0);
   const auto slots = std::make_shared<MessageSlots>(*team.engine, notes, std::bind_front(&Team::retire, &team));
   const Note note{.method = fingerprint(), .round = static_cast<std::uint32_t>(plan_.progress().rounds)};
   try {
@@ -119,15 +119,6 @@ Task Gossip::compare_rounds(Call& call) {
     team.retire(slots);
     throw;
   }
-}
-
-std::optional<double> Gossip::given_to(int rank) const noexcept {
-  return has_mixer() ? exchange_->mixer()->given_to(rank) : std::nullopt;
-}
-
-std::string Gossip::describe() const {
-  const std::string method = has_mixer() ? exchange_->mixer()->describe() : "";
-  return method.empty() ? "" : sentence("mixing=", plan_.team().gossip.mixing, ", ", method);
 }
 
 std::size_t Gossip::memory_bytes() const noexcept {

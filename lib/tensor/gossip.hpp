@@ -54,17 +54,12 @@ class Gossip {
   /// Makes the exchange of a call of goss_mix that is due. Then the outer optimiser, if there is one, makes its step.
   Task mix(Call& call, std::byte* data, MixStep step);
 
-  /// Whether rounds are messages between neighbours, not all-reduces.
-  [[nodiscard]] bool has_mixer() const noexcept { return exchange_->mixer() != nullptr; }
   /// Null without fragments= and late=.
   [[nodiscard]] Fragments* fragments() const noexcept;
   /// See ModelExchange.
+  [[nodiscard]] Mixer* mixer() const noexcept { return exchange_->mixer(); }
   [[nodiscard]] MoveJournal* journal() const noexcept { return exchange_->journal(); }
-  [[nodiscard]] double weight() const noexcept { return has_mixer() ? exchange_->mixer()->weight() : 1; }
-  /// See Mixer and ModelExchange.
-  [[nodiscard]] std::optional<double> given_to(int rank) const noexcept;
   [[nodiscard]] std::optional<std::uint64_t> missing_since(int rank) const { return exchange_->missing_since(rank); }
-  [[nodiscard]] std::string describe() const;
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
 
   // What goes into goss_tensor_save.
@@ -73,7 +68,7 @@ class Gossip {
   [[nodiscard]] std::uint32_t fingerprint() const noexcept { return fingerprint_of(plan_.team(), outer_); }
   static std::uint32_t fingerprint_of(const Team& team, std::string_view outer) noexcept;
   /// Whether the state has more than all ranks have in common.
-  [[nodiscard]] bool has_own_state() const { return has_mixer() || exchange_->state().size() > 1; }
+  [[nodiscard]] bool has_own_state() const { return mixer() != nullptr || exchange_->state().size() > 1; }
   /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
   [[nodiscard]] std::uint32_t state_fingerprint() const;
   [[nodiscard]] std::vector<std::span<float>> state();

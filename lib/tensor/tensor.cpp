@@ -75,7 +75,7 @@ void Tensor::prepare_gossip() {
 
 // The call has no tag yet, since only a mix that exchanges something takes a number.
 Task Tensor::mix(std::byte* data) {
-  plan_.call().begin("gossip", Tag(), gossip_ && gossip_->has_mixer() ? Needs::neighbours : Needs::all_ranks);
+  plan_.call().begin("gossip", Tag(), mixer() != nullptr ? Needs::neighbours : Needs::all_ranks);
   return plan_.counted(mix_if_due(data));
 }
 
@@ -201,7 +201,7 @@ void Tensor::end_gossip() noexcept {
 
 double Tensor::weight() const noexcept {
   if (mailbox_) return mailbox_->weight();
-  return gossip_ ? gossip_->weight() : 1;
+  return mixer() != nullptr ? mixer()->weight() : 1;
 }
 
 std::size_t Tensor::memory_bytes() const noexcept {
@@ -213,7 +213,8 @@ std::string Tensor::describe() const {
   const auto add = [&](const std::string& more) {
     if (!more.empty()) text += (text.empty() ? "" : ", ") + more;
   };
-  if (gossip_) add(gossip_->describe());
+  const std::string method = mixer() != nullptr ? mixer()->describe() : "";
+  if (!method.empty()) add(sentence("mixing=", team().gossip.mixing, ", ", method));
   if (outer_ != team().gossip.outer) add(sentence("goes on with its loaded state's outer optimiser ", outer_));
   for (const Failure& failure : team().engine->failures()) add(describe_failed(failure.rank));
   return text;
@@ -226,7 +227,7 @@ std::string Tensor::describe_failed(int rank) const {
     text = sentence("without rank ", rank, " since round ", *round);
   }
   std::optional<double> given;
-  if (gossip_) given = gossip_->given_to(rank);
+  if (mixer() != nullptr) given = mixer()->given_to(rank);
   if (mailbox_) given = mailbox_->given_to(rank);
   if (!given) return text;
   return sentence(text, text.empty() ? "" : ", ", "weight that went to rank ", rank,

@@ -65,6 +65,8 @@ class Tensor {
   void wait_for_exchange() const;
   /// Null before prepare_gossip(), and for a tensor in a bucket.
   [[nodiscard]] Gossip* gossip() const noexcept { return gossip_.get(); }
+  /// Null unless the rounds are messages between neighbours.
+  [[nodiscard]] Mixer* mixer() const noexcept { return gossip_ ? gossip_->mixer() : nullptr; }
   /// Null unless this tensor, or its bucket's vector, is mixed in fragments.
   [[nodiscard]] Fragments* fragments() const;
   /// Null unless this tensor's own exchanges move a common model.

@@ -138,7 +138,6 @@ void Tensor::prepare_mailbox() {
   mailbox_ = make_asynchronous({.engine = *team().engine,
                                 .topology = *team().topology,
                                 .gossip = team().gossip,
-                                .tensor = name(),
                                 .shape = shape(),
                                 .models = Tag::of_call(Tag::id_of(name()), number),
                                 .answers = Tag::of_call(Tag::id_of(name()), number + 1),
@@ -157,9 +156,9 @@ Task Tensor::pull(std::byte* data, int& messages) {
 }
 
 /// Every push and pull begins here. From the first such call on, messages are also received between calls.
-Task Tensor::open_mailbox(Bytes model) {
+void Tensor::open_mailbox(Bytes model) {
   if (!is_mailbox_open_) {
-    co_await mailbox_->open(plan_.call());
+    mailbox_->open();
     is_mailbox_open_ = true;
     team().engine->hold();
   }
@@ -172,20 +171,21 @@ Task Tensor::open_mailbox(Bytes model) {
 
 Task Tensor::push_model(std::byte* data) {
   const Bytes model(data, shape().bytes());
-  co_await open_mailbox(model);
+  open_mailbox(model);
   co_await mailbox_->push(plan_.call(), model);
 }
 
 Task Tensor::pull_models(std::byte* data, int& messages) {
   const MutableBytes model(data, shape().bytes());
-  co_await open_mailbox(model);
+  open_mailbox(model);
   co_await mailbox_->pull(plan_.call(), model, messages);
 }
 
 Task Tensor::close_mailbox() {
-  co_await mailbox_->close(plan_.call());
+  mailbox_->close();
   is_mailbox_open_ = false;
   team().engine->release();
+  co_return;
 }
 
 void Tensor::end_gossip() noexcept {

@@ -103,7 +103,7 @@ class Tensor {
  private:
   [[nodiscard]] TensorFacts facts();
   Task mix_if_due(std::byte* data);
-  Task open_mailbox(Bytes model);
+  void open_mailbox(Bytes model);
   Task push_model(std::byte* data);
   Task pull_models(std::byte* data, int& messages);
   Task close_mailbox();

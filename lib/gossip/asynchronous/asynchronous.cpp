@@ -7,26 +7,18 @@
 #include "lib/gossip/registry.hpp"
 
 namespace gossamer {
-namespace {
 
-std::unique_ptr<Asynchronous> make_pairwise(const AsynchronousSetup& setup, const GossipMethod& method) {
-  check_graph(sentence("mixing=", method.name), method.graph, setup.topology);
-  return std::make_unique<Pairwise>(setup);
-}
-
-std::unique_ptr<Asynchronous> make_push_sum(const AsynchronousSetup& setup) {
+std::unique_ptr<Asynchronous> make_asynchronous(const AsynchronousSetup& setup) {
+  const GossipMethod& method = find_gossip_method(setup.gossip.mixing);
+  if (std::holds_alternative<PairwiseAverages>(method.kind)) {
+    check_graph(sentence("mixing=", method.name), method.graph, setup.topology);
+    return std::make_unique<Pairwise>(setup);
+  }
   check_graph("goss_push", {.sums = Stochastic::columns}, setup.topology);
   if (setup.gossip.staleness) {
     check_graph(sentence("staleness=", *setup.gossip.staleness), {.constant = true}, setup.topology);
   }
   return std::make_unique<AsynchronousPushSum>(setup);
-}
-
-}  // namespace
-
-std::unique_ptr<Asynchronous> make_asynchronous(const AsynchronousSetup& setup) {
-  const GossipMethod& method = find_gossip_method(setup.gossip.mixing);
-  return std::holds_alternative<PairwiseAverages>(method.kind) ? make_pairwise(setup, method) : make_push_sum(setup);
 }
 
 std::vector<int> neighbours_of(const Topology& topology, int rank, std::vector<Edge> Neighbourhood::*side) {

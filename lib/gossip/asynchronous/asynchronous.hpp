@@ -2,7 +2,6 @@
 
 #include <memory>
 #include <optional>
-#include <string_view>
 #include <vector>
 
 #include "base/dtype.hpp"
@@ -13,7 +12,8 @@
 
 namespace gossamer {
 
-/// Gossip without rounds: what goss_push and goss_pull do with one tensor. The coroutines run on the driving thread.
+/// Gossip without rounds: what goss_push and goss_pull do with one tensor. Only the driving thread opens,
+/// pushes, pulls and closes.
 class Asynchronous {
  public:
   /// What is saved with the tensor.
@@ -25,7 +25,7 @@ class Asynchronous {
   virtual ~Asynchronous() = default;
 
   /// Begins to receive; once, before the calls below.
-  virtual Task open(Call& call) = 0;
+  virtual void open() = 0;
   /// Sends `model`, or part of its mass, to neighbours. Waits for no other rank, except to learn whether a neighbour
   /// whose connection is lost has failed.
   virtual Task push(Call& call, Bytes model) = 0;
@@ -34,7 +34,7 @@ class Asynchronous {
   virtual Task pull(Call& call, MutableBytes model, int& messages) = 0;
   /// Gives up on all messages under way. They may still reach this object, which must stay until the endpoint is
   /// destroyed.
-  virtual Task close(Call& call) = 0;
+  virtual void close() = 0;
 
   [[nodiscard]] virtual const State& state() const noexcept = 0;
   /// Takes over a saved state, or a new one after a reset. Any thread, between calls.
@@ -54,7 +54,6 @@ struct AsynchronousSetup {
   Engine& engine;
   const Topology& topology;  ///< outlives the object made
   const GossipChoice& gossip;
-  std::string_view tensor;  ///< its name, for errors
   const Shape& shape;
   Tag models;           ///< of messages that carry models; nothing else has this tag
   Tag answers;          ///< of the answers to these messages; nothing else has this tag

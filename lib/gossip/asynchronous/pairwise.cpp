@@ -46,10 +46,9 @@ void Pairwise::forget_before_restore() {
 
 // ---- Calls ----------------------------------------------------------------------------------------------------------
 
-Task Pairwise::open(Call& call) {
+void Pairwise::open() {
   for (Neighbour& neighbour : neighbours_) receive_question(neighbour);
-  call.engine.add_handler(*this);
-  co_return;
+  engine_.add_handler(*this);
 }
 
 Task Pairwise::push(Call& call, Bytes model) {
@@ -74,15 +73,14 @@ Task Pairwise::pull(Call& call, MutableBytes model, int& messages) {
   co_return;
 }
 
-Task Pairwise::close(Call& call) {
-  call.engine.remove_handler(*this);
+void Pairwise::close() {
+  engine_.remove_handler(*this);
   for (Neighbour& neighbour : neighbours_) {
     neighbour.question_flight.abandon();
     neighbour.answer_flight.abandon();
   }
   question_flight_.abandon();
   answer_flight_.abandon();
-  co_return;
 }
 
 // ---- Messages -------------------------------------------------------------------------------------------------------

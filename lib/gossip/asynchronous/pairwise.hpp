@@ -21,10 +21,10 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
  public:
   explicit Pairwise(const AsynchronousSetup& setup);
 
-  Task open(Call& call) override;
+  void open() override;
   Task push(Call& call, Bytes model) override;
   Task pull(Call& call, MutableBytes model, int& messages) override;
-  Task close(Call& call) override;
+  void close() override;
 
   [[nodiscard]] const State& state() const noexcept override { return state_; }
   void restore(const State& state) noexcept override;

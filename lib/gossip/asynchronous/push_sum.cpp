@@ -35,9 +35,8 @@ void AsynchronousPushSum::restore(const State& state) noexcept {
   ledger_ = {};
 }
 
-Task AsynchronousPushSum::open(Call& /*call*/) {
+void AsynchronousPushSum::open() {
   for (Link& link : incoming_) receive(link);
-  co_return;
 }
 
 Task AsynchronousPushSum::push(Call& call, Bytes model) {
@@ -138,7 +137,7 @@ void AsynchronousPushSum::mix(const Link& link, double share, MutableBytes model
   ledger_.got(link.rank, share);
 }
 
-Task AsynchronousPushSum::close(Call&) {
+void AsynchronousPushSum::close() {
   for (std::deque<Link>* links : {&incoming_, &outgoing_}) {
     for (Link& link : *links) {
       link.flight.abandon();
@@ -146,7 +145,6 @@ Task AsynchronousPushSum::close(Call&) {
       for (Notice& notice : link.notices) notice.flight.abandon();
     }
   }
-  co_return;
 }
 
 }  // namespace gossamer

@@ -28,10 +28,10 @@ class AsynchronousPushSum final : public Asynchronous {
  public:
   explicit AsynchronousPushSum(const AsynchronousSetup& setup);
 
-  Task open(Call& call) override;
+  void open() override;
   Task push(Call& call, Bytes model) override;
   Task pull(Call& call, MutableBytes model, int& messages) override;
-  Task close(Call& call) override;
+  void close() override;
 
   [[nodiscard]] const State& state() const noexcept override { return state_; }
   void restore(const State& state) noexcept override;

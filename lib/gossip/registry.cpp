@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "base/error.hpp"
-#include "lib/gossip/groups.hpp"
 #include "lib/gossip/mixer.hpp"
 
 /// Every gossip method, in the order of `gossamer info`. A new one is a line here and a source file that defines
@@ -82,7 +81,11 @@ void check_graph(std::string_view who, const GraphNeeds& needs, const Topology& 
   const MatrixFacts& facts = topology.facts();
   if (needs.sums == Stochastic::both) expect_balanced(who, topology, "row", facts.unbalanced_row);
   if (needs.sums != Stochastic::nothing) expect_balanced(who, topology, "column", facts.unbalanced_column);
-  if (needs.groups) expect_groups(who, topology);
+  if (needs.groups && facts.ungrouped) {
+    fail(Status::argument, who, " needs rounds in which groups of ranks average; rank ", facts.ungrouped->rank,
+         " and its neighbours in round ", facts.ungrouped->round, " of topology ", topology.spec(),
+         " are none: choose moshpit, matching or complete");
+  }
 }
 
 std::unique_ptr<Mixer> make_mixer(std::string_view text, const MixerSetup& setup) {

@@ -3,13 +3,21 @@
 #include <algorithm>
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/gossip/groups.hpp"
 #include "lib/plan/sums/exact_sum.hpp"
 #include "lib/plan/sums/gathered_sum.hpp"
 
 namespace gossamer {
 
 namespace {
+
+/// Returns `rank` and its neighbours in a round, in the order of their positions. All members of a group get the same
+/// list, since each receives with equal weights from all other members, and from nobody else; see GraphNeeds::groups.
+std::vector<int> group_of(const Topology& topology, int rank, std::uint64_t round) {
+  std::vector<int> group = {rank};
+  for (const Edge& edge : topology.at(rank, round).in) group.push_back(edge.rank);
+  std::ranges::sort(group, {}, [&](int member) { return topology.position(member); });
+  return group;
+}
 
 /// A small tensor comes with the records by which the members compare their calls.
 std::unique_ptr<Summation> make_sum(const Plan& plan, const std::vector<RankDimension>& ring) {

@@ -19,7 +19,7 @@ class DeepSqueeze final : public CompressingMixer {
   DeepSqueeze(const Options& options, const MixerSetup& setup)
       : CompressingMixer(setup, Sends::scaled_payloads),
         error_(allocate_saved(setup.shape.count())),
-        step_(options, "eta", StepSize::rounds_to_reach_all(setup.topology), allocate_saved(StepSize::kFloats)),
+        step_(options, "eta", setup.topology, allocate_saved(StepSize::kFloats)),
         change_(setup.shape.count()) {}
 
   void write_note(Note& note) const override { step_.write_note(note); }

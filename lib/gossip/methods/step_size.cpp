@@ -17,20 +17,14 @@ constexpr double kNoticeable = 1e-4;  // of the model's squared norm: less may b
 
 }  // namespace
 
-StepSize::StepSize(const Options& options, std::string_view key, std::uint64_t window, std::span<float> memory)
+/// The graph of all rounds is connected, so every period of a window brings the news to one more rank at least.
+StepSize::StepSize(const Options& options, std::string_view key, const Topology& topology, std::span<float> memory)
     : fixed_(options.text(key) == "auto" ? 0.0F : static_cast<float>(options.real_above(key, 0, 1))),
-      window_(std::max(kShortestWindow, window)),
+      window_(std::max(kShortestWindow, static_cast<std::uint64_t>(topology.size()) * topology.period())),
       state_(memory) {
   State fresh;
   fresh.gamma = fixed_;
   state_.set(fresh);
-}
-
-/// The graph of all rounds is connected, so every period brings the news to one more rank at least; in a graph that
-/// stays the same every round does.
-std::uint64_t StepSize::rounds_to_reach_all(const Topology& topology) noexcept {
-  const auto others = static_cast<std::uint64_t>(topology.size() - 1);
-  return topology.period() == 1 ? others + 1 : (others + 1) * topology.period();
 }
 
 std::string StepSize::describe() const {

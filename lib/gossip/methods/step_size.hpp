@@ -39,12 +39,9 @@ class StepSize {
   };
   static constexpr std::size_t kFloats = SavedValue<State>::kFloats;
 
-  /// The option `key` is "auto" or a number in (0, 1]. `window`: rounds_to_reach_all() of the graph. `memory`: kFloats
-  /// floats that outlive this object, for the State.
-  StepSize(const Options& options, std::string_view key, std::uint64_t window, std::span<float> memory);
-
-  /// In how many rounds news from any rank reaches every other, whichever round is the first.
-  static std::uint64_t rounds_to_reach_all(const Topology& topology) noexcept;
+  /// The option `key` is "auto" or a number in (0, 1]. `memory`: kFloats floats that outlive this object, for the
+  /// State.
+  StepSize(const Options& options, std::string_view key, const Topology& topology, std::span<float> memory);
 
   /// γ; 0 before the ranks have agreed.
   [[nodiscard]] float value() const noexcept { return state_.get().gamma; }

@@ -168,43 +168,36 @@ double loss_of(const MixerSetup& setup, float deviation) {
 
 /// Replicas move by Q of a change that gets ever smaller: they part if errors are much longer than that. Two ranks bear
 /// errors of 1.2 times the change, of `qsgd:bits=2`; with 1.9 times replicas part on every graph.
-void expect_suitable(const MixerSetup& setup, const Dcd* /*method*/) {
-  if (loss_of(setup, 0x1p-10F) < 1.5) return;
+std::unique_ptr<Mixer> make_dcd(const Options&, const MixerSetup& setup) {
+  if (loss_of(setup, 0x1p-10F) < 1.5) return std::make_unique<Dcd>(setup);
   fail(Status::unsupported, "mixing=dcd diverges with codec ", setup.codec,
        ", whose errors are much larger than small values: take int8 or fp16, or mixing=choco");
 }
 
 /// Replicas are made of Q of models, whose losses nothing brings back.
-void expect_suitable(const MixerSetup& setup, const Ecd* /*method*/) {
+std::unique_ptr<Mixer> make_ecd(const Options&, const MixerSetup& setup) {
   const double loss = loss_of(setup, 1);
-  if (loss < 0.1) return;
+  if (loss < 0.1) return std::make_unique<Ecd>(setup);
   fail(Status::unsupported, "mixing=ecd sends models themselves, and codec ", setup.codec, " is wrong by ",
        std::lround(100 * loss), " % of them: take int8 or fp16, or mixing=choco");
-}
-
-template <typename Method>
-GossipMethod method(std::string_view name, std::string_view summary) noexcept {
-  return {.name = name,
-          .summary = summary,
-          .keys = {},
-          .graph = {.sums = Stochastic::both, .constant = true},
-          .kind = NeighbourRounds{.make = [](const Options&, const MixerSetup& setup) -> std::unique_ptr<Mixer> {
-                                    expect_suitable(setup, static_cast<const Method*>(nullptr));
-                                    return std::make_unique<Method>(setup);
-                                  },
-                                  .compresses = true,
-                                  .wants_even_hosts = true}};
 }
 
 }  // namespace
 
 GossipMethod dcd_method() noexcept {
-  return method<Dcd>("dcd",
-                     "replicas of the neighbours' models, moved by compressed differences: mild codecs (DCD-PSGD)");
+  return {.name = "dcd",
+          .summary = "replicas of the neighbours' models, moved by compressed differences: mild codecs (DCD-PSGD)",
+          .keys = {},
+          .graph = {.sums = Stochastic::both, .constant = true},
+          .kind = NeighbourRounds{.make = make_dcd, .compresses = true, .wants_even_hosts = true}};
 }
 
 GossipMethod ecd_method() noexcept {
-  return method<Ecd>("ecd", "replicas that extrapolate: unbiased codecs of little noise (ECD-PSGD)");
+  return {.name = "ecd",
+          .summary = "replicas that extrapolate: unbiased codecs of little noise (ECD-PSGD)",
+          .keys = {},
+          .graph = {.sums = Stochastic::both, .constant = true},
+          .kind = NeighbourRounds{.make = make_ecd, .compresses = true, .wants_even_hosts = true}};
 }
 
 }  // namespace gossamer

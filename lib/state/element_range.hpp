@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 
 namespace gossamer {
@@ -10,6 +11,11 @@ struct ElementRange {
   std::uint64_t count = 0;
 
   [[nodiscard]] std::uint64_t end() const noexcept { return offset + count; }
+  /// The elements that also lie in `bounds`. Even an empty result lies within the bounds.
+  [[nodiscard]] ElementRange within(ElementRange bounds) const noexcept {
+    const std::uint64_t first = std::clamp(offset, bounds.offset, bounds.end());
+    return {first, std::clamp(end(), first, bounds.end()) - first};
+  }
   bool operator==(const ElementRange&) const = default;
 };
 

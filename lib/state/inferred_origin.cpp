@@ -1,6 +1,5 @@
 // States that do not say where they come from ("GOSSTSR3") have it in the hash of their owner.
 // Nor do they say which rank has saved them: on more ranks than that their residuals count twice, without an error.
-#include <algorithm>
 #include <array>
 
 #include "base/philox.hpp"
@@ -31,11 +30,8 @@ std::uint64_t end_hash(const StateOwner& owner, std::uint64_t begun) {
 
 /// The part of a rank's share that lies in the tensor.
 ElementRange share_in_tensor(const StateOwner& owner, std::size_t shares, std::size_t place) {
-  const std::uint64_t count = owner.shape.count();
-  const ElementRange share = share_range(owner.summed(), shares, place);
-  const std::uint64_t first = std::clamp(share.offset, owner.first, owner.first + count);
-  const std::uint64_t last = std::clamp(share.end(), first, owner.first + count);
-  return {first - owner.first, last - first};
+  const ElementRange share = share_range(owner.summed(), shares, place).within({owner.first, owner.shape.count()});
+  return {share.offset - owner.first, share.count};
 }
 
 /// The share of a rank of a host, which may have had any number of ranks. `begun`: see begin_hash().

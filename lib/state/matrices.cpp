@@ -81,9 +81,8 @@ Matrices Matrices::within(ElementRange part) const {
   Matrices inside;
   inside.count_ = part.count;
   for (const Matrix& each : all_) {
-    const std::size_t first = std::max<std::size_t>(each.offset, part.offset);
-    const std::size_t end = std::min<std::size_t>(each.end(), part.end());
-    if (first < end) inside.all_.push_back({first - part.offset, (end - first) / each.columns, each.columns});
+    const ElementRange piece = part.within({each.offset, each.count()});
+    if (piece.count > 0) inside.all_.push_back({piece.offset - part.offset, piece.count / each.columns, each.columns});
   }
   return inside;
 }

@@ -18,11 +18,10 @@ StatePart::StatePart(Tensor& tensor)
   owns_codec = tensor.role().bucket->is_first(*tensor.role().member);
   // Where the ranks of a host sum first, this rank has only the elements that lie in its share of the vector.
   const ElementRange kept = share.value_or(ElementRange{0, summed.shape().count()});
-  const std::uint64_t first = std::clamp(kept.offset, elements.offset, elements.end());
-  const std::uint64_t last = std::clamp(kept.end(), first, elements.end());
+  const ElementRange own = kept.within(elements);
   residual =
-      last > first && !residual.empty() ? residual.subspan(first - kept.offset, last - first) : std::span<float>();
-  if (share) share = {first - elements.offset, last - first};
+      own.count > 0 && !residual.empty() ? residual.subspan(own.offset - kept.offset, own.count) : std::span<float>();
+  if (share) share = {own.offset - elements.offset, own.count};
 }
 
 void StatePart::forget_residual() const {
@@ -37,11 +36,10 @@ void StatePart::place_residual(Bytes floats, ElementRange range, bool adds) cons
     return place_in(residual, share.value_or(ElementRange{0, elements.count}), floats, range, adds);
   for (int rank = 0; rank < shards->ranks(); ++rank) {
     const ElementRange shard = shards->of(rank);
-    const std::uint64_t first = std::max(shard.offset, range.offset);
-    const std::uint64_t last = std::min(shard.end(), range.end());
-    if (first >= last) continue;
-    place_in(summed.plan().residual_of_shard(rank), shard, floats.subspan((first - range.offset) * sizeof(float)),
-             {first, last - first}, adds);
+    const ElementRange part = shard.within(range);
+    if (part.count == 0) continue;
+    place_in(summed.plan().residual_of_shard(rank), shard, floats.subspan((part.offset - range.offset) * sizeof(float)),
+             part, adds);
   }
 }
 
@@ -49,22 +47,22 @@ void StatePart::place_residual(Bytes floats, ElementRange range, bool adds) cons
 void StatePart::place_in(std::span<float> kept_residual, ElementRange kept, Bytes floats, ElementRange range,
                          bool adds) const {
   if (kept_residual.empty()) kept = {range.offset, 0};
-  const std::uint64_t first = std::clamp(kept.offset, range.offset, range.end());
-  const std::uint64_t last = std::clamp(kept.end(), first, range.end());
+  const ElementRange own = kept.within(range);
   const auto floats_between = [&](std::uint64_t begin, std::uint64_t end) {
     return floats.subspan((begin - range.offset) * sizeof(float), (end - begin) * sizeof(float));
   };
-  if (last > first) {
-    const std::span<float> place = kept_residual.subspan(first - kept.offset, last - first);
+  if (own.count > 0) {
+    const std::span<float> place = kept_residual.subspan(own.offset - kept.offset, own.count);
     if (adds) {
-      add_floats(floats_between(first, last), place);
+      add_floats(floats_between(own.offset, own.end()), place);
     } else {
-      std::ranges::copy(floats_between(first, last), std::as_writable_bytes(place).begin());  // A copy keeps −0.
+      // A copy keeps −0.
+      std::ranges::copy(floats_between(own.offset, own.end()), std::as_writable_bytes(place).begin());
     }
   }
   const std::size_t all = summed.shape().count();
-  state.carried.add(all, elements.offset + range.offset, floats_between(range.offset, first));
-  state.carried.add(all, elements.offset + last, floats_between(last, range.end()));
+  state.carried.add(all, elements.offset + range.offset, floats_between(range.offset, own.offset));
+  state.carried.add(all, elements.offset + own.end(), floats_between(own.end(), range.end()));
   if (!state.carried.empty()) summed.plan().prepare_to_carry();
 }
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "compress/staging.hpp"
 #include "lib/gossip/registry.hpp"
+#include "lib/tensor/convert.hpp"
 #include "lib/tensor/tensor.hpp"
 
 namespace gossamer {
@@ -11,10 +11,6 @@ namespace {
 
 bool is_of_doubles(const Bucket::Member& member) noexcept {
   return member.shape.dtype == DType::float64;
-}
-
-std::span<float> floats_of(MutableBytes bytes) noexcept {
-  return {reinterpret_cast<float*>(bytes.data()), bytes.size() / sizeof(float)};
 }
 
 }  // namespace
@@ -105,12 +101,7 @@ Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request reque
   const std::size_t width = size_of(all.shape().dtype);
   const MutableBytes mine = std::span(values_).subspan(member.offset * width, member.shape.count() * width);
   const MutableBytes bytes(data, member.shape.bytes());
-  const bool is_converted = member.shape.dtype != all.shape().dtype;
-  if (is_converted) {
-    stage_in(member.shape.dtype, bytes, floats_of(mine));
-  } else {
-    std::ranges::copy(bytes, mine.begin());
-  }
+  convert_values(member.shape.dtype, bytes, all.shape().dtype, mine);
   if (plan.refusal()) all.plan().refuse(*plan.refusal());
   if (++arrived_ < members_.size()) {
     call.at("waiting for the rest of the model, tensor", arrived_ - 1, members_.size());
@@ -131,11 +122,7 @@ Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request reque
   // A mix that fails may have applied some fragments, and leaves the other values as they were.
   const bool in_fragments = std::holds_alternative<MixStep>(request) && team_.gossip.in_fragments();
   if (error_ && !in_fragments) std::rethrow_exception(error_);
-  if (is_converted) {
-    stage_out(member.shape.dtype, floats_of(mine), bytes);
-  } else {
-    std::ranges::copy(mine, bytes.begin());
-  }
+  convert_values(all.shape().dtype, mine, member.shape.dtype, bytes);
   if (error_) std::rethrow_exception(error_);
   share_costs(call, member);
 }

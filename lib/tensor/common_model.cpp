@@ -3,7 +3,7 @@
 #include <array>
 #include <cstring>
 
-#include "compress/staging.hpp"
+#include "lib/tensor/convert.hpp"
 
 namespace gossamer {
 namespace {
@@ -98,17 +98,11 @@ void CommonModel::move(Step step, std::size_t first, std::span<const Real> moves
 }
 
 void CommonModel::set(const Part& model) noexcept {
-  by_blocks(model, [&](Bytes block, std::size_t first, auto values) {
-    read_block(model.type, block, values);
-    write_block(precision(), values, kept(first, values.size()));
-  });
+  convert_values(model.type, model.values, precision(), kept(model.first, model.count()));
 }
 
 void CommonModel::get(const Part& model) const noexcept {
-  by_blocks(model, [&](MutableBytes block, std::size_t first, auto values) {
-    read_block(precision(), kept(first, values.size()), values);
-    write_block(model.type, values, block);
-  });
+  convert_values(precision(), kept(model.first, model.count()), model.type, model.values);
 }
 
 void CommonModel::subtract_from(const Part& model) const noexcept {

@@ -3,21 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "compress/staging.hpp"
+#include "lib/tensor/convert.hpp"
 
 namespace gossamer {
 namespace {
-
-/// Copies a part of a model of type `type` into the common model's precision.
-void copy_widened(DType type, Bytes model, const CommonModel::Part& to) noexcept {
-  if (type == to.type) return kernels::copy(model, to.values.data());
-  stage_in(type, model, {reinterpret_cast<float*>(to.values.data()), to.count()});
-}
-
-void copy_narrowed(const CommonModel::Part& from, DType type, MutableBytes model) noexcept {
-  if (type == from.type) return kernels::copy(from.values, model.data());
-  stage_out(type, {reinterpret_cast<const float*>(from.values.data()), from.count()}, model);
-}
 
 /// Waits for the exchange that is under way, if any is.
 Task arrive(CoroutineHome& /*home*/, std::optional<Task>& under_way) {
@@ -120,7 +109,7 @@ Task Fragments::flush(Call& call, std::byte* data) {
 void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes model) {
   const Stopwatch watch(call.time.encode);
   const CommonModel::Part values = part_of(values_, fragment);
-  copy_widened(type, model, values);
+  convert_values(type, model, values.type, values.values);
   if (common_.is_known()) common_.subtract_from(values);
   Plan& part = *fragment.plan;
   part.progress() = {.calls = plan_.progress().rounds++};
@@ -174,8 +163,10 @@ const Fragments::Fragment* Fragments::marked_by(float mark) const noexcept {
 }
 
 void Fragments::begin(Call& call, std::byte* data, const Fragment& fragment) {
-  prepare(call, fragment, plan_.shape().dtype, part_of(data, fragment));
-  if (!plan_.refusal()) copy_widened(plan_.shape().dtype, part_of(data, fragment), part_of(correction_, fragment));
+  const DType type = plan_.shape().dtype;
+  const Bytes model = part_of(data, fragment);
+  prepare(call, fragment, type, model);
+  if (!plan_.refusal()) convert_values(type, model, common_.precision(), part_of(correction_, fragment).values);
   start(fragment);
 }
 
@@ -262,9 +253,9 @@ Task Fragments::apply(Call& call, std::byte* data) {
   if (arrived == nullptr) co_return;
   const Fragment& fragment = *arrived;
   const CommonModel::Part values = part_of(values_, fragment);
-  copy_widened(plan_.shape().dtype, part_of(data, fragment), values);
+  convert_values(plan_.shape().dtype, part_of(data, fragment), values.type, values.values);
   kernels::add_scaled(values.type, values.values, part_of(correction_, fragment).values, 1);
-  copy_narrowed(values, plan_.shape().dtype, part_of(data, fragment));
+  convert_values(values.type, values.values, plan_.shape().dtype, part_of(data, fragment));
 }
 
 // ---- State ---------------------------------------------------------------------------------------------------------

@@ -1,6 +1,6 @@
 #include "lib/communicator/average/weighted_bucket.hpp"
 
-#include "compress/staging.hpp"
+#include "lib/tensor/convert.hpp"
 
 namespace gossamer {
 namespace {
@@ -8,10 +8,6 @@ namespace {
 // If the sum of the weights is outside of these bounds, products with the weights lose digits or come close to that.
 constexpr double kLeastTotalWeight = 0x1p-20;
 constexpr double kMostTotalWeight = 0x1p100;
-
-std::span<float> as_floats(MutableBytes bytes) noexcept {
-  return {reinterpret_cast<float*>(bytes.data()), bytes.size() / sizeof(float)};
-}
 
 /// Calls visit(tensor, part) for each small tensor, with its part of the vector.
 template <typename Visit>
@@ -54,7 +50,7 @@ void WeightedBucket::pack(std::span<const ListedTensor> list, double weight) {
       return;
     }
     if (dtype_ == DType::float32) {
-      stage_in(each.dtype(), each.values(), as_floats(part));
+      convert_values(each.dtype(), each.values(), dtype_, part);
     } else {
       const std::span floats = std::span(floats_).first(each.count());
       stage_in(each.dtype(), each.values(), floats);
@@ -70,8 +66,8 @@ bool WeightedBucket::divide(double total) noexcept {
 
 void WeightedBucket::unpack(std::span<const ListedTensor> list) const {
   for_small_tensors(list, dtype_, values(), [&](const ListedTensor& each, MutableBytes part) {
-    if (each.dtype() == dtype_) return kernels::copy(part, each.values().data());
-    if (dtype_ == DType::float32) return stage_out(each.dtype(), as_floats(part), each.values());
+    if (each.dtype() == dtype_ || dtype_ == DType::float32)
+      return convert_values(dtype_, part, each.dtype(), each.values());
     const std::span floats = std::span(floats_).first(each.count());
     stage_in(dtype_, part, floats);
     stage_out(each.dtype(), floats, each.values());

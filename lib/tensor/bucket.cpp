@@ -52,23 +52,22 @@ bool Bucket::is_sealed() {
 }
 
 void Bucket::seal() {
-  for (Member& member : members_) order_.push_back(&member);
   // By name, because ranks may have registered the tensors in different orders.
-  std::sort(order_.begin(), order_.end(), [](const Member* a, const Member* b) { return a->name < b->name; });
+  members_.sort([](const Member& a, const Member& b) { return a.name < b.name; });
   std::size_t count = 0;
   std::uint64_t identity = fnv1a(codec_.data(), codec_.size());
   Matrices matrices;
-  for (Member* member : order_) {
-    matrices.append(member->matrices.empty() ? Matrices::of(member->shape) : member->matrices);
-    member->offset = count;
-    count += member->shape.count();
-    identity = fnv1a(member->name.data(), member->name.size() + 1, identity);
+  for (Member& member : members_) {
+    matrices.append(member.matrices.empty() ? Matrices::of(member.shape) : member.matrices);
+    member.offset = count;
+    count += member.shape.count();
+    identity = fnv1a(member.name.data(), member.name.size() + 1, identity);
   }
   const bool keeps_doubles = takes_outer_steps() && std::ranges::all_of(members_, is_of_doubles);
   const Shape shape{keeps_doubles ? DType::float64 : DType::float32, {count}};
   values_.resize(shape.bytes());
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
-  PlanSpec spec{name(), shape, make_codec(codec_, shape), order_.front()->board, members_hash};
+  PlanSpec spec{name(), shape, make_codec(codec_, shape), members_.front().board, members_hash};
   spec.matrices = std::move(matrices);
   vector_ = std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role{.is_vector = true});
 }
@@ -115,8 +114,8 @@ Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request reque
     } catch (...) {
       error_ = std::current_exception();
     }
-    for (Member* each : order_) {
-      if (each != &member) each->done.raise();
+    for (Member& each : members_) {
+      if (&each != &member) each.done.raise();
     }
   }
   // A mix that fails may have applied some fragments, and leaves the other values as they were.

@@ -51,7 +51,7 @@ class Bucket {
   Tensor& vector();
   [[nodiscard]] bool is_sealed();
   /// Whether the member is the first of the sealed bucket.
-  [[nodiscard]] bool is_first(const Member& member) const noexcept { return &member == order_.front(); }
+  [[nodiscard]] bool is_first(const Member& member) const noexcept { return &member == &members_.front(); }
   void prepare_gossip();
 
   /// One member's part in an exchange, within the call that has begun on the member's `plan`. That call gets the
@@ -66,9 +66,8 @@ class Bucket {
 
   const Team& team_;
   std::string codec_;
-  std::mutex mutex_;  // This mutex guards members_ and vector_ until the bucket is sealed.
-  std::list<Member> members_;
-  std::vector<Member*> order_;
+  std::mutex mutex_;           // This mutex guards members_ and vector_ until the bucket is sealed.
+  std::list<Member> members_;  // They are in the order of the vector, once the bucket is sealed.
   std::vector<std::byte> values_;
   std::unique_ptr<Tensor> vector_;
 

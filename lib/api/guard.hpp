@@ -86,6 +86,12 @@ inline TensorSlot& slot_of(const goss_tensor* tensor) {
   own(*slot.comm);
   return slot;
 }
+/// Throws `argument` if the tensor has a call under way.
+inline Tensor& idle_tensor(const goss_tensor* tensor) {
+  const TensorSlot& slot = slot_of(tensor);
+  slot.comm->tensors().expect_idle(slot);
+  return *slot.tensor;
+}
 
 /// If the ranks are to survive a death, rank 0 warns of a launcher that is known to end all ranks then. `in_mpi` says
 /// that MPI_Init has been called.

@@ -32,28 +32,25 @@ void set_residual(Tensor& tensor, std::span<const float> values) {
 
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    const std::size_t count = slot.tensor->shape().count();
+    Tensor& idle = idle_tensor(tensor);
+    const std::size_t count = idle.shape().count();
     if (count == 0) return;
     HostView view;
     const std::span<float> residual(floats_at(view, &required(out, "out"), count), count);
-    slot.tensor->wait_for_exchange();
-    copy_residual(*slot.tensor, residual);
-    if (const Fragments* const parts = slot.tensor->fragments())
-      parts->add_residual(residual, StatePart(*slot.tensor).elements.offset);
+    idle.wait_for_exchange();
+    copy_residual(idle, residual);
+    if (const Fragments* const parts = idle.fragments()) parts->add_residual(residual, StatePart(idle).elements.offset);
     view.write_back();
   });
 }
 
 goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    const std::size_t count = slot.tensor->shape().count();
+    Tensor& idle = idle_tensor(tensor);
+    const std::size_t count = idle.shape().count();
     if (count == 0) return;
     HostView view;
-    set_residual(*slot.tensor, {floats_at(view, &required(residual, "residual"), count), count});
+    set_residual(idle, {floats_at(view, &required(residual, "residual"), count), count});
   });
 }
 
@@ -86,22 +83,17 @@ goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t byt
 }
 
 goss_status goss_tensor_reset(goss_tensor* tensor) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    Checkpoint(*slot.tensor).reset();
-  });
+  return guard([&] { Checkpoint(idle_tensor(tensor)).reset(); });
 }
 
 goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    const std::size_t count = slot.tensor->shape().count();
+    Tensor& idle = idle_tensor(tensor);
+    const std::size_t count = idle.shape().count();
     if (count > 0) required(moments, "moments");
     HostView view;
-    slot.tensor->expect_allowed(Refused::second_moments);
-    slot.tensor->plan().take_second_moments({floats_at(view, moments, count), count});
+    idle.expect_allowed(Refused::second_moments);
+    idle.plan().take_second_moments({floats_at(view, moments, count), count});
   });
 }
 

@@ -124,11 +124,7 @@ goss_tensor* tensor_of(goss_request* request) {
 }  // namespace
 
 goss_status goss_tensor_set_priority(goss_tensor* tensor, int priority) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    slot.tensor->plan().call().urgency.priority = priority;
-  });
+  return guard([&] { idle_tensor(tensor).plan().call().urgency.priority = priority; });
 }
 
 goss_status goss_allreduce(goss_tensor* tensor, void* data, goss_op op) {
@@ -195,19 +191,11 @@ goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request) {
 }
 
 goss_status goss_mix_flush(goss_tensor* tensor) {
-  return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    slot.tensor->set_flush(true);
-  });
+  return guard([&] { idle_tensor(tensor).set_flush(true); });
 }
 
 goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
-  return guard([&] {
-    const TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    required(due, "due") = slot.tensor->mix_is_due() ? 1 : 0;
-  });
+  return guard([&] { required(due, "due") = idle_tensor(tensor).mix_is_due() ? 1 : 0; });
 }
 
 goss_status goss_broadcast(goss_tensor* tensor, void* data, int root) {
@@ -244,11 +232,7 @@ goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
 }
 
 goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight) {
-  return guard([&] {
-    const TensorSlot& slot = slot_of(tensor);
-    slot.comm->tensors().expect_idle(slot);
-    required(weight, "weight") = slot.tensor->weight();
-  });
+  return guard([&] { required(weight, "weight") = idle_tensor(tensor).weight(); });
 }
 
 goss_status goss_wait(goss_request** request) {

@@ -1,4 +1,5 @@
 #include <optional>
+#include <utility>
 
 #include "lib/api/calls.hpp"
 
@@ -12,8 +13,6 @@ std::byte* data_of(const TensorSlot& slot, void* data) {
   if (slot.tensor->shape().count() > 0) required(static_cast<std::byte*>(data), "data");
   return static_cast<std::byte*>(data);
 }
-
-// The start functions check the arguments of a call and start it. collect() waits for its end.
 
 /// For a call that cannot be part of a step. `what`: its name.
 TensorSlot& slot_between_steps(goss_tensor* tensor, std::string_view what) {
@@ -41,7 +40,7 @@ void post(const Exchange& exchange, Form form) {
 }
 
 void make(const Exchange& exchange) {
-  if (exchange.slot.comm->try_at_once(exchange)) return;
+  if (exchange.op && exchange.slot.comm->try_at_once(exchange)) return;
   post(exchange, Form::blocking);
   exchange.slot.comm->wait(exchange.slot);
 }
@@ -92,29 +91,11 @@ Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Ar
   return {slot, static_cast<std::byte*>(arrays.out), op == GOSS_MEAN ? Op::mean : Op::sum};
 }
 
-void start_mix(goss_tensor* tensor, void* data, Form form) {
+Exchange mix_of(goss_tensor* tensor, void* data) {
   TensorSlot& slot = slot_of(tensor);
   std::byte* values = data_of(slot, data);
   note_call(slot, Use::mix);
-  slot.comm->post({slot, values, std::nullopt}, form);
-}
-
-void start_broadcast(goss_tensor* tensor, void* data, int root) {
-  TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");
-  std::byte* values = data_of(slot, data);
-  slot.tensor->expect_allowed(Refused::broadcast);
-  if (root < 0 || root >= slot.comm->team().size) {
-    fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->team().size - 1);
-  }
-  slot.comm->start(slot, "broadcast", Form::blocking, [&] {
-    slot.tensor->wait_for_exchange();
-    return slot.tensor->plan().broadcast(slot.open(values), root);
-  });
-}
-
-void collect(goss_tensor* tensor) {
-  TensorSlot& slot = slot_of(tensor);
-  slot.comm->wait(slot);
+  return {slot, values, std::nullopt};
 }
 
 goss_tensor* tensor_of(goss_request* request) {
@@ -176,16 +157,13 @@ goss_status goss_tensor_wait(goss_tensor* tensor) {
 }
 
 goss_status goss_mix(goss_tensor* tensor, void* data) {
-  return guard([&] {
-    start_mix(tensor, data, Form::blocking);
-    collect(tensor);
-  });
+  return guard([&] { make(mix_of(tensor, data)); });
 }
 
 goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request) {
   return guard([&] {
     required(request, "request");
-    start_mix(tensor, data, Form::non_blocking);
+    post(mix_of(tensor, data), Form::non_blocking);
     *request = request_of(tensor);
   });
 }
@@ -200,8 +178,17 @@ goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
 
 goss_status goss_broadcast(goss_tensor* tensor, void* data, int root) {
   return guard([&] {
-    start_broadcast(tensor, data, root);
-    collect(tensor);
+    TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");
+    std::byte* values = data_of(slot, data);
+    slot.tensor->expect_allowed(Refused::broadcast);
+    if (root < 0 || root >= slot.comm->team().size) {
+      fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->team().size - 1);
+    }
+    slot.comm->start(slot, "broadcast", Form::blocking, [&] {
+      slot.tensor->wait_for_exchange();
+      return slot.tensor->plan().broadcast(slot.open(values), root);
+    });
+    slot.comm->wait(slot);
   });
 }
 
@@ -213,7 +200,7 @@ goss_status goss_push(goss_tensor* tensor, void* data) {
     slot.tensor->prepare_mailbox();
     note_call(slot, Use::push);
     slot.comm->start(slot, "push", Form::blocking, [&] { return slot.tensor->push(slot.open(model)); });
-    collect(tensor);
+    slot.comm->wait(slot);
   });
 }
 
@@ -226,7 +213,7 @@ goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
     note_call(slot, Use::push);
     int count = 0;
     slot.comm->start(slot, "pull", Form::blocking, [&] { return slot.tensor->pull(slot.open(model), count); });
-    collect(tensor);
+    slot.comm->wait(slot);
     if (messages != nullptr) *messages = count;
   });
 }
@@ -238,9 +225,8 @@ goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight) {
 goss_status goss_wait(goss_request** request) {
   return guard([&] {
     if (required(request, "request") == nullptr) return;
-    goss_tensor* tensor = tensor_of(*request);
-    *request = nullptr;
-    collect(tensor);
+    TensorSlot& slot = slot_of(tensor_of(std::exchange(*request, nullptr)));
+    slot.comm->wait(slot);
   });
 }
 

@@ -65,6 +65,11 @@ inline std::string_view text_of(const char* text) noexcept {
   return text == nullptr ? "" : text;
 }
 
+/// Host memory with the `count` floats at `data`.
+inline float* floats_at(HostView& view, const float* data, std::size_t count) {
+  return reinterpret_cast<float*>(view.open(const_cast<float*>(data), count * sizeof(float)));
+}
+
 /// Throws `argument` in a process that was forked from the communicator's.
 inline Communicator& own(Communicator& comm) {
   if (comm.is_of_parent()) {

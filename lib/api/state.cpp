@@ -1,8 +1,7 @@
-// Functions on tensors and codecs in which no other rank takes part.
+// Functions on tensors in which no other rank takes part.
 #include <algorithm>
 #include <cmath>
 
-#include "lib/api/codec_apply.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/fragments.hpp"
@@ -10,11 +9,6 @@
 using namespace gossamer;
 
 namespace {
-
-/// Host memory with the `count` floats at `data`.
-float* floats_at(HostView& view, const float* data, std::size_t count) {
-  return reinterpret_cast<float*>(view.open(const_cast<float*>(data), count * sizeof(float)));
-}
 
 void set_residual(Tensor& tensor, std::span<const float> values) {
   tensor.expect_allowed(Refused::set_residual);
@@ -94,24 +88,5 @@ goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments
     HostView view;
     idle.expect_allowed(Refused::second_moments);
     idle.plan().take_second_moments({floats_at(view, moments, count), count});
-  });
-}
-
-goss_status goss_codec_apply(const char* codec, const float* in, float* out, int ndim, const size_t* dims,
-                             uint64_t seed, size_t* payload_bytes) {
-  return guard([&] {
-    const Shape shape = shape_of(GOSS_FLOAT32, ndim, dims);
-    const std::size_t count = shape.count();
-    if (count > 0) {
-      required(in, "in");
-      required(out, "out");
-    }
-    HostView input;
-    HostView output;
-    const std::span<const float> values(floats_at(input, in, count), count);
-    const std::span<float> result(floats_at(output, out, count), count);
-    const std::size_t bytes = apply_codec(&required(codec, "codec"), values, result, shape, seed);
-    output.write_back();
-    required(payload_bytes, "payload_bytes") = bytes;
   });
 }

@@ -63,24 +63,20 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
 TensorSlot& Communicator::create_tensor(Registration wanted) {
   TeamCall call(*team_, wanted.name);
   registrar_->check_name(wanted.name);  // The other ranks hear nothing of a name that is in use.
-  std::vector<Registration> all;
-  all.push_back(std::move(wanted));
-  return *add_tensors(call, std::move(all)).front();
+  return *add_tensors(call, {&wanted, 1}).front();
 }
 
 std::vector<TensorSlot*> Communicator::create_tensors(std::vector<Registration> wanted) {
   TeamCall call(*team_, CallHeader::Kind::registration);
-  return add_tensors(call, std::move(wanted));
+  return add_tensors(call, wanted);
 }
 
 TensorSlot& Communicator::create_sharded(Registration wanted) {
   TeamCall call(*team_, CallHeader::Kind::sharded_registration);
-  std::vector<Registration> all;
-  all.push_back(std::move(wanted));
-  return *add_tensors(call, std::move(all)).front();
+  return *add_tensors(call, {&wanted, 1}).front();
 }
 
-std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::vector<Registration> wanted) {
+std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::span<Registration> wanted) {
   std::vector<std::unique_ptr<Tensor>> tensors = registrar_->make_tensors(call, wanted);
   std::vector<TensorSlot*> slots;
   for (std::size_t i = 0; i < tensors.size(); ++i) {

@@ -120,7 +120,7 @@ class Communicator {
   void collect(TensorSlot& slot, ProgramStream* stream = nullptr);
 
  private:
-  std::vector<TensorSlot*> add_tensors(TeamCall& call, std::vector<Registration> wanted);
+  std::vector<TensorSlot*> add_tensors(TeamCall& call, std::span<Registration> wanted);
   void dispose(std::unique_ptr<TensorSlot> slot);
 
   // Members are destroyed in reverse order, and the tensors refer to the team.

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::size_t kLongestBundled = 4096;  // To copy more elements takes as long as messages of their own.
 
-std::vector<std::shared_ptr<HostBoard>> boards_for(TeamCall& call, const std::vector<Registration>& wanted) {
+std::vector<std::shared_ptr<HostBoard>> boards_for(TeamCall& call, std::span<const Registration> wanted) {
   if (!call.team().host || wanted.empty()) return std::vector<std::shared_ptr<HostBoard>>(wanted.size());
   std::vector<HostBoard::Layout> layouts;
   for (const Registration& each : wanted) {
@@ -73,7 +73,7 @@ void Registrar::free_name(const std::string& name) {
 
 // ---- Registered tensors ---------------------------------------------------------------------------------------------
 
-std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std::vector<Registration>& wanted,
+std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std::span<Registration> wanted,
                                                              bool are_alike) {
   try {
     for (Registration& each : wanted) prepare(each);

@@ -32,7 +32,7 @@ class Registrar {
   void free_name(const std::string& name);
   /// Collective. Makes all tensors or, if it throws, none. `are_alike` says that the ranks need not compare their
   /// tensors.
-  std::vector<std::unique_ptr<Tensor>> make_tensors(TeamCall& call, std::vector<Registration>& wanted,
+  std::vector<std::unique_ptr<Tensor>> make_tensors(TeamCall& call, std::span<Registration> wanted,
                                                     bool are_alike = false);
 
   /// Makes a tensor for all-reduces without a registered tensor. Throws `argument` for a wrong codec.

@@ -79,12 +79,12 @@ void expect_same_tensor(TeamCall& call, const Registration* wanted) {
 
 }  // namespace
 
-void expect_no_refusal(const std::vector<Registration>& wanted) {
+void expect_no_refusal(std::span<const Registration> wanted) {
   std::ranges::for_each(wanted, expect_accepted);
 }
 
 /// The ranks compare a hash. If the hashes differ, the ranks go through their tensors one by one.
-void compare_registrations(TeamCall& call, const std::vector<Registration>& wanted) {
+void compare_registrations(TeamCall& call, std::span<const Registration> wanted) {
   struct Summary {
     std::uint64_t tensors = 0;
     std::uint64_t hash = 0;

@@ -1,7 +1,7 @@
 #pragma once
 
+#include <span>
 #include <string>
-#include <vector>
 
 #include "compress/codec.hpp"
 #include "lib/state/matrices.hpp"
@@ -27,10 +27,10 @@ struct Registration {
 };
 
 /// Throws `argument` for the first tensor that this rank cannot register.
-void expect_no_refusal(const std::vector<Registration>& wanted);
+void expect_no_refusal(std::span<const Registration> wanted);
 
 /// Collective. Returns if all ranks register the same tensors, and can do so. Otherwise all ranks throw, and the
 /// message names the first difference.
-void compare_registrations(TeamCall& call, const std::vector<Registration>& wanted);
+void compare_registrations(TeamCall& call, std::span<const Registration> wanted);
 
 }  // namespace gossamer

@@ -65,21 +65,17 @@ std::vector<std::byte> SavedState::for_newcomer(Bytes gossip) const {
   Header header = header_;
   header.residual_count = 0;
   header.gossip_count = gossip_floats;
-  ByteWriter writer(bytes);
-  writer.put(header);
-  writer.put(origin_.value());
-  writer.put_bytes(codec_);
-  writer.put_bytes(gossip);
-  writer.put(checksum_of(writer.written()));
+  const Bytes floats[] = {codec_, gossip};
+  write(bytes, header, origin_.value(), floats, Checksum::with);
   return bytes;
 }
 
-void SavedState::write(MutableBytes out, const Header& header, const Origin& origin,
-                       std::span<const std::span<const float>> floats, Checksum checksum) {
+void SavedState::write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats,
+                       Checksum checksum) {
   ByteWriter writer(out);
   writer.put(header);
   writer.put(origin);
-  for (const std::span<const float> each : floats) writer.put_bytes(std::as_bytes(each));
+  for (const Bytes each : floats) writer.put_bytes(each);
   writer.put(checksum == Checksum::with ? checksum_of(writer.written()) : 0);
 }
 

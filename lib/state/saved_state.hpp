@@ -93,8 +93,8 @@ class SavedState {
     return sizeof(Header) + sizeof(Origin) + floats * sizeof(float) + sizeof(std::uint64_t);
   }
   /// Writes a state. `floats`: the residual, the codec's memory, gossip's.
-  static void write(MutableBytes out, const Header& header, const Origin& origin,
-                    std::span<const std::span<const float>> floats, Checksum checksum);
+  static void write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats,
+                    Checksum checksum);
   static std::uint64_t fingerprint(const StateOwner& owner);
 
  private:

@@ -143,13 +143,13 @@ void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
   Plan& plan = tensor_.plan();
   std::vector<float> of_all(saves_all_elements() ? part_.elements.count : 0);
   if (!of_all.empty()) copy_residual(tensor_, of_all);
-  std::vector<std::span<const float>> floats = {of_all.empty() ? part_.residual : of_all};
+  std::vector<Bytes> floats = {std::as_bytes(of_all.empty() ? part_.residual : std::span(of_all))};
   const std::vector<std::span<float>> of_codec = codec_memory();
-  floats.insert(floats.end(), of_codec.begin(), of_codec.end());
+  for (const std::span<float> each : of_codec) floats.push_back(std::as_bytes(each));
   const Gossip* const gossip = mixed_.gossip();
   Fragments* const parts = own_fragments();
   const std::vector<std::span<float>> of_gossip = parts != nullptr ? parts->state_to_save() : gossip_memory();
-  floats.insert(floats.end(), of_gossip.begin(), of_gossip.end());
+  for (const std::span<float> each : of_gossip) floats.push_back(std::as_bytes(each));
   const SavedState::Header header{
       .owner = SavedState::fingerprint({.name = plan.name(), .shape = plan.shape(), .codec = plan.registered_codec()}),
       .calls = state.progress.calls,
@@ -158,7 +158,7 @@ void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
       .mixes = plan.progress().mixes,
       .rounds = mixed_.plan().progress().rounds,
       .mailbox = tensor_.mailbox() != nullptr ? tensor_.mailbox()->state() : Asynchronous::State(),
-      .residual_count = floats.front().size(),
+      .residual_count = floats.front().size() / sizeof(float),
       .codec_count = floats_in(of_codec),
       .gossip_count = floats_in(of_gossip),
       .gossip = gossip != nullptr ? gossip->state_fingerprint() : 0};

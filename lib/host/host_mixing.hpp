@@ -12,17 +12,17 @@ namespace gossamer {
 /// although all hosts count the same in their graph.
 class HostMixing {
  public:
-  /// `hosts`: their graph, by their numbers in `group`.
+  /// `hosts`: their graph, by their numbers in `group`. The group must outlive this object.
   HostMixing(Topology hosts, const HostGroup& group);
 
   [[nodiscard]] const Topology& hosts() const noexcept { return hosts_; }
   /// Number of this rank's host.
-  [[nodiscard]] int host() const noexcept { return static_cast<int>(host_); }
+  [[nodiscard]] int host() const noexcept { return static_cast<int>(group_.host); }
   /// By host: the rank that has this rank's place there. Empty if the smallest host has no such place: then this rank
   /// exchanges no messages.
   [[nodiscard]] std::span<const int> partners() const noexcept { return partners_; }
   /// The part of its ranks that mix, on this rank's host.
-  [[nodiscard]] double mixing_part() const noexcept { return part_of(host_); }
+  [[nodiscard]] double mixing_part() const noexcept { return part_of(group_.host); }
 
   /// This rank's row and column of the mixing matrix between all ranks.
   [[nodiscard]] Neighbourhood at(std::uint64_t round) const;
@@ -33,18 +33,14 @@ class HostMixing {
   [[nodiscard]] bool keeps_up_with(const Topology& ranks) const;
 
  private:
-  [[nodiscard]] bool even() const noexcept;
   [[nodiscard]] double part_of(std::size_t host) const noexcept;
   /// The host's row of the mixing matrix between hosts. `hosts` has all rows of their graph.
   [[nodiscard]] Neighbourhood row_of(const Topology& hosts, std::size_t host, std::uint64_t round) const;
   [[nodiscard]] std::vector<Edge> spread(const std::vector<Edge>& hosts, double own) const;
 
   Topology hosts_;
-  std::size_t host_;
-  int rank_;
-  std::size_t sharing_;
+  const HostGroup& group_;
   std::vector<int> partners_;
-  std::vector<std::vector<int>> ranks_of_;  // by host
 };
 
 }  // namespace gossamer

@@ -176,11 +176,11 @@ bool HostBoard::show(const std::byte* data, std::size_t bytes) {
 
 std::span<std::byte* const> HostBoard::find_data(const std::byte* data) {
   data_by_place_.clear();
-  const std::uint64_t region = head(group().ranks.digit, gathered_).data.region;
+  const SharedArrays::Address mine = head(group().ranks.digit, gathered_).data;
   for (std::size_t place = 0; place < size(); ++place) {
     const SharedArrays::Address& theirs = head(place, gathered_).data;
-    if (theirs.region != region) return {};
-    data_by_place_.push_back(ranks_.arrays().find(data, place, theirs.offset));
+    if (theirs.region != mine.region) return {};
+    data_by_place_.push_back(ranks_.arrays().find(data - mine.offset, place, theirs.offset));
   }
   return data_by_place_;
 }

@@ -44,25 +44,20 @@ void SharedArrays::remove(const std::byte* array, bool stays) {
   regions_.erase(found);
 }
 
-SharedArrays::Regions::const_iterator SharedArrays::around(const std::byte* data) const {
-  const auto next = regions_.upper_bound(data);
-  if (next == regions_.begin()) return regions_.end();
-  const auto found = std::prev(next);
-  return data < found->first + found->second.bytes ? found : regions_.end();
-}
-
 SharedArrays::Address SharedArrays::address_of(const std::byte* data, std::size_t bytes) const {
   const std::lock_guard lock(mutex_);
-  const auto found = around(data);
-  if (found == regions_.end()) return {};
-  const auto offset = static_cast<std::size_t>(data - found->first);
-  if (bytes > found->second.bytes - offset) return {};
-  return {found->second.number, offset};
+  const auto next = regions_.upper_bound(data);
+  if (next == regions_.begin()) return {};
+  const auto& [array, region] = *std::prev(next);
+  if (data >= array + region.bytes) return {};
+  const auto offset = static_cast<std::size_t>(data - array);
+  if (bytes > region.bytes - offset) return {};
+  return {region.number, offset};
 }
 
-std::byte* SharedArrays::find(const std::byte* data, std::size_t place, std::uint64_t offset) const {
+std::byte* SharedArrays::find(const std::byte* array, std::size_t place, std::uint64_t offset) const {
   const std::lock_guard lock(mutex_);
-  const Region& region = around(data)->second;
+  const Region& region = regions_.at(array);
   return region.memory->data() + place * distance(region.bytes) + offset;
 }
 

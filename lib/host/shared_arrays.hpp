@@ -36,8 +36,8 @@ class SharedArrays {
 
   /// Of this rank's data.
   [[nodiscard]] Address address_of(const std::byte* data, std::size_t bytes) const;
-  /// Where the rank at `place` has data at `offset` of its array, in the same region as this rank's `data`.
-  [[nodiscard]] std::byte* find(const std::byte* data, std::size_t place, std::uint64_t offset) const;
+  /// Where the rank at `place` has data at `offset` of its array, in the same region as this rank's `array`.
+  [[nodiscard]] std::byte* find(const std::byte* array, std::size_t place, std::uint64_t offset) const;
 
  private:
   struct Region {
@@ -45,12 +45,9 @@ class SharedArrays {
     std::unique_ptr<SharedRegion> memory;
     std::size_t bytes;  // of each array
   };
-  using Regions = std::map<const std::byte*, Region>;
-  /// The region of the array in which `data` lie; end() if there is none. With mutex_ locked.
-  [[nodiscard]] Regions::const_iterator around(const std::byte* data) const;
 
   mutable std::mutex mutex_;
-  Regions regions_;  // by this rank's array
+  std::map<const std::byte*, Region> regions_;  // by this rank's array
   std::uint64_t last_ = 0;
 };
 

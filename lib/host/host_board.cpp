@@ -58,9 +58,7 @@ std::byte* HostBoard::slot(std::size_t place, std::size_t step) const noexcept {
 // ---- Waiting -------------------------------------------------------------------------------------------------------
 
 std::size_t HostBoard::first_missing(const Awaited& awaited) const noexcept {
-  const auto late = [&](std::size_t place) {
-    return awaited.counters.of(place).load(std::memory_order_acquire) < awaited.count;
-  };
+  const auto late = [&](std::size_t place) { return awaited.is_late(place); };
   const Places places = awaited.places;
   const auto next = std::ranges::upper_bound(places, group().ranks.digit);
   if (const auto found = std::find_if(next, places.end(), late); found != places.end()) return *found;
@@ -122,7 +120,7 @@ void HostBoard::show_with_record(Bytes values) const noexcept {
 
 HostBoard::Awaited HostBoard::show_record(Bytes own) {
   const std::uint64_t call = gathered_ + 1;
-  const Awaited awaited{{reinterpret_cast<std::byte*>(&head(0, call).calls), layout_.head_distance()}, all_, call};
+  const Awaited awaited{&head(0, call).calls, layout_.head_distance(), all_, call};
   if (!std::exchange(is_shown_, true)) {
     Head& mine = head(group().ranks.digit, call);
     mine.data = std::exchange(data_, {});
@@ -154,7 +152,7 @@ bool HostBoard::try_to_gather(Bytes own, Bytes values, FunctionRef<bool(Bytes)> 
   int looks = 0;
   for (std::size_t place = 0; place < size(); ++place) {
     if (place == group().ranks.digit) continue;
-    while (awaited.counters.of(place).load(std::memory_order_acquire) < awaited.count) {
+    while (awaited.is_late(place)) {
       if (++looks > kLooksWithoutEngine) return false;
     }
     prefetch_for_reading(values_of(place, awaited.count, values.size()));
@@ -189,13 +187,13 @@ std::span<std::byte* const> HostBoard::find_data(const std::byte* data) {
 
 Task HostBoard::begin_step(Call& call, std::size_t step, Places readers) {
   if (may_begin_step(step)) return {};
-  return reach(call, {counters(kLast), readers, first_step_ + step + 1 - layout_.slots});
+  return reach(call, stage_ended(kLast, readers, first_step_ + step + 1 - layout_.slots));
 }
 
 void HostBoard::end_stage(std::size_t stage, std::size_t step) noexcept {
   end_unawaited_stage(stage, step);
   if (group().caches.size() > 1) return ranks_.wake_sleepers();  // Ranks then wait for some of the others only.
-  wake_for({counters(stage), all_, first_step_ + step + 1});
+  wake_for(stage_ended(stage, all_, first_step_ + step + 1));
 }
 
 void HostBoard::end_unawaited_stage(std::size_t stage, std::size_t step) const noexcept {
@@ -203,11 +201,11 @@ void HostBoard::end_unawaited_stage(std::size_t stage, std::size_t step) const n
 }
 
 Task HostBoard::reach(Call& call, std::size_t stage, std::size_t step, Places places) {
-  return reach(call, {counters(stage), places, first_step_ + step + 1});
+  return reach(call, stage_ended(stage, places, first_step_ + step + 1));
 }
 
-HostBoard::Counters HostBoard::counters(std::size_t stage) const noexcept {
-  return {reinterpret_cast<std::byte*>(&progress(0).steps[stage]), sizeof(Progress)};
+HostBoard::Awaited HostBoard::stage_ended(std::size_t stage, Places places, std::uint64_t times) const noexcept {
+  return {&progress(0).steps[stage], sizeof(Progress), places, times};
 }
 
 bool HostBoard::all_finite() const noexcept {

@@ -113,23 +113,21 @@ class HostBoard final : private ProgressHandler {
   [[nodiscard]] bool all_finite() const noexcept;
 
  private:
-  /// A counter of each rank.
-  struct Counters {
-    std::byte* first = nullptr;
-    std::size_t distance = 0;
-    [[nodiscard]] std::atomic<std::uint64_t>& of(std::size_t place) const noexcept {
-      return *reinterpret_cast<std::atomic<std::uint64_t>*>(first + place * distance);
+  /// A rank waits until the counters of the ranks at `places` are at least `count`.
+  struct Awaited {
+    const void* first = nullptr;  ///< This is the counter of place 0.
+    std::size_t distance = 0;     ///< The counter of the next place lies so many bytes further.
+    Places places;
+    std::uint64_t count = 0;
+
+    [[nodiscard]] bool is_late(std::size_t place) const noexcept {
+      const std::byte* const counter = static_cast<const std::byte*>(first) + place * distance;
+      return reinterpret_cast<const std::atomic<std::uint64_t>*>(counter)->load(std::memory_order_acquire) < count;
     }
   };
 
   [[nodiscard]] std::size_t size() const noexcept { return group().ranks.size; }
-  [[nodiscard]] Counters counters(std::size_t stage) const noexcept;
-  /// What a rank waits for: counters that are at least `count`.
-  struct Awaited {
-    Counters counters;
-    Places places;
-    std::uint64_t count = 0;
-  };
+  [[nodiscard]] Awaited stage_ended(std::size_t stage, Places places, std::uint64_t times) const noexcept;
   /// The first place after this rank's whose counter is too low; size() if there is none. So a rank that has left is
   /// named by the one before it, a neighbour whom it has told so.
   [[nodiscard]] std::size_t first_missing(const Awaited& awaited) const noexcept;

@@ -272,30 +272,21 @@ LinkKind kind_of(const Place& a, const Place& b) {
   return std::minmax(std::pair(a.host, near ? a.numa : 0), std::pair(b.host, near ? b.numa : 0));
 }
 
-Link best_link(const std::vector<Link>& links) {
-  Link best = links.front();
-  for (const Link& link : links) {
-    best.latency_seconds = std::min(best.latency_seconds, link.latency_seconds);
-    best.bytes_per_second = std::max(best.bytes_per_second, link.bytes_per_second);
-  }
-  return best;
-}
-
 /// Each link counts as the best one measured of its kind, since disturbances can only make a measurement worse. A
 /// sample of the links between hosts could not tell racks from noise, so only its median counts.
 Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured, const Tournaments& rounds) {
   const auto place = [&](int rank) -> const Place& { return places[static_cast<std::size_t>(rank)]; };
-  std::map<LinkKind, std::vector<Link>> kinds;
+  std::map<LinkKind, Link> best;
   std::vector<Link> within;
   std::vector<Link> between;
   for (const Measurement& each : measured) {
     const Place& a = place(each.rank);
     const Place& b = place(each.peer);
-    kinds[kind_of(a, b)].push_back(each.link);
+    Link& so_far = best.try_emplace(kind_of(a, b), each.link).first->second;
+    so_far.latency_seconds = std::min(so_far.latency_seconds, each.link.latency_seconds);
+    so_far.bytes_per_second = std::max(so_far.bytes_per_second, each.link.bytes_per_second);
     (a.host == b.host ? within : between).push_back(each.link);
   }
-  std::map<LinkKind, Link> best;
-  for (const auto& [kind, links] : kinds) best.emplace(kind, best_link(links));
   const Link typical = between.empty() ? kAssumedBetweenHosts : median_link(between);
   Links links(places, within.empty() ? kAssumedWithinHost : median_link(within), typical);
   for (const Measurement& each : measured) {

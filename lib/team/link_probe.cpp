@@ -299,15 +299,6 @@ Links links_of(std::span<const Place> places, const std::vector<Measurement>& me
   return links;
 }
 
-void measure_own_links(Endpoint& endpoint, const Engine::Options& options, const std::vector<int>& partners,
-                       Probes& probes) {
-  Engine engine(endpoint, nullptr, options);
-  Call call(engine, "all ranks");
-  call.begin("measuring the links", {});
-  Prober prober(call, options.rank, probes);
-  engine.run(call, prober.run(partners));
-}
-
 }  // namespace
 
 // With an even number of members the last one stays outside the circle. In round r those members of the circle meet
@@ -335,11 +326,14 @@ Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const 
                                   .timeout_seconds = config.timeout_seconds,
                                   .progress_thread = false,
                                   .tag_salt = tag_salt};
-    measure_own_links(*connections.endpoint, options, partners, probes);
+    Engine engine(*connections.endpoint, nullptr, options);
+    Call call(engine, "all ranks");
+    call.begin("measuring the links", {});
+    Prober prober(call, options.rank, probes);
+    engine.run(call, prober.run(partners));
   });
   std::vector<Measurement> measured;
-  for (const std::vector<std::byte>& blob :
-       gather_blobs(bootstrap, std::as_bytes(std::span(std::as_const(probes.found))))) {
+  for (const Blob& blob : gather_blobs(bootstrap, std::as_bytes(std::span(probes.found)))) {
     ByteReader reader(blob);
     while (reader.remaining() > 0) measured.push_back(reader.get<Measurement>());
   }

@@ -1,6 +1,7 @@
 #include "lib/team/greeting.hpp"
 
 #include <algorithm>
+#include <deque>
 #include <vector>
 
 #include "base/deadline.hpp"
@@ -8,11 +9,17 @@
 namespace gossamer {
 namespace {
 
-/// The greetings to and from one neighbour.
+/// The greetings to and from one neighbour. A tag is the complement of the sender's rank.
 struct Greeting {
-  int neighbour = -1;
-  Transfer out;
-  Transfer in;
+  Greeting(Endpoint& own, int rank, int peer) : endpoint(own), neighbour(peer) {
+    endpoint.receive(peer, ~static_cast<std::uint64_t>(peer), {}, in);
+    endpoint.send(peer, ~static_cast<std::uint64_t>(rank), {}, out);
+  }
+  ~Greeting() {
+    endpoint.abandon(in);
+    endpoint.abandon(out);
+  }
+  Greeting(Greeting&&) = delete;
 
   [[nodiscard]] bool under_way() const noexcept {
     return out.state == Transfer::State::pending || in.state == Transfer::State::pending;
@@ -20,65 +27,44 @@ struct Greeting {
   [[nodiscard]] bool failed() const noexcept {
     return !under_way() && (out.status != Status::ok || in.status != Status::ok);
   }
+
+  Endpoint& endpoint;
+  int neighbour;
+  Transfer out;
+  Transfer in;
 };
 
-class Greetings {
- public:
-  Greetings(const Connections& connections, std::span<const int> neighbours)
-      : connections_(connections), all_(neighbours.size()) {
-    for (std::size_t i = 0; i < all_.size(); ++i) {
-      all_[i].neighbour = neighbours[i];
-      endpoint().receive(neighbours[i], tag_of(neighbours[i]), {}, all_[i].in);
-      endpoint().send(neighbours[i], tag_of(connections.context.rank), {}, all_[i].out);
-    }
+void sleep_until_news(const Connections& connections, const Deadline& deadline) {
+  FailureDetector* const detector = connections.detector.get();
+  std::vector<pollfd> ready = {{connections.endpoint->event_fd(), POLLIN, 0}};
+  if (detector != nullptr) {
+    if (const std::optional<Failure> failure = detector->poll()) throw Error(failure->status, failure->sentence);
+    ready.push_back({detector->wait_fd(), POLLIN, 0});
   }
-  ~Greetings() {
-    for (Greeting& greeting : all_) {
-      endpoint().abandon(greeting.in);
-      endpoint().abandon(greeting.out);
-    }
+  constexpr double kTurnSeconds = 0.1;
+  wait_for(ready, std::min(deadline.remaining_seconds(), kTurnSeconds));
+}
+
+/// Returns a greeting that has failed or is still under way when the time is over, or null if there is none.
+const Greeting* await_greetings(const Connections& connections, const std::deque<Greeting>& all, Deadline deadline) {
+  for (;;) {
+    const auto failed = std::ranges::find_if(all, &Greeting::failed);
+    if (failed != all.end()) return &*failed;
+    const auto missing = std::ranges::find_if(all, &Greeting::under_way);
+    if (missing == all.end()) return nullptr;
+    if (deadline.expired()) return &*missing;
+    if (!connections.endpoint->progress() && connections.endpoint->arm()) sleep_until_news(connections, deadline);
   }
-  Greetings(const Greetings&) = delete;
-  Greetings& operator=(const Greetings&) = delete;
-
-  /// The neighbour whose greetings are still under way when the time is over, or have failed; null if there is none.
-  const Greeting* await(const Deadline& deadline) {
-    for (;;) {
-      const auto failed = std::ranges::find_if(all_, &Greeting::failed);
-      if (failed != all_.end()) return &*failed;
-      const auto missing = std::ranges::find_if(all_, &Greeting::under_way);
-      if (missing == all_.end()) return nullptr;
-      if (deadline.expired()) return &*missing;
-      if (!endpoint().progress() && endpoint().arm()) sleep(deadline);
-    }
-  }
-
- private:
-  static std::uint64_t tag_of(int sender) noexcept { return ~static_cast<std::uint64_t>(sender); }
-  [[nodiscard]] Endpoint& endpoint() const noexcept { return *connections_.endpoint; }
-
-  void sleep(const Deadline& deadline) const {
-    FailureDetector* const detector = connections_.detector.get();
-    std::vector<pollfd> ready = {{endpoint().event_fd(), POLLIN, 0}};
-    if (detector != nullptr) {
-      if (const std::optional<Failure> failure = detector->poll()) throw Error(failure->status, failure->sentence);
-      ready.push_back({detector->wait_fd(), POLLIN, 0});
-    }
-    constexpr double kTurnSeconds = 0.1;
-    wait_for(ready, std::min(deadline.remaining_seconds(), kTurnSeconds));
-  }
-
-  const Connections& connections_;
-  std::vector<Greeting> all_;
-};
+}
 
 }  // namespace
 
 void greet(const Connections& connections, std::span<const int> neighbours, double timeout_seconds) {
-  Greetings greetings(connections, neighbours);
-  const Greeting* const missing = greetings.await(Deadline::in(timeout_seconds));
-  if (missing == nullptr) return;
   const EndpointContext& context = connections.context;
+  std::deque<Greeting> greetings;
+  for (const int neighbour : neighbours) greetings.emplace_back(*connections.endpoint, context.rank, neighbour);
+  const Greeting* const missing = await_greetings(connections, greetings, Deadline::in(timeout_seconds));
+  if (missing == nullptr) return;
   const std::string what = missing->failed() ? "their transport's connection failed"
                                              : sentence("no message came within ", timeout_seconds, " s");
   const Status status = missing->failed() ? Status::system : Status::timeout;

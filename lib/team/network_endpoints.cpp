@@ -1,5 +1,7 @@
 #include "lib/team/network_endpoints.hpp"
 
+#include "base/blob.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -16,17 +18,13 @@ NetworkEndpoints::NetworkEndpoints(int rank, std::vector<std::unique_ptr<Endpoin
 
 /// The number of routes, the routes, then of each endpoint the length and the bytes of its address.
 std::vector<std::byte> NetworkEndpoints::address() const {
-  std::vector<std::vector<std::byte>> parts;
-  std::size_t size = sizeof(std::uint64_t) + routes_.size() * sizeof(Route);
-  for (const auto& endpoint : endpoints_)
-    size += sizeof(std::uint64_t) + parts.emplace_back(endpoint->address()).size();
-  std::vector<std::byte> bytes(size);
-  ByteWriter writer(bytes);
-  writer.put(std::uint64_t{routes_.size()});
-  for (const auto& [peer, network] : routes_) writer.put(Route{peer, static_cast<std::uint32_t>(network)});
-  for (const std::vector<std::byte>& part : parts) {
-    writer.put(std::uint64_t{part.size()});
-    writer.put_bytes(part);
+  Blob bytes;
+  append(bytes, std::uint64_t{routes_.size()});
+  for (const auto& [peer, network] : routes_) append(bytes, Route{peer, static_cast<std::uint32_t>(network)});
+  for (const auto& endpoint : endpoints_) {
+    const Blob part = endpoint->address();
+    append(bytes, std::uint64_t{part.size()});
+    append_bytes(bytes, part);
   }
   return bytes;
 }

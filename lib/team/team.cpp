@@ -1,7 +1,7 @@
 #include "lib/team/team.hpp"
 
 #include <algorithm>
-#include <iterator>
+#include <set>
 
 #include "gossamer/gossamer.h"
 #include "lib/gossip/survivors.hpp"
@@ -78,26 +78,23 @@ bool Team::is_on_this_host(int other) const noexcept {
 }
 
 std::vector<int> Team::neighbours() const {
-  std::vector<int> ranks = topology->neighbours(rank);
+  const std::vector<int> in_graph = topology->neighbours(rank);
+  std::set<int> ranks(in_graph.begin(), in_graph.end());
   if (host) {
-    for (const RankDimension& dimension : host->group().between) {
-      std::ranges::copy(dimension.peers, std::back_inserter(ranks));
-    }
+    for (const RankDimension& each : host->group().between) ranks.insert(each.peers.begin(), each.peers.end());
   }
   if (host_mixing && !host_mixing->partners().empty()) {
     for (const int other : host_mixing->hosts().neighbours(host_mixing->host())) {
-      ranks.push_back(host_mixing->partners()[static_cast<std::size_t>(other)]);
+      ranks.insert(host_mixing->partners()[static_cast<std::size_t>(other)]);
     }
   }
   if (gossip.is_isotropic) {
     const Proxies proxies(*this, host && (host->group().hosts > 1 || config.node == Node::on));
-    ranks.insert(ranks.end(), proxies.own.begin(), proxies.own.end());
-    ranks.insert(ranks.end(), proxies.owners().begin(), proxies.owners().end());
+    ranks.insert(proxies.own.begin(), proxies.own.end());
+    ranks.insert(proxies.owners().begin(), proxies.owners().end());
   }
-  std::erase(ranks, rank);
-  std::ranges::sort(ranks);
-  ranks.erase(std::unique(ranks.begin(), ranks.end()), ranks.end());
-  return ranks;
+  ranks.erase(rank);
+  return {ranks.begin(), ranks.end()};
 }
 
 std::string Team::describe() const {

@@ -13,7 +13,13 @@ class Fabric {
  public:
   Fabric(std::span<const RdmaReport> reports, std::span<const Place> places);
 
-  [[nodiscard]] RdmaChoice choice_of(int rank) const;
+  [[nodiscard]] RdmaPlan plan_of(int rank) const;
+  [[nodiscard]] bool is_used() const {
+    return std::ranges::any_of(pairs_, [this](const Pair& pair) { return works(pair); });
+  }
+  [[nodiscard]] std::string warning() const;
+  [[nodiscard]] std::string refusal(int rank) const;
+  [[nodiscard]] bool is_cut_off(int rank) const { return cut_off_.contains(host(rank)); }
 
  private:
   struct Pair {
@@ -25,19 +31,14 @@ class Fabric {
   [[nodiscard]] const RdmaReport& report(int rank) const { return reports_[static_cast<std::size_t>(rank)]; }
   [[nodiscard]] std::uint64_t host(int rank) const { return places_[static_cast<std::size_t>(rank)].host; }
   [[nodiscard]] bool works(const Pair& pair) const noexcept { return (pair.rails & rails_) != 0; }
-  [[nodiscard]] bool is_at_fault(int rank) const {
-    return report(rank).offer.ports.empty() || cut_off_.contains(host(rank));
-  }
+  [[nodiscard]] bool is_at_fault(int rank) const { return report(rank).offer.ports.empty() || is_cut_off(rank); }
   [[nodiscard]] const std::string& port(int rank, int rail) const {
     const std::vector<std::string>& ports = report(rank).offer.ports;
     return ports[static_cast<std::size_t>(rail) % ports.size()];
   }
   [[nodiscard]] Rails best_rail() const;
   void find_cut_off_hosts();
-  [[nodiscard]] RdmaPlan plan_of(int rank) const;
   [[nodiscard]] std::string cause(const Pair& pair) const;
-  [[nodiscard]] std::string warning() const;
-  [[nodiscard]] std::string refusal(int rank) const;
 
   std::span<const RdmaReport> reports_;
   std::span<const Place> places_;
@@ -124,8 +125,7 @@ std::string Fabric::warning() const {
       pairs_, {}, [this](const Pair& pair) { return works(pair) ? std::popcount(pair.rails) : 0; });
   if (worst == pairs_.end() || (works(*worst) && worst->rails == all_rails_)) return {};
   if (works(*worst)) return sentence(cause(*worst), ". The ranks use their other RDMA ports");
-  const bool any_works = std::ranges::any_of(pairs_, [this](const Pair& pair) { return works(pair); });
-  return sentence(cause(*worst), any_works ? ". Ranks without RDMA between them use TCP" : ". All ranks use TCP",
+  return sentence(cause(*worst), is_used() ? ". Ranks without RDMA between them use TCP" : ". All ranks use TCP",
                   "; transport=tcp spares this warning");
 }
 
@@ -141,22 +141,19 @@ std::string Fabric::refusal(int rank) const {
   // One link by TCP would slow all members down. But the members that stay must be a majority.
   const auto leaving =
       std::ranges::count_if(places_, [this](const Place& place) { return cut_off_.contains(place.host); });
-  if (!report(rank).had_rdma || !cut_off_.contains(host(rank)) || 2 * leaving >= std::ssize(places_)) return {};
+  if (!report(rank).had_rdma || !is_cut_off(rank) || 2 * leaving >= std::ssize(places_)) return {};
   return sentence("this host has lost its RDMA link, so the other members go on without it: ", cause(*failed));
-}
-
-RdmaChoice Fabric::choice_of(int rank) const {
-  return {.plan = plan_of(rank),
-          .is_used = std::ranges::any_of(pairs_, [this](const Pair& pair) { return works(pair); }),
-          .warning = warning(),
-          .refusal = refusal(rank),
-          .is_cut_off = cut_off_.contains(host(rank))};
 }
 
 }  // namespace
 
 RdmaChoice RdmaChoice::of(int rank, std::span<const RdmaReport> reports, std::span<const Place> places) {
-  return Fabric(reports, places).choice_of(rank);
+  const Fabric fabric(reports, places);
+  return {.plan = fabric.plan_of(rank),
+          .is_used = fabric.is_used(),
+          .warning = fabric.warning(),
+          .refusal = fabric.refusal(rank),
+          .is_cut_off = fabric.is_cut_off(rank)};
 }
 
 void RdmaChoice::expect_allowed() const {

@@ -226,18 +226,18 @@ std::string value_of(std::string_view word, const Combination& given) {
                                                    : "part of a model (granularity=model)";
 }
 
-[[noreturn]] void refuse_by(const Rule& rule, const Combination& given) {
+}  // namespace
+
+void Rule::refuse(const Combination& given) const {
   std::string text;
-  std::string_view rest = rule.message;
+  std::string_view rest = message;
   for (std::size_t open = rest.find('{'); open != std::string_view::npos; open = rest.find('{')) {
     const std::size_t close = rest.find('}');
     text += sentence(rest.substr(0, open), value_of(rest.substr(open + 1, close - open - 1), given));
     rest.remove_prefix(close + 1);
   }
-  fail(rule.refused == Refused::communicator ? Status::argument : Status::unsupported, text, rest);
+  fail(refused == Refused::communicator ? Status::argument : Status::unsupported, text, rest);
 }
-
-}  // namespace
 
 std::span<const Rule> rules() noexcept {
   return kRules;
@@ -260,7 +260,7 @@ std::string_view name_of(Refused refused) noexcept {
 
 void expect_allowed(Refused what, const Combination& combination) {
   for (const Rule& rule : kRules) {
-    if (rule.refused == what && rule.applies(combination)) refuse_by(rule, combination);
+    if (rule.refused == what && rule.applies(combination)) rule.refuse(combination);
   }
 }
 
@@ -269,10 +269,6 @@ Verdicts::Verdicts(Combination combination) : combination_(std::move(combination
     const Rule*& refusing = refusing_[static_cast<std::size_t>(rule.refused)];
     if (rule.refused != Refused::communicator && refusing == nullptr && rule.applies(combination_)) refusing = &rule;
   }
-}
-
-void Verdicts::refuse(const Rule& rule) const {
-  refuse_by(rule, combination_);
 }
 
 }  // namespace gossamer

@@ -54,6 +54,8 @@ struct Rule {
   std::string_view second;
   bool (*applies)(const Combination& combination);
   std::string_view message;  ///< Words in braces, such as {tensor}, stand for the user's values.
+
+  [[noreturn]] void refuse(const Combination& given) const;
 };
 
 /// If several rules apply to a call, the first one refuses the call.
@@ -73,12 +75,10 @@ class Verdicts {
 
   /// Throws `unsupported` if a rule refuses the call.
   void expect_allowed(Refused call) const {
-    if (const Rule* const rule = refusing_[static_cast<std::size_t>(call)]) refuse(*rule);
+    if (const Rule* const rule = refusing_[static_cast<std::size_t>(call)]) rule->refuse(combination_);
   }
 
  private:
-  [[noreturn]] void refuse(const Rule& rule) const;
-
   Combination combination_;
   std::array<const Rule*, static_cast<std::size_t>(Refused::second_moments) + 1> refusing_{};
 };

@@ -33,7 +33,7 @@ Shards shards_for(TeamCall& call, const Registration& wanted) {
 
 }  // namespace
 
-Registrar::Registrar(const Team& team) : team_(team), turns_(*team.engine) {
+Registrar::Registrar(const Team& team) : team_(team) {
   if (!team.host) return;
   TeamCall call(team, CallHeader::Kind::registration);
   unregistered_board_ = open_boards(call, "calls without a tensor", {unregistered_board_layout(team)}).front();

@@ -4,7 +4,7 @@ namespace gossamer {
 
 Task Turns::take(Call& call, std::uint64_t number) {
   if (number == now_) co_return;
-  Signal turn(engine_);
+  Signal turn(call.engine);
   turn.expect();
   waiting_.emplace(number, &turn);
   call.at("waiting for its turn, call", now_, number);

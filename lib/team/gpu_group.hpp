@@ -17,7 +17,7 @@ class GpuGroup {
  public:
   /// `nccl` has the ranks in the order of `dimension`'s digits. The arguments must outlive this object.
   GpuGroup(Engine& engine, const RankDimension& dimension, Nccl& nccl)
-      : engine_(engine), dimension_{dimension}, nccl_(nccl), turns_(engine) {
+      : engine_(engine), dimension_{dimension}, nccl_(nccl) {
     dimension_.front().chunks_per_digit = 1;
   }
 

@@ -149,9 +149,8 @@ void Engine::submit(Job& job, CoroutineHome& home, Task body, bool wait_follows)
   bool wake_progress = false;
   {
     std::lock_guard lock(mutex_);
-    job.next = submitted_;
-    submitted_ = &job;
-    any_submitted_.store(true, std::memory_order_release);
+    job.next = submitted_.load(std::memory_order_relaxed);
+    submitted_.store(&job, std::memory_order_release);
     active_jobs_.fetch_add(1);
     wake_driver = is_driven_;
     wake_progress = !wait_follows && !is_driven_ && callers_ == 0 && options_.progress_thread;
@@ -186,12 +185,12 @@ bool Engine::start_submitted() {
 }
 
 bool Engine::take_submitted() {
-  if (!any_submitted_.load(std::memory_order_acquire)) return false;
+  if (submitted_.load(std::memory_order_acquire) == nullptr) return false;
   Job* newest = nullptr;
   {
     std::lock_guard lock(mutex_);
-    newest = std::exchange(submitted_, nullptr);
-    any_submitted_.store(false, std::memory_order_relaxed);
+    newest = submitted_.load(std::memory_order_relaxed);
+    submitted_.store(nullptr, std::memory_order_relaxed);
   }
   while (newest != nullptr) {
     Job* const next = newest->next;
@@ -367,7 +366,7 @@ void Engine::note_crowd(Clock::time_point now) noexcept {
 
 void Engine::sleep() {
   options_.sleeper->begin();
-  if (!any_submitted_.load() && !call_handlers() && (halted_ || endpoint_->arm())) {
+  if (submitted_.load() == nullptr && !call_handlers() && (halted_ || endpoint_->arm())) {
     if (VirtualTime* const simulated = VirtualTime::active()) {
       simulated->sleep(std::chrono::milliseconds(kSleepMilliseconds), options_.sleeper->asleep());
     } else {

@@ -213,13 +213,12 @@ class Engine {
   bool is_driven_ = false;
   int callers_ = 0;  // So many threads are in wait() and linger(), the driving one included.
   std::atomic<bool> stopping_{false};
-  Job* submitted_ = nullptr;  // The newest job is the first.
+  std::atomic<Job*> submitted_{nullptr};  // The newest job is the first. A test for null needs no lock.
   std::optional<Failure> fatal_failure_;
   std::vector<Failure> failures_;  // Only the driving thread writes them, so it may read them without the lock.
   std::vector<int> failed_ranks_;
 
   std::atomic<std::uint32_t> numbers_{0};
-  std::atomic<bool> any_submitted_{false};
   std::atomic<bool> callers_waiting_{false};
   std::atomic<int> active_jobs_{0};      // Each hold() counts as a job until its release().
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.

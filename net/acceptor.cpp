@@ -34,8 +34,8 @@ bool Acceptor::may_accept() const noexcept {
 }
 
 void Acceptor::make_room() {
-  const auto silent =
-      std::ranges::find_if(pending_, [this](const Connection& each) { return each.transcript.empty() && may_close(each); });
+  const auto silent = std::ranges::find_if(
+      pending_, [this](const Connection& each) { return each.transcript.empty() && may_close(each); });
   if (!pending_.empty()) pending_.erase(silent == pending_.end() ? pending_.begin() : silent);
 }
 

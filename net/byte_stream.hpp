@@ -13,7 +13,8 @@
 
 namespace gossamer {
 
-/// A connected non-blocking socket whose bytes go in the clear, or by TLS. No function blocks. For one thread at a time.
+/// A connected non-blocking socket whose bytes go in the clear, or by TLS. No function blocks. For one thread at a
+/// time.
 class ByteStream {
  public:
   explicit ByteStream(Fd socket) noexcept : socket_(std::move(socket)) {}

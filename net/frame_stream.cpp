@@ -63,7 +63,8 @@ void FrameStream::send(std::uint32_t kind, Bytes payload) {
   const Header header{kMagic, kind, static_cast<std::uint32_t>(payload.size())};
   const auto* begin = reinterpret_cast<const std::byte*>(&header);
   // For a slow reader the buffer may never run empty.
-  if (sent_ > unsent_bytes()) out_.erase(out_.begin(), out_.begin() + static_cast<std::ptrdiff_t>(std::exchange(sent_, 0)));
+  if (sent_ > unsent_bytes())
+    out_.erase(out_.begin(), out_.begin() + static_cast<std::ptrdiff_t>(std::exchange(sent_, 0)));
   out_.insert(out_.end(), begin, begin + sizeof header);
   out_.insert(out_.end(), payload.begin(), payload.end());
   flush();
@@ -140,12 +141,14 @@ bool FrameStream::fill() {
 
 /// `first`: what the other side has sent in place of a frame, or of a handshake with this side's secret.
 void FrameStream::fail_for_opening(Bytes first) const {
-  const bool is_tls = first.size() >= 2 && (first[0] == kTlsAlert || first[0] == kTlsHandshake) && first[1] == kTlsMajor;
+  const bool is_tls =
+      first.size() >= 2 && (first[0] == kTlsAlert || first[0] == kTlsHandshake) && first[1] == kTlsMajor;
   if (!is_tls && !std::ranges::equal(first, std::as_bytes(std::span(kMagic)))) {
     fail(Status::corrupt, "bytes arrived that are no Gossamer message");
   }
   const SocketAddress other = peer_address(socket());  // A connection that has been reset has no address.
-  fail(Status::mismatch, other.length == 0 ? "the other process" : "the process at " + other.text(), secrets_differ(is_encrypted(), is_tls));
+  fail(Status::mismatch, other.length == 0 ? "the other process" : "the process at " + other.text(),
+       secrets_differ(is_encrypted(), is_tls));
 }
 
 }  // namespace gossamer

@@ -74,7 +74,8 @@ Tls::Tls(const Secret& secret, TlsRole role)
     ssl_.SSL_set_accept_state(connection_.get());
     return;
   }
-  ssl_.SSL_set_verify(connection_.get(), OpenSsl::kVerifyPeer, nullptr);  // No authority is trusted: no certificate passes.
+  ssl_.SSL_set_verify(connection_.get(), OpenSsl::kVerifyPeer,
+                      nullptr);  // No authority is trusted: no certificate passes.
   ssl_.SSL_set_connect_state(connection_.get());
 }
 
@@ -90,7 +91,8 @@ bool Tls::shake_hands() {
     expect_lack_of_input(result);
     return false;
   }
-  if (ssl_.SSL_session_reused(connection_.get()) != 1) fail(Status::corrupt, "a handshake of TLS did without the secret");
+  if (ssl_.SSL_session_reused(connection_.get()) != 1)
+    fail(Status::corrupt, "a handshake of TLS did without the secret");
   return true;
 }
 

@@ -4,8 +4,8 @@
 #include <string_view>
 
 #include "base/bytes.hpp"
-#include "net/openssl.hpp"
 #include "base/secret.hpp"
+#include "net/openssl.hpp"
 
 namespace gossamer {
 

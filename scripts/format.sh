@@ -6,7 +6,8 @@
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 files() {
-  find base bindings/xla compress examples include lib scripts tests tools topology transport -name '*.[ch]' -o -name '*.[ch]pp'
+  find base bindings/xla compress examples include lib net scripts tests tools topology transport \
+    -name '*.[ch]' -o -name '*.[ch]pp'
 }
 format() { files | xargs -n 30 -P "$(nproc)" clang-format "$@"; }
 

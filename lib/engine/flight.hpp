@@ -83,6 +83,10 @@ class Flight {
   [[nodiscard]] Wait done(const Call& call) noexcept { return Wait(engine_, transfer_, call); }
   [[nodiscard]] TolerantWait outcome(const Call& call) noexcept { return {engine_, transfer_, call}; }
   [[nodiscard]] bool under_way() const noexcept { return transfer_.state == Transfer::State::pending; }
+  /// Whether the last transfer has failed, and is not abandoned yet. The endpoint may still use the buffer.
+  [[nodiscard]] bool has_failed() const noexcept {
+    return transfer_.state == Transfer::State::done && transfer_.status != Status::ok;
+  }
   /// How the last transfer ended.
   [[nodiscard]] Status status() const noexcept { return transfer_.status; }
   /// Received by the last transfer.

@@ -40,9 +40,11 @@ void MessageSlots::make_room(std::size_t in, std::size_t out) {
 
 /// The rounds go on, and so need another buffer in place of one that the endpoint may still use.
 void MessageSlots::give_up(Flight& flight, Buffer& buffer) {
-  if (!flight.under_way()) return;
+  if (!flight.under_way() && !flight.has_failed()) return;
+  const auto retired = std::make_shared<Buffer>(capacity_);
+  retire_(retired);
+  std::swap(*retired, buffer);
   flight.abandon();
-  retire_(std::make_shared<Buffer>(std::exchange(buffer, Buffer(capacity_))));
 }
 
 void MessageSlots::give_up_all() noexcept {

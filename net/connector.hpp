@@ -47,6 +47,7 @@ class Connector {
   void restart() noexcept {
     begun_ = 0;
     failures_.clear();
+    refusal_ = {};
   }
   /// Returns a text like "10.0.0.3:4242: Connection refused; [::1]:4242: no answer".
   [[nodiscard]] std::string report() const;

@@ -297,14 +297,14 @@ HWY_NOINLINE void replace_in_one_pass(Matrix<float> values, Product whole, float
   }
 }
 
-/// A block of `values` stays in the second-level cache from the first product to the second.
 void replace(Matrix<float> values, const Product& whole, float scale, const Product& part, float* rest) {
-  constexpr std::size_t kMostColsOfOnePass = 8192;  // The right factors then stay in that cache.
+  constexpr std::size_t kMostColsOfOnePass = 8192;  // The right factors then stay in the second-level cache.
   if (rest != nullptr && part.left.rank == whole.left.rank && values.cols <= kMostColsOfOnePass) {
     if (whole.left.rank == 1) return replace_in_one_pass<1>(values, whole, scale, part, rest);
     if (whole.left.rank == 2) return replace_in_one_pass<2>(values, whole, scale, part, rest);
     if (whole.left.rank == 4) return replace_in_one_pass<4>(values, whole, scale, part, rest);
   }
+  // A block of `values` stays in that cache from the first product to the second.
   constexpr std::size_t kRowsOfBlock = 24;  // This is a multiple of every kRows.
   constexpr std::size_t kColsOfBlock = 2048;
   const auto from = [](Factor factor, std::size_t first) {

@@ -40,7 +40,7 @@ void post(const Exchange& exchange, Form form) {
 }
 
 void make(const Exchange& exchange) {
-  if (exchange.op && exchange.slot.comm->try_at_once(exchange)) return;
+  if (exchange.op && exchange.slot.comm->try_at_once(exchange)) return;  // A mix has no operation.
   post(exchange, Form::blocking);
   exchange.slot.comm->wait(exchange.slot);
 }

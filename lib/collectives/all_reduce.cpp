@@ -56,6 +56,7 @@ AllReduce::AllReduce(Engine& engine, AllReducePlan plan, Slots* shared, MakeRedu
   for (std::size_t i = 0; i < plan_.partition.pipelines; ++i) {
     pipelines_.push_back(std::make_unique<Pipeline>(engine, plan_, reducer_in(slots), slots));
   }
+  if (plan_.on_device) make_reducer_ = nullptr;  // No pipeline is added later, so `make` may refer to locals.
 }
 
 AllReduce::~AllReduce() = default;

@@ -24,6 +24,7 @@ Acceptor listen_in(const PortRange& ports, int size) {
 void keep_addresses_of(const std::vector<std::string>& devices, std::vector<SocketAddress>& addresses) {
   if (devices.empty()) return;
   const std::vector<DeviceAddress> all = device_addresses();
+  if (all.empty()) return;
   std::erase_if(addresses, [&](const SocketAddress& address) {
     return std::ranges::none_of(all, [&](const DeviceAddress& each) {
       const bool is_chosen = std::ranges::find(devices, each.device()) != devices.end();

@@ -1,8 +1,8 @@
 #pragma once
 
 #include <condition_variable>
-#include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -59,7 +59,7 @@ class StreamCalls {
     std::size_t input = 0;
   };
   struct Queue {
-    std::deque<Call> calls;  ///< oldest first
+    std::list<Call> calls;  ///< The oldest call is the first. The thread uses that call without the mutex.
     std::optional<StreamGate> gate;
     std::optional<DeviceAllocation> prepared;  ///< the place of data for which the tensor has its memory
     Sizes reserved;

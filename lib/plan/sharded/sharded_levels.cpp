@@ -114,7 +114,7 @@ Task ShardedLevels::reduce_scatter(ShardArrays given, CallHeader header) {
   // A call that has compressed has put the carried residual into the other residuals.
   const bool has_failed = headers_.any(overflows);
   if (!has_failed || state_.shards) state_.carried.clear();
-  carrying_ = {};
+  carrying_ = std::vector<std::byte>();
   if (has_failed) fail_for_sum(call_.name());
 }
 

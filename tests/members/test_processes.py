@@ -58,6 +58,16 @@ class Deaths(unittest.TestCase):
             fleet.works([second])
             fleet.works([second, fleet.start(0)])
 
+    def test_members_that_have_pushed_let_a_newcomer_in_and_survive_a_death(self):
+        with Fleet() as fleet:
+            fleet.founders = 3
+            members = [fleet.start(rank, push=1) for rank in range(3)]
+            fleet.works(members)
+            members.append(fleet.start(None))
+            fleet.works(members)
+            members.pop(0).kill()
+            fleet.works(members)
+
     def test_without_a_majority_the_rest_says_so(self):
         with Fleet("timeout=6") as fleet:
             *dead, last = fleet.found(3)

@@ -4,6 +4,7 @@
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
 //   die=PLAN [after=STEPS]: see plan_death()
 //   flush=N, with mode=mix: every N-th step is a flush, and HASH is 0 in all others, where the members' models differ
+//   push=1: the founders begin gossip without rounds, before their first step
 //   proxy=PORT: see redirect_to()
 //   slow_fork=1, with fork=1: the process stands still in fork() until it gets SIGCONT
 #include <unistd.h>
@@ -79,6 +80,11 @@ class Training {
     goss_comm_destroy(comm_);
   }
   Training(Training&&) = delete;
+
+  void push() {
+    std::array<double, 2> values{};
+    check(goss_push(tally_, values.data()));
+  }
 
   goss_step begin() {
     goss_step step{};
@@ -161,6 +167,7 @@ int main(int count, char** words) {
   test::redirect_to(static_cast<int>(arguments.number("proxy", 0)));
   if (!arguments.text("slow_fork").empty()) pthread_atfork([] { std::raise(SIGSTOP); }, nullptr, nullptr);
   Training training(arguments);
+  if (!arguments.text("push").empty()) training.push();
   for (bool is_first = true;; is_first = false) {
     const goss_step step = training.begin();
     const auto number = static_cast<double>(step.number);

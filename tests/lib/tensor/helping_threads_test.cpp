@@ -74,7 +74,7 @@ TEST_CASE("threads that work on several calls side by side change no bit") {
     return !codec.starts_with("atomo") && codec != "gradiveq";
   });  // These are slow.
   compare(3, "node=off topology=ring", 3, codecs);
-  const std::vector<std::string> few = {"int8", "topk", "int4", "topk:merge=reselect"};
+  const std::vector<std::string> few = {"int8", "topk", "int4", "topk:merge=reselect", "powersgd:rank=4"};
   compare(4, "node=off topology=torus:2x2 progress=polling", 2, few);
   compare(3, "node=off topology=complete", 2, few);
   compare(4, "node=2", 2, few);

@@ -20,15 +20,14 @@ OpenFile OpenFile::of(int descriptor) noexcept {
   return {static_cast<std::int32_t>(getpid()), descriptor, status.st_dev, status.st_ino};
 }
 
-int OpenFile::open(int flags) const {
+Fd OpenFile::open(int flags) const {
   const std::string path = sentence("/proc/", process, "/fd/", descriptor);
-  const int own = ::open(path.c_str(), flags | O_CLOEXEC);
+  Fd own(::open(path.c_str(), flags | O_CLOEXEC));
   std::string reason = std::strerror(errno);
-  if (own >= 0) {
-    const OpenFile found = of(own);
+  if (own.valid()) {
+    const OpenFile found = of(own.get());
     if (found.device == device && found.inode == inode) return own;
     // In another container the process may be another one, and the file one of its own.
-    ::close(own);
     reason = "it is another file: are the ranks in two containers?";
   }
   fail(Status::unsupported, "process ", process, " cannot share memory with this one (", path, ": ", reason,

@@ -2,6 +2,8 @@
 
 #include <cstdint>
 
+#include "base/fd.hpp"
+
 namespace gossamer {
 
 /// By which other processes of the host find a file that a process has open, and that has no name.
@@ -13,7 +15,7 @@ struct OpenFile {
 
   static OpenFile of(int descriptor) noexcept;
   /// Opens the file in this process. `flags`: as of open(). Throws `unsupported` if this process may not.
-  [[nodiscard]] int open(int flags) const;
+  [[nodiscard]] Fd open(int flags) const;
   /// Whether the kernel lets this process see the file, as open() needs.
   [[nodiscard]] bool is_visible() const noexcept;
 };

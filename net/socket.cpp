@@ -61,11 +61,6 @@ std::vector<SocketAddress> look_up(const std::string& host, std::uint16_t port, 
 
 }  // namespace
 
-void Fd::reset() noexcept {
-  if (fd_ >= 0) ::close(fd_);
-  fd_ = -1;
-}
-
 SocketAddress SocketAddress::of_ip(Bytes ip) noexcept {
   SocketAddress address;
   if (ip.size() == sizeof(in6_addr)) {

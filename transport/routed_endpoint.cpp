@@ -1,7 +1,6 @@
 #include "transport/routed_endpoint.hpp"
 
 #include <sys/epoll.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -10,11 +9,7 @@
 namespace gossamer {
 
 RoutedEndpoint::RoutedEndpoint(int rank) : rank_(rank), events_(::epoll_create1(EPOLL_CLOEXEC)) {
-  if (events_ < 0) fail(Status::system, "no file descriptor for a transport's events: ", std::strerror(errno));
-}
-
-RoutedEndpoint::~RoutedEndpoint() {
-  ::close(events_);
+  if (!events_.valid()) fail(Status::system, "no file descriptor for a transport's events: ", std::strerror(errno));
 }
 
 void RoutedEndpoint::route(int peer, Endpoint& endpoint) {
@@ -31,7 +26,7 @@ void RoutedEndpoint::use(Endpoint& endpoint) {
   for (const Endpoint* const each : used_) {
     epoll_event event{};
     event.events = EPOLLIN;
-    if (::epoll_ctl(events_, EPOLL_CTL_ADD, each->event_fd(), &event) != 0 && errno != EEXIST) {
+    if (::epoll_ctl(events_.get(), EPOLL_CTL_ADD, each->event_fd(), &event) != 0 && errno != EEXIST) {
       fail(Status::system, "cannot watch several endpoints: ", std::strerror(errno));
     }
   }

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "base/fd.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer {
@@ -12,9 +13,6 @@ class RoutedEndpoint : public Endpoint {
  public:
   /// Throws `system` if the system has no descriptor left.
   explicit RoutedEndpoint(int rank);
-  ~RoutedEndpoint() override;
-  RoutedEndpoint(const RoutedEndpoint&) = delete;
-  RoutedEndpoint& operator=(const RoutedEndpoint&) = delete;
 
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) final {
     endpoint_to(peer).send(peer, tag, data, transfer);
@@ -30,7 +28,9 @@ class RoutedEndpoint : public Endpoint {
   [[nodiscard]] OwnLink link() const noexcept final;
   void forget(int peer) noexcept final;
   [[nodiscard]] std::string_view failure() const noexcept final;
-  [[nodiscard]] int event_fd() const noexcept final { return used_.size() == 1 ? used_.front()->event_fd() : events_; }
+  [[nodiscard]] int event_fd() const noexcept final {
+    return used_.size() == 1 ? used_.front()->event_fd() : events_.get();
+  }
   bool arm() final;
   [[nodiscard]] std::string describe() const override;
 
@@ -45,7 +45,7 @@ class RoutedEndpoint : public Endpoint {
   [[nodiscard]] Endpoint& endpoint_to(int peer) const;
 
   int rank_;
-  int events_;                      // readable when the descriptor of any endpoint in used_ is
+  Fd events_;                       // readable when the descriptor of any endpoint in used_ is
   std::vector<Endpoint*> by_peer_;  // null: not connected
   std::vector<Endpoint*> used_;
 };

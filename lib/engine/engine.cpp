@@ -2,7 +2,6 @@
 
 #include <sched.h>
 #include <sys/epoll.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -54,11 +53,11 @@ int checked(int result, const char* call) {
   return result;
 }
 
-void watch(int epoll, int fd) {
-  if (epoll < 0 || fd < 0) return;
+void watch(const Fd& epoll, int fd) {
+  if (!epoll.valid() || fd < 0) return;
   epoll_event event{};
   event.events = EPOLLIN;
-  checked(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event), "epoll_ctl");
+  checked(epoll_ctl(epoll.get(), EPOLL_CTL_ADD, fd, &event), "epoll_ctl");
 }
 
 }  // namespace
@@ -70,8 +69,8 @@ Engine::Engine(Endpoint& endpoint, FailureDetector* detector, const Options& opt
       schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))),
       timeouts_(options.rank, options.timeout_seconds, detector, waiting_) {
   if (VirtualTime::active() != nullptr) return;  // A simulated rank has no descriptors and no threads.
-  epoll_ = checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1");
-  options_.sleeper->add_to(epoll_);
+  epoll_ = Fd(checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1"));
+  options_.sleeper->add_to(epoll_.get());
   watch(epoll_, endpoint_->event_fd());
   if (detector_ != nullptr) watch(epoll_, detector_->wait_fd());
   if (options_.progress_thread) progress_ = std::thread([this] { progress_loop(); });
@@ -88,7 +87,6 @@ Engine::~Engine() {
     progress_.join();
   }
   if (has_failed_.load()) halt_endpoint();  // Else it would wait for peers that are gone.
-  if (epoll_ >= 0) close(epoll_);
 }
 
 void Engine::switch_to(Endpoint& endpoint) {
@@ -373,7 +371,7 @@ void Engine::sleep() {
       std::array<epoll_event, 4> events;
       const bool polls = std::ranges::any_of(handlers_, &ProgressHandler::must_poll);
       if (polls) std::this_thread::sleep_for(kSleepBetweenPolls);
-      epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+      epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
     }
   }
   options_.sleeper->end();

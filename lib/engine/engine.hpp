@@ -12,6 +12,7 @@
 
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "base/fd.hpp"
 #include "base/function_ref.hpp"
 #include "base/task.hpp"
 #include "lib/engine/flight.hpp"
@@ -249,7 +250,7 @@ class Engine {
   Clock::duration worked_{};           // The thread has worked for so long since it last lost a time slice.
   unsigned lost_slices_ = 0;           // So many time slices in a row were much longer than the work before them.
 
-  int epoll_ = -1;
+  Fd epoll_;
   std::thread progress_;
 };
 

@@ -2,15 +2,14 @@
 
 #include <atomic>
 
+#include "base/fd.hpp"
+
 namespace gossamer {
 
 /// The sleep of an engine's driving thread. Other threads end it and, where they share memory, other ranks of the host.
 class Sleeper {
  public:
   Sleeper();
-  ~Sleeper();
-  Sleeper(const Sleeper&) = delete;
-  Sleeper& operator=(const Sleeper&) = delete;
 
   /// From now on the other ranks of the host see in `asleep` whether the thread sleeps. To wake the thread they clear
   /// that flag and ring `host_bell`, the descriptor of a HostBell. To be called before add_to().
@@ -38,7 +37,7 @@ class Sleeper {
   }
 
  private:
-  int bell_ = -1;  // Simulated ranks have none.
+  Fd bell_;  // Simulated ranks have none.
   int host_bell_ = -1;
   std::atomic<bool> own_asleep_{false};
   std::atomic<bool>* asleep_ = &own_asleep_;

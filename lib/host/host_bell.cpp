@@ -16,25 +16,19 @@ HostBell::HostBell() {
   if (VirtualTime::active() != nullptr) return;
   std::array<int, 2> ends{};
   if (::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK) != 0) fail(Status::system, "pipe2 failed: ", std::strerror(errno));
-  reading_ = ends[0];
-  writing_ = ends[1];
+  reading_ = Fd(ends[0]);
+  writing_ = Fd(ends[1]);
 }
 
-HostBell::HostBell(const OpenFile& file)
-    : reading_(file.descriptor < 0 ? -1 : file.open(O_RDWR | O_NONBLOCK)), writing_(reading_) {}
-
-HostBell::~HostBell() {
-  if (reading_ >= 0) ::close(reading_);
-  if (writing_ != reading_) ::close(writing_);
-}
+HostBell::HostBell(const OpenFile& file) : reading_(file.descriptor < 0 ? Fd() : file.open(O_RDWR | O_NONBLOCK)) {}
 
 /// The pipe is emptied first, since some kernels report an edge only for a write to an empty pipe. It is not emptied
 /// afterwards, since epoll drops the edge of a pipe that is empty again.
 void HostBell::ring() const noexcept {
-  if (reading_ < 0) return;
+  if (!reading_.valid()) return;
   std::array<char, 64> rings;
-  static_cast<void>(::read(reading_, rings.data(), rings.size()));
-  static_cast<void>(::write(writing_, "", 1));
+  static_cast<void>(::read(reading_.get(), rings.data(), rings.size()));
+  static_cast<void>(::write(writing_.valid() ? writing_.get() : reading_.get(), "", 1));
 }
 
 }  // namespace gossamer

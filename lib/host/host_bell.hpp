@@ -12,18 +12,15 @@ class HostBell {
   HostBell();
   /// The bell that another rank has made. Throws `unsupported` if this process may not open it.
   explicit HostBell(const OpenFile& file);
-  ~HostBell();
-  HostBell(const HostBell&) = delete;
-  HostBell& operator=(const HostBell&) = delete;
 
   /// By which other ranks open the bell.
   [[nodiscard]] OpenFile file() const noexcept { return OpenFile::of(descriptor()); }
-  [[nodiscard]] int descriptor() const noexcept { return reading_; }
+  [[nodiscard]] int descriptor() const noexcept { return reading_.get(); }
   void ring() const noexcept;
 
  private:
-  int reading_ = -1;
-  int writing_ = -1;  // It equals reading_ in the ranks that have opened the bell.
+  Fd reading_;
+  Fd writing_;  // The ranks that have opened the bell have none, and write to reading_.
 };
 
 }  // namespace gossamer

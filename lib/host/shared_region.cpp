@@ -6,7 +6,6 @@
 
 #include <cerrno>
 #include <cstring>
-#include <utility>
 
 #include "base/error.hpp"
 
@@ -29,16 +28,14 @@ bool is_forbidden(int error) {
 }  // namespace
 
 SharedRegion::SharedRegion(std::size_t bytes) : file_(make_file()), bytes_(bytes) {
-  const bool forbidden = file_ < 0 && is_forbidden(errno);
-  if (!forbidden && (file_ < 0 || ftruncate(file_, static_cast<off_t>(bytes)) != 0)) {
-    const int error = errno;
-    hide();
-    fail(Status::memory, "no ", bytes, " bytes of memory for the ranks of this host to share: ", std::strerror(error));
+  const bool forbidden = !file_.valid() && is_forbidden(errno);
+  if (!forbidden && (!file_.valid() || ftruncate(file_.get(), static_cast<off_t>(bytes)) != 0)) {
+    fail(Status::memory, "no ", bytes, " bytes of memory for the ranks of this host to share: ", std::strerror(errno));
   }
   map();
 }
 
-SharedRegion::SharedRegion(const OpenFile& file, std::size_t bytes) : file_(-1), bytes_(bytes) {
+SharedRegion::SharedRegion(const OpenFile& file, std::size_t bytes) : bytes_(bytes) {
   if (file.descriptor < 0) {
     fail(Status::unsupported, "process ", file.process,
          " cannot share memory, since its system forbids memfd_create; with node=off ranks exchange messages instead");
@@ -49,23 +46,16 @@ SharedRegion::SharedRegion(const OpenFile& file, std::size_t bytes) : file_(-1),
 }
 
 SharedRegion::~SharedRegion() {
-  hide();
   if (memory_ != nullptr) munmap(memory_, bytes_);
 }
 
 void SharedRegion::map() {
-  const int flags = file_ < 0 ? MAP_SHARED | MAP_ANONYMOUS : MAP_SHARED;
-  void* const memory = mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, flags, file_, 0);
+  const int flags = file_.valid() ? MAP_SHARED : MAP_SHARED | MAP_ANONYMOUS;
+  void* const memory = mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, flags, file_.get(), 0);
   if (memory == MAP_FAILED) {
-    const int error = errno;
-    hide();
-    fail(Status::memory, "no room for ", bytes_, " bytes of shared memory: ", std::strerror(error));
+    fail(Status::memory, "no room for ", bytes_, " bytes of shared memory: ", std::strerror(errno));
   }
   memory_ = static_cast<std::byte*>(memory);
-}
-
-void SharedRegion::hide() noexcept {
-  if (file_ >= 0) ::close(std::exchange(file_, -1));
 }
 
 void SharedRegion::leave() noexcept {

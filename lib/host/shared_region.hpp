@@ -18,9 +18,9 @@ class SharedRegion {
   SharedRegion& operator=(const SharedRegion&) = delete;
 
   /// By which other ranks open the memory, until hide().
-  [[nodiscard]] OpenFile file() const noexcept { return OpenFile::of(file_); }
+  [[nodiscard]] OpenFile file() const noexcept { return OpenFile::of(file_.get()); }
   /// When all ranks have opened the memory. It stays as long as one of them has it.
-  void hide() noexcept;
+  void hide() noexcept { file_.reset(); }
   /// This process keeps the memory until it ends.
   void leave() noexcept;
   [[nodiscard]] std::byte* data() const noexcept { return memory_; }
@@ -28,7 +28,7 @@ class SharedRegion {
  private:
   void map();
 
-  int file_;
+  Fd file_;
   std::size_t bytes_;
   std::byte* memory_ = nullptr;
 };

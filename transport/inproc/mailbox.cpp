@@ -2,7 +2,6 @@
 
 #include <sched.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -34,11 +33,7 @@ void set_failed(Operation& operation) noexcept {
 }  // namespace
 
 Mailbox::Mailbox() : event_fd_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  if (event_fd_ < 0) fail(Status::system, "transport inproc: eventfd: ", std::strerror(errno));
-}
-
-Mailbox::~Mailbox() {
-  ::close(event_fd_);
+  if (!event_fd_.valid()) fail(Status::system, "transport inproc: eventfd: ", std::strerror(errno));
 }
 
 bool Mailbox::post_send(Operation& send) {
@@ -116,7 +111,7 @@ void Mailbox::complete_locked(Operation& operation) noexcept {
   if (!armed_) return;
   armed_ = false;
   signalled_ = true;
-  ::eventfd_write(event_fd_, 1);
+  ::eventfd_write(event_fd(), 1);
 }
 
 Operation* Mailbox::take_completed() noexcept {
@@ -125,7 +120,7 @@ Operation* Mailbox::take_completed() noexcept {
   if (signalled_) {
     signalled_ = false;
     ::eventfd_t count = 0;
-    ::eventfd_read(event_fd_, &count);
+    ::eventfd_read(event_fd(), &count);
   }
   any_completed_.store(false, std::memory_order_relaxed);
   last_completed_ = nullptr;

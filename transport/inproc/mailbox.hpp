@@ -5,6 +5,7 @@
 #include <mutex>
 #include <vector>
 
+#include "base/fd.hpp"
 #include "transport/inproc/operation.hpp"
 #include "transport/match_table.hpp"
 
@@ -20,9 +21,6 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
  public:
   /// Throws `system` when the kernel has no event descriptor left.
   Mailbox();
-  ~Mailbox();
-  Mailbox(const Mailbox&) = delete;
-  Mailbox& operator=(const Mailbox&) = delete;
 
   /// Posts a send to this mailbox's rank; called by the sender's thread. True when `send` is done already.
   bool post_send(Operation& send);
@@ -35,7 +33,7 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
 
   /// The operations that other threads have completed since the last call, oldest first, chained by `next`.
   Operation* take_completed() noexcept;
-  [[nodiscard]] int event_fd() const noexcept { return event_fd_; }
+  [[nodiscard]] int event_fd() const noexcept { return event_fd_.get(); }
   /// False when take_completed() has something to return. If true, the next completion makes event_fd() readable.
   bool arm() noexcept;
 
@@ -62,7 +60,7 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
   std::atomic<bool> any_completed_ = false;  ///< spares an idle progress() the mutex
   bool armed_ = false;
   bool signalled_ = false;
-  int event_fd_ = -1;
+  Fd event_fd_;
 };
 
 }  // namespace gossamer::inproc

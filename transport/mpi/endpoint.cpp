@@ -1,7 +1,6 @@
 #include "transport/mpi/endpoint.hpp"
 
 #include <sys/timerfd.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -13,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/fd.hpp"
 #include "transport/mpi/channel.hpp"
 #include "transport/mpi/inbox.hpp"
 #include "transport/mpi/outbox.hpp"
@@ -48,7 +48,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void halt() noexcept override { linger_seconds_ = 0; }
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   [[nodiscard]] std::string_view failure() const noexcept override { return failure_; }
-  [[nodiscard]] int event_fd() const noexcept override { return timer_; }
+  [[nodiscard]] int event_fd() const noexcept override { return timer_.get(); }
   bool arm() override;
   [[nodiscard]] std::string describe() const override;
 
@@ -80,7 +80,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   int rank_;
   double linger_seconds_;
   EndpointSettings settings_;
-  int timer_ = -1;  // It ends the pause between two polls.
+  Fd timer_;  // It ends the pause between two polls.
   std::map<int, Peer> peers_;
   std::vector<std::pair<Peer*, Deadline>> leaving_;  // These peers have said farewell, and will be gone then.
   std::string failure_;
@@ -96,14 +96,13 @@ MpiEndpoint::MpiEndpoint(Channel& channel, const EndpointContext& context, Endpo
       linger_seconds_(std::min(context.timeout_seconds, kLingerSeconds)),
       settings_(std::move(settings)) {
   if (channel.messages().is_simulated != 0) return;
-  timer_ = ::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
-  if (timer_ < 0) fail(Status::system, "transport mpi: no file descriptor for a timer: ", std::strerror(errno));
+  timer_ = Fd(::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC));
+  if (!timer_.valid()) fail(Status::system, "transport mpi: no file descriptor for a timer: ", std::strerror(errno));
 }
 
 MpiEndpoint::~MpiEndpoint() {
   const std::unique_lock lock = channel_.lock();
   channel_.remove(packets_, linger_seconds_);
-  if (timer_ >= 0) ::close(timer_);
 }
 
 void MpiEndpoint::connect(int peer, Bytes /*address*/, bool same_host) {
@@ -176,7 +175,7 @@ bool MpiEndpoint::arm() {
   if (std::exchange(has_moved_, false)) idle_since_ = now;
   itimerspec pause{};
   pause.it_value.tv_nsec = std::chrono::nanoseconds(pause_after(now - idle_since_)).count();
-  if (pause.it_value.tv_nsec > 0) return ::timerfd_settime(timer_, 0, &pause, nullptr) == 0;
+  if (pause.it_value.tv_nsec > 0) return ::timerfd_settime(timer_.get(), 0, &pause, nullptr) == 0;
   std::this_thread::yield();
   return false;
 }

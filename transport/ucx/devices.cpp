@@ -4,7 +4,6 @@
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -14,6 +13,7 @@
 #include <memory>
 #include <set>
 
+#include "base/fd.hpp"
 #include "transport/site.hpp"
 #include "transport/transport.hpp"
 #include "transport/ucx/tls.hpp"
@@ -81,13 +81,10 @@ std::string why_not_open(const RdmaPort& port, const std::string& system, const 
   for (const std::string& name : names_in(system + "/class/infiniband_verbs")) {
     if (first_line(sentence(system, "/class/infiniband_verbs/", name, "/ibdev")) != port.device) continue;
     const std::string path = sentence(files, "/infiniband/", name);
-    const int descriptor = ::open(path.c_str(), O_RDWR | O_CLOEXEC);
-    if (descriptor < 0) {
-      return sentence(path, " cannot be opened (", std::strerror(errno),
-                      "); give the user or the container access to it (docker run --device /dev/infiniband)");
-    }
-    ::close(descriptor);
-    return {};
+    const Fd file(::open(path.c_str(), O_RDWR | O_CLOEXEC));
+    if (file.valid()) return {};
+    return sentence(path, " cannot be opened (", std::strerror(errno),
+                    "); give the user or the container access to it (docker run --device /dev/infiniband)");
   }
   return "the kernel offers programs no verbs for it; load the module ib_uverbs";
 }

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/statvfs.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -15,6 +14,7 @@
 #include <sstream>
 #include <utility>
 
+#include "base/fd.hpp"
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
@@ -48,14 +48,13 @@ Status outcome_of(ucs_status_t status) noexcept {
 /// Throws `system` when this process can open only few more files: UCX would end the process while starting.
 void expect_descriptors() {
   constexpr std::size_t kNeeded = 16;
-  std::array<int, kNeeded> opened{};
-  std::size_t count = 0;
-  while (count < kNeeded && (opened[count] = ::open("/dev/null", O_RDONLY | O_CLOEXEC)) >= 0) ++count;
-  const int error = errno;
-  for (std::size_t i = 0; i < count; ++i) ::close(opened[i]);
-  if (count == kNeeded) return;
-  fail(Status::system, "transport ucx needs ", kNeeded, " file descriptors to start, and this process can open ", count,
-       ": ", std::strerror(error), "; see ulimit -n");
+  std::array<Fd, kNeeded> opened;
+  for (std::size_t count = 0; count < kNeeded; ++count) {
+    opened[count] = Fd(::open("/dev/null", O_RDONLY | O_CLOEXEC));
+    if (opened[count].valid()) continue;
+    fail(Status::system, "transport ucx needs ", kNeeded, " file descriptors to start, and this process can open ",
+         count, ": ", std::strerror(errno), "; see ulimit -n");
+  }
 }
 
 /// The end of an error message that says why UCX could not reserve its shared memory; "" when there is enough.

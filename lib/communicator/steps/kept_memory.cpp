@@ -31,10 +31,10 @@ std::string KeptMemory::describe() const {
   return text;
 }
 
-group::Blob KeptMemory::share(std::size_t rank, std::size_t ranks, Blocks which) {
+Blob KeptMemory::share(std::size_t rank, std::size_t ranks, Blocks which) {
   std::size_t size = 0;
   for (const auto& [name, block] : blocks_) size += part_of(block, rank, ranks, which).size();
-  group::Blob copy(size);
+  Blob copy(size);
   ByteWriter writer(copy);
   for (const auto& [name, block] : blocks_) {
     const Bytes part = part_of(block, rank, ranks, which);

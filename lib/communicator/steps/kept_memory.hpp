@@ -24,7 +24,7 @@ class KeptMemory {
 
   /// A copy of one rank's part of each block. Blocks of one length are cut alike: where members differ, as in an
   /// optimiser's moments between outer steps, a newcomer has all that belongs to one weight from one member.
-  [[nodiscard]] group::Blob share(std::size_t rank, std::size_t ranks, Blocks which);
+  [[nodiscard]] Blob share(std::size_t rank, std::size_t ranks, Blocks which);
   /// Writes the shares of all ranks. Throws `corrupt`.
   void write(std::span<const group::Share> shares, Blocks which);
 

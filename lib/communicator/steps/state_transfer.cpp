@@ -23,7 +23,7 @@ void complete(group::HandedTensor& handed, Tensor& tensor) {
   if (tensor.journal() == nullptr || tensor.journal()->checksum() != handed.followed) {
     fail(Status::corrupt, "the members have another common model of '", tensor.name(), "'");
   }
-  group::Blob own;
+  Blob own;
   save_state(tensor, own);
   handed.state = SavedState(handed.state, tensor.name()).for_newcomer(portable_part(state_in(own, tensor), tensor));
 }
@@ -33,7 +33,7 @@ std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks
                                              bool has_followed) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
   std::vector<group::HandedTensor> states;
-  group::Blob own;
+  Blob own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     Tensor& tensor = *slots[i]->tensor;
     save_state(tensor, own);
@@ -62,7 +62,7 @@ void StateTransfer::drop_uninvited(const GroupStatus& now) {
   });
 }
 
-void StateTransfer::send(group::PeerThread& peer, group::Name to, const GroupStatus& now, group::Blob bytes,
+void StateTransfer::send(group::PeerThread& peer, group::Name to, const GroupStatus& now, Blob bytes,
                          const Communicator& comm) {
   group::Share share{.transfer = receivers_.at(to).transfer,
                      .step = now.step,
@@ -103,7 +103,7 @@ void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, By
   const auto border = [&](int rank) {
     return results.size() * static_cast<std::size_t>(rank) / now.view.members.size();
   };
-  group::Blob share = group::pack(checksum_of(results));
+  Blob share = group::pack(checksum_of(results));
   const Bytes part = results.subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) {
@@ -148,8 +148,8 @@ group::Names StateTransfer::ready(const group::Peer& peer, std::uint64_t step, M
   return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }
 
-group::Blob StateTransfer::results_in(std::span<const group::Share> shares) {
-  group::Blob all;
+Blob StateTransfer::results_in(std::span<const group::Share> shares) {
+  Blob all;
   std::vector<std::uint64_t> hashes;
   for (const group::Share& share : shares) {
     ByteReader reader(share.bytes);

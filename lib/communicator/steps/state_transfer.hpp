@@ -41,7 +41,7 @@ class StateTransfer {
   void end_step(group::PeerThread& peer, const GroupStatus& now, Bytes results, const Communicator& comm);
 
   /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
-  static group::Blob results_in(std::span<const group::Share> shares);
+  static Blob results_in(std::span<const group::Share> shares);
   /// Returns the codecs and states of all tensors. The states refer to the shares. Throws `corrupt`.
   static std::vector<CarriedTensor> tensors_in(std::span<group::Share> shares, const Communicator& comm);
 
@@ -59,8 +59,7 @@ class StateTransfer {
 
   void drop_uninvited(const GroupStatus& now);
   [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
-  void send(group::PeerThread& peer, group::Name to, const GroupStatus& now, group::Blob bytes,
-            const Communicator& comm);
+  void send(group::PeerThread& peer, group::Name to, const GroupStatus& now, Blob bytes, const Communicator& comm);
 
   std::map<group::Name, Receiver> receivers_;
   std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not

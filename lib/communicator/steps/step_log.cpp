@@ -12,7 +12,7 @@ namespace {
 /// What a mix has done to its tensor's state.
 struct MixResult {
   std::uint64_t mixes = 0;
-  group::Blob journal{};  // It is empty if the tensor has no common model. Otherwise it stands for the values.
+  Blob journal{};  // It is empty if the tensor has no common model. Otherwise it stands for the values.
   std::optional<std::uint64_t> owed{};
 };
 auto fields(MixResult& result) {
@@ -33,7 +33,7 @@ struct CallResult {
   std::string tensor;
   bool is_finite = true;
   bool is_transcript = false;  // or the values
-  group::Blob bytes;
+  Blob bytes;
   std::uint64_t checksum = 0;  // of the values, with a transcript
   double total = 0;            // of the weights, in an average
   std::uint8_t refusal = 0;    // The members have refused an average with this Status, for the next reason.
@@ -60,13 +60,13 @@ Bytes values_of(const CallResult& result, const Tensor& tensor, MutableBytes roo
 
 }  // namespace
 
-void save_state(Tensor& tensor, group::Blob& state) {
+void save_state(Tensor& tensor, Blob& state) {
   const Checkpoint checkpoint(tensor);
   state.resize(checkpoint.bytes());
   checkpoint.save(state, SavedState::Checksum::without);
 }
 
-SavedState state_in(const group::Blob& state, const Tensor& tensor) {
+SavedState state_in(const Blob& state, const Tensor& tensor) {
   return {state, tensor.name(), SavedState::Checksum::without};
 }
 
@@ -137,7 +137,7 @@ void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) 
 
 void StepLog::save_input(const Exchange& wanted) {
   save_states(*wanted.slot.comm);
-  group::Blob& input = copies_[&wanted.slot].input;
+  Blob& input = copies_[&wanted.slot].input;
   input.resize(wanted.slot.tensor->shape().bytes());
   wanted.slot.data.copy(input.data(), wanted.data, input.size());
 }
@@ -253,7 +253,7 @@ void StepLog::restore() {
       call.average->set_total(call.average->list.weight);
     }
     if (!call.has_input) continue;
-    const group::Blob& input = copies_.at(&call.wanted.slot).input;
+    const Blob& input = copies_.at(&call.wanted.slot).input;
     call.wanted.slot.data.copy(call.wanted.data, input.data(), input.size());
   }
 }
@@ -288,10 +288,10 @@ MutableBytes StepLog::room_for(const Shape& shape) {
 }
 
 /// Nothing if a newcomer could not replay the transcript. A member checks that until one replay has given the result.
-std::optional<group::Blob> StepLog::transcript_of(Posted& call, Bytes result) {
+std::optional<Blob> StepLog::transcript_of(Posted& call, Bytes result) {
   const Tensor& tensor = *call.wanted.slot.tensor;
   if (call.transcript.is_empty()) return std::nullopt;
-  group::Blob encoded = call.transcript.encode(tensor.codec_spec());
+  Blob encoded = call.transcript.encode(tensor.codec_spec());
   bool& replays = copies_.at(&call.wanted.slot).replays;
   replays = replays || SumTranscript::gives(encoded, tensor.shape(), result);
   return replays ? std::optional(std::move(encoded)) : std::nullopt;
@@ -316,7 +316,7 @@ StepLog::Results StepLog::results() {
     if (call->error || !call->journal.empty()) continue;
     const MutableBytes values = room_for(tensor.shape());
     slot.data.copy(values.data(), call->wanted.data, values.size());
-    if (std::optional<group::Blob> shorter = transcript_of(*call, values)) {
+    if (std::optional<Blob> shorter = transcript_of(*call, values)) {
       result = {tensor.name(), true, true, std::move(*shorter), checksum_of(values)};
     } else {
       result.bytes.assign(values.begin(), values.end());

@@ -43,7 +43,7 @@ class StepLog {
   void restore();
 
   struct Results {
-    group::Blob bytes;         ///< the same on all ranks
+    Blob bytes;                ///< the same on all ranks
     bool is_inflated = false;  ///< results of a lossy codec stand there uncompressed
   };
   [[nodiscard]] Results results();
@@ -71,14 +71,14 @@ class StepLog {
     bool is_running = false;  // on the communicator
     std::optional<Error> error{};
     SumTranscript transcript{};
-    group::Blob journal{};  // See MoveJournal.
+    Blob journal{};  // See MoveJournal.
     /// Each tensor of an average is posted, and has the average here. The first tensor makes the call for all.
     std::shared_ptr<PostedAverage> average{};
   };
   /// Memory that is used again in each step.
   struct Copies {
-    group::Blob input;
-    group::Blob state;
+    Blob input;
+    Blob state;
     bool replays = false;  // a transcript of this tensor has given its result
   };
 
@@ -92,21 +92,21 @@ class StepLog {
   void finish(Posted& call, ProgramStream* stream);
   void end(Posted& call, const std::optional<Error>& error);
   [[nodiscard]] std::vector<Posted*> exchanges_by_name();
-  [[nodiscard]] std::optional<group::Blob> transcript_of(Posted& call, Bytes result);
+  [[nodiscard]] std::optional<Blob> transcript_of(Posted& call, Bytes result);
   [[nodiscard]] MutableBytes room_for(const Shape& shape);
 
   std::list<Posted> calls_;  // since the states were saved
   std::map<const TensorSlot*, Posted*> exchanging_;
   std::size_t exchanges_ = 0;
   std::map<const TensorSlot*, Copies> copies_;
-  group::Blob values_;  // of one result at a time, in host memory
+  Blob values_;  // of one result at a time, in host memory
   bool has_states_ = false;
   bool transcribes_ = false;
 };
 
 /// All that goss_tensor_save() writes, but for the checksum.
-void save_state(Tensor& tensor, group::Blob& state);
+void save_state(Tensor& tensor, Blob& state);
 /// Reads what save_state() has written.
-SavedState state_in(const group::Blob& state, const Tensor& tensor);
+SavedState state_in(const Blob& state, const Tensor& tensor);
 
 }  // namespace gossamer

@@ -15,8 +15,6 @@
 /// an expect_valid(message), it checks each message that is unpacked.
 namespace gossamer::group {
 
-using gossamer::Blob;
-
 template <typename T>
 concept HasFields = requires(T& value) {
   fields(value);

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "base/blob.hpp"
 #include "transport/rdma.hpp"
 #include "transport/routed_endpoint.hpp"
 
@@ -16,13 +17,9 @@ class WithRdma final : public RoutedEndpoint {
 
   /// The length of the address for RDMA, that address, and then the other endpoint's address.
   [[nodiscard]] std::vector<std::byte> address() const override {
-    const std::vector<std::byte> rdma = rdma_ ? rdma_->address() : std::vector<std::byte>();
-    const std::vector<std::byte> rest = rest_ ? rest_->address() : std::vector<std::byte>();
-    std::vector<std::byte> bytes(sizeof(std::uint64_t) + rdma.size() + rest.size());
-    ByteWriter writer(bytes);
-    writer.put(std::uint64_t{rdma.size()});
-    writer.put_bytes(rdma);
-    writer.put_bytes(rest);
+    const Blob rdma = rdma_ ? rdma_->address() : Blob();
+    Blob bytes = blob_with(std::uint64_t{rdma.size()}, rdma);
+    if (rest_) append_bytes(bytes, rest_->address());
     return bytes;
   }
 

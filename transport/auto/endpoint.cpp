@@ -1,3 +1,4 @@
+#include "base/blob.hpp"
 #include "transport/routed_endpoint.hpp"
 #include "transport/site.hpp"
 
@@ -60,13 +61,9 @@ AutoEndpoint::AutoEndpoint(const EndpointContext& context)
 }
 
 std::vector<std::byte> AutoEndpoint::address() const {
-  const std::vector<std::byte> ucx = ucx_ ? ucx_->address() : std::vector<std::byte>();
-  const std::vector<std::byte> tcp = tcp_ ? tcp_->address() : std::vector<std::byte>();
-  std::vector<std::byte> bytes(sizeof(Head) + ucx.size() + tcp.size());
-  ByteWriter writer(bytes);
-  writer.put(Head{kMagic, ucx.size()});
-  writer.put_bytes(ucx);
-  writer.put_bytes(tcp);
+  const Blob ucx = ucx_ ? ucx_->address() : Blob();
+  Blob bytes = blob_with(Head{kMagic, ucx.size()}, ucx);
+  if (tcp_) append_bytes(bytes, tcp_->address());
   return bytes;
 }
 

@@ -1,10 +1,10 @@
 #include <sched.h>
 
 #include <array>
-#include <cstring>
 #include <memory>
 #include <vector>
 
+#include "base/blob.hpp"
 #include "transport/inproc/directory.hpp"
 #include "transport/transport.hpp"
 
@@ -24,11 +24,7 @@ class InprocEndpoint final : public Endpoint {
 
   ~InprocEndpoint() override;
 
-  [[nodiscard]] std::vector<std::byte> address() const override {
-    std::vector<std::byte> bytes(sizeof address_);
-    std::memcpy(bytes.data(), &address_, sizeof address_);
-    return bytes;
-  }
+  [[nodiscard]] std::vector<std::byte> address() const override { return blob_with(address_); }
   void connect(int peer, Bytes address, bool same_host) override;
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) override;
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) override;

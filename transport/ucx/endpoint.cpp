@@ -14,6 +14,7 @@
 #include <sstream>
 #include <utility>
 
+#include "base/blob.hpp"
 #include "base/fd.hpp"
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/log.hpp"
@@ -155,9 +156,7 @@ std::vector<std::byte> UcxEndpoint::address() const {
   std::size_t length = 0;
   const ucs_status_t status = api().ucp_worker_get_address(worker_, &address, &length);
   if (status != UCS_OK) fail(Status::system, status_sentence("asking for the worker's address", status));
-  std::vector<std::byte> bytes(sizeof kMagic + length);
-  std::memcpy(bytes.data(), &kMagic, sizeof kMagic);
-  std::memcpy(bytes.data() + sizeof kMagic, address, length);
+  Blob bytes = blob_with(kMagic, Bytes(reinterpret_cast<const std::byte*>(address), length));
   api().ucp_worker_release_address(worker_, address);
   return bytes;
 }

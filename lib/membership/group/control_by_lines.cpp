@@ -1,3 +1,4 @@
+#include "base/blob.hpp"
 #include "lib/membership/control_network.hpp"
 #include "lib/membership/group/port.hpp"
 #include "net/open_files.hpp"
@@ -113,8 +114,7 @@ class LineNetwork final : public ControlNetwork {
     const std::lock_guard lock(port_.mutex());
     port_.lines().prefer_device(interface);
     address_ = port_.lines().self().contact.short_blob();
-    const SessionAddress self{port_.lines().self().name, session_->number()};
-    std::ranges::copy(bytes_in(self), std::back_inserter(address_));
+    append(address_, SessionAddress{port_.lines().self().name, session_->number()});
   }
 
   [[nodiscard]] Blob address() const override { return address_; }

@@ -64,7 +64,7 @@ void BlockReducer::place(Chunk chunk, Bytes payload) {
   std::atomic<bool> finite{true};
   for_pieces(chunk, [&](Chunk piece, std::size_t first) {
     move_dropped(piece);
-    blocks_.add_piece(in, first, static_cast<float>(operands_.result_scale), piece.floats());
+    blocks_.add_piece(in, first, 1, piece.floats());
     if (operands_.check_finite && !kernels::all_finite(piece.floats())) finite = false;
   });
   finite_ = finite_ && finite;

@@ -16,7 +16,7 @@ void LossyReducer::place(Chunk chunk, Bytes payload) {
     return;
   }
   move_dropped(chunk);
-  codec_.accumulate(payload, static_cast<float>(operands_.result_scale), chunk);
+  codec_.accumulate(payload, 1, chunk);
   if (operands_.entries != nullptr) operands_.entries->sum += sparse_->entries(payload, chunk.count);
   if (!operands_.check_finite) return;
   const bool finite = sparse_ != nullptr ? sparse_->finite(payload, chunk.count) : kernels::all_finite(chunk.floats());

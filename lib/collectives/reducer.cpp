@@ -111,7 +111,7 @@ class GatherReducer final : public LossyReducer {
     const Chunk chunk = in_memory(slab_);
     move_dropped(chunk);
     for (const Contribution& each : contributions_) {
-      codec_.accumulate(each.payload, static_cast<float>(operands_.result_scale), chunk);
+      codec_.accumulate(each.payload, 1, chunk);
     }
     if (operands_.entries != nullptr) operands_.entries->sum += nonzeros(chunk.floats());
     if (operands_.check_finite && !kernels::all_finite(chunk.floats())) finite_ = false;

@@ -39,7 +39,7 @@ struct Operands {
   std::byte* data = nullptr;   ///< the whole tensor, in and out
   float* residual = nullptr;   ///< as long as `data`; null without error feedback
   float input_scale = 1;       ///< the factor by which the loader multiplies the input
-  double result_scale = 1;     ///< the factor of the sum: 1/n for a mean whose input is not scaled
+  double result_scale = 1;     ///< the factor of an uncompressed sum: 1/n for a mean whose input is not scaled
   bool check_finite = false;   ///< a result that is not finite is an error
   Entries* entries = nullptr;  ///< counted if not null, with a codec that is Sparse
   Loader loader{};             ///< may be empty; its function must outlive the call

@@ -40,6 +40,29 @@ struct Transfer {
   void* handle = nullptr;   ///< for the endpoint only
 };
 
+/// An endpoint begins a transfer by this function.
+inline void make_pending(Transfer& transfer, int peer, void* handle) noexcept {
+  transfer.peer = peer;
+  transfer.handle = handle;
+  transfer.state = Transfer::State::pending;
+  transfer.status = Status::ok;
+  transfer.bytes = 0;
+}
+
+/// Ends a transfer within send() or receive().
+inline void settle(Transfer& transfer, Status status, std::size_t bytes) noexcept {
+  transfer.status = status;
+  transfer.bytes = bytes;
+  transfer.handle = nullptr;
+  transfer.state = Transfer::State::done;
+}
+
+/// Ends a transfer within progress().
+inline void settle_and_notify(Transfer& transfer, Status status, std::size_t bytes) noexcept {
+  settle(transfer, status, bytes);
+  if (transfer.notify != nullptr) transfer.notify(transfer);
+}
+
 /// What has come from a peer so far.
 struct Received {
   std::uint64_t bytes = 0;     ///< also of messages that are still arriving

@@ -96,11 +96,7 @@ Operation& InprocEndpoint::new_operation(int peer, Transfer& transfer) {
   ++in_use_;
   operation.transfer = &transfer;
   operation.owner = mailbox_.get();
-  transfer.peer = peer;
-  transfer.handle = &operation;
-  transfer.state = Transfer::State::pending;
-  transfer.status = Status::ok;
-  transfer.bytes = 0;
+  make_pending(transfer, peer, &operation);
   return operation;
 }
 
@@ -112,10 +108,7 @@ void InprocEndpoint::recycle(Operation& operation) noexcept {
 }
 
 void InprocEndpoint::finish(Operation& operation, Transfer& transfer) noexcept {
-  transfer.status = operation.status;
-  transfer.bytes = operation.bytes;
-  transfer.handle = nullptr;
-  transfer.state = Transfer::State::done;
+  settle(transfer, operation.status, operation.bytes);
   recycle(operation);
 }
 
@@ -149,13 +142,8 @@ bool InprocEndpoint::progress() {
   while (completed != nullptr) {
     Operation& operation = *completed;
     completed = operation.next;
-    Transfer* const transfer = operation.transfer;
-    if (transfer == nullptr) {
-      recycle(operation);
-      continue;
-    }
-    finish(operation, *transfer);
-    if (transfer->notify != nullptr) transfer->notify(*transfer);
+    if (operation.transfer != nullptr) settle_and_notify(*operation.transfer, operation.status, operation.bytes);
+    recycle(operation);
   }
   return true;
 }

@@ -16,7 +16,6 @@
 #include "transport/mpi/channel.hpp"
 #include "transport/mpi/inbox.hpp"
 #include "transport/mpi/outbox.hpp"
-#include "transport/mpi/outcome.hpp"
 
 namespace gossamer::mpi {
 namespace {
@@ -116,7 +115,7 @@ void MpiEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
   const std::unique_lock lock = channel_.lock();
   Peer& to = peer_of(peer);
   transfer.peer = peer;
-  if (const Status status = status_of_new_transfer(to); status != Status::ok) return end_at_once(transfer, status);
+  if (const Status status = status_of_new_transfer(to); status != Status::ok) return settle(transfer, status, 0);
   to.outbox.add(tag, data, transfer);
   has_moved_ = true;
   try {
@@ -129,13 +128,12 @@ void MpiEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
 void MpiEndpoint::receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
   const std::unique_lock lock = channel_.lock();
   Peer& from = peer_of(peer);
-  transfer.peer = peer;
   from.inbox.receive(tag, buffer, transfer);
   has_moved_ = true;
   if (transfer.state == Transfer::State::done) return;
   if (const Status status = status_of_new_transfer(from); status != Status::ok) {
     from.inbox.abandon(transfer);
-    end_at_once(transfer, status);
+    settle(transfer, status, 0);
   }
 }
 

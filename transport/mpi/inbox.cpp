@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "transport/mpi/outcome.hpp"
-
 namespace gossamer::mpi {
 
 void Inbox::receive(std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
@@ -13,14 +11,11 @@ void Inbox::receive(std::uint64_t tag, MutableBytes buffer, Transfer& transfer) 
   entry.transfer = &transfer;
   entry.buffer = buffer;
   entry.is_early = false;
-  transfer.bytes = 0;
-  transfer.handle = &entry;
-  transfer.state = Transfer::State::pending;
+  make_pending(transfer, peer_, &entry);
   if (early == nullptr) return expected_.put(entry);
   if (entry.fits()) std::ranges::copy(entry.kept, buffer.begin());
   if (early == arriving_) return;
-  if (entry.fits()) transfer.bytes = entry.length;
-  end_at_once(transfer, entry.fits() ? Status::ok : Status::corrupt);
+  settle(transfer, entry.fits() ? Status::ok : Status::corrupt, entry.fits() ? entry.length : 0);
   recycle(entry);
 }
 
@@ -57,10 +52,10 @@ void Inbox::abandon(const Transfer& transfer) noexcept {
 
 bool Inbox::fail_all(Status status) noexcept {
   bool has_any = arriving_ != nullptr && arriving_->transfer != nullptr;
-  if (has_any) end_and_notify(*std::exchange(arriving_->transfer, nullptr), status);
+  if (has_any) settle_and_notify(*std::exchange(arriving_->transfer, nullptr), status, 0);
   for (Entry* next = expected_.take_all([](const Entry&) { return true; }); next != nullptr;) {
     Entry& entry = *std::exchange(next, next->next);
-    end_and_notify(*entry.transfer, status);
+    settle_and_notify(*entry.transfer, status, 0);
     recycle(entry);
     has_any = true;
   }
@@ -97,10 +92,7 @@ void Inbox::begin_message(const Head& head) {
 void Inbox::end_message(Status status) noexcept {
   Entry& entry = *std::exchange(arriving_, nullptr);
   if (entry.is_early) early_.remove(entry);
-  if (entry.transfer != nullptr) {
-    if (status == Status::ok) entry.transfer->bytes = entry.length;
-    end_and_notify(*entry.transfer, status);
-  }
+  if (entry.transfer != nullptr) settle_and_notify(*entry.transfer, status, status == Status::ok ? entry.length : 0);
   recycle(entry);
 }
 

@@ -3,17 +3,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "transport/mpi/outcome.hpp"
-
 namespace gossamer::mpi {
 
 void Outbox::add(std::uint64_t tag, Bytes data, Transfer& transfer) {
   if (spare_.empty()) spare_.emplace_back();
   spare_.front() = {&transfer, {.tag = tag, .length = data.size()}, data};
   queued_.splice(queued_.end(), spare_, spare_.begin());
+  make_pending(transfer, peer_, nullptr);
   transfer.bytes = data.size();
-  transfer.handle = nullptr;
-  transfer.state = Transfer::State::pending;
 }
 
 void Outbox::flush() {
@@ -30,7 +27,7 @@ void Outbox::flush() {
 
 void Outbox::on_sent() {
   if (Transfer* const transfer = std::exchange(ending_[ended_++ % kWindow], nullptr)) {
-    end_and_notify(*transfer, Status::ok);
+    settle_and_notify(*transfer, Status::ok, transfer->bytes);
   }
   flush();
 }
@@ -44,10 +41,10 @@ bool Outbox::fail_all(Status status) noexcept {
   bool has_any = !queued_.empty();
   for (Transfer*& transfer : ending_) {
     if (transfer == nullptr) continue;
-    end_and_notify(*std::exchange(transfer, nullptr), status);
+    settle_and_notify(*std::exchange(transfer, nullptr), status, 0);
     has_any = true;
   }
-  for (const Send& send : queued_) end_and_notify(*send.transfer, status);
+  for (const Send& send : queued_) settle_and_notify(*send.transfer, status, 0);
   queued_.clear();
   return has_any;
 }

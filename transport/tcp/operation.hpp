@@ -90,25 +90,9 @@ class Pool {
   Object* unused_ = nullptr;
 };
 
-inline void settle(Transfer& transfer, Status status, std::size_t bytes) noexcept {
-  transfer.status = status;
-  transfer.bytes = bytes;
-  transfer.handle = nullptr;
-  transfer.state = Transfer::State::done;
-}
-
-inline void settle_and_notify(Transfer& transfer, Status status, std::size_t bytes) noexcept {
-  settle(transfer, status, bytes);
-  if (transfer.notify != nullptr) transfer.notify(transfer);
-}
-
 inline void begin(Transfer& transfer, int peer, Operation& operation) noexcept {
   operation.transfer = &transfer;
-  transfer.peer = peer;
-  transfer.handle = &operation;
-  transfer.state = Transfer::State::pending;
-  transfer.status = Status::ok;
-  transfer.bytes = 0;
+  make_pending(transfer, peer, &operation);
 }
 
 }  // namespace gossamer::tcp

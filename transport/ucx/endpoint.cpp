@@ -76,13 +76,6 @@ void fill(ucp_request_param_t& params, Operation& operation) noexcept {
   params.memory_type = UCS_MEMORY_TYPE_HOST;
 }
 
-void settle(Transfer& transfer, Status status, std::size_t bytes) noexcept {
-  transfer.status = status;
-  transfer.bytes = bytes;
-  transfer.handle = nullptr;
-  transfer.state = Transfer::State::done;
-}
-
 /// Returns the devices of a UCX endpoint. UCX only prints them, in lines such as
 /// "lane[0]:  1:sysv/memory.0 md[1] -> … am am_bw#0".
 std::string lanes_of(ucp_ep_h ep) {
@@ -223,9 +216,7 @@ Operation& UcxEndpoint::begin(int peer, bool is_send, Transfer& transfer) {
   operation.target = nullptr;
   operation.peer = peer;
   operation.is_send = is_send;
-  transfer.peer = peer;
-  transfer.handle = &operation;
-  transfer.state = Transfer::State::pending;
+  make_pending(transfer, peer, &operation);
   return operation;
 }
 
@@ -333,9 +324,7 @@ void UcxEndpoint::fail_pending() noexcept {
     // UCX completes sends to a failed peer by itself, but not receives, as it does not know whose message they wait
     // for.
     if (!current.is_send) api().ucp_request_cancel(worker_, current.request);
-    if (transfer == nullptr) continue;
-    settle(*transfer, Status::peer, 0);
-    if (transfer->notify != nullptr) transfer->notify(*transfer);
+    if (transfer != nullptr) settle_and_notify(*transfer, Status::peer, 0);
   }
   for (const auto& peer : peers_) {
     if (peer != nullptr) peer->failure_unreported = false;
@@ -345,16 +334,11 @@ void UcxEndpoint::fail_pending() noexcept {
 bool UcxEndpoint::deliver_completed() noexcept {
   if (!operations_.any_completed()) return false;
   while (Operation* const operation = operations_.take_completed()) {
-    Transfer* const transfer = operation->transfer;
-    const Status status = operation->status;
-    const std::size_t bytes = operation->bytes;
-    if (transfer != nullptr && operation->target != nullptr) {
-      std::memcpy(operation->target, operation->copy.get(), bytes);
+    if (operation->transfer != nullptr) {
+      if (operation->target != nullptr) std::memcpy(operation->target, operation->copy.get(), operation->bytes);
+      settle_and_notify(*operation->transfer, operation->status, operation->bytes);
     }
     operations_.give_back(*operation);
-    if (transfer == nullptr) continue;
-    settle(*transfer, status, bytes);
-    if (transfer->notify != nullptr) transfer->notify(*transfer);
   }
   return true;
 }

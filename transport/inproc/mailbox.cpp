@@ -47,10 +47,10 @@ bool Mailbox::post_send(Operation& send) {
     receive = receives_.take(send.sender, send.tag);
     if (receive == nullptr) {
       sends_.put(send);
-      send.state = Operation::State::queued;
+      send.is_queued = true;
       return false;
     }
-    receive->state = Operation::State::matched;
+    receive->is_queued = false;
   }
   deliver(send, *receive);
   complete(*receive);
@@ -68,10 +68,10 @@ bool Mailbox::post_receive(Operation& receive) {
         return true;
       }
       receives_.put(receive);
-      receive.state = Operation::State::queued;
+      receive.is_queued = true;
       return false;
     }
-    send->state = Operation::State::matched;
+    send->is_queued = false;
   }
   deliver(*send, receive);
   // Keeps the sender's mailbox alive while complete() unlocks it: on seeing the completion the sender may destroy its
@@ -83,9 +83,9 @@ bool Mailbox::post_receive(Operation& receive) {
 
 bool Mailbox::withdraw(Operation& operation) noexcept {
   const std::lock_guard lock(mutex_);
-  if (operation.state != Operation::State::queued) return false;
+  if (!operation.is_queued) return false;
   (operation.is_send ? sends_ : receives_).remove(operation);
-  operation.state = Operation::State::unused;
+  operation.is_queued = false;
   return true;
 }
 
@@ -147,7 +147,7 @@ void Mailbox::close(int rank) {
     closed_ = true;
     followers.swap(followers_);
     orphan = sends_.take_all([](const Operation&) { return true; });
-    for (Operation* send = orphan; send != nullptr; send = send->next) send->state = Operation::State::matched;
+    for (Operation* send = orphan; send != nullptr; send = send->next) send->is_queued = false;
   }
   while (orphan != nullptr) {
     Operation& send = *orphan;
@@ -169,7 +169,7 @@ void Mailbox::sender_closed(int sender) noexcept {
   while (receive != nullptr) {
     Operation& failed = *receive;
     receive = failed.next;
-    failed.state = Operation::State::matched;
+    failed.is_queued = false;
     set_failed(failed);
     complete_locked(failed);
   }

@@ -12,9 +12,7 @@ class Mailbox;
 /// A posted send or receive. Belongs to the pool of the endpoint that posted it. While the operation is queued or
 /// matched, other threads reach it through the receiver's mailbox.
 struct Operation {
-  enum class State : std::uint8_t { unused, queued, matched };
-
-  State state = State::unused;  ///< guarded by the mutex of `receiver`
+  bool is_queued = false;  ///< guarded by the mutex of `receiver`
   bool is_send = false;
   Transfer* transfer = nullptr;  ///< only the thread of the posting rank uses it; null when abandoned
   const std::byte* source = nullptr;

@@ -106,21 +106,17 @@ UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()>
   const DecimalPoints points;
   log_to_stderr();
   expect_descriptors();
-  const Settings settings = settings_of();
-  purpose_ = settings.purpose;
-  const Silence silence(purpose_ == Purpose::probe);
-  tls_ = settings.tls;
-  devices_ = settings.devices;
-  suggestions_ = settings.suggestions;
-  shared_memory_ = settings.shared_memory;
+  settings_ = settings_of();
+  const Silence silence(settings_.purpose == Purpose::probe);
   ucp_params_t params{};
   params.field_mask = UCP_PARAM_FIELD_FEATURES | UCP_PARAM_FIELD_NAME;
   params.features = UCP_FEATURE_TAG | UCP_FEATURE_WAKEUP;
   params.name = "gossamer";
-  const ucs_status_t status = api().ucp_init_version(UCP_API_MAJOR, UCP_API_MINOR, &params, settings.config, &context_);
-  api().ucp_config_release(settings.config);
+  const ucs_status_t status =
+      api().ucp_init_version(UCP_API_MAJOR, UCP_API_MINOR, &params, settings_.config, &context_);
+  api().ucp_config_release(std::exchange(settings_.config, nullptr));
   if (status != UCS_OK) {
-    fail(Status::system, status_sentence(sentence("opening with UCX_TLS=", tls_), status),
+    fail(Status::system, status_sentence(sentence("opening with UCX_TLS=", settings_.tls), status),
          "; ucx_info -d lists the transports of this machine");
   }
   try {
@@ -137,8 +133,8 @@ void UcxEndpoint::open_worker() {
   params.thread_mode = UCS_THREAD_MODE_SERIALIZED;
   ucs_status_t status = api().ucp_worker_create(context_, &params, &worker_);
   if (status != UCS_OK) {
-    fail(Status::system, status_sentence(sentence("creating a worker with UCX_TLS=", tls_), status),
-         shared_memory_ ? memory_shortage() : "");
+    fail(Status::system, status_sentence(sentence("creating a worker with UCX_TLS=", settings_.tls), status),
+         settings_.shared_memory ? memory_shortage() : "");
   }
   status = api().ucp_worker_get_efd(worker_, &event_fd_);
   if (status != UCS_OK) fail(Status::system, status_sentence("asking for an event descriptor", status));
@@ -166,8 +162,8 @@ void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
   connection->same_host = same_host;
   // UCX cannot watch a peer over shared memory. Over a network it has to: without the watch a lost connection ends the
   // process.
-  connection->watched = purpose_ != Purpose::probe && (!same_host || !shared_memory_);
-  const Silence silence(purpose_ == Purpose::probe);
+  connection->watched = settings_.purpose != Purpose::probe && (!same_host || !settings_.shared_memory);
+  const Silence silence(settings_.purpose == Purpose::probe);
   ucp_ep_params_t params{};
   params.field_mask =
       UCP_EP_PARAM_FIELD_REMOTE_ADDRESS | UCP_EP_PARAM_FIELD_ERR_HANDLING_MODE | UCP_EP_PARAM_FIELD_ERR_HANDLER;
@@ -177,7 +173,7 @@ void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
   params.err_handler.arg = connection.get();
   const ucs_status_t status = api().ucp_ep_create(worker_, &params, &connection->ep);
   if (status != UCS_OK) refuse_route(peer, same_host, status);
-  if (purpose_ == Purpose::rdma) {
+  if (settings_.purpose == Purpose::rdma) {
     const ucp_request_param_t plain{};
     void* const request = api().ucp_ep_flush_nbx(connection->ep, &plain);
     if (UCS_PTR_IS_PTR(request)) connection->set_up = request;
@@ -186,16 +182,16 @@ void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
 }
 
 void UcxEndpoint::refuse_route(int peer, bool same_host, ucs_status_t status) const {
-  const std::string over = same_host || devices_.empty() ? "" : " over " + devices_;
+  const std::string over = same_host || settings_.devices.empty() ? "" : " over " + settings_.devices;
   std::string advice = "; interface=<device> chooses the network";
-  if (purpose_ != Purpose::memory_and_tcp) {
+  if (settings_.purpose != Purpose::memory_and_tcp) {
     advice = "; transport=tcp does without RDMA";
   } else if (same_host) {
-    advice = shared_memory_ ? memory_shortage() : "";
+    advice = settings_.shared_memory ? memory_shortage() : "";
     if (advice.empty()) advice = "; ranks that share no memory, as in containers, need transport=ucx:tls=self+tcp";
   }
-  fail(Status::system, status_sentence(sentence("no route to rank ", peer, " with UCX_TLS=", tls_, over), status),
-       advice);
+  fail(Status::system,
+       status_sentence(sentence("no route to rank ", peer, " with UCX_TLS=", settings_.tls, over), status), advice);
 }
 
 // ---- Messages ------------------------------------------------------------------------------------------------------
@@ -314,7 +310,7 @@ void UcxEndpoint::check_link() noexcept {
 
 void UcxEndpoint::fail_pending() noexcept {
   any_failure_unreported_ = false;
-  if (std::exchange(is_check_due_, false) && purpose_ == Purpose::rdma) check_link();
+  if (std::exchange(is_check_due_, false) && settings_.purpose == Purpose::rdma) check_link();
   for (Operation* operation = operations_.in_use(); operation != nullptr;) {
     Operation& current = *operation;
     operation = current.next;
@@ -368,7 +364,7 @@ bool UcxEndpoint::arm() {
   if (status == UCS_ERR_BUSY) return false;
   if (status != UCS_OK) fail(Status::system, status_sentence("arming the event descriptor", status));
   // Verbs promise an event only for completions after the arming, and UCX does not look for earlier completions.
-  if (purpose_ == Purpose::memory_and_tcp) return true;
+  if (settings_.purpose == Purpose::memory_and_tcp) return true;
   return api().ucp_worker_progress(worker_) == 0 && !operations_.any_completed() && !any_failure_unreported_;
 }
 
@@ -376,9 +372,9 @@ bool UcxEndpoint::arm() {
 
 std::string UcxEndpoint::describe() const {
   const std::lock_guard lock(description_mutex_);
-  return sentence("transport ucx: UCX ", api().ucp_get_version_string(), ", TLS ", tls_,
-                  devices_.empty() ? "" : ", devices " + devices_, "\n  settings: ", suggestions_, '\n',
-                  worker_ == nullptr ? last_routes_ : routes());
+  return sentence("transport ucx: UCX ", api().ucp_get_version_string(), ", TLS ", settings_.tls,
+                  settings_.devices.empty() ? "" : ", devices " + settings_.devices,
+                  "\n  settings: ", settings_.suggestions, '\n', worker_ == nullptr ? last_routes_ : routes());
 }
 
 /// Says in a line for each peer how this rank reaches it.
@@ -444,7 +440,7 @@ void UcxEndpoint::close_connections(const Deadline& deadline) noexcept {
     if (peer == nullptr || is_stuck(*peer)) continue;
     ucp_request_param_t params{};
     // Only force ends a rendezvous with a peer that has gone without a trace.
-    if (peer->watched && (peer->failed || (purpose_ == Purpose::rdma && has_operations(*peer)))) {
+    if (peer->watched && (peer->failed || (settings_.purpose == Purpose::rdma && has_operations(*peer)))) {
       params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
       params.flags = UCP_EP_CLOSE_FLAG_FORCE;
     }
@@ -510,14 +506,14 @@ void UcxEndpoint::halt() noexcept {
   } catch (const std::exception&) {  // Memory has run out.
   }
   cancel_receives();
-  if (includes_single_copy(tls_)) end_copies(Deadline::in(kCloseSeconds));
+  if (includes_single_copy(settings_.tls)) end_copies(Deadline::in(kCloseSeconds));
   drop_connections();
   release();
 }
 
 UcxEndpoint::~UcxEndpoint() {
   if (worker_ == nullptr) return;
-  if (purpose_ == Purpose::probe) {
+  if (settings_.purpose == Purpose::probe) {
     halt();
     return;
   }

@@ -77,11 +77,7 @@ class UcxEndpoint final : public Endpoint {
   void await(void* request, const Deadline& deadline) noexcept;
 
   int rank_;
-  Purpose purpose_ = Purpose::memory_and_tcp;
-  std::string tls_;
-  std::string devices_;      ///< the value of UCX_NET_DEVICES; empty: UCX's choice
-  std::string suggestions_;  ///< see Settings
-  bool shared_memory_ = false;
+  Settings settings_{};
   ucp_context_h context_ = nullptr;
   ucp_worker_h worker_ = nullptr;
   int event_fd_ = -1;

@@ -10,8 +10,6 @@
 #include <cerrno>
 #include <cstdint>
 
-#include "base/error.hpp"
-
 namespace gossamer {
 namespace {
 
@@ -29,15 +27,23 @@ enum Attribute : int {
 };
 constexpr unsigned kDeviceMemory = 2;  // CU_MEMORYTYPE_DEVICE
 
-template <typename Function>
-void find_function(void* library, const char* name, Function& function) {
-  function = reinterpret_cast<Function>(dlsym(library, name));
-  if (function == nullptr) fail(Status::unsupported, "the CUDA driver has no ", name, ": it is too old");
+void* driver_symbol(void* library, const char* name) {
+  if (void* const function = dlsym(library, name)) return function;
+  fail(Status::unsupported, "the CUDA driver has no ", name, ": it is too old");
 }
 
 /// Null unless the program has loaded the driver, which then stays.
 void* loaded_driver() noexcept {
   return dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD);
+}
+
+void* recent_driver() {
+  void* const library = loaded_driver();
+  const auto get_version = reinterpret_cast<int (*)(int*)>(driver_symbol(library, "cuDriverGetVersion"));
+  int version = 0;
+  if (get_version(&version) == 0 && version >= kOldestVersion) return library;
+  fail(Status::unsupported, "the CUDA driver is for CUDA ", version / 1000, ".", version % 1000 / 10,
+       "; device memory needs one for 11.0 or later");
 }
 
 }  // namespace
@@ -64,50 +70,21 @@ bool CudaDriver::is_loaded() noexcept {
 }
 
 const CudaDriver& CudaDriver::get() {
-  static const CudaDriver kDriver(loaded_driver());
+  static const CudaDriver kDriver;
   return kDriver;
 }
 
-CudaDriver::CudaDriver(void* library) {
-  Result (*get_version)(int*) = nullptr;
-  find_function(library, "cuDriverGetVersion", get_version);
-  int version = 0;
-  if (get_version(&version) != 0 || version < kOldestVersion) {
-    fail(Status::unsupported, "the CUDA driver is for CUDA ", version / 1000, ".", version % 1000 / 10,
-         "; device memory needs one for 11.0 or later");
-  }
-  find_function(library, "cuGetErrorString", get_error_);
-  find_function(library, "cuPointerGetAttributes", get_attributes_);
-  find_function(library, "cuPointerSetAttribute", set_attribute_);
-  find_function(library, "cuMemHostAlloc", allocate_pinned_);
-  find_function(library, "cuMemFreeHost", free_pinned_);
-  find_function(library, "cuCtxPushCurrent_v2", push_context_);
-  find_function(library, "cuCtxPopCurrent_v2", pop_context_);
-  find_function(library, "cuDevicePrimaryCtxRetain", retain_context_);
-  find_function(library, "cuThreadExchangeStreamCaptureMode", exchange_capture_mode_);
-  find_function(library, "cuMemAlloc_v2", allocate_device_);
-  find_function(library, "cuMemFree_v2", free_device_);
-  find_function(library, "cuStreamCreate", create_stream_);
-  find_function(library, "cuStreamDestroy_v2", destroy_stream_);
-  find_function(library, "cuStreamSynchronize", synchronise_);
-  find_function(library, "cuMemcpyAsync", copy_async_);
-  find_function(library, "cuEventCreate", create_event_);
-  find_function(library, "cuEventDestroy_v2", destroy_event_);
-  find_function(library, "cuEventRecord", record_);
-  find_function(library, "cuEventQuery", query_);
-  find_function(library, "cuEventSynchronize", await_reached_);
-  find_function(library, "cuMemsetD8Async", fill_);
-  find_function(library, "cuStreamWaitEvent", await_event_);
-  find_function(library, "cuStreamGetCtx", get_stream_context_);
-  find_function(library, "cuStreamGetFlags", get_stream_flags_);
-  find_function(library, "cuCtxGetDevice", get_device_);
-  find_function(library, "cuStreamIsCapturing", is_capturing_);
-  await_value_ = reinterpret_cast<decltype(await_value_)>(dlsym(library, "cuStreamWaitValue32_v2"));
+CudaDriver::CudaDriver()
+    : await_value_(reinterpret_cast<decltype(await_value_)>(dlsym(loaded_driver(), "cuStreamWaitValue32_v2"))) {}
+
+void* CudaDriver::find_function(const std::string& symbol) {
+  static void* const library = recent_driver();
+  return driver_symbol(library, symbol.c_str());
 }
 
-CudaDriver::InContext::InContext(const CudaDriver& driver, const DeviceAllocation& allocation) : driver_(driver) {
-  driver.expect_success(driver.push_context_(allocation.context), "cuCtxPushCurrent");
-  driver.exchange_capture_mode_(&capture_mode_);
+CudaDriver::InContext::InContext(const DeviceAllocation& allocation) : driver_(get()) {
+  driver_.expect_success(driver_.push_context_(allocation.context), "cuCtxPushCurrent");
+  driver_.exchange_capture_mode_(&capture_mode_);
 }
 
 CudaDriver::InContext::~InContext() {
@@ -146,7 +123,7 @@ std::optional<DeviceAllocation> CudaDriver::find(const void* address) const {
 
 void CudaDriver::finish_copies(const DeviceAllocation& allocation) const {
   constexpr unsigned kOn = 1;
-  const InContext context(*this, allocation);
+  const InContext context(allocation);
   // The driver refuses memory of cudaMallocAsync(): there nobody can wait for less than the default stream.
   set_attribute_(&kOn, synchronous_copies, reinterpret_cast<std::uintptr_t>(allocation.begin));
 }

@@ -5,6 +5,8 @@
 #include <mutex>
 #include <optional>
 
+#include "base/error.hpp"
+
 namespace gossamer {
 
 /// An allocation in device memory.
@@ -37,7 +39,17 @@ class CudaDriver {
 
   /// While an object of this class lives, the CUDA context of an allocation is the current one of this thread, and
   /// calls of the driver do not disturb a program that records a CUDA graph.
-  class InContext;
+  class InContext {
+   public:
+    explicit InContext(const DeviceAllocation& allocation);
+    ~InContext();
+    InContext(const InContext&) = delete;
+    InContext& operator=(const InContext&) = delete;
+
+   private:
+    const CudaDriver& driver_;
+    int capture_mode_ = 2;  // CU_STREAM_CAPTURE_MODE_RELAXED; then the thread's own
+  };
 
  private:
   friend class DeviceBuffer;
@@ -46,56 +58,73 @@ class CudaDriver {
   friend class PinnedBuffer;
   friend class ProgramStream;
   using Result = int;
-  /// `library`: the handle from dlopen().
-  explicit CudaDriver(void* library);
+
+  /// A function of the driver. Its symbol is its name, followed by `version`.
+  template <typename... Parameters>
+  class Function {
+   public:
+    explicit Function(const char* name, const char* version = "")
+        : name_(name), address_(reinterpret_cast<Result (*)(Parameters...)>(find_function(sentence(name, version)))) {}
+
+    Result operator()(Parameters... arguments) const { return address_(arguments...); }
+    /// Calls the function in the CUDA context of `place`. Throws like expect_success().
+    void call_in(const DeviceAllocation& place, Parameters... arguments) const {
+      const InContext in_context(place);
+      get().expect_success(address_(arguments...), name_);
+    }
+    /// Like call_in(), but ignores a failure, as a destructor must.
+    void try_in(const DeviceAllocation& place, Parameters... arguments) const noexcept {
+      try {
+        call_in(place, arguments...);
+      } catch (const Error&) {
+        // The device has failed, or the program has reset it, and with it all memory, events and streams.
+      }
+    }
+
+   private:
+    const char* name_;
+    Result (*address_)(Parameters...);
+  };
+
+  CudaDriver();
+  /// Throws like get().
+  static void* find_function(const std::string& symbol);
   /// The context that the CUDA runtime uses on a device.
   [[nodiscard]] void* primary_context(int device) const;
   /// Throws `unsupported`, with the driver's explanation, unless `result` says that `function` has succeeded.
   void expect_success(Result result, const char* function) const;
 
-  Result (*get_error_)(Result, const char**) = nullptr;
-  Result (*get_attributes_)(unsigned, int*, void**, unsigned long long) = nullptr;
-  Result (*set_attribute_)(const void*, int, unsigned long long) = nullptr;
-  Result (*push_context_)(void*) = nullptr;
-  Result (*pop_context_)(void**) = nullptr;
-  Result (*retain_context_)(void**, int) = nullptr;
-  Result (*exchange_capture_mode_)(int*) = nullptr;
+  Function<Result, const char**> get_error_{"cuGetErrorString"};
+  Function<unsigned, int*, void**, unsigned long long> get_attributes_{"cuPointerGetAttributes"};
+  Function<const void*, int, unsigned long long> set_attribute_{"cuPointerSetAttribute"};
+  Function<void*> push_context_{"cuCtxPushCurrent", "_v2"};
+  Function<void**> pop_context_{"cuCtxPopCurrent", "_v2"};
+  Function<void**, int> retain_context_{"cuDevicePrimaryCtxRetain"};
+  Function<int*> exchange_capture_mode_{"cuThreadExchangeStreamCaptureMode"};
   mutable std::mutex mutex_;
   mutable std::map<int, void*> primary_contexts_;  // by device; kept until the process ends
 
   // For the friends.
-  Result (*allocate_device_)(unsigned long long*, std::size_t) = nullptr;
-  Result (*free_device_)(unsigned long long) = nullptr;
-  Result (*allocate_pinned_)(void**, std::size_t, unsigned) = nullptr;
-  Result (*free_pinned_)(void*) = nullptr;
-  Result (*create_stream_)(void**, unsigned) = nullptr;
-  Result (*destroy_stream_)(void*) = nullptr;
-  Result (*synchronise_)(void*) = nullptr;
-  Result (*copy_async_)(unsigned long long, unsigned long long, std::size_t, void*) = nullptr;
-  Result (*create_event_)(void**, unsigned) = nullptr;
-  Result (*destroy_event_)(void*) = nullptr;
-  Result (*record_)(void*, void*) = nullptr;
-  Result (*query_)(void*) = nullptr;
-  Result (*await_reached_)(void*) = nullptr;
-  Result (*fill_)(unsigned long long, unsigned char, std::size_t, void*) = nullptr;
-  Result (*await_event_)(void*, void*, unsigned) = nullptr;
-  Result (*get_stream_context_)(void*, void**) = nullptr;
-  Result (*get_stream_flags_)(void*, unsigned*) = nullptr;
-  Result (*get_device_)(int*) = nullptr;
-  Result (*is_capturing_)(void*, int*) = nullptr;
+  Function<unsigned long long*, std::size_t> allocate_device_{"cuMemAlloc", "_v2"};
+  Function<unsigned long long> free_device_{"cuMemFree", "_v2"};
+  Function<void**, std::size_t, unsigned> allocate_pinned_{"cuMemHostAlloc"};
+  Function<void*> free_pinned_{"cuMemFreeHost"};
+  Function<void**, unsigned> create_stream_{"cuStreamCreate"};
+  Function<void*> destroy_stream_{"cuStreamDestroy", "_v2"};
+  Function<void*> synchronise_{"cuStreamSynchronize"};
+  Function<unsigned long long, unsigned long long, std::size_t, void*> copy_async_{"cuMemcpyAsync"};
+  Function<void**, unsigned> create_event_{"cuEventCreate"};
+  Function<void*> destroy_event_{"cuEventDestroy", "_v2"};
+  Function<void*, void*> record_{"cuEventRecord"};
+  Function<void*> query_{"cuEventQuery"};
+  Function<void*> await_reached_{"cuEventSynchronize"};
+  Function<unsigned long long, unsigned char, std::size_t, void*> fill_{"cuMemsetD8Async"};
+  Function<void*, void*, unsigned> await_event_{"cuStreamWaitEvent"};
+  Function<void*, void**> get_stream_context_{"cuStreamGetCtx"};
+  Function<void*, unsigned*> get_stream_flags_{"cuStreamGetFlags"};
+  Function<int*> get_device_{"cuCtxGetDevice"};
+  Function<void*, int*> is_capturing_{"cuStreamIsCapturing"};
   Result (*await_value_)(void*, unsigned long long, unsigned, unsigned) = nullptr;  // null before CUDA 11.7
-};
-
-class CudaDriver::InContext {
- public:
-  InContext(const CudaDriver& driver, const DeviceAllocation& allocation);
-  ~InContext();
-  InContext(const InContext&) = delete;
-  InContext& operator=(const InContext&) = delete;
-
- private:
-  const CudaDriver& driver_;
-  int capture_mode_ = 2;  // CU_STREAM_CAPTURE_MODE_RELAXED; then the thread's own
 };
 
 /// Whether the processor can read the byte at an address.

@@ -22,26 +22,19 @@ unsigned long long address_of(const void* memory) noexcept {
 
 DeviceEvent::DeviceEvent(const DeviceAllocation& place) : driver_(CudaDriver::get()), place_(place) {
   constexpr unsigned kDisableTiming = 2;  // CU_EVENT_DISABLE_TIMING
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.create_event_(&event_, kDisableTiming), "cuEventCreate");
+  driver_.create_event_.call_in(place_, &event_, kDisableTiming);
 }
 
 DeviceEvent::~DeviceEvent() {
-  try {
-    const CudaDriver::InContext context(driver_, place_);
-    driver_.destroy_event_(event_);
-  } catch (const Error&) {
-    // The program has reset the device, and with it all events.
-  }
+  driver_.destroy_event_.try_in(place_, event_);
 }
 
 void DeviceEvent::record(void* stream) {
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.record_(event_, stream), "cuEventRecord");
+  driver_.record_.call_in(place_, event_, stream);
 }
 
 bool DeviceEvent::is_reached() const {
-  const CudaDriver::InContext context(driver_, place_);
+  const CudaDriver::InContext context(place_);
   const CudaDriver::Result result = driver_.query_(event_);
   if (result == kNotReady) return false;
   driver_.expect_success(result, "cuEventQuery");
@@ -49,8 +42,7 @@ bool DeviceEvent::is_reached() const {
 }
 
 void DeviceEvent::await() const {
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.await_reached_(event_), "cuEventSynchronize");
+  driver_.await_reached_.call_in(place_, event_);
 }
 
 DeviceStream::DeviceStream(const DeviceAllocation& place) : DeviceStream(place, share_stream(place)) {}
@@ -59,27 +51,15 @@ DeviceStream::DeviceStream(const DeviceAllocation& place, std::shared_ptr<void> 
     : driver_(CudaDriver::get()), place_(place), mark_(place), stream_(std::move(stream)) {}
 
 DeviceStream::~DeviceStream() {
-  try {
-    synchronise();
-  } catch (const Error&) {
-    // The device has failed, or the program has reset it: it does nothing more.
-  }
+  driver_.synchronise_.try_in(place_, stream_.get());
 }
 
 std::shared_ptr<void> DeviceStream::new_stream(const DeviceAllocation& place) {
   constexpr unsigned kNonBlocking = 1;  // CU_STREAM_NON_BLOCKING
   const CudaDriver& driver = CudaDriver::get();
-  const CudaDriver::InContext context(driver, place);
   void* created = nullptr;
-  driver.expect_success(driver.create_stream_(&created, kNonBlocking), "cuStreamCreate");
-  return {created, [&driver, place](void* unused) {
-            try {
-              const CudaDriver::InContext its_context(driver, place);
-              driver.destroy_stream_(unused);
-            } catch (const Error&) {
-              // The program has reset the device, and with it all streams.
-            }
-          }};
+  driver.create_stream_.call_in(place, &created, kNonBlocking);
+  return {created, [&driver, place](void* unused) { driver.destroy_stream_.try_in(place, unused); }};
 }
 
 /// The one of the context's two streams that has fewer users.
@@ -98,18 +78,15 @@ std::shared_ptr<void> DeviceStream::share_stream(const DeviceAllocation& place) 
 
 void DeviceStream::copy(void* to, const void* from, std::size_t bytes) {
   if (bytes == 0) return;
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.copy_async_(address_of(to), address_of(from), bytes, stream_.get()), "cuMemcpyAsync");
+  driver_.copy_async_.call_in(place_, address_of(to), address_of(from), bytes, stream_.get());
 }
 
 void DeviceStream::fill(void* memory, unsigned char value, std::size_t bytes) {
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.fill_(address_of(memory), value, bytes, stream_.get()), "cuMemsetD8Async");
+  driver_.fill_.call_in(place_, address_of(memory), value, bytes, stream_.get());
 }
 
 void DeviceStream::synchronise() {
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.synchronise_(stream_.get()), "cuStreamSynchronize");
+  driver_.synchronise_.call_in(place_, stream_.get());
 }
 
 void DeviceStream::expect_launched(int error) {

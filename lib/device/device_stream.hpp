@@ -58,7 +58,7 @@ class DeviceStream {
   /// `launch(stream)` starts a kernel and returns its cudaError_t.
   template <typename Launch>
   void run(const Launch& launch) {
-    const CudaDriver::InContext context(driver_, place_);
+    const CudaDriver::InContext context(place_);
     expect_launched(launch(stream_.get()));
   }
 

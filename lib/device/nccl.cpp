@@ -90,7 +90,7 @@ Nccl::Id Nccl::new_id() {
 Nccl::Nccl(const Id& id, const Member& member, double seconds)
     : member_(member), seconds_(seconds), stream_(DeviceStream::alone(member.gpu)) {
   NcclConfig config;
-  const CudaDriver::InContext context(CudaDriver::get(), member.gpu);
+  const CudaDriver::InContext context(member.gpu);
   expect_done(functions().init(&comm_, member.ranks, id, member.rank, &config), "ncclCommInitRankConfig");
   try_out();
 }
@@ -98,7 +98,7 @@ Nccl::Nccl(const Id& id, const Member& member, double seconds)
 Nccl::~Nccl() {
   if (aborting_.joinable()) return;
   try {
-    const CudaDriver::InContext context(CudaDriver::get(), member_.gpu);
+    const CudaDriver::InContext context(member_.gpu);
     expect_done(functions().finalize(comm_), "ncclCommFinalize");
     functions().destroy(comm_);
   } catch (const Error&) {
@@ -183,7 +183,7 @@ void Nccl::broadcast_from_last(const void* own, const Values& values) {
 void Nccl::abort() noexcept {
   if (aborting_.joinable() || comm_ == nullptr) return;
   aborting_ = std::jthread([this] {
-    const CudaDriver::InContext context(CudaDriver::get(), member_.gpu);
+    const CudaDriver::InContext context(member_.gpu);
     functions().abort(comm_);
   });
 }

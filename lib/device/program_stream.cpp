@@ -22,7 +22,7 @@ ProgramStream::ProgramStream(void* stream, const std::optional<DeviceAllocation>
   {
     // The default stream is that of the current context.
     std::optional<CudaDriver::InContext> context;
-    if (data) context.emplace(driver_, *data);
+    if (data) context.emplace(*data);
     const CudaDriver::Result result = driver_.get_stream_context_(stream, &place_.context);
     if (result != 0 && stream == nullptr) {
       fail(Status::argument,
@@ -31,7 +31,7 @@ ProgramStream::ProgramStream(void* stream, const std::optional<DeviceAllocation>
     }
     driver_.expect_success(result, "cuStreamGetCtx");
   }
-  const CudaDriver::InContext context(driver_, place_);
+  const CudaDriver::InContext context(place_);
   driver_.expect_success(driver_.get_device_(&place_.device), "cuCtxGetDevice");
   if (data && data->device != place_.device) {
     fail(Status::argument, "the stream is of device ", place_.device, ", and the data are in memory of device ",
@@ -49,15 +49,13 @@ ProgramStream::ProgramStream(void* stream, const std::optional<DeviceAllocation>
 bool ProgramStream::is_blocking() const {
   constexpr unsigned kNonBlocking = 1;  // CU_STREAM_NON_BLOCKING
   unsigned flags = 0;
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.get_stream_flags_(stream_, &flags), "cuStreamGetFlags");
+  driver_.get_stream_flags_.call_in(place_, stream_, &flags);
   return (flags & kNonBlocking) == 0;
 }
 
 void ProgramStream::follow(DeviceStream& other) {
   other.mark();
-  const CudaDriver::InContext context(driver_, place_);
-  driver_.expect_success(driver_.await_event_(stream_, other.mark_.event_, 0), "cuStreamWaitEvent");
+  driver_.await_event_.call_in(place_, stream_, other.mark_.event_, 0);
 }
 
 void ProgramStream::await(const std::uint32_t& number, std::uint32_t value) {
@@ -66,7 +64,7 @@ void ProgramStream::await(const std::uint32_t& number, std::uint32_t value) {
     fail(Status::unsupported,
          "the CUDA driver cannot let a stream wait for the host; that takes one for 11.7 or later");
   }
-  const CudaDriver::InContext context(driver_, place_);
+  const CudaDriver::InContext context(place_);
   driver_.expect_success(
       driver_.await_value_(stream_, reinterpret_cast<std::uintptr_t>(&number), value, kGreaterOrEqual),
       "cuStreamWaitValue32");

@@ -144,38 +144,32 @@ void Nccl::expect_done(int result, const char* function) {
        words);
 }
 
-void Nccl::reduce_scatter(const void* all, const Values& own, Op op) {
+/// Each collective of NCCL takes the communicator and the stream as its last arguments.
+template <typename Function, typename... Arguments>
+void Nccl::launch(const char* name, Function function, Arguments... arguments) {
   stream_.run([&](void* stream) {
-    expect_done(
-        functions().reduce_scatter(all, own.data, own.count, type_of(own.dtype), static_cast<int>(op), comm_, stream),
-        "ncclReduceScatter");
+    expect_done(function(arguments..., comm_, stream), name);
     return kSuccess;
   });
+}
+
+void Nccl::reduce_scatter(const void* all, const Values& own, Op op) {
+  launch("ncclReduceScatter", functions().reduce_scatter, all, own.data, own.count, type_of(own.dtype),
+         static_cast<int>(op));
 }
 
 void Nccl::all_gather(const Values& own, void* all) {
-  stream_.run([&](void* stream) {
-    expect_done(functions().all_gather(own.data, all, own.count, type_of(own.dtype), comm_, stream), "ncclAllGather");
-    return kSuccess;
-  });
+  launch("ncclAllGather", functions().all_gather, own.data, all, own.count, type_of(own.dtype));
 }
 
 void Nccl::reduce_to_last(const void* values, const Values& sum, Op op) {
-  stream_.run([&](void* stream) {
-    expect_done(functions().reduce(values, sum.data, sum.count, type_of(sum.dtype), static_cast<int>(op),
-                                   member_.ranks - 1, comm_, stream),
-                "ncclReduce");
-    return kSuccess;
-  });
+  launch("ncclReduce", functions().reduce, values, sum.data, sum.count, type_of(sum.dtype), static_cast<int>(op),
+         member_.ranks - 1);
 }
 
 void Nccl::broadcast_from_last(const void* own, const Values& values) {
-  stream_.run([&](void* stream) {
-    expect_done(
-        functions().broadcast(own, values.data, values.count, type_of(values.dtype), member_.ranks - 1, comm_, stream),
-        "ncclBroadcast");
-    return kSuccess;
-  });
+  launch("ncclBroadcast", functions().broadcast, own, values.data, values.count, type_of(values.dtype),
+         member_.ranks - 1);
 }
 
 /// In a thread of its own: before NCCL frees memory CUDA may wait for all streams, among them those that wait for the

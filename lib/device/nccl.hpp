@@ -63,6 +63,8 @@ class Nccl {
   struct Functions;
   static const Functions& functions();
   void expect_done(int result, const char* function);
+  template <typename Function, typename... Arguments>
+  void launch(const char* name, Function function, Arguments... arguments);
   void try_out();
 
   Member member_;

@@ -16,6 +16,7 @@ std::mutex notices_mutex;
 std::vector<const ForkNotice::Notice*> notices;
 std::mutex descriptors_mutex;
 std::vector<int> descriptors;
+unsigned forks = 0;  // So many lie between the first process and this one. The number changes only in a new child.
 
 void before_fork() noexcept {
   notices_mutex.lock();
@@ -33,6 +34,7 @@ void after_fork_in_child() noexcept {
   for (const int descriptor : descriptors) ::close(descriptor);
   descriptors.clear();
   notices.clear();
+  ++forks;
   descriptors_mutex.unlock();
   notices_mutex.unlock();
 }
@@ -43,6 +45,14 @@ void watch_forks() {
 }
 
 }  // namespace
+
+ForkGuard::ForkGuard() : forks_(forks) {
+  watch_forks();
+}
+
+bool ForkGuard::in_child() const noexcept {
+  return forks != forks_;
+}
 
 ClosedInChildren::ClosedInChildren(int descriptor) : descriptor_(descriptor) {
   watch_forks();

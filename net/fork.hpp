@@ -4,6 +4,19 @@
 
 namespace gossamer {
 
+/// Tells a forked child that the owner of this object belongs to the parent.
+class ForkGuard {
+ public:
+  /// Throws `memory`.
+  ForkGuard();
+
+  /// Whether this process is a child, forked after this object was made.
+  [[nodiscard]] bool in_child() const noexcept;
+
+ private:
+  unsigned forks_;
+};
+
 /// While this object lives, forked children close their copies of a descriptor. These would keep a connection open when
 /// this process dies, so that nobody would notice the death. To be destroyed before the descriptor is closed.
 class ClosedInChildren {

@@ -52,7 +52,7 @@ class Communicator {
   [[nodiscard]] const TensorTable& tensors() const noexcept { return tensors_; }
   [[nodiscard]] StreamCalls& stream_calls() noexcept { return stream_calls_; }
   /// Whether this process is a child, forked from the process that has made the communicator.
-  [[nodiscard]] bool is_of_parent() const noexcept { return team_->fork_guard && team_->fork_guard->in_child(); }
+  [[nodiscard]] bool is_of_parent() const noexcept { return team_->fork_guard.in_child(); }
 
   /// Under on_failure=shrink, `steps` gets the exchanges of each step, and must stay until the last call has ended.
   void log_in(Steps* steps) noexcept { steps_ = steps; }

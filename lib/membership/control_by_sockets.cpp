@@ -6,6 +6,7 @@
 #include "lib/membership/control_messages.hpp"
 #include "lib/membership/control_network.hpp"
 #include "net/device.hpp"
+#include "net/fork.hpp"
 #include "net/rank_handshakes.hpp"
 #include "net/round_trip.hpp"
 
@@ -42,12 +43,16 @@ class SocketConnection final : public ControlConnection {
   [[nodiscard]] std::optional<int> end() const noexcept override {
     return stream_.ended() ? std::optional(stream_.end_reason()) : std::nullopt;
   }
-  void disconnect() noexcept override { stream_.disconnect(); }
+  void disconnect() noexcept override {
+    guard_.reset();
+    stream_.disconnect();
+  }
   [[nodiscard]] std::string device() const override { return local_device(fd()); }
   [[nodiscard]] Clock::duration round_trip() const noexcept override { return round_trip_of(fd()); }
 
  private:
   FrameStream stream_;
+  std::optional<ClosedInChildren> guard_{std::in_place, stream_.fd()};
 };
 
 /// Connects to the ranks below this one, and to those above that cannot connect.

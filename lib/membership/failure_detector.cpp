@@ -1,7 +1,6 @@
 #include "lib/membership/failure_detector.hpp"
 
 #include <sys/epoll.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -319,11 +318,6 @@ void FailureDetector::farewell() {
     neighbour.connection->send(control_wire::farewell, {});
     watch(neighbour);
   }
-}
-
-void FailureDetector::close_copies() const noexcept {
-  for (const Neighbour& neighbour : neighbours_) ::close(neighbour.connection->fd());
-  ::close(epoll_.get());
 }
 
 bool FailureDetector::all_said_farewell() const noexcept {

@@ -31,8 +31,7 @@ struct Failure {
 /// A FailureDetector keeps control connections to the neighbours in the graph. They are TCP for any transport,
 /// show that a rank is alive, and carry news of failures. When a process ends, by exit or kill −9, its neighbours
 /// notice at once, since its kernel closes the connections; when a host vanishes, within 10 seconds (`kVanishedSeconds`
-/// of unanswered keepalives). They do not notice a process that is merely stopped, for which its kernel answers, nor
-/// the death of a process whose child, forked without exec, holds the connections open: see close_copies().
+/// of unanswered keepalives). They do not notice a process that is merely stopped, for which its kernel answers.
 /// Under on_failure=continue and shrink the connections go by a group::Port, whose heartbeats decide who is lost.
 ///
 /// News floods the graph: every rank passes on news that is new to it, so that all ranks of a connected graph learn of
@@ -102,8 +101,6 @@ class FailureDetector {
 
   /// Tells the neighbours that this rank leaves in order: the end of its connections is then no failure.
   void farewell();
-  /// In a forked child: closes its descriptors, and leaves the connections to the parent.
-  void close_copies() const noexcept;
   /// Whether every neighbour has said farewell or is dead, as far as poll() has read.
   [[nodiscard]] bool all_said_farewell() const noexcept;
   /// When `rank` has said farewell, as far as poll() has read. Nothing if it has not, or is no neighbour.

@@ -15,8 +15,8 @@
 #include "lib/engine/trace.hpp"
 #include "lib/host/host_mixing.hpp"
 #include "lib/host/host_ranks.hpp"
-#include "lib/team/fork_guard.hpp"
 #include "lib/team/gpu_group.hpp"
+#include "net/fork.hpp"
 
 namespace gossamer {
 
@@ -87,7 +87,7 @@ class Team {
   std::vector<std::string> warnings;  ///< Rank 0 of this team or of an earlier one has given these.
 
   std::unique_ptr<FailureDetector> failure_detector;  ///< Null between threads, and over a carrier.
-  std::optional<ForkGuard> fork_guard;
+  ForkGuard fork_guard;
   std::unique_ptr<Trace> trace;
   std::optional<Threads> threads;
 

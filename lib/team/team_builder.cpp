@@ -282,7 +282,6 @@ void TeamBuilder::connect(Listener listener) {
   team_.shortcuts = std::move(connections.shortcuts);
   team_.failure_detector = std::move(connections.detector);
   team_.endpoint = std::move(connections.endpoint);
-  team_.fork_guard.emplace(team_.failure_detector.get());
   start_engine(neighbours);
   team_.engine->schedule().set_round_trip(connections.round_trip);
   team_.log.debug("connected to ", neighbours.size(), " neighbours by ", config_.transport);

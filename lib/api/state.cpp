@@ -19,7 +19,7 @@ void set_residual(Tensor& tensor, std::span<const float> values) {
   }
   const StatePart part(tensor);
   part.forget_residual();
-  part.place_residual(std::as_bytes(values), {0, values.size()}, false);
+  part.place_residual(std::as_bytes(values), 0, false);
 }
 
 }  // namespace

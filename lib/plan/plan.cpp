@@ -270,10 +270,6 @@ const Shards* Plan::shards() const noexcept {
   return sharded_ ? &sharded_->shards() : nullptr;
 }
 
-std::span<float> Plan::residual_of_shard(int rank) {
-  return sharded_->residual_of(rank);
-}
-
 // ---- A broadcast ----------------------------------------------------------------------------------------------------
 
 Task Plan::broadcast(std::byte* data, int root) {
@@ -352,15 +348,39 @@ double Plan::residual_norm() {
   return std::sqrt(kernels::sum_of_squares(all));
 }
 
-void Plan::prepare_to_carry() {
-  if (local_ && local_->gpu() != nullptr) state_.carried.reserve(bytes_, *local_->gpu());
+void Plan::place_residual(Bytes floats, std::size_t first, bool adds) {
+  const auto floats_between = [&](std::uint64_t begin, std::uint64_t end) {
+    return floats.subspan((begin - first) * sizeof(float), (end - begin) * sizeof(float));
+  };
+  // `kept` is the residual of the elements from number `kept_first` on, and may be empty.
+  const auto place = [&](ElementRange part, std::span<float> kept, std::uint64_t kept_first) {
+    const ElementRange own = ElementRange{kept_first, kept.size()}.within(part);
+    if (own.count > 0) {
+      const std::span<float> out = kept.subspan(own.offset - kept_first, own.count);
+      if (adds) {
+        add_floats(floats_between(own.offset, own.end()), out);
+      } else {
+        kernels::copy(floats_between(own.offset, own.end()), std::as_writable_bytes(out).data());  // That keeps −0.
+      }
+    }
+    state_.carried.add(shape_.count(), part.offset, floats_between(part.offset, own.offset));
+    state_.carried.add(shape_.count(), own.end(), floats_between(own.end(), part.end()));
+  };
+  const ElementRange given{first, floats.size() / sizeof(float)};
+  if (!sharded_) place(given, state().residual, local_ ? local_->share().offset : 0);
+  for (int rank = 0; sharded_ && rank < team_.size; ++rank) {
+    const ElementRange shard = shards()->of(rank);
+    const ElementRange part = shard.within(given);
+    if (part.count > 0) place(part, sharded_->residual_of(rank), shard.offset);
+  }
+  if (!state_.carried.empty() && local_ && local_->gpu() != nullptr) state_.carried.reserve(bytes_, *local_->gpu());
 }
 
 void Plan::copy_residual(std::span<float> out) {
   std::ranges::fill(out, 0.0F);
   if (!sharded_) network_.copy_residual(local_ ? out.subspan(local_->share().offset, local_->share().count) : out);
   for (int rank = 0; sharded_ && !state_.residual.empty() && rank < team_.size; ++rank) {
-    std::ranges::copy(residual_of_shard(rank), out.subspan(shards()->of(rank).offset).begin());
+    std::ranges::copy(sharded_->residual_of(rank), out.subspan(shards()->of(rank).offset).begin());
   }
   state_.carried.add_into(out, 0);
 }

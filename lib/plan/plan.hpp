@@ -145,14 +145,13 @@ class Plan {
   [[nodiscard]] std::optional<ElementRange> share() const noexcept {
     return local_ ? std::optional(local_->share()) : std::nullopt;
   }
-  /// See ShardedLevels::residual_of(). Only for a plan with shards().
-  [[nodiscard]] std::span<float> residual_of_shard(int rank);
   /// Moves all of the residual into one array with a value for each element, and returns that array.
   [[nodiscard]] std::span<float> whole_residual();
   /// Moves that array's values to where a loaded state has them, so that a resumed run has the same bits.
   void divide_residual();
-  /// To be called when the state has begun to carry a residual.
-  void prepare_to_carry();
+  /// Stores the residual of the elements from number `first` on, or adds it. The codec's own residual takes what it has
+  /// room for. The rest is carried into this rank's next contribution.
+  void place_residual(Bytes floats, std::size_t first, bool adds);
   /// Writes a value for each element, including the carried residual.
   void copy_residual(std::span<float> out);
   [[nodiscard]] double residual_norm();

@@ -305,7 +305,7 @@ void Checkpoint::take_codec_memory(const SavedState& saved, const Origin& from) 
 void Checkpoint::take_residual(const SavedState& saved, const Origin& from, bool adds) const {
   const Bytes floats = saved.residual();
   const std::uint64_t count = floats.size() / sizeof(float);
-  part_.place_residual(floats, count == from.share.count ? from.share : ElementRange{0, count}, adds);
+  part_.place_residual(floats, count == from.share.count ? from.share.offset : 0, adds);
   const int owner = tensor_.loaded_states().residual_owner_of(from);
   const bool matters = std::ranges::any_of(floats, [](std::byte each) { return each != std::byte{0}; });
   if (matters && owner != team_.rank) part_.state.residual_owner = owner;

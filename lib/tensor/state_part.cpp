@@ -30,42 +30,6 @@ void StatePart::forget_residual() const {
   state.residual_owner.reset();
 }
 
-void StatePart::place_residual(Bytes floats, ElementRange range, bool adds) const {
-  const Shards* const shards = summed.plan().shards();
-  if (shards == nullptr)
-    return place_in(residual, share.value_or(ElementRange{0, elements.count}), floats, range, adds);
-  for (int rank = 0; rank < shards->ranks(); ++rank) {
-    const ElementRange shard = shards->of(rank);
-    const ElementRange part = shard.within(range);
-    if (part.count == 0) continue;
-    place_in(summed.plan().residual_of_shard(rank), shard, floats.subspan((part.offset - range.offset) * sizeof(float)),
-             part, adds);
-  }
-}
-
-/// `kept_residual` belongs to the elements `kept`, unless it is empty.
-void StatePart::place_in(std::span<float> kept_residual, ElementRange kept, Bytes floats, ElementRange range,
-                         bool adds) const {
-  if (kept_residual.empty()) kept = {range.offset, 0};
-  const ElementRange own = kept.within(range);
-  const auto floats_between = [&](std::uint64_t begin, std::uint64_t end) {
-    return floats.subspan((begin - range.offset) * sizeof(float), (end - begin) * sizeof(float));
-  };
-  if (own.count > 0) {
-    const std::span<float> place = kept_residual.subspan(own.offset - kept.offset, own.count);
-    if (adds) {
-      add_floats(floats_between(own.offset, own.end()), place);
-    } else {
-      // A copy keeps −0.
-      std::ranges::copy(floats_between(own.offset, own.end()), std::as_writable_bytes(place).begin());
-    }
-  }
-  const std::size_t all = summed.shape().count();
-  state.carried.add(all, elements.offset + range.offset, floats_between(range.offset, own.offset));
-  state.carried.add(all, elements.offset + own.end(), floats_between(own.end(), range.end()));
-  if (!state.carried.empty()) summed.plan().prepare_to_carry();
-}
-
 void copy_residual(Tensor& tensor, std::span<float> out) {
   if (!tensor.role().bucket) return tensor.plan().copy_residual(out);
   std::ranges::fill(out, 0.0F);

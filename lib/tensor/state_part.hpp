@@ -16,9 +16,10 @@ struct StatePart {
 
   /// The tensor's elements have no residual afterwards.
   void forget_residual() const;
-  /// Stores the residual of the elements `range`, or adds it. The codec's own residual takes what it has room for. The
-  /// rest is carried into this rank's next contribution.
-  void place_residual(Bytes floats, ElementRange range, bool adds) const;
+  /// See Plan::place_residual(). The floats begin at the tensor's element `first`.
+  void place_residual(Bytes floats, std::size_t first, bool adds) const {
+    summed.plan().place_residual(floats, elements.offset + first, adds);
+  }
 
   Tensor& summed;  ///< The tensor itself, or its bucket's vector.
   TensorState& state;
@@ -26,9 +27,6 @@ struct StatePart {
   std::optional<ElementRange> share;  ///< The tensor's elements to which `residual` belongs; empty for all of them.
   std::span<float> residual;
   bool owns_codec = true;
-
- private:
-  void place_in(std::span<float> kept_residual, ElementRange kept, Bytes floats, ElementRange range, bool adds) const;
 };
 
 // The next functions do not seal a bucket, which has no residual before its first call.

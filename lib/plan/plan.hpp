@@ -123,11 +123,8 @@ class Plan {
   }
   /// The random streams of a gossip round.
   [[nodiscard]] const RandomStreams& random() const noexcept { return random_; }
-  [[nodiscard]] const HeaderExchange& headers() noexcept { return network_.headers(); }
-  /// Calls that compare their headers by other means must have the same extras as the plan's own calls.
-  [[nodiscard]] HeaderExchange::Extras header_extras() const noexcept {
-    return local_ ? local_->headers().extras() : network_.extras();
-  }
+  /// The exchange by which the plan's calls begin. Calls that compare their headers by other means need its extras.
+  [[nodiscard]] const HeaderExchange& headers() noexcept { return local_ ? local_->headers() : network_.headers(); }
 
   // ---- The state, between calls -------------------------------------------------------------------------------------
 

@@ -20,8 +20,8 @@ std::vector<int> group_of(const Topology& topology, int rank, std::uint64_t roun
 }
 
 /// A small tensor comes with the records by which the members compare their calls.
-std::unique_ptr<Summation> make_sum(const Plan& plan, const std::vector<RankDimension>& ring) {
-  if (plan.header_extras().shown_bytes > 0) return std::make_unique<GatheredSum>(plan.team(), plan.shape());
+std::unique_ptr<Summation> make_sum(Plan& plan, const std::vector<RankDimension>& ring) {
+  if (plan.headers().extras().shown_bytes > 0) return std::make_unique<GatheredSum>(plan.team(), plan.shape());
   return std::make_unique<ExactSum>(plan.team(), ring, plan.shape());
 }
 
@@ -81,9 +81,9 @@ Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step)
   journal_.move(step, changes, plan_);
 }
 
-GroupMean::Group::Group(const Plan& plan, std::size_t size)
+GroupMean::Group::Group(Plan& plan, std::size_t size)
     : ring(size > 1 ? 1 : 0, RankDimension{{.size = size}, 0, 1, 0, {}}),
-      headers(ring, plan.header_extras()),
+      headers(ring, plan.headers().extras()),
       sum(make_sum(plan, ring)) {}
 
 GroupMean::GroupMean(Plan& plan) : plan_(plan) {

@@ -59,7 +59,7 @@ class GroupMean final : public ModelExchange {
  private:
   /// The all-reduce of a group of `size` ranks. in_round() enters the members before each call.
   struct Group {
-    Group(const Plan& plan, std::size_t size);
+    Group(Plan& plan, std::size_t size);
     std::vector<RankDimension> ring;
     HeaderExchange headers;
     std::unique_ptr<Summation> sum;

@@ -67,7 +67,6 @@ class NetworkLevel {
 
   [[nodiscard]] bool exact() const noexcept { return sum_->exact(); }
   [[nodiscard]] std::uint32_t dense_calls() const noexcept { return setup_.dense_calls; }
-  [[nodiscard]] HeaderExchange::Extras extras() const noexcept { return headers_.extras(); }
   [[nodiscard]] MemorySum* in_memory() noexcept { return sum_->in_memory(); }
   [[nodiscard]] HeaderExchange& headers() noexcept { return headers_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept;

@@ -2,7 +2,6 @@
 
 #include "lib/communicator/average/average.hpp"
 #include "lib/communicator/steps/steps.hpp"
-#include "lib/team/automatic_codec.hpp"
 #include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/load_state.hpp"
 
@@ -120,10 +119,7 @@ TensorSlot& Communicator::take_unregistered(const UnregisteredKind& kind) {
   std::size_t others = 0;
   TensorSlot* slot = tensors_.take_free(kind, others);
   if (slot == nullptr) {
-    UnregisteredKind chosen = kind;
-    if (chosen.codec.empty()) chosen.codec = team_->config.codec;
-    if (is_automatic(chosen.codec)) chosen.codec = choose_codec(*team_, chosen.codec, {kind.dtype, {kind.count}});
-    auto made = std::make_unique<TensorSlot>(*this, registrar_->make_unregistered(chosen));
+    auto made = std::make_unique<TensorSlot>(*this, registrar_->make_unregistered(kind));
     made->is_registered = false;
     made->codec = kind.codec;
     made->reduction = kind.reduction;

@@ -164,7 +164,7 @@ void Registrar::join_bucket(const PlanSpec& spec, Tensor::Role& role) {
 
 std::unique_ptr<Tensor> Registrar::make_unregistered(const UnregisteredKind& kind) {
   const Shape shape{kind.dtype, {kind.count}};
-  const std::string_view codec = kind.codec;
+  const std::string_view codec = choose_codec(team_, kind.codec, shape);
   // Random streams depend on the name, which is therefore the same on all ranks that make the same call.
   const std::string name = sentence(kind.count, " ", name_of(kind.dtype, kind.reduction), " by ", codec);
   PlanSpec spec{kind.reduction == Reduction::bucket ? "a list" : name, shape,

@@ -90,7 +90,7 @@ goss_status goss_tensor_create_all(goss_comm* comm, int count, const goss_tensor
     Communicator& communicator = registering(comm, "goss_tensor_create_all");
     std::vector<Registration> wanted = registrations_of(descriptors, count);
     if (count > 0) required(tensors, "tensors");
-    for (TensorSlot* const slot : communicator.create_tensors(std::move(wanted))) {
+    for (TensorSlot* const slot : communicator.create_tensors(CallHeader::Kind::registration, wanted)) {
       *tensors++ = handle_of(*slot, *comm);
     }
   });
@@ -104,7 +104,7 @@ goss_status goss_tensor_create_sharded(goss_comm* comm, const char* name, goss_d
     Registration wanted = registration_of({sizeof(goss_tensor_descriptor), name, dtype, ndim, dims, codec});
     if (ndim == 0) wanted.refusal = "ndim is 0, and a sharded tensor needs rows";
     wanted.rows = rows;
-    *tensor = handle_of(communicator.create_sharded(std::move(wanted)), *comm);
+    *tensor = handle_of(*communicator.create_tensors(CallHeader::Kind::sharded_registration, {&wanted, 1})[0], *comm);
   });
 }
 

@@ -65,14 +65,9 @@ TensorSlot& Communicator::create_tensor(Registration wanted) {
   return *add_tensors(call, {&wanted, 1}).front();
 }
 
-std::vector<TensorSlot*> Communicator::create_tensors(std::vector<Registration> wanted) {
-  TeamCall call(*team_, CallHeader::Kind::registration);
+std::vector<TensorSlot*> Communicator::create_tensors(CallHeader::Kind kind, std::span<Registration> wanted) {
+  TeamCall call(*team_, kind);
   return add_tensors(call, wanted);
-}
-
-TensorSlot& Communicator::create_sharded(Registration wanted) {
-  TeamCall call(*team_, CallHeader::Kind::sharded_registration);
-  return *add_tensors(call, {&wanted, 1}).front();
 }
 
 std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::span<Registration> wanted) {

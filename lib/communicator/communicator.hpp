@@ -70,10 +70,8 @@ class Communicator {
 
   /// Collective. An empty `codec` stands for the configuration's codec.
   TensorSlot& create_tensor(Registration wanted);
-  /// Registers several tensors in one TeamCall, or throws and registers none.
-  std::vector<TensorSlot*> create_tensors(std::vector<Registration> wanted);
-  /// Collective, like create_tensors(). `wanted.rows` is set.
-  TensorSlot& create_sharded(Registration wanted);
+  /// Registers the tensors in one TeamCall of this kind, or throws and registers none.
+  std::vector<TensorSlot*> create_tensors(CallHeader::Kind kind, std::span<Registration> wanted);
   void destroy_tensor(TensorSlot& slot);
   /// Restores a state that goss_tensor_save has written.
   void load(TensorSlot& slot, Bytes state);

@@ -77,7 +77,8 @@ std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std
                                                              bool are_alike) {
   try {
     for (Registration& each : wanted) prepare(each);
-    are_alike ? expect_no_refusal(wanted) : compare_registrations(call, wanted);
+    if (!are_alike) compare_registrations(call, wanted);
+    for (const Registration& each : wanted) each.expect_accepted();
     for (Registration& each : wanted) {
       if (each.rows) each.shards = shards_for(call, each);
     }

@@ -57,17 +57,13 @@ struct TensorDescription {
        mine.rank);
 }
 
-void expect_accepted(const Registration& wanted) {
-  if (!wanted.refusal.empty()) fail(Status::argument, "'", wanted.name, "': ", wanted.refusal);
-}
-
 /// All ranks hear of a refusal before this rank throws. `wanted` is null if this rank registers fewer tensors than
 /// others.
 void expect_same_tensor(TeamCall& call, const Registration* wanted) {
   TensorDescription mine = wanted == nullptr ? TensorDescription() : TensorDescription::of(*wanted);
   mine.rank = call.team().rank;
   const std::vector<TensorDescription> all = call.gather(mine);
-  if (wanted != nullptr) expect_accepted(*wanted);
+  if (wanted != nullptr) wanted->expect_accepted();
   for (const TensorDescription& theirs : all) {
     if (theirs.refused != 0) {
       fail(Status::mismatch, "rank ", theirs.rank, " could not register '", theirs.name.data(),
@@ -78,10 +74,6 @@ void expect_same_tensor(TeamCall& call, const Registration* wanted) {
 }
 
 }  // namespace
-
-void expect_no_refusal(std::span<const Registration> wanted) {
-  std::ranges::for_each(wanted, expect_accepted);
-}
 
 /// The ranks compare a hash. If the hashes differ, the ranks go through their tensors one by one.
 void compare_registrations(TeamCall& call, std::span<const Registration> wanted) {
@@ -99,7 +91,6 @@ void compare_registrations(TeamCall& call, std::span<const Registration> wanted)
     const std::uint64_t most = std::ranges::max_element(all, {}, &Summary::tensors)->tensors;
     for (std::size_t i = 0; i < most; ++i) expect_same_tensor(call, i < wanted.size() ? &wanted[i] : nullptr);
   }
-  expect_no_refusal(wanted);
 }
 
 }  // namespace gossamer

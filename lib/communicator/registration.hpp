@@ -3,6 +3,7 @@
 #include <span>
 #include <string>
 
+#include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "lib/state/matrices.hpp"
 #include "lib/state/shards.hpp"
@@ -24,13 +25,14 @@ struct Registration {
   std::string reason{};  ///< It explains the choice, if the library has made the choice.
   bool has_name = false;
   std::optional<Shards> shards{};
+
+  void expect_accepted() const {
+    if (!refusal.empty()) fail(Status::argument, "'", name, "': ", refusal);
+  }
 };
 
-/// Throws `argument` for the first tensor that this rank cannot register.
-void expect_no_refusal(std::span<const Registration> wanted);
-
-/// Collective. Returns if all ranks register the same tensors, and can do so. Otherwise all ranks throw, and the
-/// message names the first difference.
+/// Collective. Returns if all ranks register the same tensors, and refuse the same of them. Otherwise all ranks throw,
+/// and the message names the first difference.
 void compare_registrations(TeamCall& call, std::span<const Registration> wanted);
 
 }  // namespace gossamer

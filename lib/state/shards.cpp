@@ -21,10 +21,10 @@ Shards::Shards(std::string_view tensor, Shape whole, std::vector<std::size_t> ro
   }
 }
 
-Shape Shards::shape_of(int rank) const {
-  Shape shape = whole_;
-  shape.dims.front() = rows_[static_cast<std::size_t>(rank)];
-  return shape;
+std::vector<Shape> Shards::shapes_of(std::span<const int> owners) const {
+  std::vector<Shape> shapes(owners.size(), whole_);
+  for (std::size_t i = 0; i < owners.size(); ++i) shapes[i].dims.front() = rows_[static_cast<std::size_t>(owners[i])];
+  return shapes;
 }
 
 std::uint64_t Shards::hash() const noexcept {

@@ -29,7 +29,7 @@ class Shards {
     return borders_[static_cast<std::size_t>(rank)];
   }
   [[nodiscard]] std::size_t bytes_of(int rank) const noexcept { return of(rank).count * size_of(dtype()); }
-  [[nodiscard]] Shape shape_of(int rank) const;
+  [[nodiscard]] std::vector<Shape> shapes_of(std::span<const int> owners) const;
   [[nodiscard]] std::uint64_t hash() const noexcept;
   /// Throws `argument` if the shards would overlap, or lie beyond all memory.
   void check_stride(std::size_t stride) const;

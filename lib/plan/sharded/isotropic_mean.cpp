@@ -62,9 +62,7 @@ IsotropicMean::IsotropicMean(Plan& plan)
   codec_.codec.reset();  // The streams have codecs of their own.
   codec_.error_feedback &= is_lossy;
   if (!is_lossy) return;
-  std::vector<Shape> shapes;
-  for (const int owner : proxies_.owners()) shapes.push_back(shards_.shape_of(owner));
-  means_ = memory_.emplace(plan.codec_spec(), std::move(shapes), proxies_.own.size()).make_streams();
+  means_ = memory_.emplace(plan.codec_spec(), shards_.shapes_of(proxies_.owners()), proxies_.own.size()).make_streams();
 }
 
 Task IsotropicMean::run(std::byte* changes) {

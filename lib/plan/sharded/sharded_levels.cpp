@@ -56,9 +56,7 @@ ShardedLevels::ShardedLevels(const Team& team, Call& call, TensorState& state, S
   }
   has_feedback_ = choice.error_feedback;
   dense_calls_ = choice.dense_calls;
-  std::vector<Shape> shapes;
-  for (const int owner : proxies_.owners()) shapes.push_back(shards_.shape_of(owner));
-  state.shards = std::make_unique<ShardMemory>(codec, std::move(shapes), proxies_.own.size());
+  state.shards = std::make_unique<ShardMemory>(codec, shards_.shapes_of(proxies_.owners()), proxies_.own.size());
 }
 
 MutableBytes ShardedLevels::part_of(const ShardArrays& arrays, int rank) const noexcept {

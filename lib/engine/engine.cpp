@@ -209,7 +209,7 @@ bool Engine::publish_finished() {
     job->done.store(true, std::memory_order_release);  // From here on its owner may destroy the job.
     job = next;
   }
-  if (callers_waiting_.load()) {
+  if (callers_ > 0) {
     std::lock_guard lock(mutex_);
     driver_left_.notify_all();
   }
@@ -332,7 +332,7 @@ void Engine::idle(Idleness& idleness) {
   }
   last_idle_ = now;
   // The progress thread never spins longer: the program that computes on its core may be this rank's own.
-  if (callers_waiting_.load() && now - idleness.since < longer_spin_) return;
+  if (callers_ > 0 && now - idleness.since < longer_spin_) return;
   if (std::exchange(idleness.yielded_long, false)) note_crowd(now);
   const unsigned yields = options_.shares_host ? kYieldTurns : kRemoteYieldTurns;
   if (now < crowded_until_ || idleness.turns > yields) return sleep();
@@ -383,7 +383,6 @@ void Engine::wait(Job& job) {
   if (job.done.load(std::memory_order_acquire)) return;
   std::unique_lock lock(mutex_);
   ++callers_;
-  callers_waiting_.store(true);
   while (!job.done.load(std::memory_order_acquire)) {
     if (is_driven_) {
       options_.sleeper->wake();  // The progress thread stops driving when a caller can.
@@ -398,7 +397,6 @@ void Engine::wait(Job& job) {
     driver_left_.notify_all();
   }
   --callers_;
-  callers_waiting_.store(callers_ > 0);
   const bool more = callers_ == 0 && active_jobs_.load() > 0;
   lock.unlock();
   if (more) work_available_.notify_one();
@@ -456,6 +454,7 @@ void Engine::drive_alone(FunctionRef<void()> work) {
   {
     std::unique_lock lock(mutex_);
     ++callers_;
+    if (is_driven_) options_.sleeper->wake();
     driver_left_.wait(lock, [this] { return !is_driven_; });
     is_driven_ = true;
   }
@@ -475,7 +474,7 @@ void Engine::progress_loop() {
     if (stopping_) return;
     is_driven_ = true;
     lock.unlock();
-    drive([this] { return active_jobs_.load() == 0 || callers_waiting_.load() || stopping_; });
+    drive([this] { return active_jobs_.load() == 0 || callers_ > 0 || stopping_; });
     lock.lock();
     is_driven_ = false;
     driver_left_.notify_all();

@@ -212,7 +212,7 @@ class Engine {
   std::condition_variable driver_left_;     // Callers wait here for their job, or to drive.
   std::condition_variable work_available_;  // The progress thread waits here.
   bool is_driven_ = false;
-  int callers_ = 0;  // So many threads are in wait() and linger(), the driving one included.
+  std::atomic<int> callers_{0};  // So many threads are in wait() and drive_alone(). Reading needs no lock.
   std::atomic<bool> stopping_{false};
   std::atomic<Job*> submitted_{nullptr};  // The newest job is the first. A test for null needs no lock.
   std::optional<Failure> fatal_failure_;
@@ -220,7 +220,6 @@ class Engine {
   std::vector<int> failed_ranks_;
 
   std::atomic<std::uint32_t> numbers_{0};
-  std::atomic<bool> callers_waiting_{false};
   std::atomic<int> active_jobs_{0};      // Each hold() counts as a job until its release().
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.
   std::atomic<bool> any_failed_{false};  // failures_ is not empty.

@@ -22,7 +22,7 @@ class StreamPool;
 
 /// One posted send or receive. The caller owns the Transfer and its buffer, and must not move or free them until the
 /// transfer is done. After Endpoint::abandon() the caller may free the Transfer, and the buffer if it is `lent`; other
-/// buffers once the endpoint has halted or is destroyed.
+/// buffers once the endpoint has halted or is destroyed. The buffer of a failed transfer must stay as long.
 struct Transfer {
   enum class State : std::uint8_t { idle, pending, done };
 

@@ -41,10 +41,11 @@ std::size_t pick_above(std::span<const float> values, std::uint32_t above, std::
 
 struct PickedSums {
   std::size_t picked = 0;
-  bool finite = true;  ///< whether all sums are, picked or not
+  bool finite = true;  ///< whether all sums are
 };
 
-/// pick_above() for the sums values + added, which it computes on the way. Same sizes.
+/// pick_above() for the sums values + added, which it computes on the way. Same sizes. Sums that are not finite are
+/// always picked.
 PickedSums pick_sums_above(std::span<const float> values, std::span<const float> added, std::uint32_t above,
                            std::uint32_t first_index, const PickedEntries& out) noexcept;
 

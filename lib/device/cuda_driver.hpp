@@ -76,7 +76,7 @@ class CudaDriver {
     void try_in(const DeviceAllocation& place, Parameters... arguments) const noexcept {
       try {
         call_in(place, arguments...);
-      } catch (const Error&) {
+      } catch (const std::exception&) {
         // The device has failed, or the program has reset it, and with it all memory, events and streams.
       }
     }

@@ -21,8 +21,8 @@ class CarriedResidual {
     if (!empty()) std::ranges::transform(out, std::span(values_).subspan(first), out.begin(), std::plus<>());
   }
   void clear() noexcept {
-    values_ = {};
-    before_ = {};
+    values_ = std::vector<float>();
+    before_ = std::vector<std::byte>();
   }
   /// Returns a value for each of the tensor's `count` elements, which the caller may change.
   [[nodiscard]] std::span<float> values(std::size_t count) {

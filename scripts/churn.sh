@@ -10,4 +10,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 case ${1:-} in --help|-h) usage; exit ;; esac
 [[ $# -le 2 && ${1:-60}${2:-1} =~ ^[0-9.]+$ ]] || { usage >&2; exit 2; }
 build release members_worker
-/usr/bin/python3 -B "$root/tests/members/churn.py" --minutes "${1:-60}" --slower "${2:-1}"
+/usr/bin/python3 -B "$root/tests/members/churn.py" --floor --minutes "${1:-60}" --slower "${2:-1}"

@@ -7,14 +7,18 @@ import itertools
 import random
 import signal
 import statistics
+import subprocess
+import sys
 import time
 from collections import Counter, defaultdict
+from pathlib import Path
 
 from fleet import Fleet, Lab
 
 HOSTS = 8
 WEIGHTS = 10**6
 BYTES_PER_SECOND = 100e6 / 8
+ROUND_TRIP_SECONDS = 0.01
 EVENTS = ["kill", "stop", "return", "cut", "kill", "split", "newcomer"]
 
 
@@ -107,23 +111,46 @@ def report(fleet, events, second):
     print(f"a member enters a view in {statistics.median(entries) / second:.3f} s (median)")
 
 
+def report_plain_transfer(fleet, second):
+    """All hosts but the last train, and send the last host as many bytes as a state has."""
+    senders = HOSTS - 1
+
+    def start(host, *arguments):
+        command = ["timeout", 60 * second, sys.executable, Path(__file__).with_name("plain_transfer.py"), *arguments]
+        return subprocess.Popen([*fleet.lab.netlab, "on", str(host), "--", *map(str, command)], stdout=subprocess.PIPE)
+
+    fleet.found(senders)
+    receiver = start(senders, "receive", senders)
+    receiver.stdout.readline()
+    for sender in [start(host, Lab.address(senders), 4 * WEIGHTS // senders) for host in range(senders)]:
+        sender.communicate()
+    seconds = float(receiver.communicate()[0]) / second - ROUND_TRIP_SECONDS / 2
+    rate = 4 * WEIGHTS / seconds
+    print(f"plain TCP brings a state at {100 * rate / BYTES_PER_SECOND:.0f} % of the link's rate (median)")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=60, help="half a minute at least")
     parser.add_argument("--seed", type=int, default=1, help="of who is hit, and for how long")
     parser.add_argument("--slower", type=float, default=1, help="links, sleep and events; figures are scaled back")
+    parser.add_argument("--floor", action="store_true", help="also sends a state by plain TCP, which needs BBR")
     options = parser.parse_args()
     second = options.slower
     if not 1 <= second <= 20:
         parser.error(f"--slower is {second}, should be 1 to 20")
     if not options.minutes >= 0.5:
         parser.error(f"--minutes is {options.minutes}: it takes 0.5 for every kind of event to happen")
-    links = f"{100 / second:.3f}mbit --rtt {10 * second}ms --queue {50 * second}ms"
+    links = f"{100 / second:.3f}mbit --rtt {ROUND_TRIP_SECONDS * second}s --queue {50 * second}ms"
+    config = f"codec=int8 patience={0.1 * second} log=info"
     with Lab(HOSTS, *links.split()) as lab:
-        with Fleet(f"codec=int8 patience={0.1 * second} log=info", lab, weights=WEIGHTS, sleep=0.05 * second) as fleet:
+        with Fleet(config, lab, weights=WEIGHTS, sleep=0.05 * second) as fleet:
             churn = Churn(fleet, options.seed, second)
             churn.run(60 * options.minutes)
-    report(fleet, churn.events, second)
+        report(fleet, churn.events, second)
+        if options.floor:
+            with Fleet(config, lab, weights=WEIGHTS, sleep=0.05 * second) as fleet:
+                report_plain_transfer(fleet, second)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from fleet import HANG_SECONDS, Lab, Process
 HOSTS = 8
 BEHIND_NAT = 5
 LINKS = "20mbit --rtt 60ms --loss 0.1"
-CONFIG = "codec=int4 every=60 fragments=2 late=15 encrypt=on patience=1 timeout=120 log=info"
+CONFIG = "codec=int4 every=100 fragments=2 late=15 encrypt=on patience=1 timeout=120 log=info"
 TRAINING = [sys.executable, "-B", str(Path(__file__).with_name("home_training.py"))]
 
 
@@ -133,7 +133,7 @@ unset multiplot
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--steps", type=int, default=1800)
-    parser.add_argument("--step-seconds", type=float, default=0.2, help="a step sleeps until it has taken so long")
+    parser.add_argument("--step-seconds", type=float, default=0.5, help="a step sleeps until it has taken so long")
     parser.add_argument("--logs", type=Path, required=True, help="a folder for what the processes say")
     parser.add_argument("--picture", type=Path, required=True, help="an SVG file to write")
     options = parser.parse_args()

@@ -187,7 +187,8 @@ void Checkpoint::load(const SavedState& saved) {
     mixed_.set_outer(outer_after(from, team_.gossip), find_memory);
     const GossipMemory gossip(std::move(memory), mixed_, from);
     if (Fragments* const parts = own_fragments()) parts->forget_exchange();
-    take_progress(saved, from);
+    take_mailbox(saved, from);  // This comes first, since it may throw.
+    take_progress(saved);
     take_codec_memory(saved, from);
     gossip.fill_from(saved.gossip());
     part_.forget_residual();
@@ -201,7 +202,8 @@ void Checkpoint::restore(const SavedState& saved) {
   Origin from = origin_of(saved);
   from.rank = team_.rank;
   from.ranks = team_.size;
-  take_progress(saved, from);
+  if (tensor_.mailbox() != nullptr) tensor_.mailbox()->restore({});
+  take_progress(saved);
   take_codec_memory(saved, from);
   part_.forget_residual();
   take_residual(saved, from, false);
@@ -269,12 +271,15 @@ SavedState::Origin Checkpoint::origin_of(const SavedState& saved) const {
   return *from;
 }
 
-void Checkpoint::take_progress(const SavedState& saved, const Origin& from) {
-  const SavedState::Header& header = saved.header();
-  Asynchronous::State mailbox = header.mailbox;
+void Checkpoint::take_mailbox(const SavedState& saved, const Origin& from) {
+  Asynchronous::State mailbox = saved.header().mailbox;
   if (from.ranks > 0 && from.ranks != team_.size) mailbox.weight = 1;  // All weights add up to the number of ranks.
-  if (mailbox.pushes > 0 || mailbox.weight != 1) tensor_.prepare_mailbox();  // This comes first, since it may throw.
+  if (mailbox.pushes > 0 || mailbox.weight != 1) tensor_.prepare_mailbox();
   if (tensor_.mailbox() != nullptr) tensor_.mailbox()->restore(mailbox);
+}
+
+void Checkpoint::take_progress(const SavedState& saved) {
+  const SavedState::Header& header = saved.header();
   tensor_.expect_round(header.rounds);
   tensor_.plan().progress().mixes = header.mixes;
   mixed_.plan().progress().rounds = header.rounds;

@@ -35,7 +35,8 @@ class Checkpoint {
   [[nodiscard]] Fragments* own_fragments() const noexcept;
   [[nodiscard]] std::vector<std::span<float>> portable_memory() const;
   [[nodiscard]] Origin origin_of(const SavedState& saved) const;
-  void take_progress(const SavedState& saved, const Origin& from);
+  void take_mailbox(const SavedState& saved, const Origin& from);
+  void take_progress(const SavedState& saved);
   void take_codec_memory(const SavedState& saved, const Origin& from) const;
   void take_residual(const SavedState& saved, const Origin& from, bool adds) const;
   std::vector<std::span<float>> gossip_memory_for(const SavedState& saved, const Origin& from);

@@ -67,6 +67,24 @@ TEST_CASE("while members leave, the others have the same bits, and keep what the
   }
 }
 
+TEST_CASE("push-sum weights add up to the number of members that are left") {
+  const std::string config = shrinking("codec=identity");
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, config);
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
+    std::vector<float> model = gradient_of(0);
+    ok(goss_push(tensor.get(), model.data()), "goss_push");
+    for (int step = 0; step <= 2 * rank; ++step) {
+      begin(comm.get());
+      ok(goss_step_end(comm.get()), "goss_step_end");
+    }
+    double weight = 0;
+    ok(goss_tensor_weight(tensor.get(), &weight), "goss_tensor_weight");
+    expect(rank == 0 ? weight < 1 : weight == 1, "rank ", rank, " has the weight ", weight);
+  });
+}
+
 TEST_CASE("tensors that travel alone on one host go on as a model when only one member is left, with a warning") {
   const std::string config = shrinking("codec=int8 node=on granularity=model mixing=mean outer=nesterov");
   const CapturedStderr warnings;

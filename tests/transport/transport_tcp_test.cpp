@@ -2,6 +2,7 @@
 
 #include <cstdlib>
 #include <deque>
+#include <fstream>
 
 #include "net/contact.hpp"
 #include "net/frame_stream.hpp"
@@ -243,6 +244,16 @@ TEST_CASE("tcp listens on a port of the range that is asked for, or that the sit
   CHECK_THROWS_WITH_AS(open_tcp("tcp"), doctest::Contains("UCX_TCP_PORT_RANGE is 'many'"), Error);
   unsetenv("UCX_TCP_PORT_RANGE");
   CHECK(port(*third) / 10 == 2862);
+}
+
+TEST_CASE("tcp: the description says if the kernel cuts a buffer") {
+  long most_bytes = 0;
+  std::ifstream("/proc/sys/net/core/wmem_max") >> most_bytes;  // Some containers hide the setting.
+  const std::string text = open_tcp("tcp:buffer_kib=1048576")->describe();
+  const std::string words =
+      sentence("wmem_max cuts a buffer from 1048576 to ", most_bytes > 0 ? sentence(most_bytes / 1024, " KiB") : "");
+  CHECK_MESSAGE((text.find(words) != std::string::npos) == (most_bytes < (1 << 30) - 1), text);
+  CHECK(open_tcp("tcp:buffer_kib=64")->describe().find("cuts") == std::string::npos);
 }
 
 TEST_CASE("tcp: options it cannot follow are errors with the reason") {

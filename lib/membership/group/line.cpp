@@ -160,6 +160,10 @@ void Line::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
   if (out_ || !reach_) long_out_.push_back({kind, std::move(payload)});
 }
 
+void Line::drop_waiting_long() noexcept {
+  std::erase_if(long_out_, [](const LongFrame& frame) { return frame.sent == 0; });
+}
+
 void Line::beat() {
   beaten_.reset();
   if (!out_ || out_->stream.wants_write()) return;

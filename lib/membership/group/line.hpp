@@ -44,6 +44,8 @@ class Line {
   void send(std::uint32_t kind, Bytes payload);
   /// A frame of any length that ShareInbox allows, which other frames overtake. Members take none.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
+  /// Drops the long frames of which nothing has been sent yet.
+  void drop_waiting_long() noexcept;
   /// Says that this process lives, whether it hears the other, and what its Identity says of its state.
   void beat();
   /// Beats unless the other side allows a longer pause.

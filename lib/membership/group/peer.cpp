@@ -313,7 +313,10 @@ void Peer::send_share(Name newcomer, OutgoingShare share) {
   const auto found = pending_joins_.find(newcomer);
   if (found == pending_joins_.end()) return;  // The newcomer was lost, which has made the transfer void.
   PendingJoin& pending = found->second;
-  if (!share.needs) pending.unsent.clear();
+  if (!share.needs) {  // A new state makes all earlier shares void.
+    pending.unsent.clear();
+    lines_.to(newcomer).drop_waiting_long();
+  }
   pending.unsent.push_back(std::move(share));
   send_due_shares(newcomer, pending);
 }

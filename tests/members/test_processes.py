@@ -59,14 +59,20 @@ class Deaths(unittest.TestCase):
             fleet.works([second, fleet.start(0)])
 
     def test_members_that_have_pushed_let_a_newcomer_in_and_survive_a_death(self):
-        with Fleet() as fleet:
-            fleet.founders = 3
-            members = [fleet.start(rank, push=1) for rank in range(3)]
-            fleet.works(members)
+        with Fleet(between="push") as fleet:
+            members = fleet.found(3)
             members.append(fleet.start(None))
             fleet.works(members)
             members.pop(0).kill()
             fleet.works(members)
+
+    def test_members_go_on_though_only_some_have_ended_a_sum_between_steps(self):
+        for sent in 1, 2, 3:
+            with self.subTest(sent), Fleet("transport=tcp node=off topology=complete", between="sum") as fleet:
+                fleet.founders = 4
+                members = [fleet.start(rank) for rank in range(3)]
+                fleet.start(3, die=f"sum:{sent}", after=3).wait()
+                fleet.works(members)
 
     def test_without_a_majority_the_rest_says_so(self):
         with Fleet("timeout=6") as fleet:

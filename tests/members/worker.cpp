@@ -4,7 +4,7 @@
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
 //   die=PLAN [after=STEPS]: see plan_death()
 //   flush=N, with mode=mix: every N-th step is a flush, and HASH is 0 in all others, where the members' models differ
-//   push=1: the founders begin gossip without rounds, before their first step
+//   between=sum|push: makes such a call after each step. The call may fail when the members change
 //   proxy=PORT: see redirect_to()
 //   slow_fork=1, with fork=1: the process stands still in fork() until it gets SIGCONT
 #include <unistd.h>
@@ -81,9 +81,12 @@ class Training {
   }
   Training(Training&&) = delete;
 
-  void push() {
+  void call_between_steps(const std::string& kind) {
+    if (kind.empty()) return;
     std::array<double, 2> values{};
-    check(goss_push(tally_, values.data()));
+    const goss_status status =
+        kind == "sum" ? goss_allreduce(tally_, values.data(), GOSS_SUM) : goss_push(tally_, values.data());
+    if (status != GOSS_ERR_PEER) check(status);
   }
 
   goss_step begin() {
@@ -167,7 +170,6 @@ int main(int count, char** words) {
   test::redirect_to(static_cast<int>(arguments.number("proxy", 0)));
   if (!arguments.text("slow_fork").empty()) pthread_atfork([] { std::raise(SIGSTOP); }, nullptr, nullptr);
   Training training(arguments);
-  if (!arguments.text("push").empty()) training.push();
   for (bool is_first = true;; is_first = false) {
     const goss_step step = training.begin();
     const auto number = static_cast<double>(step.number);
@@ -176,6 +178,7 @@ int main(int count, char** words) {
     if (!skips) std::this_thread::sleep_for(Seconds(arguments.number("sleep", 0.005)));
     training.make(step, number == arguments.number("nan", -1));
     if (number + 1 == arguments.number("after", 0)) test::plan_death(arguments.text("die"));
+    training.call_between_steps(arguments.text("between"));
     if (is_first && !arguments.text("fork").empty()) fork_child();
   }
 }

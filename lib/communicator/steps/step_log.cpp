@@ -235,6 +235,15 @@ std::optional<Error> StepLog::common_error() const {
 
 // ---- Among other members -------------------------------------------------------------------------------------------
 
+std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) {
+  save_states(comm);
+  Blob counts;
+  for (const TensorSlot* const slot : comm.tensors().registered()) {
+    append(counts, state_in(copies_.at(slot).state, *slot->tensor).header().calls);
+  }
+  return checksum_of(counts);
+}
+
 void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   save_states(comm);
   for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike

@@ -35,6 +35,8 @@ class StepLog {
   /// Returns an error that a call has on all ranks: `numeric`, or the refusal of an average.
   [[nodiscard]] std::optional<Error> common_error() const;
 
+  /// Returns a checksum of how many calls each tensor had seen before this step's exchanges.
+  [[nodiscard]] std::uint64_t checksum_of_call_counts(const Communicator& comm);
   /// Moves the tensors to another team, as they were before this step's exchanges. See Communicator::change_team().
   void change_team(Communicator& comm, std::unique_ptr<Team> team);
   /// Makes all calls again, after change_team().

@@ -6,6 +6,7 @@
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
 #include "lib/tensor/fragments.hpp"
+#include "lib/tensor/state_part.hpp"
 
 namespace gossamer {
 
@@ -19,8 +20,9 @@ class Setbacks {
   explicit Setbacks(double timeout_seconds) noexcept : timeout_seconds_(timeout_seconds) {}
 
   /// Whether this member should try another view. One whose own trouble lasts leaves, so that the others can go on. A
-  /// single error of the system may come of a peer that dies while the two connect.
-  bool may_pass(const Error& error) {
+  /// single error of the system may come of a peer that dies while the two connect. So may a refusal to share
+  /// memory with that peer, while this member `is_entering` a view.
+  bool may_pass(const Error& error, bool is_entering) {
     constexpr int kMostOwn = 4;
     constexpr int kFewestInAll = 10;
     // A member that stalls while the ports are tried looks cut off, too, so the first time passes.
@@ -28,7 +30,9 @@ class Setbacks {
     if (all_++ == 0) first_ = Clock::now();
     if (all_ > kFewestInAll && seconds_since(first_) > timeout_seconds_) return false;
     if (error.status() == Status::peer || dynamic_cast<const OthersError*>(&error) != nullptr) return true;
-    return error.status() == Status::system && ++own_ <= kMostOwn;
+    const bool may_be_chance =
+        error.status() == Status::system || (is_entering && error.status() == Status::unsupported);
+    return may_be_chance && ++own_ <= kMostOwn;
   }
 
  private:
@@ -48,6 +52,27 @@ Config with_secret(Config config) {
 bool owes_exchange(const TensorSlot* slot) {
   const Fragments* const parts = slot->tensor->fragments();
   return parts != nullptr && parts->owed();
+}
+
+/// A call between steps that meets a change of members may end on some members, and fail on the others. Such a call
+/// counts for all members, and its codec begins anew. Collective.
+void level_call_counts(Bootstrap& members, const Communicator& comm) {
+  const std::vector<TensorSlot*> slots = comm.tensors().registered();
+  Blob mine;
+  for (const TensorSlot* const slot : slots) append(mine, StatePart(*slot->tensor).state.progress);
+  for (const Blob& each : gather_blobs(members, mine)) {
+    if (each.size() != mine.size()) continue;  // That member has destroyed a tensor, which the calls will find out.
+    ByteReader reader(each);
+    for (const TensorSlot* const slot : slots) {
+      const auto theirs = reader.get<Progress>();
+      TensorState& state = StatePart(*slot->tensor).state;
+      // After different numbers of mixes the common models differ, which must remain an error.
+      if (theirs.calls == state.progress.calls || theirs.rounds != state.progress.rounds) continue;
+      state.progress.calls = std::max(state.progress.calls, theirs.calls);
+      state.progress.dense = std::max(state.progress.dense, theirs.dense);
+      state.reset_codec();
+    }
+  }
 }
 
 }  // namespace
@@ -266,7 +291,7 @@ bool Steps::end_as_member() {
     } catch (const Error& error) {
       // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
       const bool has_suspects = now.step == now.view.step && !now.view.on_probation.empty();
-      if (!has_suspects && !setbacks.may_pass(error)) throw;
+      if (!has_suspects && !setbacks.may_pass(error, entered_ != now.view.number)) throw;
       setback_ = error.what();
       Log(now.rank, config_.log).debug("view ", now.view.number, " makes no sums: ", error.what());
       peer_->with([&](Peer& peer) {
@@ -297,9 +322,12 @@ void Steps::enter(const GroupStatus& now) {
   if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
   const int size = comm_->team().size;
   comm_->team().engine->abort({-1, Status::peer, "the members have changed"});  // The next team needs the connections.
+  group::ComparedChecksum call_counts{step_log_.checksum_of_call_counts(*comm_)};
+  const std::unique_ptr<Bootstrap> members = peer_->bootstrap(now.view.number, call_counts);
   std::unique_ptr<Team> team = build_team(
-      *peer_->bootstrap(now.view.number), [&] { return config; }, &comm_->team());
+      *members, [&] { return config; }, &comm_->team());
   step_log_.change_team(*comm_, std::move(team));
+  if (call_counts.differs) level_call_counts(*members, *comm_);
   entered_ = now.view.number;
   const Log log(now.rank, config_.log);
   log.info("view ", entered_, " has ", comm_->team().size, " members from step ", now.step, " on; entered in ",

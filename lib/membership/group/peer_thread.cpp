@@ -10,8 +10,12 @@ namespace {
 
 class ViewBootstrap final : public Bootstrap {
  public:
-  ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds)
-      : thread_(thread), view_(peer.ballots().view()), rank_(view_.rank_of(peer.name())), seconds_(timeout_seconds) {
+  ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds, ComparedChecksum& checksum)
+      : thread_(thread),
+        view_(peer.ballots().view()),
+        rank_(view_.rank_of(peer.name())),
+        seconds_(timeout_seconds),
+        checksum_(checksum) {
     alarm = peer.alarm();
     port = thread.port();
     for (const Name member : view_.members) {
@@ -24,7 +28,7 @@ class ViewBootstrap final : public Bootstrap {
   [[nodiscard]] bool is_of_view() const noexcept override { return true; }
 
   std::vector<std::byte> allgather(Bytes mine) override {
-    const Gathered part{view_.number, exchanges_++, {mine.begin(), mine.end()}};
+    const Gathered part{view_.number, exchanges_++, blob_with(checksum_.own, mine)};
     thread_.with([&](Peer& peer) {
       expect_view();
       peer.contribute(part);
@@ -50,7 +54,9 @@ class ViewBootstrap final : public Bootstrap {
         fail(Status::timeout, peer.name_of(member), " lives, but has not called goss_step_end within ", seconds_, " s");
       }
       if (part->second.size() != mine.bytes.size()) fail(Status::corrupt, peer.name_of(member), " is out of step");
-      all.insert(all.end(), part->second.begin(), part->second.end());
+      ByteReader reader(part->second);
+      checksum_.differs |= reader.get<std::uint64_t>() != checksum_.own;
+      append_bytes(all, reader.take(reader.remaining()));
     }
     return all;
   }
@@ -59,6 +65,7 @@ class ViewBootstrap final : public Bootstrap {
   View view_;
   int rank_;
   double seconds_;
+  ComparedChecksum& checksum_;
   std::string device_;
   std::uint64_t exchanges_ = 0;
 };
@@ -164,10 +171,10 @@ void PeerThread::send_share(Name newcomer, Share share) {
   with([&](Peer& peer) { peer.send_share(newcomer, {std::move(envelope), needs}); });
 }
 
-std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view) {
+std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view, ComparedChecksum& checksum) {
   return look([&](Peer& peer) {
     if (peer.ballots().view().number != view) fail(Status::peer, "the members have changed");
-    return std::make_unique<ViewBootstrap>(*this, peer, options_.timeout_seconds);
+    return std::make_unique<ViewBootstrap>(*this, peer, options_.timeout_seconds, checksum);
   });
 }
 

@@ -12,6 +12,12 @@
 
 namespace gossamer::group {
 
+/// The members compare a checksum while they exchange other things, so the comparison takes no round trip.
+struct ComparedChecksum {
+  std::uint64_t own = 0;
+  bool differs = false;  ///< After the first exchange all members have the same answer.
+};
+
 /// A Peer with a new name, and the Port whose thread lets it give signs of life and vote whatever the program does. The
 /// functions are for one other thread at a time.
 class PeerThread {
@@ -73,8 +79,8 @@ class PeerThread {
   /// Sends a share behind the steps.
   void send_share(Name newcomer, Share share);
   /// Between the members of the present view, which has this number. Its exchanges throw `peer` once the view ends, and
-  /// so does a communicator that is made by it.
-  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view);
+  /// so does a communicator that is made by it. `checksum` must outlive the bootstrap.
+  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ComparedChecksum& checksum);
 
  private:
   void learn_places(double seconds);

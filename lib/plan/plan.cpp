@@ -73,8 +73,10 @@ Plan::Plan(const Team& team, PlanSpec spec)
   // Ranks that share cores must not spin for each other.
   if (in_memory != nullptr && in_memory->summed_by_all() && team.engine->has_core()) at_once_ = in_memory;
   if (unregistered_) unregistered_header_ = CallHeader::of_unregistered(unregistered_->reduction(), shape_, codec_);
-  if (spec.shards)
-    sharded_ = std::make_unique<ShardedLevels>(team, call_, state_, std::move(*spec.shards), board_, codec_);
+  if (!spec.shards) return;
+  // Payloads of shards are never merged, so codecs encode as for a single rank.
+  ShardedLevels::Setup setup{std::move(*spec.shards), board_, codec_, {team, name(), 1}};
+  sharded_ = std::make_unique<ShardedLevels>(team, call_, state_, std::move(setup));
 }
 
 Plan::~Plan() = default;

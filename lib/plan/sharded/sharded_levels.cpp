@@ -36,27 +36,26 @@ bool are_same(DType type, const std::byte* values, std::span<const float> floats
 
 }  // namespace
 
-ShardedLevels::ShardedLevels(const Team& team, Call& call, TensorState& state, Shards shards,
-                             std::shared_ptr<HostBoard> board, const std::string& codec)
+ShardedLevels::ShardedLevels(const Team& team, Call& call, TensorState& state, Setup setup)
     : team_(team),
       call_(call),
       state_(state),
-      shards_(std::move(shards)),
+      shards_(std::move(setup.shards)),
       proxies_(team),
-      random_(team, call.name(), 1),  // Payloads are never merged, so codecs encode as for a single rank.
-      headers_(team, board, {}),
+      random_(setup.random),
+      headers_(team, setup.board, {}),
       owner_level_(team, call, shards_, proxies_),
       values_(proxies_.owners().size()),
       is_unchanged_(static_cast<std::size_t>(team.size)) {
-  if (board) proxy_level_.emplace(call, std::move(board), shards_, proxies_);
-  const CodecChoice choice = make_codec(codec, shards_.whole());
+  if (setup.board) proxy_level_.emplace(call, std::move(setup.board), shards_, proxies_);
+  const CodecChoice choice = make_codec(setup.codec, shards_.whole());
   if (is_uncompressed(*choice.codec)) {
     if (!proxy_level_ && ShortShards::suits(shards_)) short_shards_.emplace(call, shards_);
     return;
   }
   has_feedback_ = choice.error_feedback;
   dense_calls_ = choice.dense_calls;
-  state.shards = std::make_unique<ShardMemory>(codec, shards_.shapes_of(proxies_.owners()), proxies_.own.size());
+  state.shards = std::make_unique<ShardMemory>(setup.codec, shards_.shapes_of(proxies_.owners()), proxies_.own.size());
 }
 
 MutableBytes ShardedLevels::part_of(const ShardArrays& arrays, int rank) const noexcept {

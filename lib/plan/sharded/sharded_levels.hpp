@@ -16,9 +16,14 @@ namespace gossamer {
 /// proxies, and from there to the owners. An all-gather goes up the same way. Only the lower level compresses.
 class ShardedLevels {
  public:
-  /// The team, the call and the state must outlive this object. `board` is null where ranks share no memory.
-  ShardedLevels(const Team& team, Call& call, TensorState& state, Shards shards, std::shared_ptr<HostBoard> board,
-                const std::string& codec);
+  struct Setup {
+    Shards shards;
+    std::shared_ptr<HostBoard> board;  ///< It is null where ranks share no memory.
+    std::string codec;
+    RandomStreams random;
+  };
+  /// The team, the call and the state must outlive this object.
+  ShardedLevels(const Team& team, Call& call, TensorState& state, Setup setup);
 
   /// These two functions are parts of a call that has begun. Each counts a call in the state.
   Task reduce_scatter(ShardArrays given, CallHeader header);

@@ -26,13 +26,21 @@ HWY_INLINE bool transform(MutableBytes out, Bytes in, const Op& op) {
   const typename Lanes::D d;
   const std::size_t step = hn::Lanes(d) * Lanes::kBytes;
   auto found = nothing_found(d);
+  const auto transform_vector = [&](std::size_t first) HWY_ATTR {
+    const auto result = op(d, Lanes::load(d, out.data() + first), Lanes::load(d, in.data() + first));
+    found = look_at(d, Lanes::store(d, result, out.data() + first), found);
+  };
+  constexpr std::size_t kVectors = 4;
+  constexpr std::size_t kLineBytes = 64;
   std::size_t at = 0;
-  for (; at + step <= out.size(); at += step) {
-    hwy::Prefetch(out.data() + at + kPrefetchBytes);
-    hwy::Prefetch(in.data() + at + kPrefetchBytes);
-    const auto result = op(d, Lanes::load(d, out.data() + at), Lanes::load(d, in.data() + at));
-    found = look_at(d, Lanes::store(d, result, out.data() + at), found);
+  for (; at + kVectors * step <= out.size(); at += kVectors * step) {
+    for (std::size_t line = 0; line < kVectors * step; line += kLineBytes) {
+      hwy::Prefetch(out.data() + at + line + kPrefetchBytes);
+      hwy::Prefetch(in.data() + at + line + kPrefetchBytes);
+    }
+    for (std::size_t i = 0; i < kVectors; ++i) transform_vector(at + i * step);
   }
+  for (; at + step <= out.size(); at += step) transform_vector(at);
   if (at < out.size()) {
     HWY_ALIGN std::byte tail_out[hn::MaxLanes(d) * Lanes::kBytes] = {};
     HWY_ALIGN std::byte tail_in[hn::MaxLanes(d) * Lanes::kBytes] = {};

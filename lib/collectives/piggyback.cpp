@@ -198,7 +198,7 @@ void Piggyback::take_along(Step& step, Records records) {
   }
   if (merged_.merge) merged_.merge(to_be_merged_);
   const MutableBytes sums = room_for_sums_.subspan(own.offset, own.bytes);
-  kernels::sum(dtype_, summands_, 1, sums, nullptr);
+  are_sums_finite_ = kernels::sum(dtype_, summands_, 1, sums, nullptr);
   sums_ = sums;
   first_ = own.offset;
 }
@@ -210,6 +210,10 @@ Task Piggyback::finish(Call& call, MutableBytes out, double scale) {
   kernels::copy(sums_, own.data());
   if (scale != 1) kernels::rescale(dtype_, own, scale);
   return sums_.size() == out.size() ? Task() : abandoning(call, gather_sums(call, out));
+}
+
+bool Piggyback::is_finite(Bytes result) const noexcept {
+  return sums_.size() == result.size() ? are_sums_finite_ : kernels::all_finite(dtype_, result);
 }
 
 Task Piggyback::gather_sums(Call& call, MutableBytes out) {

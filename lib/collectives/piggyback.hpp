@@ -40,6 +40,8 @@ class Piggyback {
   Task merge(Call& call, MergedRecord record);
   /// For ranks that have all loaded the same number of values. Sets `out` to their sum times `scale`.
   Task finish(Call& call, MutableBytes out, double scale);
+  /// Says whether the result of finish() has neither NaN nor Inf. The scale must have been at most 1.
+  [[nodiscard]] bool is_finite(Bytes result) const noexcept;
 
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size(); }
 
@@ -88,6 +90,7 @@ class Piggyback {
   std::size_t used_ = 0;                        // See gather().
   DType dtype_ = DType::float32;
   Bytes loaded_;
+  bool are_sums_finite_ = true;
   Bytes sums_;  // gather() has found these sums, of the values from `first_` on.
   std::size_t first_ = 0;
 };

@@ -1,6 +1,5 @@
 #include "lib/plan/sums/piggyback_sum.hpp"
 
-#include "compress/kernels/kernels.hpp"
 #include "lib/engine/data_error.hpp"
 
 namespace gossamer {
@@ -13,7 +12,7 @@ Task PiggybackSum::prepare(Call& /*call*/, const std::byte* data) {
 Task PiggybackSum::run(Call& call, std::byte* data, double mean, StepContext /*context*/) {
   const MutableBytes values(data, bytes_);
   co_await piggyback_.finish(call, values, mean);
-  if (nonfinite_is_error_ && !kernels::all_finite(dtype_, values)) fail_for_sum(call.name());
+  if (nonfinite_is_error_ && !piggyback_.is_finite(values)) fail_for_sum(call.name());
 }
 
 }  // namespace gossamer

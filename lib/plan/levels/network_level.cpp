@@ -19,11 +19,22 @@ std::size_t most_shown(const NetworkLevel::Setup& setup) noexcept {
 /// The bucket of an average has no other way that is as quick, and no released bits to keep.
 constexpr std::size_t kLongestPiggybackBucket = std::size_t{256} << 10;
 
+/// A sum that travels with the headers trades messages for copies. Messages in UCX's shared memory cost little.
+std::size_t longest_piggyback_sum(const Team& team) {
+  constexpr std::size_t kLongestInSharedMemory = std::size_t{24} << 10;
+  const std::string transport = Spec::parse(team.config.transport).name;
+  const auto is_on_first_host = [&](const Place& place) { return place.host == team.places.front().host; };
+  const bool is_shared =
+      (transport == "auto" || transport == "ucx") && std::ranges::all_of(team.places, is_on_first_host);
+  return is_shared ? kLongestInSharedMemory : Shortcuts::kMostNearBytes;
+}
+
 /// Whether an uncompressed sum is short enough to travel with the headers, and too long for a record. Partial sums of
 /// 16 bits could overflow.
-bool rides(const NetworkLevel::Setup& setup, const TensorState& state) noexcept {
+bool rides(const NetworkLevel::Setup& setup, const TensorState& state) {
   const Reduction reduction = setup.unregistered != nullptr ? setup.unregistered->reduction() : Reduction::sum;
-  const std::size_t longest = reduction == Reduction::bucket ? kLongestPiggybackBucket : Shortcuts::kMostNearBytes;
+  const std::size_t longest =
+      reduction == Reduction::bucket ? kLongestPiggybackBucket : longest_piggyback_sum(setup.ranks.team);
   const std::size_t bytes = setup.shape.bytes();
   return !is_exact(reduction) && is_uncompressed(state.codec()) && size_of(setup.shape.dtype) > 2 &&
          bytes > most_shown(setup) && bytes <= longest;

@@ -166,9 +166,12 @@ void PeerThread::publish(const Log& log) {
 
 void PeerThread::send_share(Name newcomer, Share share) {
   const std::uint64_t group = look([](Peer& peer) { return peer.group(); });
-  const auto needs = share.step == share.transfer.step ? std::nullopt : std::optional(share.transfer.step);
+  const bool begins_transfer = share.step == share.transfer.step;
   auto envelope = std::make_shared<const Blob>(pack(Envelope{group, std::move(share)}));  // while the thread goes on
-  with([&](Peer& peer) { peer.send_share(newcomer, {std::move(envelope), needs}); });
+  with([&](Peer& peer) {
+    if (begins_transfer) peer.lines().to(newcomer).drop_waiting_long();  // All earlier shares are void.
+    peer.send_share(newcomer, std::move(envelope));
+  });
 }
 
 std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view, ComparedChecksum& checksum) {

@@ -234,7 +234,9 @@ double work_of_other(const std::string& codec, const Machine& machine) {
   options.count = 1U << 20U;
   options.ranks = machine.ranks;
   const CodecRow row = measure_codec(codec, normal_values(options), options);
-  const double here = sizeof(float) * 1e-9 * (1 / row.encode_rate + 1 / row.decode_rate);
+  double here = sizeof(float) * 1e-9 * (1 / row.encode_rate + 1 / row.decode_rate);
+  // The passes of topk also serve its error feedback. A linear codec needs further passes for that.
+  if (make_codec(codec, {DType::float32, {1024, 1024}}).codec->linear() != nullptr) here += feedback_work_per_element();
   return here * machine.costs.work_seconds.back() / work_per_element(kCandidates.back().codec);
 }
 

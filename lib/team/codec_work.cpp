@@ -61,4 +61,15 @@ double work_per_element(std::string_view spec) {
   return (processor_seconds() - start) / static_cast<double>(shape.count());
 }
 
+double feedback_work_per_element() {
+  std::vector<float> values(kChunks * kChunk, 1.0F);
+  std::vector<float> residual(values.size());
+  const auto part = [](std::vector<float>& all, std::size_t i) { return std::span(all).subspan(i * kChunk, kChunk); };
+  const double start = processor_seconds();
+  for (std::size_t i = 0; i < kChunks; ++i) static_cast<void>(kernels::all_finite(part(values, i)));
+  for (std::size_t i = 0; i < kChunks; ++i) add_residual(part(values, i), part(residual, i), 1);
+  for (std::size_t i = 0; i < kChunks; ++i) kernels::move_scaled(part(values, i), 1, part(residual, i));
+  return (processor_seconds() - start) / static_cast<double>(values.size());
+}
+
 }  // namespace gossamer

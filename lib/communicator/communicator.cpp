@@ -142,11 +142,17 @@ bool Communicator::try_at_once(const Exchange& exchange) {
 }
 
 void Communicator::post(const Exchange& exchange, Form form) {
-  steps_ != nullptr && steps_->in_step() ? steps_->post(exchange, form) : start(exchange, form);
+  if (steps_ == nullptr) return start(exchange, form);
+  if (steps_->in_step()) return steps_->post(exchange, form);
+  steps_->note_exchange_between_steps(exchange.slot);
+  start(exchange, form);
 }
 
 void Communicator::post(const AverageList& list, Form form) {
-  steps_ != nullptr && steps_->in_step() ? steps_->post(list, form) : start(list, form);
+  if (steps_ == nullptr) return start(list, form);
+  if (steps_->in_step()) return steps_->post(list, form);
+  for (const AverageList::Entry& entry : list.entries) steps_->note_exchange_between_steps(*entry.slot);
+  start(list, form);
 }
 
 void Communicator::wait(TensorSlot& slot, ProgramStream* stream) {

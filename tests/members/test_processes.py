@@ -74,6 +74,11 @@ class Deaths(unittest.TestCase):
                 fleet.start(3, die=f"sum:{sent}", after=3).wait()
                 fleet.works(members)
 
+    def test_a_newcomer_that_sums_alone_between_steps_gets_the_members_bits(self):
+        with Fleet("codec=powersgd:half=on node=off", between="gradient", weights=1 << 18) as fleet:
+            members = fleet.found(2)
+            fleet.works([*members, fleet.start(None)])
+
     def test_without_a_majority_the_rest_says_so(self):
         with Fleet("timeout=6") as fleet:
             *dead, last = fleet.found(3)

@@ -4,7 +4,7 @@
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
 //   die=PLAN [after=STEPS]: see plan_death()
 //   flush=N, with mode=mix: every N-th step is a flush, and HASH is 0 in all others, where the members' models differ
-//   between=sum|push: makes such a call after each step. The call may fail when the members change
+//   between=sum|gradient|push: makes such a call after each step. The call may fail when the members change
 //   proxy=PORT: see redirect_to()
 //   slow_fork=1, with fork=1: the process stands still in fork() until it gets SIGCONT
 #include <unistd.h>
@@ -83,9 +83,11 @@ class Training {
 
   void call_between_steps(const std::string& kind) {
     if (kind.empty()) return;
+    compute(static_cast<std::uint64_t>(getpid()));
     std::array<double, 2> values{};
-    const goss_status status =
-        kind == "sum" ? goss_allreduce(tally_, values.data(), GOSS_SUM) : goss_push(tally_, values.data());
+    const goss_status status = kind == "gradient" ? goss_allreduce(tensors_[0], gradient_.data(), GOSS_SUM)
+                               : kind == "sum"    ? goss_allreduce(tally_, values.data(), GOSS_SUM)
+                                                  : goss_push(tally_, values.data());
     if (status != GOSS_ERR_PEER) check(status);
   }
 

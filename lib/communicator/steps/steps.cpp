@@ -57,19 +57,27 @@ bool owes_exchange(const TensorSlot* slot) {
 /// A call between steps that meets a change of members may end on some members, and fail on the others. Such a call
 /// counts for all members, and its codec begins anew. Collective.
 void level_call_counts(Bootstrap& members, const Communicator& comm) {
+  struct Counts {
+    std::uint64_t calls;
+    std::uint64_t dense;
+    std::uint64_t rounds;
+  };
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
   Blob mine;
-  for (const TensorSlot* const slot : slots) append(mine, StatePart(*slot->tensor).state.progress);
+  for (const TensorSlot* const slot : slots) {
+    const Progress& own = StatePart(*slot->tensor).state.progress;
+    append(mine, Counts{own.calls, own.dense, own.rounds});
+  }
   for (const Blob& each : gather_blobs(members, mine)) {
     if (each.size() != mine.size()) continue;  // That member has destroyed a tensor, which the calls will find out.
     ByteReader reader(each);
     for (const TensorSlot* const slot : slots) {
-      const auto theirs = reader.get<Progress>();
+      const auto theirs = reader.get<Counts>();
       TensorState& state = StatePart(*slot->tensor).state;
       // After different numbers of mixes the common models differ, which must remain an error.
       if (theirs.calls == state.progress.calls || theirs.rounds != state.progress.rounds) continue;
       state.progress.calls = std::max(state.progress.calls, theirs.calls);
-      state.progress.dense = std::max(state.progress.dense, theirs.dense);
+      state.progress.dense = std::max(state.progress.dense, static_cast<std::uint32_t>(theirs.dense));
       state.reset_codec();
     }
   }
@@ -128,7 +136,12 @@ void Steps::keep(const std::string& name, MutableBytes memory) {
   is_described_ = false;
 }
 
+void Steps::note_exchange_between_steps(const TensorSlot& slot) {
+  if (has_begun_ && slot.is_registered) exchanged_between_steps_.insert(&slot);
+}
+
 void Steps::forget(const TensorSlot& slot) {
+  exchanged_between_steps_.erase(&slot);
   step_log_.forget(slot);
   is_described_ = false;
 }
@@ -269,6 +282,7 @@ void Steps::end() {
     step_log_.restore();
     begin_anew();
   });
+  if (entered_ == group_status().view.number) exchanged_between_steps_.clear();
   if (const std::optional<Error> error = step_log_.common_error()) throw Error(*error);
 }
 
@@ -328,6 +342,10 @@ void Steps::enter(const GroupStatus& now) {
       *members, [&] { return config; }, &comm_->team());
   step_log_.change_team(*comm_, std::move(team));
   if (call_counts.differs) level_call_counts(*members, *comm_);
+  for (const TensorSlot* const slot : exchanged_between_steps_) {
+    TensorState& state = StatePart(*slot->tensor).state;
+    state.resets_codec |= state.codec().linear() != nullptr;
+  }
   entered_ = now.view.number;
   const Log log(now.rank, config_.log);
   log.info("view ", entered_, " has ", comm_->team().size, " members from step ", now.step, " on; entered in ",

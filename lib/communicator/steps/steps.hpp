@@ -55,6 +55,9 @@ class Steps {
   void post(const Exchange& wanted, Communicator::Form form);
   void post(const AverageList& list, Communicator::Form form);
   void collect(TensorSlot& slot, ProgramStream* stream) { step_log_.collect(slot, stream); }
+  /// An exchange between steps may be cut short, or a newcomer may make it alone. So if the members change before the
+  /// next step has ended, a codec whose memory they must have alike begins anew.
+  void note_exchange_between_steps(const TensorSlot& slot);
   /// Forgets a tensor that is being destroyed.
   void forget(const TensorSlot& slot);
 
@@ -89,6 +92,7 @@ class Steps {
   KeptMemory kept_;
   StepLog step_log_;
   StateTransfer state_transfer_;
+  std::set<const TensorSlot*> exchanged_between_steps_;
 
   Step step_{0, 0, 0, 1};
   bool has_begun_ = false;

@@ -74,7 +74,7 @@ struct CallHeader {
   bool flushes : 1 = false;   ///< No outer step follows this all-reduce.
   bool has_other_owner : 1 = false;  ///< The rank has loaded a residual in place of the rank in `argument`.
   bool resets_codec : 1 = false;     ///< The rank could not load the codec's memory, so all ranks reset theirs.
-  bool is_speculative : 1 = false;   ///< The rank has begun its sum already; see SpeculativeSum.
+  bool is_speculative : 1 = false;   ///< The rank has begun its sum already; see NetworkLevel.
   std::uint8_t dtype : 2 = 0;        ///< The DType of an all-reduce without a tensor.
   /// The root of a broadcast, the hash of an all-reduce's layout, or the count of an all-reduce without a tensor.
   /// An average has the length of its list.

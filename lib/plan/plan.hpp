@@ -101,6 +101,9 @@ class Plan {
   void take_second_moments(std::span<const float> moments);
   /// The following all-reduces write into `transcript` how their results come about, if they can. Null ends that.
   void transcribe(SumTranscript* transcript) noexcept { state_.transcript = local_ ? nullptr : transcript; }
+  /// Lends a step's snapshot of the next all-reduce's data and state, which spares a speculative sum its own snapshot.
+  /// Null ends the loan. A carried residual changes the data before the sum.
+  void lend(const Snapshot* taken) noexcept { state_.lent = state_.is_edited || has_loaded() ? nullptr : taken; }
 
   // ---- The parts from which gossip and buckets make their own calls -------------------------------------------------
 

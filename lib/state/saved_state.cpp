@@ -26,7 +26,7 @@ std::uint64_t checksum_of(Bytes bytes) noexcept {
   return hash ^ hash_of(bytes.subspan(i), kStart);
 }
 
-SavedState::SavedState(Bytes bytes, std::string_view tensor, Checksum checksum) {
+SavedState::SavedState(Bytes bytes, std::string_view tensor) {
   const auto expect_whole = [&](bool whole) {
     if (!whole) fail(Status::corrupt, "the saved state of '", tensor, "', ", bytes.size(), " bytes, is not whole");
   };
@@ -37,7 +37,7 @@ SavedState::SavedState(Bytes bytes, std::string_view tensor, Checksum checksum) 
   }
   const Bytes summed = bytes.first(bytes.size() - sizeof checksum_);
   checksum_ = ByteReader(bytes.subspan(summed.size())).get<std::uint64_t>();
-  expect_whole(checksum == Checksum::without || checksum_ == checksum_of(summed));
+  expect_whole(checksum_ == checksum_of(summed));
   ByteReader reader(summed);
   header_ = reader.get<Header>();
   if (magic == Header::kMagic) {
@@ -54,6 +54,13 @@ SavedState::SavedState(Bytes bytes, std::string_view tensor, Checksum checksum) 
   expect_whole(reader.remaining() == 0);
 }
 
+SavedState::SavedState(const Header& header, const Origin& origin, const Snapshot& snapshot)
+    : header_(header),
+      origin_(origin),
+      residual_(snapshot.floats().first(header.residual_count * sizeof(float))),
+      codec_(snapshot.floats().subspan(residual_.size(), header.codec_count * sizeof(float))),
+      gossip_(snapshot.floats().last(header.gossip_count * sizeof(float))) {}
+
 std::optional<SavedState::Origin> SavedState::origin_for(const StateOwner& owner) const {
   if (!origin_) return infer_origin(header_, owner);
   return header_.owner == fingerprint(owner) ? origin_ : std::nullopt;
@@ -66,17 +73,16 @@ std::vector<std::byte> SavedState::for_newcomer(Bytes gossip) const {
   header.residual_count = 0;
   header.gossip_count = gossip_floats;
   const Bytes floats[] = {codec_, gossip};
-  write(bytes, header, origin_.value(), floats, Checksum::with);
+  write(bytes, header, origin_.value(), floats);
   return bytes;
 }
 
-void SavedState::write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats,
-                       Checksum checksum) {
+void SavedState::write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats) {
   ByteWriter writer(out);
   writer.put(header);
   writer.put(origin);
   for (const Bytes each : floats) writer.put_bytes(each);
-  writer.put(checksum == Checksum::with ? checksum_of(writer.written()) : 0);
+  writer.put(checksum_of(writer.written()));
 }
 
 std::uint64_t SavedState::fingerprint(const StateOwner& owner) {

@@ -66,12 +66,11 @@ class SavedState {
   };
   static_assert(sizeof(Origin) == 56, "states are saved without padding");
 
-  /// A state that never leaves the library's memory needs no checksum, which takes longer than the copy.
-  enum class Checksum { with, without };
-
   /// Reads a state, which must outlive this object. `tensor`: its name, for the error: throws `corrupt` if the bytes
   /// are not a whole state.
-  SavedState(Bytes bytes, std::string_view tensor, Checksum checksum = Checksum::with);
+  SavedState(Bytes bytes, std::string_view tensor);
+  /// Refers to the floats of a snapshot, which must outlive this object. Such a state has no checksum.
+  SavedState(const Header& header, const Origin& origin, const Snapshot& snapshot);
 
   /// Where the state comes from; nothing if it is not one of this tensor.
   [[nodiscard]] std::optional<Origin> origin_for(const StateOwner& owner) const;
@@ -93,8 +92,7 @@ class SavedState {
     return sizeof(Header) + sizeof(Origin) + floats * sizeof(float) + sizeof(std::uint64_t);
   }
   /// Writes a state. `floats`: the residual, the codec's memory, gossip's.
-  static void write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats,
-                    Checksum checksum);
+  static void write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats);
   static std::uint64_t fingerprint(const StateOwner& owner);
 
  private:

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -7,6 +8,7 @@
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/state/carried_residual.hpp"
 #include "lib/state/shard_memory.hpp"
+#include "lib/state/snapshot.hpp"
 
 namespace gossamer {
 
@@ -55,12 +57,27 @@ struct TensorState {
   Progress progress;
   CarriedResidual carried;
   SumTranscript* transcript = nullptr;  ///< See Plan::transcribe().
+  const Snapshot* lent = nullptr;       ///< A step has this snapshot of the all-reduce under way, unless it is null.
+  bool is_edited = true;                ///< The state was made, loaded, set or reset after a step's last snapshot.
 
   // The next all-reduce tells the other ranks what a loaded state means for them:
   std::optional<int> residual_owner;  ///< The rank in whose place this rank has loaded a residual.
   bool resets_codec = false;          ///< This rank could not take the codec's memory.
 
   [[nodiscard]] TensorCodec& codec() const noexcept { return *plans.front().codec; }
+  /// Copies all that a sum of `data` changes. The data and the residual must be in host memory.
+  [[nodiscard]] Snapshot snapshot(Bytes data) const {
+    Snapshot taken;
+    taken.take(data.size(), std::array{std::as_bytes(std::span(residual)), std::as_bytes(codec().state())});
+    std::ranges::copy(data, taken.data().begin());
+    return taken;
+  }
+  void restore(const Snapshot& taken, std::byte* data) {
+    std::ranges::copy(taken.data(), data);
+    ByteReader floats(taken.floats());
+    for (const std::span<float> each : {std::span(residual), codec().state()})
+      std::ranges::copy(floats.take(each.size_bytes()), std::as_writable_bytes(each).begin());
+  }
   void reset_codec() const {
     for (const ReductionPlan& plan : plans) plan.codec->reset();
     if (shards) shards->reset();

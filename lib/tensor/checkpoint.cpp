@@ -138,7 +138,8 @@ std::size_t Checkpoint::bytes() const {
   return SavedState::bytes_for(residual + floats_in(codec_memory()) + floats_in(gossip_memory()));
 }
 
-void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
+template <typename Use>
+auto Checkpoint::with_contents(Use use) const {
   const TensorState& state = part_.state;
   Plan& plan = tensor_.plan();
   std::vector<float> of_all(saves_all_elements() ? part_.elements.count : 0);
@@ -171,7 +172,18 @@ void Checkpoint::save(MutableBytes out, SavedState::Checksum checksum) const {
                       .grouped = part_.share ? 1U : 0U,
                       .feedback = feedback_of(state),
                       .outer = gossip != nullptr ? outer_of(mixed_) : 0};
-  SavedState::write(out, header, origin, floats, checksum);
+  return use(header, origin, floats);
+}
+
+void Checkpoint::save(MutableBytes out) const {
+  with_contents([out](const auto&... contents) { SavedState::write(out, contents...); });
+}
+
+SavedState Checkpoint::snapshot(Snapshot& into) const {
+  return with_contents([&](const SavedState::Header& header, const Origin& origin, std::span<const Bytes> floats) {
+    into.take(tensor_.shape().bytes(), floats);
+    return SavedState(header, origin, into);
+  });
 }
 
 // ---- Loading --------------------------------------------------------------------------------------------------------

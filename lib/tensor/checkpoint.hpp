@@ -16,7 +16,9 @@ class Checkpoint {
   [[nodiscard]] std::size_t bytes() const;
   /// So many floats at the end of gossip's memory are of use to another rank.
   [[nodiscard]] std::size_t portable_floats() const;
-  void save(MutableBytes out, SavedState::Checksum checksum = SavedState::Checksum::with) const;
+  void save(MutableBytes out) const;
+  /// Takes a snapshot with room for the tensor's data. The returned state refers to the snapshot.
+  [[nodiscard]] SavedState snapshot(Snapshot& into) const;
   /// Restores a state, whoever has saved it and wherever the ranks were; see LoadedStates and CarriedResidual. Throws
   /// `mismatch` if the state is another tensor's, and then nothing has changed.
   void load(const SavedState& saved);
@@ -29,6 +31,8 @@ class Checkpoint {
  private:
   using Origin = SavedState::Origin;
 
+  template <typename Use>
+  auto with_contents(Use use) const;
   [[nodiscard]] bool saves_all_elements() const noexcept;
   [[nodiscard]] std::vector<std::span<float>> codec_memory() const;
   [[nodiscard]] std::vector<std::span<float>> gossip_memory() const;

@@ -28,6 +28,7 @@ void StatePart::forget_residual() const {
   std::ranges::fill(residual, 0.0F);
   state.carried.forget(elements);
   state.residual_owner.reset();
+  state.is_edited = true;
 }
 
 void copy_residual(Tensor& tensor, std::span<float> out) {

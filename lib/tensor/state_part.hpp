@@ -18,6 +18,7 @@ struct StatePart {
   void forget_residual() const;
   /// See Plan::place_residual(). The floats begin at the tensor's element `first`.
   void place_residual(Bytes floats, std::size_t first, bool adds) const {
+    state.is_edited = true;
     summed.plan().place_residual(floats, elements.offset + first, adds);
   }
 

@@ -23,9 +23,9 @@ void complete(group::HandedTensor& handed, Tensor& tensor) {
   if (tensor.journal() == nullptr || tensor.journal()->checksum() != handed.followed) {
     fail(Status::corrupt, "the members have another common model of '", tensor.name(), "'");
   }
-  Blob own;
-  save_state(tensor, own);
-  handed.state = SavedState(handed.state, tensor.name()).for_newcomer(portable_part(state_in(own, tensor), tensor));
+  Snapshot own;
+  const SavedState state = Checkpoint(tensor).snapshot(own);
+  handed.state = SavedState(handed.state, tensor.name()).for_newcomer(portable_part(state, tensor));
 }
 
 /// Each tensor's state comes from one member.
@@ -33,11 +33,10 @@ std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks
                                              bool has_followed) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
   std::vector<group::HandedTensor> states;
-  Blob own;
+  Snapshot own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     Tensor& tensor = *slots[i]->tensor;
-    save_state(tensor, own);
-    const SavedState state = state_in(own, tensor);
+    const SavedState state = Checkpoint(tensor).snapshot(own);
     group::HandedTensor& handed = states.emplace_back(group::HandedTensor{tensor.plan().registered_codec(), {}});
     if (has_followed && tensor.journal() != nullptr) handed.followed = tensor.journal()->checksum();
     handed.state = state.for_newcomer(handed.followed ? Bytes() : portable_part(state, tensor));

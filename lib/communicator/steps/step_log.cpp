@@ -60,16 +60,6 @@ Bytes values_of(const CallResult& result, const Tensor& tensor, MutableBytes roo
 
 }  // namespace
 
-void save_state(Tensor& tensor, Blob& state) {
-  const Checkpoint checkpoint(tensor);
-  state.resize(checkpoint.bytes());
-  checkpoint.save(state, SavedState::Checksum::without);
-}
-
-SavedState state_in(const Blob& state, const Tensor& tensor) {
-  return {state, tensor.name(), SavedState::Checksum::without};
-}
-
 void StepLog::begin(bool transcribes) {
   calls_.clear();
   exchanging_.clear();
@@ -81,7 +71,11 @@ void StepLog::begin(bool transcribes) {
 /// Saves all states at once, since a model's tensors share a codec that works as soon as the last of them is posted.
 void StepLog::save_states(const Communicator& comm) {
   if (has_states_) return;
-  for (TensorSlot* const slot : comm.tensors().registered()) save_state(*slot->tensor, copies_[slot].state);
+  for (TensorSlot* const slot : comm.tensors().registered()) {
+    Copies& copies = copies_[slot];
+    copies.state = Checkpoint(*slot->tensor).snapshot(copies.snapshot);
+    slot->tensor->plan().state().is_edited = false;
+  }
   has_states_ = true;
 }
 
@@ -137,8 +131,7 @@ void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) 
 
 void StepLog::save_input(const Exchange& wanted) {
   save_states(*wanted.slot.comm);
-  Blob& input = copies_[&wanted.slot].input;
-  input.resize(wanted.slot.tensor->shape().bytes());
+  const MutableBytes input = copies_.at(&wanted.slot).snapshot.data();
   wanted.slot.data.copy(input.data(), wanted.data, input.size());
 }
 
@@ -168,6 +161,8 @@ void StepLog::start(Posted& call, Communicator::Form form) {
   });
   if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && !call.wanted.op)
     journal->open();
+  // Averages and mixes sum other values than their inputs.
+  if (call.wanted.op && !call.average) slot.tensor->plan().lend(&copies_.at(&slot).snapshot);
   const std::optional<Error> error = error_of(
       [&] { call.average ? slot.comm->start(call.average->list, form) : slot.comm->start(call.wanted, form); });
   call.is_running = !error;
@@ -185,6 +180,7 @@ void StepLog::finish(Posted& call, ProgramStream* stream) {
 
 void StepLog::end(Posted& call, const std::optional<Error>& error) {
   if (MoveJournal* const journal = call.wanted.slot.tensor->journal()) call.journal = journal->close();
+  call.wanted.slot.tensor->plan().lend(nullptr);
   for_tensors_of(call, [&](Posted& each) {
     each.wanted.slot.tensor->plan().transcribe(nullptr);
     each.error = error;
@@ -239,7 +235,7 @@ std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) {
   save_states(comm);
   Blob counts;
   for (const TensorSlot* const slot : comm.tensors().registered()) {
-    append(counts, state_in(copies_.at(slot).state, *slot->tensor).header().calls);
+    append(counts, copies_.at(slot).state.value().header().calls);
   }
   return checksum_of(counts);
 }
@@ -249,7 +245,7 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
-    carried.push_back({slot->tensor->plan().registered_codec(), state_in(copies_.at(slot).state, *slot->tensor)});
+    carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
   }
   comm.change_team(std::move(team), carried);
 }
@@ -262,7 +258,7 @@ void StepLog::restore() {
       call.average->set_total(call.average->list.weight);
     }
     if (!call.has_input) continue;
-    const Blob& input = copies_.at(&call.wanted.slot).input;
+    const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();
     call.wanted.slot.data.copy(call.wanted.data, input.data(), input.size());
   }
 }

@@ -11,7 +11,7 @@
 namespace gossamer {
 
 /// The all-reduces, averages and mixes of one step, with all that it takes to make them again among other members:
-/// their inputs, and the tensors' states before the first of them.
+/// a Snapshot of each tensor has its input, and its state before the step's first exchange.
 class StepLog {
  public:
   /// What becomes of a call when it is posted.
@@ -79,9 +79,9 @@ class StepLog {
   };
   /// Memory that is used again in each step.
   struct Copies {
-    Blob input;
-    Blob state;
-    bool replays = false;  // a transcript of this tensor has given its result
+    Snapshot snapshot;
+    std::optional<SavedState> state;  // It refers to the snapshot.
+    bool replays = false;             // a transcript of this tensor has given its result
   };
 
   Posted* exchange_on(const TensorSlot& slot);
@@ -105,10 +105,5 @@ class StepLog {
   bool has_states_ = false;
   bool transcribes_ = false;
 };
-
-/// All that goss_tensor_save() writes, but for the checksum.
-void save_state(Tensor& tensor, Blob& state);
-/// Reads what save_state() has written.
-SavedState state_in(const Blob& state, const Tensor& tensor);
 
 }  // namespace gossamer

@@ -5,7 +5,6 @@
 #include "compress/kernels/kernels.hpp"
 #include "lib/engine/data_error.hpp"
 #include "lib/plan/device/device_sum.hpp"
-#include "lib/plan/speculative_sum.hpp"
 #include "lib/plan/sums/piggyback_sum.hpp"
 
 namespace gossamer {
@@ -169,24 +168,27 @@ bool NetworkLevel::can_speculate() const noexcept {
 }
 
 /// Each rank decides for itself. All ranks that speculate make the same sum, namely the sum that follows their last.
-bool NetworkLevel::speculates(const CallHeader& mine, const std::byte* data) const noexcept {
+bool NetworkLevel::speculates(const CallHeader& mine) const noexcept {
   const bool as_last_time =
       last_sum_ && last_sum_->op == mine.op && last_sum_->flushes == mine.flushes && last_sum_->step + 1 == mine.step;
   const bool has_news = !mine.is_finite || mine.refusal != 0 || mine.has_other_owner || mine.resets_codec;
-  return as_last_time && !has_news && !device_data_finite_ &&
-         call_.engine.schedule().may_copy(SpeculativeSum::bytes_for({data, setup_.shape.bytes()}, state_));
+  return as_last_time && !has_news && !device_data_finite_;
 }
 
 /// Sets `summed` if the sum has been made meanwhile. If the headers call a speculative sum off, all ranks make that sum
 /// to its end, so that none of its messages is left. Then they undo the sum.
 Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed) {
-  std::optional<SpeculativeSum> speculation;
-  if (speculates(mine, data)) speculation.emplace(call_, MutableBytes(data, setup_.shape.bytes()), state_);
+  Schedule& schedule = call_.engine.schedule();
+  const Bytes input(data, setup_.shape.bytes());
+  const std::size_t bytes = input.size() + (state_.residual.size() + state_.codec().state().size()) * sizeof(float);
+  mine.is_speculative = speculates(mine) && schedule.may_copy(bytes);
+  Snapshot own = mine.is_speculative && state_.lent == nullptr ? state_.snapshot(input) : Snapshot();
+  if (mine.is_speculative) schedule.add_copy(bytes);
   last_sum_.reset();
-  mine.is_speculative = speculation.has_value();
   Task comparison = exchange_headers(mine, nullptr);
   comparison.start();
-  if (speculation) speculation->start(sum_->run(call_, data, mean, sum_context()));
+  Task sum = mine.is_speculative ? sum_->run(call_, data, mean, sum_context()) : Task();
+  sum.start();
   std::exception_ptr error;
   bool all_go_on = true;
   try {
@@ -198,25 +200,41 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
     all_go_on = failure.status() == Status::numeric;
     call_.engine.tell_others(failure.status(), failure.what());  // That ends the sum.
   }
+  if (mine.is_speculative) schedule.remove_copy(bytes);
+  const Snapshot& before = state_.lent != nullptr ? *state_.lent : own;
   const bool called_off = error || headers_.any_resets_codec();
-  if (called_off && speculation) co_await speculation->undo();
+  if (called_off && mine.is_speculative) co_await undo(sum, before, data);
+  own = Snapshot();
   const auto is_speculative = [](const CallHeader& theirs) { return theirs.is_speculative; };
-  if (called_off && !speculation && all_go_on && headers_.any(is_speculative)) co_await join_with_zeros(mean);
+  if (called_off && !mine.is_speculative && all_go_on && headers_.any(is_speculative)) co_await join_with_zeros(mean);
   if (error) std::rethrow_exception(error);
   follow_headers(mine);
   last_sum_ = mine;
-  summed = speculation && !called_off;
-  if (summed) co_await speculation->keep();
+  summed = mine.is_speculative && !called_off;
+  if (summed) co_await sum.joined();
   if (called_off && !device_data_finite_) static_cast<void>(sum_->can_take(data));  // A sum uses up these findings.
 }
 
 /// Adds zeros to the sum that other ranks have begun.
 Task NetworkLevel::join_with_zeros(double mean) {
   std::vector<std::byte> zeros(setup_.shape.bytes());
-  SpeculativeSum sum(call_, {}, state_);
+  const Snapshot before = state_.snapshot({});
   static_cast<void>(sum_->can_take(zeros.data()));
-  sum.start(sum_->run(call_, zeros.data(), mean, sum_context()));
-  co_await sum.undo();
+  Task sum = sum_->run(call_, zeros.data(), mean, sum_context());
+  sum.start();
+  co_await undo(sum, before, zeros.data());
+}
+
+/// Waits for a started sum, and restores the snapshot. Throws the sum's failure, unless that is about its values.
+Task NetworkLevel::undo(Task& sum, const Snapshot& before, std::byte* data) {
+  std::exception_ptr failure;
+  try {
+    co_await sum.joined();
+  } catch (const Error& error) {
+    if (error.status() != Status::numeric) failure = std::current_exception();
+  }
+  state_.restore(before, data);
+  if (failure) std::rethrow_exception(failure);
 }
 
 // ---- Data in device memory ------------------------------------------------------------------------------------------

@@ -70,6 +70,29 @@ TEST_CASE("a sum that has begun early and is called off changes nothing, under a
   }
 }
 
+TEST_CASE("a sum is undone from the snapshot of its step, unless the state has been edited since") {
+  for (const std::string codec : {"int4:ef=on", "powersgd:rank=2"}) {
+    CAPTURE(codec);
+    Twins twins(codec);
+    std::deque<Snapshot> snapshots;
+    const auto lend = [&](LockstepTensor& each) {
+      each.data[2][7] = std::nanf("");
+      for (std::size_t rank = 0; rank < each.tensors.size(); ++rank) {
+        Tensor& tensor = each.tensors[rank];
+        Snapshot& taken = snapshots.emplace_back();
+        static_cast<void>(Checkpoint(tensor).snapshot(taken));
+        std::ranges::copy(std::as_bytes(std::span(each.data[rank])), taken.data().begin());
+        tensor.plan().state().is_edited = false;
+        if (rank == 1) StatePart(tensor).forget_residual();
+        tensor.plan().lend(&taken);
+      }
+    };
+    for (int i = 0; i < 3; ++i) twins.call(Status::ok);
+    CHECK_NOTHROW(twins.call(Status::numeric, lend));
+    CHECK(twins.far.tensors[0].plan().state().lent != nullptr);
+  }
+}
+
 TEST_CASE("a rank that has forgotten its state does not join the sum that others have begun") {
   Twins twins("powersgd:rank=2");
   for (int i = 0; i < 2; ++i) twins.call(Status::ok);

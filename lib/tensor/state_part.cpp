@@ -8,7 +8,7 @@
 namespace gossamer {
 
 StatePart::StatePart(Tensor& tensor)
-    : summed(tensor.role().bucket ? tensor.role().bucket->vector() : tensor),
+    : summed(tensor.summed()),
       state(summed.plan().state()),
       elements{0, tensor.shape().count()},
       share(summed.plan().share()),

@@ -106,6 +106,12 @@ Fragments* Tensor::fragments() const {
   return gossip_ ? gossip_->fragments() : nullptr;
 }
 
+MoveJournal* Tensor::journal() const {
+  const bool is_first = role_.bucket && role_.bucket->is_sealed() && role_.bucket->is_first(*role_.member);
+  const Gossip* const mixed = is_first ? role_.bucket->vector().gossip() : gossip();
+  return mixed != nullptr ? mixed->journal() : nullptr;
+}
+
 void Tensor::wait_for_exchange() const {
   if (team().gossip.late == 0) return;
   if (Fragments* const parts = fragments()) parts->wait();

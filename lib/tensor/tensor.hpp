@@ -35,6 +35,8 @@ class Tensor {
   [[nodiscard]] const Shape& shape() const noexcept { return plan_.shape(); }
   [[nodiscard]] const std::string& codec_spec() const noexcept { return plan_.codec_spec(); }
   [[nodiscard]] bool exact() const noexcept { return plan_.exact() && !role_.bucket; }
+  /// Returns the tensor itself, or the vector of its bucket. Seals that bucket.
+  [[nodiscard]] Tensor& summed() { return role_.bucket ? role_.bucket->vector() : *this; }
   /// Throws `unsupported` if the table of rules refuses this call on this tensor.
   void expect_allowed(Refused call) const { verdicts_.expect_allowed(call); }
   [[nodiscard]] CoroutineHome& home() noexcept { return plan_.home(); }
@@ -69,8 +71,8 @@ class Tensor {
   [[nodiscard]] Mixer* mixer() const noexcept { return gossip_ ? gossip_->mixer() : nullptr; }
   /// Null unless this tensor, or its bucket's vector, is mixed in fragments.
   [[nodiscard]] Fragments* fragments() const;
-  /// Null unless this tensor's own exchanges move a common model.
-  [[nodiscard]] MoveJournal* journal() const noexcept { return gossip_ ? gossip_->journal() : nullptr; }
+  /// Null unless the exchanges move a common model. Only the first tensor of a bucket has the journal of the vector.
+  [[nodiscard]] MoveJournal* journal() const;
   void forget_gossip();
   /// The spec of the outer optimiser. It is the configuration's, unless a loaded state has brought another.
   [[nodiscard]] std::string_view outer() const noexcept { return outer_; }

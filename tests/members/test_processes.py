@@ -188,8 +188,13 @@ class Newcomers(unittest.TestCase):
             ("codec=topk:ratio=0.05 outer=slowmo fragments=3", 2),
             ("codec=int4 outer=iso fragments=2 late=1", 5),
             ("codec=int8 outer=nesterov fragments=2 late=3", 5),
+            ("codec=int8 outer=nesterov granularity=model", 0),
+            ("codec=int4 outer=iso fragments=2 late=1 granularity=model", 5),
+            ("codec=identity outer=none granularity=bundle", 0),
+            ("codec=identity outer=nesterov granularity=bundle", 0),
         ]:
-            arguments = {"weights": LARGE, "mode": "mix", "flush": flush}
+            parts = 64 if "granularity" in config else 1  # A bundle takes only small tensors.
+            arguments = {"weights": LARGE, "mode": "mix", "flush": flush, "parts": parts}
             with self.subTest(config), Fleet(f"mixing=mean every=6 log=info {config}", **arguments) as fleet:
                 members = fleet.found(3)
                 newcomer = fleet.start()

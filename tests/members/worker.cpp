@@ -2,6 +2,7 @@
 //   TIME begin STEP BATCH RANK SIZE      TIME end STEP RANK SIZE HASH COUNT SUM FATE      TIME error STATUS WORDS
 // HASH is of all that is kept. COUNT and SUM are the all-reduced ones and batches: the truth about whose data count.
 // Arguments: config=… weights=N steps=N sleep=SECONDS mode=sum|mix|parts nan=STEP fork=1
+//   parts=N: the model consists of N tensors
 //   die=PLAN [after=STEPS]: see plan_death()
 //   flush=N, with mode=mix: every N-th step is a flush, and HASH is 0 in all others, where the members' models differ
 //   between=sum|gradient|push: makes such a call after each step. The call may fail when the members change
@@ -64,7 +65,7 @@ class Training {
         model_(static_cast<std::size_t>(arguments.number("weights", 4096))),
         gradient_(model_.size()) {
     check(goss_comm_create_env(("on_failure=shrink " + arguments.text("config")).c_str(), &comm_));
-    const std::size_t parts = mode_ == "parts" ? 4 : 1;
+    const auto parts = static_cast<std::size_t>(arguments.number("parts", mode_ == "parts" ? 4 : 1));
     for (std::size_t i = 0; i < parts; ++i) {
       const std::array<std::size_t, 2> dims = {model_.size() / parts / 64, 64};
       check(goss_tensor_create(comm_, sentence("part", i).c_str(), GOSS_FLOAT32, 2, dims.data(), nullptr,
@@ -132,12 +133,18 @@ class Training {
   [[nodiscard]] bool flushes(const goss_step& step) const { return flush_ > 0 && (step.number + 1) % flush_ == 0; }
   /// Local steps, of which the last one exchanges.
   void train_alone(const goss_step& step) {
-    if (flushes(step)) check(goss_mix_flush(tensors_.front()));
+    for (goss_tensor* const each : tensors_) {
+      if (flushes(step)) check(goss_mix_flush(each));
+    }
     for (int due = 0; due == 0;) {
       compute(step.batch);
       apply();
       check(goss_mix_due(tensors_.front(), &due));
+      std::vector<goss_request*> requests(tensors_.size() - 1);
+      for (std::size_t i = 1; i < tensors_.size(); ++i)
+        check(goss_imix(tensors_[i], model_.data() + i * model_.size() / tensors_.size(), &requests[i - 1]));
       check(goss_mix(tensors_.front(), model_.data()));
+      if (!requests.empty()) check(goss_wait_all(static_cast<int>(requests.size()), requests.data()));
     }
   }
   [[nodiscard]] std::uint64_t hash() const {

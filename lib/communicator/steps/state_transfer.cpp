@@ -14,8 +14,9 @@ Bytes portable_part(const SavedState& state, Tensor& tensor) {
   return state.gossip().last(Checkpoint(tensor).portable_floats() * sizeof(float));
 }
 
-bool is_mixed(const TensorSlot* slot) noexcept {
-  return slot->tensor->plan().progress().mixes > 0 || slot->tensor->gossip() != nullptr;
+bool is_mixed(const TensorSlot* slot) {
+  return slot->tensor->plan().progress().mixes > 0 || slot->tensor->gossip() != nullptr ||
+         slot->tensor->journal() != nullptr;
 }
 
 /// Adds the common model that this process has followed.

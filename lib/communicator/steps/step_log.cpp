@@ -1,6 +1,7 @@
 #include "lib/communicator/steps/step_log.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "lib/communicator/average/average.hpp"
 #include "lib/tensor/checkpoint.hpp"
@@ -12,7 +13,7 @@ namespace {
 /// What a mix has done to its tensor's state.
 struct MixResult {
   std::uint64_t mixes = 0;
-  Blob journal{};  // It is empty if the tensor has no common model. Otherwise it stands for the values.
+  Blob journal{};  // It is empty if the tensor has no journal. Otherwise it stands for the values.
   std::optional<std::uint64_t> owed{};
 };
 auto fields(MixResult& result) {
@@ -28,7 +29,7 @@ void follow_mix(const MixResult& result, Tensor& tensor) {
   if (Fragments* const parts = tensor.fragments()) parts->owe_as_newcomer(result.owed);
 }
 
-/// A newcomer gets this of each call.
+/// A newcomer gets this of each call. The journal of a bucket's first tensor stands for the values of all its tensors.
 struct CallResult {
   std::string tensor;
   bool is_finite = true;
@@ -47,9 +48,11 @@ auto fields(CallResult& result) {
 }
 
 /// Returns the call's values, for which it may use `room`.
-Bytes values_of(const CallResult& result, const Tensor& tensor, MutableBytes room) {
-  if (result.mix && !result.mix->journal.empty()) {
-    tensor.journal()->common().get({tensor.shape().dtype, room});
+Bytes values_of(const CallResult& result, Tensor& tensor, MutableBytes room) {
+  const Tensor::Role& role = tensor.role();
+  const MoveJournal* const journal = tensor.summed().journal();
+  if (result.mix && result.bytes.empty() && journal != nullptr) {
+    journal->common().get({tensor.shape().dtype, room, role.bucket ? role.member->offset : 0});
     return room;
   }
   if (!result.is_transcript) return ByteReader(result.bytes).take(room.size());
@@ -179,7 +182,9 @@ void StepLog::finish(Posted& call, ProgramStream* stream) {
 }
 
 void StepLog::end(Posted& call, const std::optional<Error>& error) {
-  if (MoveJournal* const journal = call.wanted.slot.tensor->journal()) call.journal = journal->close();
+  // After a failure the call of another tensor may still be working on a bucket's vector.
+  MoveJournal* const journal = call.wanted.slot.tensor->journal();
+  if (journal != nullptr && (!error || error->status() == Status::numeric)) call.journal = journal->close();
   call.wanted.slot.tensor->plan().lend(nullptr);
   for_tensors_of(call, [&](Posted& each) {
     each.wanted.slot.tensor->plan().transcribe(nullptr);
@@ -279,7 +284,7 @@ void StepLog::repeat() {
 
 // ---- For newcomers that follow -------------------------------------------------------------------------------------
 
-/// Ranks may post their calls in any order.
+/// Ranks may post their calls in any order. By name, a bucket's first tensor comes before its other tensors.
 std::vector<StepLog::Posted*> StepLog::exchanges_by_name() {
   std::vector<Posted*> all;
   for (const auto& [slot, call] : exchanging_) all.push_back(call);
@@ -305,6 +310,7 @@ std::optional<Blob> StepLog::transcript_of(Posted& call, Bytes result) {
 StepLog::Results StepLog::results() {
   Results results;
   std::vector<CallResult> all;
+  std::set<const Tensor*> told;  // The results so far give all values of these tensors and vectors.
   for (Posted* const call : exchanges_by_name()) {
     TensorSlot& slot = call->wanted.slot;
     const Tensor& tensor = *slot.tensor;
@@ -318,14 +324,16 @@ StepLog::Results StepLog::results() {
       result.mix = {slot.tensor->plan().progress().mixes, call->journal,
                     parts != nullptr ? parts->owed() : std::nullopt};
     }
-    if (call->error || !call->journal.empty()) continue;
+    const Tensor& summed = slot.tensor->summed();
+    if (!call->journal.empty()) told.insert(&summed);
+    if (call->error || (result.mix && told.contains(&summed))) continue;
     const MutableBytes values = room_for(tensor.shape());
     slot.data.copy(values.data(), call->wanted.data, values.size());
     if (std::optional<Blob> shorter = transcript_of(*call, values)) {
       result = {tensor.name(), true, true, std::move(*shorter), checksum_of(values)};
     } else {
       result.bytes.assign(values.begin(), values.end());
-      results.is_inflated |= !tensor.exact();
+      results.is_inflated |= !summed.exact();
     }
     if (call->average) result.total = call->average->total;
   }

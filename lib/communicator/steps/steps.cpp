@@ -243,7 +243,7 @@ void Steps::post(const Exchange& wanted, Communicator::Form form) {
   if (!wanted.op) {
     const bool is_mean = config_.mixing.starts_with("mean");
     if (!is_mean && tensor.gossip() == nullptr) tensor.expect_mix_between_ranks();
-    can_be_followed_ &= is_mean && !tensor.role().bucket;
+    can_be_followed_ &= is_mean;
   }
   post([&](StepLog::Fate fate) { step_log_.post(wanted, form, fate); });
 }

@@ -98,7 +98,7 @@ class Steps {
   bool has_begun_ = false;
   bool in_step_ = false;
   bool is_described_ = false;             // the program, to peer_
-  bool can_be_followed_ = true;           // No journal records gossip with neighbours, or the outer steps of a bucket.
+  bool can_be_followed_ = true;           // No journal records gossip with neighbours.
   std::uint64_t entered_ = 0;             // the number of the view that comm_'s team serves
   std::optional<Newcomer> newcomer_;      // It is empty while this process is a member.
   bool may_have_siblings_ = false;        // groups of other ranks of the founders' run

@@ -78,6 +78,11 @@ void Bucket::prepare_gossip() {
   all.prepare_gossip();
 }
 
+MutableBytes Bucket::values_of(const Member& member) noexcept {
+  const std::size_t width = size_of(vector_->shape().dtype);
+  return values().subspan(member.offset * width, member.shape.count() * width);
+}
+
 /// The vector hears only of the mixes that are due.
 Task Bucket::run(Request request) {
   std::byte* const values = values_.data();
@@ -97,8 +102,8 @@ Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request reque
          std::holds_alternative<Op>(request) ? "all-reduced by another op" : "mixed, in another call",
          " than the rest of its model");
   }
-  const std::size_t width = size_of(all.shape().dtype);
-  const MutableBytes mine = std::span(values_).subspan(member.offset * width, member.shape.count() * width);
+  if (is_first(member)) all.plan().transcribe(plan.state().transcript);
+  const MutableBytes mine = values_of(member);
   const MutableBytes bytes(data, member.shape.bytes());
   convert_values(member.shape.dtype, bytes, all.shape().dtype, mine);
   if (plan.refusal()) all.plan().refuse(*plan.refusal());

@@ -53,9 +53,12 @@ class Bucket {
   /// Whether the member is the first of the sealed bucket.
   [[nodiscard]] bool is_first(const Member& member) const noexcept { return &member == &members_.front(); }
   void prepare_gossip();
+  /// Between calls the vector's values are the last result.
+  [[nodiscard]] MutableBytes values() noexcept { return values_; }
+  [[nodiscard]] MutableBytes values_of(const Member& member) noexcept;
 
   /// One member's part in an exchange, within the call that has begun on the member's `plan`. That call gets the
-  /// member's share of the vector's traffic and time.
+  /// member's share of the vector's traffic and time. The first member's plan gets the vector's transcript.
   Task exchange(Plan& plan, Member& member, std::byte* data, Request request);
 
  private:

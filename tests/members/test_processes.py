@@ -167,11 +167,13 @@ class Deaths(unittest.TestCase):
 
 class Newcomers(unittest.TestCase):
     def test_a_newcomer_follows_with_the_bits_of_the_members(self):
-        for codec in "identity", "int8", "powersgd", "topk:ratio=0.05":
-            with self.subTest(codec), Fleet(f"codec={codec}", weights=LARGE, mode="parts") as fleet:
+        models = "int8 granularity=model", "topk:ratio=0.05 granularity=model"
+        for codec in "identity", "int8", "powersgd", "topk:ratio=0.05", *models:
+            with self.subTest(codec), Fleet(f"codec={codec} log=info", weights=LARGE, mode="parts") as fleet:
                 members = fleet.found(3)
                 newcomer = fleet.start()
                 fleet.works([*members, newcomer])
+                self.assertEqual(newcomer.said.count("bytes of the state"), 1, newcomer.said)
                 followed = [each for each in newcomer.ended if each.rank < 0]
                 self.assertTrue(followed)
                 for ended in followed:

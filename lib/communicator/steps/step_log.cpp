@@ -5,6 +5,7 @@
 
 #include "lib/communicator/average/average.hpp"
 #include "lib/tensor/checkpoint.hpp"
+#include "lib/tensor/convert.hpp"
 #include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
@@ -29,7 +30,7 @@ void follow_mix(const MixResult& result, Tensor& tensor) {
   if (Fragments* const parts = tensor.fragments()) parts->owe_as_newcomer(result.owed);
 }
 
-/// A newcomer gets this of each call. The journal of a bucket's first tensor stands for the values of all its tensors.
+/// A newcomer gets this of each call. The journal or transcript of a bucket's first tensor serves the whole bucket.
 struct CallResult {
   std::string tensor;
   bool is_finite = true;
@@ -56,7 +57,9 @@ Bytes values_of(const CallResult& result, Tensor& tensor, MutableBytes room) {
     return room;
   }
   if (!result.is_transcript) return ByteReader(result.bytes).take(room.size());
-  SumTranscript::replay(result.bytes, tensor.shape(), room);
+  const Shape& summed = tensor.summed().shape();
+  if (!result.bytes.empty()) SumTranscript::replay(result.bytes, summed, role.bucket ? role.bucket->values() : room);
+  if (role.bucket) convert_values(summed.dtype, role.bucket->values_of(*role.member), tensor.shape().dtype, room);
   if (checksum_of(room) != result.checksum) fail(Status::corrupt, "'", result.tensor, "' comes out with other bits");
   return room;
 }
@@ -299,7 +302,8 @@ MutableBytes StepLog::room_for(const Shape& shape) {
 
 /// Nothing if a newcomer could not replay the transcript. A member checks that until one replay has given the result.
 std::optional<Blob> StepLog::transcript_of(Posted& call, Bytes result) {
-  const Tensor& tensor = *call.wanted.slot.tensor;
+  const Tensor& tensor = call.wanted.slot.tensor->summed();
+  if (const auto& bucket = call.wanted.slot.tensor->role().bucket) result = bucket->values();
   if (call.transcript.is_empty()) return std::nullopt;
   Blob encoded = call.transcript.encode(tensor.codec_spec());
   bool& replays = copies_.at(&call.wanted.slot).replays;
@@ -329,7 +333,8 @@ StepLog::Results StepLog::results() {
     if (call->error || (result.mix && told.contains(&summed))) continue;
     const MutableBytes values = room_for(tensor.shape());
     slot.data.copy(values.data(), call->wanted.data, values.size());
-    if (std::optional<Blob> shorter = transcript_of(*call, values)) {
+    if (std::optional<Blob> shorter = told.contains(&summed) ? Blob() : transcript_of(*call, values)) {
+      told.insert(&summed);
       result = {tensor.name(), true, true, std::move(*shorter), checksum_of(values)};
     } else {
       result.bytes.assign(values.begin(), values.end());

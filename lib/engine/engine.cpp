@@ -458,12 +458,12 @@ void Engine::drive_alone(FunctionRef<void()> work) {
     driver_left_.wait(lock, [this] { return !is_driven_; });
     is_driven_ = true;
   }
+  const auto leave = [](Engine* engine) {
+    --engine->callers_;  // No waiter misses this change, since stop_driving() notifies under the lock.
+    engine->stop_driving();
+  };
+  const std::unique_ptr<Engine, decltype(leave)> driving(this, leave);
   work();
-  {
-    std::lock_guard lock(mutex_);
-    --callers_;
-  }
-  stop_driving();
 }
 
 void Engine::progress_loop() {

@@ -51,7 +51,7 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
 
 AllReduce::AllReduce(Engine& engine, AllReducePlan plan, Slots* shared, MakeReducer make)
     : engine_(engine), plan_(std::move(plan)), make_reducer_(std::move(make)) {
-  Slots& slots = shared != nullptr ? *shared : own_slots_.emplace(plan_.slot_bytes);
+  Slots& slots = shared != nullptr ? *shared : own_slots_.emplace(engine.memory(), plan_.slot_bytes);
   slots.restart();
   for (std::size_t i = 0; i < plan_.partition.pipelines; ++i) {
     pipelines_.push_back(std::make_unique<Pipeline>(engine, plan_, reducer_in(slots), slots));
@@ -71,7 +71,7 @@ Pipeline* AllReduce::next(std::size_t busy, Call& call, const Operands& operands
   if (busy == Tag::kMaxPipelines || plan_.on_device || !engine_.schedule().is_far()) return nullptr;
   if (busy < pipelines_.size()) return pipelines_[busy].get();
   try {
-    auto slots = std::make_unique<Slots>(plan_.slot_bytes / plan_.partition.pipelines);
+    auto slots = std::make_unique<Slots>(engine_.memory(), plan_.slot_bytes / plan_.partition.pipelines);
     std::unique_ptr<Reducer> reducer = reducer_in(*slots);
     pipelines_.push_back(std::make_unique<Pipeline>(engine_, plan_, std::move(reducer), *slots, std::move(slots)));
   } catch (const std::bad_alloc&) {

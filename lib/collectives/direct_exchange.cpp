@@ -66,7 +66,7 @@ void DirectExchange::make_lanes() {
   };
   std::size_t needed = 0;
   for_each_lane([&](Lane&, std::size_t bytes) { needed += Slots::room_for(bytes); });
-  if (needed > memory_bytes()) memory_.resize(needed);
+  if (needed > memory_bytes()) memory_ = MessageBuffer(call_.engine.memory(), needed);
   Slots slots(memory_.bytes());
   for_each_lane([&](Lane& each, std::size_t bytes) { each.memory = slots.take(bytes); });
 }
@@ -74,7 +74,7 @@ void DirectExchange::make_lanes() {
 // No rank waits for ever: a message is sent once the earlier messages of all rows have gone, and its receive is posted
 // once the earlier messages of all rows have come.
 Task DirectExchange::run(Phase phase, Work work) {
-  call_.engine.expect_all_ranks(call_);  // After a death the memory must stay where it is.
+  call_.engine.expect_all_ranks(call_);  // A failed rank would never send its messages.
   make_lanes();
   try {
     co_await side_by_side(call_, receive_all(phase, work), send_all(phase, work));

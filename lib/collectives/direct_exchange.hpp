@@ -65,7 +65,7 @@ class DirectExchange {
   Task receive_all(Phase phase, Work work);
 
   Call& call_;
-  Buffer memory_;  // Messages may still arrive here after a failure.
+  MessageBuffer memory_;
   std::deque<Lane> sends_;
   std::deque<Lane> receives_;
   std::vector<Bytes> arrived_;

@@ -9,7 +9,7 @@
 /// Collectives that reduce nothing. Each is one coroutine. Their memory must stay valid until the coroutine ends.
 namespace gossamer {
 
-/// One record for each rank, all of the same size.
+/// One record for each rank, all of the same size. The records lie in a block of Engine::memory().
 struct Records {
   MutableBytes all;  ///< ranks × size bytes; this rank's record is number own_record()
   std::size_t size = 0;

@@ -73,7 +73,7 @@ bool Piggyback::suits(const std::vector<RankDimension>& dimensions) noexcept {
 
 Piggyback::Piggyback(Engine& engine, const std::vector<RankDimension>& dimensions, const Sizes& sizes)
     : own_record_(own_record(dimensions)),
-      memory_(piggyback_bytes(dimensions, sizes)),
+      memory_(engine.memory(), piggyback_bytes(dimensions, sizes)),
       room_for_sums_(memory_.take(sizes.own)) {
   for_message_sizes(dimensions, sizes, [&](std::size_t i, std::size_t outgoing, std::size_t incoming) {
     const RankDimension& dimension = dimensions[i];

@@ -81,7 +81,7 @@ class Piggyback {
   Task abandoning(Call& call, Task task);
 
   std::size_t own_record_;
-  Slots memory_;  // Messages may still arrive here after a failure.
+  Slots memory_;
   std::deque<Step> steps_;
   MutableBytes room_for_sums_;
   std::vector<const std::byte*> summands_;

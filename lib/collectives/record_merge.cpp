@@ -38,8 +38,8 @@ std::vector<std::size_t> chords_of(const RankDimension& dimension) {
   return digits;
 }
 
-RecordMerge::RecordMerge(const std::vector<RankDimension>& dimensions, std::size_t record_bytes)
-    : dimensions_(dimensions), incoming_(most_incoming(dimensions) * record_bytes) {}
+RecordMerge::RecordMerge(MessageMemory& memory, const std::vector<RankDimension>& dimensions, std::size_t record_bytes)
+    : dimensions_(dimensions), incoming_(most_incoming(dimensions) * record_bytes, memory) {}
 
 Task RecordMerge::run(Call& call, MergedRecord record) {
   call.engine.expect_all_ranks(call);  // A failed rank would never send its record.

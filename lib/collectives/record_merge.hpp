@@ -18,7 +18,7 @@ namespace gossamer {
 
 /// A rank's short record, and the way to make one record of several.
 struct MergedRecord {
-  MutableBytes own;
+  MutableBytes own;  ///< These bytes lie in a block of Engine::memory().
   /// Replaces `own` by what the records say together. `own` is among the records, and all ranks that merge the same
   /// records get them in the same order.
   FunctionRef<void(const std::vector<const std::byte*>& records)> merge;
@@ -29,7 +29,7 @@ struct MergedRecord {
 class RecordMerge {
  public:
   /// `dimensions` must outlive this object.
-  RecordMerge(const std::vector<RankDimension>& dimensions, std::size_t record_bytes);
+  RecordMerge(MessageMemory& memory, const std::vector<RankDimension>& dimensions, std::size_t record_bytes);
 
   /// When the coroutine ends, all ranks have joined the call, and `record.own` stands for the records of all ranks.
   Task run(Call& call, MergedRecord record);
@@ -48,7 +48,7 @@ class RecordMerge {
   Task take(Call& call, const RankDimension& dimension, Step step);
 
   const std::vector<RankDimension>& dimensions_;
-  std::vector<std::byte> incoming_;  // Messages may still arrive here after a failure.
+  MessageVector<> incoming_;
   std::vector<const std::byte*> records_;
   MergedRecord record_;
 };

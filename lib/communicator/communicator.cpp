@@ -46,14 +46,14 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
   for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
+  for (TensorSlot* const slot : slots) stream_calls_.forget(*slot);  // CUDA frees no memory while a stream waits.
   for (std::size_t i = 0; i < slots.size(); ++i) {
-    stream_calls_.forget(*slots[i]);
     slots[i]->tensor->end_gossip();
     const bool is_other_codec = carried[i].codec != slots[i]->tensor->plan().registered_codec();
-    team_->retire(tensors_.replace(*slots[i], std::move(tensors[i]), is_other_codec ? "by the members" : ""));
+    tensors_.replace(*slots[i], std::move(tensors[i]), is_other_codec ? "by the members" : "");
   }
-  for (std::unique_ptr<TensorSlot>& slot : tensors_.remove_free(0)) team_->retire(std::move(slot));
-  team_->retire(std::exchange(registrar_, std::move(registrar)));
+  tensors_.remove_free(0);
+  registrar_ = std::move(registrar);
   team_ = std::move(team);
 }
 
@@ -93,11 +93,7 @@ void Communicator::destroy_tensor(TensorSlot& slot) {
   dispose(tensors_.remove(slot));
 }
 
-/// Frees the slot, unless messages may still arrive in its memory.
 void Communicator::dispose(std::unique_ptr<TensorSlot> slot) {
-  const Engine& engine = *team_->engine;
-  if (engine.fatal_failure() || engine.any_failed() || slot->tensor->mailbox() != nullptr)
-    return team_->retire(std::move(slot));
   const bool may_have_device_memory = slot->is_registered || slot->data.allocation();
   if (may_have_device_memory) stream_calls_.while_idle([&] { slot.reset(); });
 }

@@ -6,6 +6,7 @@
 
 #include "base/bytes.hpp"
 #include "base/error.hpp"
+#include "lib/engine/message_memory.hpp"
 
 namespace gossamer {
 
@@ -25,11 +26,40 @@ class Buffer {
   [[nodiscard]] MutableBytes bytes() const noexcept { return {memory_.get(), size_}; }
 
  private:
+  friend class MessageBuffer;
   struct Free {
-    void operator()(std::byte* memory) const noexcept { ::operator delete (memory, std::align_val_t{kAlignment}); }
+    void operator()(void* memory) const noexcept { ::operator delete (memory, std::align_val_t{kAlignment}); }
   };
   std::unique_ptr<std::byte, Free> memory_;
   std::size_t size_ = 0;
+};
+
+/// Borrows a block from a MessageMemory. The buffer may be dropped as soon as its transfers have ended or are
+/// abandoned.
+class MessageBuffer {
+ public:
+  MessageBuffer() = default;
+  /// The bytes begin on a cache line, and are not initialised.
+  MessageBuffer(MessageMemory& owner, std::size_t bytes)
+      : block_(Buffer(bytes).memory_.release(), {&owner, [](void* block) { Buffer::Free()(block); }, {}}) {
+    block_.get_deleter().bytes = {static_cast<std::byte*>(block_.get()), bytes};
+  }
+  /// Hands special memory, such as a PinnedBuffer, to the owner.
+  template <typename Storage>
+  MessageBuffer(MessageMemory& owner, std::unique_ptr<Storage> storage)
+      : block_(nullptr, {&owner, [](void* block) { delete static_cast<Storage*>(block); }, storage->bytes()}) {
+    block_.reset(storage.release());
+  }
+  [[nodiscard]] MutableBytes bytes() const noexcept { return block_.get_deleter().bytes; }
+
+ private:
+  struct GiveBack {
+    void operator()(void* block) const noexcept { owner->take_back({block, destroy}, bytes); }
+    MessageMemory* owner;
+    void (*destroy)(void*);
+    MutableBytes bytes;
+  };
+  std::unique_ptr<void, GiveBack> block_;
 };
 
 /// One block of memory, handed out as slots that each begin on a cache line. After restart() another user gets the same
@@ -41,8 +71,7 @@ class Slots {
     return (bytes + Buffer::kAlignment - 1) / Buffer::kAlignment * Buffer::kAlignment;
   }
 
-  /// In memory of its own.
-  explicit Slots(std::size_t bytes) : own_(bytes), memory_(own_.bytes()) {}
+  Slots(MessageMemory& owner, std::size_t bytes) : own_(owner, bytes), memory_(own_.bytes()) {}
   /// In `memory`, which must outlive the slots and begin on a cache line.
   explicit Slots(MutableBytes memory) noexcept : memory_(memory) {}
 
@@ -56,7 +85,7 @@ class Slots {
   [[nodiscard]] std::size_t size() const noexcept { return memory_.size(); }
 
  private:
-  Buffer own_;
+  MessageBuffer own_;
   MutableBytes memory_;
   std::size_t used_ = 0;
 };

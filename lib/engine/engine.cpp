@@ -62,8 +62,9 @@ void watch(const Fd& epoll, int fd) {
 
 }  // namespace
 
-Engine::Engine(Endpoint& endpoint, FailureDetector* detector, const Options& options)
-    : endpoint_(&endpoint),
+Engine::Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options)
+    : memory_(memory),
+      endpoint_(&endpoint),
       detector_(detector),
       options_(options),
       schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))),

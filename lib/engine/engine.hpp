@@ -16,6 +16,7 @@
 #include "base/function_ref.hpp"
 #include "base/task.hpp"
 #include "lib/engine/flight.hpp"
+#include "lib/engine/message_memory.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
 #include "lib/engine/timeouts.hpp"
@@ -72,8 +73,8 @@ class Engine {
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
     std::size_t threads = 1;                                         ///< So many threads share the work of codecs.
   };
-  /// `endpoint` and `detector` outlive the engine. `detector` is null where ranks are threads of one process.
-  Engine(Endpoint& endpoint, FailureDetector* detector, const Options& options);
+  /// The first three arguments outlive the engine. `detector` is null where ranks are threads of one process.
+  Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options);
   ~Engine();
   Engine(const Engine&) = delete;
   Engine& operator=(const Engine&) = delete;
@@ -121,6 +122,7 @@ class Engine {
 
   /// The number of a new call or tensor, larger than those of all earlier ones.
   [[nodiscard]] std::uint32_t next_number() noexcept { return numbers_.fetch_add(1, std::memory_order_relaxed); }
+  [[nodiscard]] MessageMemory& memory() const noexcept { return memory_; }
   [[nodiscard]] int rank() const noexcept { return options_.rank; }
   [[nodiscard]] bool survives() const noexcept { return options_.survives; }
   /// Whether this host has a core for each of its ranks, so that it may spin for a while.
@@ -204,6 +206,7 @@ class Engine {
   [[nodiscard]] Failure failure_of_connection(int peer, Status status) const;
   void check_farewells(Clock::time_point now);
 
+  MessageMemory& memory_;
   Endpoint* endpoint_;
   FailureDetector* detector_;
   Options options_;

@@ -59,8 +59,16 @@ std::size_t Wait::await_resume() {
   return *bytes;
 }
 
+void Flight::Message::expose() const noexcept {
+  if (!lent) owner->expose(address);
+}
+
 Flight::Flight(Engine& engine, bool of_program) noexcept : engine_(engine) {
-  transfer_.notify = Engine::on_transfer;
+  transfer_.owner = &engine.memory();
+  transfer_.notify = [](Transfer& transfer) noexcept {
+    if (transfer.status != Status::ok) static_cast<Message&>(transfer).expose();
+    Engine::on_transfer(transfer);
+  };
   transfer_.lent = of_program && engine.survives();  // else the endpoint halts before the program hears of a failure
 }
 
@@ -82,7 +90,9 @@ void Flight::send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic) {
   transfer_.may_wait = engine_.active_jobs_.load(std::memory_order_relaxed) > 1 && data.size() < kShortSend &&
                        !engine_.schedule_.is_far();
   engine_.sends_may_wait_ |= transfer_.may_wait;
+  transfer_.address = data.data();
   engine_.endpoint_->send(peer, tag ^ engine_.options_.tag_salt, data, transfer_);
+  if (has_failed()) transfer_.expose();
   traffic.sent += data.size();
 }
 
@@ -90,11 +100,16 @@ void Flight::receive(int peer, std::uint64_t tag, MutableBytes buffer) {
   transfer_.context = nullptr;
   if (refused(peer)) return;
   transfer_.may_wait = false;
+  transfer_.address = buffer.data();
   engine_.endpoint_->receive(peer, tag ^ engine_.options_.tag_salt, buffer, transfer_);
+  if (has_failed()) transfer_.expose();
 }
 
 void Flight::abandon() noexcept {
-  if (transfer_.state == Transfer::State::pending) engine_.endpoint_->abandon(transfer_);
+  if (under_way()) {
+    transfer_.expose();
+    engine_.endpoint_->abandon(transfer_);
+  }
   transfer_.state = Transfer::State::idle;
 }
 

@@ -12,6 +12,7 @@ namespace gossamer {
 
 class Call;
 class Engine;
+class MessageMemory;
 struct Failure;
 
 /// Bytes of the messages that a rank has sent and received.
@@ -42,6 +43,7 @@ class Wait {
 
  private:
   friend class Engine;
+  class MessageMemory;
   friend class Signal;
   friend class Timeouts;
   [[nodiscard]] bool in_doubt() const noexcept;
@@ -69,10 +71,10 @@ class TolerantWait : public Wait {
 };
 
 /// Sends or receives one message at a time. Must not move; to be destroyed by the driving thread, or with no transfer
-/// under way.
+/// under way. Messages lie in blocks of Engine::memory(), unless they are `of_program`.
 class Flight {
  public:
-  /// `of_program`: the buffers are the program's, which may free them when a call has failed.
+  /// `of_program`: messages may lie in any memory that stays until the job is done, as the program's arrays do.
   explicit Flight(Engine& engine, bool of_program = false) noexcept;
   ~Flight() { abandon(); }
   Flight(const Flight&) = delete;
@@ -91,15 +93,20 @@ class Flight {
   [[nodiscard]] Status status() const noexcept { return transfer_.status; }
   /// Received by the last transfer.
   [[nodiscard]] std::size_t bytes() const noexcept { return transfer_.bytes; }
-  /// Gives up a transfer that is under way. Its buffer may still be read or written until the communicator fails or
-  /// ends, unless it is the program's.
+  /// Gives up a transfer that is under way. The endpoint may still use the buffer, unless that is `of_program`.
   void abandon() noexcept;
 
  private:
+  struct Message : Transfer {
+    MessageMemory* owner = nullptr;
+    const std::byte* address = nullptr;
+    void expose() const noexcept;
+  };
+
   bool refused(int peer) noexcept;
 
   Engine& engine_;
-  Transfer transfer_;
+  Message transfer_;
 };
 
 /// Lets one coroutine wait for another one of the same rank. For the driving thread, and one waiter at a time.

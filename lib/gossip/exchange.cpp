@@ -17,9 +17,8 @@ Status status_of(const Note& note) noexcept {
 
 }  // namespace
 
-MessageSlots::MessageSlots(Engine& engine, const Mixer& mixer, Retire retire)
+MessageSlots::MessageSlots(Engine& engine, const Mixer& mixer)
     : engine_(engine),
-      retire_(std::move(retire)),
       capacity_(mixer.capacity() + sizeof(Note)),
       same_for_all_(mixer.same_for_all()),
       slots_(mixer.ahead()) {}
@@ -28,10 +27,10 @@ void MessageSlots::make_room(std::size_t in, std::size_t out) {
   for (Slot& slot : slots_) {
     while (slot.receives.size() < in) {
       slot.receives.emplace_back(engine_);
-      slot.arrived.emplace_back(capacity_);
+      slot.arrived.emplace_back(engine_.memory(), capacity_);
     }
     while (slot.sends.size() < out) slot.sends.emplace_back(engine_);
-    while (slot.own.size() < (same_for_all_ ? 1 : out)) slot.own.emplace_back(capacity_);
+    while (slot.own.size() < (same_for_all_ ? 1 : out)) slot.own.emplace_back(engine_.memory(), capacity_);
   }
   payloads_.resize(std::max(payloads_.size(), in));
   notes_.resize(std::max(notes_.size(), in));
@@ -39,12 +38,10 @@ void MessageSlots::make_room(std::size_t in, std::size_t out) {
 }
 
 /// The rounds go on, and so need another buffer in place of one that the endpoint may still use.
-void MessageSlots::give_up(Flight& flight, Buffer& buffer) {
+void MessageSlots::give_up(Flight& flight, MessageBuffer& buffer) {
   if (!flight.under_way() && !flight.has_failed()) return;
-  const auto retired = std::make_shared<Buffer>(capacity_);
-  retire_(retired);
-  std::swap(*retired, buffer);
   flight.abandon();
+  buffer = MessageBuffer(engine_.memory(), capacity_);
 }
 
 void MessageSlots::give_up_all() noexcept {

@@ -1,8 +1,6 @@
 #pragma once
 
 #include <deque>
-#include <functional>
-#include <memory>
 #include <optional>
 #include <vector>
 
@@ -16,17 +14,14 @@ namespace gossamer {
 /// from each neighbour. They grow with the neighbourhood.
 class MessageSlots {
  public:
-  /// Keeps memory that a message may still reach; see Team::retire().
-  using Retire = std::function<void(std::shared_ptr<void>)>;
-  /// The slots serve rounds of this mixer. `retire` gets the buffers of transfers that a failed neighbour leaves open.
-  MessageSlots(Engine& engine, const Mixer& mixer, Retire retire);
+  /// The slots serve rounds of this mixer.
+  MessageSlots(Engine& engine, const Mixer& mixer);
 
   /// The messages of one round, between the mixer's begin() and end(): sends `note` and what the mixer encodes to all
   /// out-neighbours, and gives the mixer the notes and messages of all in-neighbours. If this rank's model or an
   /// in-neighbour's has NaN or Inf, as their notes say, the mixer is told not to apply the round. If a neighbour fails
   /// and the communicator goes on (on_failure=continue), the round goes on without the messages of that neighbour that
-  /// have not come when this rank hears of the failure. An error ends the team, and messages may then still reach
-  /// this object.
+  /// have not come when this rank hears of the failure. An error ends the team.
   Task exchange(Call& call, const Neighbourhood& around, Mixer& mixer, Note note);
 
   /// A rank whose model keeps the round from being applied.
@@ -41,20 +36,19 @@ class MessageSlots {
  private:
   /// What one message of a round takes.
   struct Slot {
-    std::deque<Flight> receives;  ///< one for each in-neighbour
-    std::deque<Buffer> arrived;   ///< one for each in-neighbour
-    std::deque<Flight> sends;     ///< one for each out-neighbour
-    std::deque<Buffer> own;       ///< one; if Mixer::same_for_all() is false, one for each out-neighbour
+    std::deque<Flight> receives;        ///< one for each in-neighbour
+    std::deque<MessageBuffer> arrived;  ///< one for each in-neighbour
+    std::deque<Flight> sends;           ///< one for each out-neighbour
+    std::deque<MessageBuffer> own;      ///< one; if Mixer::same_for_all() is false, one for each out-neighbour
   };
   class Round;
 
   Slot& slot_of(std::size_t message) noexcept { return slots_[message % slots_.size()]; }
   void make_room(std::size_t in, std::size_t out);
-  void give_up(Flight& flight, Buffer& buffer);
+  void give_up(Flight& flight, MessageBuffer& buffer);
   void give_up_all() noexcept;
 
   Engine& engine_;
-  Retire retire_;
   std::size_t capacity_;  // bytes of a message
   bool same_for_all_;     // see Mixer::same_for_all()
   std::vector<Slot> slots_;

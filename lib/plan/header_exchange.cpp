@@ -25,23 +25,27 @@ bool merges_on_board(const HostGroup& group) noexcept {
 
 HeaderExchange::HeaderExchange(const Team& team, const std::shared_ptr<HostBoard>& board, Extras extras,
                                Piggyback* piggyback)
-    : HeaderExchange(team.shortcuts.for_records(takes_records(board) ? board->group().between : team.dimensions),
+    : HeaderExchange(team.engine->memory(),
+                     team.shortcuts.for_records(takes_records(board) ? board->group().between : team.dimensions),
                      team.shortcuts.for_records(team.dimensions), extras, takes_records(board) ? board : nullptr) {
   piggyback_ = piggyback;
 }
 
-HeaderExchange::HeaderExchange(const std::vector<RankDimension>& dimensions, const std::vector<RankDimension>& of_all,
-                               Extras extras, std::shared_ptr<HostBoard> board)
+HeaderExchange::HeaderExchange(MessageMemory& memory, const std::vector<RankDimension>& dimensions,
+                               const std::vector<RankDimension>& of_all, Extras extras,
+                               std::shared_ptr<HostBoard> board)
     : dimensions_(dimensions),
       of_all_(of_all),
       ranks_(static_cast<int>(ranks_of(of_all))),
       extras_(extras),
       board_(std::move(board)),
-      record_bytes_(extras.record_bytes(false)) {
+      record_bytes_(extras.record_bytes(false)),
+      records_(memory),
+      summaries_(memory) {
   const auto ranks = static_cast<std::size_t>(ranks_);
   if (board_ ? merges_on_board(board_->group()) : merges_records(ranks)) {
     const std::size_t each = extras.record_bytes(true);
-    merge_.emplace(dimensions, each);
+    merge_.emplace(memory, dimensions, each);
     record_bytes_ -= extras.shown_bytes;
     summaries_.resize((board_ ? board_->group().ranks.size : 1) * each);
     for (std::size_t at = 0; board_ && at < summaries_.size(); at += each) of_board_.push_back(&summaries_[at]);
@@ -135,7 +139,7 @@ MutableBytes HeaderExchange::own_summary() noexcept {
 
 /// The details do not go by the board, since the sum that may follow relies on the board's last gather.
 Task HeaderExchange::merge(Call& call, CallHeader mine, Measured measured, Bytes data) {
-  records_ = std::vector<std::byte>();
+  records_ = MessageVector<>(call.engine.memory());
   ByteWriter writer(own_summary());
   writer.put(HeaderSummary::of(mine, extras_.measures ? measured : Measured(), note_));
   writer.put_bytes(data);

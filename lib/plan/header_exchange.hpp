@@ -36,8 +36,8 @@ class HeaderExchange {
     }
   };
   /// Between the ranks of `dimensions`, by messages. The dimensions must outlive this object.
-  HeaderExchange(const std::vector<RankDimension>& dimensions, Extras extras)
-      : HeaderExchange(dimensions, dimensions, extras, nullptr) {}
+  HeaderExchange(MessageMemory& memory, const std::vector<RankDimension>& dimensions, Extras extras)
+      : HeaderExchange(memory, dimensions, dimensions, extras, nullptr) {}
   /// Between all ranks of the team. `board` is null where ranks share no memory. Unless `piggyback` is null, that
   /// object carries the records, and must outlive this object.
   HeaderExchange(const Team& team, const std::shared_ptr<HostBoard>& board, Extras extras,
@@ -67,8 +67,8 @@ class HeaderExchange {
   [[nodiscard]] std::span<const std::byte* const> shown() const noexcept { return shown_; }
 
  private:
-  HeaderExchange(const std::vector<RankDimension>& dimensions, const std::vector<RankDimension>& of_all, Extras extras,
-                 std::shared_ptr<HostBoard> board);
+  HeaderExchange(MessageMemory& memory, const std::vector<RankDimension>& dimensions,
+                 const std::vector<RankDimension>& of_all, Extras extras, std::shared_ptr<HostBoard> board);
   [[nodiscard]] MutableBytes record(std::size_t number) noexcept {
     return MutableBytes(records_).subspan(number * record_bytes_, record_bytes_);
   }
@@ -92,9 +92,8 @@ class HeaderExchange {
   std::optional<RecordMerge> merge_;  // It is empty if the ranks gather their records in every call.
   std::size_t record_bytes_;          // Ranks that merge gather their records without data.
   AverageNote note_;
-  // Messages may still arrive in the next two fields after a failure.
-  std::vector<std::byte> records_;
-  std::vector<std::byte> summaries_;  // Each rank of the board has a summary and data here.
+  MessageVector<> records_;
+  MessageVector<> summaries_;  // Each rank of the board has a summary and data here.
   std::vector<const std::byte*> of_board_;
   std::vector<const std::byte*> shown_;
   HeaderSummary summary_;

@@ -33,7 +33,8 @@ double work_per_element(std::string_view spec) {
   const ReducerKind kind = reducer_kind(codec, false);
   const ReducerSize size{.chunk_count = kChunk};
   const std::size_t slot_bytes = codec.max_payload(kChunk);
-  Slots slots((2 + reducer_slots(kind, size)) * Slots::room_for(slot_bytes));
+  const Buffer memory((2 + reducer_slots(kind, size)) * Slots::room_for(slot_bytes));
+  Slots slots(memory.bytes());
   const std::unique_ptr<Reducer> reducer = make_reducer(kind, codec, shape.dtype, size, slots);
 
   std::vector<float> values(shape.count(), 1.0F);

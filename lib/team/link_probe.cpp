@@ -49,13 +49,6 @@ struct Measurement {
   Link link;
 };
 
-/// Outlives the endpoint, which may write to the memory of messages after a failure.
-struct Probes {
-  std::vector<Measurement> found;
-  std::vector<std::byte> out = std::vector<std::byte>(kLargestBytes, kMore);
-  std::vector<std::byte> in = std::vector<std::byte>(kLargestBytes);
-};
-
 double median(std::vector<double> values) {
   const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
   std::nth_element(values.begin(), middle, values.end());
@@ -97,8 +90,8 @@ class SettledRate {
 /// Measures the links from this rank to its partners, one after the other. The tag of a message is its sender's rank.
 class Prober {
  public:
-  Prober(Call& call, int rank, Probes& probes)
-      : call_(call), rank_(rank), probes_(probes), sending_(call.engine), receiving_(call.engine) {}
+  Prober(Call& call, int rank, std::vector<Measurement>& found)
+      : call_(call), rank_(rank), found_(found), sending_(call.engine), receiving_(call.engine) {}
   CoroutineHome& home() noexcept { return call_; }
 
   Task run(const std::vector<int>& partners) {
@@ -106,8 +99,8 @@ class Prober {
       const int peer = partners[i];
       call_.at("pair", i, partners.size());
       if (rank_ < peer) {
-        probes_.found.push_back({rank_, peer, {}});
-        co_await measure(peer, probes_.found.back().link);
+        found_.push_back({rank_, peer, {}});
+        co_await measure(peer, found_.back().link);
       } else {
         co_await echo(peer);
       }
@@ -116,7 +109,7 @@ class Prober {
 
  private:
   Task measure(int peer, Link& link) {
-    probes_.out[0] = kMore;
+    out_[0] = kMore;
     co_await round_trip(peer, kPingBytes);  // makes the connection
     double shortest = std::numeric_limits<double>::infinity();
     double spent = 0;
@@ -128,7 +121,7 @@ class Prober {
     link.latency_seconds = shortest / 2;
     Task rate = Seconds(shortest) > Schedule::kFar ? rate_of_stream(peer, link) : rate_of_trips(peer, link);
     co_await rate;
-    probes_.out[0] = kLast;
+    out_[0] = kLast;
     co_await round_trip(peer, kPingBytes);
   }
 
@@ -164,10 +157,10 @@ class Prober {
     std::deque<Sent> under_way;
     std::size_t window = kFirstWindow;
     while (!rate.settled() || !under_way.empty()) {
-      receiving_.receive(peer, static_cast<std::uint64_t>(peer), probes_.in);
+      receiving_.receive(peer, static_cast<std::uint64_t>(peer), in_);
       while (!rate.settled() && under_way.size() < window) {
         Flight& flight = under_way.emplace_back(call_.engine).flight;
-        flight.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.out).first(kStreamBytes), call_.traffic);
+        flight.send(peer, static_cast<std::uint64_t>(rank_), Bytes(out_).first(kStreamBytes), call_.traffic);
       }
       const std::size_t bytes = co_await receiving_.done(call_);
       co_await under_way.front().flight.done(call_);
@@ -181,8 +174,8 @@ class Prober {
 
   Task round_trip(int peer, std::size_t bytes) {
     const Clock::time_point start = Clock::now();
-    receiving_.receive(peer, static_cast<std::uint64_t>(peer), MutableBytes(probes_.in).first(bytes));
-    sending_.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.out).first(bytes), call_.traffic);
+    receiving_.receive(peer, static_cast<std::uint64_t>(peer), MutableBytes(in_).first(bytes));
+    sending_.send(peer, static_cast<std::uint64_t>(rank_), Bytes(out_).first(bytes), call_.traffic);
     co_await sending_.done(call_);
     co_await receiving_.done(call_);
     trip_seconds_ = seconds_since(start);
@@ -191,17 +184,19 @@ class Prober {
   /// The other end of measure().
   Task echo(int peer) {
     do {
-      receiving_.receive(peer, static_cast<std::uint64_t>(peer), probes_.in);
+      receiving_.receive(peer, static_cast<std::uint64_t>(peer), in_);
       const std::size_t bytes = co_await receiving_.done(call_);
       if (bytes < kPingBytes) fail(Status::corrupt, "rank ", peer, " sent a probe of ", bytes, " bytes");
-      sending_.send(peer, static_cast<std::uint64_t>(rank_), Bytes(probes_.in).first(bytes), call_.traffic);
+      sending_.send(peer, static_cast<std::uint64_t>(rank_), Bytes(in_).first(bytes), call_.traffic);
       co_await sending_.done(call_);
-    } while (probes_.in[0] != kLast);
+    } while (in_[0] != kLast);
   }
 
   Call& call_;
   int rank_;
-  Probes& probes_;
+  std::vector<Measurement>& found_;
+  MessageVector<> out_{kLargestBytes, kMore, call_.engine.memory()};
+  MessageVector<> in_{kLargestBytes, call_.engine.memory()};
   Flight sending_;
   Flight receiving_;
   double trip_seconds_ = 0;  // of the last round trip
@@ -319,21 +314,22 @@ Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const 
   if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
   const Tournaments rounds = tournaments_of(config, places, pairs);
   const std::vector<int> partners = partners_of(bootstrap.rank(), places, rounds);
-  Probes probes;
+  std::vector<Measurement> found;
+  MessageMemory memory;
   const Connections connections = connect_ranks(bootstrap, config, places, {partners});
   all_or_none(bootstrap, [&] {
     const Engine::Options options{.rank = bootstrap.rank(),
                                   .timeout_seconds = config.timeout_seconds,
                                   .progress_thread = false,
                                   .tag_salt = tag_salt};
-    Engine engine(*connections.endpoint, nullptr, options);
+    Engine engine(memory, *connections.endpoint, nullptr, options);
     Call call(engine, "all ranks");
     call.begin("measuring the links", {});
-    Prober prober(call, options.rank, probes);
+    Prober prober(call, options.rank, found);
     engine.run(call, prober.run(partners));
   });
   std::vector<Measurement> measured;
-  for (const Blob& blob : gather_blobs(bootstrap, std::as_bytes(std::span(probes.found)))) {
+  for (const Blob& blob : gather_blobs(bootstrap, std::as_bytes(std::span(found)))) {
     ByteReader reader(blob);
     while (reader.remaining() > 0) measured.push_back(reader.get<Measurement>());
   }

@@ -34,11 +34,6 @@ void Team::disconnect() noexcept {
   endpoint.reset();
 }
 
-void Team::retire(std::shared_ptr<void> memory) const {
-  const std::lock_guard lock(mutex_);
-  retired_.push_back(std::move(memory));
-}
-
 void Team::expect_working() const {
   if (const std::optional<Failure> fatal = engine->fatal_failure()) {
     fail(fatal->status, "the communicator has failed: ", fatal->sentence);

@@ -33,11 +33,8 @@ class Team {
   ~Team() { disconnect(); }
   Team(Team&&) = delete;
 
-  /// Says farewell to the neighbours, and destroys the engine and the endpoint. Afterwards no message arrives, so the
-  /// tensors' memory may be freed.
+  /// Says farewell to the neighbours, and destroys the engine and the endpoint.
   void disconnect() noexcept;
-  /// Keeps memory in which messages may still arrive, until the team has disconnected.
-  void retire(std::shared_ptr<void> memory) const;
 
   /// Throws the failure that has ended the team, if there is one.
   void expect_working() const;
@@ -100,6 +97,7 @@ class Team {
 
   std::shared_ptr<Carrier> carrier;   ///< See Bootstrap::carrier.
   std::shared_ptr<group::Port> port;  ///< See Bootstrap::port.
+  MessageMemory message_memory;
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().
   /// Only connect_proxies() uses these two fields. The endpoint is null if `endpoint` reaches all ranks that are
@@ -115,9 +113,8 @@ class Team {
 
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.
   mutable std::uint64_t team_calls_ = 0;
-  mutable std::mutex mutex_;  // This mutex guards the next two fields.
+  mutable std::mutex mutex_;  // This mutex guards the next field.
   mutable std::size_t logged_failures_ = 0;
-  mutable std::vector<std::shared_ptr<void>> retired_;
 };
 
 }  // namespace gossamer

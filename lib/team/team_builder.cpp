@@ -324,7 +324,7 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .tag_salt = tag_salt_,
       .sleeper = team_.sleeper,
       .threads = threads};
-  team_.engine = std::make_unique<Engine>(*team_.endpoint, team_.failure_detector.get(), options);
+  team_.engine = std::make_unique<Engine>(team_.message_memory, *team_.endpoint, team_.failure_detector.get(), options);
 }
 
 void TeamBuilder::mind_nccl_between_hosts() {

@@ -50,26 +50,15 @@ std::vector<TeamCall::Entry> TeamCall::compare_entries(Entry mine, const std::op
 
 /// A record has the bytes, and then a byte that says whether any rank has other bytes.
 bool TeamCall::are_all_alike(Bytes mine) {
-  struct Memory {
-    std::vector<std::byte> record;
-    RecordMerge merge;
-  };
-  const std::vector<RankDimension>& dimensions = team_.shortcuts.for_records(team_.dimensions);
-  const auto memory =
-      std::make_shared<Memory>(Memory{std::vector<std::byte>(mine.size() + 1), {dimensions, mine.size() + 1}});
-  std::vector<std::byte>& own = memory->record;
+  MessageVector<> own(mine.size() + 1, team_.engine->memory());
+  RecordMerge merge(team_.engine->memory(), team_.shortcuts.for_records(team_.dimensions), own.size());
   std::ranges::copy(mine, own.begin());
   const auto note_differences = [&](const std::vector<const std::byte*>& records) {
     for (const std::byte* const theirs : records) {
       own.back() |= std::equal(mine.begin(), mine.end(), theirs) ? theirs[mine.size()] : std::byte{1};
     }
   };
-  try {
-    team_.engine->run(call_, memory->merge.run(call_, {own, note_differences}));
-  } catch (...) {
-    team_.retire(memory);
-    throw;
-  }
+  team_.engine->run(call_, merge.run(call_, {own, note_differences}));
   call_.all_joined();
   return own.back() == std::byte{0};
 }
@@ -83,15 +72,10 @@ void TeamCall::wait_for_all() {
 }
 
 void TeamCall::gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t, Bytes)> take) {
-  std::vector<std::byte> records(team_.owners.size() * each);
+  MessageVector<> records(team_.owners.size() * each, team_.engine->memory());
   std::ranges::copy(mine, &records[own_record(team_.dimensions) * each]);
-  try {
-    team_.engine->run(
-        call_, gather_records(call_, team_.shortcuts.for_records(team_.dimensions), Phase::agree, {records, each}));
-  } catch (...) {
-    team_.retire(std::make_shared<std::vector<std::byte>>(std::move(records)));
-    throw;
-  }
+  team_.engine->run(
+      call_, gather_records(call_, team_.shortcuts.for_records(team_.dimensions), Phase::agree, {records, each}));
   call_.all_joined();
   for (std::size_t i = 0; i < team_.owners.size(); ++i) {
     take(static_cast<std::size_t>(team_.owners[i]), Bytes(records).subspan(i * each, each));

@@ -111,14 +111,9 @@ Task Gossip::compare_rounds(Call& call) {
   std::erase_if(around.in, [&](const Edge& edge) { return team.engine->failed(edge.rank); });
   around.out = around.in;
   NotesOnly notes(mixer() != nullptr ? mixer()->capacity() : 0);
-  const auto slots = std::make_shared<MessageSlots>(*team.engine, notes, std::bind_front(&Team::retire, &team));
+  MessageSlots slots(*team.engine, notes);
   const Note note{.method = fingerprint(), .round = static_cast<std::uint32_t>(plan_.progress().rounds)};
-  try {
-    co_await slots->exchange(call, around, notes, note);
-  } catch (...) {
-    team.retire(slots);
-    throw;
-  }
+  co_await slots.exchange(call, around, notes, note);
 }
 
 std::size_t Gossip::memory_bytes() const noexcept {

@@ -83,7 +83,7 @@ Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step)
 
 GroupMean::Group::Group(Plan& plan, std::size_t size)
     : ring(size > 1 ? 1 : 0, RankDimension{{.size = size}, 0, 1, 0, {}}),
-      headers(ring, plan.headers().extras()),
+      headers(plan.team().engine->memory(), ring, plan.headers().extras()),
       sum(make_sum(plan, ring)) {}
 
 GroupMean::GroupMean(Plan& plan) : plan_(plan) {

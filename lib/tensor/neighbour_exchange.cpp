@@ -23,7 +23,7 @@ NeighbourExchange::NeighbourExchange(Plan& plan, const GossipMethod& method, std
       sums_(method.graph.sums),
       fingerprint_(fingerprint),
       mixer_(mixer_of(plan.team(), graph_, values_)),
-      slots_(*plan.team().engine, *mixer_, std::bind_front(&Team::retire, &plan.team())),
+      slots_(*plan.team().engine, *mixer_),
       dtype_(std::get<NeighbourRounds>(method.kind).own_type ? values_.shape.dtype : DType::float32),
       nonfinite_may_pass_(std::get<NeighbourRounds>(method.kind).own_type && !plan.team().config.nonfinite_is_error),
       staged_(dtype_ == values_.shape.dtype ? 0 : values_.shape.count()) {}

@@ -52,7 +52,7 @@ class NeighbourExchange final : public ModelExchange {
   DType dtype_;                // the type in which models are mixed
   bool nonfinite_may_pass_;    // nonfinite=pass, and the method sends values uncompressed
   std::vector<float> staged_;  // float32 copy of a tensor of another type, if models are mixed in float32
-  std::vector<float> proposals_;
+  MessageVector<float> proposals_{plan_.team().engine->memory()};
   std::map<int, std::uint64_t> missing_since_;  // failed neighbours, and the first round that began without them
 };
 

@@ -13,11 +13,6 @@ bool sends_signs(TensorCodec& codec, const std::string& spec) {
   return finishes && find_codec(Spec::parse(spec).name).for_each_rank;
 }
 
-/// Frees the gossip, unless a failure that has ended the team may have left messages under way to its memory.
-void discard_gossip(const Team& team, std::unique_ptr<Gossip> gossip) {
-  if (gossip && team.engine->fatal_failure()) team.retire(std::move(gossip));
-}
-
 }  // namespace
 
 Tensor::Tensor(const Team& team, PlanSpec spec, Role role)
@@ -118,7 +113,7 @@ void Tensor::wait_for_exchange() const {
 }
 
 void Tensor::forget_gossip() {
-  discard_gossip(team(), std::move(gossip_));
+  gossip_.reset();
 }
 
 void Tensor::set_outer(std::string_view outer, FunctionRef<void()> then) {
@@ -131,7 +126,6 @@ void Tensor::set_outer(std::string_view outer, FunctionRef<void()> then) {
     outer_ = former;
     throw;
   }
-  discard_gossip(team(), std::move(aside));
 }
 
 // ---- Gossip without rounds ------------------------------------------------------------------------------------------

@@ -40,7 +40,7 @@ PlainMessages::PlainMessages(Session& session, const PerfOptions& options)
   const std::vector<int> neighbours = topology_.neighbours(rank_);
   connections_ = connect_ranks(bootstrap, config, places, {neighbours});
   engine_ = std::make_unique<Engine>(
-      *connections_.endpoint, nullptr,
+      memory_, *connections_.endpoint, nullptr,
       Engine::Options{rank_, config.timeout_seconds, false, connections_.context.any_same_host});
   call_ = std::make_unique<Call>(*engine_, "links");
   session.barrier();

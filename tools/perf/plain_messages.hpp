@@ -33,6 +33,7 @@ class PlainMessages final : public Rival {
   std::uint64_t rounds_ = 0;
   // By in-neighbour. Declared before the connections, which write into these buffers until it ends.
   std::vector<std::vector<std::byte>> arrived_;
+  MessageMemory memory_;
   Connections connections_;
   std::unique_ptr<Engine> engine_;
   std::unique_ptr<Call> call_;

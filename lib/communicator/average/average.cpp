@@ -229,15 +229,14 @@ Task Average::refuse_lists() {
   for (int i = 0; i < team.size; ++i) {
     longest = std::max(longest, static_cast<std::size_t>(plan().headers().header(i).argument));
   }
-  const std::vector<Item> mine = std::exchange(items_, std::vector<Item>(team.owners.size() * longest));
-  std::ranges::copy(mine, &items_[own_record(team.dimensions) * longest]);
-  const Records records{std::as_writable_bytes(std::span(items_)), longest * sizeof(Item)};
+  MessageVector<Item> all(team.owners.size() * longest, team.engine->memory());
+  std::ranges::copy(items_, &all[own_record(team.dimensions) * longest]);
+  const Records records{std::as_writable_bytes(std::span(all)), longest * sizeof(Item)};
   co_await gather_records(plan().call(), team.dimensions, Phase::broadcast, records);
-  for (std::size_t i = longest; i < items_.size(); ++i) {
+  for (std::size_t i = longest; i < all.size(); ++i) {
     const std::size_t position = i % longest;
-    if (items_[i] == items_[position]) continue;
-    refuse(Status::mismatch,
-           difference(position, {team.owners[0], team.owners[i / longest]}, items_[position], items_[i]));
+    if (all[i] == all[position]) continue;
+    refuse(Status::mismatch, difference(position, {team.owners[0], team.owners[i / longest]}, all[position], all[i]));
   }
   refuse(Status::internal, "lists that are the same have different hashes");
 }

@@ -66,7 +66,7 @@ class Average : public CoroutineHome {
 
   // The next fields belong to the call under way.
   std::vector<ListedTensor> list_;  // No tensor is here twice.
-  std::vector<Item> items_;         // These describe the list. After a mismatch they are those of all ranks.
+  std::vector<Item> items_;         // These describe the list.
   double* total_ = nullptr;
   TensorSlot* carrier_ = nullptr;  // This slot makes the all-reduce without a tensor.
   CallHeader header_;

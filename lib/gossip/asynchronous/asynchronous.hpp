@@ -32,8 +32,7 @@ class Asynchronous {
   /// Mixes into `model` what neighbours have sent. Sets `messages` to the number of models mixed in since the last
   /// pull.
   virtual Task pull(Call& call, MutableBytes model, int& messages) = 0;
-  /// Gives up on all messages under way. They may still reach this object, which must stay until the endpoint is
-  /// destroyed.
+  /// Gives up on all messages under way.
   virtual void close() = 0;
 
   [[nodiscard]] virtual const State& state() const noexcept = 0;

@@ -18,8 +18,8 @@ Pairwise::Pairwise(const AsynchronousSetup& setup)
       bytes_(setup.shape.bytes()),
       own_(bytes_),
       change_(bytes_),
-      question_(sizeof(Header) + bytes_),
-      answer_(std::max(bytes_, sizeof(NoModel))),
+      question_(engine_.memory(), sizeof(Header) + bytes_),
+      answer_(engine_.memory(), std::max(bytes_, sizeof(NoModel))),
       question_flight_(engine_),
       answer_flight_(engine_) {
   for (const int rank : neighbours_of(topology_, engine_.rank(), &Neighbourhood::in))

@@ -46,13 +46,13 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   struct Neighbour {
     Neighbour(Engine& engine, int number, std::size_t model_bytes)
         : rank(number),
-          question(sizeof(Header) + model_bytes),
-          answer(model_bytes),
+          question(engine.memory(), sizeof(Header) + model_bytes),
+          answer(engine.memory(), model_bytes),
           question_flight(engine),
           answer_flight(engine) {}
     int rank;
-    Buffer question;         ///< from the neighbour
-    Buffer answer;           ///< to the neighbour
+    MessageBuffer question;  ///< from the neighbour
+    MessageBuffer answer;    ///< to the neighbour
     Flight question_flight;  ///< always under way or about to be answered
     Flight answer_flight;
     std::uint64_t asked = 0;     ///< questions that this rank has asked the neighbour
@@ -84,8 +84,8 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   std::atomic<bool> restored_ = false;  // set by the caller's thread; see forget_before_restore()
   Neighbour* asked_ = nullptr;          // the neighbour that has yet to answer this rank's question, or null
   bool asked_too_ = false;              // asked_ has sent a question meanwhile, which has been taken for the answer
-  Buffer question_;                     // to asked_
-  Buffer answer_;                       // from asked_
+  MessageBuffer question_;              // to asked_
+  MessageBuffer answer_;                // from asked_
   Flight question_flight_;
   Flight answer_flight_;
   int exchanges_ = 0;  // since the last pull

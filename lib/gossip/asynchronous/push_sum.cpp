@@ -74,8 +74,8 @@ Task AsynchronousPushSum::send_notice(Call& call, Link& link) {
     free = std::prev(link.notices.end());
   }
   if (!(co_await free->flight.outcome(call)).has_value()) co_return;
-  free->header.pushes = pushes_;
-  free->flight.send(link.rank, messages_.from_rank(Phase::push, rank_), std::as_bytes(std::span(&free->header, 1)),
+  free->header.front().pushes = pushes_;
+  free->flight.send(link.rank, messages_.from_rank(Phase::push, rank_), std::as_bytes(std::span(free->header)),
                     call.traffic);
 }
 

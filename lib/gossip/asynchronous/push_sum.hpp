@@ -46,16 +46,16 @@ class AsynchronousPushSum final : public Asynchronous {
     std::uint64_t pushes = 0;  ///< that the sender has made, this one included
   };
   struct Notice {
-    explicit Notice(Engine& engine) : flight(engine) {}
-    Header header;
+    explicit Notice(Engine& engine) : header(1, engine.memory()), flight(engine) {}
+    MessageVector<Header> header;
     Flight flight;
   };
   /// The messages to one out-neighbour or from one in-neighbour, one at a time.
   struct Link {
     Link(Engine& engine, int neighbour, std::size_t model_bytes)
-        : rank(neighbour), message(sizeof(Header) + model_bytes), flight(engine), credit(engine) {}
+        : rank(neighbour), message(engine.memory(), sizeof(Header) + model_bytes), flight(engine), credit(engine) {}
     int rank;
-    Buffer message;
+    MessageBuffer message;
     Flight flight;
     Flight credit;
     std::deque<Notice> notices;  ///< to an out-neighbour; those that have arrived are used again

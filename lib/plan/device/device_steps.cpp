@@ -13,7 +13,7 @@ class DeviceSteps final : public DeviceMethod {
   DeviceSteps(const SumRanks& ranks, const AllReducePlan& plan, const DeviceWork& work)
       : exact_(plan.codec.in_place() != nullptr),
         nonfinite_is_error_(ranks.team.config.nonfinite_is_error),
-        messages_(plan.slot_bytes, work.place),
+        messages_(work.engine.memory(), std::make_unique<PinnedBuffer>(plan.slot_bytes, work.place)),
         slots_(messages_.bytes()) {
     if (IntegerSum* const integers = plan.codec.sends_digits()) {
       digits_ = std::make_unique<DeviceDigits>(work, ranks, *integers, plan.partition.count);
@@ -49,7 +49,7 @@ class DeviceSteps final : public DeviceMethod {
  private:
   bool exact_;               // the codec sends the values themselves
   bool nonfinite_is_error_;  // in exact sums; lossy codecs know no other way
-  PinnedBuffer messages_;
+  MessageBuffer messages_;
   Slots slots_;
   // The next two fields are both null if every step encodes values on the device.
   std::unique_ptr<DeviceDigits> digits_;

@@ -12,7 +12,7 @@ GpuSum::GpuSum(GpuGroup& group, const Shape& shape)
       group_(group),
       each_(elements_per_share(shape, group.ranks().size)),
       rest_(shape.count() - each_ * group.ranks().size),
-      records_(group.ranks().size),
+      records_(group.ranks().size, group.engine_.memory()),
       stream_(group.nccl_.stream().join()),
       work_(group.engine_, stream_, group.clock_) {}
 

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <vector>
 
 #include "base/function_ref.hpp"
 #include "lib/collectives/stream_signal.hpp"
@@ -38,10 +37,10 @@ class GpuSum final : public GroupSum {
   }
 
   GpuGroup& group_;
-  std::size_t each_;             // Every share has so many elements.
-  std::size_t rest_;             // The last share has so many more.
-  std::vector<Record> records_;  // messages may still arrive here after a failure
-  DeviceStream stream_;          // NCCL's
+  std::size_t each_;  // Every share has so many elements.
+  std::size_t rest_;  // The last share has so many more.
+  MessageVector<Record> records_;
+  DeviceStream stream_;  // NCCL's
   StreamSignal work_;
 };
 

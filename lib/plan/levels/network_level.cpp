@@ -217,7 +217,7 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
 
 /// Adds zeros to the sum that other ranks have begun.
 Task NetworkLevel::join_with_zeros(double mean) {
-  std::vector<std::byte> zeros(setup_.shape.bytes());
+  MessageVector<> zeros(setup_.shape.bytes(), call_.engine.memory());
   const Snapshot before = state_.snapshot({});
   static_cast<void>(sum_->can_take(zeros.data()));
   Task sum = sum_->run(call_, zeros.data(), mean, sum_context());
@@ -241,7 +241,7 @@ Task NetworkLevel::undo(Task& sum, const Snapshot& before, std::byte* data) {
 
 bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
   const bool on_host = sum_->on_host() || (setup_.unregistered != nullptr && setup_.unregistered->sums_on_board());
-  // After a rank's death its messages may still arrive in the memory of a DeviceSum, which must not be replaced.
+  // After a rank's death every sum fails, and so needs no DeviceSum.
   if (on_host || device_sum_failed_ || call_.engine.any_failed() || !DeviceSum::suits(setup_.shape, state_))
     return false;
   try {

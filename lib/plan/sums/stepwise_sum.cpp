@@ -21,7 +21,8 @@ StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState&
     const AllReduceOptions options{.gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes};
     needs.emplace_back(ranks.dimensions_for(of_plan, shape.count()), of_plan, shape_, options);
   }
-  slots_.emplace(std::ranges::max_element(needs, {}, &AllReducePlan::slot_bytes)->slot_bytes);
+  slots_.emplace(ranks.team.engine->memory(),
+                 std::ranges::max_element(needs, {}, &AllReducePlan::slot_bytes)->slot_bytes);
   for (const AllReducePlan& each : needs) {
     all_reduces_.push_back(std::make_unique<AllReduce>(*ranks.team.engine, each, &*slots_));
   }

@@ -137,7 +137,6 @@ struct Outcome {
 void run_rank(ThreadGroup& group, int rank, const Scenario& scenario, std::atomic<bool>& over, Outcome& outcome) {
   const std::vector<Place> places(static_cast<std::size_t>(scenario.ranks));
   const Topology topology = Topology::from_spec(scenario.topology, places);
-  std::unique_ptr<Plan> tensor;  // must outlive the endpoint, which may still write into the slots
   std::vector<float> data = normal_values(5, rank, 0, scenario.shape.count());
 
   const TamperingEndpoint::Plan harm = rank == 1 ? scenario.plan : TamperingEndpoint::Plan{};
@@ -146,7 +145,8 @@ void run_rank(ThreadGroup& group, int rank, const Scenario& scenario, std::atomi
   auto& endpoint = static_cast<TamperingEndpoint&>(*team->endpoint);
   connect_neighbours(endpoint, topology, group, rank);
   Engine& engine = *team->engine;
-  tensor = std::make_unique<Plan>(*team, PlanSpec{"t", scenario.shape, make_codec(scenario.codec, scenario.shape)});
+  const auto tensor =
+      std::make_unique<Plan>(*team, PlanSpec{"t", scenario.shape, make_codec(scenario.codec, scenario.shape)});
   group.barrier();
   Job job;
   engine.submit(job, tensor->home(), tensor->all_reduce(reinterpret_cast<std::byte*>(data.data()), Op::sum), true);

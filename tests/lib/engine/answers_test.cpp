@@ -15,9 +15,10 @@ constexpr std::uint64_t kLast = 1'000'000;  // the tag of the message that comes
 
 struct Pair {
   CoroutineHome frames;
+  MessageMemory memory;
   std::unique_ptr<Endpoint> endpoint = open_inproc(0, 2);
   std::unique_ptr<Endpoint> other = open_inproc(1, 2);
-  Engine engine{*endpoint, nullptr, {.rank = 0, .timeout_seconds = kTimeoutSeconds, .progress_thread = false}};
+  Engine engine{memory, *endpoint, nullptr, {.rank = 0, .timeout_seconds = kTimeoutSeconds, .progress_thread = false}};
 
   Pair() {
     endpoint->connect(1, other->address(), true);

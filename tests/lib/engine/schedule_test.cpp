@@ -33,9 +33,10 @@ struct Work {
 
 struct Rank {
   CoroutineHome home_of_frames;
+  MessageMemory memory;
   std::unique_ptr<Endpoint> endpoint = open_inproc(0, 2);
   std::unique_ptr<Endpoint> other = open_inproc(1, 2);
-  Engine engine{*endpoint, nullptr, {.rank = 0, .timeout_seconds = 60, .progress_thread = false}};
+  Engine engine{memory, *endpoint, nullptr, {.rank = 0, .timeout_seconds = 60, .progress_thread = false}};
   std::deque<Work> works;
   std::vector<std::string> order;  ///< names of the calls, as their parts have begun
 

@@ -46,8 +46,9 @@ bool both_visible(const Event& a, const Event& b) {
 TEST_CASE("viewers see every call of a trace, however calls overlap") {
   const std::string name =
       (std::filesystem::temp_directory_path() / ("gossamer_trace_" + std::to_string(::getpid()))).string();
+  MessageMemory memory;
   const auto endpoint = open_inproc(0, 1);
-  Engine engine(*endpoint, nullptr, {.rank = 0, .timeout_seconds = 60, .progress_thread = false});
+  Engine engine(memory, *endpoint, nullptr, {.rank = 0, .timeout_seconds = 60, .progress_thread = false});
   const Call call(engine, "w");
   constexpr std::size_t together = 8;
   {

@@ -53,13 +53,12 @@ RankRun run_rank(ThreadGroup& group, int rank, const std::string& codec, const S
   for (std::size_t other = 0; other < places.size(); ++other) places[other].host = other + 1;
   const Links links = racks(places);
   const Topology topology = Topology::from_spec("ring:order=measured", places, {"auto", 0, &links});
-  std::unique_ptr<Plan> tensor;  // outlives the endpoint, which may still write to its memory
 
   expect(group.size() < 4 || topology.neighbours(rank).size() == 2, "a ring has two neighbours");
   const std::unique_ptr<Team> team = bare_team(topology, rank, open_inproc(rank, group.size()));
   connect_neighbours(*team->endpoint, topology, group, rank);
   Engine& engine = *team->engine;
-  tensor = std::make_unique<Plan>(*team, PlanSpec{"t", shape, make_codec(codec, shape)});
+  const auto tensor = std::make_unique<Plan>(*team, PlanSpec{"t", shape, make_codec(codec, shape)});
   const std::vector<float> input = normal_values(kSeed, rank, 0, shape.count());
   RankRun run{input, input, std::vector<float>(shape.count())};
   Job job;

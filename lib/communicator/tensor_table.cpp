@@ -41,9 +41,6 @@ std::byte* TensorSlot::open(std::byte* values, FunctionRef<bool(const DeviceAllo
 void TensorSlot::close(Status status, ProgramStream* stream) {
   // After `numeric` an uncompressed tensor holds the sum that is not finite. Other tensors are as they were.
   if (status == Status::ok || status == Status::numeric) data.write_back(stream);
-  if (status != Status::peer) return;
-  data.set_aside();
-  input.set_aside();
 }
 
 Task TensorSlot::spread_nonfinite(MutableBytes result, Task call) {

@@ -148,10 +148,6 @@ std::string HostView::describe() const {
   return sentence(copied_ ? "copied from and to device " : "summed on device ", allocation_->device);
 }
 
-void HostView::set_aside() {
-  if (pinned_) set_aside_.push_back(std::move(pinned_));
-}
-
 std::byte* HostView::blank(std::size_t bytes) {
   blank_.reset(static_cast<std::byte*>(std::calloc(std::max<std::size_t>(bytes, 1), 1)));
   if (!blank_) throw std::bad_alloc();

@@ -58,8 +58,6 @@ class HostView {
   /// Sets all bytes of an array, in any memory, to 0xFF: NaN in every type of tensor.
   void spoil(void* data, std::size_t bytes);
   void spoil(const ProgramArray& array);
-  /// After a failed call whose messages may still arrive in the host memory: the next call gets other memory.
-  void set_aside();
   /// Zeros that a call can work on in place of an array that open() has refused.
   std::byte* blank(std::size_t bytes);
 
@@ -83,7 +81,6 @@ class HostView {
   bool copied_ = false;  // the array in device memory, to pinned_
   ProgramArray array_;   // the array that write_back() copies to; its `data` is null if there is none
   std::unique_ptr<PinnedBuffer> pinned_;
-  std::vector<std::unique_ptr<PinnedBuffer>> set_aside_;
   std::unique_ptr<DeviceStream> stream_;  // for copies; after pinned_, since it ends them before it is destroyed
   std::unique_ptr<std::byte, Free> blank_;
 };

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "lib/engine/call.hpp"
+#include "lib/engine/data_error.hpp"
 
 namespace gossamer {
 namespace {

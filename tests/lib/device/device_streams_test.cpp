@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "tests/support/device_cases.hpp"
+#include "tests/support/members.hpp"
 
 namespace gossamer::test::device_streams_test {
 namespace {
@@ -156,6 +157,34 @@ TEST_CASE("NaN in a call on a stream: the result is NaN on all ranks, and the ca
     const bool same = by_stream(codec, 2) == by_host(codec, 2);
     CHECK(same);
   }
+}
+
+TEST_CASE("the error of a call on a stream outlasts a change of members, and later calls work") {
+  load_kernels();
+  const std::string config = members::shrinking("min_compress=0 node=off");
+  ThreadGroup group(kRanks);
+  run_ranks(kRanks, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, config);
+    const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, "int8");
+    Stream stream;
+    const auto sum_of = [&](const std::vector<float>& values) {
+      Array<float> data(values, true);
+      ok(goss_allreduce_on(tensor.get(), data.data(), GOSS_SUM, stream.handle()), "goss_allreduce_on");
+      stream.synchronise();
+      return data.values();
+    };
+    expect(all_nan(sum_of(gradient(rank, 0, 0))), "a NaN is summed");
+    while (goss_comm_size(comm.get()) == kRanks) {
+      members::begin(comm.get());
+      ok(goss_step_end(comm.get()), "goss_step_end");
+      if (rank == 0) return;
+    }
+    fails(goss_tensor_wait(tensor.get()), GOSS_ERR_NUMERIC, {"rank 1"}, "the call before the change");
+    expect(sum_of(std::vector<float>(kCount, 1)) == std::vector<float>(kCount, 2), "the sum afterwards is wrong");
+    ok(goss_tensor_wait(tensor.get()), "the call after the change");
+    members::begin(comm.get());  // No member may leave during another member's sum.
+    ok(goss_step_end(comm.get()), "goss_step_end");
+  });
 }
 
 TEST_CASE("goss_wait_on: what follows on the stream finds the result") {

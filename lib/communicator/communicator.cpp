@@ -46,7 +46,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
   for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
-  for (TensorSlot* const slot : slots) stream_calls_.forget(*slot);  // CUDA frees no memory while a stream waits.
+  for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.
   for (std::size_t i = 0; i < slots.size(); ++i) {
     slots[i]->tensor->end_gossip();
     const bool is_other_codec = carried[i].codec != slots[i]->tensor->plan().registered_codec();

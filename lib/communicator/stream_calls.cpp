@@ -102,6 +102,14 @@ void StreamCalls::forget(TensorSlot& slot) {
   queues_.erase(found);
 }
 
+void StreamCalls::forget_plan(TensorSlot& slot) {
+  std::unique_lock lock(mutex_);
+  const auto found = queues_.find(&slot);
+  if (found == queues_.end()) return;
+  await_end(found->second, lock);
+  found->second.prepared.reset();
+}
+
 void StreamCalls::work() {
   constexpr int kTurnsBeforeSleep = 1000;
   constexpr std::chrono::microseconds kSleep{20};

@@ -43,6 +43,8 @@ class StreamCalls {
   void while_idle(FunctionRef<void()> work);
   /// Returns when the calls on a tensor have ended, and forgets the tensor.
   void forget(TensorSlot& slot);
+  /// Returns when the calls on a tensor have ended. The next call prepares the plan anew. A failure stays for wait().
+  void forget_plan(TensorSlot& slot);
 
  private:
   struct Call {

@@ -1,6 +1,8 @@
 // Several tensors that are registered in one agreement: goss_tensor_create_all().
 #include <doctest/doctest.h>
 
+#include <atomic>
+
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::test::registration_test {
@@ -137,6 +139,28 @@ TEST_CASE("what one rank refuses, no rank registers, and all name that rank and 
             {"'" + bad.name + "'", rank == 2 ? "" : "rank 2"}, "registration");
       tensors = make_all(comm.get(), kThree);
       expect_working(tensors[2].get(), 3, rank);
+    });
+  }
+}
+
+TEST_CASE("of two threads that register one name at once, exactly one gets the tensor") {
+  for (const int ranks : {1, 2}) {
+    ThreadGroup group(ranks);
+    run_ranks(ranks, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc");
+      for (int trial = 0; trial < 50; ++trial) {
+        std::vector<TensorHandle> tensors(2);
+        std::atomic<int> ready = 0;
+        run_ranks(2, [&](int thread) {
+          const std::size_t dims[] = {64, 4096};  // The codec takes some time to make, so the threads overlap.
+          goss_tensor* made = nullptr;
+          for (++ready; ready < 2;) std::this_thread::yield();
+          const goss_status status = goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 2, dims, "dgc", &made);
+          if (status != GOSS_OK) fails(status, GOSS_ERR_ARGUMENT, {"exists already"}, "the later thread");
+          tensors[static_cast<std::size_t>(thread)].reset(made);
+        });
+        expect(!tensors[0] != !tensors[1], "both threads or neither have the tensor in trial ", trial);
+      }
     });
   }
 }

@@ -61,7 +61,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
 
 TensorSlot& Communicator::create_tensor(Registration wanted) {
   TeamCall call(*team_, wanted.name);
-  registrar_->check_name(wanted.name);  // The other ranks hear nothing of a name that is in use.
+  registrar_->take_name(wanted);  // The other ranks hear nothing of a name that is in use.
   return *add_tensors(call, {&wanted, 1}).front();
 }
 

@@ -50,19 +50,21 @@ std::vector<std::string> Registrar::names_of(const std::string& name) const {
   return names;
 }
 
-void Registrar::check_name(const std::string& name) const {
-  if (name.empty()) fail(Status::argument, "a tensor needs a name of at least one character");
+void Registrar::take_name(Registration& wanted) {
+  if (wanted.name.empty()) fail(Status::argument, "a tensor needs a name of at least one character");
   const std::lock_guard lock(mutex_);
-  for (const std::string& each : names_of(name)) {
+  for (const std::string& each : names_of(wanted.name)) {
     const auto place = names_.find(Tag::id_of(each));
     if (place == names_.end()) continue;
     if (place->second == each) fail(Status::argument, "a tensor named '", each, "' exists already");
     fail(Status::argument, "the names '", each, "' and '", place->second, "' have the same 32-bit hash; rename one");
   }
+  add_name(wanted.name);
+  wanted.has_name = true;
 }
 
 /// The caller has locked mutex_.
-void Registrar::take_name(const std::string& name) {
+void Registrar::add_name(const std::string& name) {
   for (const std::string& each : names_of(name)) names_.emplace(Tag::id_of(each), each);
 }
 
@@ -103,7 +105,7 @@ void Registrar::prepare(Registration& wanted) {
   const bool is_alone = !team_.sums_by_nccl() && config.granularity == Granularity::tensor;
   const Leaves leaves = is_alone ? Leaves::not_shrunk : Leaves::refused;
   try {
-    check_name(wanted.name);
+    if (!wanted.has_name) take_name(wanted);
     const std::string_view spec = choose_codec(team_, wanted.codec, wanted.shape, &wanted.reason);
     wanted.choice = wanted.codec.empty()
                         ? make_common_codec(spec, wanted.shape, config.min_compress, leaves, &wanted.reason)
@@ -111,11 +113,7 @@ void Registrar::prepare(Registration& wanted) {
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;
     wanted.refusal = error.what();
-    return;
   }
-  const std::lock_guard lock(mutex_);
-  take_name(wanted.name);
-  wanted.has_name = true;
 }
 
 std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared_ptr<HostBoard> board) {
@@ -150,7 +148,7 @@ void Registrar::join_bucket(const PlanSpec& spec, Tensor::Role& role) {
   std::shared_ptr<Bucket>& bucket = buckets_[spec.codec.spec];
   if (!bucket) {
     bucket = std::make_shared<Bucket>(team_, spec.codec.spec);
-    take_name(bucket->name());
+    add_name(bucket->name());
   }
   const bool was_rounding = !bucket->cause_of_rounding().empty();
   role.member = bucket->add(spec);

@@ -27,8 +27,9 @@ class Registrar {
   /// Collective. The team must outlive this object, and must have disconnected when this object is destroyed.
   explicit Registrar(const Team& team);
 
-  /// Throws `argument` if the name is empty or in use.
-  void check_name(const std::string& name) const;
+  /// Throws `argument` if the name is empty or in use. make_tensors() takes the names that have not been taken yet,
+  /// and frees all names if it throws.
+  void take_name(Registration& wanted);
   void free_name(const std::string& name);
   /// Collective. Makes all tensors or, if it throws, none. `are_alike` says that the ranks need not compare their
   /// tensors.
@@ -42,7 +43,7 @@ class Registrar {
 
  private:
   [[nodiscard]] std::vector<std::string> names_of(const std::string& name) const;
-  void take_name(const std::string& name);
+  void add_name(const std::string& name);
   void prepare(Registration& wanted);
   [[nodiscard]] bool belongs_in_bucket(const Shape& shape, const std::string& codec) const;
   void join_bucket(const PlanSpec& spec, Tensor::Role& role);
@@ -53,7 +54,7 @@ class Registrar {
   Turns turns_;                                    // Calls take these turns on that board.
   std::atomic<std::uint64_t> unregistered_calls_ = 0;
 
-  mutable std::mutex mutex_;                                // This mutex guards the next fields.
+  std::mutex mutex_;                                        // This mutex guards the next fields.
   std::map<std::uint32_t, std::string> names_;              // The key is the tensor's id in tags.
   std::map<std::uint32_t, std::uint64_t> generations_;      // This map counts the registrations of each id.
   std::map<std::string, std::shared_ptr<Bucket>> buckets_;  // The key is the codec's spec.

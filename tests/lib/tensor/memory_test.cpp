@@ -159,6 +159,14 @@ std::size_t bytes_allocated_by(Work&& work) {
   return allocated_bytes.load();
 }
 
+/// Returns what goss_comm_describe says of the first tensor.
+std::size_t bytes_held(goss_comm* comm) {
+  const std::string text = describe(comm);
+  const std::size_t end = text.find(" bytes held");
+  expect(end != std::string::npos, "no memory in: ", text);
+  return std::stoul(text.substr(text.rfind(' ', end - 1) + 1));
+}
+
 /// The bytes that rank 0 allocates for its graphs, if each host has two ranks.
 struct GraphBytes {
   std::size_t making = 0;    ///< the graphs of ranks and hosts, and what follows from them
@@ -260,15 +268,29 @@ TEST_CASE("goss_comm_describe includes the residual in a tensor's memory") {
     const CommHandle comm = make_comm(group, rank, "transport=inproc");
     const auto held = [&](const std::string& codec) {
       const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, codec);
-      const std::string text = describe(comm.get());
-      const std::size_t end = text.find(" bytes held");
-      expect(end != std::string::npos, "no memory in: ", text);
-      return std::stoul(text.substr(text.rfind(' ', end - 1) + 1));
+      return bytes_held(comm.get());
     };
     const std::size_t without = held("topk:ratio=0.05,ef=off");
     const std::size_t with = held("topk:ratio=0.05,ef=on");
     expect(with - without == kCount * sizeof(float), with, " bytes with a residual, ", without, " without");
   });
+}
+
+TEST_CASE("goss_comm_describe counts as many copies for compressed gossip as docs/performance.md") {
+  constexpr std::size_t kLong = 1 << 20;  // The messages then take less than a copy.
+  for (const std::string method : {"choco", "choco-push-sum", "dcd", "deepsqueeze", "ecd"}) {
+    ThreadGroup group(2);
+    std::size_t held = 0;
+    run_ranks(2, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=" + method);
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {kLong}, "int8:ef=off");
+      std::vector<float> model(kLong, 1);
+      ok(goss_mix(tensor.get(), model.data()), "goss_mix");
+      if (rank == 0) held = bytes_held(comm.get());
+    });
+    INFO(method, " holds ", held, " bytes");
+    CHECK(held / (kLong * sizeof(float)) == (method == "ecd" ? 4U : 3U));
+  }
 }
 
 TEST_CASE("a rank keeps tens of bytes for each other rank, and making its graphs allocates nothing like n²") {

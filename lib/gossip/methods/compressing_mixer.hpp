@@ -33,7 +33,7 @@ class CompressingMixer : public Mixer {
   void neighbour_failed(std::size_t neighbour) override;
   void receive(std::size_t message, std::span<const Bytes> payloads) final;
   [[nodiscard]] std::vector<std::span<float>> state() final;
-  [[nodiscard]] std::size_t memory_bytes() const noexcept final;
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  protected:
   /// A chunk of a rank's vector as its receivers decode it, from one message.

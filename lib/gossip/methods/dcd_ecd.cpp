@@ -98,6 +98,10 @@ class Ecd final : public Replicas {
  public:
   explicit Ecd(const MixerSetup& setup) : Replicas(setup), next_(setup.shape.count()) {}
 
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override {
+    return Replicas::memory_bytes() + next_.size() * sizeof(float);
+  }
+
  private:
   void shrink_sum() override {
     const auto stays = static_cast<float>(1 - 2 / rounds());

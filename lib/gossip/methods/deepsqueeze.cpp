@@ -42,6 +42,9 @@ class DeepSqueeze final : public CompressingMixer {
   [[nodiscard]] std::optional<float> proposal() const override { return step_.proposal(); }
   void settle(std::span<const float> proposals) override { step_.settle(proposals); }
   [[nodiscard]] std::string describe() const override { return step_.describe(); }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override {
+    return CompressingMixer::memory_bytes() + change_.size() * sizeof(float);
+  }
 
  private:
   void prepare() override { std::ranges::fill(change_, 0.0F); }

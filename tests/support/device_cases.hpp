@@ -30,6 +30,7 @@ struct FakeCuda {
     find("fake_cuda_copy_late", copy_late);
     find("fake_cuda_set_version", set_version);
     find("fake_cuda_set_allocations_wait", set_allocations_wait);
+    find("fake_cuda_set_contexts_lost", set_contexts_lost);
     find("fake_cuda_set_connections", set_connections);
     find("fake_cuda_set_stream", set_stream);
     find("fake_cuda_enqueue", enqueue);
@@ -45,6 +46,7 @@ struct FakeCuda {
   decltype(&fake_cuda_copy_late) copy_late = nullptr;
   decltype(&fake_cuda_set_version) set_version = nullptr;
   decltype(&fake_cuda_set_allocations_wait) set_allocations_wait = nullptr;
+  decltype(&fake_cuda_set_contexts_lost) set_contexts_lost = nullptr;
   decltype(&fake_cuda_set_connections) set_connections = nullptr;
   decltype(&fake_cuda_set_stream) set_stream = nullptr;
   decltype(&fake_cuda_enqueue) enqueue = nullptr;

@@ -21,6 +21,8 @@ using namespace fake_cuda;
 
 namespace {
 
+std::atomic<bool> contexts_lost = false;
+
 constexpr int kSuccess = 0;
 constexpr int kInvalid = 1;
 constexpr int kOutOfMemory = 2;
@@ -93,6 +95,9 @@ void fake_cuda_copy_late(void* to, const void* from, std::size_t bytes) {
 }
 void fake_cuda_set_version(int version) {
   device().version = version;
+}
+void fake_cuda_set_contexts_lost(int lost) {
+  contexts_lost = lost != 0;
 }
 void fake_cuda_set_allocations_wait(int wait) {
   device().allocations_wait = wait != 0;
@@ -223,7 +228,7 @@ int cuMemFreeHost(void* memory) {
   return kSuccess;
 }
 int cuCtxPushCurrent_v2(void* context) {
-  if (context != &device() && context != &other_context) return kNoContext;
+  if (contexts_lost || (context != &device() && context != &other_context)) return kNoContext;
   contexts.push_back(context);
   return kSuccess;
 }

@@ -16,6 +16,8 @@ void fake_cuda_set_version(int version);
 /// Whether allocating and freeing memory waits for all streams, and no other thread can use the device meanwhile, as
 /// CUDA may have it.
 void fake_cuda_set_allocations_wait(int wait);
+/// While contexts are lost, no thread can enter a context, as after the program has destroyed its contexts.
+void fake_cuda_set_contexts_lost(int lost);
 /// CUDA_DEVICE_MAX_CONNECTIONS, 32 at most: for new streams.
 void fake_cuda_set_connections(int connections);
 /// Says of which device a CUstream is, and whether the program records a CUDA graph on it.

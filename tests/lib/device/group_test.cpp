@@ -1,10 +1,14 @@
 // All-reduces under node=K and topology=hierarchical:inside=nccl, with a simulated NCCL. Ranks are threads.
+#include <pthread.h>
+
 #include <algorithm>
 #include <cmath>
 #include <limits>
 #include <numeric>
 
 #include "base/error.hpp"
+#include "lib/device/nccl.hpp"
+#include "lib/device/program_stream.hpp"
 #include "lib/host/shared_region.hpp"
 #include "tests/support/device_cases.hpp"
 #include "tests/support/paths.hpp"
@@ -46,6 +50,12 @@ void run_job(const Job& job, const std::function<void(int rank, goss_comm* comm)
         make_comm(threads, rank, sentence("transport=inproc min_compress=0 ", job.groups(), " ", job.config));
     program(rank, comm.get());
   });
+}
+
+Nccl nccl_of_one_rank() {
+  cuda().set_context(nullptr);
+  fail_nccl_on();
+  return {Nccl::new_id(), {.gpu = ProgramStream(nullptr, std::nullopt).place()}, 60};
 }
 
 std::vector<double> mean_of(int ranks, int call, std::size_t count) {
@@ -294,6 +304,31 @@ TEST_CASE("a rank whose NCCL fails does not leave the others waiting") {
   });
   fail_on(SIZE_MAX);
 }
+
+#ifndef GOSSAMER_SANITIZED  // What a lost context had is never freed.
+TEST_CASE("the process lives on if NCCL is aborted when its context is lost") {
+  run_ranks(1, [](int) {
+    Nccl nccl = nccl_of_one_rank();
+    cuda().set_contexts_lost(1);
+    nccl.abort();
+  });
+  cuda().set_contexts_lost(0);
+}
+
+TEST_CASE("the process lives on if NCCL is aborted when no thread can start") {
+  run_ranks(1, [](int) {
+    Nccl nccl = nccl_of_one_rank();
+    pthread_attr_t usual;
+    pthread_attr_t impossible;
+    pthread_getattr_default_np(&usual);
+    pthread_attr_init(&impossible);
+    pthread_attr_setstacksize(&impossible, SIZE_MAX / 4);
+    pthread_setattr_default_np(&impossible);
+    nccl.abort();
+    pthread_setattr_default_np(&usual);
+  });
+}
+#endif
 
 TEST_CASE("an average weighs device memory where it is, and the residuals have what the means lack") {
   constexpr std::size_t kLong = 33001;

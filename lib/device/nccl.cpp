@@ -2,6 +2,8 @@
 
 #include <dlfcn.h>
 
+#include <utility>
+
 #include "base/deadline.hpp"
 #include "base/error.hpp"
 #include "lib/device/device_memory.hpp"
@@ -96,7 +98,7 @@ Nccl::Nccl(const Id& id, const Member& member, double seconds)
 }
 
 Nccl::~Nccl() {
-  if (aborting_.joinable()) return;
+  if (is_aborted_) return;
   try {
     const CudaDriver::InContext context(member_.gpu);
     expect_done(functions().finalize(comm_), "ncclCommFinalize");
@@ -175,11 +177,20 @@ void Nccl::broadcast_from_last(const void* own, const Values& values) {
 /// In a thread of its own: before NCCL frees memory CUDA may wait for all streams, among them those that wait for the
 /// calling thread.
 void Nccl::abort() noexcept {
-  if (aborting_.joinable() || comm_ == nullptr) return;
-  aborting_ = std::jthread([this] {
-    const CudaDriver::InContext context(member_.gpu);
-    functions().abort(comm_);
-  });
+  if (comm_ == nullptr || std::exchange(is_aborted_, true)) return;
+  const auto end_work = [this] {
+    try {
+      const CudaDriver::InContext context(member_.gpu);
+      functions().abort(comm_);
+    } catch (const std::exception&) {
+      // The device has failed, or the program has reset the device. NCCL's work has then ended, too.
+    }
+  };
+  try {
+    aborting_ = std::jthread(end_work);
+  } catch (const std::exception&) {
+    end_work();  // Without an abort the stream would wait for ever.
+  }
 }
 
 }  // namespace gossamer

@@ -70,6 +70,7 @@ class Nccl {
   Member member_;
   double seconds_;
   void* comm_ = nullptr;
+  bool is_aborted_ = false;
   DeviceStream stream_;
   std::jthread aborting_;  // last, since the thread uses the other members
 };

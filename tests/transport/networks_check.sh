@@ -38,6 +38,15 @@ UCX_TCP_PORT_RANGE=30000-30000 sum
 UCX_TCP_PORT_RANGE=30001-30001 netlab run 2 -- sh -c '[ "$RANK" = 0 ] || export UCX_TLS=tcp; exec "$@"' sh \
   "$gossamer" perf --check -b 64 -e 64 -n 1 -w 0 | grep 'ucx, for another rank'
 
+echo "== under on_failure=continue a firewall need pass only one port besides the rendezvous"
+netlab run 2 -- nft 'add table inet lab; add chain inet lab input { type filter hook input priority 0; };
+  add rule inet lab input tcp dport != { 30002, 30003 } tcp flags & (syn | ack) == syn reject with tcp reset'
+for topology in ring auto; do
+  # With --op mix the command opens ports of its own, for its plain messages.
+  sum --op push --transport tcp:ports=30003-30003 --config "on_failure=continue port=30002 topology=$topology"
+done
+netlab run 2 -- nft delete table inet lab
+
 echo "== a second network swallows packets: it is not taken, and who asks for it learns why nothing comes"
 on 0 link add dark type veth peer name dark netns "gosslab-$lab-h1"
 on 1 link set dark up

@@ -1,6 +1,9 @@
 // Steps under on_failure=shrink, with ranks that are threads and leave of their own will. tests/members/ kills
 // processes.
 #include <doctest/doctest.h>
+#include <sys/socket.h>
+
+#include <filesystem>
 
 #include "lib/api/guard.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
@@ -210,6 +213,32 @@ TEST_CASE("calls in the wrong place are refused, and the steps go on") {
   ok(goss_barrier(comm), "between steps");
   CHECK(begin(comm).number == 1);
   CHECK(value == 3);
+}
+
+int listening_sockets() {
+  int count = 0;
+  for (const auto& file : std::filesystem::directory_iterator("/proc/self/fd")) {
+    const int fd = parse_number<int>(file.path().filename().string()).value();
+    int listens = 0;
+    socklen_t bytes = sizeof listens;
+    if (getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &bytes) == 0) count += listens;
+  }
+  return count;
+}
+
+TEST_CASE("a rank that outlives failures has one listener") {
+  for (const std::string& config : {shrinking(""), std::string("on_failure=continue")}) {
+    INFO(config);
+    const int before = listening_sockets();
+    ThreadGroup group(3);
+    run_ranks(3, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, config + " transport=tcp");
+      group.barrier();
+      const int listeners = listening_sockets() - before;
+      group.barrier();
+      expect(listeners == 3, "three ranks have ", listeners, " listeners");
+    });
+  }
 }
 
 TEST_CASE("a transport with which members cannot change is refused") {

@@ -1,5 +1,6 @@
 """Four hosts between which the network is cut. Exit code 77 where there can be no such hosts."""
 
+import re
 import time
 import unittest
 
@@ -155,6 +156,21 @@ class Returns(unittest.TestCase):
                 first.kill()
                 fleet.works(others)
                 fleet.works([*others, fleet.start(0, 0)])
+
+
+class SlowLinks(unittest.TestCase):
+    def test_survivors_and_a_newcomer_keep_the_lossy_codec_that_the_founders_have_chosen(self):
+        """In the end all members are on one host, where codec=auto would compress nothing."""
+        with Lab(2, "20mbit", name="slow") as slow, Fleet("codec=auto", slow, weights=1 << 17, describe=1) as fleet:
+            fleet.founders = 3
+            members = [fleet.start(rank, host) for rank, host in enumerate([0, 1, 1])]
+            fleet.works(members)
+            members.pop(0).kill()
+            fleet.works(members)
+            fleet.works([*members, fleet.start(None, 1)])
+            codecs = [re.findall(r"tensor 'part0'.*?, codec (\w+)", each.said) for each in fleet.processes]
+            self.assertNotEqual(codecs[0][0], "identity")
+            self.assertEqual([each[-1] for each in codecs], [codecs[0][0]] * 4)
 
 
 class FarHosts(unittest.TestCase):

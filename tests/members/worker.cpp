@@ -6,6 +6,7 @@
 //   die=PLAN [after=STEPS]: see plan_death()
 //   flush=N, with mode=mix: every N-th step is a flush, and HASH is 0 in all others, where the members' models differ
 //   between=sum|gradient|push: makes such a call after each step. The call may fail when the members change
+//   describe=1: says what goss_comm_describe says, before the end of each step is said
 //   proxy=PORT: see redirect_to()
 //   slow_fork=1, with fork=1: the process stands still in fork() until it gets SIGCONT
 #include <unistd.h>
@@ -62,6 +63,7 @@ class Training {
   explicit Training(Arguments& arguments)
       : mode_(arguments.text("mode")),
         flush_(static_cast<std::uint64_t>(arguments.number("flush", 0))),
+        describes_(!arguments.text("describe").empty()),
         model_(static_cast<std::size_t>(arguments.number("weights", 4096))),
         gradient_(model_.size()) {
     check(goss_comm_create_env(("on_failure=shrink " + arguments.text("config")).c_str(), &comm_));
@@ -114,11 +116,17 @@ class Training {
     const goss_status status = goss_step_end(comm_);
     if (status != GOSS_ERR_NUMERIC) check(status);
     if (status == GOSS_OK && mode_ != "mix") apply();
+    if (describes_) describe();
     say("end", step.number, goss_comm_rank(comm_), goss_comm_size(comm_), flush_ == 0 || flushes(step) ? hash() : 0,
         fixed(tally[0], 0), fixed(tally[1], 0), status == GOSS_OK ? "applied" : "skipped");
   }
 
  private:
+  void describe() const {
+    std::array<char, 16384> text{};
+    check(goss_comm_describe(comm_, text.data(), text.size()));
+    say("description", text.data());
+  }
   /// Of a bowl whose lowest point depends on the batch.
   void compute(std::uint64_t batch) {
     const auto state = static_cast<std::uint32_t>(batch * 2654435761U);
@@ -155,6 +163,7 @@ class Training {
 
   std::string mode_;
   std::uint64_t flush_;
+  bool describes_;
   std::vector<float> model_;
   std::vector<float> gradient_;
   goss_comm* comm_ = nullptr;

@@ -183,11 +183,11 @@ class Fleet:
             for number, process in enumerate(self.processes):
                 print(f"process {number}: {process.ended[-1:]}\n{process.said[-2000:]}", file=sys.stderr)
 
-    def start(self, rank=None, host=None, config="", environment=(), **arguments):
-        """With a rank: as a founder is started."""
+    def start(self, rank=None, host=None, config="", environment=(), wrapper=(), **arguments):
+        """With a rank: as a founder is started. `wrapper` is a command that runs the worker."""
         keys = {**self.defaults, **dict(each.split("=", 1) for each in f"{self.config} {config}".split())}
         arguments = {"config": " ".join(map("=".join, keys.items())), **self.arguments, **arguments}
-        command = [WORKER, *(f"{key}={value}" for key, value in arguments.items())]
+        command = [*wrapper, WORKER, *(f"{key}={value}" for key, value in arguments.items())]
         if self.lab:
             command = [*self.lab.netlab, "on", str(host), "--", *command]
         variables = {**os.environ, "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(self.port), **dict(environment)}

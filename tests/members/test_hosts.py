@@ -1,8 +1,10 @@
 """Four hosts between which the network is cut. Exit code 77 where there can be no such hosts."""
 
 import re
+import tempfile
 import time
 import unittest
+from pathlib import Path
 
 from fleet import Fleet, Lab
 
@@ -156,6 +158,41 @@ class Returns(unittest.TestCase):
                 first.kill()
                 fleet.works(others)
                 fleet.works([*others, fleet.start(0, 0)])
+
+
+class Names(unittest.TestCase):
+    """Host 2 runs no process. That host is the name server, for which a look-up waits longer than any test."""
+
+    def setUp(self):
+        self.addCleanup(lab.mend)
+        self.etc = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.etc / "hosts").write_text(f"{lab.address(2)} trainers\n{lab.address(0)} trainers\n")
+        (self.etc / "resolv.conf").write_text(f"nameserver {lab.address(2)}\noptions timeout:30 attempts:5\n")
+        # Each process on an emulated host has mounts of its own.
+        mounts = 'for file in hosts resolv.conf; do mount --bind "$0/$file" /etc/$file; done; exec "$@"'
+        self.wrapper = ["sh", "-ec", mounts, self.etc, "env", "RESOLV_MULTI=on", "MASTER_ADDR=trainers"]
+
+    def found(self, fleet, hosts):
+        fleet.founders = len(hosts)
+        members = [fleet.start(rank, host, wrapper=self.wrapper) for rank, host in enumerate(hosts)]
+        fleet.works(members)
+        return members
+
+    def test_founders_and_a_newcomer_meet_at_a_name_whose_first_address_is_dead(self):
+        for how in RESET, "drop":
+            lab.set_firewalls({2: [0, 1, 3]}, how)
+            with self.subTest(how), Fleet("meet=trainers", lab) as fleet:
+                members = self.found(fleet, [0, 1])
+                fleet.works([*members, fleet.start(None, 3, wrapper=self.wrapper)])
+
+    def test_a_silent_name_server_holds_up_neither_survivors_nor_a_member_that_returns(self):
+        with Fleet("meet=trainers patience=1", lab) as fleet:
+            members = self.found(fleet, [0, 1, 3])
+            (self.etc / "hosts").write_text("")
+            lab.set_firewalls({2: [0, 1, 3], 3: [0, 1]})
+            fleet.works(members[:2])
+            lab.set_firewalls({3: None})
+            fleet.works(members)
 
 
 class SlowLinks(unittest.TestCase):

@@ -29,6 +29,8 @@ class StateTransfer {
  public:
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
   void begin_step(group::PeerThread& peer, const GroupStatus& now, KeptMemory& kept, const Communicator& comm);
+  /// Ends the transfers of earlier views, and those to newcomers that some member has lost.
+  void drop_uninvited(const GroupStatus& now);
   [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
   struct Moment {
     bool can_be_followed;  ///< The step's calls allow that.
@@ -57,7 +59,6 @@ class StateTransfer {
     bool owes_sequel = false;
   };
 
-  void drop_uninvited(const GroupStatus& now);
   [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
   void send(group::PeerThread& peer, group::Name to, const GroupStatus& now, Blob bytes, const Communicator& comm);
 

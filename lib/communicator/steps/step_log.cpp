@@ -250,6 +250,7 @@ std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) {
 
 void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   save_states(comm);
+  transcribes_ = false;                                         // A new view has no followers yet.
   for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
@@ -295,9 +296,12 @@ std::vector<StepLog::Posted*> StepLog::exchanges_by_name() {
   return all;
 }
 
-MutableBytes StepLog::room_for(const Shape& shape) {
-  values_.resize(std::max(values_.size(), shape.bytes()));
-  return MutableBytes(values_).first(shape.bytes());
+/// Returns host memory for the call's values: the program's own array, unless that is on a device.
+MutableBytes StepLog::room_for(const Exchange& call) {
+  const std::size_t bytes = call.slot.tensor->shape().bytes();
+  if (call.slot.data.stays_on_host(call.data, bytes)) return {call.data, bytes};
+  values_.resize(std::max(values_.size(), bytes));
+  return MutableBytes(values_).first(bytes);
 }
 
 /// Nothing if a newcomer could not replay the transcript. A member checks that until one replay has given the result.
@@ -331,7 +335,7 @@ StepLog::Results StepLog::results() {
     const Tensor& summed = slot.tensor->summed();
     if (!call->journal.empty()) told.insert(&summed);
     if (call->error || (result.mix && told.contains(&summed))) continue;
-    const MutableBytes values = room_for(tensor.shape());
+    const MutableBytes values = room_for(call->wanted);
     slot.data.copy(values.data(), call->wanted.data, values.size());
     if (std::optional<Blob> shorter = told.contains(&summed) ? Blob() : transcript_of(*call, values)) {
       told.insert(&summed);
@@ -364,7 +368,7 @@ void StepLog::take_results(Bytes results) {
       calls[i]->error.emplace(Status::numeric, sentence("the members have met NaN or Inf in '", all[i].tensor, "'"));
       continue;
     }
-    const Bytes result = values_of(all[i], *slot.tensor, room_for(slot.tensor->shape()));
+    const Bytes result = values_of(all[i], *slot.tensor, room_for(calls[i]->wanted));
     slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
     if (calls[i]->average) calls[i]->average->set_total(all[i].total);
   }

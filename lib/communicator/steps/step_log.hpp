@@ -95,7 +95,7 @@ class StepLog {
   void end(Posted& call, const std::optional<Error>& error);
   [[nodiscard]] std::vector<Posted*> exchanges_by_name();
   [[nodiscard]] std::optional<Blob> transcript_of(Posted& call, Bytes result);
-  [[nodiscard]] MutableBytes room_for(const Shape& shape);
+  [[nodiscard]] MutableBytes room_for(const Exchange& call);
 
   std::list<Posted> calls_;  // since the states were saved
   std::map<const TensorSlot*, Posted*> exchanging_;

@@ -327,6 +327,7 @@ void Steps::make_sums(const GroupStatus& now) {
     step_log_.repeat();
   }
   step_log_.expect_results(*comm_);
+  state_transfer_.drop_uninvited(now);
   results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 

@@ -133,11 +133,15 @@ void SumTranscript::replay(Bytes encoded, const Shape& shape, MutableBytes resul
   const auto head = reader.get<Head>();
   const Bytes spec = reader.take(head.spec_bytes);
   const std::string codec(reinterpret_cast<const char*>(spec.data()), spec.size());
-  std::vector<float> values(shape.count());
+  const bool is_staged = shape.dtype != DType::float32;
+  std::vector<float> staged(is_staged ? shape.count() : 0);
+  const std::span<float> values = is_staged ? staged : Chunk{result.data(), shape.count()}.floats();
+  std::ranges::fill(values, 0.0F);
   if (head.sharded_dims > 0) {
     const Shape whole = take_sharded_shape(reader, head.sharded_dims, values.size());
     replay_shards(codec, whole, reader, values, {head.shared, head.shared, head.ranks});
-    return stage_out(shape.dtype, values, result);
+    if (is_staged) stage_out(shape.dtype, values, result);
+    return;
   }
   const CodecChoice choice = make_codec(codec, {DType::float32, shape.dims});
   const Chunk tensor{reinterpret_cast<std::byte*>(values.data()), values.size()};
@@ -149,7 +153,7 @@ void SumTranscript::replay(Bytes encoded, const Shape& shape, MutableBytes resul
   } else {
     replay_chunks(*choice.codec->stepwise(), reader, tensor, {head.shared, head.shared, head.ranks, head.mean});
   }
-  stage_out(shape.dtype, values, result);
+  if (is_staged) stage_out(shape.dtype, values, result);
 }
 
 }  // namespace gossamer

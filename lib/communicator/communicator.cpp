@@ -43,7 +43,10 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
+  for (std::size_t i = 0; i < slots.size(); ++i) {
+    tensors[i]->plan().state().take_memory(slots[i]->tensor->plan().state());
+    Checkpoint(*tensors[i]).restore(carried[i].state);
+  }
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.

@@ -324,8 +324,8 @@ void Checkpoint::take_residual(const SavedState& saved, const Origin& from, bool
   const std::uint64_t count = floats.size() / sizeof(float);
   part_.place_residual(floats, count == from.share.count ? from.share.offset : 0, adds);
   const int owner = tensor_.loaded_states().residual_owner_of(from);
-  const bool matters = std::ranges::any_of(floats, [](std::byte each) { return each != std::byte{0}; });
-  if (matters && owner != team_.rank) part_.state.residual_owner = owner;
+  const auto is_set = [](std::byte each) { return each != std::byte{0}; };
+  if (owner != team_.rank && std::ranges::any_of(floats, is_set)) part_.state.residual_owner = owner;
 }
 
 /// Returns the memory into which the end of the saved gossip state is to be loaded. That is all of gossip's memory or,

@@ -7,9 +7,7 @@
 namespace gossamer {
 
 LinearSum::LinearSum(const SumRanks& ranks, const Shape& shape, TensorState& state)
-    : LossySum(shape, state),
-      codec_(*state.codec().linear()),
-      vectors_(ranks, shape_, codec_, !state.residual.empty()) {
+    : LossySum(shape, state), codec_(*state.codec().linear()), vectors_(ranks, shape_, codec_, state.error_feedback) {
   if (codec_.factors() != nullptr) products_.emplace(*codec_.factors());
 }
 

@@ -96,18 +96,31 @@ void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, 
   }
 }
 
+StepLog::SendChunk StateTransfer::chunk_sender(group::PeerThread& peer, const GroupStatus& now) const {
+  const auto rank = static_cast<std::uint32_t>(now.rank);
+  const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
+  return [&peer, receivers = receivers_, step = now.step + 1, rank, ranks](const Blob& chunk) {
+    for (const auto& [newcomer, receiver] : receivers) {
+      group::Share share{receiver.transfer, step, rank, ranks, chunk, {}};
+      share.is_chunk = true;
+      peer.send_share(newcomer, std::move(share));
+    }
+  };
+}
+
 /// A share is a hash of all results, by which the newcomer sees that members have written them alike, and a part.
-void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, Bytes results, const Communicator& comm) {
+void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
+                             const Communicator& comm) {
   drop_uninvited(now);
   if (!any()) return;
   const auto border = [&](int rank) {
-    return results.size() * static_cast<std::size_t>(rank) / now.view.members.size();
+    return results.bytes.size() * static_cast<std::size_t>(rank) / now.view.members.size();
   };
-  Blob share = group::pack(checksum_of(results));
-  const Bytes part = results.subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
+  Blob share = group::pack(checksum_of(results.bytes));
+  const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) {
-    receiver.result_bytes += results.size();
+    receiver.result_bytes += results.bytes.size() + results.chunk_bytes;
     send(peer, newcomer, now, share, comm);
   }
 }

@@ -32,6 +32,9 @@ class StateTransfer {
   /// Ends the transfers of earlier views, and those to newcomers that some member has lost.
   void drop_uninvited(const GroupStatus& now);
   [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
+  /// Chunks of a sum go to the newcomers while they go to the other members. So a newcomer has the result as soon as
+  /// the members have, and they need not wait for it when it enters.
+  [[nodiscard]] StepLog::SendChunk chunk_sender(group::PeerThread& peer, const GroupStatus& now) const;
   struct Moment {
     bool can_be_followed;  ///< The step's calls allow that.
     bool owes_exchange;    ///< A late exchange is under way.
@@ -40,7 +43,8 @@ class StateTransfer {
   /// those who are ready wait some steps for the others.
   [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, Moment moment);
   /// When the step has ended: sends its results to those who are still invited.
-  void end_step(group::PeerThread& peer, const GroupStatus& now, Bytes results, const Communicator& comm);
+  void end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
+                const Communicator& comm);
 
   /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
   static Blob results_in(std::span<const group::Share> shares);

@@ -17,8 +17,13 @@ class StepLog {
   /// What becomes of a call when it is posted.
   enum class Fate { made, deferred, followed };
 
-  /// Forgets the last step. `transcribes`: results() will be asked for.
-  void begin(bool transcribes);
+  /// Takes a part of the results on the thread that sums.
+  using SendChunk = std::function<void(Blob)>;
+
+  /// Forgets the last step.
+  void begin();
+  /// Says that newcomers follow this step. They need results(), and the chunks that all members pass to `send`.
+  void transcribe(SendChunk send) { send_chunk_ = std::move(send); }
   /// Throws only for mistakes that this rank has made alone; errors of the exchange wait for expect_results().
   void post(const Exchange& wanted, Communicator::Form form, Fate fate);
   void post(const AverageList& list, Communicator::Form form, Fate fate);
@@ -26,6 +31,8 @@ class StepLog {
   void collect(TensorSlot& slot, ProgramStream* stream);
   /// Forgets a tensor that is being destroyed.
   void forget(const TensorSlot& slot);
+  /// Ends the calls that are under way, since they refer to this log. Their team fails.
+  void cancel();
   /// Counts the calls so far that need other ranks.
   [[nodiscard]] std::size_t exchanges() const noexcept { return exchanges_; }
   /// Throws `argument` if the program has not waited for a call.
@@ -36,7 +43,7 @@ class StepLog {
   [[nodiscard]] std::optional<Error> common_error() const;
 
   /// Returns a checksum of how many calls each tensor had seen before this step's exchanges.
-  [[nodiscard]] std::uint64_t checksum_of_call_counts(const Communicator& comm);
+  [[nodiscard]] std::uint64_t checksum_of_call_counts(const Communicator& comm) const;
   /// Moves the tensors to another team, as they were before this step's exchanges. See Communicator::change_team().
   void change_team(Communicator& comm, std::unique_ptr<Team> team);
   /// Makes all calls again, after change_team().
@@ -45,13 +52,14 @@ class StepLog {
   void restore();
 
   struct Results {
-    Blob bytes;                ///< the same on all ranks
-    bool is_inflated = false;  ///< results of a lossy codec stand there uncompressed
+    Blob bytes;                   ///< the same on all ranks
+    bool is_inflated = false;     ///< results of a lossy codec stand there uncompressed
+    std::size_t chunk_bytes = 0;  ///< All members together have sent so much during the sums.
   };
   [[nodiscard]] Results results();
   /// For calls that were `followed`: writes the results. Throws `corrupt` if they are those of other calls, or
   /// come out with other bits than the members have.
-  void take_results(Bytes results);
+  void take_results(Bytes results, std::span<const Blob> chunks);
 
  private:
   struct PostedAverage {
@@ -94,6 +102,7 @@ class StepLog {
   void finish(Posted& call, ProgramStream* stream);
   void end(Posted& call, const std::optional<Error>& error);
   [[nodiscard]] std::vector<Posted*> exchanges_by_name();
+  void send_chunk(const std::string& tensor, Chunk chunk, Bytes payload) const;
   [[nodiscard]] std::optional<Blob> transcript_of(Posted& call, Bytes result);
   [[nodiscard]] MutableBytes room_for(const Exchange& call);
 
@@ -103,7 +112,7 @@ class StepLog {
   std::map<const TensorSlot*, Copies> copies_;
   Blob values_;  // of one result at a time, in host memory
   bool has_states_ = false;
-  bool transcribes_ = false;
+  SendChunk send_chunk_;  // It is empty unless newcomers follow.
 };
 
 }  // namespace gossamer

@@ -2,9 +2,9 @@
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
+#include "lib/device/cuda_driver.hpp"
 #include "lib/team/own_port.hpp"
 #include "lib/team/rdma_choice.hpp"
-#include "lib/team/team_builder.hpp"
 #include "lib/tensor/fragments.hpp"
 #include "lib/tensor/state_part.hpp"
 
@@ -100,6 +100,7 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Be
 
 Steps::~Steps() {
   try {
+    step_log_.cancel();
     if (!peer_) return;
     peer_->with([this](Peer& peer) {
       if (peer.is_member()) attendance_->finish(peer.group());
@@ -185,6 +186,7 @@ GroupStatus Steps::group_status() {
 /// The last team would keep the port open.
 void Steps::leave_group() noexcept {
   if (!peer_) return;
+  next_team_.reset();
   const std::shared_ptr<group::Port> own = port();
   peer_.reset();
   own->close();
@@ -211,6 +213,7 @@ Steps::Step Steps::begin() {
   if (in_step_) fail(Status::argument, "step ", step_.number, " has begun: call goss_step_end first");
   comm_->tensors().expect_no_calls();
   has_begun_ = true;
+  step_log_.begin();
   or_leave([this] {
     // The members may have reset their tensors for new weights, which a follower gets only with a new state.
     if (newcomer_ && newcomer_->has_reset_tensors()) begin_anew();
@@ -230,10 +233,14 @@ Steps::Step Steps::begin() {
       step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
       peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
       warn_of_other_groups();
-      return state_transfer_.begin_step(*peer_, now, kept_, *comm_);
+      state_transfer_.begin_step(*peer_, now, kept_, *comm_);
+      if (state_transfer_.any()) step_log_.transcribe(state_transfer_.chunk_sender(*peer_, now));
+      // CUDA's current device belongs to the program's thread. An error comes again at the end of the step.
+      if (entered_ != now.view.number && !now.is_changing && !CudaDriver::is_loaded())
+        error_of([&] { begin_team(now, NextTeam::Build::in_background); });
+      return;
     }
   });
-  step_log_.begin(state_transfer_.any());
   in_step_ = true;
   return step_;
 }
@@ -314,7 +321,7 @@ bool Steps::end_as_member() {
     }
   }
   drops_ = 0;
-  state_transfer_.end_step(*peer_, now, results_.bytes, *comm_);
+  state_transfer_.end_step(*peer_, now, results_, *comm_);
   // Not those of the newest view, which some members may know already and others not.
   step_.rank = comm_->team().rank;
   step_.size = comm_->team().size;
@@ -331,18 +338,19 @@ void Steps::make_sums(const GroupStatus& now) {
   results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 
+void Steps::begin_team(const GroupStatus& now, NextTeam::Build build) {
+  next_team_.reset();
+  next_team_ = std::make_unique<NextTeam>(*peer_, now.view.number, config_, comm_->team(),
+                                          step_log_.checksum_of_call_counts(*comm_), build);
+}
+
 void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
-  Config config = config_;
-  if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
   const int size = comm_->team().size;
-  comm_->team().engine->abort({-1, Status::peer, "the members have changed"});  // The next team needs the connections.
-  group::ComparedChecksum call_counts{step_log_.checksum_of_call_counts(*comm_)};
-  const std::unique_ptr<Bootstrap> members = peer_->bootstrap(now.view.number, call_counts);
-  std::unique_ptr<Team> team = build_team(
-      *members, [&] { return config; }, &comm_->team());
-  step_log_.change_team(*comm_, std::move(team));
-  if (call_counts.differs) level_call_counts(*members, *comm_);
+  if (!next_team_ || next_team_->view() != now.view.number) begin_team(now, NextTeam::Build::when_taken);
+  const std::unique_ptr<NextTeam> next = std::move(next_team_);
+  step_log_.change_team(*comm_, next->take());
+  if (next->checksums_differ()) level_call_counts(next->members(), *comm_);
   for (const TensorSlot* const slot : exchanged_between_steps_) {
     TensorState& state = StatePart(*slot->tensor).state;
     state.resets_codec |= state.codec().linear() != nullptr;

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "lib/communicator/steps/newcomer.hpp"
+#include "lib/communicator/steps/next_team.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/finder.hpp"
 
@@ -75,6 +76,7 @@ class Steps {
   void warn_of_other_groups();
   bool end_as_member();
   void make_sums(const GroupStatus& now);
+  void begin_team(const GroupStatus& now, NextTeam::Build build);
   void enter(const GroupStatus& now);
   void await_sums(const GroupStatus& now);
   void await_view(const GroupStatus& now);
@@ -88,6 +90,7 @@ class Steps {
   std::unique_ptr<group::Attendance> attendance_;  // null after failure_
   group::PeerThread::Options options_;
   std::optional<group::PeerThread> peer_;  // none after failure_
+  std::unique_ptr<NextTeam> next_team_;    // It refers to peer_, and is null between steps.
   std::optional<Error> failure_;
   KeptMemory kept_;
   StepLog step_log_;

@@ -253,6 +253,7 @@ void Peer::on(Name from, const JoinRequest& request) {
   pending.asked = Clock::now();
   pending.view = view.number;
   refer(from, pending);
+  send_due_shares(from, pending);
   if (lines_.data().reach(from) && view.members.size() < kMostMembers) {
     ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
   }
@@ -308,8 +309,22 @@ void Peer::turn_away_silent(Seconds longest) {
   }
 }
 
-void Peer::send_share(Name newcomer, std::shared_ptr<const Blob> envelope) {
-  lines_.to(newcomer).send_long(kEnvelope, std::move(envelope));
+void Peer::send_share(Name newcomer, OutgoingShare share) {
+  const auto found = pending_joins_.find(newcomer);
+  if (found == pending_joins_.end()) return;  // The newcomer was lost, which has made the transfer void.
+  PendingJoin& pending = found->second;
+  if (!share.needs) {  // A new state makes all earlier shares void.
+    pending.unsent.clear();
+    lines_.to(newcomer).drop_waiting_long();
+  }
+  pending.unsent.push_back(std::move(share));
+  send_due_shares(newcomer, pending);
+}
+
+void Peer::send_due_shares(Name newcomer, PendingJoin& pending) {
+  for (; !pending.unsent.empty() && pending.unsent.front().needs <= pending.request.step; pending.unsent.pop_front()) {
+    lines_.to(newcomer).send_long(kEnvelope, pending.unsent.front().envelope);
+  }
 }
 
 void Peer::on(Name /*from*/, Share share) {

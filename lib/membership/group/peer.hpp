@@ -1,5 +1,6 @@
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -66,18 +67,25 @@ class Peer {
     return gathered_[{view, exchange}];
   }
 
+  struct OutgoingShare {
+    std::shared_ptr<const Blob> envelope;
+    std::optional<std::uint64_t>
+        needs;  ///< The newcomer must have the state of this step first. It is empty for a state.
+  };
   struct PendingJoin {
     JoinRequest request;
     Clock::time_point asked;
     std::uint64_t view = 0;  ///< whose roster it has
     Names referred{};        ///< the members that this member has asked to call the newcomer
+    std::deque<OutgoingShare> unsent{};
   };
   /// The newcomers that have asked to join.
   [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
   /// Turns away the newcomers whose last request is older than `longest`.
   void turn_away_silent(Seconds longest);
-  /// `envelope`: with a Share, packed.
-  void send_share(Name newcomer, std::shared_ptr<const Blob> envelope);
+  /// Results wait until the newcomer has the whole state. Otherwise they would take the newcomer's link from the
+  /// members that are still sending their part of the state.
+  void send_share(Name newcomer, OutgoingShare share);
   [[nodiscard]] std::uint64_t group() const noexcept { return lines_.self().affiliation.group; }
 
   // ---- Newcomers ---------------------------------------------------------------------------------------------------
@@ -114,6 +122,7 @@ class Peer {
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
+  void send_due_shares(Name newcomer, PendingJoin& pending);
   void leave_if_free();
   void miss_those_who_left();
   void follow_view();

@@ -10,12 +10,12 @@ namespace {
 
 class ViewBootstrap final : public Bootstrap {
  public:
-  ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds, ComparedChecksum& checksum)
+  ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds, ViewEntry& entry)
       : thread_(thread),
         view_(peer.ballots().view()),
         rank_(view_.rank_of(peer.name())),
         seconds_(timeout_seconds),
-        checksum_(checksum) {
+        entry_(entry) {
     alarm = peer.alarm();
     port = thread.port();
     for (const Name member : view_.members) {
@@ -28,15 +28,17 @@ class ViewBootstrap final : public Bootstrap {
   [[nodiscard]] bool is_of_view() const noexcept override { return true; }
 
   std::vector<std::byte> allgather(Bytes mine) override {
-    const Gathered part{view_.number, exchanges_++, blob_with(checksum_.own, mine)};
+    const Gathered part{view_.number, exchanges_++, blob_with(entry_.checksum, mine)};
     thread_.with([&](Peer& peer) {
       expect_view();
       peer.contribute(part);
     });
-    thread_.wait(seconds_, [&](Peer& peer) {
+    const auto is_complete = [&](Peer& peer) {
       expect_view();
       return peer.gathered(part.view, part.exchange).size() >= view_.members.size();
-    });
+    };
+    while (!thread_.wait(seconds_, [&](Peer& peer) { return is_complete(peer) || entry_.is_awaited; })) continue;
+    thread_.wait(seconds_, is_complete);
     return thread_.look([&](Peer& peer) { return joined(peer, part); });
   }
 
@@ -55,7 +57,7 @@ class ViewBootstrap final : public Bootstrap {
       }
       if (part->second.size() != mine.bytes.size()) fail(Status::corrupt, peer.name_of(member), " is out of step");
       ByteReader reader(part->second);
-      checksum_.differs |= reader.get<std::uint64_t>() != checksum_.own;
+      entry_.checksums_differ |= reader.get<std::uint64_t>() != entry_.checksum;
       append_bytes(all, reader.take(reader.remaining()));
     }
     return all;
@@ -65,7 +67,7 @@ class ViewBootstrap final : public Bootstrap {
   View view_;
   int rank_;
   double seconds_;
-  ComparedChecksum& checksum_;
+  ViewEntry& entry_;
   std::string device_;
   std::uint64_t exchanges_ = 0;
 };
@@ -166,18 +168,15 @@ void PeerThread::publish(const Log& log) {
 
 void PeerThread::send_share(Name newcomer, Share share) {
   const std::uint64_t group = look([](Peer& peer) { return peer.group(); });
-  const bool begins_transfer = share.step == share.transfer.step;
+  const auto needs = share.step == share.transfer.step ? std::nullopt : std::optional(share.transfer.step);
   auto envelope = std::make_shared<const Blob>(pack(Envelope{group, std::move(share)}));  // while the thread goes on
-  with([&](Peer& peer) {
-    if (begins_transfer) peer.lines().to(newcomer).drop_waiting_long();  // All earlier shares are void.
-    peer.send_share(newcomer, std::move(envelope));
-  });
+  with([&](Peer& peer) { peer.send_share(newcomer, {std::move(envelope), needs}); });
 }
 
-std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view, ComparedChecksum& checksum) {
+std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view, ViewEntry& entry) {
   return look([&](Peer& peer) {
     if (peer.ballots().view().number != view) fail(Status::peer, "the members have changed");
-    return std::make_unique<ViewBootstrap>(*this, peer, options_.timeout_seconds, checksum);
+    return std::make_unique<ViewBootstrap>(*this, peer, options_.timeout_seconds, entry);
   });
 }
 

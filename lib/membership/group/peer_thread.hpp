@@ -12,14 +12,15 @@
 
 namespace gossamer::group {
 
-/// The members compare a checksum while they exchange other things, so the comparison takes no round trip.
-struct ComparedChecksum {
-  std::uint64_t own = 0;
-  bool differs = false;  ///< After the first exchange all members have the same answer.
+/// The state of the exchanges by which a member enters a view. The port's mutex guards the fields.
+struct ViewEntry {
+  std::uint64_t checksum = 0;     ///< The members compare this number on the way, which takes no round trip.
+  bool checksums_differ = false;  ///< After the first exchange all members have the same answer.
+  bool is_awaited = false;  ///< No exchange times out before the program waits, since all programs may still compute.
 };
 
 /// A Peer with a new name, and the Port whose thread lets it give signs of life and vote whatever the program does. The
-/// functions are for one other thread at a time.
+/// functions search(), found() and publish() are for one other thread at a time.
 class PeerThread {
  public:
   struct Options {
@@ -79,8 +80,8 @@ class PeerThread {
   /// Sends a share behind the steps.
   void send_share(Name newcomer, Share share);
   /// Between the members of the present view, which has this number. Its exchanges throw `peer` once the view ends, and
-  /// so does a communicator that is made by it. `checksum` must outlive the bootstrap.
-  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ComparedChecksum& checksum);
+  /// so does a communicator that is made by it. `entry` must outlive the bootstrap.
+  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ViewEntry& entry);
 
  private:
   void learn_places(double seconds);

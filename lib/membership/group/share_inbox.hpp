@@ -21,8 +21,12 @@ class ShareInbox {
     const std::size_t beyond = std::max(bytes_ + bytes_of(share), kept_bytes) - kept_bytes;
     if (share.step == transfer_.step) expect_spare_memory(beyond, "the members' shares");
     has_overflowed_ = beyond > spare_memory();
-    if (has_overflowed_) return shares_.clear();
+    if (has_overflowed_) {
+      chunks_.clear();
+      return shares_.clear();
+    }
     bytes_ += bytes_of(share);
+    if (share.is_chunk) return chunks_[share.step].push_back(std::move(share));
     shares_[share.step].insert_or_assign(share.rank, std::move(share));
   }
   /// Whether the sums of later steps have piled up beyond the limit. No share is kept then.
@@ -42,6 +46,16 @@ class ShareInbox {
     shares_.erase(found);
     return all;
   }
+  /// Returns the bytes of the chunks that belong to the shares which take() has returned.
+  std::vector<Blob> take_chunks(std::uint64_t step) {
+    std::vector<Blob> all;
+    for (Share& chunk : chunks_[step]) {
+      bytes_ -= bytes_of(chunk);
+      all.push_back(std::move(chunk.bytes));
+    }
+    chunks_.erase(step);
+    return all;
+  }
 
  private:
   static std::size_t bytes_of(const Share& share) noexcept {
@@ -56,6 +70,7 @@ class ShareInbox {
   std::size_t bytes_ = 0;
   bool has_overflowed_ = false;
   std::map<std::uint64_t, std::map<std::uint32_t, Share>> shares_;  // by step and rank
+  std::map<std::uint64_t, std::vector<Share>> chunks_;              // by step
 };
 
 }  // namespace gossamer::group

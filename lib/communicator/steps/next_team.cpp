@@ -1,0 +1,36 @@
+#include "lib/communicator/steps/next_team.hpp"
+
+#include "lib/team/team_builder.hpp"
+
+namespace gossamer {
+
+NextTeam::NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before,
+                   std::uint64_t checksum, Build build)
+    : peer_(peer), view_(view), entry_{.checksum = checksum}, members_(peer.bootstrap(view, entry_)) {
+  before.engine->abort({-1, Status::peer, "the members have changed"});
+  if (!config.trace.empty()) config.trace += sentence(".view", view);
+  // With both policies the work is deferred only if no thread can start.
+  const std::launch policy =
+      build == Build::in_background ? std::launch::async | std::launch::deferred : std::launch::deferred;
+  team_ = std::async(policy, [this, &before, config] {
+    const auto configuration = [&] { return config; };
+    return build_team(*members_, configuration, &before);
+  });
+}
+
+NextTeam::~NextTeam() {
+  if (!team_.valid()) return;
+  try {
+    members_->alarm->raise("this process leaves the view");
+    static_cast<void>(take()->failure());  // A team that knows of its failure waits for nobody when it ends.
+  } catch (const std::exception&) {
+    // The alarm has ended the building.
+  }
+}
+
+std::unique_ptr<Team> NextTeam::take() {
+  peer_.with([this](group::Peer&) { entry_.is_awaited = true; });
+  return team_.get();
+}
+
+}  // namespace gossamer

@@ -1,0 +1,41 @@
+#pragma once
+
+#include <future>
+
+#include "lib/membership/group/peer_thread.hpp"
+#include "lib/team/team.hpp"
+
+namespace gossamer {
+
+/// Builds the team of a view. A member that knows the view when its step begins does that in the background, while the
+/// program computes. The functions are for the program's thread.
+class NextTeam {
+ public:
+  enum class Build { in_background, when_taken };
+
+  /// Ends the team `before`, whose connections the next team needs. The members compare their `checksum` on the way.
+  /// `peer` and `before` must stay until the team is taken or this object is destroyed. Throws `peer` if the view has
+  /// ended.
+  NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before, std::uint64_t checksum,
+           Build build);
+  /// Gives up a team that has not been taken.
+  ~NextTeam();
+  NextTeam(NextTeam&&) = delete;
+
+  [[nodiscard]] std::uint64_t view() const noexcept { return view_; }
+  /// Waits for the team, and throws like build_team(). Only from now on the other members can be late.
+  [[nodiscard]] std::unique_ptr<Team> take();
+
+  /// These two functions are for use after take().
+  [[nodiscard]] bool checksums_differ() const noexcept { return entry_.checksums_differ; }
+  [[nodiscard]] Bootstrap& members() const noexcept { return *members_; }
+
+ private:
+  group::PeerThread& peer_;
+  std::uint64_t view_;
+  group::ViewEntry entry_;
+  std::unique_ptr<Bootstrap> members_;
+  std::future<std::unique_ptr<Team>> team_;
+};
+
+}  // namespace gossamer

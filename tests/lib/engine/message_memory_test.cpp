@@ -3,8 +3,10 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
 #include "lib/engine/buffer.hpp"
+#include "lib/gossip/asynchronous/pairwise.hpp"
 #include "lib/team/team.hpp"
 
 namespace gossamer::test::message_memory_test {
@@ -21,7 +23,8 @@ class LateEndpoint final : public Endpoint {
 
   [[nodiscard]] std::vector<std::byte> address() const override { return {}; }
   void connect(int, Bytes, bool) override {}
-  void send(int peer, std::uint64_t, Bytes, Transfer& transfer) override {
+  void send(int peer, std::uint64_t, Bytes data, Transfer& transfer) override {
+    posted.push_back(data.data());
     make_pending(transfer, peer, nullptr);
     if (ending_ == Ending::fails_at_once) return settle(transfer, Status::peer, 0);
     if (ending_ != Ending::is_abandoned) due_ = &transfer;
@@ -39,6 +42,8 @@ class LateEndpoint final : public Endpoint {
   [[nodiscard]] int event_fd() const noexcept override { return -1; }
   bool arm() override { return false; }
   [[nodiscard]] std::string describe() const override { return {}; }
+
+  std::vector<const std::byte*> posted;  ///< The buffers of all transfers begin here.
 
  private:
   Ending ending_;
@@ -106,6 +111,26 @@ TEST_CASE("a late message to a dropped vector does not reach the next vector") {
   const MessageVector<> next(200, team->message_memory);
   team->disconnect();
   CHECK(std::ranges::count(next, kLate) == 0);
+}
+
+TEST_CASE("pairwise gossip asks the next neighbour by other buffers than a neighbour whose connection is lost") {
+  MessageMemory memory;
+  LateEndpoint endpoint(Ending::fails_at_once);
+  Engine engine(memory, endpoint, nullptr, {.progress_thread = false});
+  const Topology ring = Topology::from_spec("ring", std::vector<Place>(3));
+  const Shape shape{DType::float32, {4}};
+  const std::vector<std::byte> model(shape.bytes());
+  Pairwise pairwise({engine, ring, GossipChoice(), shape, Tag::of_call(1, 0), Tag::of_call(1, 1), {}});
+  Call call(engine, "w");
+  pairwise.open();
+  for (int push = 0; push < 64; ++push) {
+    pairwise.push(call, model).run();
+    engine.progress();
+  }
+  pairwise.close();
+  // Each neighbour has a receive for its question, this rank's question, and a receive for its answer.
+  CHECK(endpoint.posted.size() == 6);
+  CHECK(std::set(endpoint.posted.begin(), endpoint.posted.end()).size() == 6);
 }
 
 TEST_CASE("nobody drives an engine after an exception has ended its lingering") {

@@ -95,6 +95,11 @@ bool Pairwise::on_progress() {
 
 void Pairwise::ask(Neighbour& neighbour) {
   if (neighbour.lost) return;
+  if (are_buffers_abandoned_) {
+    question_ = MessageBuffer(engine_.memory(), question_.bytes().size());
+    answer_ = MessageBuffer(engine_.memory(), answer_.bytes().size());
+    are_buffers_abandoned_ = false;
+  }
   const Header header{neighbour.answered};
   std::memcpy(question_.bytes().data(), &header, sizeof header);
   write_model(question_.bytes().subspan(sizeof header));
@@ -113,6 +118,7 @@ bool Pairwise::take_answer() {
     // No answer will come. The other neighbours can still be asked.
     question_flight_.abandon();
     answer_flight_.abandon();
+    are_buffers_abandoned_ = true;
     asked_->lost = true;
     asked_ = nullptr;
     return true;

@@ -86,6 +86,7 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   bool asked_too_ = false;              // asked_ has sent a question meanwhile, which has been taken for the answer
   MessageBuffer question_;              // to asked_
   MessageBuffer answer_;                // from asked_
+  bool are_buffers_abandoned_ = false;  // The endpoint may still use question_ and answer_.
   Flight question_flight_;
   Flight answer_flight_;
   int exchanges_ = 0;  // since the last pull

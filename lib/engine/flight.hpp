@@ -43,7 +43,6 @@ class Wait {
 
  private:
   friend class Engine;
-  class MessageMemory;
   friend class Signal;
   friend class Timeouts;
   [[nodiscard]] bool in_doubt() const noexcept;

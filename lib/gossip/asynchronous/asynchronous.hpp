@@ -32,7 +32,7 @@ class Asynchronous {
   /// Mixes into `model` what neighbours have sent. Sets `messages` to the number of models mixed in since the last
   /// pull.
   virtual Task pull(Call& call, MutableBytes model, int& messages) = 0;
-  /// Gives up on all messages under way.
+  /// Gives up on all messages under way. No push or pull may follow.
   virtual void close() = 0;
 
   [[nodiscard]] virtual const State& state() const noexcept = 0;

@@ -75,10 +75,7 @@ Task Pairwise::pull(Call& call, MutableBytes model, int& messages) {
 
 void Pairwise::close() {
   engine_.remove_handler(*this);
-  for (Neighbour& neighbour : neighbours_) {
-    neighbour.question_flight.abandon();
-    neighbour.answer_flight.abandon();
-  }
+  neighbours_.clear();
   question_flight_.abandon();
   answer_flight_.abandon();
 }

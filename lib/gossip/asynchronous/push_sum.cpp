@@ -138,13 +138,8 @@ void AsynchronousPushSum::mix(const Link& link, double share, MutableBytes model
 }
 
 void AsynchronousPushSum::close() {
-  for (std::deque<Link>* links : {&incoming_, &outgoing_}) {
-    for (Link& link : *links) {
-      link.flight.abandon();
-      link.credit.abandon();
-      for (Notice& notice : link.notices) notice.flight.abandon();
-    }
-  }
+  incoming_.clear();
+  outgoing_.clear();
 }
 
 }  // namespace gossamer

@@ -178,9 +178,8 @@ void StreamCalls::end(TensorSlot& slot, Queue& queue, const std::optional<Error>
   }
   {
     const std::lock_guard lock(mutex_);
-    // The tensor's memory may have been set aside, or be of no use.
-    const Status status = failure ? failure->status() : Status::ok;
-    if (status == Status::peer || status == Status::unsupported) queue.prepared.reset();
+    // The tensor's memory may be of no use.
+    if (failure && failure->status() == Status::unsupported) queue.prepared.reset();
     if (failure && on_stream && !queue.failure) queue.failure = failure;
     queue.calls.pop_front();
     --slot.on_streams;  // before the stream goes on, after which the program may use the tensor

@@ -241,9 +241,7 @@ Task NetworkLevel::undo(Task& sum, const Snapshot& before, std::byte* data) {
 
 bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
   const bool on_host = sum_->on_host() || (setup_.unregistered != nullptr && setup_.unregistered->sums_on_board());
-  // After a rank's death every sum fails, and so needs no DeviceSum.
-  if (on_host || device_sum_failed_ || call_.engine.any_failed() || !DeviceSum::suits(setup_.shape, state_))
-    return false;
+  if (on_host || device_sum_failed_ || !DeviceSum::suits(setup_.shape, state_)) return false;
   try {
     if (device_sum_ && !device_sum_->place().shares_context(place)) {
       return_residual();

@@ -12,10 +12,8 @@ namespace {
 Task telling_others(Call& call, Task task) {
   try {
     co_await task;
-  } catch (const DataError&) {
-    throw;
   } catch (const Error& error) {
-    call.engine.tell_others(error.status(), error.what());
+    if (!is_about_data(error)) call.engine.tell_others(error.status(), error.what());
     throw;
   }
 }

@@ -13,6 +13,11 @@ class DataError : public Error {
   using Error::Error;
 };
 
+/// Whether the error is about a call's data or values. The ranks go on after such an error, and nobody must be told.
+inline bool is_about_data(const Error& error) noexcept {
+  return error.status() == Status::numeric || dynamic_cast<const DataError*>(&error) != nullptr;
+}
+
 /// Throws the error that the other ranks return when `rank` has passed data that cannot be used.
 [[noreturn]] inline void fail_for_data(std::string_view tensor, int rank, Status status) {
   throw DataError(status, sentence("the data that rank ", rank, " has passed for '", tensor,

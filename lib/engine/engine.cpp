@@ -116,13 +116,10 @@ Task Engine::run_job(CoroutineHome&, Job& job, Task body) {
   try {
     co_await body;
     job.status = Status::ok;
-  } catch (const DataError& error) {
-    job.status = error.status();
-    job.sentence = error.what();
-    all_know = true;
   } catch (const Error& error) {
     job.status = error.status();
     job.sentence = error.what();
+    all_know = is_about_data(error);
   } catch (const std::bad_alloc&) {
     job.status = Status::memory;
     job.sentence = "out of memory during a call";

@@ -218,11 +218,9 @@ Task Fragments::exchange_late(const Fragment& fragment) {
   try {
     co_await average_changes(fragment, Step::outer);
     if (!shrinks()) take_late(fragment);
-  } catch (const DataError&) {
-    failure_ = std::current_exception();
   } catch (const Error& error) {
     failure_ = std::current_exception();
-    engine.tell_others(error.status(), error.what());
+    if (!is_about_data(error)) engine.tell_others(error.status(), error.what());
   } catch (...) {
     failure_ = std::current_exception();
   }

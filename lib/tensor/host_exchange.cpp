@@ -36,10 +36,8 @@ Task HostExchange::run(Call& call, std::byte* data) {
   try {
     co_await exchange_.run(call, share_.data(), culprit);
     if (!before_.empty()) take_part_of_mixed();
-  } catch (const DataError&) {
-    error = std::current_exception();
   } catch (const Error& failure) {
-    if (failure.status() != Status::numeric) throw;
+    if (!is_about_data(failure)) throw;
     error = std::current_exception();
   }
   if (culprit) std::rethrow_exception(error);  // the other ranks of the host know of the culprit

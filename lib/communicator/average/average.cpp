@@ -119,10 +119,8 @@ Task Average::sum_bucket(bool& is_finite) {
   bucket_.pack(list_, counts ? note_.weight : 0);
   try {
     co_await plan().sum_bucket(bucket_.values().data(), header_, note_);
-  } catch (const DataError&) {
-    is_finite = false;
   } catch (const Error& error) {
-    if (error.status() != Status::numeric) throw;
+    if (!is_about_data(error)) throw;
     is_finite = false;
   }
   unshared_ = plan().call().traffic;

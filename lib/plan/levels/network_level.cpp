@@ -193,12 +193,10 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
   bool all_go_on = true;
   try {
     co_await comparison.joined();
-  } catch (const DataError&) {
-    error = std::current_exception();
   } catch (const Error& failure) {
     error = std::current_exception();
-    all_go_on = failure.status() == Status::numeric;
-    call_.engine.tell_others(failure.status(), failure.what());  // That ends the sum.
+    all_go_on = is_about_data(failure);
+    if (!all_go_on) call_.engine.tell_others(failure.status(), failure.what());  // That ends the sum.
   }
   if (mine.is_speculative) schedule.remove_copy(bytes);
   const Snapshot& before = state_.lent != nullptr ? *state_.lent : own;

@@ -40,7 +40,7 @@ struct GossipRound {
 ///
 /// In a round come begin(), write_note(), then encode() and receive() for each message, and end(); read_notes() comes
 /// before the first receive(). Neighbours are numbered by their order in the round's Neighbourhood. One thread at a
-/// time.
+/// time. An override of begin(), read_notes() or neighbour_failed() first calls the function of its base class.
 class Mixer {
  public:
   static constexpr std::size_t kAhead = 4;
@@ -57,7 +57,11 @@ class Mixer {
   /// True: all out-neighbours get the same messages. False: encode() is called for each out-neighbour, after turn_to().
   [[nodiscard]] virtual bool same_for_all() const noexcept { return true; }
 
-  virtual void begin(const GossipRound& round) = 0;
+  virtual void begin(const GossipRound& round) {
+    round_ = &round;
+    applied_ = false;
+    failed_.assign(round.around.in.size(), 0);
+  }
   /// Adds the method's flags and weight to the note, which goes to all out-neighbours.
   virtual void write_note(Note& /*note*/) const {}
   /// The next encode() is for this out-neighbour.
@@ -67,11 +71,14 @@ class Mixer {
   virtual Bytes encode(std::size_t message, MutableBytes slot) = 0;
   /// The notes of all in-neighbours. `applied` is false if this rank's or an in-neighbour's model has NaN or Inf: then
   /// the round must leave the model as it is, but still update what the ranks know of each other.
-  virtual void read_notes(std::span<const Note> notes, bool applied) = 0;
+  virtual void read_notes(std::span<const Note> notes, bool applied) {
+    notes_.assign(notes.begin(), notes.end());
+    applied_ = applied;
+  }
   /// An in-neighbour has failed, and those of its messages that receive() has not had will not come. This rank's own
   /// values take the place of the missing ones, so that weights keep their sum. Called before read_notes() if not even
   /// the neighbour's note has come; read_notes() then gets a note of weight 0. Only for methods that survive failures.
-  virtual void neighbour_failed(std::size_t /*neighbour*/) {}
+  virtual void neighbour_failed(std::size_t neighbour) { failed_[neighbour] = 1; }
   /// Message number `message` of each in-neighbour; empty from one whose model has NaN or Inf, or that has failed.
   virtual void receive(std::size_t message, std::span<const Bytes> payloads) = 0;
   virtual void end() {}
@@ -97,6 +104,20 @@ class Mixer {
   /// The memory that outlives rounds and goes into `goss_tensor_save`: always the same spans.
   [[nodiscard]] virtual std::vector<std::span<float>> state() { return {}; }
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept { return 0; }
+
+ protected:
+  [[nodiscard]] const GossipRound& round() const noexcept { return *round_; }
+  /// Whether the round may change the model; false until the neighbours' notes are read.
+  [[nodiscard]] bool applied() const noexcept { return applied_; }
+  [[nodiscard]] bool has_failed(std::size_t neighbour) const noexcept { return failed_[neighbour] != 0; }
+  /// Whether an in-neighbour's model has NaN or Inf, so that this neighbour sends nothing in the round.
+  [[nodiscard]] bool is_silent(std::size_t j) const noexcept { return (notes_[j].flags & Note::nonfinite) != 0; }
+
+ private:
+  const GossipRound* round_ = nullptr;
+  bool applied_ = false;
+  std::vector<Note> notes_;
+  std::vector<char> failed_;
 };
 
 }  // namespace gossamer

@@ -20,9 +20,7 @@ class NotesOnly final : public Mixer {
   [[nodiscard]] std::size_t messages() const noexcept override { return 1; }
   [[nodiscard]] std::size_t capacity() const noexcept override { return capacity_; }
   [[nodiscard]] std::size_t ahead() const noexcept override { return 1; }
-  void begin(const GossipRound&) override {}
   Bytes encode(std::size_t, MutableBytes) override { return {}; }
-  void read_notes(std::span<const Note>, bool) override {}
   void receive(std::size_t, std::span<const Bytes>) override {}
 
  private:
@@ -111,6 +109,8 @@ Task Gossip::compare_rounds(Call& call) {
   std::erase_if(around.in, [&](const Edge& edge) { return team.engine->failed(edge.rank); });
   around.out = around.in;
   NotesOnly notes(mixer() != nullptr ? mixer()->capacity() : 0);
+  const GossipRound round{around, {}, {}};
+  notes.begin(round);
   MessageSlots slots(*team.engine, notes);
   const Note note{.method = fingerprint(), .round = static_cast<std::uint32_t>(plan_.progress().rounds)};
   co_await slots.exchange(call, around, notes, note);

@@ -24,40 +24,34 @@ class WeightedMean : public Mixer {
   }
   [[nodiscard]] std::size_t capacity() const noexcept final { return std::min(bytes_, kMessageBytes); }
 
-  void begin(const GossipRound& round) final {
-    around_ = &round.around;
-    values_ = {round.data.data, bytes_};
-    applied_ = false;
-    failed_.assign(round.around.in.size(), 0);
-  }
   Bytes encode(std::size_t message, MutableBytes) final { return values_of(message); }
   void read_notes(std::span<const Note> notes, bool applied) final {
-    applied_ = applied;
+    Mixer::read_notes(notes, applied);
     finite_ = true;
     if (!applied) return;
-    set_weights(*around_, notes);
-    for (std::size_t j = 0; j < failed_.size(); ++j) {
-      if (failed_[j] != 0) take_over_weight(j);
+    set_weights(round().around, notes);
+    for (std::size_t j = 0; j < notes.size(); ++j) {
+      if (has_failed(j)) take_over_weight(j);
     }
   }
   void neighbour_failed(std::size_t neighbour) final {
-    failed_[neighbour] = 1;
-    if (applied_) take_over_weight(neighbour);
+    Mixer::neighbour_failed(neighbour);
+    if (applied()) take_over_weight(neighbour);
   }
   void receive(std::size_t message, std::span<const Bytes> payloads) final {
-    if (!applied_) return;
+    if (!applied()) return;
     const MutableBytes values = values_of(message);
     for (std::size_t j = 0; j < payloads.size(); ++j) {
-      if (failed_[j] != 0 || payloads[j].size() == values.size()) continue;
-      fail(Status::corrupt, "a message of ", values.size(), " bytes arrived from rank ", around_->in[j].rank, " as ",
-           payloads[j].size());
+      if (has_failed(j) || payloads[j].size() == values.size()) continue;
+      fail(Status::corrupt, "a message of ", values.size(), " bytes arrived from rank ", round().around.in[j].rank,
+           " as ", payloads[j].size());
     }
     for (std::size_t at = 0; at < values.size(); at += kBlockBytes) {
       const std::size_t bytes = std::min(kBlockBytes, values.size() - at);
       const MutableBytes block = values.subspan(at, bytes);
       kernels::rescale(dtype_, block, self_weight_);
       for (std::size_t j = 0; j < payloads.size(); ++j) {
-        if (failed_[j] == 0) kernels::add_scaled(dtype_, block, payloads[j].subspan(at, bytes), weights_[j]);
+        if (!has_failed(j)) kernels::add_scaled(dtype_, block, payloads[j].subspan(at, bytes), weights_[j]);
       }
       finite_ = finite_ && kernels::all_finite(dtype_, block);
     }
@@ -79,16 +73,12 @@ class WeightedMean : public Mixer {
   }
   [[nodiscard]] MutableBytes values_of(std::size_t message) const noexcept {
     const std::size_t start = message * kMessageBytes;
-    return values_.subspan(start, std::min(kMessageBytes, bytes_ - start));
+    return {round().data.data + start, std::min(kMessageBytes, bytes_ - start)};
   }
 
   DType dtype_;
   std::size_t bytes_;
-  MutableBytes values_;  // this rank's model
-  const Neighbourhood* around_ = nullptr;
-  bool applied_ = false;
   bool finite_ = true;
-  std::vector<char> failed_;  // by in-neighbour
 };
 
 /// D-PSGD (Lian, Zhang, Zhang, Hsieh, Zhang, Liu, "Can decentralized algorithms outperform centralized algorithms?",

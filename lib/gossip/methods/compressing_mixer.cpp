@@ -58,9 +58,7 @@ std::size_t CompressingMixer::memory_bytes() const noexcept {
 }
 
 void CompressingMixer::begin(const GossipRound& round) {
-  round_ = &round;
-  applied_ = false;
-  failed_.assign(round.around.in.size(), 0);
+  Mixer::begin(round);
   prepare();
   if (round.finite) {
     compute_vector();
@@ -101,21 +99,11 @@ float CompressingMixer::scale_of(std::size_t message) {
   return std::isfinite(scale) ? scale : 0;
 }
 
-void CompressingMixer::read_notes(std::span<const Note> notes, bool applied) {
-  applied_ = applied;
-  nonfinite_.clear();
-  for (const Note& note : notes) nonfinite_.push_back((note.flags & Note::nonfinite) != 0 ? 1 : 0);
-}
-
-void CompressingMixer::neighbour_failed(std::size_t neighbour) {
-  failed_[neighbour] = 1;
-}
-
 void CompressingMixer::receive(std::size_t message, std::span<const Bytes> payloads) {
   for (std::size_t j = 0; j < payloads.size(); ++j) {
-    if (nonfinite_[j] != 0) continue;
-    const Edge& from = round_->around.in[j];
-    if (failed_[j] != 0) {
+    if (is_silent(j)) continue;
+    const Edge& from = round().around.in[j];
+    if (has_failed(j)) {
       missed(from, streams().own->first(message), streams().own->count(message));
       continue;
     }
@@ -123,7 +111,7 @@ void CompressingMixer::receive(std::size_t message, std::span<const Bytes> paylo
     const auto scale = reader.get<float>();
     if (!std::isfinite(scale)) fail(Status::corrupt, "rank ", from.rank, " scales what it says by ", scale);
     PayloadStream& stream = stream_from(from.rank);
-    if (message == 0) stream.expect(vector_, round_->context);
+    if (message == 0) stream.expect(vector_, round().context);
     stream.open(message, reader.take(reader.remaining()));
     received(from, DecodedChunk(stream, message, scale));
   }

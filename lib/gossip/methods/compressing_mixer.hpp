@@ -29,8 +29,6 @@ class CompressingMixer : public Mixer {
   [[nodiscard]] std::size_t capacity() const noexcept final;
   void begin(const GossipRound& round) final;
   Bytes encode(std::size_t message, MutableBytes slot) final;
-  void read_notes(std::span<const Note> notes, bool applied) override;
-  void neighbour_failed(std::size_t neighbour) override;
   void receive(std::size_t message, std::span<const Bytes> payloads) final;
   [[nodiscard]] std::vector<std::span<float>> state() final;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
@@ -70,12 +68,9 @@ class CompressingMixer : public Mixer {
   /// With scaled payloads, for each chunk v sent: ‖v‖², and what its receivers get of that, ‖αQ(v)‖².
   virtual void measured(double /*input*/, double /*kept*/) {}
 
-  [[nodiscard]] const GossipRound& round() const noexcept { return *round_; }
   /// This rank's model.
-  [[nodiscard]] std::span<float> model() const noexcept { return round_->data.floats(); }
+  [[nodiscard]] std::span<float> model() const noexcept { return round().data.floats(); }
   [[nodiscard]] std::span<float> vector() noexcept { return vector_; }
-  /// Whether the round may change the model; false until the neighbours' notes are read.
-  [[nodiscard]] bool applied() const noexcept { return applied_; }
   /// For constructors: `count` floats of the method's own, at first 0, that are saved with the tensor.
   std::span<float> allocate_saved(std::size_t count);
   /// In prepare(), with `Sends::payloads_or_values`: whether this round sends the vector uncompressed.
@@ -99,10 +94,6 @@ class CompressingMixer : public Mixer {
   std::vector<float> vector_;
   std::vector<float> decoded_;             // a chunk of vector_ as receivers decode it, with Sends::scaled_payloads
   std::vector<std::vector<float>> saved_;  // see allocate_saved()
-  const GossipRound* round_ = nullptr;
-  bool applied_ = false;
-  std::vector<char> nonfinite_;  // by in-neighbour: its model has NaN or Inf, so it sends nothing in this round
-  std::vector<char> failed_;     // by in-neighbour
 };
 
 }  // namespace gossamer

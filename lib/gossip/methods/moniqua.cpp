@@ -35,11 +35,6 @@ class Moniqua final : public Mixer {
   }
   [[nodiscard]] std::size_t capacity() const noexcept override { return bytes_of(std::min(kChunk, count_)); }
 
-  void begin(const GossipRound& round) override {
-    round_ = &round;
-    applied_ = false;
-    failed_.assign(round.around.in.size(), 0);
-  }
   Bytes encode(std::size_t message, MutableBytes slot) override {
     const std::span<const float> x = chunk_of(message);
     BitWriter writer(slot);
@@ -47,16 +42,14 @@ class Moniqua final : public Mixer {
     writer.finish();
     return slot.first(bytes_of(x.size()));
   }
-  void read_notes(std::span<const Note>, bool applied) override { applied_ = applied; }
-  void neighbour_failed(std::size_t neighbour) override { failed_[neighbour] = 1; }
   void receive(std::size_t message, std::span<const Bytes> payloads) override {
-    if (!applied_) return;
+    if (!applied()) return;
     const std::span<float> x = chunk_of(message);
     change_.assign(x.size(), 0.0);
     own_.resize(x.size());
     for (std::size_t i = 0; i < x.size(); ++i) own_[i] = decode(code_of(x[i]), static_cast<double>(x[i]));
     for (std::size_t j = 0; j < payloads.size(); ++j) {
-      if (failed_[j] == 0) add_difference(round_->around.in[j], payloads[j], x);
+      if (!has_failed(j)) add_difference(round().around.in[j], payloads[j], x);
     }
     for (std::size_t i = 0; i < x.size(); ++i) x[i] = static_cast<float>(static_cast<double>(x[i]) + change_[i]);
   }
@@ -67,7 +60,7 @@ class Moniqua final : public Mixer {
  private:
   [[nodiscard]] std::size_t bytes_of(std::size_t values) const noexcept { return (values * bits_ + 7) / 8; }
   [[nodiscard]] std::span<float> chunk_of(std::size_t message) const noexcept {
-    return round_->data.floats().subspan(message * kChunk, std::min(kChunk, count_ - message * kChunk));
+    return round().data.floats().subspan(message * kChunk, std::min(kChunk, count_ - message * kChunk));
   }
   [[nodiscard]] std::uint64_t code_of(float value) const noexcept {
     const double turns = static_cast<double>(value) / circle_;
@@ -101,9 +94,6 @@ class Moniqua final : public Mixer {
   std::size_t count_;
   std::vector<double> own_;     ///< x̂_i, of one message's values
   std::vector<double> change_;  ///< Σ_j w_ij (x̂_j − x̂_i), likewise
-  const GossipRound* round_ = nullptr;
-  bool applied_ = false;
-  std::vector<char> failed_;  ///< by in-neighbour
 };
 
 std::unique_ptr<Mixer> make_moniqua(const Options& options, const MixerSetup& setup) {

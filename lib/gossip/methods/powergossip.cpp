@@ -42,10 +42,10 @@ class PowerGossip final : public Mixer {
   [[nodiscard]] std::size_t capacity() const noexcept override { return factor_floats() * sizeof(float); }
 
   void begin(const GossipRound& round) override {
-    round_ = &round;
+    Mixer::begin(round);
     products_.set(round.data.floats().data());
   }
-  void turn_to(std::size_t neighbour) noexcept override { receiver_ = &link_to(round_->around.out[neighbour].rank); }
+  void turn_to(std::size_t neighbour) noexcept override { receiver_ = &link_to(round().around.out[neighbour].rank); }
   Bytes encode(std::size_t message, MutableBytes slot) override {
     Link& link = *receiver_;
     find_basis(link, static_cast<std::uint32_t>(message));
@@ -58,18 +58,13 @@ class PowerGossip final : public Mixer {
     std::ranges::copy(std::as_bytes(product), slot.begin());
     return slot.first(product.size_bytes());
   }
-  void read_notes(std::span<const Note> notes, bool applied) override {
-    applied_ = applied;
-    silent_.clear();
-    for (const Note& note : notes) silent_.push_back(!round_->finite || (note.flags & Note::nonfinite) != 0 ? 1 : 0);
-  }
   void receive(std::size_t, std::span<const Bytes> payloads) override {
     for (std::size_t j = 0; j < payloads.size(); ++j) {
-      if (silent_[j] != 0) continue;
-      const Edge& edge = round_->around.in[j];
+      if (!round().finite || is_silent(j)) continue;  // One of the two ranks has sent nothing.
+      const Edge& edge = round().around.in[j];
       Link& link = link_to(edge.rank);
       find_difference(link, payloads[j]);
-      if (applied_) approach(link, static_cast<float>(edge.weight));
+      if (applied()) approach(link, static_cast<float>(edge.weight));
       link.change_sides();
     }
   }
@@ -114,7 +109,7 @@ class PowerGossip final : public Mixer {
     const std::span<float> basis = std::span(link.basis).first(length * sizes_.rank);
     std::ranges::copy(std::span(link.memory).first(basis.size()), basis.begin());
     const int ends[] = {std::min(me_, link.neighbour), std::max(me_, link.neighbour)};
-    RandomStream shared = round_->context.shared;
+    RandomStream shared = round().context.shared;
     shared.seed = fnv1a(reinterpret_cast<const char*>(ends), sizeof ends, shared.seed);
     RandomVectors random(shared, iteration);
     orthonormalise(basis, length, random);
@@ -140,7 +135,7 @@ class PowerGossip final : public Mixer {
     const float scale = lower(link) ? -weight : weight;
     const skinny::Factor left = products_.left(link.left() ? link.basis : link.memory);
     const skinny::Factor right = products_.right(link.left() ? link.memory : link.basis);
-    const std::span<float> model = round_->data.floats();
+    const std::span<float> model = round().data.floats();
     std::array<float, 4096> block;
     for (std::size_t at = 0; at < model.size(); at += block.size()) {
       const std::span<float> projection = std::span(block).first(std::min(block.size(), model.size() - at));
@@ -154,9 +149,6 @@ class PowerGossip final : public Mixer {
   ThinProducts products_;
   std::vector<Link> links_;
   Link* receiver_ = nullptr;
-  const GossipRound* round_ = nullptr;
-  bool applied_ = false;
-  std::vector<char> silent_;  // by in-neighbour: its model or this rank's has NaN or Inf, so one of them sends nothing
 };
 
 /// Where factors would be no shorter than the matrix, models are averaged uncompressed.

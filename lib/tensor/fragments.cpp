@@ -81,12 +81,13 @@ CommonModel::Part Fragments::part_of(std::vector<float>& memory, const Fragment&
           fragment.range.offset};
 }
 
-Task Fragments::run(Call& call, std::byte* data) {
+Task Fragments::run(Call& call, std::byte* data, MixStep step) {
   const GossipChoice& choice = plan_.team().gossip;
-  const std::uint64_t number = plan_.progress().mixes - 1;
   co_await apply(call, data);
-  if (choice.exchanges(number)) {
-    const std::optional<std::uint64_t> due = choice.fragment_of(number);
+  if (step.flushes) {
+    co_await exchange_now(call, data, fragments_, Step::flush);
+  } else if (choice.exchanges(step.number)) {
+    const std::optional<std::uint64_t> due = choice.fragment_of(step.number);
     if (!due || !common_.is_known()) {
       co_await exchange_now(call, data, fragments_, Step::outer);
     } else if (choice.late == 0) {
@@ -96,11 +97,6 @@ Task Fragments::run(Call& call, std::byte* data) {
     }
   }
   plan_.expect_usable();
-}
-
-Task Fragments::flush(Call& call, std::byte* data) {
-  co_await apply(call, data);
-  co_await exchange_now(call, data, fragments_, Step::flush);
 }
 
 // ---- An exchange ---------------------------------------------------------------------------------------------------

@@ -29,8 +29,7 @@ class Fragments final : public ModelExchange {
   static std::string name_of(const std::string& model, std::size_t fragment);
 
   /// Does what is due in the call of goss_mix that the tensor has just counted.
-  Task run(Call& call, std::byte* data) override;
-  Task flush(Call& call, std::byte* data) override;
+  Task run(Call& call, std::byte* data, MixStep step) override;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
   /// and not during a call. Due before state(), add_residual() and the destructor.

@@ -88,8 +88,7 @@ Task Gossip::mix(Call& call, std::byte* data, MixStep step) {
     call.tag = mixer() != nullptr ? next_round_tag() : plan_.next_tag();
     if (step.flushes) plan_.mark_flush();
   }
-  Task exchange = step.flushes ? exchange_->flush(call, data) : exchange_->run(call, data);
-  co_await exchange;
+  co_await exchange_->run(call, data, step);
   if (!common_) co_return;
   const Stopwatch watch(call.time.reduce);
   const Shape& shape = plan_.shape();

@@ -19,10 +19,8 @@ class ModelExchange {
  public:
   virtual ~ModelExchange() = default;
   /// One round: replaces the model `data`, in the tensor's own type, by the method's mix of this model and those of
-  /// other ranks.
-  virtual Task run(Call& call, std::byte* data) = 0;
-  /// The round of goss_mix_flush(), which differs only where the exchange takes outer steps itself.
-  virtual Task flush(Call& call, std::byte* data) { return run(call, data); }
+  /// other ranks. A flush differs only where the exchange takes outer steps itself.
+  virtual Task run(Call& call, std::byte* data, MixStep step) = 0;
   /// Null if rounds are all-reduces.
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
   /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.

@@ -23,7 +23,7 @@ HostExchange::HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t
       before_(plan.host_mixing()->mixing_part() < 1 ? share_.size() : 0),
       records_(board_->group().ranks.size * sizeof(CallHeader)) {}
 
-Task HostExchange::run(Call& call, std::byte* data) {
+Task HostExchange::run(Call& call, std::byte* data, MixStep /*step*/) {
   std::optional<Culprit> culprit;
   co_await sum_.prepare(call, data);
   co_await agree(call, data, culprit);

@@ -15,7 +15,7 @@ class HostExchange final : public ModelExchange {
   /// See NeighbourExchange.
   HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint);
 
-  Task run(Call& call, std::byte* data) override;
+  Task run(Call& call, std::byte* data, MixStep step) override;
   [[nodiscard]] Mixer* mixer() const noexcept override { return exchange_.mixer(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 

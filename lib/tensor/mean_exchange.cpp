@@ -42,9 +42,10 @@ std::size_t MeanOfChanges::memory_bytes() const noexcept {
   return common_.memory_bytes() + changes_.size() + (isotropic_ ? isotropic_->memory_bytes() : 0);
 }
 
-Task MeanOfChanges::exchange(Call& call, std::byte* data, CommonModel::Step step) {
+Task MeanOfChanges::run(Call& call, std::byte* data, MixStep step) {
+  const auto kind = step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer;
   const MutableBytes model(data, changes_.size());
-  Task work = common_.is_known() ? move(call, model, Op::mean_of_changes, step) : begin(call, model);
+  Task work = common_.is_known() ? move(call, model, Op::mean_of_changes, kind) : begin(call, model);
   co_await work;
   const Stopwatch watch(call.time.decode);
   common_.get({plan_.shape().dtype, model});
@@ -105,7 +106,7 @@ GroupMean::Group& GroupMean::in_round(std::uint64_t round) {
   return found;
 }
 
-Task GroupMean::run(Call& call, std::byte* data) {
+Task GroupMean::run(Call& call, std::byte* data, MixStep /*step*/) {
   const Team& team = plan_.team();
   const Shape& shape = plan_.shape();
   const std::uint64_t round = plan_.progress().rounds++;

@@ -17,7 +17,7 @@ namespace gossamer {
 class MeanOfAllRanks final : public ModelExchange {
  public:
   explicit MeanOfAllRanks(Plan& plan) noexcept : plan_(plan) {}
-  Task run(Call& /*call*/, std::byte* data) override { return plan_.reduce(data, Op::mean); }
+  Task run(Call& /*call*/, std::byte* data, MixStep /*step*/) override { return plan_.reduce(data, Op::mean); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 0; }
 
  private:
@@ -30,14 +30,12 @@ class MeanOfAllRanks final : public ModelExchange {
 class MeanOfChanges final : public ModelExchange {
  public:
   MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule);
-  Task run(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::outer); }
-  Task flush(Call& call, std::byte* data) override { return exchange(call, data, CommonModel::Step::flush); }
+  Task run(Call& call, std::byte* data, MixStep step) override;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   [[nodiscard]] std::vector<std::span<float>> state() override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:
-  Task exchange(Call& call, std::byte* data, CommonModel::Step step);
   Task begin(Call& call, Bytes model);
   Task move(Call& call, Bytes model, Op op, CommonModel::Step step);
 
@@ -53,7 +51,7 @@ class MeanOfChanges final : public ModelExchange {
 class GroupMean final : public ModelExchange {
  public:
   explicit GroupMean(Plan& plan);
-  Task run(Call& call, std::byte* data) override;
+  Task run(Call& call, std::byte* data, MixStep step) override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:

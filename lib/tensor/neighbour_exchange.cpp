@@ -39,7 +39,7 @@ Neighbourhood NeighbourExchange::neighbours(std::uint64_t round) {
   });
 }
 
-Task NeighbourExchange::run(Call& call, std::byte* data) {
+Task NeighbourExchange::run(Call& call, std::byte* data, MixStep /*step*/) {
   std::optional<Culprit> culprit;
   if (plan_.refused() != Status::ok) culprit = {plan_.team().rank, plan_.refused()};
   return run(call, data, culprit);

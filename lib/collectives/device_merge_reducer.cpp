@@ -34,11 +34,6 @@ class DeviceMergeReducer : public MergeReducer {
   /// Gives the stream its work. The payload is of a finite sum.
   virtual void place_sum(Chunk chunk, Bytes payload) = 0;
 
-  [[nodiscard]] cuda::Values values_of(Chunk chunk) const noexcept {
-    float* const residual = operands_.residual == nullptr ? nullptr : operands_.residual + chunk.offset;
-    return {reinterpret_cast<float*>(operands_.data) + chunk.offset, residual, chunk.count};
-  }
-
   const cuda::Kernels& kernels_;
   DeviceStream stream_;
 
@@ -67,7 +62,7 @@ class LargestReducer final : public DeviceMergeReducer {
     if (!std::all_of(sums, sums + entries, is_finite)) finite_ = false;
 
     cuda::Scatter work;
-    work.values = values_of(chunk);
+    work.values = device_values(operands_, chunk);
     work.back = 1 / operands_.input_scale;
     work.indices = reinterpret_cast<std::uint32_t*>(on_device_.data());
     work.sums = reinterpret_cast<float*>(on_device_.data()) + longest_;
@@ -121,7 +116,7 @@ class DigitReducer final : public DeviceMergeReducer {
     body.put_bytes(sum.units);
 
     cuda::PlacePlanes work;
-    work.values = values_of(chunk);
+    work.values = device_values(operands_, chunk);
     work.back = 1 / operands_.input_scale;
     work.planes = reinterpret_cast<const std::uint64_t*>(on_device_.data());
     work.width = planes.width();

@@ -67,11 +67,9 @@ class DeviceReducer final : public Reducer {
       replace(chunk, to_device(payload, chunk.count));
     }
   }
-  void settle() override {}
   [[nodiscard]] bool finite() const noexcept override {
     return finite_ && (result_not_finite() == 0 || !operands_.check_finite);
   }
-  void next_slab() noexcept override {}
   [[nodiscard]] Signal* under_way() noexcept override { return blocks_ ? nullptr : &work_.ended(); }
   void abandon() noexcept override { work_.synchronise(); }
 
@@ -85,12 +83,8 @@ class DeviceReducer final : public Reducer {
   [[nodiscard]] std::uint32_t& result_not_finite() const noexcept {
     return reinterpret_cast<std::uint32_t*>(flags_.bytes().data())[1];
   }
-  [[nodiscard]] cuda::Values values_of(Chunk chunk) const noexcept {
-    float* const residual = operands_.residual == nullptr ? nullptr : operands_.residual + chunk.offset;
-    return {reinterpret_cast<float*>(operands_.data) + chunk.offset, residual, chunk.count};
-  }
   [[nodiscard]] cuda::Hop hop_of(Chunk chunk, bool fresh) const noexcept {
-    return {.values = values_of(chunk), .fresh = fresh, .scale = operands_.input_scale};
+    return {.values = device_values(operands_, chunk), .fresh = fresh, .scale = operands_.input_scale};
   }
 
   /// Copies a payload to the device and returns where its body is there.
@@ -137,12 +131,12 @@ class DeviceReducer final : public Reducer {
     if (chunk.count == 0) return;
     auto* const first = reinterpret_cast<float*>(const_cast<std::byte*>(payload.data()));
     *first = std::numeric_limits<float>::quiet_NaN();
-    stream_.copy(values_of(chunk).data, first, sizeof *first);
+    stream_.copy(device_values(operands_, chunk).data, first, sizeof *first);
     expect_end();
   }
   /// Replaces the chunk's values by those of a payload on the device.
   void replace(Chunk chunk, const std::byte* payload) {
-    const cuda::Place place{values_of(chunk), payload, 1 / operands_.input_scale};
+    const cuda::Place place{device_values(operands_, chunk), payload, 1 / operands_.input_scale};
     stream_.run([&](cuda::Stream stream) { return kernels_.place(stream, format_, place, &result_not_finite()); });
     expect_end();
   }

@@ -18,6 +18,11 @@ struct DeviceWork {
   BusyClock& clock;
 };
 
+inline cuda::Values device_values(const Operands& operands, Chunk chunk) noexcept {
+  float* const residual = operands.residual == nullptr ? nullptr : operands.residual + chunk.offset;
+  return {reinterpret_cast<float*>(operands.data) + chunk.offset, residual, chunk.count};
+}
+
 // Reducers whose operands' `data` and `residual` are in device memory. Their payloads, results and residuals have the
 // bits that the codec gives on the processor. Slots should be pinned.
 

@@ -17,8 +17,6 @@ class OperandsReducer : public Reducer {
     next_slab();
   }
   [[nodiscard]] bool finite() const noexcept override { return finite_; }
-  void settle() override {}
-  void next_slab() noexcept override {}
 
  protected:
   [[nodiscard]] Chunk in_memory(Chunk chunk) const noexcept {

@@ -82,11 +82,11 @@ class Reducer {
   /// Puts a finished chunk from another rank into the tensor.
   virtual void place(Chunk chunk, Bytes payload) = 0;
   /// Called when all chunks of the slab have been placed.
-  virtual void settle() = 0;
+  virtual void settle() {}
   /// False if a chunk finished in this call was not finite.
   [[nodiscard]] virtual bool finite() const noexcept = 0;
   /// Begins the next slab: forgets the partial sums of the last one.
-  virtual void next_slab() noexcept = 0;
+  virtual void next_slab() noexcept {}
 
   // ---- For reducers that work on a device: on the processor, all work has ended when a function returns -------------
 

@@ -31,10 +31,6 @@ void WeightedBucket::lay_out(std::span<const ListedTensor> list) {
     count_ += each.count();
   }
   if (count_ * size_of(dtype_) > memory_.bytes().size()) memory_.resize(count_ * size_of(dtype_));
-  for (const ListedTensor& each : list) {
-    const bool needs_floats = each.is_small() && each.dtype() != dtype_ && dtype_ == DType::float64;
-    if (needs_floats && each.count() > floats_.size()) floats_.resize(each.count());
-  }
 }
 
 void WeightedBucket::pack(std::span<const ListedTensor> list, double weight) {
@@ -49,13 +45,7 @@ void WeightedBucket::pack(std::span<const ListedTensor> list, double weight) {
       kernels::sum(dtype_, summand, weight, part, nullptr);
       return;
     }
-    if (dtype_ == DType::float32) {
-      convert_values(each.dtype(), each.values(), dtype_, part);
-    } else {
-      const std::span floats = std::span(floats_).first(each.count());
-      stage_in(each.dtype(), each.values(), floats);
-      stage_out(dtype_, floats, part);
-    }
+    convert_values(each.dtype(), each.values(), dtype_, part);
     if (weight != 1) kernels::rescale(dtype_, part, weight);
   });
 }
@@ -66,11 +56,7 @@ bool WeightedBucket::divide(double total) noexcept {
 
 void WeightedBucket::unpack(std::span<const ListedTensor> list) const {
   for_small_tensors(list, dtype_, values(), [&](const ListedTensor& each, MutableBytes part) {
-    if (each.dtype() == dtype_ || dtype_ == DType::float32)
-      return convert_values(dtype_, part, each.dtype(), each.values());
-    const std::span floats = std::span(floats_).first(each.count());
-    stage_in(dtype_, part, floats);
-    stage_out(each.dtype(), floats, each.values());
+    convert_values(dtype_, part, each.dtype(), each.values());
   });
 }
 

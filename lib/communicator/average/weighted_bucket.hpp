@@ -27,7 +27,6 @@ class WeightedBucket {
   DType dtype_ = DType::float32;
   std::size_t count_ = 0;
   Buffer memory_{0};
-  mutable std::vector<float> floats_;  // Narrower types pass through these floats on their way to and from float64.
 };
 
 }  // namespace gossamer

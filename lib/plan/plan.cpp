@@ -153,7 +153,7 @@ Task Plan::sum_with_carried(std::byte* data, Op op) {
   try {
     co_await sum(data, op);
   } catch (...) {
-    state_.carried.take_back();
+    state_.carried.take_back(data);
     throw;
   }
   state_.carried.clear();

@@ -50,14 +50,14 @@ void CarriedResidual::add(std::size_t count, std::size_t offset, Bytes floats) {
 }
 
 void CarriedResidual::give(const Shape& shape, std::byte* data) {
-  data_ = {view_.open(data, shape.bytes(), {}, HostView::Order::by_stream), shape.bytes()};
-  before_.assign(data_.begin(), data_.end());
-  add_to(shape.dtype, data_, values_);
+  const MutableBytes values(view_.open(data, shape.bytes(), {}, HostView::Order::by_stream), shape.bytes());
+  before_.assign(values.begin(), values.end());
+  add_to(shape.dtype, values, values_);
   view_.write_back();
 }
 
-void CarriedResidual::take_back() {
-  std::ranges::copy(before_, data_.begin());
+void CarriedResidual::take_back(std::byte* data) {
+  std::ranges::copy(before_, view_.open(data, before_.size(), {}, HostView::Order::by_stream));
   view_.write_back();
 }
 

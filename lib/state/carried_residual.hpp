@@ -39,13 +39,12 @@ class CarriedResidual {
   /// Adds the residual to the data of a call, in any memory. The data stay as they were elsewhere, for take_back().
   void give(const Shape& shape, std::byte* data);
   /// After a call that has failed.
-  void take_back();
+  void take_back(std::byte* data);
 
  private:
   std::vector<float> values_;
   HostView view_;
-  MutableBytes data_;              // of the call under way, in host memory
-  std::vector<std::byte> before_;  // what they were
+  std::vector<std::byte> before_;  // The call under way has had these data.
 };
 
 /// out += the floats in `in`, which need not be aligned.

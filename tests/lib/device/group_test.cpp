@@ -247,6 +247,24 @@ TEST_CASE("sums that are not finite are refused on all ranks, and change nothing
   }
 }
 
+TEST_CASE("a refused sum leaves no carried residual in the data") {
+  constexpr std::size_t kCount = 1024;
+  for (const std::string& inside : kInside) {
+    const Job job{4, 2, inside};
+    run_job(job, [&](int rank, goss_comm* comm) {
+      const TensorHandle tensor = make_tensor(comm, "w", {kCount}, "int8");
+      const std::vector<float> residual(kCount, 1);  // Half of these values lie outside of the rank's share.
+      ok(goss_tensor_set_residual(tensor.get(), residual.data()), "goss_tensor_set_residual");
+      std::vector<float> values = normal_values(7, rank, 0, kCount);
+      if (rank == 1) values[5] = std::numeric_limits<float>::quiet_NaN();
+      Array<float> data(values, job.on_gpus());
+      fails(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), GOSS_ERR_NUMERIC, {"NaN"}, "NaN");
+      if (rank != 1) expect(data.values() == values, "refused data have changed under ", inside);
+      expect(residual_of(tensor.get(), kCount) == residual, "a refused call has changed the residual");
+    });
+  }
+}
+
 TEST_CASE("NCCL sums device memory in all-reduces; what else a tensor can do is told") {
   constexpr std::size_t kCount = 1024;
   run_job({4, 2}, [&](int rank, goss_comm* comm) {

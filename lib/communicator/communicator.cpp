@@ -43,9 +43,15 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) {
-    tensors[i]->plan().state().take_memory(slots[i]->tensor->plan().state());
-    Checkpoint(*tensors[i]).restore(carried[i].state);
+  try {
+    for (std::size_t i = 0; i < slots.size(); ++i) {
+      tensors[i]->plan().state().take_memory(slots[i]->tensor->plan().state());
+      Checkpoint(*tensors[i]).restore(carried[i].state);
+    }
+  } catch (...) {
+    for (std::size_t i = 0; i < slots.size(); ++i)
+      slots[i]->tensor->plan().state().take_memory(tensors[i]->plan().state());
+    throw;
   }
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
@@ -93,6 +99,8 @@ void Communicator::destroy_tensor(TensorSlot& slot) {
   slot.job.task = Task();
   slot.tensor->end_gossip();
   registrar_->free_name(slot.tensor->name());
+  // Failed calls of other tensors must end first, since they abort the work of NCCL for which freeing would wait.
+  if (team_->engine->fatal_failure()) team_->engine->progress();
   dispose(tensors_.remove(slot));
 }
 

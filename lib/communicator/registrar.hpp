@@ -24,7 +24,7 @@ struct UnregisteredKind {
 /// may call the member functions.
 class Registrar {
  public:
-  /// Collective. The team must outlive this object, and must have disconnected when this object is destroyed.
+  /// Collective. The team must outlive this object.
   explicit Registrar(const Team& team);
 
   /// Throws `argument` if the name is empty or in use. make_tensors() takes the names that have not been taken yet,

@@ -175,7 +175,7 @@ void Nccl::broadcast_from_last(const void* own, const Values& values) {
 }
 
 /// In a thread of its own: before NCCL frees memory CUDA may wait for all streams, among them those that wait for the
-/// calling thread.
+/// calling thread. Only if no thread can start, the calling thread takes that risk.
 void Nccl::abort() noexcept {
   if (comm_ == nullptr || std::exchange(is_aborted_, true)) return;
   const auto end_work = [this] {

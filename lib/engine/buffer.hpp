@@ -35,7 +35,7 @@ class Buffer {
 };
 
 /// Borrows a block from a MessageMemory. The buffer may be dropped as soon as its transfers have ended or are
-/// abandoned.
+/// abandoned. So a class declares its buffers before their Flights.
 class MessageBuffer {
  public:
   MessageBuffer() = default;

@@ -70,7 +70,8 @@ class TolerantWait : public Wait {
 };
 
 /// Sends or receives one message at a time. Must not move; to be destroyed by the driving thread, or with no transfer
-/// under way. Messages lie in blocks of Engine::memory(), unless they are `of_program`.
+/// under way. Messages lie in blocks of Engine::memory(), unless they are `of_program` or their failure halts
+/// the endpoint.
 class Flight {
  public:
   /// `of_program`: messages may lie in any memory that stays until the job is done, as the program's arrays do.

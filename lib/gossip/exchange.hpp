@@ -36,10 +36,10 @@ class MessageSlots {
  private:
   /// What one message of a round takes.
   struct Slot {
-    std::deque<Flight> receives;        ///< one for each in-neighbour
     std::deque<MessageBuffer> arrived;  ///< one for each in-neighbour
-    std::deque<Flight> sends;           ///< one for each out-neighbour
     std::deque<MessageBuffer> own;      ///< one; if Mixer::same_for_all() is false, one for each out-neighbour
+    std::deque<Flight> receives;        ///< one for each in-neighbour
+    std::deque<Flight> sends;           ///< one for each out-neighbour
   };
   class Round;
 

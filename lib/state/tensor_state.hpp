@@ -48,10 +48,13 @@ struct TensorState {
     if (error_feedback && !is_carried) residual.resize(shape.count());
   }
   /// Takes the residual's memory from the last team's state, since new pages take longer than a copy into old pages.
-  /// The caller restores the values.
+  /// The caller restores the values. `before` can take the memory back by this function.
   void take_memory(TensorState& before) {
     if (awaited_floats == 0) return;
-    if (before.residual.size() == awaited_floats) residual.swap(before.residual);
+    if (before.residual.size() == awaited_floats) {
+      residual.swap(before.residual);
+      before.awaited_floats = awaited_floats;
+    }
     residual.resize(std::exchange(awaited_floats, 0));
   }
 

@@ -219,6 +219,7 @@ Task Fragments::exchange_late(const Fragment& fragment) {
     if (!is_about_data(error)) engine.tell_others(error.status(), error.what());
   } catch (...) {
     failure_ = std::current_exception();
+    engine.tell_others(Status::memory, "out of memory");
   }
   engine.release();
 }

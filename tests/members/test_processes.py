@@ -168,7 +168,8 @@ class Deaths(unittest.TestCase):
 class Newcomers(unittest.TestCase):
     def test_a_newcomer_follows_with_the_bits_of_the_members(self):
         models = "int8 granularity=model", "topk:ratio=0.05 granularity=model"
-        for codec in "identity", "int8", "powersgd", "topk:ratio=0.05", *models:
+        chunked = "topk:ratio=0.05,reduce=allgather", "oktopk", "int4 topology=complete"
+        for codec in "identity", "int8", "powersgd", "topk:ratio=0.05", *models, *chunked:
             with self.subTest(codec), Fleet(f"codec={codec} log=info", weights=LARGE, mode="parts") as fleet:
                 members = fleet.found(3)
                 newcomer = fleet.start()

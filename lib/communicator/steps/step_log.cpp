@@ -61,7 +61,8 @@ auto fields(SentChunk& chunk) {
 }
 
 /// Appends the chunks to their transcripts, in the order in which the members have decoded overlapping chunks. A sum
-/// that was undone and made again has sent its chunks twice, and the later chunks count.
+/// that was undone and made again has sent its chunks twice, and the later chunks count. If their borders have
+/// moved, the result's checksum fails.
 void complete_transcripts(std::vector<CallResult>& results, std::span<const Blob> chunks) {
   std::map<std::string, std::map<std::pair<std::uint64_t, std::uint64_t>, Blob>> pieces;
   for (const Blob& bytes : chunks) {
@@ -233,6 +234,11 @@ void StepLog::collect(TensorSlot& slot, ProgramStream* stream) {
 void StepLog::forget(const TensorSlot& slot) {
   if (Posted* const call = exchange_on(slot)) {
     for_tensors_of(*call, [this](Posted& each) { finish(each, nullptr); });
+    // The call of any tensor of a bucket may be writing the first tensor's transcript.
+    const auto& bucket = slot.tensor->role().bucket;
+    for (Posted& other : calls_) {
+      if (bucket && other.wanted.slot.tensor->role().bucket == bucket) finish(other, nullptr);
+    }
     if (call->average)
       std::erase_if(call->average->list.entries, [&](const auto& entry) { return entry.slot == &slot; });
   }
@@ -241,12 +247,16 @@ void StepLog::forget(const TensorSlot& slot) {
   calls_.remove_if([&](const Posted& call) { return &call.wanted.slot == &slot; });
 }
 
-void StepLog::cancel() {
+void StepLog::cancel() noexcept {
   for (Posted& call : calls_) {
     if (!call.is_running) continue;
     const Team& team = call.wanted.slot.comm->team();
-    team.engine->abort({team.rank, Status::peer, sentence("rank ", team.rank, " has destroyed its communicator")});
-    finish(call, nullptr);
+    try {
+      team.engine->abort({team.rank, Status::peer, sentence("rank ", team.rank, " has destroyed its communicator")});
+      finish(call, nullptr);
+    } catch (const std::exception&) {
+      // There is no memory for the words of the error.
+    }
   }
 }
 

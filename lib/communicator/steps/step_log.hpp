@@ -32,7 +32,7 @@ class StepLog {
   /// Forgets a tensor that is being destroyed.
   void forget(const TensorSlot& slot);
   /// Ends the calls that are under way, since they refer to this log. Their team fails.
-  void cancel();
+  void cancel() noexcept;
   /// Counts the calls so far that need other ranks.
   [[nodiscard]] std::size_t exchanges() const noexcept { return exchanges_; }
   /// Throws `argument` if the program has not waited for a call.

@@ -100,7 +100,6 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Be
 
 Steps::~Steps() {
   try {
-    step_log_.cancel();
     if (!peer_) return;
     peer_->with([this](Peer& peer) {
       if (peer.is_member()) attendance_->finish(peer.group());
@@ -109,6 +108,7 @@ Steps::~Steps() {
   } catch (const std::exception&) {
     // The thread of the peer has failed, so the program has not finished.
   }
+  step_log_.cancel();
 }
 
 void Steps::found(Bootstrap& founders) {

@@ -4,8 +4,10 @@
 #include <sys/socket.h>
 
 #include <filesystem>
+#include <latch>
 
 #include "lib/api/guard.hpp"
+#include "lib/communicator/steps/newcomer.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
 #include "tests/support/members.hpp"
 #include "tests/support/warnings.hpp"
@@ -68,6 +70,40 @@ TEST_CASE("while members leave, the others have the same bits, and keep what the
     }
     CHECK(std::abs(std::ranges::max(balance, {}, [](double each) { return std::abs(each); })) < 1e-3);
   }
+}
+
+TEST_CASE("a member may leave while its call is under way") {
+  const std::string config = shrinking("codec=int8 node=off");
+  ThreadGroup group(2);
+  std::latch has_left(1);
+  run_ranks(2, [&](int rank) {
+    CommHandle comm = make_comm(group, rank, config);
+    goss_tensor* const tensor = make_tensor(comm.get(), "w", {kCount}, "").release();  // It ends with the communicator.
+    std::vector<float> data(kCount, 1);
+    begin(comm.get());
+    if (rank == 1) {
+      goss_request* request = nullptr;
+      ok(goss_iallreduce(tensor, data.data(), GOSS_SUM, &request), "goss_iallreduce");
+      comm.reset();
+      return has_left.count_down();
+    }
+    has_left.wait();
+    ok(goss_allreduce(tensor, data.data(), GOSS_SUM), "goss_allreduce");
+    ok(goss_step_end(comm.get()), "goss_step_end");
+    expect(goss_comm_size(comm.get()) == 1 && std::abs(data[0] - 1) < 0.01, "a sum of ", data[0]);
+  });
+}
+
+TEST_CASE("a change of the team that fails leaves the residuals where a checkpoint finds them") {
+  ThreadGroup alone(1);
+  const CommHandle comm = make_comm(alone, 0, "transport=inproc codec=int8");
+  const std::array tensors = {make_tensor(comm.get(), "a", {kCount}, ""), make_tensor(comm.get(), "b", {kCount}, "")};
+  for (const TensorHandle& each : tensors) ok(goss_tensor_set_residual(each.get(), gradient_of(0).data()), "set");
+  const std::array before = {save(tensors[0].get()), save(tensors[1].get())};
+  const CarriedTensor first{slot_of(tensors[0].get()).tensor->plan().registered_codec(), {before[0], "a"}};
+  Communicator& inner = *comm->communicator;
+  CHECK_THROWS_AS(inner.change_team(team_of_one(inner.team().config, nullptr), std::array{first, first}), Error);
+  CHECK(std::array{save(tensors[0].get()), save(tensors[1].get())} == before);
 }
 
 TEST_CASE("push-sum weights add up to the number of members that are left") {

@@ -19,6 +19,8 @@ HOSTS = 8
 WEIGHTS = 10**6
 BYTES_PER_SECOND = 100e6 / 8
 ROUND_TRIP_SECONDS = 0.01
+SLEEP_SECONDS = 0.05
+PATIENCE_SECONDS = 0.1
 EVENTS = ["kill", "stop", "return", "cut", "kill", "split", "newcomer"]
 
 
@@ -75,6 +77,30 @@ class Churn:
         self.fleet.works(list(self.on.values()))
 
 
+def report_causes(fleet, events, steps, usual):
+    """Divides the lost time by the kinds of steps. A sum that lacks a member's data must be made again, and that cannot
+    begin before the kill, or before the patience with a silent member has run out."""
+    followed = {each.step for process in fleet.processes for each in process.begun if each.rank < 0}
+    failures = [(when, kind) for when, kind in events if kind not in ("return", "newcomer")]
+    causes = Counter()
+    count = HOSTS
+    for ended, seconds in steps:
+        lost = seconds - usual[ended.count]
+        if ended.count < count:
+            when, kind = max((each for each in failures if each[0] < ended.time), default=failures[0])
+            known = when + (0 if kind == "kill" else PATIENCE_SECONDS)
+            spoiled = max(0, known - (ended.time - seconds + SLEEP_SECONDS))
+            causes["spoiled sums and patience"] += spoiled
+            causes["votes and new teams after failures"] += lost - spoiled
+        elif ended.count > count:
+            causes["steps in which newcomers enter"] += lost
+        else:
+            causes["steps that newcomers follow" if ended.step in followed else "scatter of all other steps"] += lost
+        count = ended.count
+    for cause, lost in causes.most_common():
+        print(f"  {100 * lost / sum(seconds for _, seconds in steps):.1f} % lost by {cause}")
+
+
 def report(fleet, events, second):
     """A step could have taken as long as steps of so many members usually do."""
     events = [(when / second, kind) for when, kind in events]
@@ -93,6 +119,7 @@ def report(fleet, events, second):
     print(f"{len(ends)} steps: no hang, no differing bit, no batch twice; one of all takes {usual[HOSTS]:.3f} s")
     share = 1 - lost(times[0], times[-1]) / (times[-1] - times[0])
     print(f"{100 * share:.1f} % of the steps that the members could have made")
+    report_causes(fleet, events, steps, usual)
     for kind in dict.fromkeys(EVENTS):
         seconds = [lost(when, when + 4) for when, each in events if each == kind]
         print(f"{kind}: costs {statistics.median(seconds):.2f} s (median)")
@@ -142,14 +169,14 @@ def main():
     if not options.minutes >= 0.5:
         parser.error(f"--minutes is {options.minutes}: it takes 0.5 for every kind of event to happen")
     links = f"{100 / second:.3f}mbit --rtt {ROUND_TRIP_SECONDS * second}s --queue {50 * second}ms"
-    config = f"codec=int8 patience={0.1 * second} log=info"
+    config = f"codec=int8 patience={PATIENCE_SECONDS * second} log=info"
     with Lab(HOSTS, *links.split()) as lab:
-        with Fleet(config, lab, weights=WEIGHTS, sleep=0.05 * second) as fleet:
+        with Fleet(config, lab, weights=WEIGHTS, sleep=SLEEP_SECONDS * second) as fleet:
             churn = Churn(fleet, options.seed, second)
             churn.run(60 * options.minutes)
         report(fleet, churn.events, second)
         if options.floor:
-            with Fleet(config, lab, weights=WEIGHTS, sleep=0.05 * second) as fleet:
+            with Fleet(config, lab, weights=WEIGHTS, sleep=SLEEP_SECONDS * second) as fleet:
                 report_plain_transfer(fleet, second)
 
 

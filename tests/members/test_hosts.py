@@ -221,6 +221,22 @@ class FarHosts(unittest.TestCase):
                 fleet.found(2)
                 fleet.until(lambda: len(far.connections(0)) >= 16 + 2, "no further connections come")
 
+    def test_a_newcomer_may_compute_for_longer_than_the_timeout_while_its_team_is_built(self):
+        with Lab(2, "100mbit", "--rtt", "20ms", name="far") as far, Fleet("timeout=3 log=info", far, sleep=3.5) as fleet:
+            fleet.founders = 1
+            founder = fleet.start(0, 0)
+            fleet.until(lambda: founder.begun, "no group is founded")
+            fleet.works([founder, fleet.start(None, 1)], steps=1)
+            self.assertEqual(founder.said.count("entered in"), 1, founder.said)
+
+    def test_a_newcomer_may_exit_while_its_team_is_built(self):
+        with Lab(3, "100mbit", "--rtt", "20ms", name="far") as far, Fleet("", far, sleep=0.2) as fleet:
+            members = fleet.found(2)
+            newcomer = fleet.start(None, 2, steps=0)
+            self.assertEqual(newcomer.wait(), 0, newcomer.said)
+            self.assertEqual([each.rank for each in newcomer.begun], [2])
+            fleet.works(members)
+
 
 if __name__ == "__main__":
     with Lab(4, "1gbit") as lab:

@@ -7,8 +7,8 @@
 
 namespace gossamer {
 
-/// Builds the team of a view. A member that knows the view when its step begins does that in the background, while the
-/// program computes. The functions are for the program's thread.
+/// Builds the team of a view. A member that knows the view when its step begins may do that in the background, while
+/// the program computes. The functions are for the program's thread.
 class NextTeam {
  public:
   enum class Build { in_background, when_taken };

@@ -49,6 +49,13 @@ Config with_secret(Config config) {
   return config;
 }
 
+/// A team is built in the background only where round trips are long. Near members may open UCX, which must not meet
+/// the program's exit.
+bool are_all_far(Peer& peer) {
+  const auto is_far = [&](group::Name member) { return peer.lines().to(member).round_trip() > Schedule::kFar; };
+  return !peer.known_members().empty() && std::ranges::all_of(peer.known_members(), is_far);
+}
+
 bool owes_exchange(const TensorSlot* slot) {
   const Fragments* const parts = slot->tensor->fragments();
   return parts != nullptr && parts->owed();
@@ -236,7 +243,7 @@ Steps::Step Steps::begin() {
       state_transfer_.begin_step(*peer_, now, kept_, *comm_);
       if (state_transfer_.any()) step_log_.transcribe(state_transfer_.chunk_sender(*peer_, now));
       // CUDA's current device belongs to the program's thread. An error comes again at the end of the step.
-      if (entered_ != now.view.number && !now.is_changing && !CudaDriver::is_loaded())
+      if (entered_ != now.view.number && !now.is_changing && !CudaDriver::is_loaded() && peer_->look(are_all_far))
         error_of([&] { begin_team(now, NextTeam::Build::in_background); });
       return;
     }

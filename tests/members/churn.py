@@ -14,6 +14,7 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 from fleet import Fleet, Lab
+from plain_transfer import TRANSFERS
 
 HOSTS = 8
 WEIGHTS = 10**6
@@ -21,6 +22,7 @@ BYTES_PER_SECOND = 100e6 / 8
 ROUND_TRIP_SECONDS = 0.01
 SLEEP_SECONDS = 0.05
 PATIENCE_SECONDS = 0.1
+QUIET_SECONDS = 8  # The members train undisturbed for so long before and after the plain transfers.
 EVENTS = ["kill", "stop", "return", "cut", "kill", "split", "newcomer"]
 
 
@@ -91,7 +93,7 @@ def report_causes(fleet, events, steps, usual):
             known = when + (0 if kind == "kill" else PATIENCE_SECONDS)
             spoiled = max(0, known - (ended.time - seconds + SLEEP_SECONDS))
             causes["spoiled sums and patience"] += spoiled
-            causes["votes and new teams after failures"] += lost - spoiled
+            causes["noticing failures, votes and new teams"] += lost - spoiled
         elif ended.count > count:
             causes["steps in which newcomers enter"] += lost
         else:
@@ -146,14 +148,21 @@ def report_plain_transfer(fleet, second):
         command = ["timeout", 60 * second, sys.executable, Path(__file__).with_name("plain_transfer.py"), *arguments]
         return subprocess.Popen([*fleet.lab.netlab, "on", str(host), "--", *map(str, command)], stdout=subprocess.PIPE)
 
-    fleet.found(senders)
+    member = fleet.found(senders)[0]
+    time.sleep(QUIET_SECONDS * second)
     receiver = start(senders, "receive", senders)
     receiver.stdout.readline()
     for sender in [start(host, Lab.address(senders), 4 * WEIGHTS // senders) for host in range(senders)]:
         sender.communicate()
-    seconds = float(receiver.communicate()[0]) / second - ROUND_TRIP_SECONDS / 2
+    median, begin, end = map(float, receiver.communicate()[0].split())
+    time.sleep(QUIET_SECONDS * second)
+    seconds = median / second - ROUND_TRIP_SECONDS / 2
     rate = 4 * WEIGHTS / seconds
     print(f"plain TCP brings a state at {100 * rate / BYTES_PER_SECOND:.0f} % of the link's rate (median)")
+    steps = [(before.time, after.time) for before, after in itertools.pairwise(member.ended)]
+    usual = statistics.mean(last - first for first, last in steps if last < begin or first > end)
+    lost = sum(last - first - usual for first, last in steps if last >= begin and first <= end)
+    print(f"each such state costs the members {lost / TRANSFERS / second:.3f} s (mean)")
 
 
 def main():

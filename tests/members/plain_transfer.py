@@ -1,7 +1,8 @@
 """Several hosts send their parts of some bytes to one host, by plain TCP under BBR. That is the floor of a newcomer's
 state in churn.py.
 
-    plain_transfer.py receive SENDERS     prints the median of the seconds from the receiver's request to the last byte
+    plain_transfer.py receive SENDERS     prints the median of the seconds from the receiver's request to the last byte,
+                                          and the times at which the transfers have begun and ended
     plain_transfer.py ADDRESS BYTES       sends
 """
 
@@ -26,7 +27,7 @@ def receive(listener, senders):
     seconds = time.monotonic() - start
     for each in connections:
         each.close()
-    return seconds
+    return start, seconds
 
 
 def send(address, part):
@@ -42,7 +43,8 @@ def main(where, number):
     if where == "receive":
         with socket.create_server(("", PORT)) as listener:
             print("listening", flush=True)
-            print(statistics.median(receive(listener, number) for _ in range(TRANSFERS)))
+            starts, seconds = zip(*(receive(listener, number) for _ in range(TRANSFERS)), strict=True)
+            print(statistics.median(seconds), starts[0], time.monotonic())
     else:
         for _ in range(TRANSFERS):
             send(where, bytes(number))

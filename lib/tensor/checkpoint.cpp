@@ -217,7 +217,8 @@ void Checkpoint::restore(const SavedState& saved) {
   if (tensor_.mailbox() != nullptr) tensor_.mailbox()->restore({});
   take_progress(saved);
   take_codec_memory(saved, from);
-  part_.forget_residual();
+  const bool has_all_elements = saved.header().residual_count == part_.elements.count;
+  has_all_elements ? part_.forget_carried() : part_.forget_residual();
   take_residual(saved, from, false);
   tensor_.set_flush(false);
   mixed_.set_outer(outer_after(from, team_.gossip));

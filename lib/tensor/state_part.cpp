@@ -26,6 +26,10 @@ StatePart::StatePart(Tensor& tensor)
 
 void StatePart::forget_residual() const {
   std::ranges::fill(residual, 0.0F);
+  forget_carried();
+}
+
+void StatePart::forget_carried() const {
   state.carried.forget(elements);
   state.residual_owner.reset();
   state.is_edited = true;

@@ -16,6 +16,8 @@ struct StatePart {
 
   /// The tensor's elements have no residual afterwards.
   void forget_residual() const;
+  /// Like forget_residual(), for a caller that overwrites all of `residual` next.
+  void forget_carried() const;
   /// See Plan::place_residual(). The floats begin at the tensor's element `first`.
   void place_residual(Bytes floats, std::size_t first, bool adds) const {
     state.is_edited = true;

@@ -297,8 +297,7 @@ std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) const {
 
 void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   save_states(comm);
-  send_chunk_ = nullptr;                                        // A new view has no followers yet.
-  for (auto& [slot, copies] : copies_) copies.replays = false;  // all members of a view must decide alike
+  send_chunk_ = nullptr;  // A new view has no followers yet.
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
     carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
@@ -356,7 +355,7 @@ void StepLog::send_chunk(const std::string& tensor, Chunk chunk, Bytes payload) 
 }
 
 /// Returns the transcript without its chunks, or nothing if a newcomer could not replay it. A member checks that until
-/// one replay has given the result.
+/// one replay has given the result. Should a later replay fail, the newcomer sees that by the checksums.
 std::optional<Blob> StepLog::transcript_of(Posted& call, Bytes result) {
   const Tensor& tensor = call.wanted.slot.tensor->summed();
   if (const auto& bucket = call.wanted.slot.tensor->role().bucket) result = bucket->values();

@@ -59,7 +59,9 @@ void Choco::prepare() {
 void Choco::compute_vector() {
   const std::span<const float> x = model();
   step_.begin(x);
-  for (std::size_t i = 0; i < x.size(); ++i) vector()[i] = mass(x[i]) - estimate_[i];
+  const double own_weight = weight();
+  for (std::size_t i = 0; i < x.size(); ++i)
+    vector()[i] = static_cast<float>(static_cast<double>(x[i]) * own_weight) - estimate_[i];
 }
 
 void Choco::sent(const DecodedChunk& own) {
@@ -84,7 +86,8 @@ void Choco::neighbour_failed(std::size_t neighbour) {
   if (takes_over_weight()) set_weight(terms_.back(), terms_.back().weight.get() + from.weight);
 }
 
-void Choco::end() {
+void Choco::move_model(Weights weights) {
+  const bool has_weights = weights.before != 1 || weights.after != 1;
   const float gamma = applied() ? step_.value() : 0;
   double disagreement = 0;
   double model_norm = 0;
@@ -93,7 +96,10 @@ void Choco::end() {
     const float difference = sum_[i] - estimate_[i];
     disagreement += static_cast<double>(difference) * static_cast<double>(difference);
     model_norm += static_cast<double>(estimate_[i]) * static_cast<double>(estimate_[i]);
-    if (applied()) x[i] = moved(x[i], gamma * difference);
+    if (!applied()) continue;
+    const float change = gamma * difference;
+    const double mass = static_cast<double>(x[i]) * weights.before + static_cast<double>(change);
+    x[i] = has_weights ? static_cast<float>(mass / weights.after) : x[i] + change;
   }
   step_.end(disagreement, model_norm, x);
 }

@@ -22,7 +22,7 @@ class Choco : public CompressingMixer {
   void write_note(Note& note) const override { step_.write_note(note); }
   void read_notes(std::span<const Note> notes, bool applied) override;
   void neighbour_failed(std::size_t neighbour) override;
-  void end() override;
+  void end() override { move_model({}); }
 
   [[nodiscard]] std::optional<float> proposal() const final { return step_.proposal(); }
   void settle(std::span<const float> proposals) final { step_.settle(proposals); }
@@ -33,10 +33,13 @@ class Choco : public CompressingMixer {
 
  protected:
   // What is mixed is a mass: here the model itself, with push-sum the model times the rank's weight.
-  /// The mass that belongs to a value of the model.
-  [[nodiscard]] virtual float mass(float value) const noexcept { return value; }
-  /// The model's value after `change` has been added to the mass that belongs to `value`.
-  [[nodiscard]] virtual float moved(float value, float change) const noexcept { return value + change; }
+  /// The rank's weight before and after a round.
+  struct Weights {
+    double before = 1;
+    double after = 1;
+  };
+  /// Ends a round: adds the consensus step to the mass.
+  void move_model(Weights weights);
   /// True: when a neighbour fails during a round, this rank's own estimate takes over the neighbour's weight in s_i.
   [[nodiscard]] virtual bool takes_over_weight() const noexcept { return true; }
   /// γ

@@ -32,13 +32,13 @@ class ChocoPushSum final : public Choco {
   void end() override {
     const auto step = static_cast<double>(gamma());
     const Neighbourhood& around = round().around;
-    before_ = weight_.get();
-    after_ =
-        before_ + step * (std::accumulate(arrived_.begin(), arrived_.end(), around.self_weight * before_) - before_);
-    Choco::end();
+    const double before = weight_.get();
+    const double after =
+        before + step * (std::accumulate(arrived_.begin(), arrived_.end(), around.self_weight * before) - before);
+    move_model({before, after});
     if (!applied()) return;
-    weight_.set(after_);
-    for (const Edge& edge : around.out) ledger_.gave(edge.rank, step * edge.weight * before_);
+    weight_.set(after);
+    for (const Edge& edge : around.out) ledger_.gave(edge.rank, step * edge.weight * before);
     for (std::size_t j = 0; j < arrived_.size(); ++j) ledger_.got(around.in[j].rank, step * arrived_[j]);
   }
   [[nodiscard]] double weight() const noexcept override { return weight_.get(); }
@@ -46,18 +46,10 @@ class ChocoPushSum final : public Choco {
 
  private:
   [[nodiscard]] bool takes_over_weight() const noexcept override { return false; }
-  [[nodiscard]] float mass(float value) const noexcept override {
-    return static_cast<float>(static_cast<double>(value) * weight_.get());
-  }
-  [[nodiscard]] float moved(float value, float change) const noexcept override {
-    return static_cast<float>((static_cast<double>(value) * before_ + static_cast<double>(change)) / after_);
-  }
 
   SavedValue<double> weight_;
   std::vector<double> arrived_;  // in this round, by in-neighbour j: a_ij w_j
   WeightLedger ledger_;
-  double before_ = 1;  // the weight before this round
-  double after_ = 1;   // the weight after this round
 };
 
 std::unique_ptr<Mixer> make_choco_push_sum(const Options& options, const MixerSetup& setup) {

@@ -1,6 +1,7 @@
 #include "lib/gossip/methods/length_sketch.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 
 namespace gossamer {
@@ -21,8 +22,9 @@ LengthSketch::LengthSketch(std::span<const float> vector) noexcept {
     const std::uint64_t signs = signs_of(first / kSums);
     const std::span<const float> block = vector.subspan(first, std::min(kSums, vector.size() - first));
     for (std::size_t k = 0; k < block.size(); ++k) {
-      const auto value = static_cast<double>(block[k]);
-      sums_[k] += (signs >> k & 1) != 0 ? value : -value;
+      // A branch on random signs would be mispredicted half of the time.
+      const std::uint64_t flip = ~signs >> k << 63;
+      sums_[k] += std::bit_cast<double>(std::bit_cast<std::uint64_t>(static_cast<double>(block[k])) ^ flip);
     }
   }
 }

@@ -111,7 +111,8 @@ if(PMIX_FOUND)
   target_compile_definitions(gossamer_cold PRIVATE GOSSAMER_PMIX)
 endif()
 
-# The calls. -O3 would unroll and copy loops that are not hot. The few loops over elements are vectorised as under -O3.
+# The calls. -O3 would unroll and copy loops that are not hot. The few loops over elements are vectorised as under -O3,
+# which needs their conditions moved out.
 # gossamer_setup has what makes a communicator or changes its members, and needs the same headers.
 gossamer_part(gossamer_calls)
 gossamer_part(gossamer_setup)
@@ -124,7 +125,7 @@ gossamer_take_units(gossamer_calls lib/plan "^lib/plan/" 40)
 gossamer_sources(gossamer_calls SOURCES ${sources} UNIT lib FILES 32
   PRECOMPILE ${GOSSAMER_STANDARD_HEADERS} lib/communicator/communicator.hpp)
 target_compile_options(gossamer_calls PRIVATE
-  "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-fvect-cost-model=dynamic>>")
+  "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-funswitch-loops;-fvect-cost-model=dynamic>>")
 gossamer_reuse_headers(gossamer_setup gossamer_calls)
 target_compile_options(gossamer_setup PRIVATE $<$<CONFIG:Release>:-Og>)
 

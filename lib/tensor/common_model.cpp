@@ -3,6 +3,7 @@
 #include <array>
 #include <cstring>
 
+#include "compress/kernels/kernels.hpp"
 #include "lib/tensor/convert.hpp"
 
 namespace gossamer {
@@ -10,23 +11,50 @@ namespace {
 
 constexpr std::size_t kModelBlock = 1024;  // elements that are worked on together, in the processor's first cache
 
+/// Doubles are kept in an array of floats, and so may only be copied in and out.
 template <typename Real>
-using ModelBlock = std::array<Real, kModelBlock>;
-
-void read_block(DType type, Bytes from, std::span<float> to) noexcept {
-  stage_in(type, from, to);
+Real number_at(Bytes numbers, std::size_t i) noexcept {
+  Real number;
+  std::memcpy(&number, numbers.data() + i * sizeof number, sizeof number);
+  return number;
 }
 
-void read_block(DType /*float64*/, Bytes from, std::span<double> to) noexcept {
-  std::memcpy(to.data(), from.data(), from.size());
+template <typename Real>
+void set_number(MutableBytes numbers, std::size_t i, Real number) noexcept {
+  std::memcpy(numbers.data() + i * sizeof number, &number, sizeof number);
 }
 
-void write_block(DType type, std::span<const float> from, MutableBytes to) noexcept {
-  stage_out(type, from, to);
+template <typename Real>
+void subtract_numbers(Bytes from, Bytes common, MutableBytes out) noexcept {
+  for (std::size_t i = 0; i < out.size() / sizeof(Real); ++i)
+    set_number(out, i, number_at<Real>(from, i) - number_at<Real>(common, i));
 }
 
-void write_block(DType /*float64*/, std::span<const double> from, MutableBytes to) noexcept {
-  std::memcpy(to.data(), from.data(), to.size());
+/// `momenta` are −u, the direction of a gradient: saved states have this sign.
+template <typename Real>
+void apply_rule(OuterRule rule, Bytes moves, MutableBytes common, MutableBytes momenta) noexcept {
+  const auto alpha = static_cast<Real>(rule.alpha);
+  const auto beta = static_cast<Real>(rule.beta);
+  for (std::size_t i = 0; i < moves.size() / sizeof(Real); ++i) {
+    const Real move = number_at<Real>(moves, i);
+    const Real momentum = beta * number_at<Real>(momenta, i) - move;
+    set_number(momenta, i, momentum);
+    set_number(common, i, number_at<Real>(common, i) - alpha * (rule.nesterov ? beta * momentum - move : momentum));
+  }
+}
+
+/// Calls work(block, room) for each block of `part`. `room` has space for the same elements in the type `precision`.
+template <typename Work>
+void by_blocks(const CommonModel::Part& part, DType precision, Work&& work) noexcept {
+  std::array<float, kModelBlock> memory;
+  const std::size_t each = size_of(part.type);
+  const std::size_t most = sizeof memory / size_of(precision);
+  for (std::size_t at = 0; at < part.count(); at += most) {
+    const std::size_t count = std::min(most, part.count() - at);
+    const CommonModel::Part block{part.type, part.values.subspan(at * each, count * each), part.first + at};
+    const MutableBytes room = std::as_writable_bytes(std::span(memory)).first(count * size_of(precision));
+    work(block, CommonModel::Part{precision, room, block.first});
+  }
 }
 
 }  // namespace
@@ -47,56 +75,6 @@ Bytes CommonModel::kept(std::size_t first, std::size_t count) const noexcept {
   return std::as_bytes(std::span(memory_)).subspan(first * each, count * each);
 }
 
-/// Calls work(block, first, room) for each block of `part`. `first` is the number of the block's first element in the
-/// model, and `room` has as many numbers of precision() as the block has elements.
-template <typename Work>
-void CommonModel::by_blocks(const Part& part, Work&& work) const noexcept {
-  const auto all = [&](auto room) {
-    const std::size_t each = size_of(part.type);
-    for (std::size_t at = 0; at < part.count(); at += kModelBlock) {
-      const std::size_t count = std::min(kModelBlock, part.count() - at);
-      work(part.values.subspan(at * each, count * each), part.first + at, std::span(room).first(count));
-    }
-  };
-  precision() == DType::float64 ? all(ModelBlock<double>()) : all(ModelBlock<float>());
-}
-
-template <typename Real>
-void CommonModel::subtract(std::size_t first, std::span<Real> values) const noexcept {
-  ModelBlock<Real> room;
-  const std::span<Real> common = std::span(room).first(values.size());
-  read_block(precision(), kept(first, common.size()), common);
-  if (type_ != precision()) {
-    ModelBlock<std::uint16_t> halves;
-    const MutableBytes rounded = std::as_writable_bytes(std::span(halves).first(common.size()));
-    write_block(type_, common, rounded);
-    read_block(type_, rounded, common);
-  }
-  for (std::size_t i = 0; i < values.size(); ++i) values[i] -= common[i];
-}
-
-template <typename Real>
-void CommonModel::move(Step step, std::size_t first, std::span<const Real> moves) noexcept {
-  const std::size_t count = moves.size();
-  ModelBlock<Real> common;
-  read_block(precision(), kept(first, count), std::span(common).first(count));
-  if (step == Step::outer && rule_) {
-    const auto alpha = static_cast<Real>(rule_->alpha);
-    const auto beta = static_cast<Real>(rule_->beta);
-    const bool looks_ahead = rule_->nesterov;
-    ModelBlock<Real> momentum;  // −u, the direction of a gradient: saved states have this sign
-    read_block(precision(), kept(count_ + first, count), std::span(momentum).first(count));
-    for (std::size_t i = 0; i < count; ++i) {
-      momentum[i] = beta * momentum[i] - moves[i];
-      common[i] -= alpha * (looks_ahead ? beta * momentum[i] - moves[i] : momentum[i]);
-    }
-    write_block(precision(), std::span(momentum).first(count), kept(count_ + first, count));
-  } else {
-    for (std::size_t i = 0; i < count; ++i) common[i] += moves[i];
-  }
-  write_block(precision(), std::span(common).first(count), kept(first, count));
-}
-
 void CommonModel::set(const Part& model) noexcept {
   convert_values(model.type, model.values, precision(), kept(model.first, model.count()));
 }
@@ -105,19 +83,33 @@ void CommonModel::get(const Part& model) const noexcept {
   convert_values(precision(), kept(model.first, model.count()), model.type, model.values);
 }
 
-void CommonModel::subtract_from(const Part& model) const noexcept {
-  by_blocks(model, [&](MutableBytes block, std::size_t first, auto values) {
-    read_block(model.type, block, values);
-    subtract(first, values);
-    write_block(model.type, values, block);
+void CommonModel::find_moves(DType type, Bytes model, const Part& moves) const noexcept {
+  if (type_ == precision()) {
+    const auto subtract = type_ == DType::float64 ? subtract_numbers<double> : subtract_numbers<float>;
+    return subtract(model, kept(moves.first, moves.count()), moves.values);
+  }
+  by_blocks(moves, precision(), [&](const Part& block, const Part& room) {
+    std::array<std::uint16_t, kModelBlock> halves;
+    const MutableBytes rounded = std::as_writable_bytes(std::span(halves).first(block.count()));
+    get({type_, rounded, block.first});
+    const Bytes values = model.subspan((block.first - moves.first) * size_of(type), block.count() * size_of(type));
+    convert_values(type, values, block.type, block.values);
+    if (block.type != type_) convert_values(type_, rounded, room.type, room.values);
+    kernels::add_scaled(block.type, block.values, block.type == type_ ? rounded : room.values, -1);
   });
 }
 
 void CommonModel::take(Step step, const Part& moves) noexcept {
-  by_blocks(moves, [&]<typename Real>(Bytes block, std::size_t first, std::span<Real> values) {
-    read_block(moves.type, block, values);
-    move<Real>(step, first, values);
-  });
+  if (moves.type != precision()) {
+    return by_blocks(moves, precision(), [&](const Part& block, const Part& room) {
+      convert_values(block.type, block.values, room.type, room.values);
+      take(step, room);
+    });
+  }
+  const MutableBytes common = kept(moves.first, moves.count());
+  if (step == Step::flush || !rule_) return kernels::add_scaled(moves.type, common, moves.values, 1);
+  const auto apply = moves.type == DType::float64 ? apply_rule<double> : apply_rule<float>;
+  apply(*rule_, moves.values, common, kept(count_ + moves.first, moves.count()));
 }
 
 void CommonModel::follow(Step step, const Part& model) noexcept {
@@ -125,12 +117,11 @@ void CommonModel::follow(Step step, const Part& model) noexcept {
     set(model);
     return mark_known();
   }
-  by_blocks(model, [&]<typename Real>(Bytes block, std::size_t first, std::span<Real> values) {
-    read_block(model.type, block, values);
-    subtract(first, values);
-    move<Real>(step, first, values);
+  by_blocks(model, precision(), [&](const Part& block, const Part& moves) {
+    find_moves(block.type, block.values, moves);
+    take(step, moves);
+    get(block);
   });
-  get(model);
 }
 
 }  // namespace gossamer

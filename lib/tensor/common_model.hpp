@@ -49,8 +49,9 @@ class CommonModel {
   void set(const Part& model) noexcept;
   /// model <- a
   void get(const Part& model) const noexcept;
-  /// Replaces a rank's model by its move: by how far the model is from a as the tensor's type holds a.
-  void subtract_from(const Part& model) const noexcept;
+  /// Writes how far `model` is from a, as the tensor's type holds a. `model` has the elements of `moves`.
+  /// Its `type` is the tensor's, or that of `moves`.
+  void find_moves(DType type, Bytes model, const Part& moves) const noexcept;
   /// Moves a by `moves`.
   void take(Step step, const Part& moves) noexcept;
   /// For gossip that mixes whole models: takes the way to `model` as the move, and replaces `model` by the new a.
@@ -61,12 +62,6 @@ class CommonModel {
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size() * sizeof(float); }
 
  private:
-  template <typename Work>
-  void by_blocks(const Part& part, Work&& work) const noexcept;
-  template <typename Real>
-  void subtract(std::size_t first, std::span<Real> values) const noexcept;
-  template <typename Real>
-  void move(Step step, std::size_t first, std::span<const Real> moves) noexcept;
   /// Of `count` numbers in memory_, from number `first` on.
   [[nodiscard]] MutableBytes kept(std::size_t first, std::size_t count) noexcept;
   [[nodiscard]] Bytes kept(std::size_t first, std::size_t count) const noexcept;

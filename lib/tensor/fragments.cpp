@@ -105,8 +105,8 @@ Task Fragments::run(Call& call, std::byte* data, MixStep step) {
 void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes model) {
   const Stopwatch watch(call.time.encode);
   const CommonModel::Part values = part_of(values_, fragment);
-  convert_values(type, model, values.type, values.values);
-  if (common_.is_known()) common_.subtract_from(values);
+  common_.is_known() ? common_.find_moves(type, model, values)
+                     : convert_values(type, model, values.type, values.values);
   Plan& part = *fragment.plan;
   part.progress() = {.calls = plan_.progress().rounds++};
   if (plan_.refusal()) part.refuse(*plan_.refusal());

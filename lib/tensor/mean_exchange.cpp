@@ -71,8 +71,7 @@ Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step)
   const CommonModel::Part changes{plan_.shape().dtype, changes_};
   {
     const Stopwatch watch(call.time.encode);
-    std::ranges::copy(model, changes_.begin());
-    common_.subtract_from(changes);
+    common_.find_moves(changes.type, model, changes);
   }
   const bool flattens = isotropic_ && step == CommonModel::Step::outer;
   journal_.watch(plan_);

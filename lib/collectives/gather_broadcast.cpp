@@ -32,6 +32,13 @@ struct GatherHops {
   void add(const GatherHop& hop) noexcept { all[count++] = hop; }
 };
 
+/// Most gathers need only the flights of one or two hops.
+struct HopFlights {
+  HopFlights() noexcept : send(std::nullopt), receive(std::nullopt) {}  // Otherwise GCC fills all the room with zeros.
+  std::optional<Flight> send;
+  std::optional<Flight> receive;
+};
+
 std::size_t gather_steps(const RankDimension& dimension) noexcept {
   return dimension.direct ? (dimension.size + kHopsAtOnce - 2) / kHopsAtOnce : dimension.size / 2;
 }
@@ -107,31 +114,30 @@ Task gather_records(Call& call, const std::vector<RankDimension>& dimensions, Ph
       return records.all.subspan((first + digit * dimension->chunks_per_digit) * records.size,
                                  dimension->chunks_per_digit * records.size);
     };
-    std::array<std::optional<Flight>, kHopsAtOnce> sends;
-    std::array<std::optional<Flight>, kHopsAtOnce> receives;
+    std::array<HopFlights, kHopsAtOnce> flights;
     const std::size_t steps = gather_steps(*dimension);
     for (std::size_t step = 0; step < steps; ++step) {
       const GatherHops hops = gather_hops(call, *dimension, phase, step);
       for (std::size_t i = 0; i < hops.count; ++i) {
         const GatherHop& hop = hops.all[i];
-        if (!receives[i]) receives[i].emplace(call.engine), sends[i].emplace(call.engine);
-        receives[i]->receive(hop.from, hop.received_tag, records_of(hop.received_digit));
+        if (!flights[i].receive) flights[i].receive.emplace(call.engine), flights[i].send.emplace(call.engine);
+        flights[i].receive->receive(hop.from, hop.received_tag, records_of(hop.received_digit));
       }
       for (std::size_t i = 0; i < hops.count; ++i) {
         const GatherHop& hop = hops.all[i];
-        co_await sends[i]->done(call);
-        sends[i]->send(hop.to, hop.sent_tag, records_of(hop.sent_digit), call.traffic);
+        co_await flights[i].send->done(call);
+        flights[i].send->send(hop.to, hop.sent_tag, records_of(hop.sent_digit), call.traffic);
       }
       call.at("agreement", step, steps);
       for (std::size_t i = 0; i < hops.count; ++i) {
-        const std::size_t bytes = co_await receives[i]->done(call);
+        const std::size_t bytes = co_await flights[i].receive->done(call);
         const std::size_t expected = records_of(hops.all[i].received_digit).size();
         if (bytes != expected) fail(Status::corrupt, "a record of ", expected, " bytes arrived as ", bytes);
         call.traffic.received += bytes;
       }
     }
-    for (std::optional<Flight>& send : sends) {
-      if (send) co_await send->done(call);
+    for (HopFlights& each : flights) {
+      if (each.send) co_await each.send->done(call);
     }
   }
 }

@@ -96,7 +96,7 @@ Task HeaderExchange::gather(Call& call, const CallHeader& mine, const Measured& 
   const std::size_t before = board_ ? board_->group().ranks.digit * board_->group().hosts : 0;
   const MutableBytes own = record(before + own_record(dimensions_));
   write_record(own, mine, measured);
-  std::ranges::copy(data, own.last(extras_.shown_bytes).begin());
+  ByteWriter(own.last(extras_.shown_bytes)).put_bytes(data);
   const std::size_t used = record_bytes_ - extras_.shown_bytes + data.size();
   if (!board_) {
     if (piggyback_ != nullptr) return piggyback_->gather(call, {records_, record_bytes_}, used);

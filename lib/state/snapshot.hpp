@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <memory>
 
 #include "base/bytes.hpp"
@@ -19,8 +18,8 @@ class Snapshot {
     if (bytes != bytes_) memory_ = std::make_unique_for_overwrite<std::byte[]>(bytes);
     bytes_ = bytes;
     data_bytes_ = data_bytes;
-    std::byte* next = memory_.get() + data_bytes;
-    for (const Bytes each : floats) next = std::ranges::copy(each, next).out;
+    ByteWriter writer({memory_.get() + data_bytes, bytes - data_bytes});
+    for (const Bytes each : floats) writer.put_bytes(each);
   }
   [[nodiscard]] MutableBytes data() const noexcept { return {memory_.get(), data_bytes_}; }
   [[nodiscard]] Bytes floats() const noexcept { return {memory_.get() + data_bytes_, bytes_ - data_bytes_}; }

@@ -69,7 +69,8 @@ Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> 
     if (culprit->status == Status::argument) note.flags |= Note::argument;
   }
   mixer_->write_note(note);
-  const Neighbourhood ranks = graph_.ranks_of(around);
+  const Neighbourhood partners = graph_.partners.empty() ? Neighbourhood() : graph_.ranks_of(around);
+  const Neighbourhood& ranks = graph_.partners.empty() ? around : partners;
   co_await slots_.exchange(call, ranks, *mixer_, note);
   co_await settle_proposals(call);
   {

@@ -134,7 +134,7 @@ class MessageSlots::Round {
     // must not lie in the model's memory.
     if (message > 0 && !call_.engine.survives()) return payload;
     if (message == 0) std::memcpy(slot.data(), &note_, sizeof(Note));
-    if (payload.data() != room.data()) std::ranges::copy(payload, room.begin());
+    if (payload.data() != room.data()) std::copy(payload.begin(), payload.end(), room.begin());
     return slot.first(header(message) + payload.size());
   }
 

@@ -51,7 +51,7 @@ class ChunkStream final : public PayloadStream {
     payload_ = codec_.encode(chunk_of(chunk, first_), slot);
     // An InPlaceCodec's payload is the vector's own memory, which is about to change.
     if (payload_.data() != slot.data()) {
-      std::ranges::copy(payload_, slot.begin());
+      std::copy(payload_.begin(), payload_.end(), slot.begin());
       payload_ = slot.first(payload_.size());
     }
     return payload_;

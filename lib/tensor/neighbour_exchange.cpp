@@ -28,15 +28,17 @@ NeighbourExchange::NeighbourExchange(Plan& plan, const GossipMethod& method, std
       nonfinite_may_pass_(std::get<NeighbourRounds>(method.kind).own_type && !plan.team().config.nonfinite_is_error),
       staged_(dtype_ == values_.shape.dtype ? 0 : values_.shape.count()) {}
 
-Neighbourhood NeighbourExchange::neighbours(std::uint64_t round) {
+const Neighbourhood& NeighbourExchange::neighbours(std::uint64_t round) {
   const Team& team = plan_.team();
-  Neighbourhood around = graph_.at(round);
-  if (!team.engine->any_failed()) return around;
-  return among_survivors(around, sums_, [&](int rank) {
+  const bool any_failed = team.engine->any_failed();
+  if (!around_ || any_failed || graph_.topology.period() != 1) around_ = graph_.at(round);
+  if (!any_failed) return *around_;
+  around_ = among_survivors(*around_, sums_, [&](int rank) {
     const bool failed = team.engine->failed(rank);
     if (failed) missing_since_.emplace(rank, round);
     return failed;
   });
+  return *around_;
 }
 
 Task NeighbourExchange::run(Call& call, std::byte* data, MixStep /*step*/) {
@@ -51,7 +53,7 @@ Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> 
   if (!staged_.empty()) stage_in(shape.dtype, own, staged_);
   const MutableBytes model = staged_.empty() ? own : std::as_writable_bytes(std::span(staged_));
   const std::uint64_t number = plan_.progress().rounds++;
-  const Neighbourhood around = neighbours(number);
+  const Neighbourhood& around = neighbours(number);
   StepContext context = plan_.random().at(number + 1);
   context.ranks = 1;
   if (!culprit && !nonfinite_may_pass_ && !kernels::all_finite(shape.dtype, own)) {

@@ -37,13 +37,14 @@ class NeighbourExchange final : public ModelExchange {
 
  private:
   /// This rank's neighbours in a round that have not failed.
-  [[nodiscard]] Neighbourhood neighbours(std::uint64_t round);
+  [[nodiscard]] const Neighbourhood& neighbours(std::uint64_t round);
   /// If the mixer needs a number that all ranks agree on, lets them agree on it.
   Task settle_proposals(Call& call);
   void expect_finite(Bytes model, const std::optional<Culprit>& own) const;
 
   Plan& plan_;
   Values values_;
+  std::optional<Neighbourhood> around_;  // The last round has had these neighbours.
   MixingGraph graph_;
   Stochastic sums_;
   std::uint32_t fingerprint_;

@@ -99,7 +99,7 @@ void Choco::move_model(Weights weights) {
     if (!applied()) continue;
     const float change = gamma * difference;
     const double mass = static_cast<double>(x[i]) * weights.before + static_cast<double>(change);
-    x[i] = has_weights ? static_cast<float>(mass / weights.after) : x[i] + change;
+    x[i] = static_cast<float>(has_weights ? mass / weights.after : mass);
   }
   step_.end(disagreement, model_norm, x);
 }

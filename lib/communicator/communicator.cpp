@@ -43,14 +43,14 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
   }
+  const auto hand_on = [](Plan& from, Plan& to) { to.state().take_memory(from.state(), from.share() == to.share()); };
   try {
     for (std::size_t i = 0; i < slots.size(); ++i) {
-      tensors[i]->plan().state().take_memory(slots[i]->tensor->plan().state());
+      hand_on(slots[i]->tensor->plan(), tensors[i]->plan());
       Checkpoint(*tensors[i]).restore(carried[i].state);
     }
   } catch (...) {
-    for (std::size_t i = 0; i < slots.size(); ++i)
-      slots[i]->tensor->plan().state().take_memory(tensors[i]->plan().state());
+    for (std::size_t i = 0; i < slots.size(); ++i) hand_on(tensors[i]->plan(), slots[i]->tensor->plan());
     throw;
   }
 

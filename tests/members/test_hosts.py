@@ -222,7 +222,8 @@ class FarHosts(unittest.TestCase):
                 fleet.until(lambda: len(far.connections(0)) >= 16 + 2, "no further connections come")
 
     def test_a_newcomer_may_compute_for_longer_than_the_timeout_while_its_team_is_built(self):
-        with Lab(2, "100mbit", "--rtt", "20ms", name="far") as far, Fleet("timeout=3 log=info", far, sleep=3.5) as fleet:
+        config = "timeout=3 log=info"
+        with Lab(2, "100mbit", "--rtt", "20ms", name="far") as far, Fleet(config, far, sleep=3.5) as fleet:
             fleet.founders = 1
             founder = fleet.start(0, 0)
             fleet.until(lambda: founder.begun, "no group is founded")

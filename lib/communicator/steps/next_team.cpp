@@ -5,17 +5,25 @@
 namespace gossamer {
 
 NextTeam::NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before,
-                   std::uint64_t checksum, Build build)
-    : peer_(peer), view_(view), entry_{.checksum = checksum}, members_(peer.bootstrap(view, entry_)) {
+                   std::uint64_t checksum)
+    : peer_(peer),
+      config_(std::move(config)),
+      before_(before),
+      view_(view),
+      entry_{.checksum = checksum},
+      members_(peer.bootstrap(view, entry_)) {
   before.engine->abort({-1, Status::peer, "the members have changed"});
-  if (!config.trace.empty()) config.trace += sentence(".view", view);
-  // With both policies the work is deferred only if no thread can start.
-  const std::launch policy =
-      build == Build::in_background ? std::launch::async | std::launch::deferred : std::launch::deferred;
-  team_ = std::async(policy, [this, &before, config] {
-    const auto configuration = [&] { return config; };
-    return build_team(*members_, configuration, &before);
-  });
+  if (!config_.trace.empty()) config_.trace += sentence(".view", view);
+}
+
+std::unique_ptr<Team> NextTeam::build() {
+  const auto configuration = [this] { return config_; };
+  return build_team(*members_, configuration, &before_);
+}
+
+/// With both policies the work is deferred only if no thread can start.
+void NextTeam::start() {
+  team_ = std::async(std::launch::async | std::launch::deferred, &NextTeam::build, this);
 }
 
 NextTeam::~NextTeam() {
@@ -30,7 +38,7 @@ NextTeam::~NextTeam() {
 
 std::unique_ptr<Team> NextTeam::take() {
   peer_.with([this](group::Peer&) { entry_.is_awaited = true; });
-  return team_.get();
+  return team_.valid() ? team_.get() : build();
 }
 
 }  // namespace gossamer

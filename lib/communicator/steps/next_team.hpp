@@ -11,19 +11,18 @@ namespace gossamer {
 /// the program computes. The functions are for the program's thread.
 class NextTeam {
  public:
-  enum class Build { in_background, when_taken };
-
   /// Ends the team `before`, whose connections the next team needs. The members compare their `checksum` on the way.
   /// `peer` and `before` must stay until the team is taken or this object is destroyed. Throws `peer` if the view has
   /// ended.
-  NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before, std::uint64_t checksum,
-           Build build);
+  NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before, std::uint64_t checksum);
   /// Gives up a team that has not been taken.
   ~NextTeam();
   NextTeam(NextTeam&&) = delete;
 
   [[nodiscard]] std::uint64_t view() const noexcept { return view_; }
-  /// Waits for the team, and throws like build_team(). Only from now on the other members can be late.
+  /// Begins to build the team in the background.
+  void start();
+  /// Builds the team or waits for it, and throws like build_team(). Only from now on the other members can be late.
   [[nodiscard]] std::unique_ptr<Team> take();
 
   /// These two functions are for use after take().
@@ -31,7 +30,11 @@ class NextTeam {
   [[nodiscard]] Bootstrap& members() const noexcept { return *members_; }
 
  private:
+  std::unique_ptr<Team> build();
+
   group::PeerThread& peer_;
+  Config config_;
+  const Team& before_;
   std::uint64_t view_;
   group::ViewEntry entry_;
   std::unique_ptr<Bootstrap> members_;

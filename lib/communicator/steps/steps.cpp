@@ -7,6 +7,7 @@
 #include "lib/team/rdma_choice.hpp"
 #include "lib/tensor/fragments.hpp"
 #include "lib/tensor/state_part.hpp"
+#include "transport/site.hpp"
 
 namespace gossamer {
 
@@ -49,11 +50,16 @@ Config with_secret(Config config) {
   return config;
 }
 
-/// A team is built in the background only where round trips are long. Near members may open UCX, which must not meet
-/// the program's exit.
-bool are_all_far(Peer& peer) {
-  const auto is_far = [&](group::Name member) { return peer.lines().to(member).round_trip() > Schedule::kFar; };
-  return !peer.known_members().empty() && std::ranges::all_of(peer.known_members(), is_far);
+/// Only long round trips are worth a thread. That thread should not open UCX, which must not meet the program's exit.
+/// CUDA's current device belongs to the program's thread.
+bool builds_in_background(group::PeerThread& thread, const Team& before) {
+  const bool are_all_far = thread.look([](Peer& peer) {
+    const auto is_far = [&](group::Name member) { return peer.lines().to(member).round_trip() > Schedule::kFar; };
+    return !peer.known_members().empty() && std::ranges::all_of(peer.known_members(), is_far);
+  });
+  if (!are_all_far || before.has_rdma || CudaDriver::is_loaded()) return false;
+  const std::string transport = Spec::parse(before.config.transport).name;
+  return transport == "tcp" || (transport == "auto" && Site::read(before.config.interface).reason_for_ucx.empty());
 }
 
 bool owes_exchange(const TensorSlot* slot) {
@@ -107,11 +113,11 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Be
 
 Steps::~Steps() {
   try {
-    if (!peer_) return;
-    peer_->with([this](Peer& peer) {
+    const auto leave = [this](Peer& peer) {
       if (peer.is_member()) attendance_->finish(peer.group());
       if (has_begun_) peer.leave_in_order();
-    });
+    };
+    if (peer_) peer_->with(leave);
   } catch (const std::exception&) {
     // The thread of the peer has failed, so the program has not finished.
   }
@@ -242,9 +248,9 @@ Steps::Step Steps::begin() {
       warn_of_other_groups();
       state_transfer_.begin_step(*peer_, now, kept_, *comm_);
       if (state_transfer_.any()) step_log_.transcribe(state_transfer_.chunk_sender(*peer_, now));
-      // CUDA's current device belongs to the program's thread. An error comes again at the end of the step.
-      if (entered_ != now.view.number && !now.is_changing && !CudaDriver::is_loaded() && peer_->look(are_all_far))
-        error_of([&] { begin_team(now, NextTeam::Build::in_background); });
+      // An error comes again at the end of the step.
+      if (entered_ != now.view.number && !now.is_changing && builds_in_background(*peer_, comm_->team()))
+        error_of([&] { prepare_team(now).start(); });
       return;
     }
   });
@@ -345,16 +351,17 @@ void Steps::make_sums(const GroupStatus& now) {
   results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 
-void Steps::begin_team(const GroupStatus& now, NextTeam::Build build) {
+NextTeam& Steps::prepare_team(const GroupStatus& now) {
   next_team_.reset();
   next_team_ = std::make_unique<NextTeam>(*peer_, now.view.number, config_, comm_->team(),
-                                          step_log_.checksum_of_call_counts(*comm_), build);
+                                          step_log_.checksum_of_call_counts(*comm_));
+  return *next_team_;
 }
 
 void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
   const int size = comm_->team().size;
-  if (!next_team_ || next_team_->view() != now.view.number) begin_team(now, NextTeam::Build::when_taken);
+  if (!next_team_ || next_team_->view() != now.view.number) prepare_team(now);
   const std::unique_ptr<NextTeam> next = std::move(next_team_);
   step_log_.change_team(*comm_, next->take());
   if (next->checksums_differ()) level_call_counts(next->members(), *comm_);

@@ -76,7 +76,7 @@ class Steps {
   void warn_of_other_groups();
   bool end_as_member();
   void make_sums(const GroupStatus& now);
-  void begin_team(const GroupStatus& now, NextTeam::Build build);
+  NextTeam& prepare_team(const GroupStatus& now);
   void enter(const GroupStatus& now);
   void await_sums(const GroupStatus& now);
   void await_view(const GroupStatus& now);

@@ -172,15 +172,20 @@ void check_crossings(const std::string& node, double tensors, std::size_t neighb
   }
   const double per_call = tensors * static_cast<double>(trial.elements) * sizeof(float);
   for (int host = 0; host < 2; ++host) {
-    const std::uint64_t first_call = fleet.report(host).calls.load();
+    // The calls go on while the bytes are read, so the calls are counted before and after each reading.
+    const auto calls = [&] { return static_cast<double>(fleet.report(host).calls.load()); };
+    const double before_first = calls();
     const std::uint64_t first_byte = bytes_sent_by(host);
+    const double after_first = calls();
     const Deadline deadline = Deadline::in(kHangSeconds);
-    while (fleet.report(host).calls.load() < first_call + 20 && !deadline.expired()) usleep(1000);
-    const double calls = static_cast<double>(fleet.report(host).calls.load() - first_call);
-    const double crossings = static_cast<double>(bytes_sent_by(host) - first_byte) / (calls * per_call);
-    MESSAGE("host " << host << " sends " << crossings << " times what it should");
-    CHECK(crossings > 0.8);
-    CHECK(crossings < 1.3);  // headers, acknowledgements, and the calls cut at both ends
+    while (calls() < after_first + 40 && !deadline.expired()) usleep(1000);
+    const double before_last = calls();
+    const double sent = static_cast<double>(bytes_sent_by(host) - first_byte) / per_call;
+    const double least = sent / (calls() - before_first);
+    const double most = sent / (before_last - after_first);
+    MESSAGE("host " << host << " sends " << least << " to " << most << " times what it should");
+    CHECK(most > 0.8);
+    CHECK(least < 1.3);  // headers, acknowledgements, and the calls cut at both ends
   }
 }
 

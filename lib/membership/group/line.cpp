@@ -6,15 +6,17 @@
 #include <cerrno>
 #include <string_view>
 
+#include "compress/payload/byte_planes.hpp"
 #include "net/device.hpp"
 #include "net/round_trip.hpp"
 #include "net/spare_memory.hpp"
+#include "transport/tcp/settings.hpp"
 
 namespace gossamer::group {
 namespace {
 
 /// A long frame travels as a LongHead, and then as pieces.
-enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, long_head = 3 };
+enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, long_head = 3, compressed_piece = 4 };
 
 struct LongHead {
   std::uint64_t kind;
@@ -199,10 +201,17 @@ void Line::write_long() {
     LongFrame& frame = long_out_.front();
     const std::size_t bytes = std::min(kPieceBytes, frame.payload->size() - frame.sent);
     if (frame.sent == 0) send(long_head, bytes_in(LongHead{frame.kind, frame.payload->size()}));
-    send(piece, Bytes(*frame.payload).subspan(frame.sent, bytes));
+    send_piece(Bytes(*frame.payload).subspan(frame.sent, bytes));
     frame.sent += bytes;
     if (frame.sent == frame.payload->size()) long_out_.pop_front();
   }
+}
+
+/// Links between near hosts may be faster than the compression.
+void Line::send_piece(Bytes bytes) {
+  if (round_trip_.count() < tcp::kFarSeconds) return send(piece, bytes);
+  const Blob shorter = byte_planes::encode(bytes);
+  shorter.size() < bytes.size() ? send(compressed_piece, shorter) : send(piece, bytes);
 }
 
 bool Line::is_flushed() const noexcept {
@@ -256,6 +265,8 @@ void Line::take(Frame frame, std::vector<Frame>& frames) {
     begin_long(frame.payload);
   } else if (frame.kind == piece) {
     take_piece(frame.payload, frames);
+  } else if (frame.kind == compressed_piece) {
+    take_piece(byte_planes::decode(frame.payload), frames);
   } else {
     frames.push_back(std::move(frame));
   }

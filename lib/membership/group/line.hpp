@@ -128,6 +128,7 @@ class Line {
   void dial();
   void dial_way_back();
   void write_long();
+  void send_piece(Bytes bytes);
   void take(Frame frame, std::vector<Frame>& frames);
   void begin_long(Bytes head);
   void take_piece(Bytes bytes, std::vector<Frame>& frames);

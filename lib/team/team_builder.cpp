@@ -445,6 +445,8 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     return mine.blob();
   };
   const std::vector<Introduction> all = gather_introductions(bootstrap, introduce);
+  // The new team needs the old team's connections. By now no member makes a call on the old team.
+  if (before != nullptr) before->engine->abort({-1, Status::peer, "the members have changed"});
   builder->build(all, std::move(listener));
   return team;
 }

@@ -4,7 +4,7 @@
 
 namespace gossamer {
 
-NextTeam::NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before,
+NextTeam::NextTeam(group::PeerThread& peer, const group::View& view, Config config, const Team& before,
                    std::uint64_t checksum)
     : peer_(peer),
       config_(std::move(config)),
@@ -12,8 +12,7 @@ NextTeam::NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, c
       view_(view),
       entry_{.checksum = checksum},
       members_(peer.bootstrap(view, entry_)) {
-  before.engine->abort({-1, Status::peer, "the members have changed"});
-  if (!config_.trace.empty()) config_.trace += sentence(".view", view);
+  if (!config_.trace.empty()) config_.trace += sentence(".view", view.number);
 }
 
 std::unique_ptr<Team> NextTeam::build() {

@@ -7,19 +7,19 @@
 
 namespace gossamer {
 
-/// Builds the team of a view. A member that knows the view when its step begins may do that in the background, while
-/// the program computes. The functions are for the program's thread.
+/// Builds the team of a view or of a forecast. A member may do that in the background, while the program computes or
+/// the members vote. The functions are for the program's thread.
 class NextTeam {
  public:
-  /// Ends the team `before`, whose connections the next team needs. The members compare their `checksum` on the way.
-  /// `peer` and `before` must stay until the team is taken or this object is destroyed. Throws `peer` if the view has
-  /// ended.
-  NextTeam(group::PeerThread& peer, std::uint64_t view, Config config, const Team& before, std::uint64_t checksum);
+  /// The team `before` ends once all members build. The members compare their `checksum` on the way. `peer` and
+  /// `before`
+  /// must stay until the team is taken or this object is destroyed. Throws like Peer::alarm_for().
+  NextTeam(group::PeerThread& peer, const group::View& view, Config config, const Team& before, std::uint64_t checksum);
   /// Gives up a team that has not been taken.
   ~NextTeam();
   NextTeam(NextTeam&&) = delete;
 
-  [[nodiscard]] std::uint64_t view() const noexcept { return view_; }
+  [[nodiscard]] const group::View& view() const noexcept { return view_; }
   /// Begins to build the team in the background.
   void start();
   /// Builds the team or waits for it, and throws like build_team(). Only from now on the other members can be late.
@@ -35,7 +35,7 @@ class NextTeam {
   group::PeerThread& peer_;
   Config config_;
   const Team& before_;
-  std::uint64_t view_;
+  group::View view_;
   group::ViewEntry entry_;
   std::unique_ptr<Bootstrap> members_;
   std::future<std::unique_ptr<Team>> team_;

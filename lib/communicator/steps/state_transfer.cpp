@@ -69,12 +69,13 @@ void StateTransfer::send(group::PeerThread& peer, group::Name to, const GroupSta
                      .rank = static_cast<std::uint32_t>(now.rank),
                      .ranks = static_cast<std::uint32_t>(now.view.members.size()),
                      .bytes = std::move(bytes),
-                     .tensors = {},
-                     .is_awaited = now.admitted.contains(to)};
+                     .tensors = {}};
+  const bool is_awaited = now.admitted.contains(to);
+  if (is_awaited) share.forecast = now.view.forecast(now.step, now.admitted);
   const bool is_first = share.step == share.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
-  receivers_.at(to).owes_sequel = share.has_sequel = share.is_awaited && mixes && !is_first;
-  if (share.is_awaited || (is_first && mixes)) {
+  receivers_.at(to).owes_sequel = share.has_sequel = is_awaited && mixes && !is_first;
+  if (is_awaited || (is_first && mixes)) {
     share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
   }
   peer.send_share(to, std::move(share));

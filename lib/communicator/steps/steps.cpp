@@ -52,10 +52,11 @@ Config with_secret(Config config) {
 
 /// Only long round trips are worth a thread. That thread should not open UCX, which must not meet the program's exit.
 /// CUDA's current device belongs to the program's thread.
-bool builds_in_background(group::PeerThread& thread, const Team& before) {
-  const bool are_all_far = thread.look([](Peer& peer) {
+bool builds_in_background(group::PeerThread& thread, const group::View& view, const Team& before) {
+  const bool are_all_far = thread.look([&](Peer& peer) {
     const auto is_far = [&](group::Name member) { return peer.lines().to(member).round_trip() > Schedule::kFar; };
-    return !peer.known_members().empty() && std::ranges::all_of(peer.known_members(), is_far);
+    const group::Names others = peer.known_members() & group::Names(view.members);
+    return !others.empty() && std::ranges::all_of(others, is_far);
   });
   if (!are_all_far || before.has_rdma || CudaDriver::is_loaded()) return false;
   const std::string transport = Spec::parse(before.config.transport).name;
@@ -241,21 +242,32 @@ Steps::Step Steps::begin() {
         begin_anew();
         continue;
       }
+      if (newcomer_ && now.view.number == 0) {
+        const group::View& forecast = newcomer_->forecast();
+        begin_in(forecast, forecast.step);
+        return build_in_background(forecast);
+      }
       newcomer_.reset();
-      const std::uint64_t batch = now.view.first_batch(now.step) + static_cast<std::uint64_t>(now.rank);
-      step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
-      peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
+      begin_in(now.view, now.step);
       warn_of_other_groups();
       state_transfer_.begin_step(*peer_, now, kept_, *comm_);
       if (state_transfer_.any()) step_log_.transcribe(state_transfer_.chunk_sender(*peer_, now));
-      // An error comes again at the end of the step.
-      if (entered_ != now.view.number && !now.is_changing && builds_in_background(*peer_, comm_->team()))
-        error_of([&] { prepare_team(now).start(); });
+      if (now.is_changing) return build_for_forecast();
+      if (entered_ != now.view.number) build_in_background(now.view);
       return;
     }
   });
   in_step_ = true;
   return step_;
+}
+
+void Steps::begin_in(const group::View& view, std::uint64_t step) {
+  peer_->look([&](Peer& peer) {
+    const int rank = view.rank_of(peer.name());
+    step_ = {step, view.first_batch(step) + static_cast<std::uint64_t>(rank), rank,
+             static_cast<int>(view.members.size())};
+    peer.reach({step, 0});
+  });
 }
 
 void Steps::post(const Exchange& wanted, Communicator::Form form) {
@@ -273,13 +285,13 @@ void Steps::post(const AverageList& list, Communicator::Form form) {
 }
 
 void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
-  const bool can_be_made = peer_->look([this](Peer& peer) {
+  const bool can_be_made = !newcomer_ && peer_->look([this](Peer& peer) {
     const group::Ballots& ballots = peer.ballots();
     return ballots.view().number == entered_ && !ballots.is_ending() && ballots.admitted().empty();
   });
   using Fate = StepLog::Fate;
-  to_log(newcomer_ ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
-  if (!newcomer_) peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); });
+  to_log(follows() ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
+  if (!follows()) peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); });
 }
 
 void Steps::end() {
@@ -287,12 +299,13 @@ void Steps::end() {
   step_log_.expect_collected();
   in_step_ = false;
   or_leave([this] {
-    if (newcomer_) {
+    if (follows()) {
       if (!newcomer_->end_step(step_log_)) begin_anew();
       return;
     }
+    if (newcomer_ && newcomer_->await_vote()) newcomer_.reset();
     try {
-      if (end_as_member()) return;
+      if (!newcomer_ && end_as_member()) return;
     } catch (const Error& error) {
       // A process that was stopped may meet an error before it hears what has become of the group.
       constexpr double kNewsSeconds = 1;
@@ -351,17 +364,27 @@ void Steps::make_sums(const GroupStatus& now) {
   results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 
-NextTeam& Steps::prepare_team(const GroupStatus& now) {
+NextTeam& Steps::prepare_team(const group::View& view) {
   next_team_.reset();
-  next_team_ = std::make_unique<NextTeam>(*peer_, now.view.number, config_, comm_->team(),
-                                          step_log_.checksum_of_call_counts(*comm_));
+  next_team_ =
+      std::make_unique<NextTeam>(*peer_, view, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_));
   return *next_team_;
+}
+
+/// An error comes again when the view is entered.
+void Steps::build_in_background(const group::View& view) {
+  if (builds_in_background(*peer_, view, comm_->team())) error_of([&] { prepare_team(view).start(); });
+}
+
+void Steps::build_for_forecast() {
+  const std::optional<group::View> forecast = peer_->look([](Peer& peer) { return peer.forecast(); });
+  if (forecast && (!next_team_ || next_team_->view().number < forecast->number)) build_in_background(*forecast);
 }
 
 void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
   const int size = comm_->team().size;
-  if (!next_team_ || next_team_->view() != now.view.number) prepare_team(now);
+  if (!next_team_ || !next_team_->view().has_team_of(now.view)) prepare_team(now.view);
   const std::unique_ptr<NextTeam> next = std::move(next_team_);
   step_log_.change_team(*comm_, next->take());
   if (next->checksums_differ()) level_call_counts(next->members(), *comm_);
@@ -420,6 +443,9 @@ void Steps::await_view(const GroupStatus& now) {
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_out();
   };
   const double turn = std::min(kTurnSeconds, config_.timeout_seconds);
+  // The sums may have failed before this member knows who is missing.
+  peer_->wait(turn, [&](Peer& peer) { return is_over(peer) || peer.forecast(); });
+  build_for_forecast();
   for (double voting = 0; !peer_->wait(turn, is_over);) {
     const bool votes = peer_->with([&](Peer& peer) {
       peer.turn_away_silent(Seconds(config_.timeout_seconds / 2));

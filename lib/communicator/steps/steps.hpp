@@ -74,9 +74,13 @@ class Steps {
   [[nodiscard]] GroupStatus group_status();
   void describe_program();
   void warn_of_other_groups();
+  void begin_in(const group::View& view, std::uint64_t step);
+  [[nodiscard]] bool follows() const noexcept { return newcomer_ && step_.rank < 0; }
   bool end_as_member();
   void make_sums(const GroupStatus& now);
-  NextTeam& prepare_team(const GroupStatus& now);
+  NextTeam& prepare_team(const group::View& view);
+  void build_in_background(const group::View& view);
+  void build_for_forecast();
   void enter(const GroupStatus& now);
   void await_sums(const GroupStatus& now);
   void await_view(const GroupStatus& now);

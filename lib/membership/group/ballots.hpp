@@ -43,7 +43,8 @@ struct Promise {
   std::uint64_t steps = 0;  ///< of which the sender has all sums
   Names dead;
   Names pending;
-  bool gave_up = false;  ///< the sender's sums have failed before it knew of any other reason to end the view
+  bool gave_up = false;          ///< the sender's sums have failed before it knew of any other reason to end the view
+  std::uint64_t free_batch = 0;  ///< Newcomers may have taken lower batches from a forecast.
 };
 struct Accept {
   View view;
@@ -118,6 +119,10 @@ class Ballots {
   /// Whether the view makes no further sums.
   [[nodiscard]] bool is_ending() const noexcept { return now_.is_revoked || now_.has_promised(); }
   [[nodiscard]] bool wants_change() const;
+  /// Whether this member has said that it has all sums of step(). If not, no view ends that step without new sums.
+  [[nodiscard]] bool is_summed() const noexcept { return now_.is_summed; }
+  /// Whether the newcomer has said that it has the state before this step.
+  [[nodiscard]] bool holds(Name newcomer, std::uint64_t step) const;
   /// The number of the first view on whose successor this process has not begun to vote.
   [[nodiscard]] std::uint64_t first_view_without_vote() const noexcept {
     return view_.number + (now_.has_promised() ? 1 : 0);
@@ -151,6 +156,7 @@ class Ballots {
     bool is_summed = false;  // step_
     bool is_revoked = false;
     bool gave_up = false;
+    std::uint64_t free_batch = 0;
     Names invited;
     Names admitted;
     Ballot promised;
@@ -175,7 +181,6 @@ class Ballots {
 
   void count_sums();
   void finish_step();
-  [[nodiscard]] bool holds(Name newcomer, std::uint64_t step) const;
   [[nodiscard]] bool is_leaderless() const noexcept { return lost_.contains(now_.promised.proposer); }
   void propose(const Names& elsewhere);
   bool is_current(Name from, const View& theirs);

@@ -58,6 +58,8 @@ class Lines {
   std::vector<Event> serve(const std::vector<pollfd>& polled);
   /// In which all members can be expected to answer.
   [[nodiscard]] Seconds patience() const noexcept;
+  /// These members have been silent for most of the patience.
+  [[nodiscard]] Names nearly_lost() const;
 
  private:
   void beat(Clock::time_point now);

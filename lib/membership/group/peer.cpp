@@ -57,6 +57,10 @@ void Peer::send(Name to, const Envelope& envelope) {
 
 void Peer::notice(Name other, Reach reach) {
   if (reach != Reach::alive) pending_joins_.erase(other);
+  // The line may be back before the view is decided, but parts of an exchange may be missing.
+  if (reach != Reach::alive && forecast_alarm_ && forecast_.rank_of(other) >= 0) {
+    forecast_alarm_->raise("a member was lost during the vote");
+  }
   if (!said_farewell_.contains(other)) ballots_.notice(other, reach);
 }
 
@@ -102,18 +106,42 @@ void Peer::follow_view() {
   if (view.number == followed_.number) return;
   if (view.number > 1) {
     if (alarm_) alarm_->raise("the members have changed");
-    alarm_ = std::make_shared<Alarm>();
+    alarm_ = forecast_.has_team_of(view) ? std::exchange(forecast_alarm_, nullptr) : std::make_shared<Alarm>();
   }
+  if (forecast_alarm_) std::exchange(forecast_alarm_, nullptr)->raise("the vote has chosen other members");
+  forecast_ = {};
   lines_.set_members(view.members);
-  gathered_.erase(gathered_.begin(), gathered_.lower_bound({view.number, 0}));
+  std::erase_if(gathered_, [&](const auto& each) { return each.second.back().view < view.number; });
   share_inbox_ = {};
   known_members_ = Names(view.members) - Names({name()});
   for (const Name member : view.members) {
-    // Newcomers of the same view have yet to hear of each other.
+    // Newcomers of the same view may have yet to hear of each other.
     if (followed_.number > 0 && followed_.rank_of(member) < 0) send(member, {group(), roster()});
     pending_joins_.erase(member);
   }
   followed_ = view;
+}
+
+/// The members on the other side of a split fall silent together, but are lost one after the other.
+std::optional<View> Peer::forecast() const {
+  if (!is_member() || ballots_.is_summed()) return std::nullopt;
+  const View& view = ballots_.view();
+  View next = view.forecast(ballots_.step(), ballots_.admitted());
+  if (ballots_.is_ending()) {
+    const Names missing = ballots_.lost() | lines_.nearly_lost();
+    std::erase_if(next.members, [&](Name member) { return missing.contains(member); });
+  }
+  if (next.members == view.members || 2 * next.members.size() < view.members.size()) return std::nullopt;
+  return next;
+}
+
+std::shared_ptr<Alarm> Peer::alarm_for(const View& view) {
+  if (view.has_team_of(ballots_.view())) return alarm_;
+  const bool may_come = view.number > ballots_.view().number && (ballots_.lost() & Names(view.members)).empty();
+  if (!may_come || forecast_alarm_) fail(Status::peer, "the members have changed");
+  forecast_alarm_ = std::make_shared<Alarm>();
+  forecast_ = view;
+  return forecast_alarm_;
 }
 
 std::string Peer::name_of(Name member) const {
@@ -167,9 +195,9 @@ Roster Peer::acquaintances() const {
   return all;
 }
 
-void Peer::contribute(const Gathered& mine) {
+void Peer::contribute(const View& view, const Gathered& mine) {
   const Blob bytes = pack(Envelope{group(), mine});
-  for (const Name member : ballots_.view().members) {
+  for (const Name member : view.members) {
     if (member != name()) lines_.to(member).send(kEnvelope, bytes);
   }
   on(name(), mine);
@@ -177,13 +205,17 @@ void Peer::contribute(const Gathered& mine) {
 
 void Peer::on(Name from, const Gathered& part) {
   if (ballots_.is_behind(from, part.view)) return;
-  gathered(part.view, part.exchange).insert_or_assign(from, part.bytes);
-  // A member is at most one exchange ahead. Its older parts belong to views that have ended.
-  std::size_t newer = 0;
-  for (auto each = gathered_.rbegin(); each != gathered_.rend(); ++each) {
-    if (each->second.contains(from) && ++newer > 2) each->second.erase(from);
+  auto& [older, newer] = gathered_[from];
+  older = std::exchange(newer, part);
+}
+
+const Blob* Peer::gathered(Name member, const Gathered& mine) const {
+  const auto parts = gathered_.find(member);
+  if (parts == gathered_.end()) return nullptr;
+  for (const Gathered& part : parts->second) {
+    if (part.view == mine.view && part.team == mine.team && part.exchange == mine.exchange) return &part.bytes;
   }
-  std::erase_if(gathered_, [](const auto& each) { return each.second.empty(); });
+  return nullptr;
 }
 
 // ---- Farewells -----------------------------------------------------------------------------------------------------
@@ -248,7 +280,10 @@ void Peer::on(Name from, const JoinRequest& request) {
   if (request.program != program_hash_)
     return send(from, {group(), Refusal{program_.substr(0, Line::kLongestFrame / 2)}});
   PendingJoin& pending = pending_joins_[from];
-  if (pending.view != view.number) send(from, {group(), roster()});
+  if (pending.view != view.number) {
+    send(from, {group(), roster()});
+    pending.referred.clear();
+  }
   pending.request = request;
   pending.asked = Clock::now();
   pending.view = view.number;
@@ -259,12 +294,16 @@ void Peer::on(Name from, const JoinRequest& request) {
   }
 }
 
+/// Invited newcomers may enter the same view, so the first member lets them connect to each other.
 void Peer::refer(Name newcomer, PendingJoin& pending) {
-  const Names members = (pending.request.unreached & known_members_) - pending.referred;
   const std::optional<Contact>& contact = lines_.to(newcomer).contact();
   if (!contact) return;
-  for (const Name member : members) send(member, {group(), Referral{{newcomer, contact->blob()}}});
-  pending.referred = pending.referred | members;
+  Names callers = pending.request.unreached & known_members_;
+  if (ballots_.view().rank_of(name()) == 0 && ballots_.invited().contains(newcomer)) {
+    callers = callers | (ballots_.invited() - Names({newcomer}));
+  }
+  for (const Name caller : callers - pending.referred) send(caller, {group(), Referral{{newcomer, contact->blob()}}});
+  pending.referred = pending.referred | callers;
 }
 
 Names Peer::unreached() const {
@@ -304,6 +343,7 @@ void Peer::on(Name /*from*/, const Refusal& refusal) {
 
 void Peer::turn_away_silent(Seconds longest) {
   for (const Name newcomer : Names(ballots_.admitted())) {
+    if (ballots_.holds(newcomer, ballots_.step())) continue;  // Its program computes.
     const auto pending = pending_joins_.find(newcomer);
     if (pending == pending_joins_.end() || Clock::now() - pending->second.asked > longest) ballots_.turn_away(newcomer);
   }

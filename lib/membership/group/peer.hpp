@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <deque>
 #include <map>
 #include <memory>
@@ -52,8 +53,12 @@ class Peer {
 
   /// Enters the first view.
   void found(const Affiliation& affiliation, const Roster& founders, std::shared_ptr<Alarm> alarm);
-  /// Raised when the view ends.
-  [[nodiscard]] const std::shared_ptr<Alarm>& alarm() const noexcept { return alarm_; }
+  /// Returns the likely next view, if this member is sure to make its step in another view and knows why.
+  [[nodiscard]] std::optional<View> forecast() const;
+  /// Returns the alarm of the team for `view`, which is the present view or a forecast. The alarm is raised when
+  /// the view ends, or will not come. Throws `peer` if that is so already. A process builds for one forecast of each
+  /// view at most: the other members could not tell two attempts apart.
+  [[nodiscard]] std::shared_ptr<Alarm> alarm_for(const View& view);
   /// A member that has said farewell is missed only when this one has come further.
   void reach(const Position& position);
   /// The members' contacts in rank order, as far as they are known.
@@ -61,11 +66,9 @@ class Peer {
   /// "rank 3 (host node4)", of the present view.
   [[nodiscard]] std::string name_of(Name member) const;
   /// Sends this member's part of an exchange to all of the view.
-  void contribute(const Gathered& mine);
-  /// The parts that have come, by member.
-  [[nodiscard]] std::map<Name, Blob>& gathered(std::uint64_t view, std::uint64_t exchange) {
-    return gathered_[{view, exchange}];
-  }
+  void contribute(const View& view, const Gathered& mine);
+  /// Returns the member's part of the same exchange, or null if that part has not come.
+  [[nodiscard]] const Blob* gathered(Name member, const Gathered& mine) const;
 
   struct OutgoingShare {
     std::shared_ptr<const Blob> envelope;
@@ -76,12 +79,12 @@ class Peer {
     JoinRequest request;
     Clock::time_point asked;
     std::uint64_t view = 0;  ///< whose roster it has
-    Names referred{};        ///< the members that this member has asked to call the newcomer
+    Names referred{};        ///< the processes that this member has asked to call the newcomer
     std::deque<OutgoingShare> unsent{};
   };
   /// The newcomers that have asked to join.
   [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
-  /// Turns away the newcomers whose last request is older than `longest`.
+  /// Turns away the newcomers that lack the state, and whose last request is older than `longest`.
   void turn_away_silent(Seconds longest);
   /// Results wait until the newcomer has the whole state. Otherwise they would take the newcomer's link from the
   /// members that are still sending their part of the state.
@@ -139,10 +142,12 @@ class Peer {
 
   View followed_;  // by alarm_ and the lines
   std::shared_ptr<Alarm> alarm_;
+  View forecast_;  // A team is being built for this view while forecast_alarm_ is set.
+  std::shared_ptr<Alarm> forecast_alarm_;
   Position position_;
   std::map<Name, Position> left_;  // where members said farewell, until they count as missing
   Names said_farewell_;
-  std::map<std::pair<std::uint64_t, std::uint64_t>, std::map<Name, Blob>> gathered_;  // by view and exchange
+  std::map<Name, std::array<Gathered, 2>> gathered_;  // A member is at most one exchange ahead.
   std::map<Name, PendingJoin> pending_joins_;
 
   ShareInbox share_inbox_;

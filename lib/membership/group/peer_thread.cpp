@@ -2,21 +2,26 @@
 
 #include <csignal>
 
+#include "base/philox.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "net/open_files.hpp"
 
 namespace gossamer::group {
 namespace {
 
+std::uint64_t hash_of_members(const View& view) noexcept {
+  return fnv1a(reinterpret_cast<const char*>(view.members.data()), std::span(view.members).size_bytes());
+}
+
 class ViewBootstrap final : public Bootstrap {
  public:
-  ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds, ViewEntry& entry)
+  ViewBootstrap(PeerThread& thread, Peer& peer, View view, double timeout_seconds, ViewEntry& entry)
       : thread_(thread),
-        view_(peer.ballots().view()),
+        view_(std::move(view)),
         rank_(view_.rank_of(peer.name())),
         seconds_(timeout_seconds),
         entry_(entry) {
-    alarm = peer.alarm();
+    alarm = peer.alarm_for(view_);
     port = thread.port();
     for (const Name member : view_.members) {
       if (device_.empty() && member != peer.name()) device_ = peer.lines().to(member).device();
@@ -28,14 +33,14 @@ class ViewBootstrap final : public Bootstrap {
   [[nodiscard]] bool is_of_view() const noexcept override { return true; }
 
   std::vector<std::byte> allgather(Bytes mine) override {
-    const Gathered part{view_.number, exchanges_++, blob_with(entry_.checksum, mine)};
+    const Gathered part{view_.number, hash_of_members(view_), exchanges_++, blob_with(entry_.checksum, mine)};
     thread_.with([&](Peer& peer) {
       expect_view();
-      peer.contribute(part);
+      peer.contribute(view_, part);
     });
     const auto is_complete = [&](Peer& peer) {
       expect_view();
-      return peer.gathered(part.view, part.exchange).size() >= view_.members.size();
+      return std::ranges::all_of(view_.members, [&](Name member) { return peer.gathered(member, part) != nullptr; });
     };
     while (!thread_.wait(seconds_, [&](Peer& peer) { return is_complete(peer) || entry_.is_awaited; })) continue;
     thread_.wait(seconds_, is_complete);
@@ -48,15 +53,14 @@ class ViewBootstrap final : public Bootstrap {
   }
   Blob joined(Peer& peer, const Gathered& mine) const {
     expect_view();
-    const std::map<Name, Blob> parts = std::exchange(peer.gathered(mine.view, mine.exchange), {});
     Blob all;
     for (const Name member : view_.members) {
-      const auto part = parts.find(member);
-      if (part == parts.end()) {
+      const Blob* const part = peer.gathered(member, mine);
+      if (part == nullptr) {
         fail(Status::timeout, peer.name_of(member), " lives, but has not called goss_step_end within ", seconds_, " s");
       }
-      if (part->second.size() != mine.bytes.size()) fail(Status::corrupt, peer.name_of(member), " is out of step");
-      ByteReader reader(part->second);
+      if (part->size() != mine.bytes.size()) fail(Status::corrupt, peer.name_of(member), " is out of step");
+      ByteReader reader(*part);
       entry_.checksums_differ |= reader.get<std::uint64_t>() != entry_.checksum;
       append_bytes(all, reader.take(reader.remaining()));
     }
@@ -173,11 +177,9 @@ void PeerThread::send_share(Name newcomer, Share share) {
   with([&](Peer& peer) { peer.send_share(newcomer, {std::move(envelope), needs}); });
 }
 
-std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view, ViewEntry& entry) {
-  return look([&](Peer& peer) {
-    if (peer.ballots().view().number != view) fail(Status::peer, "the members have changed");
-    return std::make_unique<ViewBootstrap>(*this, peer, options_.timeout_seconds, entry);
-  });
+std::unique_ptr<Bootstrap> PeerThread::bootstrap(const View& view, ViewEntry& entry) {
+  return look(
+      [&](Peer& peer) { return std::make_unique<ViewBootstrap>(*this, peer, view, options_.timeout_seconds, entry); });
 }
 
 }  // namespace gossamer::group

@@ -79,9 +79,9 @@ class PeerThread {
   void publish(const Log& log);
   /// Sends a share behind the steps.
   void send_share(Name newcomer, Share share);
-  /// Between the members of the present view, which has this number. Its exchanges throw `peer` once the view ends, and
-  /// so does a communicator that is made by it. `entry` must outlive the bootstrap.
-  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ViewEntry& entry);
+  /// Between the members of the present view or of a forecast: see Peer::alarm_for(). Its exchanges throw `peer` once
+  /// the view ends, and so does a communicator that is made by it. `entry` must outlive the bootstrap.
+  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(const View& view, ViewEntry& entry);
 
  private:
   void learn_places(double seconds);

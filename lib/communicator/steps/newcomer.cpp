@@ -168,11 +168,13 @@ std::optional<std::uint64_t> Newcomer::begin_step() {
 
 /// Members that go on without this process send it a new state.
 bool Newcomer::await_vote() {
+  common_models_.reset();
   bool is_member = false;
   await_members([&](Peer& peer) {
     is_member = peer.is_member();
     return is_member || peer.is_out() || peer.share_inbox().transfer() != transfer_;
   });
+  if (!is_member) request_ = {.step = {}, .can_follow = request_.can_follow};
   return is_member;
 }
 

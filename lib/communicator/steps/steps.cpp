@@ -303,9 +303,14 @@ void Steps::end() {
       if (!newcomer_->end_step(step_log_)) begin_anew();
       return;
     }
-    if (newcomer_ && newcomer_->await_vote()) newcomer_.reset();
+    if (newcomer_ && !newcomer_->await_vote()) {
+      next_team_.reset();
+      step_.rank = -1;
+      return step_log_.restore();
+    }
+    newcomer_.reset();
     try {
-      if (!newcomer_ && end_as_member()) return;
+      if (end_as_member()) return;
     } catch (const Error& error) {
       // A process that was stopped may meet an error before it hears what has become of the group.
       constexpr double kNewsSeconds = 1;
@@ -378,7 +383,8 @@ void Steps::build_in_background(const group::View& view) {
 
 void Steps::build_for_forecast() {
   const std::optional<group::View> forecast = peer_->look([](Peer& peer) { return peer.forecast(); });
-  if (forecast && (!next_team_ || next_team_->view().number < forecast->number)) build_in_background(*forecast);
+  if (!forecast || forecast->step != step_.number) return;
+  if (!next_team_ || next_team_->view().number < forecast->number) build_in_background(*forecast);
 }
 
 void Steps::enter(const GroupStatus& now) {

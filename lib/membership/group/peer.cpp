@@ -137,8 +137,9 @@ std::optional<View> Peer::forecast() const {
 
 std::shared_ptr<Alarm> Peer::alarm_for(const View& view) {
   if (view.has_team_of(ballots_.view())) return alarm_;
-  const bool may_come = view.number > ballots_.view().number && (ballots_.lost() & Names(view.members)).empty();
-  if (!may_come || forecast_alarm_) fail(Status::peer, "the members have changed");
+  const bool may_come = view.number > std::max(ballots_.view().number, forecast_.number) &&
+                        (ballots_.lost() & Names(view.members)).empty();
+  if (!may_come) fail(Status::peer, "the members have changed");
   forecast_alarm_ = std::make_shared<Alarm>();
   forecast_ = view;
   return forecast_alarm_;

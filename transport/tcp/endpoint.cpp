@@ -29,9 +29,10 @@ constexpr Batch kNear = {std::size_t{1} << 20, std::size_t{1} << 20};
 /// Of several each takes what fits into the first ten packets of a connection, so that a message goes out by all.
 constexpr Batch kFar = {14000, 14000};
 
-/// What a stream cannot send yet is left for others that can.
-void limit_unsent(const Stream& stream) {
-  const int bytes = 32 << 10;
+/// What a stream cannot send yet is left for others that can. Bursts to several peers then take turns, too, which keeps
+/// the queues short.
+void limit_unsent(const Stream& stream, bool is_limited = true) noexcept {
+  const int bytes = is_limited ? 32 << 10 : 0;
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
 }
 
@@ -109,7 +110,7 @@ void TcpEndpoint::add_stream(StreamSource::Arrival arrival) {
   }
   Stream& stream = *peer.streams.emplace_back(std::move(arrival.stream));
   if (peer.failed) return stream.close();
-  if (!std::exchange(stream.has_settings, true)) settings_.apply(stream.socket());
+  if (!std::exchange(stream.has_settings, true) && settings_.apply(stream.socket())) stream.bursts.emplace();
   if (arrival.is_first_outgoing) {
     peer.dialled = 1;
     peer.most_dialled = settings_.connections_for(round_trip_seconds(stream.socket()), connected_);
@@ -126,12 +127,15 @@ void TcpEndpoint::add_stream(StreamSource::Arrival arrival) {
 }
 
 /// Under connections=auto further connections come with the traffic. A handshake by TLS takes milliseconds of a core,
-/// and many neighbours only get headers.
+/// and many neighbours only get headers. Short bursts without losses are fastest on a single connection.
 void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
   constexpr std::uint64_t kBytesForEach = 64 << 10;
   peer.posted_bytes += bytes;
   for (; peer.dialled < peer.most_dialled; ++peer.dialled) {
     if (settings_.connections == 0 && peer.posted_bytes < peer.dialled * kBytesForEach) return;
+    const std::optional<Bursts>& bursts = peer.streams.front()->bursts;
+    const bool needs_one = bursts && bursts->are_harmless() && peer.posted_bytes <= 2 * Bursts::kLongestBurst;
+    if (settings_.connections == 0 && needs_one) return;
     // The traffic may have shown a shorter round trip than the handshake has, which met those of all other ranks.
     const Fd& first = peer.streams.front()->socket();
     peer.most_dialled = settings_.connections_for(round_trip_seconds(first), connected_);
@@ -142,12 +146,27 @@ void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
 
 // ---- Messages ------------------------------------------------------------------------------------------------------
 
+void TcpEndpoint::begin_burst(Peer& peer, std::size_t bytes) noexcept {
+  for (const auto& stream : peer.streams) {
+    std::optional<Bursts>& bursts = stream->bursts;
+    if (!bursts || !bursts->is_due(bytes, Clock::now())) continue;
+    const std::optional<SendCounts> counts = send_counts_of(stream->fd());
+    if (!counts) continue;
+    if (bursts->should_restart(*counts, Clock::now())) {
+      restart_bbr(stream->socket());
+      if (peer.dialled <= 1) peer.posted_bytes = 0;
+    }
+    if (peer.streams.size() == 1) limit_unsent(*stream, bursts->are_harmless());
+  }
+}
+
 void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) {
   Peer& to = connected_peer(peer);
   if (to.failed) {
     transfer.peer = peer;
     return settle(transfer, Status::peer, 0);
   }
+  begin_burst(to, data.size());
   dial_for(to, data.size());
   Send& send = to.out.post(tag, data, transfer);
   if (to.awaits_flush || transfer.may_wait) {

@@ -53,7 +53,7 @@ class TcpEndpoint final : public Endpoint {
     std::size_t dialled = 0;
     std::size_t unawaited = 0;  ///< These were refused, or need not come.
     std::size_t most_dialled = 0;
-    std::uint64_t posted_bytes = 0;  ///< of all sends and receives
+    std::uint64_t posted_bytes = 0;  ///< of all sends and receives, but for earlier harmless Bursts
   };
 
   Peer& peer_at(int rank);
@@ -61,6 +61,7 @@ class TcpEndpoint final : public Endpoint {
   bool meet();
   void add_stream(StreamSource::Arrival arrival);
   void dial_for(Peer& peer, std::size_t bytes);
+  static void begin_burst(Peer& peer, std::size_t bytes) noexcept;
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);

@@ -143,7 +143,7 @@ std::string Settings::text() const {
                   " for receiving", cuts.empty() ? "" : " (" + cuts + ")");
 }
 
-void Settings::apply(const Fd& socket) const {
+bool Settings::apply(const Fd& socket) const {
   keep_alive(socket);
   for (const auto& [option, bytes] : {std::pair(SO_SNDBUF, send_buffer_bytes), {SO_RCVBUF, receive_buffer_bytes}}) {
     if (bytes > 0) setsockopt(socket.get(), SOL_SOCKET, option, &bytes, sizeof bytes);
@@ -154,8 +154,15 @@ void Settings::apply(const Fd& socket) const {
   }
   if (!congestion.empty()) {
     set_congestion(socket, congestion);
-  } else if (round_trip_seconds(socket) >= kFarSeconds) {
-    set_congestion(socket, "bbr");
+    return false;
+  }
+  return round_trip_seconds(socket) >= kFarSeconds && set_congestion(socket, "bbr");
+}
+
+/// The kernel keeps the state of a congestion control that is chosen again. Every system allows Reno.
+void restart_bbr(const Fd& socket) noexcept {
+  for (const std::string_view name : {"reno", "bbr"}) {
+    setsockopt(socket.get(), IPPROTO_TCP, TCP_CONGESTION, name.data(), static_cast<socklen_t>(name.size()));
   }
 }
 

@@ -30,7 +30,8 @@ struct Settings {
   /// The congestion control and buffers that connections get, for people.
   [[nodiscard]] std::string text() const;
   /// Sets what a connection needs beside what all sockets have.
-  void apply(const Fd& socket) const;
+  /// Returns whether congestion=auto has chosen BBR.
+  [[nodiscard]] bool apply(const Fd& socket) const;
 
  private:
   void cut_buffer(int& bytes, int option, std::string_view setting);
@@ -45,5 +46,8 @@ constexpr std::size_t kMostConnections = 64;
 /// See round_trip_of().
 double round_trip_seconds(const Fd& socket) noexcept;
 std::string congestion_control(const Fd& socket);
+
+/// Lets BBR forget what it has measured. See Bursts.
+void restart_bbr(const Fd& socket) noexcept;
 
 }  // namespace gossamer::tcp

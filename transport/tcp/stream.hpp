@@ -6,6 +6,7 @@
 #include <string>
 
 #include "net/frame_stream.hpp"
+#include "transport/tcp/bursts.hpp"
 #include "transport/tcp/inbox.hpp"
 #include "transport/tcp/outbox.hpp"
 
@@ -34,6 +35,9 @@ class Stream {
   void resume(const Sessions& sessions);
   /// Ends a session. The stream refers to no inbox and no outbox afterwards.
   void suspend();
+  /// Sends a segment that the other side will skip, so that TCP's slow start is over before the first session. Does
+  /// nothing after a session.
+  void warm_up();
 
   /// Reads what has come. False if there was nothing. Throws `corrupt` for what no rank sends.
   bool read(Inbox& inbox);
@@ -57,6 +61,7 @@ class Stream {
   [[nodiscard]] bool is_broken() const noexcept { return has_ended() && (bytes_.end_reason() != 0 || head_bytes_ > 0); }
   void close() noexcept { bytes_.close(); }
 
+  std::optional<Bursts> bursts;            ///< It is empty unless the library has chosen BBR.
   std::uint32_t watched_for = kUnwatched;  ///< the events that the endpoint's epoll reports
   std::optional<std::string> device;       ///< It keeps the answer of local_device(), which is slow.
   bool has_settings = false;               ///< An endpoint has applied its Settings to the socket.

@@ -37,8 +37,19 @@ void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<
   next_check_ = Deadline::in(kCheckSeconds);
   pool_->demand().clear();
   for (const auto& [other, line] : lines) {
-    if (line.reach() == Reach::alive) is_busy_ |= dial(other, line, links_[other]);
+    if (line.reach() != Reach::alive) continue;
+    Link& link = links_[other];
+    is_busy_ |= dial(other, line, link);
+    if (reach(other) && std::exchange(link.is_new, false) && needs_warm_up(line, lines)) pool_->warm_up(other);
   }
+}
+
+/// All members would wait for a newcomer's slow start. In a large group most connections never carry a sum.
+bool DataConnections::needs_warm_up(const Line& line, const std::map<Name, Line>& lines) const {
+  constexpr int kMostOthers = 16;
+  const auto is_there = [](const auto& each) { return each.second.reach().value_or(Reach::alive) == Reach::alive; };
+  const bool has_newcomer = self_.affiliation.group != 0 && !(self_.is_member && line.of_member);
+  return has_newcomer && line.is_far() && std::ranges::count_if(lines, is_there) <= kMostOthers;
 }
 
 /// Says whether work is left.

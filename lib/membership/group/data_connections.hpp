@@ -39,9 +39,11 @@ class DataConnections {
     std::list<OutgoingHandshake> calls;
     Clock::time_point since = Clock::now();
     std::string obstacle;
+    bool is_new = true;
   };
 
   bool dial(Name other, const Line& line, Link& link);
+  [[nodiscard]] bool needs_warm_up(const Line& line, const std::map<Name, Line>& lines) const;
 
   const Identity& self_;
   std::shared_ptr<tcp::StreamPool> pool_;

@@ -46,13 +46,15 @@ tcp_info info_of(const FrameStream& stream) noexcept {
   return info;
 }
 
+bool set_congestion(const FrameStream& stream, std::string_view name) noexcept {
+  return setsockopt(stream.fd(), IPPROTO_TCP, TCP_CONGESTION, name.data(), static_cast<socklen_t>(name.size())) == 0;
+}
+
 void tune(const FrameStream& stream) noexcept {
   const int unsent = 2 * kPieceBytes;  // short frames wait behind no more
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
   const int on = 1;  // The first repetitions of a heartbeat come without growing pauses, so a short outage ends sooner.
   setsockopt(stream.fd(), IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &on, sizeof on);
-  constexpr std::string_view kCongestion = "bbr";  // which loss does not slow down; where it is refused, the system's
-  setsockopt(stream.fd(), IPPROTO_TCP, TCP_CONGESTION, kCongestion.data(), kCongestion.size());
 }
 
 }  // namespace
@@ -107,6 +109,8 @@ void Line::take_outgoing(ProvenConnection connection) {
   out_ = std::make_unique<Outgoing>(std::move(connection.stream));
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
+  // Where BBR is refused, the system's choice stays.
+  out_->has_reno = set_congestion(out_->stream, "bbr") && is_far() && set_congestion(out_->stream, "reno");
   device_out_ = local_device(out_->stream.fd());
   beat();
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
@@ -138,6 +142,10 @@ void Line::dial_way_back() {
   if (Clock::now() - std::max(heard_, out_since_) < kHeadStart + kRoundTrips * round_trip_) return;
   if (!way_back_) way_back_.emplace(self_, other_, std::vector{addresses_.front()}, Purpose::way_back, token());
   if (std::optional<ProvenConnection> connection = way_back_->step()) take_incoming(std::move(*connection));
+}
+
+bool Line::is_far() const noexcept {
+  return round_trip_.count() >= tcp::kFarSeconds;
 }
 
 Clock::duration Line::shortest_round_trip() const noexcept {
@@ -196,7 +204,17 @@ void Line::write(const std::vector<int>& ready) {
   if (recv(out_->stream.fd(), &byte, 1, MSG_DONTWAIT) >= 0 || (errno != EAGAIN && errno != EINTR)) give_up();
 }
 
+/// Beside the members' sums, BBR takes its first small share of the link for the link's rate. So a far line begins with
+/// Reno. The line changes to BBR for good when losses would slow Reno down, or queues would delay the heartbeats.
+void Line::choose_congestion() noexcept {
+  if (!out_->has_reno) return;
+  const std::optional<SendCounts> counts = send_counts_of(out_->stream.fd());
+  out_->has_reno = counts && counts->lost_packets <= 0 && !counts->meets_long_queues;
+  if (!out_->has_reno) set_congestion(out_->stream, "bbr");
+}
+
 void Line::write_long() {
+  if (!long_out_.empty()) choose_congestion();
   for (std::size_t i = 0; i < kPiecesAtOnce && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
     LongFrame& frame = long_out_.front();
     const std::size_t bytes = std::min(kPieceBytes, frame.payload->size() - frame.sent);
@@ -209,7 +227,7 @@ void Line::write_long() {
 
 /// Links between near hosts may be faster than the compression.
 void Line::send_piece(Bytes bytes) {
-  if (round_trip_.count() < tcp::kFarSeconds) return send(piece, bytes);
+  if (!is_far()) return send(piece, bytes);
   const Blob shorter = byte_planes::encode(bytes);
   shorter.size() < bytes.size() ? send(compressed_piece, shorter) : send(piece, bytes);
 }

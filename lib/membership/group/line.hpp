@@ -98,6 +98,7 @@ class Line {
   /// Bytes of long frames that have come so far.
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
   [[nodiscard]] Seconds round_trip() const noexcept { return round_trip_; }
+  [[nodiscard]] bool is_far() const noexcept;
   /// The kernel's present figure, which may be lower than that after the handshake.
   [[nodiscard]] Clock::duration shortest_round_trip() const noexcept;
   /// See local_device(). Both ends name the network of the same connection.
@@ -112,6 +113,7 @@ class Line {
 
     FrameStream stream;
     std::optional<ClosedInChildren> guard;
+    bool has_reno = false;
   };
   struct ArrivingFrame {
     Frame frame;
@@ -128,6 +130,7 @@ class Line {
   void dial();
   void dial_way_back();
   void write_long();
+  void choose_congestion() noexcept;
   void send_piece(Bytes bytes);
   void take(Frame frame, std::vector<Frame>& frames);
   void begin_long(Bytes head);

@@ -58,6 +58,7 @@ void watch(const Fd& epoll, int fd) {
   if (!epoll.valid() || fd < 0) return;
   epoll_event event{};
   event.events = EPOLLIN;
+  event.data.fd = fd;
   checked(epoll_ctl(epoll.get(), EPOLL_CTL_ADD, fd, &event), "epoll_ctl");
 }
 
@@ -370,7 +371,12 @@ void Engine::sleep() {
       std::array<epoll_event, 4> events;
       const bool polls = std::ranges::any_of(handlers_, &ProgressHandler::must_poll);
       if (polls) std::this_thread::sleep_for(kSleepBetweenPolls);
-      epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+      const int count =
+          epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+      // The detector's descriptor stays ready, so the thread would spin until the next check.
+      for (const epoll_event& event : std::span(events).first(static_cast<std::size_t>(std::max(count, 0)))) {
+        if (detector_ != nullptr && event.data.fd == detector_->wait_fd()) read_detector();
+      }
     }
   }
   options_.sleeper->end();

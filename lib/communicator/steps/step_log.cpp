@@ -424,6 +424,7 @@ void StepLog::take_results(Bytes results, std::span<const Blob> chunks) {
     const Bytes result = values_of(all[i], *slot.tensor, room_for(calls[i]->wanted));
     slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
     if (calls[i]->average) calls[i]->average->set_total(all[i].total);
+    copies_[&slot].replays |= all[i].is_transcript;
   }
 }
 

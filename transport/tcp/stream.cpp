@@ -24,18 +24,6 @@ void Stream::resume(const Sessions& sessions) {
   std::ranges::copy(bytes_in(mark), std::back_inserter(backlog_));
 }
 
-void Stream::warm_up() {
-  constexpr std::uint32_t kBytes = 60000;  // The default buffers take so much while nobody reads.
-  if (session_ > 0) return;
-  Head head{};
-  head.number = 1;
-  head.length = kBytes;
-  std::ranges::copy(bytes_in(head), std::back_inserter(backlog_));
-  backlog_.resize(backlog_.size() + kBytes);
-  write_backlog();
-  blocked_ = false;
-}
-
 /// The segments that the stream has taken must go out whole, since the receiver finds each head by the head before.
 void Stream::suspend() {
   std::array<iovec, 2 * kMostSegments> parts;

@@ -35,9 +35,6 @@ class Stream {
   void resume(const Sessions& sessions);
   /// Ends a session. The stream refers to no inbox and no outbox afterwards.
   void suspend();
-  /// Sends a segment that the other side will skip, so that TCP's slow start is over before the first session. Does
-  /// nothing after a session.
-  void warm_up();
 
   /// Reads what has come. False if there was nothing. Throws `corrupt` for what no rank sends.
   bool read(Inbox& inbox);

@@ -134,11 +134,6 @@ void StreamPool::add(Process other, FrameStream connection) {
   for (const Event* const supply : supplies_) supply->raise();
 }
 
-void StreamPool::warm_up(Process other) {
-  const std::lock_guard lock(mutex_);
-  for (const auto& stream : streams_[other].idle) stream->warm_up();
-}
-
 void StreamPool::note_no_route(Process other, std::string report) {
   const std::lock_guard lock(mutex_);
   if (Streams& streams = streams_[other]; streams.count() == 0) streams.no_route = std::move(report);

@@ -30,8 +30,6 @@ class StreamPool : public std::enable_shared_from_this<StreamPool> {
   /// Says how many more connections to `other` are wanted. The first is wanted before any endpoint asks for it.
   [[nodiscard]] std::size_t lacking(Process other);
   void add(Process other, FrameStream connection);
-  /// See Stream::warm_up().
-  void warm_up(Process other);
   /// Tells the endpoints that wait for a first connection to `other` why none comes.
   void note_no_route(Process other, std::string report);
   /// Closes the connections to `other`. Those that are lent close when they come back.

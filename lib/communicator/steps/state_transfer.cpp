@@ -52,7 +52,7 @@ GroupStatus::GroupStatus(group::Peer& peer)
       rank(view.rank_of(peer.name())),
       step(peer.ballots().step()),
       is_out(peer.is_out()),
-      is_changing(peer.ballots().is_ending() || !peer.ballots().admitted().empty()),
+      is_changing(peer.ballots().is_changing()),
       invited(peer.ballots().invited()),
       admitted(peer.ballots().admitted()) {}
 

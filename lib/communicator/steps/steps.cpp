@@ -2,12 +2,10 @@
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
-#include "lib/device/cuda_driver.hpp"
 #include "lib/team/own_port.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/tensor/fragments.hpp"
 #include "lib/tensor/state_part.hpp"
-#include "transport/site.hpp"
 
 namespace gossamer {
 
@@ -50,17 +48,11 @@ Config with_secret(Config config) {
   return config;
 }
 
-/// Only long round trips are worth a thread. That thread should not open UCX, which must not meet the program's exit.
-/// CUDA's current device belongs to the program's thread.
-bool builds_in_background(group::PeerThread& thread, const group::View& view, const Team& before) {
-  const bool are_all_far = thread.look([&](Peer& peer) {
-    const auto is_far = [&](group::Name member) { return peer.lines().to(member).round_trip() > Schedule::kFar; };
-    const group::Names others = peer.known_members() & group::Names(view.members);
-    return !others.empty() && std::ranges::all_of(others, is_far);
-  });
-  if (!are_all_far || before.has_rdma || CudaDriver::is_loaded()) return false;
-  const std::string transport = Spec::parse(before.config.transport).name;
-  return transport == "tcp" || (transport == "auto" && Site::read(before.config.interface).reason_for_ucx.empty());
+/// For a member that makes `step`, and has the team of the view number `entered`.
+std::optional<group::View> foresee_view(std::uint64_t step, std::uint64_t entered, Peer& peer) {
+  const group::Ballots& ballots = peer.ballots();
+  if (ballots.step() != step) return std::nullopt;
+  return ballots.view().number == entered || ballots.is_changing() ? peer.forecast() : ballots.view();
 }
 
 bool owes_exchange(const TensorSlot* slot) {
@@ -200,7 +192,7 @@ GroupStatus Steps::group_status() {
 /// The last team would keep the port open.
 void Steps::leave_group() noexcept {
   if (!peer_) return;
-  next_team_.reset();
+  early_team_.reset();
   const std::shared_ptr<group::Port> own = port();
   peer_.reset();
   own->close();
@@ -245,16 +237,14 @@ Steps::Step Steps::begin() {
       if (newcomer_ && now.view.number == 0) {
         const group::View& forecast = newcomer_->forecast();
         begin_in(forecast, forecast.step);
-        return build_in_background(forecast);
+        return build_early([forecast](Peer&) { return forecast; });
       }
       newcomer_.reset();
       begin_in(now.view, now.step);
       warn_of_other_groups();
       state_transfer_.begin_step(*peer_, now, kept_, *comm_);
       if (state_transfer_.any()) step_log_.transcribe(state_transfer_.chunk_sender(*peer_, now));
-      if (now.is_changing) return build_for_forecast();
-      if (entered_ != now.view.number) build_in_background(now.view);
-      return;
+      return build_early(std::bind_front(foresee_view, now.step, entered_));
     }
   });
   in_step_ = true;
@@ -287,7 +277,7 @@ void Steps::post(const AverageList& list, Communicator::Form form) {
 void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
   const bool can_be_made = !newcomer_ && peer_->look([this](Peer& peer) {
     const group::Ballots& ballots = peer.ballots();
-    return ballots.view().number == entered_ && !ballots.is_ending() && ballots.admitted().empty();
+    return ballots.view().number == entered_ && !ballots.is_changing();
   });
   using Fate = StepLog::Fate;
   to_log(follows() ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
@@ -304,7 +294,7 @@ void Steps::end() {
       return;
     }
     if (newcomer_ && !newcomer_->await_vote()) {
-      next_team_.reset();
+      early_team_.reset();
       step_.rank = -1;
       return step_log_.restore();
     }
@@ -351,6 +341,7 @@ bool Steps::end_as_member() {
       });
     }
   }
+  early_team_.reset();
   drops_ = 0;
   state_transfer_.end_step(*peer_, now, results_, *comm_);
   // Not those of the newest view, which some members may know already and others not.
@@ -369,29 +360,23 @@ void Steps::make_sums(const GroupStatus& now) {
   results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 
-NextTeam& Steps::prepare_team(const group::View& view) {
-  next_team_.reset();
-  next_team_ =
-      std::make_unique<NextTeam>(*peer_, view, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_));
-  return *next_team_;
+void Steps::build_early(EarlyTeam::Foresee foresee) {
+  if (!EarlyTeam::is_worthwhile(*peer_, comm_->team())) return;
+  early_team_ = std::make_unique<EarlyTeam>(*peer_, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_),
+                                            std::move(foresee));
 }
 
-/// An error comes again when the view is entered.
-void Steps::build_in_background(const group::View& view) {
-  if (builds_in_background(*peer_, view, comm_->team())) error_of([&] { prepare_team(view).start(); });
-}
-
-void Steps::build_for_forecast() {
-  const std::optional<group::View> forecast = peer_->look([](Peer& peer) { return peer.forecast(); });
-  if (!forecast || forecast->step != step_.number) return;
-  if (!next_team_ || next_team_->view().number < forecast->number) build_in_background(*forecast);
+std::unique_ptr<NextTeam> Steps::next_team(const group::View& view) {
+  if (const std::unique_ptr<EarlyTeam> early = std::move(early_team_)) {
+    if (std::unique_ptr<NextTeam> started = early->take(view)) return started;
+  }
+  return std::make_unique<NextTeam>(*peer_, view, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_));
 }
 
 void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
   const int size = comm_->team().size;
-  if (!next_team_ || !next_team_->view().has_team_of(now.view)) prepare_team(now.view);
-  const std::unique_ptr<NextTeam> next = std::move(next_team_);
+  const std::unique_ptr<NextTeam> next = next_team(now.view);
   step_log_.change_team(*comm_, next->take());
   if (next->checksums_differ()) level_call_counts(next->members(), *comm_);
   for (const TensorSlot* const slot : exchanged_between_steps_) {
@@ -449,9 +434,6 @@ void Steps::await_view(const GroupStatus& now) {
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_out();
   };
   const double turn = std::min(kTurnSeconds, config_.timeout_seconds);
-  // The sums may have failed before this member knows who is missing.
-  peer_->wait(turn, [&](Peer& peer) { return is_over(peer) || peer.forecast(); });
-  build_for_forecast();
   for (double voting = 0; !peer_->wait(turn, is_over);) {
     const bool votes = peer_->with([&](Peer& peer) {
       peer.turn_away_silent(Seconds(config_.timeout_seconds / 2));

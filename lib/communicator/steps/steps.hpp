@@ -4,8 +4,8 @@
 #include <optional>
 #include <set>
 
+#include "lib/communicator/steps/early_team.hpp"
 #include "lib/communicator/steps/newcomer.hpp"
-#include "lib/communicator/steps/next_team.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/finder.hpp"
 
@@ -78,9 +78,8 @@ class Steps {
   [[nodiscard]] bool follows() const noexcept { return newcomer_ && step_.rank < 0; }
   bool end_as_member();
   void make_sums(const GroupStatus& now);
-  NextTeam& prepare_team(const group::View& view);
-  void build_in_background(const group::View& view);
-  void build_for_forecast();
+  void build_early(EarlyTeam::Foresee foresee);
+  std::unique_ptr<NextTeam> next_team(const group::View& view);
   void enter(const GroupStatus& now);
   void await_sums(const GroupStatus& now);
   void await_view(const GroupStatus& now);
@@ -94,7 +93,7 @@ class Steps {
   std::unique_ptr<group::Attendance> attendance_;  // null after failure_
   group::PeerThread::Options options_;
   std::optional<group::PeerThread> peer_;  // none after failure_
-  std::unique_ptr<NextTeam> next_team_;    // It refers to peer_, and is null between steps.
+  std::unique_ptr<EarlyTeam> early_team_;  // It refers to peer_, and is null between steps.
   std::optional<Error> failure_;
   KeptMemory kept_;
   StepLog step_log_;

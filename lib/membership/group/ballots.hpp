@@ -118,6 +118,8 @@ class Ballots {
   [[nodiscard]] bool is_dropped() const noexcept { return is_dropped_; }
   /// Whether the view makes no further sums.
   [[nodiscard]] bool is_ending() const noexcept { return now_.is_revoked || now_.has_promised(); }
+  /// Whether the next sums are made in another view.
+  [[nodiscard]] bool is_changing() const noexcept { return is_ending() || !now_.admitted.empty(); }
   [[nodiscard]] bool wants_change() const;
   /// Whether this member has said that it has all sums of step(). If not, no view ends that step without new sums.
   [[nodiscard]] bool is_summed() const noexcept { return now_.is_summed; }

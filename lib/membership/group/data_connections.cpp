@@ -6,7 +6,7 @@ namespace gossamer::group {
 
 bool DataConnections::reach(Name other) const {
   const auto link = links_.find(other);
-  return link != links_.end() && link->second.dials.has_value();
+  return link != links_.end() && link->second.dials.has_value() && link->second.warm_ups.empty();
 }
 
 std::string DataConnections::obstacle(Name other) const {
@@ -20,7 +20,34 @@ void DataConnections::take_call(ProvenConnection connection) {
     link.dials = false;
     link.calls.remove_if([](OutgoingHandshake& call) { return !call.has_said_hello(); });
   }
-  pool_->add(connection.name, std::move(connection.stream));
+  add(std::move(connection), link);
+}
+
+void DataConnections::add(ProvenConnection connection, Link& link) {
+  if (connection.purpose == Purpose::data) return pool_->add(connection.name, std::move(connection.stream));
+  if (link.warm_ups.size() < 2) link.warm_ups.emplace_back(std::move(connection.stream));  // Both sides may dial.
+  is_busy_ = true;
+}
+
+/// A newcomer warms few connections at a time. TCP would take the queues of many connections for a long round trip.
+void DataConnections::warm_up(const std::map<Name, Line>& lines) {
+  constexpr int kAtOnce = 2;
+  std::ptrdiff_t begun = 0;
+  for (auto& [other, link] : links_) {
+    is_busy_ |= !link.warm_ups.empty();
+    link.warm_ups.remove_if([this, name = other](WarmUp& each) {
+      const WarmUp::State state = each.step();
+      if (state == WarmUp::State::done) pool_->add(name, each.release());
+      return state != WarmUp::State::under_way;
+    });
+    begun += std::ranges::count_if(link.warm_ups, &WarmUp::has_begun);
+  }
+  for (auto& [other, link] : links_) {
+    for (WarmUp& each : link.warm_ups) {
+      if (each.has_begun()) continue;
+      if (self_.is_member ? lines.at(other).of_member : begun++ < kAtOnce) each.begin();
+    }
+  }
 }
 
 void DataConnections::notice(Name other, Reach reach) {
@@ -36,37 +63,33 @@ void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<
   if (!is_due && !std::ranges::binary_search(ready, pool_->demand().fd())) return;
   next_check_ = Deadline::in(kCheckSeconds);
   pool_->demand().clear();
-  for (const auto& [other, line] : lines) {
-    if (line.reach() != Reach::alive) continue;
-    Link& link = links_[other];
-    is_busy_ |= dial(other, line, link);
-    if (reach(other) && std::exchange(link.is_new, false) && needs_warm_up(line, lines)) pool_->warm_up(other);
-  }
-}
-
-/// All members would wait for a newcomer's slow start. In a large group most connections never carry a sum.
-bool DataConnections::needs_warm_up(const Line& line, const std::map<Name, Line>& lines) const {
-  constexpr int kMostOthers = 16;
+  constexpr int kFew = 16;  // In a larger group most connections never carry a sum.
   const auto is_there = [](const auto& each) { return each.second.reach().value_or(Reach::alive) == Reach::alive; };
-  const bool has_newcomer = self_.affiliation.group != 0 && !(self_.is_member && line.of_member);
-  return has_newcomer && line.is_far() && std::ranges::count_if(lines, is_there) <= kMostOthers;
+  const bool are_few = std::ranges::count_if(lines, is_there) <= kFew;
+  for (const auto& [other, line] : lines) {
+    if (line.reach() == Reach::alive) is_busy_ |= dial(other, line, links_[other], are_few);
+  }
+  warm_up(lines);
 }
 
 /// Says whether work is left.
-bool DataConnections::dial(Name other, const Line& line, Link& link) {
+bool DataConnections::dial(Name other, const Line& line, Link& link, bool are_few) {
   constexpr double kNoRouteSeconds = 4;    // This is enough for both sides to try eight addresses.
   constexpr double kHeadStartSeconds = 1;  // The side that dials first may not reach a named device.
   const double waited = seconds_since(link.since);
   if (link.dials.value_or(line.dials_first() || (line.has_data_device() && waited > kHeadStartSeconds))) {
-    for (const std::size_t lacking = pool_->lacking(other); link.calls.size() < lacking;) {
-      link.calls.emplace_back(self_, other, line.data_addresses(), Purpose::data, line.contact()->token);
+    for (const std::size_t lacking = pool_->lacking(other); link.calls.size() + link.warm_ups.size() < lacking;) {
+      const bool has_newcomer = self_.affiliation.group != 0 && !(self_.is_member && line.of_member);
+      const bool is_first = !link.dials.has_value() && link.calls.empty();
+      const Purpose purpose = has_newcomer && is_first && are_few && line.is_far() ? Purpose::warm_data : Purpose::data;
+      link.calls.emplace_back(self_, other, line.data_addresses(), purpose, line.contact()->token);
     }
   }
   link.calls.remove_if([&](OutgoingHandshake& call) {
     std::optional<ProvenConnection> connection = call.step();
     if (connection) {
       link.dials = true;
-      pool_->add(other, std::move(connection->stream));
+      add(std::move(*connection), link);
     } else if (!link.dials.has_value() && call.has_no_route() && !line.data_addresses().empty()) {
       link.obstacle = call.report();
       if (waited > kNoRouteSeconds) pool_->note_no_route(other, link.obstacle);
@@ -80,6 +103,7 @@ void DataConnections::add_to(std::vector<pollfd>& ready) const {
   ready.push_back({pool_->demand().fd(), POLLIN, 0});
   for (const auto& [other, link] : links_) {
     for (const OutgoingHandshake& call : link.calls) call.add_to(ready);
+    for (const WarmUp& each : link.warm_ups) ready.push_back(each.waits_for());
   }
 }
 

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "lib/membership/group/line.hpp"
+#include "lib/membership/group/warm_up.hpp"
 #include "transport/tcp/stream_pool.hpp"
 
 namespace gossamer::group {
@@ -37,13 +38,14 @@ class DataConnections {
   struct Link {
     std::optional<bool> dials;  // Says whether this process has dialled a connection. It is empty before the first.
     std::list<OutgoingHandshake> calls;
+    std::list<WarmUp> warm_ups;
     Clock::time_point since = Clock::now();
     std::string obstacle;
-    bool is_new = true;
   };
 
-  bool dial(Name other, const Line& line, Link& link);
-  [[nodiscard]] bool needs_warm_up(const Line& line, const std::map<Name, Line>& lines) const;
+  bool dial(Name other, const Line& line, Link& link, bool are_few);
+  void add(ProvenConnection connection, Link& link);
+  void warm_up(const std::map<Name, Line>& lines);
 
   const Identity& self_;
   std::shared_ptr<tcp::StreamPool> pool_;

@@ -124,7 +124,7 @@ void Peer::follow_view() {
 
 /// The members on the other side of a split fall silent together, but are lost one after the other.
 std::optional<View> Peer::forecast() const {
-  if (!is_member() || ballots_.is_summed()) return std::nullopt;
+  if (!is_member() || ballots_.is_summed() || !ballots_.is_changing()) return std::nullopt;
   const View& view = ballots_.view();
   View next = view.forecast(ballots_.step(), ballots_.admitted());
   if (ballots_.is_ending()) {
@@ -295,13 +295,13 @@ void Peer::on(Name from, const JoinRequest& request) {
   }
 }
 
-/// Invited newcomers may enter the same view, so the first member lets them connect to each other.
+/// Newcomers may enter the same view, so the first member lets them connect to each other.
 void Peer::refer(Name newcomer, PendingJoin& pending) {
   const std::optional<Contact>& contact = lines_.to(newcomer).contact();
   if (!contact) return;
   Names callers = pending.request.unreached & known_members_;
-  if (ballots_.view().rank_of(name()) == 0 && ballots_.invited().contains(newcomer)) {
-    callers = callers | (ballots_.invited() - Names({newcomer}));
+  for (const auto& [other, its] : pending_joins_) {
+    if (other != newcomer && ballots_.view().members.front() == name()) callers.insert(other);
   }
   for (const Name caller : callers - pending.referred) send(caller, {group(), Referral{{newcomer, contact->blob()}}});
   pending.referred = pending.referred | callers;

@@ -101,8 +101,7 @@ Lines& lines_of(Port& port) {
 
 PeerThread::PeerThread(const Options& options) : options_(options), port_(open_port(options)), peer_(lines_of(*port_)) {
   const std::lock_guard lock(port_->mutex());
-  port_->set_protocol(
-      Port::Protocol{[this](const auto& events) { peer_.serve(events); }, [this] { return peer_.due(); }});
+  port_->set_protocol(Port::Protocol{[this](const auto& events) { serve(events); }, [this] { return peer_.due(); }});
 }
 
 PeerThread::~PeerThread() {
@@ -124,6 +123,17 @@ PeerThread::~PeerThread() {
 
 bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
   return port_->wait(seconds, [&] { return is_over(peer_); });
+}
+
+void PeerThread::watch(std::function<bool(Peer&)> is_done) noexcept {
+  const std::lock_guard lock(port_->mutex());
+  watch_ = std::move(is_done);
+  if (watch_) port_->wake();
+}
+
+void PeerThread::serve(const std::vector<Lines::Event>& events) {
+  peer_.serve(events);
+  if (watch_ && watch_(peer_)) watch_ = nullptr;
 }
 
 void PeerThread::learn_places(double seconds) {

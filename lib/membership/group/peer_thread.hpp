@@ -69,6 +69,10 @@ class PeerThread {
   /// answer.
   bool wait(double seconds, FunctionRef<bool(Peer&)> is_over);
 
+  /// Calls `is_done` on the port's thread, soon and after each event, until the answer is true. A later call replaces
+  /// the function, which may be empty.
+  void watch(std::function<bool(Peer&)> is_done) noexcept;
+
   /// Begins to look for members at the places of the meeting. Waits so many seconds for the name service and the disk,
   /// and then makes do with the places that it knows.
   void search(double seconds = kMomentSeconds);
@@ -84,6 +88,7 @@ class PeerThread {
   [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(const View& view, ViewEntry& entry);
 
  private:
+  void serve(const std::vector<Lines::Event>& events);
   void learn_places(double seconds);
 
   const Options& options_;
@@ -91,7 +96,8 @@ class PeerThread {
   Errands<std::vector<MeetingPlace>> looking_up_;
   Errands<bool> publishing_;
   std::shared_ptr<Port> port_;
-  Peer peer_;  // The port's mutex guards the peer.
+  Peer peer_;                         // The port's mutex guards the peer.
+  std::function<bool(Peer&)> watch_;  // It guards this function, too.
 };
 
 }  // namespace gossamer::group

@@ -186,6 +186,14 @@ SavedState Checkpoint::snapshot(Snapshot& into) const {
   });
 }
 
+SavedState Checkpoint::snapshot_for_others(Snapshot& into) const {
+  return with_contents([&](SavedState::Header header, const Origin& origin, std::span<const Bytes> floats) {
+    header.residual_count = 0;
+    into.take(0, floats.subspan(1));
+    return SavedState(header, origin, into);
+  });
+}
+
 // ---- Loading --------------------------------------------------------------------------------------------------------
 
 void Checkpoint::load(const SavedState& saved) {

@@ -19,6 +19,8 @@ class Checkpoint {
   void save(MutableBytes out) const;
   /// Takes a snapshot with room for the tensor's data. The returned state refers to the snapshot.
   [[nodiscard]] SavedState snapshot(Snapshot& into) const;
+  /// Takes only what another rank may need: neither the residual nor room for data.
+  [[nodiscard]] SavedState snapshot_for_others(Snapshot& into) const;
   /// Restores a state, whoever has saved it and wherever the ranks were; see LoadedStates and CarriedResidual. Throws
   /// `mismatch` if the state is another tensor's, and then nothing has changed.
   void load(const SavedState& saved);

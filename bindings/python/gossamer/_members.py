@@ -407,7 +407,7 @@ class Group(Closing):
 
     def _count_batches_of_newcomers(self, heard: Note) -> None:
         """A newcomer that is let in during a step has a batch beyond those of the step's members."""
-        self._progress.next_batch += heard.ranks * self._every if heard.new else 0
+        self._progress.next_batch += (heard.ranks + heard.new) * self._every if heard.new else 0
 
     # ---- Between steps ---------------------------------------------------------------------------------------------
 

@@ -25,7 +25,7 @@ void complete(group::HandedTensor& handed, Tensor& tensor) {
     fail(Status::corrupt, "the members have another common model of '", tensor.name(), "'");
   }
   Snapshot own;
-  const SavedState state = Checkpoint(tensor).snapshot(own);
+  const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
   handed.state = SavedState(handed.state, tensor.name()).for_newcomer(portable_part(state, tensor));
 }
 
@@ -37,7 +37,7 @@ std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks
   Snapshot own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     Tensor& tensor = *slots[i]->tensor;
-    const SavedState state = Checkpoint(tensor).snapshot(own);
+    const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
     group::HandedTensor& handed = states.emplace_back(group::HandedTensor{tensor.plan().registered_codec(), {}});
     if (has_followed && tensor.journal() != nullptr) handed.followed = tensor.journal()->checksum();
     handed.state = state.for_newcomer(handed.followed ? Bytes() : portable_part(state, tensor));

@@ -1,6 +1,7 @@
 #include "lib/communicator/steps/step_log.hpp"
 
 #include <algorithm>
+#include <cstring>
 #include <set>
 
 #include "lib/communicator/average/average.hpp"
@@ -99,6 +100,15 @@ void StepLog::begin() {
   exchanges_ = 0;
   has_states_ = false;
   send_chunk_ = nullptr;
+}
+
+void StepLog::reserve(const Communicator& comm) {
+  for (TensorSlot* const slot : comm.tensors().registered()) {
+    Copies& copies = copies_[slot];
+    if (copies.state) continue;
+    copies.state = Checkpoint(*slot->tensor).snapshot(copies.snapshot);
+    if (const MutableBytes data = copies.snapshot.data(); !data.empty()) std::memset(data.data(), 0, data.size());
+  }
 }
 
 /// Saves all states at once, since a model's tensors share a codec that works as soon as the last of them is posted.

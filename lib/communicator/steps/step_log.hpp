@@ -22,6 +22,8 @@ class StepLog {
 
   /// Forgets the last step.
   void begin();
+  /// Touches the memory of the snapshots. A newcomer does that early, since all members wait for its first call.
+  void reserve(const Communicator& comm);
   /// Says that newcomers follow this step. They need results(), and the chunks that all members pass to `send`.
   void transcribe(SendChunk send) { send_chunk_ = std::move(send); }
   /// Throws only for mistakes that this rank has made alone; errors of the exchange wait for expect_results().

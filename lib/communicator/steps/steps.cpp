@@ -223,6 +223,7 @@ Steps::Step Steps::begin() {
   or_leave([this] {
     // The members may have reset their tensors for new weights, which a follower gets only with a new state.
     if (newcomer_ && newcomer_->has_reset_tensors()) begin_anew();
+    if (newcomer_) step_log_.reserve(*comm_);
     for (;;) {
       describe_program();
       if (const std::optional<std::uint64_t> followed = newcomer_ ? newcomer_->begin_step() : std::nullopt) {

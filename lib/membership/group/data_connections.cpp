@@ -79,7 +79,8 @@ bool DataConnections::dial(Name other, const Line& line, Link& link, bool are_fe
   const double waited = seconds_since(link.since);
   if (link.dials.value_or(line.dials_first() || (line.has_data_device() && waited > kHeadStartSeconds))) {
     for (const std::size_t lacking = pool_->lacking(other); link.calls.size() + link.warm_ups.size() < lacking;) {
-      const bool has_newcomer = self_.affiliation.group != 0 && !(self_.is_member && line.of_member);
+      const bool has_newcomer =
+          self_.is_member ? !line.of_member : line.leads_to_member() || self_.affiliation.group != 0;
       const bool is_first = !link.dials.has_value() && link.calls.empty();
       const Purpose purpose = has_newcomer && is_first && are_few && line.is_far() ? Purpose::warm_data : Purpose::data;
       link.calls.emplace_back(self_, other, line.data_addresses(), purpose, line.contact()->token);

@@ -290,9 +290,17 @@ void Peer::on(Name from, const JoinRequest& request) {
   pending.view = view.number;
   refer(from, pending);
   send_due_shares(from, pending);
-  if (lines_.data().reach(from) && view.members.size() < kMostMembers) {
+  if (lines_.data().reach(from) && view.members.size() < kMostMembers && !awaits_other_newcomers(pending)) {
     ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
   }
+}
+
+/// Newcomers enter together. A newcomer that got its state earlier would only need the results of more steps.
+bool Peer::awaits_other_newcomers(const PendingJoin& pending) const {
+  constexpr Seconds kLongest{1};
+  const auto connects = [this](const auto& each) { return !lines_.data().reach(each.first); };
+  const bool is_early = !pending.request.step && pending.asked - pending.first_asked < kLongest;
+  return is_early && std::ranges::any_of(pending_joins_, connects);
 }
 
 /// Newcomers may enter the same view, so the first member lets them connect to each other.

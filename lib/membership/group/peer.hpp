@@ -81,6 +81,7 @@ class Peer {
     std::uint64_t view = 0;  ///< whose roster it has
     Names referred{};        ///< the processes that this member has asked to call the newcomer
     std::deque<OutgoingShare> unsent{};
+    Clock::time_point first_asked = Clock::now();
   };
   /// The newcomers that have asked to join.
   [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
@@ -122,6 +123,7 @@ class Peer {
   void on(Name from, Share share);
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
   void refer(Name newcomer, PendingJoin& pending);
+  [[nodiscard]] bool awaits_other_newcomers(const PendingJoin& pending) const;
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);

@@ -4,7 +4,10 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include <algorithm>
+#include <array>
 #include <cstddef>
+#include <cstring>
 
 namespace gossamer {
 
@@ -18,15 +21,20 @@ Clock::duration round_trip_of(int fd) noexcept {
   return std::chrono::microseconds(info.tcpi_min_rtt == kUnknown ? 0 : info.tcpi_min_rtt);
 }
 
-std::optional<SendCounts> send_counts_of(int fd) noexcept {
+std::optional<TcpCounts> tcp_counts_of(int fd) noexcept {
+  // The headers of older systems end before these fields of tcp_info.
+  struct {
+    std::array<std::byte, 216> earlier;
+    std::uint32_t dsack_dups, reord_seen, rcv_ooopack;
+  } all{};
+  socklen_t length = sizeof all;
+  if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &all, &length) != 0 || length < sizeof all) return std::nullopt;
   tcp_info info{};
-  socklen_t length = sizeof info;
-  constexpr std::size_t kNeeded = offsetof(tcp_info, tcpi_dsack_dups) + sizeof info.tcpi_dsack_dups;
-  if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0 || length < kNeeded) return std::nullopt;
+  std::memcpy(&info, &all, std::min(sizeof info, sizeof all));
   constexpr std::int64_t kLongQueueMicroseconds = 100'000;
-  return SendCounts{info.tcpi_bytes_acked, std::int64_t{info.tcpi_total_retrans} - info.tcpi_dsack_dups,
-                    info.tcpi_rtt > info.tcpi_min_rtt + kLongQueueMicroseconds,
-                    info.tcpi_notsent_bytes == 0 && info.tcpi_unacked <= 2};
+  return TcpCounts{info.tcpi_bytes_acked, std::int64_t{info.tcpi_total_retrans} - all.dsack_dups + all.rcv_ooopack,
+                   info.tcpi_rtt > info.tcpi_min_rtt + kLongQueueMicroseconds,
+                   info.tcpi_notsent_bytes == 0 && info.tcpi_unacked <= 2};
 }
 
 void acknowledge_at_once(int fd) noexcept {

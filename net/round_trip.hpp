@@ -10,15 +10,16 @@ namespace gossamer {
 /// The shortest round trip of late on a TCP connection, as the kernel has measured it; 0 if it does not say.
 Clock::duration round_trip_of(int fd) noexcept;
 
-/// What the kernel has counted of this side's sending on a TCP connection.
-struct SendCounts {
+/// What the kernel has counted on a TCP connection.
+struct TcpCounts {
   std::uint64_t acknowledged_bytes = 0;
-  std::int64_t lost_packets = 0;   ///< A packet that was sent again without need does not count.
+  /// Packets that had to be sent again, and packets that have arrived behind a gap.
+  std::int64_t lost_packets = 0;
   bool meets_long_queues = false;  ///< The mean round trip of late exceeds the shortest by a tenth of a second.
   bool is_idle = false;            ///< At most two packets lack their acknowledgement, which the other side may delay.
 };
-/// Returns nothing before Linux 4.19.
-std::optional<SendCounts> send_counts_of(int fd) noexcept;
+/// Returns nothing before Linux 5.4.
+std::optional<TcpCounts> tcp_counts_of(int fd) noexcept;
 
 /// Until this side sends again, its kernel delays no acknowledgement. So the other side measures true round trips.
 void acknowledge_at_once(int fd) noexcept;

@@ -4,6 +4,7 @@
 #include <thread>
 
 #include "base/philox.hpp"
+#include "compress/payload/byte_planes.hpp"
 #include "lib/bootstrap/rendezvous_acceptor.hpp"
 #include "lib/membership/control_messages.hpp"
 #include "lib/membership/group/control_inboxes.hpp"
@@ -252,6 +253,17 @@ Input a_hello() {
   return script;
 }
 
+void read_planes(Bytes input) {
+  const Blob bytes = byte_planes::decode(input);
+  promise(byte_planes::decode(byte_planes::encode(bytes)) == bytes, "bytes come back from their planes");
+}
+
+Input some_planes() {
+  Blob numbers;
+  for (std::uint32_t i = 0; i < 80; ++i) append(numbers, i * i);
+  return byte_planes::encode(numbers);
+}
+
 void read_line(Bytes input) {
   const Identity self = identity_of(1);
   Line line(self, 2);
@@ -270,7 +282,7 @@ void read_line(Bytes input) {
     bytes += frame.payload.size();
     inboxes.take(2, frame);
   }
-  promise(bytes <= input.size(), "a line makes no bytes up");
+  promise(bytes <= 4 * input.size(), "a line needs two bits for each byte");
 }
 
 Input a_long_frame() {
@@ -371,6 +383,7 @@ constexpr std::array kParsers = {
     Parser{"blobs", read_blobs, some_blobs},
     Parser{"results", read_results, some_results},
     Parser{"hellos", read_hellos, a_hello},
+    Parser{"planes", read_planes, some_planes},
     Parser{"line", read_line, a_long_frame},
     Parser{"member", read_envelopes, [] { return envelopes_of(true); }},
     Parser{"newcomer", read_envelopes, [] { return envelopes_of(false); }},

@@ -221,6 +221,15 @@ class FarHosts(unittest.TestCase):
                 fleet.found(2)
                 fleet.until(lambda: len(far.connections(0)) >= 16 + 2, "no further connections come")
 
+    def test_short_bursts_get_further_connections_when_packets_are_lost_in_either_direction(self):
+        with Lab(2, "100mbit", "--rtt", "20ms", name="far") as far:
+            for host in 0, 1:
+                far.mend()
+                far.set_firewalls({host: [1 - host]}, "meta length > 1000 numgen inc mod 20 == 0 drop")
+                with Fleet("", far, weights=1 << 14, sleep=0.1) as fleet:
+                    fleet.found(2)
+                    fleet.until(lambda: len(far.connections(0)) >= 4 + 2, "no further connections come")
+
     def test_a_newcomer_may_compute_for_longer_than_the_timeout_while_its_team_is_built(self):
         config = "timeout=3 log=info"
         with Lab(2, "100mbit", "--rtt", "20ms", name="far") as far, Fleet(config, far, sleep=3.5) as fleet:

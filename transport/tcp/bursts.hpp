@@ -1,5 +1,7 @@
 #pragma once
 
+#include <utility>
+
 #include "net/round_trip.hpp"
 
 namespace gossamer::tcp {
@@ -21,10 +23,14 @@ class Bursts {
     return bytes > kShortestBurst && now >= asked_ + kInterval;
   }
 
-  [[nodiscard]] bool should_restart(const SendCounts& counts, Clock::time_point now) noexcept {
-    const bool was_long = counts.acknowledged_bytes - last_.acknowledged_bytes > kLongestBurst;
-    if (!counts.is_idle && !was_long) return false;  // A repetition may yet turn out to be needless.
-    if (was_long || counts.lost_packets > last_.lost_packets || counts.meets_long_queues) {
+  /// The peer has so many `connections`, which share the message of so many `bytes`.
+  [[nodiscard]] bool should_restart(const TcpCounts& counts, std::size_t bytes, std::size_t connections,
+                                    Clock::time_point now) noexcept {
+    const std::uint64_t sent = (counts.acknowledged_bytes - last_.acknowledged_bytes) * connections;
+    const bool is_long = sent > kLongestBurst || bytes > kLongestBurst;
+    if (!counts.is_idle && !is_long) return false;           // A repetition may yet turn out to be needless.
+    const bool was_long = std::exchange(is_long_, is_long);  // The rest of a long transfer is no short burst.
+    if (is_long || was_long || counts.lost_packets > last_.lost_packets || counts.meets_long_queues) {
       left_alone_until_ = now + kLeftAlone;
     }
     last_ = counts;
@@ -40,7 +46,8 @@ class Bursts {
   static constexpr std::chrono::milliseconds kInterval{100};
   static constexpr std::chrono::minutes kLeftAlone{1};
 
-  SendCounts last_;
+  TcpCounts last_;
+  bool is_long_ = false;
   Clock::time_point asked_{};
   Clock::time_point left_alone_until_{};
 };

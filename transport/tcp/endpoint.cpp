@@ -150,9 +150,12 @@ void TcpEndpoint::begin_burst(Peer& peer, std::size_t bytes) noexcept {
   for (const auto& stream : peer.streams) {
     std::optional<Bursts>& bursts = stream->bursts;
     if (!bursts || !bursts->is_due(bytes, Clock::now())) continue;
-    const std::optional<SendCounts> counts = send_counts_of(stream->fd());
-    if (!counts) continue;
-    if (bursts->should_restart(*counts, Clock::now())) {
+    const std::optional<TcpCounts> counts = tcp_counts_of(stream->fd());
+    if (!counts) {
+      bursts.reset();
+      continue;
+    }
+    if (bursts->should_restart(*counts, bytes, peer.streams.size(), Clock::now())) {
       restart_bbr(stream->socket());
       if (peer.dialled <= 1) peer.posted_bytes = 0;
     }

@@ -20,8 +20,8 @@ namespace {
 
 constexpr std::array kKeys = {
     Key{"connections", "auto",
-        "TCP connections to each neighbour, 1 to 64; auto: 1, and where a round trip takes longer than 5 ms, one for "
-        "each 5 ms, at most 16"},
+        "TCP connections to each neighbour, 1 to 64; auto: 1, and for long transfers or after losses one for each 5 ms "
+        "of the round trip, at most 16"},
     Key{"congestion", "auto",
         "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 5 ms on, "
         "if the system offers it, else the system's"},

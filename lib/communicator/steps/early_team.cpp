@@ -31,8 +31,9 @@ EarlyTeam::EarlyTeam(group::PeerThread& peer, const Config& config, const Team& 
 
 std::unique_ptr<NextTeam> EarlyTeam::take(const group::View& view) {
   peer_.watch(nullptr);
-  std::unique_ptr<NextTeam> team = started_.valid() ? started_.get() : nullptr;
-  return team && team->view().has_team_of(view) ? std::move(team) : nullptr;
+  if (started_.valid()) team_ = started_.get();
+  if (team_ && team_->view().number > view.number) fail(Status::peer, "the members are changing");
+  return team_ && team_->view().has_team_of(view) ? std::move(team_) : nullptr;
 }
 
 }  // namespace gossamer

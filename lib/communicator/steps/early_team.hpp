@@ -20,12 +20,14 @@ class EarlyTeam {
   ~EarlyTeam() { peer_.watch(nullptr); }
   EarlyTeam(EarlyTeam&&) = delete;
 
-  /// Returns the team that has been started for the members of this view, or null. Gives up any other team.
+  /// Returns the team that has been started for the members of this view, or null. Throws `peer` if the team is for a
+  /// later view, since this view is then ending.
   [[nodiscard]] std::unique_ptr<NextTeam> take(const group::View& view);
 
  private:
   group::PeerThread& peer_;
   std::future<std::unique_ptr<NextTeam>> started_;  // The port's thread writes this field until the watch ends.
+  std::unique_ptr<NextTeam> team_;
 };
 
 }  // namespace gossamer

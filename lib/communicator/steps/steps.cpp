@@ -368,9 +368,9 @@ void Steps::build_early(EarlyTeam::Foresee foresee) {
 }
 
 std::unique_ptr<NextTeam> Steps::next_team(const group::View& view) {
-  if (const std::unique_ptr<EarlyTeam> early = std::move(early_team_)) {
-    if (std::unique_ptr<NextTeam> started = early->take(view)) return started;
-  }
+  std::unique_ptr<NextTeam> started = early_team_ ? early_team_->take(view) : nullptr;
+  early_team_.reset();
+  if (started) return started;
   return std::make_unique<NextTeam>(*peer_, view, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_));
 }
 

@@ -72,6 +72,12 @@ void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<
   warm_up(lines);
 }
 
+/// Only BBR keeps its window while the connection is idle.
+bool DataConnections::needs_warm_up(const Line& line) const noexcept {
+  const bool has_newcomer = self_.is_member ? !line.of_member : line.leads_to_member() || self_.affiliation.group != 0;
+  return has_newcomer && line.is_far() && line.may_choose_bbr();
+}
+
 /// Says whether work is left.
 bool DataConnections::dial(Name other, const Line& line, Link& link, bool are_few) {
   constexpr double kNoRouteSeconds = 4;    // This is enough for both sides to try eight addresses.
@@ -79,10 +85,8 @@ bool DataConnections::dial(Name other, const Line& line, Link& link, bool are_fe
   const double waited = seconds_since(link.since);
   if (link.dials.value_or(line.dials_first() || (line.has_data_device() && waited > kHeadStartSeconds))) {
     for (const std::size_t lacking = pool_->lacking(other); link.calls.size() + link.warm_ups.size() < lacking;) {
-      const bool has_newcomer =
-          self_.is_member ? !line.of_member : line.leads_to_member() || self_.affiliation.group != 0;
       const bool is_first = !link.dials.has_value() && link.calls.empty();
-      const Purpose purpose = has_newcomer && is_first && are_few && line.is_far() ? Purpose::warm_data : Purpose::data;
+      const Purpose purpose = is_first && are_few && needs_warm_up(line) ? Purpose::warm_data : Purpose::data;
       link.calls.emplace_back(self_, other, line.data_addresses(), purpose, line.contact()->token);
     }
   }

@@ -45,6 +45,7 @@ class DataConnections {
 
   bool dial(Name other, const Line& line, Link& link, bool are_few);
   void add(ProvenConnection connection, Link& link);
+  [[nodiscard]] bool needs_warm_up(const Line& line) const noexcept;
   void warm_up(const std::map<Name, Line>& lines);
 
   const Identity& self_;

@@ -110,7 +110,8 @@ void Line::take_outgoing(ProvenConnection connection) {
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
   // Where BBR is refused, the system's choice stays.
-  out_->has_reno = set_congestion(out_->stream, "bbr") && is_far() && set_congestion(out_->stream, "reno");
+  may_choose_bbr_ = set_congestion(out_->stream, "bbr");
+  out_->has_reno = may_choose_bbr_ && is_far() && set_congestion(out_->stream, "reno");
   device_out_ = local_device(out_->stream.fd());
   beat();
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
@@ -208,14 +209,15 @@ void Line::write(const std::vector<int>& ready) {
 /// Reno. The line changes to BBR for good when losses would slow Reno down, or queues would delay the heartbeats.
 void Line::choose_congestion() noexcept {
   if (!out_->has_reno) return;
-  const std::optional<SendCounts> counts = send_counts_of(out_->stream.fd());
+  const std::optional<TcpCounts> counts = tcp_counts_of(out_->stream.fd());
   out_->has_reno = counts && counts->lost_packets <= 0 && !counts->meets_long_queues;
   if (!out_->has_reno) set_congestion(out_->stream, "bbr");
 }
 
 void Line::write_long() {
   if (!long_out_.empty()) choose_congestion();
-  for (std::size_t i = 0; i < kPiecesAtOnce && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
+  const std::size_t most = is_far() ? kPiecesAtOnce / 8 : kPiecesAtOnce;  // The compression takes time.
+  for (std::size_t i = 0; i < most && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
     LongFrame& frame = long_out_.front();
     const std::size_t bytes = std::min(kPieceBytes, frame.payload->size() - frame.sent);
     if (frame.sent == 0) send(long_head, bytes_in(LongHead{frame.kind, frame.payload->size()}));

@@ -2,6 +2,7 @@
 
 #include <poll.h>
 
+#include "base/deadline.hpp"
 #include "base/error.hpp"
 #include "net/frame_stream.hpp"
 
@@ -30,7 +31,7 @@ class WarmUp {
     } catch (const Error&) {
       return State::failed;
     }
-    if (stream_.ended()) return State::failed;
+    if (stream_.ended() || deadline_.expired()) return State::failed;
     return waits_for().events == 0 ? State::done : State::under_way;
   }
   [[nodiscard]] pollfd waits_for() const noexcept {
@@ -43,6 +44,7 @@ class WarmUp {
   static constexpr std::size_t kBytes = 128 << 10;
 
   FrameStream stream_;
+  Deadline deadline_ = Deadline::in(3);  // On slower links the newcomer does without.
   bool has_begun_ = false;
   int lacking_frames_ = 2;  // The bytes after these frames belong to the transport.
 };

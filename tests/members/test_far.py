@@ -1,0 +1,68 @@
+"""Changes of members between far hosts, which build their teams during the vote. Exit code 77 where there can be no
+such hosts."""
+
+import os
+import signal
+import unittest
+from unittest import mock
+
+from fleet import Fleet, Lab
+
+CONFIG = "codec=int8 timeout=600"  # No timeout may end a hang.
+WEIGHTS = 1 << 17  # for which newcomers follow
+
+
+class Forecasts(unittest.TestCase):
+    def others_go_on(self, fleet, *victims):
+        for victim in victims:
+            victim.wait()
+            self.assertNotIn("error", victim.said)
+        fleet.works([each for each in fleet.processes if each not in victims])
+
+    def test_a_second_death_makes_the_forecast_wrong(self):
+        for rank, plan in (0, "prepare:2"), (0, "decided:2"), (2, "promise:1"), (2, "entry:2"), (2, "entry:5"):
+            with self.subTest(plan), Fleet(CONFIG, lab, weights=WEIGHTS) as fleet:
+                fleet.founders = 5
+                members = [fleet.start(i, i, die=plan if i == rank else "", after=2) for i in range(5)]
+                fleet.works(members)
+                members[4].kill()
+                self.others_go_on(fleet, members[rank], members[4])
+
+    def test_a_member_dies_while_a_newcomer_computes_by_the_forecast(self):
+        for rank, plan in (0, "prepare:1"), (0, "decided:1"), (2, "entry:1"), (2, "entry:5"):
+            with self.subTest(plan), Fleet(CONFIG, lab, weights=WEIGHTS) as fleet:
+                fleet.founders = 3
+                members = [fleet.start(i, i, die=plan if i == rank else "", after=2) for i in range(3)]
+                fleet.works(members)
+                fleet.start(None, 3)
+                self.others_go_on(fleet, members[rank])
+
+    def test_a_newcomer_begins_its_step_before_the_vote_has_ended(self):
+        """The proposer dies, and the other member alone can decide nothing."""
+        with Fleet(f"{CONFIG} quorum=majority", lab, weights=WEIGHTS) as fleet:
+            fleet.founders = 2
+            fleet.works([fleet.start(0, 0, die="prepare:1", after=2), fleet.start(1, 1)])
+            newcomer = fleet.start(None, 2)
+            fleet.until(lambda: any(each.rank == 2 for each in newcomer.begun), "the newcomer waits for the vote")
+            self.assertEqual([each for each in newcomer.ended if each.rank >= 0], [])
+
+    def test_a_newcomer_that_stops_leaves_the_others_a_way_in(self):
+        with Fleet(CONFIG, lab, weights=WEIGHTS) as fleet:
+            members = fleet.found(3)
+            sleeper, other = fleet.start(None, 3), fleet.start(None, 4)
+            fleet.until(lambda: sleeper.begun, "no state comes")
+            sleeper.send(signal.SIGSTOP)
+            fleet.works([*members, other])
+            sleeper.send(signal.SIGCONT)
+            fleet.works(fleet.processes)
+
+    @mock.patch.dict(os.environ, GOSSAMER_SECRET="known to all hosts of this test")
+    def test_more_newcomers_come_at_once_than_a_view_takes(self):
+        for weights in 64, WEIGHTS:
+            with self.subTest(weights), Fleet(f"{CONFIG} encrypt=on", lab, weights=weights) as fleet:
+                fleet.works([*fleet.found(1), *(fleet.start(None, host) for host in range(1, 5))])
+
+
+if __name__ == "__main__":
+    with Lab(5, "1gbit", "--rtt", "10ms") as lab:
+        unittest.main()

@@ -254,7 +254,8 @@ Input a_hello() {
 }
 
 void read_planes(Bytes input) {
-  const Blob bytes = byte_planes::decode(input);
+  Blob bytes;
+  tolerate_errors([&] { bytes = byte_planes::decode(input); });
   promise(byte_planes::decode(byte_planes::encode(bytes)) == bytes, "bytes come back from their planes");
 }
 

@@ -146,7 +146,9 @@ void TcpEndpoint::dial_for(Peer& peer, std::size_t bytes) {
 
 // ---- Messages ------------------------------------------------------------------------------------------------------
 
+/// All connections to a peer take the same way, so a loss on any of them counts.
 void TcpEndpoint::begin_burst(Peer& peer, std::size_t bytes) noexcept {
+  const auto is_unharmed = [](const auto& stream) { return stream->bursts && stream->bursts->are_harmless(); };
   for (const auto& stream : peer.streams) {
     std::optional<Bursts>& bursts = stream->bursts;
     if (!bursts || !bursts->is_due(bytes, Clock::now())) continue;
@@ -155,7 +157,8 @@ void TcpEndpoint::begin_burst(Peer& peer, std::size_t bytes) noexcept {
       bursts.reset();
       continue;
     }
-    if (bursts->should_restart(*counts, bytes, peer.streams.size(), Clock::now())) {
+    if (bursts->should_restart(*counts, bytes, peer.streams.size(), Clock::now()) &&
+        std::ranges::all_of(peer.streams, is_unharmed)) {
       restart_bbr(stream->socket());
       if (peer.dialled <= 1) peer.posted_bytes = 0;
     }

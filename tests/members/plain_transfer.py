@@ -1,5 +1,5 @@
-"""Several hosts send their parts of some bytes to one host, by plain TCP under BBR. That is the floor of a newcomer's
-state in churn.py.
+"""Several hosts send their parts of some bytes to one host, by plain TCP under BBR. churn.py compares a newcomer's
+state with that.
 
     plain_transfer.py receive SENDERS     prints the median of the seconds from the receiver's request to the last byte,
                                           and the times at which the transfers have begun and ended

@@ -8,12 +8,11 @@
 namespace gossamer {
 
 /// Builds the team of a view or of a forecast. A member may do that in the background, while the program computes or
-/// the members vote. The functions are for the program's thread.
+/// the members vote. The functions are for one thread at a time.
 class NextTeam {
  public:
   /// The team `before` ends once all members build. The members compare their `checksum` on the way. `peer` and
-  /// `before`
-  /// must stay until the team is taken or this object is destroyed. Throws like Peer::alarm_for().
+  /// `before` must stay until the team is taken or this object is destroyed. Throws like Peer::alarm_for().
   NextTeam(group::PeerThread& peer, const group::View& view, Config config, const Team& before, std::uint64_t checksum);
   /// Gives up a team that has not been taken.
   ~NextTeam();

@@ -7,6 +7,9 @@
 
 namespace gossamer {
 
+/// From this round trip on, a connection is far: a lost packet costs much of its rate.
+constexpr double kFarSeconds = 0.005;
+
 /// The shortest round trip of late on a TCP connection, as the kernel has measured it; 0 if it does not say.
 Clock::duration round_trip_of(int fd) noexcept;
 

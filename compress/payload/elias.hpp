@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "compress/payload/bit_stream.hpp"
+#include "base/bit_stream.hpp"
 
 /// Integers that are mostly 0, as gamma codes (Elias, "Universal codeword sets and representations of the integers",
 /// IEEE Trans. Inf. Theory 21, 1975), the way QSGD writes its levels. For each integer that is not 0: the number of

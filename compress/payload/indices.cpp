@@ -5,7 +5,7 @@
 #include <cmath>
 #include <cstring>
 
-#include "compress/payload/bit_stream.hpp"
+#include "base/bit_stream.hpp"
 
 namespace gossamer {
 namespace {

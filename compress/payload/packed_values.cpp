@@ -6,8 +6,8 @@
 #include <cstring>
 #include <limits>
 
+#include "base/bit_stream.hpp"
 #include "compress/kernels/float_range.hpp"
-#include "compress/payload/bit_stream.hpp"
 
 namespace gossamer {
 namespace {

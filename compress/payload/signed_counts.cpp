@@ -4,7 +4,7 @@
 #include <cmath>
 #include <limits>
 
-#include "compress/payload/bit_stream.hpp"
+#include "base/bit_stream.hpp"
 
 namespace gossamer {
 namespace {

@@ -2,10 +2,10 @@
 #include <bit>
 #include <cmath>
 
+#include "base/bit_stream.hpp"
 #include "compress/codec.hpp"
 #include "compress/dense_codec.hpp"
 #include "compress/kernels/kernels.hpp"
-#include "compress/payload/bit_stream.hpp"
 #include "compress/payload/indices.hpp"
 #include "compress/sparsification/minmax_sketch.hpp"
 #include "compress/sparsification/sparse_codec.hpp"

@@ -3,8 +3,8 @@
 #include <deque>
 #include <thread>
 
+#include "base/byte_planes.hpp"
 #include "base/philox.hpp"
-#include "compress/payload/byte_planes.hpp"
 #include "lib/bootstrap/rendezvous_acceptor.hpp"
 #include "lib/membership/control_messages.hpp"
 #include "lib/membership/group/control_inboxes.hpp"

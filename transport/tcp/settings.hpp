@@ -37,9 +37,6 @@ struct Settings {
   void cut_buffer(int& bytes, int option, std::string_view setting);
 };
 
-/// From this round trip on, a lost packet costs a connection much of its rate.
-constexpr double kFarSeconds = 0.005;
-
 /// The key `connections` allows so many to each peer.
 constexpr std::size_t kMostConnections = 64;
 

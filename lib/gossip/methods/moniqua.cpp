@@ -1,8 +1,8 @@
 #include <array>
 #include <cmath>
 
+#include "base/bit_stream.hpp"
 #include "base/error.hpp"
-#include "compress/payload/bit_stream.hpp"
 #include "lib/gossip/mixer.hpp"
 #include "lib/gossip/registry.hpp"
 

@@ -6,11 +6,10 @@
 #include <cerrno>
 #include <string_view>
 
-#include "compress/payload/byte_planes.hpp"
+#include "base/byte_planes.hpp"
 #include "net/device.hpp"
 #include "net/round_trip.hpp"
 #include "net/spare_memory.hpp"
-#include "transport/tcp/settings.hpp"
 
 namespace gossamer::group {
 namespace {
@@ -146,7 +145,7 @@ void Line::dial_way_back() {
 }
 
 bool Line::is_far() const noexcept {
-  return round_trip_.count() >= tcp::kFarSeconds;
+  return round_trip_.count() >= kFarSeconds;
 }
 
 Clock::duration Line::shortest_round_trip() const noexcept {

@@ -1,5 +1,5 @@
 // The lossless compression of a newcomer's state.
-#include "compress/payload/byte_planes.hpp"
+#include "base/byte_planes.hpp"
 
 #include <doctest/doctest.h>
 

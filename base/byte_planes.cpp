@@ -1,4 +1,4 @@
-#include "compress/payload/byte_planes.hpp"
+#include "base/byte_planes.hpp"
 
 #include <algorithm>
 #include <array>
@@ -6,7 +6,7 @@
 #include <numeric>
 #include <optional>
 
-#include "compress/payload/bit_stream.hpp"
+#include "base/bit_stream.hpp"
 
 namespace gossamer::byte_planes {
 namespace {

@@ -45,6 +45,18 @@ std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks
   return states;
 }
 
+/// Relays spare the links of members that go on. But each relay sends nearly a whole state, which takes long on a home
+/// connection. So members that wait, or that are many, send everything themselves.
+bool should_relay(group::PeerThread& peer, const GroupStatus& now, const group::Names& newcomers) {
+  constexpr std::size_t kMostMembersForEach = 3;
+  if (newcomers.size() < 2 || !now.admitted.empty() || now.view.members.size() > kMostMembersForEach * newcomers.size())
+    return false;
+  return peer.look([&](group::Peer& own) {
+    const auto is_far = [&](const auto& each) { return newcomers.contains(each.first) && each.second.is_far(); };
+    return std::ranges::any_of(own.lines().all(), is_far);
+  });
+}
+
 }  // namespace
 
 GroupStatus::GroupStatus(group::Peer& peer)
@@ -60,21 +72,29 @@ void StateTransfer::drop_uninvited(const GroupStatus& now) {
   std::erase_if(receivers_, [&](const auto& each) {
     return each.second.transfer.view != now.view.number || !now.invited.contains(each.first);
   });
+  for (group::Audience& audience : audiences_) audience.newcomers = audience.newcomers & now.invited;
+  std::erase_if(audiences_, [&](const group::Audience& each) {
+    return each.transfer.view != now.view.number || each.newcomers.empty();
+  });
 }
 
-void StateTransfer::send(group::PeerThread& peer, group::Name to, const GroupStatus& now, Blob bytes,
+/// When the members wait for some newcomers, the transfers to the others are about to become void.
+void StateTransfer::send(group::PeerThread& peer, group::Audience to, const GroupStatus& now, Blob bytes,
                          const Communicator& comm) {
-  group::Share share{.transfer = receivers_.at(to).transfer,
+  const bool is_awaited = !now.admitted.empty();
+  if (is_awaited) to.newcomers = to.newcomers & now.admitted;
+  if (to.newcomers.empty()) return;
+  group::Share share{.transfer = to.transfer,
                      .step = now.step,
                      .rank = static_cast<std::uint32_t>(now.rank),
                      .ranks = static_cast<std::uint32_t>(now.view.members.size()),
                      .bytes = std::move(bytes),
                      .tensors = {}};
-  const bool is_awaited = now.admitted.contains(to);
   if (is_awaited) share.forecast = now.view.forecast(now.step, now.admitted);
   const bool is_first = share.step == share.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
-  receivers_.at(to).owes_sequel = share.has_sequel = is_awaited && mixes && !is_first;
+  share.has_sequel = is_awaited && mixes && !is_first;
+  if (share.has_sequel) lacking_sequel_.push_back(to);
   if (is_awaited || (is_first && mixes)) {
     share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
   }
@@ -86,25 +106,29 @@ void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, 
   drop_uninvited(now);
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
-  for (const group::Name newcomer : now.invited) {
-    const auto [entry, is_new] = receivers_.try_emplace(newcomer, Receiver{{now.view.number, now.step}});
-    if (is_new) send(peer, newcomer, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
-    if (Receiver& receiver = entry->second; std::exchange(receiver.owes_sequel, false)) {
-      peer.send_share(
-          newcomer,
-          {receiver.transfer, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
-    }
+  for (const group::Audience& audience : std::exchange(lacking_sequel_, {})) {
+    peer.send_share(
+        audience,
+        {audience.transfer, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
   }
+  group::Audience audience{{now.view.number, now.step}, {}};
+  for (const group::Name newcomer : now.invited) {
+    if (receivers_.try_emplace(newcomer, Receiver{audience.transfer}).second) audience.newcomers.insert(newcomer);
+  }
+  if (audience.newcomers.empty()) return;
+  if (should_relay(peer, now, audience.newcomers)) audience.parcels = std::make_shared<std::atomic<std::uint64_t>>();
+  audiences_.push_back(audience);
+  send(peer, audience, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
 }
 
 StepLog::SendChunk StateTransfer::chunk_sender(group::PeerThread& peer, const GroupStatus& now) const {
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
-  return [&peer, receivers = receivers_, step = now.step + 1, rank, ranks](const Blob& chunk) {
-    for (const auto& [newcomer, receiver] : receivers) {
-      group::Share share{receiver.transfer, step, rank, ranks, chunk, {}};
+  return [&peer, audiences = audiences_, step = now.step + 1, rank, ranks](const Blob& chunk) {
+    for (const group::Audience& audience : audiences) {
+      group::Share share{audience.transfer, step, rank, ranks, chunk, {}};
       share.is_chunk = true;
-      peer.send_share(newcomer, std::move(share));
+      peer.send_share(audience, std::move(share));
     }
   };
 }
@@ -120,10 +144,8 @@ void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, co
   Blob share = group::pack(checksum_of(results.bytes));
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
-  for (auto& [newcomer, receiver] : receivers_) {
-    receiver.result_bytes += results.bytes.size() + results.chunk_bytes;
-    send(peer, newcomer, now, share, comm);
-  }
+  for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size() + results.chunk_bytes;
+  for (const group::Audience& audience : audiences_) send(peer, audience, now, share, comm);
 }
 
 bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const {

@@ -1,6 +1,7 @@
 #include "lib/membership/group/peer.hpp"
 
 #include "base/philox.hpp"
+#include "net/spare_memory.hpp"
 
 namespace gossamer::group {
 namespace {
@@ -56,7 +57,11 @@ void Peer::send(Name to, const Envelope& envelope) {
 }
 
 void Peer::notice(Name other, Reach reach) {
-  if (reach != Reach::alive) pending_joins_.erase(other);
+  if (reach != Reach::alive) {
+    pending_joins_.erase(other);
+    share_outbox_.forget(other);
+    if (!is_member()) ever_lost_.insert(other);
+  }
   // The line may be back before the view is decided, but parts of an exchange may be missing.
   if (reach != Reach::alive && forecast_alarm_ && forecast_.rank_of(other) >= 0) {
     forecast_alarm_->raise("a member was lost during the vote");
@@ -75,6 +80,7 @@ void Peer::settle() {
   while (proposal_due_ && *proposal_due_ <= now);
   follow_view();
   for (Ballots::Outgoing& each : ballots_.take_outgoing()) send(each.to, {group(), std::move(each.message)});
+  for (auto& [to, envelope] : share_outbox_.take_outgoing()) lines_.to(to).send_long(kEnvelope, std::move(envelope));
   if (alarm_ && (ballots_.is_ending() || ballots_.is_out())) alarm_->raise(why_ending());
 }
 
@@ -113,6 +119,8 @@ void Peer::follow_view() {
   lines_.set_members(view.members);
   std::erase_if(gathered_, [&](const auto& each) { return each.second.back().view < view.number; });
   share_inbox_ = {};
+  share_outbox_ = {};
+  drop_waiting_shares();
   known_members_ = Names(view.members) - Names({name()});
   for (const Name member : view.members) {
     // Newcomers of the same view may have yet to hear of each other.
@@ -272,6 +280,10 @@ void Peer::ask_to_join(JoinRequest request) {
   ballots_.hold(request.holds ? request.step : std::nullopt);
   if (ballots_.view().number > 0) return;
   request.unreached = unreached();
+  for (const auto& [other, line] : lines_.all()) {
+    if (line.reach() == Reach::alive && !line.leads_to_member() && !ever_lost_.contains(other))
+      request.relays.insert(other);
+  }
   for (const auto& [other, line] : lines_.all()) send(other, {group(), request});
 }
 
@@ -289,7 +301,7 @@ void Peer::on(Name from, const JoinRequest& request) {
   pending.asked = Clock::now();
   pending.view = view.number;
   refer(from, pending);
-  send_due_shares(from, pending);
+  share_outbox_.hear(from, request);
   if (lines_.data().reach(from) && view.members.size() < kMostMembers && !awaits_other_newcomers(pending)) {
     ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
   }
@@ -358,26 +370,43 @@ void Peer::turn_away_silent(Seconds longest) {
   }
 }
 
-void Peer::send_share(Name newcomer, OutgoingShare share) {
-  const auto found = pending_joins_.find(newcomer);
-  if (found == pending_joins_.end()) return;  // The newcomer was lost, which has made the transfer void.
-  PendingJoin& pending = found->second;
-  if (!share.needs) {  // A new state makes all earlier shares void.
-    pending.unsent.clear();
+// ---- Shares --------------------------------------------------------------------------------------------------------
+
+void Peer::send_share(const PackedShare& share) {
+  if (share.transfer.view != ballots_.view().number) return;
+  for (const auto& [newcomer, pending] : pending_joins_) {
+    if (share.step != share.transfer.step || !share.newcomers.contains(newcomer)) continue;
+    share_outbox_.begin(newcomer, share.transfer, pending.request);
     lines_.to(newcomer).drop_waiting_long();
   }
-  pending.unsent.push_back(std::move(share));
-  send_due_shares(newcomer, pending);
+  share_outbox_.add(share);
 }
 
-void Peer::send_due_shares(Name newcomer, PendingJoin& pending) {
-  for (; !pending.unsent.empty() && pending.unsent.front().needs <= pending.request.step; pending.unsent.pop_front()) {
-    lines_.to(newcomer).send_long(kEnvelope, pending.unsent.front().envelope);
-  }
+/// A new view makes all transfers void.
+void Peer::drop_waiting_shares() {
+  for (const auto& [other, line] : lines_.all()) lines_.to(other).drop_waiting_long();
 }
 
 void Peer::on(Name /*from*/, Share share) {
   if (ballots_.view().number == 0) share_inbox_.add(std::move(share), lines_.self().kept_bytes);
+}
+
+void Peer::on(Name /*from*/, Parcel parcel) {
+  if (ballots_.view().number > 0 || parcel.transfer.view < share_inbox_.transfer().view) return;
+  if (parcel.transfer.view > share_inbox_.transfer().view) drop_waiting_shares();
+  if (parcel.relay == name()) relay(parcel);
+  share_inbox_.add(std::move(parcel), lines_.self().kept_bytes);
+}
+
+/// A newcomer whose line fails tells the members so, and gets the parcel from its member.
+void Peer::relay(const Parcel& parcel) {
+  const auto envelope = std::make_shared<const Blob>(pack(Envelope{group(), parcel}));
+  for (const Name other : parcel.newcomers) {
+    if (!lines_.all().contains(other)) continue;
+    Line& line = lines_.to(other);
+    if (line.waiting_long_bytes() > spare_memory() / 4) line.give_up();
+    if (line.can_send()) line.send_long(kEnvelope, envelope);
+  }
 }
 
 std::uint64_t Peer::bytes_taken_in() const noexcept {

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <array>
-#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -11,6 +10,7 @@
 #include "lib/bootstrap/alarm.hpp"
 #include "lib/membership/group/lines.hpp"
 #include "lib/membership/group/share_inbox.hpp"
+#include "lib/membership/group/share_outbox.hpp"
 
 namespace gossamer::group {
 
@@ -70,26 +70,19 @@ class Peer {
   /// Returns the member's part of the same exchange, or null if that part has not come.
   [[nodiscard]] const Blob* gathered(Name member, const Gathered& mine) const;
 
-  struct OutgoingShare {
-    std::shared_ptr<const Blob> envelope;
-    std::optional<std::uint64_t>
-        needs;  ///< The newcomer must have the state of this step first. It is empty for a state.
-  };
   struct PendingJoin {
     JoinRequest request;
     Clock::time_point asked;
     std::uint64_t view = 0;  ///< whose roster it has
     Names referred{};        ///< the processes that this member has asked to call the newcomer
-    std::deque<OutgoingShare> unsent{};
     Clock::time_point first_asked = Clock::now();
   };
   /// The newcomers that have asked to join.
   [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
   /// Turns away the newcomers that lack the state, and whose last request is older than `longest`.
   void turn_away_silent(Seconds longest);
-  /// Results wait until the newcomer has the whole state. Otherwise they would take the newcomer's link from the
-  /// members that are still sending their part of the state.
-  void send_share(Name newcomer, OutgoingShare share);
+  /// Skips the newcomers that have been lost, since their transfers are void.
+  void send_share(const PackedShare& share);
   [[nodiscard]] std::uint64_t group() const noexcept { return lines_.self().affiliation.group; }
 
   // ---- Newcomers ---------------------------------------------------------------------------------------------------
@@ -97,7 +90,7 @@ class Peer {
   /// The processes that this one knows and that may live.
   [[nodiscard]] Roster acquaintances() const;
   void introduce(const Roster& others);
-  /// Asks all processes that this one knows. Sets `request.program` and `request.unreached`.
+  /// Asks all processes that this one knows. Sets the request's `program`, `unreached` and `relays`.
   void ask_to_join(JoinRequest request);
   /// Names a member to which this process has a line but gets no data connection; empty if there is none.
   [[nodiscard]] std::string obstacle() const;
@@ -121,13 +114,15 @@ class Peer {
   void on(Name from, const Gathered& part);
   void on(Name from, const Farewell& farewell);
   void on(Name from, Share share);
+  void on(Name from, Parcel parcel);
+  void relay(const Parcel& parcel);
+  void drop_waiting_shares();
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
   void refer(Name newcomer, PendingJoin& pending);
   [[nodiscard]] bool awaits_other_newcomers(const PendingJoin& pending) const;
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
-  void send_due_shares(Name newcomer, PendingJoin& pending);
   void leave_if_free();
   void miss_those_who_left();
   void follow_view();
@@ -151,8 +146,10 @@ class Peer {
   Names said_farewell_;
   std::map<Name, std::array<Gathered, 2>> gathered_;  // A member is at most one exchange ahead.
   std::map<Name, PendingJoin> pending_joins_;
+  ShareOutbox share_outbox_;
 
   ShareInbox share_inbox_;
+  Names ever_lost_;  // while this process is a newcomer
   std::string refusal_;
   Names known_members_;
   Roster last_roster_;

@@ -180,11 +180,10 @@ void PeerThread::publish(const Log& log) {
   }
 }
 
-void PeerThread::send_share(Name newcomer, Share share) {
+void PeerThread::send_share(const Audience& audience, Share share) {
   const std::uint64_t group = look([](Peer& peer) { return peer.group(); });
-  const auto needs = share.step == share.transfer.step ? std::nullopt : std::optional(share.transfer.step);
-  auto envelope = std::make_shared<const Blob>(pack(Envelope{group, std::move(share)}));  // while the thread goes on
-  with([&](Peer& peer) { peer.send_share(newcomer, {std::move(envelope), needs}); });
+  const PackedShare packed(group, audience, std::move(share));  // while the thread goes on
+  with([&](Peer& peer) { peer.send_share(packed); });
 }
 
 std::unique_ptr<Bootstrap> PeerThread::bootstrap(const View& view, ViewEntry& entry) {

@@ -44,9 +44,17 @@ void DataConnections::warm_up(const std::map<Name, Line>& lines) {
   }
   for (auto& [other, link] : links_) {
     for (WarmUp& each : link.warm_ups) {
-      if (each.has_begun()) continue;
+      const bool awaits_pause = !self_.is_member && lines.at(other).leads_to_member() && !each.is_overdue();
+      if (each.has_begun() || awaits_pause) continue;
       if (self_.is_member ? lines.at(other).of_member : begun++ < kAtOnce) each.begin();
     }
+  }
+}
+
+/// A pause is too short for all connections, so the members take turns.
+void DataConnections::use_pause(std::uint64_t turn) {
+  for (auto& [other, link] : links_) {
+    if ((turn + other / 2) % 2 == 0) std::ranges::for_each(link.warm_ups, &WarmUp::begin);
   }
 }
 

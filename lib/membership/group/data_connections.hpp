@@ -25,6 +25,8 @@ class DataConnections {
 
   /// Takes a connection that the other process has dialled.
   void take_call(ProvenConnection connection);
+  /// Says that this member's link is idle between two sums. `turn` is the member's rank plus the number of the step.
+  void use_pause(std::uint64_t turn);
   /// The connections end with their line: after a cut TCP would wait for long before it sends again.
   void notice(Name other, Reach reach);
   /// Continues all handshakes, and begins those that are due. Line::write() describes `ready`.

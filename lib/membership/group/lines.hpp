@@ -29,6 +29,7 @@ class Lines {
   /// Lets others try the addresses of this network device first.
   void prefer_device(std::string_view device);
   [[nodiscard]] const DataConnections& data() const noexcept { return data_; }
+  [[nodiscard]] DataConnections& data() noexcept { return data_; }
   /// Made if there is none.
   Line& to(Name other);
   /// Whether there is a line to `other`, or may be made on the word of another process.

@@ -95,6 +95,13 @@ void Peer::describe_program(std::string program, std::size_t kept_bytes) {
   lines_.begin_steps(kept_bytes);
 }
 
+void Peer::say_summed(const Names& ready) {
+  const std::uint64_t turn = ballots_.step() + static_cast<std::uint64_t>(ballots_.view().rank_of(name()));
+  ballots_.say_summed(ready);
+  settle();  // The other members wait for this message, so it goes first.
+  lines_.data().use_pause(turn);
+}
+
 // ---- Views ---------------------------------------------------------------------------------------------------------
 
 void Peer::found(const Affiliation& affiliation, const Roster& founders, std::shared_ptr<Alarm> alarm) {
@@ -302,15 +309,18 @@ void Peer::on(Name from, const JoinRequest& request) {
   pending.view = view.number;
   refer(from, pending);
   share_outbox_.hear(from, request);
-  if (lines_.data().reach(from) && view.members.size() < kMostMembers && !awaits_other_newcomers(pending)) {
+  if (lines_.data().reach(from) && view.members.size() < kMostMembers && !awaits_other_newcomers(from, pending)) {
     ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
   }
 }
 
 /// Newcomers enter together. A newcomer that got its state earlier would only need the results of more steps.
-bool Peer::awaits_other_newcomers(const PendingJoin& pending) const {
+bool Peer::awaits_other_newcomers(Name newcomer, const PendingJoin& pending) const {
   constexpr Seconds kLongest{1};
-  const auto connects = [this](const auto& each) { return !lines_.data().reach(each.first); };
+  const auto connects = [&](const auto& each) {
+    const Name other = each.first;
+    return other != newcomer && !(lines_.data().reach(other) && pending.request.relays.contains(other));
+  };
   const bool is_early = !pending.request.step && pending.asked - pending.first_asked < kLongest;
   return is_early && std::ranges::any_of(pending_joins_, connects);
 }

@@ -61,6 +61,8 @@ class Peer {
   [[nodiscard]] std::shared_ptr<Alarm> alarm_for(const View& view);
   /// A member that has said farewell is missed only when this one has come further.
   void reach(const Position& position);
+  /// See Ballots::say_summed().
+  void say_summed(const Names& ready);
   /// The members' contacts in rank order, as far as they are known.
   [[nodiscard]] std::vector<Contact> contacts();
   /// "rank 3 (host node4)", of the present view.
@@ -119,7 +121,7 @@ class Peer {
   void drop_waiting_shares();
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
   void refer(Name newcomer, PendingJoin& pending);
-  [[nodiscard]] bool awaits_other_newcomers(const PendingJoin& pending) const;
+  [[nodiscard]] bool awaits_other_newcomers(Name newcomer, const PendingJoin& pending) const;
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);

@@ -23,6 +23,8 @@ class WarmUp {
     stream_.send(0, Blob(kBytes));
   }
   [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
+  /// Whether the members have made no pause for so long that a delay of their sums matters little.
+  [[nodiscard]] bool is_overdue() const noexcept { return seconds_since(made_) > kPatientSeconds; }
 
   State step() {
     stream_.flush();
@@ -31,7 +33,7 @@ class WarmUp {
     } catch (const Error&) {
       return State::failed;
     }
-    if (stream_.ended() || deadline_.expired()) return State::failed;
+    if (stream_.ended() || seconds_since(made_) > kMostSeconds) return State::failed;
     return waits_for().events == 0 ? State::done : State::under_way;
   }
   [[nodiscard]] pollfd waits_for() const noexcept {
@@ -42,9 +44,11 @@ class WarmUp {
 
  private:
   static constexpr std::size_t kBytes = 128 << 10;
+  static constexpr double kPatientSeconds = 0.6;
+  static constexpr double kMostSeconds = 3.6;  // On slower links the newcomer does without.
 
   FrameStream stream_;
-  Deadline deadline_ = Deadline::in(3);  // On slower links the newcomer does without.
+  Clock::time_point made_ = Clock::now();
   bool has_begun_ = false;
   int lacking_frames_ = 2;  // The bytes after these frames belong to the transport.
 };

@@ -8,6 +8,7 @@ namespace {
 constexpr Seconds kWithNewcomers{2};  // whose links are full of the state, and lose packets
 constexpr Seconds kWithoutGroup{FailureDetector::kVanishedSeconds};
 constexpr Seconds kUntilForgotten{10};  // a process outside the group can call again
+constexpr double kNearly = 0.7;         // of the patience
 constexpr std::size_t kMostWatchingAll = 8;
 /// Members that are not watched pause so long for each member of the group. So each gets 32 such heartbeats a second.
 constexpr std::chrono::microseconds kPauseForEachMember{31'250};
@@ -52,7 +53,7 @@ void Lines::beat(Clock::time_point now) {
   Names watched({predecessor_});
   const bool is_sparse = self_.has_begun_steps && members_.size() > kMostWatchingAll;
   for (const auto& [other, line] : lines_) {
-    if (!is_sparse || !members_.contains(other)) continue;
+    if (!self_.has_begun_steps || !members_.contains(other)) continue;
     if (line.reach() != Reach::alive) watched.insert(other);
     if (line.reach() == Reach::alive) watched = std::move(watched) | line.missed();
     if (line.reach() == Reach::lost) missed.insert(other);  // Each member sees a death for itself.
@@ -86,7 +87,7 @@ std::vector<pollfd> Lines::waits_for() const {
 }
 
 Clock::time_point Lines::due() const noexcept {
-  Clock::time_point first = std::min(next_beat_, scout_.due());
+  Clock::time_point first = std::min({next_beat_, next_verdict_, scout_.due()});
   if (data_.is_busy()) first = std::min(first, served_ + std::chrono::milliseconds(50));
   for (const auto& [other, line] : lines_) first = std::min(first, line.due(served_));
   return first;
@@ -103,7 +104,7 @@ Seconds Lines::patience() const noexcept {
 Names Lines::nearly_lost() const {
   Names late;
   for (const auto& [other, line] : lines_) {
-    const bool is_late = line.lateness(served_) > 0.7 * patience_.at(served_, line.round_trip());
+    const bool is_late = line.lateness(served_) > kNearly * patience_.at(served_, line.round_trip());
     if (is_late && members_.contains(other)) late.insert(other);
   }
   return late;
@@ -154,6 +155,7 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::vector<Event> events;
   for (auto& [other, line] : lines_) serve(other, line, ready, called.contains(other), events);
+  judge(events);
   data_.step(lines_, ready);
   forget_lost(now);
   return events;
@@ -172,23 +174,41 @@ void Lines::forget_lost(Clock::time_point now) {
   }
 }
 
+Seconds Lines::patience_with(const Line& line) const noexcept {
+  if (self_.is_lenient()) return std::max(patience_.least(line.round_trip()), kWithoutGroup);
+  const bool is_strict = self_.is_member && line.of_member && self_.has_begun_steps;
+  return std::max(patience_.at(served_, line.round_trip()), is_strict ? Seconds(0) : kWithNewcomers);
+}
+
 void Lines::serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events) {
-  const Clock::time_point now = served_;
-  const bool among_members = self_.is_member && line.of_member;
-  const Seconds least = among_members && self_.has_begun_steps ? Seconds(0) : kWithNewcomers;
-  const Seconds patience = self_.is_lenient() ? std::max(patience_.least(line.round_trip()), kWithoutGroup)
-                                              : std::max(patience_.at(now, line.round_trip()), least);
-  if (has_called || line.is_due(ready) || line.lateness(now) > patience) {
-    std::vector<Frame> frames;
-    const std::optional<Seconds> silence = line.read(frames, now);
-    if (silence && among_members) patience_.observe(*silence, now, line.round_trip());
-    for (Frame& frame : frames) events.push_back({other, std::move(frame)});
-    line.write(ready);
+  if (!has_called && !line.is_due(ready) && line.lateness(served_) <= kNearly * patience_with(line)) return;
+  std::vector<Frame> frames;
+  const std::optional<Seconds> silence = line.read(frames, served_);
+  if (silence && self_.is_member && line.of_member) patience_.observe(*silence, served_, line.round_trip());
+  for (Frame& frame : frames) events.push_back({other, std::move(frame)});
+  line.write(ready);
+}
+
+/// The last heartbeats of a silent member have reached the others at different times. The view ends with the first
+/// member's patience, so the others do not wait for the whole of theirs.
+void Lines::judge(std::vector<Event>& events) {
+  Names missed;
+  for (const auto& [other, line] : lines_) {
+    if (line.missed().empty() || line.reach() != Reach::alive || !members_.contains(other)) continue;
+    missed = std::move(missed) | line.missed();
   }
-  for (const Reach reach : line.judge(patience, now)) {
-    data_.notice(other, reach);
-    events.push_back({other, reach});
+  Seconds least_left = patience_.interval();
+  for (auto& [other, line] : lines_) {
+    const Seconds patience = patience_with(line) * (missed.contains(other) ? kNearly : 1);
+    for (const Reach reach : line.judge(patience, served_)) {
+      data_.notice(other, reach);
+      events.push_back({other, reach});
+      if (reach == Reach::lost && members_.contains(other)) next_beat_ = served_;
+    }
+    if (const Seconds left = patience - line.lateness(served_); left > Seconds(0))
+      least_left = std::min(least_left, left);
   }
+  next_verdict_ = served_ + std::chrono::ceil<Clock::duration>(least_left);
 }
 
 }  // namespace gossamer::group

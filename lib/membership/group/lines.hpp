@@ -69,6 +69,8 @@ class Lines {
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
   void serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events);
+  void judge(std::vector<Event>& events);
+  [[nodiscard]] Seconds patience_with(const Line& line) const noexcept;
 
   Identity self_;
   IncomingHandshakes handshakes_;
@@ -82,6 +84,7 @@ class Lines {
   Scout scout_{self_};
   Clock::time_point served_ = Clock::now();
   Clock::time_point next_beat_ = served_;
+  Clock::time_point next_verdict_ = served_;  // The patience with some silent process ends then.
 };
 
 }  // namespace gossamer::group

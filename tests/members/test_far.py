@@ -9,6 +9,7 @@ from unittest import mock
 from fleet import Fleet, Lab
 
 CONFIG = "codec=int8 timeout=600"  # No timeout may end a hang.
+PATIENT = f"{CONFIG} patience=30"
 WEIGHTS = 1 << 17  # for which newcomers follow
 
 
@@ -61,6 +62,41 @@ class Forecasts(unittest.TestCase):
         for weights in 64, WEIGHTS:
             with self.subTest(weights), Fleet(f"{CONFIG} encrypt=on", lab, weights=weights) as fleet:
                 fleet.works([*fleet.found(1), *(fleet.start(None, host) for host in range(1, 5))])
+
+
+class Relays(unittest.TestCase):
+    """Newcomers that come together pass the members' shares on to each other."""
+
+    WEIGHTS = 1 << 19
+
+    def come_together(self, fleet, **of_first):
+        """The members end no step before the newcomers have connected to each other."""
+        members = fleet.found(2)
+        members[1].send(signal.SIGSTOP)
+        newcomers = [fleet.start(None, 2, **of_first), fleet.start(None, 3)]
+        fleet.until(lambda: sum(lab.address(2) in far for _, far in lab.connections(3)) >= 3, "no data connection")
+        members[1].send(signal.SIGCONT)
+        return members, newcomers
+
+    def test_all_get_the_same_bits(self):
+        for config, mode in ("", "sum"), ("codec=identity", "parts"), ("mixing=mean every=2", "mix"):
+            with self.subTest(config), Fleet(f"{PATIENT} {config}", lab, weights=self.WEIGHTS, mode=mode) as fleet:
+                self.come_together(fleet)
+                fleet.works(fleet.processes)
+
+    def test_a_relay_dies_while_it_passes_the_state_on(self):
+        """Only a relay sends so many long frames. A busy machine may keep the newcomers from coming together."""
+        self.assertTrue(any(self.a_relay_dies() for _ in range(10)))
+
+    def a_relay_dies(self):
+        with Fleet(PATIENT, lab, weights=self.WEIGHTS) as fleet:
+            members, (relay, other) = self.come_together(fleet, die="share:20")
+            fleet.until(lambda: not relay.lives or any(each.rank >= 0 for each in relay.ended), "no state comes")
+            self.assertNotIn("error", relay.said)
+            if relay.lives:
+                return False
+            fleet.works([*members, other])
+            return True
 
 
 if __name__ == "__main__":

@@ -199,7 +199,8 @@ void Lines::judge(std::vector<Event>& events) {
   }
   Seconds least_left = patience_.interval();
   for (auto& [other, line] : lines_) {
-    const Seconds patience = patience_with(line) * (missed.contains(other) ? kNearly : 1);
+    const bool is_missed = missed.contains(other) || (line.of_member && line.reach() == Reach::lost);
+    const Seconds patience = patience_with(line) * (is_missed ? kNearly : 1);
     for (const Reach reach : line.judge(patience, served_)) {
       data_.notice(other, reach);
       events.push_back({other, reach});

@@ -6,6 +6,16 @@
 /// What the processes of a group say on their lines.
 namespace gossamer::group {
 
+/// Tells one transfer of the state from others.
+struct TransferId {
+  std::uint64_t view = 0;
+  std::uint64_t step = 0;  ///< before which the members have copied their state
+
+  friend bool operator==(const TransferId&, const TransferId&) = default;
+  friend bool operator<(const TransferId& one, const TransferId& other) noexcept {
+    return std::pair(one.view, one.step) < std::pair(other.view, other.step);
+  }
+};
 /// A newcomer's program waits to join.
 struct JoinRequest {
   std::uint64_t program = 0;          ///< hash of what all members must have alike
@@ -14,6 +24,8 @@ struct JoinRequest {
   bool can_follow = true;             ///< it can take sums from the members while they go on
   Names unreached{};                  ///< the members to which it has no line
   Names relays{};                     ///< the other newcomers to which it has a line that has never been lost
+  TransferId transfer{};
+  std::vector<std::uint64_t> parcels{};  ///< By rank: it has so many parcels of that transfer, without a gap.
 };
 /// The answer to a JoinRequest of another program.
 struct Refusal {
@@ -56,16 +68,6 @@ struct Farewell {
   /// See Ballots::excuse(). Nothing if the sender leaves after an error, which must not let a minority go on.
   std::optional<std::uint64_t> excused_from;
 };
-/// Tells one transfer of the state from others.
-struct TransferId {
-  std::uint64_t view = 0;
-  std::uint64_t step = 0;  ///< before which the members have copied their state
-
-  friend bool operator==(const TransferId&, const TransferId&) = default;
-  friend bool operator<(const TransferId& one, const TransferId& other) noexcept {
-    return std::pair(one.view, one.step) < std::pair(other.view, other.step);
-  }
-};
 /// What a newcomer gets of a tensor.
 struct HandedTensor {
   std::string codec;
@@ -95,7 +97,7 @@ struct Parcel {
   TransferId transfer;
   std::uint32_t rank = 0;    ///< of the member
   std::uint64_t number = 0;  ///< Each member counts its parcels of a transfer from 0.
-  bool is_last = false;      ///< of its share
+  std::uint64_t rest = 0;    ///< So many bytes of the share follow in later parcels.
   Name relay = 0;            ///< It is 0 if the member sends the parcel to each newcomer.
   Names newcomers;
   Blob bytes;
@@ -118,7 +120,7 @@ inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
 inline auto fields(JoinRequest& m) {
-  return std::tie(m.program, m.step, m.holds, m.can_follow, m.unreached, m.relays);
+  return std::tie(m.program, m.step, m.holds, m.can_follow, m.unreached, m.relays, m.transfer, m.parcels);
 }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
@@ -130,7 +132,7 @@ inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_
 inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state, m.followed); }
 inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.forecast, m.has_sequel, m.is_chunk); }
-inline auto fields(Parcel& m) { return std::tie(m.transfer, m.rank, m.number, m.is_last, m.relay, m.newcomers, m.bytes); }
+inline auto fields(Parcel& m) { return std::tie(m.transfer, m.rank, m.number, m.rest, m.relay, m.newcomers, m.bytes); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 
@@ -138,6 +140,9 @@ inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 inline void expect_valid(const View& view) {
   if (view.members.size() > kMostMembers) fail(Status::corrupt, "a view of ", view.members.size(), " members");
   if (Names(view.members).size() != view.members.size()) fail(Status::corrupt, "a view with a member twice");
+}
+inline void expect_valid(const JoinRequest& request) {
+  if (request.parcels.size() > kMostMembers) fail(Status::corrupt, "parcels of ", request.parcels.size(), " members");
 }
 inline void expect_valid(const Roster& roster) {
   if (roster.members.size() > kMostMembers) fail(Status::corrupt, "a roster of ", roster.members.size(), " members");

@@ -287,6 +287,8 @@ void Peer::ask_to_join(JoinRequest request) {
   ballots_.hold(request.holds ? request.step : std::nullopt);
   if (ballots_.view().number > 0) return;
   request.unreached = unreached();
+  request.transfer = share_inbox_.transfer();
+  request.parcels = share_inbox_.parcels();
   for (const auto& [other, line] : lines_.all()) {
     if (line.reach() == Reach::alive && !line.leads_to_member() && !ever_lost_.contains(other))
       request.relays.insert(other);
@@ -309,20 +311,26 @@ void Peer::on(Name from, const JoinRequest& request) {
   pending.view = view.number;
   refer(from, pending);
   share_outbox_.hear(from, request);
-  if (lines_.data().reach(from) && view.members.size() < kMostMembers && !awaits_other_newcomers(from, pending)) {
-    ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
-  }
+  if (lines_.data().reach(from) && view.members.size() < kMostMembers) invite(from, pending);
 }
 
-/// Newcomers enter together. A newcomer that got its state earlier would only need the results of more steps.
-bool Peer::awaits_other_newcomers(Name newcomer, const PendingJoin& pending) const {
+/// Newcomers enter together. A newcomer that got its state earlier would need the results of more steps, and could not
+/// relay for the others.
+void Peer::invite(Name newcomer, const PendingJoin& pending) {
   constexpr Seconds kLongest{1};
-  const auto connects = [&](const auto& each) {
-    const Name other = each.first;
-    return other != newcomer && !(lines_.data().reach(other) && pending.request.relays.contains(other));
+  const auto is_early = [&](const PendingJoin& each) {
+    return !each.request.step && pending.asked - each.first_asked < kLongest;
   };
-  const bool is_early = !pending.request.step && pending.asked - pending.first_asked < kLongest;
-  return is_early && std::ranges::any_of(pending_joins_, connects);
+  if (!is_early(pending))
+    return ballots_.add_pending(newcomer, pending.request.holds ? pending.request.step : std::nullopt);
+  Names early;
+  for (const auto& [other, its] : pending_joins_) {
+    if (!lines_.data().reach(other)) return;
+    if (is_early(its)) early.insert(other);
+  }
+  const auto knows_the_others = [&](Name each) { return (early - pending_joins_.at(each).request.relays).size() <= 1; };
+  if (!std::ranges::all_of(early, knows_the_others)) return;
+  for (const Name each : early) ballots_.add_pending(each, std::nullopt);
 }
 
 /// Newcomers may enter the same view, so the first member lets them connect to each other.
@@ -397,13 +405,19 @@ void Peer::drop_waiting_shares() {
   for (const auto& [other, line] : lines_.all()) lines_.to(other).drop_waiting_long();
 }
 
+/// Returns false if the transfer is of no use to this process, nor to those for which it relays.
+bool Peer::note_transfer(TransferId transfer) {
+  if (ballots_.view().number > 0) return false;
+  if (transfer.view > share_inbox_.transfer().view) drop_waiting_shares();
+  return transfer.view >= share_inbox_.transfer().view;
+}
+
 void Peer::on(Name /*from*/, Share share) {
-  if (ballots_.view().number == 0) share_inbox_.add(std::move(share), lines_.self().kept_bytes);
+  if (note_transfer(share.transfer)) share_inbox_.add(std::move(share), lines_.self().kept_bytes);
 }
 
 void Peer::on(Name /*from*/, Parcel parcel) {
-  if (ballots_.view().number > 0 || parcel.transfer.view < share_inbox_.transfer().view) return;
-  if (parcel.transfer.view > share_inbox_.transfer().view) drop_waiting_shares();
+  if (!note_transfer(parcel.transfer)) return;
   if (parcel.relay == name()) relay(parcel);
   share_inbox_.add(std::move(parcel), lines_.self().kept_bytes);
 }
@@ -412,8 +426,9 @@ void Peer::on(Name /*from*/, Parcel parcel) {
 void Peer::relay(const Parcel& parcel) {
   const auto envelope = std::make_shared<const Blob>(pack(Envelope{group(), parcel}));
   for (const Name other : parcel.newcomers) {
-    if (!lines_.all().contains(other)) continue;
+    if (!lines_.all().contains(other) || parcel.transfer < relayed_[other]) continue;
     Line& line = lines_.to(other);
+    if (std::exchange(relayed_[other], parcel.transfer) != parcel.transfer) line.drop_waiting_long();
     if (line.waiting_long_bytes() > spare_memory() / 4) line.give_up();
     if (line.can_send()) line.send_long(kEnvelope, envelope);
   }

@@ -92,7 +92,7 @@ class Peer {
   /// The processes that this one knows and that may live.
   [[nodiscard]] Roster acquaintances() const;
   void introduce(const Roster& others);
-  /// Asks all processes that this one knows. Sets the request's `program`, `unreached` and `relays`.
+  /// Asks all processes that this one knows. The caller sets only `step`, `holds` and `can_follow`.
   void ask_to_join(JoinRequest request);
   /// Names a member to which this process has a line but gets no data connection; empty if there is none.
   [[nodiscard]] std::string obstacle() const;
@@ -119,9 +119,10 @@ class Peer {
   void on(Name from, Parcel parcel);
   void relay(const Parcel& parcel);
   void drop_waiting_shares();
+  bool note_transfer(TransferId transfer);
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
   void refer(Name newcomer, PendingJoin& pending);
-  [[nodiscard]] bool awaits_other_newcomers(Name newcomer, const PendingJoin& pending) const;
+  void invite(Name newcomer, const PendingJoin& pending);
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
@@ -151,7 +152,8 @@ class Peer {
   ShareOutbox share_outbox_;
 
   ShareInbox share_inbox_;
-  Names ever_lost_;  // while this process is a newcomer
+  std::map<Name, TransferId> relayed_;  // the newest transfer of which each other newcomer has got a parcel
+  Names ever_lost_;                     // while this process is a newcomer
   std::string refusal_;
   Names known_members_;
   Roster last_roster_;

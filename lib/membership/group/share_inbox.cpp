@@ -25,8 +25,9 @@ bool ShareInbox::follow(TransferId transfer) {
 }
 
 bool ShareInbox::make_room(std::size_t bytes, std::size_t kept_bytes) {
+  const std::size_t most = kept_bytes + spare_memory();
   bytes_ += bytes;
-  if (bytes_ <= kept_bytes + spare_memory()) return true;
+  if (bytes <= most && bytes_ <= most) return true;
   has_overflowed_ = true;
   assemblies_.clear();
   shares_.clear();
@@ -53,21 +54,37 @@ void ShareInbox::add(Parcel parcel, std::size_t kept_bytes) {
   if (!make_room(kBookkeeping + parcel.bytes.size(), kept_bytes)) return;
   parcel.newcomers = Names();
   assembly.early.emplace(number, std::move(parcel));
-  for (Share& share : assemble(assembly)) add(std::move(share), kept_bytes);
+  for (Share& share : assemble(assembly, kept_bytes)) add(std::move(share), kept_bytes);
 }
 
 /// Returns the shares that have become complete.
-std::vector<Share> ShareInbox::assemble(Assembly& assembly) {
+std::vector<Share> ShareInbox::assemble(Assembly& assembly, std::size_t kept_bytes) {
   std::vector<Share> complete;
-  while (const auto parcel = assembly.early.extract(assembly.next)) {
-    ++assembly.next;
+  while (const auto entry = assembly.early.extract(assembly.next)) {
+    const Parcel& parcel = entry.mapped();
+    if (assembly.rest == 0) {
+      if (!make_room(parcel.rest, kept_bytes)) return {};
+      assembly.share.reserve(parcel.bytes.size() + parcel.rest);
+    } else if (parcel.rest < assembly.rest && parcel.bytes.size() == assembly.rest - parcel.rest) {
+      bytes_ -= parcel.bytes.size();
+    } else {
+      fail(Status::corrupt, "a parcel that does not continue its share");
+    }
     bytes_ -= kBookkeeping;
-    append_bytes(assembly.share, parcel.mapped().bytes);
-    if (!parcel.mapped().is_last) continue;
+    ++assembly.next;
+    assembly.rest = parcel.rest;
+    append_bytes(assembly.share, parcel.bytes);
+    if (assembly.rest > 0) continue;
     bytes_ -= assembly.share.size();
     complete.push_back(unpack<Share>(std::exchange(assembly.share, {})));
   }
   return complete;
+}
+
+std::vector<std::uint64_t> ShareInbox::parcels() const {
+  std::vector<std::uint64_t> counts(assemblies_.empty() ? 0 : assemblies_.rbegin()->first + 1);
+  for (const auto& [rank, assembly] : assemblies_) counts[rank] = assembly.next;
+  return counts;
 }
 
 std::optional<std::vector<Share>> ShareInbox::take(std::uint64_t step) {

@@ -21,7 +21,9 @@ struct Audience {
 struct PackedShare {
   struct Part {
     Blob envelope;
-    Name relay = 0;  ///< See Parcel.
+    std::uint32_t rank = 0;  ///< Parcel describes this field and the next two.
+    std::uint64_t number = 0;
+    Name relay = 0;
     bool is_with_relay = false;
   };
 
@@ -29,6 +31,7 @@ struct PackedShare {
 
   TransferId transfer;
   std::uint64_t step;
+  bool is_awaited;  ///< The members wait for the newcomers.
   Names newcomers;
   std::vector<std::shared_ptr<Part>> parts;
 };
@@ -36,8 +39,9 @@ struct PackedShare {
 /// Decides when and by which way a member's shares go to each newcomer. It has no sockets, threads or clocks.
 ///
 /// Results wait until the newcomer has the whole state. Otherwise they would take the newcomer's link from the members
-/// that are still sending their part of the state. A relayed parcel is kept until the newcomer has used it. If the way
-/// by the relay fails before, the parcel goes to the newcomer directly.
+/// that are still sending their part of the state. A relayed parcel is kept until the newcomer has confirmed it. The
+/// parcel goes to the newcomer directly if the way by the relay fails, or if the members would have to wait for that
+/// way.
 class ShareOutbox {
  public:
   struct Outgoing {
@@ -63,12 +67,13 @@ class ShareOutbox {
   struct Receiver {
     TransferId transfer;
     JoinRequest request;
+    bool is_late = false;  // The members wait for more than the last results.
     std::deque<Item> unsent{};
     std::map<Name, std::deque<Item>> relayed{};  // by relay
   };
 
   [[nodiscard]] bool can_relay(Name relay, const Receiver& receiver) const;
-  void bypass_failed_relays(Name newcomer, Receiver& receiver);
+  void bypass_relays(Name newcomer, Receiver& receiver);
   void send_due(Name newcomer, Receiver& receiver);
   void send(Name to, const Item& item);
 

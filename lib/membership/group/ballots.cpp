@@ -210,20 +210,11 @@ void Ballots::ask_for_votes(const View& next) {
   send(Names(members_), Accept{view_, now_.proposal->ballot, next});
 }
 
-/// Every voter counts, which spares it the wait for the proposer. But only the proposer may count on a proof of death.
 void Ballots::on(Name from, const Accepted& accepted) {
-  if (accepted.view != view_.number || !members_.contains(from)) return;
-  now_.votes[from] = std::max(now_.votes[from], accepted.ballot);
-  if (now_.accepted.number == 0 || accepted.ballot != now_.accepted_in) return;
-  Names voters;
-  for (const auto& [member, ballot] : now_.votes) {
-    if (ballot == now_.accepted_in) voters.insert(member);
-  }
-  if (accepted.ballot.proposer == self_) {
-    if (is_quorum(voters)) decide(View(now_.accepted));
-  } else if (2 * voters.size() > members_.size()) {
-    on(self_, Decided{now_.accepted});
-  }
+  std::optional<Proposal>& own = now_.proposal;
+  if (accepted.view != view_.number || !own || accepted.ballot != own->ballot || !own->next) return;
+  own->votes.insert(from);
+  if (is_quorum(own->votes)) decide(View(*own->next));
 }
 
 void Ballots::decide(const View& next) {
@@ -256,7 +247,7 @@ void Ballots::on(Name from, const Accept& accept) {
   if (!is_current(from, accept.view) || accept.ballot < now_.promised) return;
   now_.promised = now_.accepted_in = accept.ballot;
   now_.accepted = accept.next;
-  send(Names(members_), Accepted{view_.number, accept.ballot});
+  send(from, Accepted{view_.number, accept.ballot});
 }
 
 void Ballots::on(Name /*from*/, const Decided& decided) {

@@ -149,6 +149,7 @@ class Ballots {
     Ballot ballot;
     std::map<Name, Promise> promises{};
     std::optional<View> next{};
+    Names votes{};
   };
   /// How a member treats the ballots of others.
   enum class Yield { no, once, has_yielded };
@@ -163,7 +164,6 @@ class Ballots {
     Ballot promised;
     Ballot accepted_in;
     View accepted;
-    std::map<Name, Ballot> votes;  // the last that each member has told of
     std::optional<Proposal> proposal;
     Yield yield = Yield::no;
     std::optional<double> due;  // to propose

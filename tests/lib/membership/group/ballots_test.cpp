@@ -57,17 +57,6 @@ TEST_CASE("members that have left do not count, unless they have taken part in t
   }
 }
 
-TEST_CASE("a voter enters the next view when more than half of the members have accepted the same ballot") {
-  Ballots ballots = first_of(4);
-  ballots.receive(2, Accept{ballots.view(), {2, 2}, {.number = 2, .members = {1, 2, 3}}});
-  ballots.receive(2, Accepted{1, {2, 2}});
-  ballots.receive(3, Accepted{1, {1, 3}});
-  ballots.receive(9, Accepted{1, {2, 2}});
-  CHECK(ballots.view().number == 1);
-  ballots.receive(3, Accepted{1, {2, 2}});
-  CHECK(ballots.view().number == 2);
-}
-
 // Else a newcomer that the proposer does not reach would learn of its view only from the next ballot.
 TEST_CASE("members pass a view on to its newcomers") {
   Ballots ballots = first_of(2);
@@ -105,9 +94,7 @@ View proposal_after_giving_up(const Names& answering, std::uint64_t steps) {
   ballots.tick(0, 1, {});
   ballots.tick(0, 1, {});
   for (const Name member : answering) ballots.receive(member, Promise{2, {1, 1}, {}, {}, steps, {}, {}});
-  std::vector<Ballots::Outgoing> sent = ballots.take_outgoing();
-  std::erase_if(sent, [](const auto& each) { return !std::holds_alternative<Accept>(each.message); });
-  return std::get<Accept>(sent.at(0).message).next;
+  return std::get<Accept>(ballots.take_outgoing().back().message).next;
 }
 
 TEST_CASE("a view that makes no sums drops its newcomers, unless a member is missing or they have ended a step") {

@@ -1,10 +1,25 @@
 #include "transport/ucx/own_settings.hpp"
 
+#include <unistd.h>
+
 #include <cstdlib>
+#include <map>
+#include <mutex>
 
 namespace gossamer::ucx {
 
 OwnSettings::OwnSettings() : text_("\n" + printed_settings()) {}
+
+OwnSettings OwnSettings::remembered() {
+  std::string variables;
+  for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
+    if (std::string_view(*each).starts_with(kVariablePrefix)) variables.append(*each).push_back('\0');
+  }
+  static std::mutex mutex;
+  static auto& answers = *new std::map<std::string, OwnSettings>;  // A team may be built while the program exits.
+  const std::lock_guard lock(mutex);
+  return answers[variables];
+}
 
 std::string_view OwnSettings::value(std::string_view name) const noexcept {
   const std::string line = "\n" + (kVariablePrefix + std::string(name)) + "=";

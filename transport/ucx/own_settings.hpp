@@ -13,6 +13,9 @@ class OwnSettings {
  public:
   /// Asks UCX, which takes less than a millisecond.
   OwnSettings();
+  /// Asks UCX only if its variables have changed, since members wait for each new team. UCX reads its files once. The
+  /// answer may lack the settings of modules that UCX has loaded later, such as those of RDMA.
+  [[nodiscard]] static OwnSettings remembered();
   /// By the name of the variable, without UCX_. Empty if it is empty, or if this version of UCX has no such setting. Of
   /// a long value the first 127 characters.
   [[nodiscard]] std::string_view value(std::string_view name) const noexcept;

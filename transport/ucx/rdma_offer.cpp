@@ -81,7 +81,7 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
   if (transport.name != "auto" && transport.name != "ucx") return offer;
   const ucx::DecimalPoints points;
   ucx::log_to_stderr();
-  const ucx::OwnSettings own;
+  const auto own = ucx::OwnSettings::remembered();
   const Options options("transport " + transport.name, transport, find_transport(transport.name).keys);
   const bool has_key = transport.name == "ucx" && options.given("tls");
   offer.tls = has_key ? options.text("tls") : own.chosen("TLS", "all");

@@ -38,7 +38,7 @@ std::string first_with_ip(std::string_view devices) {
 Site Site::read(const std::string& interface) {
   const ucx::DecimalPoints points;
   ucx::log_to_stderr();
-  const ucx::OwnSettings own;
+  const auto own = ucx::OwnSettings::remembered();
   const std::string devices = without_rdma_ports(interface.empty() ? own.chosen("NET_DEVICES", "all") : interface);
   Site site;
   site.ports = own.chosen("TCP_PORT_RANGE", "0");

@@ -9,7 +9,7 @@ from unittest import mock
 from fleet import Fleet, Lab
 
 CONFIG = "codec=int8 timeout=600"  # No timeout may end a hang.
-PATIENT = f"{CONFIG} patience=30"
+PATIENT = f"{CONFIG} patience=30 log=info"
 WEIGHTS = 1 << 17  # for which newcomers follow
 
 
@@ -83,18 +83,20 @@ class Relays(unittest.TestCase):
             with self.subTest(config), Fleet(f"{PATIENT} {config}", lab, weights=self.WEIGHTS, mode=mode) as fleet:
                 self.come_together(fleet)
                 fleet.works(fleet.processes)
+                self.assertNotIn("cannot follow", "".join(each.said for each in fleet.processes))
 
     def test_a_relay_dies_while_it_passes_the_state_on(self):
         """Only a relay sends so many long frames. A busy machine may keep the newcomers from coming together."""
         self.assertTrue(any(self.a_relay_dies() for _ in range(10)))
 
     def a_relay_dies(self):
-        with Fleet(PATIENT, lab, weights=self.WEIGHTS) as fleet:
+        """The results are too short to pile up, so the members never wait, which would bypass the relay, too."""
+        with Fleet(f"{PATIENT} codec=topk:ratio=0.00001", lab, weights=self.WEIGHTS) as fleet:
             members, (relay, other) = self.come_together(fleet, die="share:20")
             fleet.until(lambda: not relay.lives or any(each.rank >= 0 for each in relay.ended), "no state comes")
-            self.assertNotIn("error", relay.said)
             if relay.lives:
                 return False
+            self.assertIn(relay.wait(), (-signal.SIGKILL, 128 + signal.SIGKILL))
             fleet.works([*members, other])
             return True
 

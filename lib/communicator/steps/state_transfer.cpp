@@ -94,7 +94,7 @@ void StateTransfer::send(group::PeerThread& peer, group::Audience to, const Grou
   const bool is_first = share.step == share.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
   share.has_sequel = is_awaited && mixes && !is_first;
-  if (share.has_sequel) lacking_sequel_.push_back(to);
+  if (share.has_sequel) lacking_sequel_.push_back({to.transfer, to.newcomers});  // It takes no relay.
   if (is_awaited || (is_first && mixes)) {
     share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
   }

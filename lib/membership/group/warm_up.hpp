@@ -23,7 +23,7 @@ class WarmUp {
     stream_.send(0, Blob(kBytes));
   }
   [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
-  /// Whether the members have made no pause for so long that a delay of their sums matters little.
+  /// Whether the steps are so long that a delay of a sum matters little.
   [[nodiscard]] bool is_overdue() const noexcept { return seconds_since(made_) > kPatientSeconds; }
 
   State step() {

@@ -40,8 +40,8 @@ struct PackedShare {
 ///
 /// Results wait until the newcomer has the whole state. Otherwise they would take the newcomer's link from the members
 /// that are still sending their part of the state. A relayed parcel is kept until the newcomer has confirmed it. The
-/// parcel goes to the newcomer directly if the way by the relay fails, or if the members would have to wait for that
-/// way.
+/// parcel goes to the newcomer directly if the way by the relay fails, or if the members wait for a newcomer that
+/// lags.
 class ShareOutbox {
  public:
   struct Outgoing {

@@ -23,10 +23,10 @@ unit() {
 compile=(clang++-22 -std=c++20 -O1 -g1 -I . -I include -D_GLIBCXX_ASSERTIONS "-fsanitize=fuzzer,address,undefined"
   -fno-sanitize-recover=all)
 unit members lib/membership/control_messages.cpp transport/tcp/{inbox,outbox,stream,stream_pool}.cpp \
-  lib/membership/group/{ballots,control_inboxes,data_connections,handshake,line,lines,peer,scout}.cpp &
+  lib/membership/group/{ballots,control_inboxes,data_connections,handshake,line,lines,peer,share_*,scout}.cpp &
 members=$!
 mapfile -t sources < <(find net -name '*.cpp' ! -name round_trip.cpp ! -name spare_memory.cpp | sort)
-unit others base/{blob,bytes,error,log,sentence,token}.cpp "${sources[@]}" lib/bootstrap/rendezvous*.cpp
+unit others base/{blob,byte_planes,bytes,error,log,sentence,token}.cpp "${sources[@]}" lib/bootstrap/rendezvous*.cpp
 unit round_trip net/round_trip.cpp  # whose header excludes its neighbours'
 unit parsers tests/fuzz/{parsers,libfuzzer}.cpp
 wait $members

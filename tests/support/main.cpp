@@ -2,6 +2,14 @@
 #include <doctest/doctest.h>
 
 #ifdef GOSSAMER_SANITIZED
+/// Up to GCC 13 the sanitizer guesses the extent of a loaded library's thread-local variables. The guess is wrong if
+/// they lie 16 bytes into a page, and the search for leaks then crashes (google/sanitizers, issue 1322). The search
+/// still reads these variables, as memory of the dynamic linker.
+extern "C" __attribute__((visibility("default"))) const char*
+__asan_default_options() {  // NOLINT(bugprone-reserved-identifier,cert-dcl37-c)
+  return "intercept_tls_get_addr=0";
+}
+
 /// Keeps the leak sanitizer from reporting glibc's setlocale(), which never frees the folders that it reads from
 /// LOCPATH.
 extern "C" __attribute__((visibility("default"))) const char*

@@ -98,7 +98,7 @@ void StepLog::begin() {
   calls_.clear();
   exchanging_.clear();
   exchanges_ = 0;
-  has_states_ = false;
+  has_states_ = is_repeated_ = false;
   send_chunk_ = nullptr;
 }
 
@@ -198,11 +198,13 @@ void StepLog::start(Posted& call, Communicator::Form form) {
   // An average may spread NaN over tensors whose sums have ended.
   const bool transcribes =
       send_chunk_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
+  const bool resumes = is_repeated_ && slot.comm->team().former;
   for_tensors_of(call, [&](Posted& each) {
     each.transcript = {};
     if (transcribes)
       each.transcript.send_own = std::bind_front(&StepLog::send_chunk, this, each.wanted.slot.tensor->name());
     each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
+    each.wanted.slot.tensor->plan().set_attempt({&copies_[&each.wanted.slot].kept, resumes});
   });
   if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && send_chunk_ && !call.wanted.op)
     journal->open();
@@ -230,6 +232,7 @@ void StepLog::end(Posted& call, const std::optional<Error>& error) {
   call.wanted.slot.tensor->plan().lend(nullptr);
   for_tensors_of(call, [&](Posted& each) {
     each.wanted.slot.tensor->plan().transcribe(nullptr);
+    each.wanted.slot.tensor->plan().set_attempt({});
     each.error = error;
   });
 }
@@ -329,6 +332,7 @@ void StepLog::restore() {
 }
 
 void StepLog::repeat() {
+  is_repeated_ = true;
   restore();
   for (Posted& call : calls_) {
     Tensor& tensor = *call.wanted.slot.tensor;

@@ -254,6 +254,7 @@ bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
 
 bool NetworkLevel::take_from_device(const std::byte* data, const DeviceAllocation& place) {
   device_data_finite_.reset();
+  if (state_.attempt.resumes && sum_->is_resumable()) return false;
   if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return false;
   try {
     device_data_finite_ = device_sum_->can_take(data);

@@ -316,6 +316,12 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
     carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
   }
   comm.change_team(std::move(team), carried);
+  for (TensorSlot* const slot : comm.tensors().registered()) {
+    // A state that is only a residual is again what its snapshot says. A codec's memory may yet be reset.
+    TensorState& state = slot->tensor->plan().state();
+    state.is_edited = copies_.at(slot).state.value().header().residual_count != state.residual.size() ||
+                      !state.codec().state().empty();
+  }
 }
 
 void StepLog::restore() {

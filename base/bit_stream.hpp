@@ -23,6 +23,15 @@ class BitWriter {
     waiting_ >>= 32;
     filled_ -= 32;
   }
+  /// The same without a branch, for memory that has eight bytes to spare.
+  void put_with_slack(std::uint64_t bits, unsigned count) noexcept {
+    const std::uint64_t word = waiting_ | bits << filled_;
+    std::memcpy(out_, &word, sizeof word);
+    filled_ += count;
+    out_ += filled_ / 8;
+    waiting_ = word >> (filled_ / 8 * 8);
+    filled_ %= 8;
+  }
   /// Writes what is left; the last byte is filled up with zeros. Returns the end of what was written.
   std::byte* finish() noexcept {
     const std::size_t bytes = (filled_ + 7) / 8;

@@ -42,12 +42,15 @@ Blob codes_of(Bytes plane, const Table& table) {
   std::array<Code, 256> book{};
   for (unsigned value = 0; value < book.size(); ++value) book[value] = {value << kEscape, kLongestCode};
   for (unsigned i = 0; i < table.size(); ++i) book[table[i]] = {(1 + 2 * (i % 2)) << (i / 2), i / 2 + 2};
-  Blob codes(plane.size() * kLongestCode / 8);
+  Blob codes(plane.size() * kLongestCode / 8 + sizeof(std::uint64_t));
   BitWriter writer(codes);
-  for (const std::byte value : plane) {
-    const Code code = book[static_cast<std::uint8_t>(value)];
-    writer.put(code.bits, code.count);
+  const auto code_at = [&](std::size_t i) { return book[static_cast<std::uint8_t>(plane[i])]; };
+  for (std::size_t i = 0; i + 1 < plane.size(); i += 2) {
+    const Code first = code_at(i);
+    const Code second = code_at(i + 1);
+    writer.put_with_slack(first.bits | second.bits << first.count, first.count + second.count);
   }
+  if (plane.size() % 2 == 1) writer.put(code_at(plane.size() - 1).bits, code_at(plane.size() - 1).count);
   codes.resize(static_cast<std::size_t>(writer.finish() - codes.data()));
   return codes;
 }
@@ -64,20 +67,40 @@ void append_plane(Blob& payload, Bytes plane) {
   append_bytes(payload, plane);
 }
 
-/// Returns the plane, which is as long as `room` and may lie there.
-Bytes take_plane(ByteReader& payload, MutableBytes room) {
+void take_plane(ByteReader& payload, MutableBytes room) {
   const auto length = payload.get<std::uint16_t>();
-  if (length == 0) return payload.take(room.size());
+  if (length == 0) return ByteWriter(room).put_bytes(payload.take(room.size()));
   const auto table = payload.get<Table>();
   BitReader codes(payload.take(length));
-  for (std::byte& value : room) {
-    const std::uint64_t bits = codes.peek();
-    const auto zeros = static_cast<unsigned>(std::countr_zero(bits));
-    value = static_cast<std::byte>(zeros < kEscape ? table[2 * zeros + (bits >> (zeros + 1) & 1)] : bits >> kEscape);
-    codes.skip(zeros < kEscape ? zeros + 2 : kLongestCode);
+  constexpr std::size_t kAtOnce = BitReader::kPeekBits / kLongestCode;
+  std::uint64_t bits = 0;
+  const auto next = [&] {
+    const auto zeros = static_cast<unsigned>(std::countr_zero(bits | 1U << kEscape));
+    const auto value =
+        static_cast<std::byte>(zeros < kEscape ? table[2 * zeros + (bits >> (zeros + 1) & 1)] : bits >> kEscape);
+    const unsigned count = zeros < kEscape ? zeros + 2 : kLongestCode;
+    bits >>= count;
+    codes.skip(count);
+    return value;
+  };
+  std::size_t done = 0;
+  for (bits = codes.peek(); done + kAtOnce <= room.size(); bits = codes.peek()) {
+    for (std::size_t i = 0; i < kAtOnce; ++i) room[done++] = next();
   }
+  std::ranges::generate(room.subspan(done), next);
   codes.expect_end();
-  return room;
+}
+
+/// Memory for all planes. With a constant distance between the planes, the compiler moves whole vectors.
+using Planes = std::array<std::array<std::byte, kMostBytes / kPlanes + 1>, kPlanes>;
+
+/// Calls move(position among the bytes, plane, position in the plane).
+template <typename Move>
+void for_each_byte(std::size_t bytes, const Move& move) noexcept {
+  for (std::size_t i = 0; i < bytes / kPlanes; ++i) {
+    for (std::size_t plane = 0; plane < kPlanes; ++plane) move(i * kPlanes + plane, plane, i);
+  }
+  for (std::size_t at = bytes - bytes % kPlanes; at < bytes; ++at) move(at, at % kPlanes, at / kPlanes);
 }
 
 }  // namespace
@@ -86,24 +109,23 @@ Blob encode(Bytes bytes) {
   Blob payload;
   payload.reserve(bytes.size() + (1 + kPlanes) * sizeof(std::uint16_t));
   append(payload, static_cast<std::uint16_t>(bytes.size()));
-  Blob room(length_of(0, bytes.size()));
-  for (std::size_t index = 0; index < kPlanes; ++index) {
-    const MutableBytes plane = MutableBytes(room).first(length_of(index, bytes.size()));
-    for (std::size_t i = 0; i < plane.size(); ++i) plane[i] = bytes[i * kPlanes + index];
-    append_plane(payload, plane);
-  }
+  Planes planes;
+  for_each_byte(bytes.size(),
+                [&planes, bytes](std::size_t at, std::size_t plane, std::size_t i) { planes[plane][i] = bytes[at]; });
+  for (std::size_t plane = 0; plane < kPlanes; ++plane)
+    append_plane(payload, Bytes(planes[plane]).first(length_of(plane, bytes.size())));
   return payload;
 }
 
 Blob decode(Bytes payload) {
   ByteReader reader(payload);
   Blob bytes(reader.get<std::uint16_t>());
-  Blob room(length_of(0, bytes.size()));
-  const MutableBytes out = bytes;
-  for (std::size_t index = 0; index < kPlanes; ++index) {
-    const Bytes plane = take_plane(reader, MutableBytes(room).first(length_of(index, out.size())));
-    for (std::size_t i = 0; i < plane.size(); ++i) out[i * kPlanes + index] = plane[i];
-  }
+  Planes planes;
+  for (std::size_t plane = 0; plane < kPlanes; ++plane)
+    take_plane(reader, MutableBytes(planes[plane]).first(length_of(plane, bytes.size())));
+  for_each_byte(bytes.size(), [&planes, out = bytes.data()](std::size_t at, std::size_t plane, std::size_t i) {
+    out[at] = planes[plane][i];
+  });
   reader.expect_end();
   return bytes;
 }

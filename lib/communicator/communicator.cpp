@@ -43,11 +43,13 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
   }
-  const auto hand_on = [](Plan& from, Plan& to) { to.state().take_memory(from.state(), from.share() == to.share()); };
+  const auto hand_on = [](Plan& from, Plan& to) {
+    return to.state().take_memory(from.state(), from.share() == to.share());
+  };
   try {
     for (std::size_t i = 0; i < slots.size(); ++i) {
-      hand_on(slots[i]->tensor->plan(), tensors[i]->plan());
-      Checkpoint(*tensors[i]).restore(carried[i].state);
+      const bool has_moved = hand_on(slots[i]->tensor->plan(), tensors[i]->plan());
+      Checkpoint(*tensors[i]).restore(carried[i].state, has_moved && carried[i].keeps_residual);
     }
   } catch (...) {
     for (std::size_t i = 0; i < slots.size(); ++i) hand_on(tensors[i]->plan(), slots[i]->tensor->plan());

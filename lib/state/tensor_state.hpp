@@ -56,13 +56,16 @@ struct TensorState {
   }
   /// Takes the residual's memory from the last team's state, since new pages take longer than a copy into old pages.
   /// The caller restores the values. `before` can take the memory back by this function.
-  void take_memory(TensorState& before, bool has_same_elements) {
-    if (awaited_floats == 0) return;
-    if (has_same_elements && before.residual.size() == awaited_floats) {
+  /// Returns whether the memory has moved.
+  bool take_memory(TensorState& before, bool has_same_elements) {
+    if (awaited_floats == 0) return false;
+    const bool moves = has_same_elements && before.residual.size() == awaited_floats;
+    if (moves) {
       residual.swap(before.residual);
       before.awaited_floats = awaited_floats;
     }
     residual.resize(std::exchange(awaited_floats, 0));
+    return moves;
   }
 
   bool error_feedback;

@@ -217,7 +217,7 @@ void Checkpoint::load(const SavedState& saved) {
   tensor_.loaded_states().add(saved, from, use, calls);
 }
 
-void Checkpoint::restore(const SavedState& saved) {
+void Checkpoint::restore(const SavedState& saved, bool has_residual) {
   tensor_.wait_for_exchange();
   Origin from = origin_of(saved);
   from.rank = team_.rank;
@@ -227,7 +227,7 @@ void Checkpoint::restore(const SavedState& saved) {
   take_codec_memory(saved, from);
   const bool has_all_elements = saved.header().residual_count == part_.elements.count;
   has_all_elements ? part_.forget_carried() : part_.forget_residual();
-  take_residual(saved, from, false);
+  if (!has_residual || !has_all_elements || tensor_.role().bucket) take_residual(saved, from, false);
   tensor_.set_flush(false);
   mixed_.set_outer(outer_after(from, team_.gossip));
   mixed_.forget_gossip();

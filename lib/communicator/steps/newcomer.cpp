@@ -185,7 +185,8 @@ bool Newcomer::end_step(StepLog& log) {
   common_models_.reset();
   if (!shares) return true;
   try {
-    log.take_results(StateTransfer::results_in(*shares), chunks);
+    const auto [results, checksums] = StateTransfer::results_in(*shares);
+    log.take_results(results, checksums, chunks);
     arrive(*shares);
     common_models_ = checksum_of_common_models(comm_);
   } catch (const Error& error) {

@@ -133,7 +133,8 @@ StepLog::SendChunk StateTransfer::chunk_sender(group::PeerThread& peer, const Gr
   };
 }
 
-/// A share is a hash of all results, by which the newcomer sees that members have written them alike, and a part.
+/// A share begins with a hash of all results, by which the newcomer sees that members have written them alike. The
+/// member's own checksum and its part of the results follow.
 void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
                              const Communicator& comm) {
   drop_uninvited(now);
@@ -142,6 +143,7 @@ void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, co
     return results.bytes.size() * static_cast<std::size_t>(rank) / now.view.members.size();
   };
   Blob share = group::pack(checksum_of(results.bytes));
+  append(share, results.checksum);
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size() + results.chunk_bytes;
@@ -184,16 +186,16 @@ group::Names StateTransfer::ready(const group::Peer& peer, std::uint64_t step, M
   return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
 }
 
-Blob StateTransfer::results_in(std::span<const group::Share> shares) {
-  Blob all;
+StateTransfer::JoinedResults StateTransfer::results_in(std::span<const group::Share> shares) {
+  JoinedResults all;
   std::vector<std::uint64_t> hashes;
   for (const group::Share& share : shares) {
     ByteReader reader(share.bytes);
     hashes.push_back(reader.get<std::uint64_t>());
-    const Bytes part = reader.take(reader.remaining());
-    all.insert(all.end(), part.begin(), part.end());
+    all.checksums.push_back(reader.get<std::uint64_t>());
+    append_bytes(all.bytes, reader.take(reader.remaining()));
   }
-  if (std::ranges::count(hashes, checksum_of(all)) != std::ssize(hashes)) {
+  if (std::ranges::count(hashes, checksum_of(all.bytes)) != std::ssize(hashes)) {
     fail(Status::corrupt, "the members write their results in different ways");
   }
   return all;

@@ -46,8 +46,12 @@ class StateTransfer {
   void end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
                 const Communicator& comm);
 
+  struct JoinedResults {
+    Blob bytes;
+    std::vector<std::uint64_t> checksums;  ///< by rank
+  };
   /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
-  static Blob results_in(std::span<const group::Share> shares);
+  static JoinedResults results_in(std::span<const group::Share> shares);
   /// Returns the codecs and states of all tensors. The states refer to the shares. Throws `corrupt`.
   static std::vector<CarriedTensor> tensors_in(std::span<group::Share> shares, const Communicator& comm);
 

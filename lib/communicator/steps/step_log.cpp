@@ -37,16 +37,15 @@ struct CallResult {
   bool is_finite = true;
   bool is_transcript = false;  // or the values
   Blob bytes;
-  std::uint64_t checksum = 0;  // of the values, with a transcript
-  double total = 0;            // of the weights, in an average
-  std::uint8_t refusal = 0;    // The members have refused an average with this Status, for the next reason.
+  double total = 0;          // of the weights, in an average
+  std::uint8_t refusal = 0;  // The members have refused an average with this Status, for the next reason.
   std::string reason{};
   std::optional<MixResult> mix{};
 };
 
 auto fields(CallResult& result) {
-  return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes, result.checksum, result.total,
-                  result.refusal, result.reason, result.mix);
+  return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes, result.total, result.refusal,
+                  result.reason, result.mix);
 }
 
 /// The member that finishes a chunk of a transcript sends this during the sum.
@@ -88,8 +87,13 @@ Bytes values_of(const CallResult& result, Tensor& tensor, MutableBytes room) {
   const Shape& summed = tensor.summed().shape();
   if (!result.bytes.empty()) SumTranscript::replay(result.bytes, summed, role.bucket ? role.bucket->values() : room);
   if (role.bucket) convert_values(summed.dtype, role.bucket->values_of(*role.member), tensor.shape().dtype, room);
-  if (checksum_of(room) != result.checksum) fail(Status::corrupt, "'", result.tensor, "' comes out with other bits");
   return room;
+}
+
+/// Continues a checksum with a rank's part of the values. A newcomer checks all parts, so no member reads all values.
+void add_part(std::uint64_t& checksum, Bytes values, std::size_t rank, std::size_t ranks) noexcept {
+  const Bytes part = values.first(values.size() * (rank + 1) / ranks).subspan(values.size() * rank / ranks);
+  checksum = checksum_of(bytes_in(std::array{checksum, checksum_of(part)}));
 }
 
 }  // namespace
@@ -200,6 +204,7 @@ void StepLog::start(Posted& call, Communicator::Form form) {
       send_chunk_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
   const bool resumes = is_repeated_ && slot.comm->team().former;
   for_tensors_of(call, [&](Posted& each) {
+    each.has_begun = true;
     each.transcript = {};
     if (transcribes)
       each.transcript.send_own = std::bind_front(&StepLog::send_chunk, this, each.wanted.slot.tensor->name());
@@ -313,7 +318,11 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   send_chunk_ = nullptr;  // A new view has no followers yet.
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
-    carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
+    Plan& plan = slot->tensor->plan();
+    const Posted* const call = exchange_on(*slot);
+    const bool keeps_residual =
+        call != nullptr && call->is_untouched() && !plan.state().is_edited && !plan.has_loaded();
+    carried.push_back({plan.registered_codec(), copies_.at(slot).state.value(), keeps_residual});
   }
   comm.change_team(std::move(team), carried);
   for (TensorSlot* const slot : comm.tensors().registered()) {
@@ -331,7 +340,7 @@ void StepLog::restore() {
       call.average->is_refused = false;
       call.average->set_total(call.average->list.weight);
     }
-    if (!call.has_input) continue;
+    if (!call.has_input || call.is_untouched()) continue;
     const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();
     call.wanted.slot.data.copy(call.wanted.data, input.data(), input.size());
   }
@@ -411,7 +420,9 @@ StepLog::Results StepLog::results() {
     slot.data.copy(values.data(), call->wanted.data, values.size());
     if (std::optional<Blob> shorter = told.contains(&summed) ? Blob() : transcript_of(*call, values)) {
       told.insert(&summed);
-      result = {tensor.name(), true, true, std::move(*shorter), checksum_of(values)};
+      result = {tensor.name(), true, true, std::move(*shorter)};
+      const Team& team = tensor.team();
+      add_part(results.checksum, values, static_cast<std::size_t>(team.rank), static_cast<std::size_t>(team.size));
     } else {
       result.bytes.assign(values.begin(), values.end());
       results.is_inflated |= !summed.exact();
@@ -422,7 +433,7 @@ StepLog::Results StepLog::results() {
   return results;
 }
 
-void StepLog::take_results(Bytes results, std::span<const Blob> chunks) {
+void StepLog::take_results(Bytes results, std::span<const std::uint64_t> checksums, std::span<const Blob> chunks) {
   auto all = group::unpack<std::vector<CallResult>>(results);
   complete_transcripts(all, chunks);
   const std::vector<Posted*> calls = exchanges_by_name();
@@ -430,6 +441,7 @@ void StepLog::take_results(Bytes results, std::span<const Blob> chunks) {
   if (!std::ranges::equal(all, calls, {}, &CallResult::tensor, name_of)) {
     fail(Status::corrupt, "the members have made other calls in this step");
   }
+  std::vector<std::uint64_t> own(checksums.size());
   for (std::size_t i = 0; i < all.size(); ++i) {
     TensorSlot& slot = calls[i]->wanted.slot;
     if (all[i].mix) follow_mix(*all[i].mix, *slot.tensor);
@@ -444,8 +456,11 @@ void StepLog::take_results(Bytes results, std::span<const Blob> chunks) {
     const Bytes result = values_of(all[i], *slot.tensor, room_for(calls[i]->wanted));
     slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
     if (calls[i]->average) calls[i]->average->set_total(all[i].total);
-    copies_[&slot].replays |= all[i].is_transcript;
+    for (std::size_t rank = 0; rank < own.size() && all[i].is_transcript; ++rank)
+      add_part(own[rank], result, rank, own.size());
   }
+  if (!std::ranges::equal(own, checksums)) fail(Status::corrupt, "the step's results come out with other bits");
+  for (std::size_t i = 0; i < all.size(); ++i) copies_[&calls[i]->wanted.slot].replays |= all[i].is_transcript;
 }
 
 }  // namespace gossamer

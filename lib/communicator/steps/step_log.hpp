@@ -58,11 +58,12 @@ class StepLog {
     Blob bytes;                   ///< the same on all ranks
     bool is_inflated = false;     ///< results of a lossy codec stand there uncompressed
     std::size_t chunk_bytes = 0;  ///< All members together have sent so much during the sums.
+    std::uint64_t checksum = 0;   ///< It covers this rank's part of all values that transcripts stand for.
   };
   [[nodiscard]] Results results();
   /// For calls that were `followed`: writes the results. Throws `corrupt` if they are those of other calls, or
-  /// come out with other bits than the members have.
-  void take_results(Bytes results, std::span<const Blob> chunks);
+  /// come out with other bits than the members have. `checksums` has Results::checksum by rank.
+  void take_results(Bytes results, std::span<const std::uint64_t> checksums, std::span<const Blob> chunks);
 
  private:
   struct PostedAverage {
@@ -80,6 +81,7 @@ class StepLog {
     bool exchanges = false;  // not a local step of every=
     bool flushes = false;
     bool has_input = false;
+    bool has_begun = false;   // on some team, so the data and the state may have changed
     bool is_open = false;     // for the program
     bool is_running = false;  // on the communicator
     std::optional<Error> error{};
@@ -87,6 +89,9 @@ class StepLog {
     Blob journal{};  // See MoveJournal.
     /// Each tensor of an average is posted, and has the average here. The first tensor makes the call for all.
     std::shared_ptr<PostedAverage> average{};
+
+    /// A program may go on with a mixed model, but leaves the data of a sum alone until the step ends.
+    [[nodiscard]] bool is_untouched() const noexcept { return wanted.op && !has_begun; }
   };
   /// Memory that is used again in each step.
   struct Copies {

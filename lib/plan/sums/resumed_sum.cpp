@@ -47,6 +47,7 @@ class ResumedSum::InheritingReducer final : public RescalingReducer {
   Bytes partial_sum(Chunk chunk, bool fresh, MutableBytes slot) override {
     const Bytes payload = RescalingReducer::partial_sum(chunk, fresh, slot);
     if (checksum_of(payload) != sum_.checksum(chunk.index, sum_.slab_of(chunk), sum_.dimension_.digit)) return payload;
+    ++sum_.reused_;
     slot.front() = static_cast<std::byte>(sum_.dimension_.digit);
     return slot.first(1);
   }
@@ -78,7 +79,8 @@ StepContext ResumedSum::former_context(const Team& team, StepContext present) no
 }
 
 ResumedSum::ResumedSum(const Team& team, const AllReducePlan& usual, const KeptPayloads& kept, Slots& slots)
-    : usual_(usual),
+    : log_(team.log),
+      usual_(usual),
       dimension_(usual.dimensions.front()),
       kept_(kept),
       slots_(slots),
@@ -153,7 +155,9 @@ Task ResumedSum::sum_orphans(Call& call, Operands operands, float mean) {
 
 /// The orphans keep the links busy while the checksums travel.
 Task ResumedSum::run(Call& call, Operands operands, float mean) {
-  return side_by_side(call, sum_inherited(call, operands, mean), sum_orphans(call, operands, mean));
+  co_await side_by_side(call, sum_inherited(call, operands, mean), sum_orphans(call, operands, mean));
+  log_.debug(call.title(), " is resumed: ", reused_, " of ", former_.slabs() * (dimension_.size - 1),
+             " payloads had arrived");
 }
 
 }  // namespace gossamer

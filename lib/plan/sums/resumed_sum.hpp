@@ -38,6 +38,7 @@ class ResumedSum {
   Task sum_inherited(Call& call, Operands operands, float mean);
   Task sum_orphans(Call& call, Operands operands, float mean);
 
+  const Log& log_;
   const AllReducePlan& usual_;
   const RankDimension& dimension_;
   const KeptPayloads& kept_;
@@ -45,6 +46,7 @@ class ResumedSum {
   Partition former_;
   std::vector<std::size_t> former_digits_;  // by present digit
   MessageVector<std::uint64_t> checksums_;
+  std::size_t reused_ = 0;  // payloads
 };
 
 }  // namespace gossamer

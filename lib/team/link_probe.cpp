@@ -322,7 +322,9 @@ Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const 
                                   .timeout_seconds = config.timeout_seconds,
                                   .progress_thread = false,
                                   .tag_salt = tag_salt};
-    Engine engine(memory, *connections.endpoint, nullptr, options);
+    // A view may end meanwhile, and the next view needs this member.
+    Engine engine(memory, *connections.endpoint, bootstrap.is_of_view() ? connections.detector.get() : nullptr,
+                  options);
     Call call(engine, "all ranks");
     call.begin("measuring the links", {});
     Prober prober(call, options.rank, found);

@@ -4,6 +4,7 @@ such hosts."""
 import os
 import re
 import signal
+import time
 import unittest
 from unittest import mock
 
@@ -29,6 +30,14 @@ class Forecasts(unittest.TestCase):
                 fleet.works(members)
                 members[4].kill()
                 self.others_go_on(fleet, members[rank], members[4])
+
+    def test_a_member_stops_while_the_next_team_measures_its_links(self):
+        with Fleet(f"{CONFIG} topology=auto", lab, weights=WEIGHTS) as fleet:
+            dead, sleeper, *others = fleet.found(5)
+            dead.kill()
+            time.sleep(0.5)  # The measurement takes more than a second.
+            sleeper.send(signal.SIGSTOP)
+            fleet.works(others)
 
     def test_a_member_dies_while_a_newcomer_computes_by_the_forecast(self):
         for rank, plan in (0, "prepare:1"), (0, "decided:1"), (2, "entry:1"), (2, "entry:5"):

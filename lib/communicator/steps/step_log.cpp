@@ -257,6 +257,12 @@ void StepLog::forget(const TensorSlot& slot) {
     for (Posted& other : calls_) {
       if (bucket && other.wanted.slot.tensor->role().bucket == bucket) finish(other, nullptr);
     }
+    // After a failure the bucket's remaining tensors may yet start the vector's call.
+    if (bucket && bucket->is_sealed()) {
+      Plan& summed = slot.tensor->summed().plan();
+      summed.transcribe(nullptr);
+      summed.set_attempt({});
+    }
     if (call->average)
       std::erase_if(call->average->list.entries, [&](const auto& entry) { return entry.slot == &slot; });
   }
@@ -321,7 +327,7 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
     Plan& plan = slot->tensor->plan();
     const Posted* const call = exchange_on(*slot);
     const bool keeps_residual =
-        call != nullptr && call->is_untouched() && !plan.state().is_edited && !plan.has_loaded();
+        call != nullptr && call->wanted.op && !call->has_begun && !plan.state().is_edited && !plan.has_loaded();
     carried.push_back({plan.registered_codec(), copies_.at(slot).state.value(), keeps_residual});
   }
   comm.change_team(std::move(team), carried);
@@ -340,7 +346,7 @@ void StepLog::restore() {
       call.average->is_refused = false;
       call.average->set_total(call.average->list.weight);
     }
-    if (!call.has_input || call.is_untouched()) continue;
+    if (!call.has_input) continue;
     const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();
     call.wanted.slot.data.copy(call.wanted.data, input.data(), input.size());
   }

@@ -81,7 +81,7 @@ class StepLog {
     bool exchanges = false;  // not a local step of every=
     bool flushes = false;
     bool has_input = false;
-    bool has_begun = false;   // on some team, so the data and the state may have changed
+    bool has_begun = false;   // on some team, so the state may have changed
     bool is_open = false;     // for the program
     bool is_running = false;  // on the communicator
     std::optional<Error> error{};
@@ -89,9 +89,6 @@ class StepLog {
     Blob journal{};  // See MoveJournal.
     /// Each tensor of an average is posted, and has the average here. The first tensor makes the call for all.
     std::shared_ptr<PostedAverage> average{};
-
-    /// A program may go on with a mixed model, but leaves the data of a sum alone until the step ends.
-    [[nodiscard]] bool is_untouched() const noexcept { return wanted.op && !has_begun; }
   };
   /// Memory that is used again in each step.
   struct Copies {

@@ -125,6 +125,11 @@ TEST_CASE("a NaN in a resumed sum changes nothing") {
   const auto tensor = loss.resuming(kept);
   tensor->data[1][7] = std::nanf("");
   const std::vector<std::vector<float>> inputs = tensor->data;
+  std::deque<Snapshot> snapshots;  // With these the other ranks begin their sums at once.
+  for (std::size_t rank = 0; rank < inputs.size(); ++rank) {
+    TensorState& state = tensor->tensors[rank].plan().state();
+    state.lent = &snapshots.emplace_back(state.snapshot(std::as_bytes(std::span(inputs[rank]))));
+  }
   tensor->all_reduce();
   CHECK(tensor->all_return(Status::numeric));
   CHECK(tensor->stray_messages() == 0);

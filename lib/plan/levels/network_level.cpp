@@ -186,9 +186,10 @@ bool NetworkLevel::speculates(const CallHeader& mine) const noexcept {
 Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed) {
   Schedule& schedule = call_.engine.schedule();
   const Bytes input(data, setup_.shape.bytes());
-  const std::size_t floats = state_.residual.size() + state_.codec().state().size();
-  const std::size_t bytes = speculates_freely() ? 0 : input.size() + floats * sizeof(float);
-  mine.is_speculative = speculates(mine) && schedule.may_copy(bytes);
+  const std::size_t bytes = input.size() + (state_.residual.size() + state_.codec().state().size()) * sizeof(float);
+  // Many sums that begin at once are slower where queues are short. One sum keeps the links busy.
+  mine.is_speculative =
+      speculates(mine) && (schedule.may_copy(bytes) || (speculates_freely() && !schedule.has_copies()));
   Snapshot own = mine.is_speculative && state_.lent == nullptr ? state_.snapshot(input) : Snapshot();
   if (mine.is_speculative) schedule.add_copy(bytes);
   last_sum_.reset();

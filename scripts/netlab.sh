@@ -7,6 +7,8 @@
 #                          make N hosts SUBNET.1 … SUBNET.N; RATE as tc writes it (1gbit) or none [1gbit]; host i in
 #                          rack i mod RACKS, and one link of the rate UPLINK out of each rack
 #     set LINK…            change links, also while programs run
+#     nat I [PORT…]        put host I behind a router with NAT, which takes its address and forwards only these TCP
+#                          ports; every such host has the address 192.168.1.2
 #     run N -- CMD…        one rank per host: RANK, WORLD_SIZE, MASTER_ADDR, MASTER_PORT set; waits for all and
 #                          returns the exit code of the first that failed
 #     mpirun N -- CMD…     the same under mpirun.mpich
@@ -48,10 +50,16 @@ require_tools() {
 }
 
 host() { echo "gosslab-$lab-h$1"; }
+router() { echo "gosslab-$lab-r$1"; }
 switch() { echo "gosslab-$lab-switch"; }
 # The namespaces of this lab; the pattern matches none of another lab.
-namespaces() { ip netns list | awk -v p="^gosslab-$lab-(h[0-9]+|switch)\$" '$1 ~ p {print $1}'; }
+namespaces() { ip netns list | awk -v p="^gosslab-$lab-([hr][0-9]+|switch)\$" '$1 ~ p {print $1}'; }
 host_count() { namespaces | grep -c -- '-h[0-9]*$' || true; }
+has_router() { [ -e "/run/netns/$(router "$1")" ]; }
+# The address at which other hosts see this host, with the length of its prefix.
+outer_address() {
+  ip -n "$(if has_router "$1"; then router "$1"; else host "$1"; fi)" -o -4 address show dev eth0 | awk '{print $4}'
+}
 
 up() {
   local count=$1 arguments=() rate racks uplink i
@@ -92,6 +100,20 @@ change() {
   apply_links "$count"
 }
 
+nat() {
+  local port
+  [[ $1 =~ ^(0|[1-9][0-9]?)$ ]] || die "nat: I is '$1', should be 0 to 98"
+  for port in "${@:2}"; do
+    [[ $port =~ ^[1-9][0-9]{0,4}$ && $port -le 65535 ]] || die "nat: PORT is '$port', should be 1 to 65535"
+  done
+  command -v nft >/dev/null || die "nat needs nft (Debian: nftables)" 77
+  require_hosts $(($1 + 1))
+  ! has_router "$1" || die "host $1 is behind NAT already"
+  add_router "$@"
+  load_links
+  apply_links "$(host_count)"
+}
+
 # Replaces this shell by CMD on a host: own network, System V and POSIX shared memory, process ids and host name.
 enter() {
   local rank=$1 name
@@ -103,12 +125,10 @@ enter() {
     sh -c 'hostname "$0"; mount -t tmpfs tmpfs /dev/shm; "$@"; exit $?' "$name" "$@"
 }
 
-master_address() { ip -n "$(host 0)" -o -4 address show dev eth0 | awk '{sub("/.*", "", $4); print $4}'; }
-
 require_hosts() {
   [ "$(host_count)" -ge "$1" ] || die "lab $lab has $(host_count) hosts, not $1; netlab.sh -l $lab up $1 makes them"
   export MASTER_ADDR MASTER_PORT=${MASTER_PORT:-29500}
-  MASTER_ADDR=$(master_address)
+  MASTER_ADDR=$(outer_address 0 | cut -d / -f 1)
 }
 
 run() {
@@ -183,9 +203,9 @@ status() {
   local name
   [ -n "$(namespaces)" ] || { echo "lab $lab is down"; return; }
   load_links
-  for name in $(namespaces | grep -v switch | sort -V); do
+  for name in $(namespaces | grep -- '-h[0-9]*$' | sort -V); do
     printf '%-20s %-16s %-14s %d processes%s\n' "$name" \
-      "$(ip -n "$name" -o -4 address show dev eth0 | awk '{print $4}')" \
+      "$(outer_address "${name##*-h}")" \
       "$(tc -n "$name" qdisc show dev eth0 | sed -n 's/.*tbf.* rate \([^ ]*\).*/\1/p')" \
       "$(ip netns pids "$name" | wc -l)" "$(link_words "${name##*-h}")"
   done
@@ -222,6 +242,7 @@ require_tools
 case $command in
   up) [ $# -ge 1 ] || misuse; up "$@" ;;
   set) [ $# -ge 1 ] || misuse; change "$@" ;;
+  nat) [ $# -ge 1 ] || misuse; nat "$@" ;;
   run|mpirun|openmpi|on) if [ $# -lt 3 ] || [ "$2" != -- ]; then misuse; fi; $command "$1" "${@:3}" ;;
   enter-pmi) [ "${1:-}" = -- ] || misuse; enter "$PMI_RANK" "${@:2}" ;;
   rsh) [ $# -ge 2 ] || misuse; rsh "$@" ;;

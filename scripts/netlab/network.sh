@@ -46,6 +46,31 @@ add_switch() { # COUNT
     die "this machine does not allow TAP devices" 77
 }
 
+# The router takes the host's link and address. Like a home's router, it changes ports and ignores unknown callers.
+add_router() { # HOST [PORT…]
+  local inner outer address port forwards=
+  inner=$(host "$1") outer=$(router "$1") address=$(outer_address "$1")
+  for port in "${@:2}"; do forwards+="iifname eth0 tcp dport $port dnat to 192.168.1.2; "; done
+  ip netns add "$outer"
+  ip netns exec "$outer" nft -f - <<END || { ip netns del "$outer"; die "this machine does not allow NAT" 77; }
+table ip nat {
+  chain inwards { type nat hook prerouting priority -100; $forwards }
+  chain outwards { type nat hook postrouting priority 100; oifname eth0 masquerade random; }
+  chain strangers { type filter hook input priority 0; iifname eth0 drop; }
+}
+END
+  ip -n "$inner" link set eth0 netns "$outer"
+  ip link add eth0 netns "$inner" type veth peer name lan netns "$outer"
+  ip -n "$outer" address add "$address" dev eth0
+  ip -n "$outer" address add 192.168.1.1/24 dev lan
+  ip -n "$inner" address add 192.168.1.2/24 dev eth0
+  ip -n "$outer" link set eth0 up
+  ip -n "$outer" link set lan up
+  ip -n "$inner" link set eth0 up
+  ip -n "$inner" route add default via 192.168.1.1
+  ip netns exec "$outer" sh -c "echo 1 >/proc/sys/net/ipv4/ip_forward"
+}
+
 # The rate out of a host is that of a qdisc, which holds its sockets back; the rest is for the switch. A round trip takes
 # the links of two hosts twice each, a packet takes them once.
 write_table() { # COUNT

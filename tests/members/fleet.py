@@ -138,12 +138,12 @@ class Lab:
         assert [program.wait() for program in programs] == [0] * len(programs)
 
     def run(self, host, *command):
-        subprocess.run(["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", *command], check=True)
+        """Returns the command's output."""
+        return subprocess.check_output(["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", *command], text=True)
 
     def connections(self, host, state="established"):
         """Both ends of each."""
-        command = ["ip", "netns", "exec", f"gosslab-{self.name}-h{host}", "ss", "-Htn", "state", state]
-        return {tuple(line.split()[2:4]) for line in subprocess.check_output(command, text=True).splitlines()}
+        return {tuple(line.split()[2:4]) for line in self.run(host, "ss", "-Htn", "state", state).splitlines()}
 
     def cut(self, some, others, how="drop"):
         """Until mend(), no packet gets from one side to the other."""
@@ -153,6 +153,12 @@ class Lab:
         """Until mend(), these hosts can connect to others, but nobody can connect to them, as behind NAT."""
         strangers = {host: [each for each in range(self.hosts) if each != host] for host in hosts}
         self.set_firewalls(strangers, f"tcp flags & (syn | ack) == syn {how}")
+
+    def put_behind_nat(self, host, *forwarded_ports):
+        """For the rest of the lab's life. Exits with 77 where there can be no NAT."""
+        code = subprocess.run([*self.netlab, "nat", str(host), *map(str, forwarded_ports)]).returncode
+        if code != 0:
+            sys.exit(code)
 
     def mend(self):
         self.set_firewalls(dict.fromkeys(range(self.hosts)))

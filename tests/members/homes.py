@@ -139,7 +139,7 @@ def main():
     options = parser.parse_args()
     options.logs.mkdir(parents=True, exist_ok=True)
     with Lab(HOSTS, *LINKS.split()) as lab:
-        lab.shield([BEHIND_NAT])
+        lab.put_behind_nat(BEHIND_NAT)
         churn = Run(lab, options).train(victims=range(HOSTS))
         print("The undisturbed run begins", file=sys.stderr)
         calm = Run(lab, options).train()

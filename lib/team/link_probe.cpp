@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <iterator>
 #include <limits>
 #include <map>
 #include <memory>
@@ -259,39 +260,120 @@ Link median_link(const std::vector<Link>& links) {
   return {median(std::move(latencies)), median(std::move(bandwidths))};
 }
 
-/// Tells links apart: by the two NUMA nodes that they join within a host, or by the two hosts.
-using LinkKind = std::pair<std::pair<std::uint64_t, int>, std::pair<std::uint64_t, int>>;
-
-LinkKind kind_of(const Place& a, const Place& b) {
+LinkKind kind_of(std::span<const Place> places, int rank, int peer) {
+  const Place& a = places[static_cast<std::size_t>(rank)];
+  const Place& b = places[static_cast<std::size_t>(peer)];
   const bool near = a.host == b.host;
   return std::minmax(std::pair(a.host, near ? a.numa : 0), std::pair(b.host, near ? b.numa : 0));
 }
 
-/// Each link counts as the best one measured of its kind, since disturbances can only make a measurement worse. A
-/// sample of the links between hosts could not tell racks from noise, so only its median counts.
-Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured, const Tournaments& rounds) {
-  const auto place = [&](int rank) -> const Place& { return places[static_cast<std::size_t>(rank)]; };
+/// Disturbances can only make a measurement worse.
+std::map<LinkKind, Link> best_of_each_kind(std::span<const Place> places, const std::vector<Measurement>& measured) {
   std::map<LinkKind, Link> best;
-  std::vector<Link> within;
-  std::vector<Link> between;
   for (const Measurement& each : measured) {
-    const Place& a = place(each.rank);
-    const Place& b = place(each.peer);
-    Link& so_far = best.try_emplace(kind_of(a, b), each.link).first->second;
+    Link& so_far = best.try_emplace(kind_of(places, each.rank, each.peer), each.link).first->second;
     so_far.latency_seconds = std::min(so_far.latency_seconds, each.link.latency_seconds);
     so_far.bytes_per_second = std::max(so_far.bytes_per_second, each.link.bytes_per_second);
-    (a.host == b.host ? within : between).push_back(each.link);
   }
+  return best;
+}
+
+/// Each link counts as the `best` of its kind. A sample of the links between hosts could not tell racks from noise, so
+/// only its median counts.
+Links links_of(std::span<const Place> places, const std::vector<Measurement>& measured,
+               const std::map<LinkKind, Link>& best, const Tournaments& rounds) {
+  const auto is_within = [&](const Measurement& each) {
+    return places[static_cast<std::size_t>(each.rank)].host == places[static_cast<std::size_t>(each.peer)].host;
+  };
+  std::vector<Link> within;
+  std::vector<Link> between;
+  for (const Measurement& each : measured) (is_within(each) ? within : between).push_back(each.link);
   const Link typical = between.empty() ? kAssumedBetweenHosts : median_link(between);
   Links links(places, within.empty() ? kAssumedWithinHost : median_link(within), typical);
   for (const Measurement& each : measured) {
-    const Place& a = place(each.rank);
-    const Place& b = place(each.peer);
-    const bool is_sample = a.host != b.host && rounds.between_hosts == kSampleRounds;
-    links.set(each.rank, each.peer, is_sample ? typical : best.at(kind_of(a, b)));
+    const bool is_sample = !is_within(each) && rounds.between_hosts == kSampleRounds;
+    links.set(each.rank, each.peer, is_sample ? typical : best.at(kind_of(places, each.rank, each.peer)));
   }
   links.find_racks();
   return links;
+}
+
+/// Returns the measurements of all ranks. Collective.
+std::vector<Measurement> gather_measurements(Bootstrap& bootstrap, const std::vector<Measurement>& own) {
+  const auto is_rank = [&](int number) { return number >= 0 && number < bootstrap.size(); };
+  std::vector<Measurement> all;
+  for (const Blob& blob : gather_blobs(bootstrap, std::as_bytes(std::span(own)))) {
+    for (ByteReader reader(blob); reader.remaining() > 0;) {
+      const Measurement& each = all.emplace_back(reader.get<Measurement>());
+      if (!is_rank(each.rank) || !is_rank(each.peer))
+        fail(Status::corrupt, "a rank tells of a link between the ranks ", each.rank, " and ", each.peer);
+    }
+  }
+  return all;
+}
+
+/// Measures the links to the partners, and returns those of which this rank is the lower end. Collective.
+std::vector<Measurement> probe(Bootstrap& bootstrap, const Config& config, std::span<const Place> places,
+                               std::uint64_t tag_salt, const std::vector<int>& partners) {
+  std::vector<Measurement> found;
+  MessageMemory memory;
+  const Connections connections = connect_ranks(bootstrap, config, places, {partners});
+  all_or_none(bootstrap, [&] {
+    const Engine::Options options{.rank = bootstrap.rank(),
+                                  .timeout_seconds = config.timeout_seconds,
+                                  .progress_thread = false,
+                                  .tag_salt = tag_salt};
+    // A view may end meanwhile, and the next view needs this member.
+    Engine engine(memory, *connections.endpoint, bootstrap.is_of_view() ? connections.detector.get() : nullptr,
+                  options);
+    Call call(engine, "all ranks");
+    call.begin("measuring the links", {});
+    Prober prober(call, options.rank, found);
+    engine.run(call, prober.run(partners));
+  });
+  return found;
+}
+
+/// What the ranks know of their links, and what this rank has yet to measure.
+struct Survey {
+  std::vector<Measurement> measured{};
+  std::vector<int> partners;
+  bool is_complete = false;  // No rank has partners.
+};
+
+/// Each rank tells what it remembers of the links to its partners. Collective.
+Survey recall(Bootstrap& bootstrap, std::span<const Place> places, const std::vector<int>& partners,
+              const LinkMemory& memory) {
+  constexpr Link kUnknown{0, 0};
+  const int rank = bootstrap.rank();
+  std::vector<Measurement> own;
+  for (const int peer : partners) {
+    const auto found = memory.find(kind_of(places, rank, peer));
+    own.push_back({rank, peer, found == memory.end() ? kUnknown : found->second});
+  }
+  const std::vector<Measurement> told = gather_measurements(bootstrap, own);
+  Survey survey{.partners = {}, .is_complete = true};
+  std::ranges::copy_if(told, std::back_inserter(survey.measured),
+                       [](const Measurement& each) { return each.link.bytes_per_second > 0; });
+  const std::map<LinkKind, Link> known = best_of_each_kind(places, survey.measured);
+  for (const Measurement& each : told) {
+    const auto found = known.find(kind_of(places, each.rank, each.peer));
+    if (found == known.end()) {
+      survey.is_complete = false;
+      if (each.rank == rank) survey.partners.push_back(each.peer);
+    } else if (each.link.bytes_per_second <= 0) {
+      survey.measured.push_back({each.rank, each.peer, found->second});
+    }
+  }
+  return survey;
+}
+
+/// Any rank of a host may become the host's first rank, so each rank keeps the links to other hosts, too.
+void remember(const std::map<LinkKind, Link>& best, std::span<const Place> places, int rank, LinkMemory& memory) {
+  for (int peer = 0; peer < static_cast<int>(places.size()); ++peer) {
+    const auto found = best.find(kind_of(places, rank, peer));
+    if (found != best.end()) memory.insert_or_assign(found->first, found->second);
+  }
 }
 
 }  // namespace
@@ -309,33 +391,22 @@ std::optional<std::size_t> tournament_partner(std::size_t member, std::size_t ro
 }
 
 Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::uint64_t tag_salt,
-                    Pairs pairs) {
+                    Pairs pairs, LinkMemory* memory) {
   const auto on_first_host = [&](const Place& each) { return each.host == places.front().host; };
   if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
   const Tournaments rounds = tournaments_of(config, places, pairs);
-  const std::vector<int> partners = partners_of(bootstrap.rank(), places, rounds);
-  std::vector<Measurement> found;
-  MessageMemory memory;
-  const Connections connections = connect_ranks(bootstrap, config, places, {partners});
-  all_or_none(bootstrap, [&] {
-    const Engine::Options options{.rank = bootstrap.rank(),
-                                  .timeout_seconds = config.timeout_seconds,
-                                  .progress_thread = false,
-                                  .tag_salt = tag_salt};
-    // A view may end meanwhile, and the next view needs this member.
-    Engine engine(memory, *connections.endpoint, bootstrap.is_of_view() ? connections.detector.get() : nullptr,
-                  options);
-    Call call(engine, "all ranks");
-    call.begin("measuring the links", {});
-    Prober prober(call, options.rank, found);
-    engine.run(call, prober.run(partners));
-  });
-  std::vector<Measurement> measured;
-  for (const Blob& blob : gather_blobs(bootstrap, std::as_bytes(std::span(found)))) {
-    ByteReader reader(blob);
-    while (reader.remaining() > 0) measured.push_back(reader.get<Measurement>());
+  Survey survey{.partners = partners_of(bootstrap.rank(), places, rounds)};
+  if (memory != nullptr && bootstrap.is_of_view()) survey = recall(bootstrap, places, survey.partners, *memory);
+  if (!survey.is_complete) {
+    if (bootstrap.is_of_view() && !survey.partners.empty()) {
+      Log(bootstrap.rank(), config.log).info("measures its links to ", survey.partners.size(), " of the members");
+    }
+    const std::vector<Measurement> own = probe(bootstrap, config, places, tag_salt, survey.partners);
+    std::ranges::copy(gather_measurements(bootstrap, own), std::back_inserter(survey.measured));
   }
-  return links_of(places, measured, rounds);
+  const std::map<LinkKind, Link> best = best_of_each_kind(places, survey.measured);
+  if (memory != nullptr) remember(best, places, bootstrap.rank(), *memory);
+  return links_of(places, survey.measured, best, rounds);
 }
 
 }  // namespace gossamer

@@ -6,7 +6,7 @@
 
 #include "lib/bootstrap/bootstrap.hpp"
 #include "lib/config/config.hpp"
-#include "topology/links.hpp"
+#include "lib/team/link_memory.hpp"
 
 namespace gossamer {
 
@@ -38,8 +38,11 @@ enum class Pairs { all, between_hosts };
 ///
 /// With Pairs::between_hosts the ranks of a host play no tournament, and on one host there is nothing to measure.
 ///
+/// The members of a view measure only those links that neither end has in its `memory`. The function adds this rank's
+/// links to the memory, unless that is null.
+///
 /// `tag_salt`: see Engine::Options. Throws `timeout` if a peer does not answer within the configured time.
 Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::uint64_t tag_salt,
-                    Pairs pairs = Pairs::all);
+                    Pairs pairs = Pairs::all, LinkMemory* memory = nullptr);
 
 }  // namespace gossamer

@@ -16,6 +16,7 @@
 #include "lib/host/host_mixing.hpp"
 #include "lib/host/host_ranks.hpp"
 #include "lib/team/gpu_group.hpp"
+#include "lib/team/link_memory.hpp"
 #include "net/fork.hpp"
 
 namespace gossamer {
@@ -88,6 +89,7 @@ class Team {
   Cores cores = Cores::usable();
   std::size_t ranks_on_cores = 0;         ///< The ranks that share these cores, including this rank.
   std::string links_text;                 ///< The measured links in words; empty if none were measured.
+  LinkMemory link_memory;                 ///< The next team need not measure these links.
   std::optional<CodecCosts> codec_costs;  ///< Only under codec=auto.
 
   std::unique_ptr<Topology> topology;

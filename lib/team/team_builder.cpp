@@ -259,8 +259,8 @@ Links TeamBuilder::choose_topology() {
   const bool by_links = Topology::wants_links(config_.topology);
   if (team_.size > 1 && (by_links || (is_automatic(config_.codec) && before_ == nullptr))) {
     const Clock::time_point start = Clock::now();
-    links =
-        measure_links(bootstrap_, config_, team_.places, team_.tag_salt, by_links ? Pairs::all : Pairs::between_hosts);
+    links = measure_links(bootstrap_, config_, team_.places, team_.tag_salt,
+                          by_links ? Pairs::all : Pairs::between_hosts, config_.shrinks ? &team_.link_memory : nullptr);
     if (links->measured()) team_.links_text = sentence(links->text(), ", measured in ", seconds_since(start), " s");
   }
   make_topology(links ? &*links : nullptr);
@@ -467,7 +467,10 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     Introduction mine;
     team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
     team->lacks_rdma = before != nullptr && before->lacks_rdma;
-    if (before != nullptr) team->warnings = before->warnings;
+    if (before != nullptr) {
+      team->warnings = before->warnings;
+      team->link_memory = before->link_memory;
+    }
     builder.emplace(bootstrap, *team, before);
     builder->introduce(mine, own_place(bootstrap, before));
     const bool has_network = !find_transport(Spec::parse(team->config.transport).name).same_process;

@@ -10,8 +10,8 @@ namespace gossamer {
 
 /// Connects the ranks of the bootstrap. Collective and blocking. If a step fails on one rank, all ranks throw, and the
 /// message names that rank. That includes the errors of `configuration`, which may parse a text. `before` is the team
-/// that this process has had until now, or null. It spares the process from finding out again where it runs, and
-/// what the codecs cost. That team fails as soon as all ranks have called this function.
+/// that this process has had until now, or null. It spares the process from finding out again where it runs, how fast
+/// its links are, and what the codecs cost. That team fails as soon as all ranks have called this function.
 std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> configuration,
                                  const Team* before = nullptr);
 

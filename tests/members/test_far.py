@@ -13,6 +13,7 @@ from fleet import Fleet, Lab
 CONFIG = "codec=int8 timeout=600"  # No timeout may end a hang.
 PATIENT = f"{CONFIG} patience=30 log=info"
 WEIGHTS = 1 << 17  # for which newcomers follow
+MEASURES = "measures its links to "
 
 
 class Forecasts(unittest.TestCase):
@@ -33,11 +34,12 @@ class Forecasts(unittest.TestCase):
 
     def test_a_member_stops_while_the_next_team_measures_its_links(self):
         with Fleet(f"{CONFIG} topology=auto", lab, weights=WEIGHTS) as fleet:
-            dead, sleeper, *others = fleet.found(5)
-            dead.kill()
+            sleeper, *others = fleet.found(4)
+            newcomer = fleet.start(None, 4, "log=info")
+            fleet.until(lambda: MEASURES in newcomer.said, "no links are measured")
             time.sleep(0.5)  # The measurement takes more than a second.
             sleeper.send(signal.SIGSTOP)
-            fleet.works(others)
+            fleet.works([*others, newcomer])
 
     def test_a_member_dies_while_a_newcomer_computes_by_the_forecast(self):
         for rank, plan in (0, "prepare:1"), (0, "decided:1"), (2, "entry:1"), (2, "entry:5"):
@@ -72,6 +74,35 @@ class Forecasts(unittest.TestCase):
         for weights in 64, WEIGHTS:
             with self.subTest(weights), Fleet(f"{CONFIG} encrypt=on", lab, weights=weights) as fleet:
                 fleet.works([*fleet.found(1), *(fleet.start(None, host) for host in range(1, 5))])
+
+
+class MeasuredLinks(unittest.TestCase):
+    def measured(self, process):
+        return [int(count) for count in re.findall(rf"{MEASURES}(\d+)", process.said)]
+
+    def test_only_the_links_of_a_new_host_are_measured(self):
+        with Fleet(f"{PATIENT} topology=auto", lab, weights=WEIGHTS, describe=1) as fleet:
+            members = fleet.found(3)
+            of_founders = re.search(r"links: (.*), measured in", members[1].said)[1]
+            members.pop(0).kill()
+            fleet.works(members)
+            members.append(fleet.start(None, 0))
+            fleet.works(members)
+            self.assertEqual([self.measured(each) for each in members], [[]] * 3)
+            self.assertEqual(re.findall(r"links: (.*), measured in", members[2].said)[-1], of_founders)
+            members.append(fleet.start(None, 3))
+            fleet.works(members)
+            self.assertEqual([self.measured(each) for each in members], [[1], [1], [1], [3]])
+
+    def test_the_second_rank_of_a_host_keeps_the_links_of_the_first(self):
+        with Fleet(f"{PATIENT} topology=auto", lab) as fleet:
+            fleet.founders = 4
+            members = [fleet.start(rank, rank % 2) for rank in range(4)]
+            fleet.works(members)
+            for _ in range(2):
+                members.pop(0).kill()
+                fleet.works(members)
+            self.assertEqual([self.measured(each) for each in members], [[]] * 2)
 
 
 class ResumedSums(unittest.TestCase):

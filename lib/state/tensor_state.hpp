@@ -82,7 +82,9 @@ struct TensorState {
   SumTranscript* transcript = nullptr;  ///< See Plan::transcribe().
   const Snapshot* lent = nullptr;       ///< A step has this snapshot of the all-reduce under way, unless it is null.
   Attempt attempt;
-  bool is_edited = true;  ///< The state was made, loaded, set or reset after a step's last snapshot.
+  /// Making, loading, setting or resetting the state sets this flag. The flag is cleared when a step takes its
+  /// snapshot, and when a change of members has restored the whole state from that snapshot.
+  bool is_edited = true;
 
   // The next all-reduce tells the other ranks what a loaded state means for them:
   std::optional<int> residual_owner;  ///< The rank in whose place this rank has loaded a residual.

@@ -11,7 +11,7 @@
 namespace gossamer {
 namespace {
 
-/// More ranks have no longer chunks, so the present slots hold the former payloads.
+/// The chunks of a larger team are at most as long as the present chunks, so the present slots hold their payloads.
 Partition former_partition(const Team& team, const AllReducePlan& usual) {
   std::vector<RankDimension> dimensions = usual.dimensions;
   dimensions.front().size = team.former.value().owners.size();

@@ -37,6 +37,14 @@ std::optional<TcpCounts> tcp_counts_of(int fd) noexcept {
                    info.tcpi_notsent_bytes == 0 && info.tcpi_unacked <= 2};
 }
 
+std::optional<Clock::duration> unanswered_for(int fd) noexcept {
+  tcp_info info{};
+  socklen_t length = sizeof info;
+  if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return std::nullopt;
+  if (info.tcpi_retransmits == 0 && info.tcpi_probes <= 1) return std::nullopt;
+  return std::chrono::milliseconds(info.tcpi_last_ack_recv);
+}
+
 void acknowledge_at_once(int fd) noexcept {
   constexpr int kOn = 1;
   setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &kOn, sizeof kOn);

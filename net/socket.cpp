@@ -97,6 +97,10 @@ SocketAddress SocketAddress::neutral() const noexcept {
   return of_ip(is_mapped ? ip().last(sizeof(in_addr)) : ip()).with_port(port());
 }
 
+bool SocketAddress::has_ip_of(const SocketAddress& other) const noexcept {
+  return std::ranges::equal(neutral().ip(), other.neutral().ip());
+}
+
 std::string SocketAddress::text() const {
   std::array<char, NI_MAXHOST> host{};
   std::array<char, NI_MAXSERV> service{};
@@ -177,12 +181,16 @@ void keep_alive(const Fd& socket) noexcept {
   setsockopt(socket.get(), IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
 }
 
+SocketAddress local_address(const Fd& socket) {
+  return name_of(socket, getsockname);
+}
+
 SocketAddress peer_address(const Fd& socket) {
   return name_of(socket, getpeername);
 }
 
 std::string ends_text(const Fd& socket) {
-  const std::string own = name_of(socket, getsockname).neutral().text();
+  const std::string own = local_address(socket).neutral().text();
   const std::string other = peer_address(socket).neutral().text();
   return std::min(own, other) + " " + std::max(own, other);
 }

@@ -31,6 +31,8 @@ struct SocketAddress {
   /// Returns a form that is the same on both ends of a connection: a listener for IPv6 shows IPv4 addresses in another
   /// form, and each host has its own numbers for interfaces.
   [[nodiscard]] SocketAddress neutral() const noexcept;
+  /// Whether both addresses have the same neutral() form, apart from their ports.
+  [[nodiscard]] bool has_ip_of(const SocketAddress& other) const noexcept;
   /// "10.0.0.3:4242" or "[fe80::1]:4242".
   [[nodiscard]] std::string text() const;
 };
@@ -55,7 +57,8 @@ int connect_result(const Fd& socket);
 /// Firewalls forget connections that are silent for minutes, as between outer steps. This function prevents that.
 void keep_alive(const Fd& socket) noexcept;
 
-/// The address of the other side; of length 0 if there is none.
+/// The addresses of this side and of the other side; of length 0 if there is none.
+SocketAddress local_address(const Fd& socket);
 SocketAddress peer_address(const Fd& socket);
 /// The addresses and ports of both ends of a connection. Both ends get the same text, unless a proxy or NAT is between
 /// them.

@@ -596,13 +596,13 @@ endif()
 if(NOT GOSSAMER_SANITIZE)
   add_executable(members_worker members/worker.cpp members/sudden_death.cpp)
   target_link_libraries(members_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
-  foreach(name processes phases launchers hosts far encryption)
+  foreach(name processes phases launchers hosts far nat encryption)
     add_test(NAME members.${name} COMMAND /usr/bin/python3 -B test_${name}.py
       WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/members)
   endforeach()
   add_test(NAME members.churn COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/churn.py --minutes 1)
-  set_tests_properties(members.processes members.phases members.launchers members.hosts members.far members.encryption
-    members.churn PROPERTIES
+  set_tests_properties(members.processes members.phases members.launchers members.hosts members.far members.nat
+    members.encryption members.churn PROPERTIES
     LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
 endif()

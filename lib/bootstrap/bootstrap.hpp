@@ -13,6 +13,7 @@
 #include "gossamer/gossamer.h"
 #include "lib/bootstrap/alarm.hpp"
 #include "lib/bootstrap/job.hpp"
+#include "net/socket.hpp"
 
 namespace gossamer {
 
@@ -32,6 +33,8 @@ class Bootstrap {
   virtual std::vector<std::byte> allgather(Bytes mine) = 0;
   /// The network device by which this rank has met others, see local_device(). Empty if it has met them by other means.
   [[nodiscard]] virtual std::string device() const { return {}; }
+  /// The address at which other ranks have seen this rank through NAT. Its length is 0 if there is no such address.
+  [[nodiscard]] virtual SocketAddress outer_address() const { return {}; }
   /// Whether the ranks are the members of a view. They are in touch already, and tell each other when one fails.
   [[nodiscard]] virtual bool is_of_view() const noexcept { return false; }
 

@@ -24,7 +24,7 @@ constexpr std::size_t kMostAtOnce = 128;
 /// This is the transcript of a connection whose hello has come.
 struct ChallengedHello {
   wire::Hello hello;
-  std::uint64_t challenge;  // It is random, so that a recorded handshake cannot take a rank's place.
+  wire::Challenge challenge;
 };
 
 Acceptor listen_as_root(const Rendezvous& rendezvous) {
@@ -92,13 +92,14 @@ bool RendezvousAcceptor::settled(Connection& connection) {
   try {
     while (const std::optional<Frame> frame = connection.stream.next()) {
       if (connection.transcript.empty()) {
-        const ChallengedHello said{checked_hello(connection, *frame), random_token()};
+        const ChallengedHello said{checked_hello(connection, *frame),
+                                   {random_token(), wire::peer_ip(connection.stream.socket())}};
         connection.transcript = blob_with(said);
         connection.stream.send(wire::challenge, bytes_in(said.challenge));
         continue;
       }
       const auto [hello, challenge] = ByteReader(connection.transcript).get<ChallengedHello>();
-      if (frame->kind != wire::response || ByteReader(frame->payload).get<std::uint64_t>() != challenge) {
+      if (frame->kind != wire::response || ByteReader(frame->payload).get<std::uint64_t>() != challenge.number) {
         fail(Status::corrupt, "a response arrived that is none to the challenge");
       }
       admit(connection, hello);
@@ -144,6 +145,7 @@ void RendezvousAcceptor::admit(Connection& connection, const wire::Hello& hello)
     }
     seats_.vacate(*seat);  // The member has lost its parent, and the news is still on its way.
   }
+  if (outer_address_.length == 0) outer_address_ = wire::outer_address(connection.stream.socket(), hello.root);
   const bool is_beside_root = is_from_this_host(connection.stream.socket());
   if (!is_beside_root && hello.rank < device_rank_) {
     if (std::string device = local_device(connection.stream.fd()); !device.empty()) {

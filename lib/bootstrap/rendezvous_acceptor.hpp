@@ -27,6 +27,8 @@ class RendezvousAcceptor {
   [[nodiscard]] std::string incidents() const;
   /// Returns the network device towards the lowest rank on another host; see Bootstrap::device().
   [[nodiscard]] const std::string& device() const noexcept { return device_; }
+  /// See Bootstrap::outer_address().
+  [[nodiscard]] const SocketAddress& outer_address() const noexcept { return outer_address_; }
   /// Closes the port. Members that are on their way to another parent become children, and so can hear of a failure.
   void close();
 
@@ -50,6 +52,7 @@ class RendezvousAcceptor {
   RendezvousChildren& children_;
   std::list<Child> invited_;    // These members are on their way to another parent.
   std::size_t unattached_ = 0;  // So many members have not reached their parents.
+  SocketAddress outer_address_;
   std::string device_;
   int device_rank_ = rendezvous_.size;  // device_ leads to this rank.
   std::string reported_;                // It lists the first incidents.

@@ -135,9 +135,12 @@ bool MemberArrival::introduced(Deadline& deadline) {
   const std::uint16_t port = rendezvous_.is_star() ? 0 : branch_.emplace(rendezvous_, token_).port();
   wire::Hello hello{wire::kVersion, rendezvous_.rank, rendezvous_.job.id, rendezvous_.size, port, token_, {}};
   rendezvous_.job.words.copy(hello.job_words.data(), hello.job_words.size() - 1);
+  hello.root = wire::peer_ip(parent_->stream.socket());
   parent_->stream.send(wire::hello, bytes_in(hello));
-  const std::optional<std::vector<std::byte>> challenge = receive(wire::challenge, sizeof(std::uint64_t), patience);
+  const std::optional<std::vector<std::byte>> challenge = receive(wire::challenge, sizeof(wire::Challenge), patience);
   if (!challenge) return false;
+  const wire::Ip seen = ByteReader(*challenge).get<wire::Challenge>().member;
+  parent_->outer_address = wire::outer_address(parent_->stream.socket(), seen);
   answered_ = true;
   // The root may only now have begun to wait for the members, which takes up to `timeout_seconds` again.
   if (!std::exchange(met_, true)) deadline = Deadline::in(rendezvous_.timeout_seconds + wire::kGraceSeconds);
@@ -176,7 +179,8 @@ void MemberArrival::follow(wire::Invitation invitation, const Deadline& deadline
   try {
     FrameStream stream = attach_to_branch(rendezvous_, invitation, root.socket(), deadline);
     root.send(wire::attached, {});
-    *parent_ = {std::move(stream), name, parent_->device, invitation.rank, invitation.depth - 1};
+    *parent_ = {std::move(stream),     name, parent_->device, invitation.rank, invitation.depth - 1,
+                parent_->outer_address};
   } catch (const Error& error) {
     log_.info("this rank stays with rank 0 at the rendezvous, since it cannot reach ", name, ": ", error.what());
     root.send(wire::unattached, {});

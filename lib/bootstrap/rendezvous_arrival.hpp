@@ -13,7 +13,8 @@ struct RendezvousParent {
   std::string name;    ///< "rank 0 at node1:29500", or "rank 3 (10.0.0.3:4242)"
   std::string device;  ///< by which the member has reached the root; see Bootstrap::device()
   int rank = 0;
-  std::uint32_t depth = 0;  ///< So many ranks are above the parent.
+  std::uint32_t depth = 0;        ///< So many ranks are above the parent.
+  SocketAddress outer_address{};  ///< The root has seen the member there; see Bootstrap::outer_address().
 };
 
 /// Calls at the root's port, takes a seat, and takes children until all ranks have arrived. Blocks and throws as

@@ -17,6 +17,7 @@ class MemberBootstrap final : public Bootstrap {
   [[nodiscard]] int size() const noexcept override { return rendezvous_.size; }
   std::vector<std::byte> allgather(Bytes mine) override;
   [[nodiscard]] std::string device() const override { return parent_.device; }
+  [[nodiscard]] SocketAddress outer_address() const override { return parent_.outer_address; }
 
  private:
   std::vector<std::byte> relay(Bytes mine);

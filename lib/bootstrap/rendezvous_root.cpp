@@ -17,6 +17,7 @@ class RootBootstrap final : public Bootstrap {
   [[nodiscard]] int size() const noexcept override { return rendezvous_.size; }
   std::vector<std::byte> allgather(Bytes mine) override;
   [[nodiscard]] std::string device() const override { return device_; }
+  [[nodiscard]] SocketAddress outer_address() const override { return outer_address_; }
 
  private:
   /// The blobs of one exchange, as far as they have come.
@@ -36,6 +37,7 @@ class RootBootstrap final : public Bootstrap {
   RendezvousSeats seats_{rendezvous_};
   RendezvousChildren children_{rendezvous_};
   std::string device_;
+  SocketAddress outer_address_;
   int exchange_ = 0;  // number of the last allgather()
 };
 
@@ -61,6 +63,7 @@ RootBootstrap::RootBootstrap(Rendezvous rendezvous, const Log& log) : rendezvous
   }
   acceptor.close();
   device_ = acceptor.device();
+  outer_address_ = acceptor.outer_address();
   children_.tell(wire::welcome);
 }
 

@@ -26,6 +26,19 @@ std::string host_in(std::string_view address) {
   return std::string(host);
 }
 
+Ip peer_ip(const Fd& socket) {
+  const SocketAddress address = peer_address(socket);
+  Ip ip{};
+  ip[10] = ip[11] = std::byte{0xFF};
+  std::ranges::copy_backward(address.ip(), ip.end());
+  return ip;
+}
+
+SocketAddress outer_address(const Fd& socket, const Ip& seen) {
+  const SocketAddress address = SocketAddress::of_ip(seen).neutral();
+  return address.has_ip_of(local_address(socket)) ? SocketAddress() : address;
+}
+
 Fd connect_to(const SocketAddress& address, const Deadline& deadline) {
   const Deadline give_up = Deadline::in(std::min(kConnectingSeconds, deadline.remaining_seconds()));
   Fd socket = start_connect(address);

@@ -52,7 +52,10 @@ enum Kind : std::uint32_t {
   present = 15
 };
 
-constexpr std::uint32_t kVersion = 4;
+constexpr std::uint32_t kVersion = 5;
+
+/// An address without its port. Addresses of IPv4 have the form in which IPv6 shows them.
+using Ip = std::array<std::byte, 16>;
 
 struct Hello {
   std::uint32_t version;  ///< first in all versions
@@ -62,6 +65,13 @@ struct Hello {
   std::uint32_t port;   ///< on which the member listens for children; 0 in a star
   std::uint64_t token;  ///< Children must say this random number. By it the root also knows a member that returns.
   std::array<char, 128> job_words;  ///< for messages; cut if longer
+  Ip root{};                        ///< The member has dialled this address.
+};
+
+/// The response to a challenge repeats the challenge.
+struct Challenge {
+  std::uint64_t number;  ///< It is random, so that a recorded handshake cannot take a rank's place.
+  Ip member;             ///< The root sees the member at this address.
 };
 
 struct Invitation {
@@ -112,6 +122,10 @@ Error error_in(Bytes payload);
 
 /// The numeric host in a SocketAddress::text(). An address of IPv4 gets its own form, which hosts without IPv6 need.
 std::string host_in(std::string_view address);
+/// Returns the address at which this side of a connection sees the other side.
+Ip peer_ip(const Fd& socket);
+/// `seen` is the other side's peer_ip(). Returns what Bootstrap::outer_address() says.
+SocketAddress outer_address(const Fd& socket, const Ip& seen);
 /// Invalid, with errno set, if no connection comes about within `deadline` and within kConnectingSeconds.
 Fd connect_to(const SocketAddress& address, const Deadline& deadline);
 /// Sends what the socket takes, and returns what to wait for until the stream can go on.

@@ -62,7 +62,8 @@ class ControlNetwork {
 
 /// Each connection is a socket that the kernel watches, so the rank needs no thread. With a secret it is TLS.
 std::unique_ptr<ControlNetwork> control_by_sockets(int rank, std::string_view interface, const Secret& secret);
-/// The connections go by the lines of the port, which outlast them.
-std::unique_ptr<ControlNetwork> control_by_lines(std::shared_ptr<group::Port> port, std::string_view interface);
+/// The connections go by the lines of the port, which outlast them. `outer`: see Bootstrap::outer_address().
+std::unique_ptr<ControlNetwork> control_by_lines(std::shared_ptr<group::Port> port, std::string_view interface,
+                                                 const SocketAddress& outer);
 
 }  // namespace gossamer

@@ -429,7 +429,7 @@ Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
   const std::string device = config.interface.empty() ? bootstrap.device() : config.interface;
-  auto network = bootstrap.port ? control_by_lines(bootstrap.port, device)
+  auto network = bootstrap.port ? control_by_lines(bootstrap.port, device, bootstrap.outer_address())
                                 : control_by_sockets(bootstrap.rank(), device, config.secret);
   detector = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.alarm);
   card.control_address = detector->address();

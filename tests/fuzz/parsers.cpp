@@ -204,7 +204,7 @@ void read_results(Bytes input) {
 
 Input some_results() {
   Input script;
-  add_move(script, 0, wire::challenge, Input(8));
+  add_move(script, 0, wire::challenge, Input(sizeof(wire::Challenge)));
   add_move(script, 0, wire::welcome);
   add_move(script, 0, wire::present);
   add_move(script, 0, wire::result, Input(8));

@@ -23,6 +23,7 @@ namespace {
 constexpr std::uint32_t kReadable = EPOLLIN;
 constexpr std::uint32_t kWritable = EPOLLOUT;
 constexpr std::uint64_t kHandshake = ~std::uint64_t{0};  // This is the key of the handshakes' descriptors.
+constexpr double kLongestStallSeconds = 10;
 
 /// One stream takes messages whole, but for the longest.
 constexpr Batch kNear = {std::size_t{1} << 20, std::size_t{1} << 20};
@@ -47,6 +48,7 @@ std::unique_ptr<StreamSource> source_for(const EndpointContext& context, const S
 TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
     : rank_(context.rank),
       settings_(options, context),
+      longest_stall_(std::min(context.timeout_seconds / 3, kLongestStallSeconds)),
       events_(::epoll_create1(EPOLL_CLOEXEC)),
       source_(source_for(context, settings_)),
       peers_(static_cast<std::size_t>(context.size)) {
@@ -230,7 +232,23 @@ bool TcpEndpoint::progress() {
     fail_broken();
     moved = true;
   }
+  if (!moved) report_stalls();
   return moved;
+}
+
+/// A router or a firewall that has forgotten a connection may drop its packets without a word. TCP would repeat them
+/// for a quarter of an hour. TCP_USER_TIMEOUT is no cure, since it also ends connections to a rank that computes.
+void TcpEndpoint::report_stalls() {
+  constexpr std::chrono::milliseconds kInterval{250};
+  const Clock::time_point now = Clock::now();
+  if (now < next_stall_check_) return;
+  next_stall_check_ = now + kInterval;
+  for (const auto& peer : peers_) {
+    if (peer == nullptr || peer->failed) continue;
+    Clock::duration stall{};
+    for (const auto& stream : peer->streams) stall = std::max(stall, stream->stall(now));
+    if (stall > longest_stall_) source_->note_stall(peer->rank, stall);
+  }
 }
 
 bool TcpEndpoint::serve(Peer& peer, Stream& stream, std::uint32_t events) {

@@ -66,6 +66,7 @@ class TcpEndpoint final : public Endpoint {
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);
   void refuse(Peer& peer, const std::exception& error);
+  void report_stalls();
   bool flush(Peer& peer);
   bool flush_waiting();
   void watch(Peer& peer);
@@ -77,6 +78,8 @@ class TcpEndpoint final : public Endpoint {
 
   int rank_;
   Settings settings_;
+  Seconds longest_stall_;  ///< The source hears of longer stalls.
+  Clock::time_point next_stall_check_{};
   Fd events_;
   std::unique_ptr<StreamSource> source_;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null until either side connects

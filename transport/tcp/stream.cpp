@@ -169,4 +169,12 @@ void Stream::wrote(Outbox& outbox, std::size_t bytes) noexcept {
   count_ -= whole;
 }
 
+/// The time since the last answer alone would include the pause before a message.
+Clock::duration Stream::stall(Clock::time_point now) noexcept {
+  const std::optional<Clock::duration> silence = unanswered_for(fd());
+  if (!silence) return {};
+  if (now - stalled_since_ > *silence) stalled_since_ = now;  // An answer has ended the last stall.
+  return now - stalled_since_;
+}
+
 }  // namespace gossamer::tcp

@@ -57,6 +57,9 @@ class Stream {
   /// It has ended by an error, or in the middle of a segment.
   [[nodiscard]] bool is_broken() const noexcept { return has_ended() && (bytes_.end_reason() != 0 || head_bytes_ > 0); }
   void close() noexcept { bytes_.close(); }
+  /// Returns for how long the other host has left repeated packets unanswered. The time counts from the first call
+  /// that has seen such a packet, so the function is due from time to time.
+  [[nodiscard]] Clock::duration stall(Clock::time_point now) noexcept;
 
   std::optional<Bursts> bursts;            ///< It is empty unless the library has chosen BBR.
   std::uint32_t watched_for = kUnwatched;  ///< the events that the endpoint's epoll reports
@@ -81,6 +84,7 @@ class Stream {
   std::size_t skipped_ = 0;             ///< So many bytes of an earlier session's segment have yet to come.
   std::vector<std::byte> unread_;       ///< The handshake has read these bytes.
   std::vector<std::byte> backlog_;      ///< These bytes go out before any further segment.
+  Clock::time_point stalled_since_{};   ///< stall() has first seen the last stall at this time.
 
   // The segment that is being read.
   Head head_{};

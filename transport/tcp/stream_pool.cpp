@@ -75,6 +75,12 @@ class StreamPool::Lease final : public StreamSource {
     return arrivals;
   }
 
+  void note_stall(int peer, Clock::duration stall) override {
+    const std::lock_guard lock(pool_->mutex_);
+    pool_->stalls_[peers_.at(peer).address.process] = stall;
+    pool_->demand_.raise();
+  }
+
   void give_back(int peer, std::unique_ptr<Stream> stream) noexcept override {
     const std::lock_guard lock(pool_->mutex_);
     Streams* const streams = streams_of(peer);
@@ -140,8 +146,14 @@ void StreamPool::note_no_route(Process other, std::string report) {
   for (const Event* const supply : supplies_) supply->raise();
 }
 
+std::map<StreamPool::Process, Clock::duration> StreamPool::take_stalls() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(stalls_, {});
+}
+
 void StreamPool::drop(Process other) {
   const std::lock_guard lock(mutex_);
+  stalls_.erase(other);
   streams_.erase(other);
 }
 

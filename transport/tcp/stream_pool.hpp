@@ -25,13 +25,15 @@ class StreamPool : public std::enable_shared_from_this<StreamPool> {
 
   // ---- For the owner of the port
   // -------------------------------------------------------------------------------------
-  /// This event is raised when lacking() may have grown.
+  /// This event is raised when lacking() may have grown, and when take_stalls() has news.
   [[nodiscard]] const Event& demand() const noexcept { return demand_; }
   /// Says how many more connections to `other` are wanted. The first is wanted before any endpoint asks for it.
   [[nodiscard]] std::size_t lacking(Process other);
   void add(Process other, FrameStream connection);
   /// Tells the endpoints that wait for a first connection to `other` why none comes.
   void note_no_route(Process other, std::string report);
+  /// Returns what the endpoints have told StreamSource::note_stall() since the last call.
+  [[nodiscard]] std::map<Process, Clock::duration> take_stalls();
   /// Closes the connections to `other`. Those that are lent close when they come back.
   void drop(Process other);
 
@@ -51,6 +53,7 @@ class StreamPool : public std::enable_shared_from_this<StreamPool> {
   Event demand_;
   std::mutex mutex_;  // This mutex guards the following fields.
   std::map<Process, Streams> streams_;
+  std::map<Process, Clock::duration> stalls_;
   std::set<const Event*> supplies_;  // Each lease waits for one of these events.
   std::uint64_t sessions_ = 0;
 };

@@ -33,6 +33,8 @@ class StreamSource {
   [[nodiscard]] virtual bool is_connecting() const noexcept = 0;
   /// Returns the descriptors that step() waits for.
   [[nodiscard]] virtual std::vector<pollfd> waits_for() const = 0;
+  /// A stream to the peer has had this Stream::stall(), so the calls will probably run into their timeout.
+  virtual void note_stall(int peer, Clock::duration stall) = 0;
   /// The endpoint has done with the stream. The buffers of the stream's sends must still be valid.
   virtual void give_back(int peer, std::unique_ptr<Stream> stream) noexcept = 0;
 };

@@ -109,10 +109,11 @@ class LineConnection final : public ControlConnection {
 
 class LineNetwork final : public ControlNetwork {
  public:
-  LineNetwork(std::shared_ptr<Port> port, std::string_view interface)
+  LineNetwork(std::shared_ptr<Port> port, std::string_view interface, const SocketAddress& outer)
       : session_(std::make_shared<OpenSession>(std::move(port))), port_(session_->port()) {
     const std::lock_guard lock(port_.mutex());
     port_.lines().prefer_device(interface);
+    port_.lines().add_outer_address(outer);
     address_ = port_.lines().self().contact.short_blob();
     append(address_, SessionAddress{port_.lines().self().name, session_->number()});
   }
@@ -185,8 +186,9 @@ class LineNetwork final : public ControlNetwork {
 }  // namespace
 }  // namespace group
 
-std::unique_ptr<ControlNetwork> control_by_lines(std::shared_ptr<group::Port> port, std::string_view interface) {
-  return std::make_unique<group::LineNetwork>(std::move(port), interface);
+std::unique_ptr<ControlNetwork> control_by_lines(std::shared_ptr<group::Port> port, std::string_view interface,
+                                                 const SocketAddress& outer) {
+  return std::make_unique<group::LineNetwork>(std::move(port), interface, outer);
 }
 
 }  // namespace gossamer

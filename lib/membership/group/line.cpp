@@ -60,15 +60,36 @@ void tune(const FrameStream& stream) noexcept {
 
 // ---- Connections ---------------------------------------------------------------------------------------------------
 
+std::vector<SocketAddress>::iterator Line::find(const SocketAddress& address) noexcept {
+  const auto is_same = [&](const SocketAddress& each) {
+    return each.port() == address.port() && each.has_ip_of(address);
+  };
+  return std::ranges::find_if(addresses_, is_same);
+}
+
+/// A call that is under way knows only the earlier addresses.
+void Line::note_new_address() noexcept {
+  if (handshake_ && !handshake_->has_said_hello()) handshake_.reset();
+}
+
 void Line::introduce(const Contact& contact) {
-  if (contact_) return;
-  contact_ = contact;
-  std::ranges::copy(contact.candidates(contact.host == self_.contact.host), std::back_inserter(addresses_));
+  constexpr std::size_t kMostAddresses = 32;
+  if (contact_ && out_) return;
+  if (!contact_) contact_ = contact;
+  for (const SocketAddress& address : contact.candidates(contact.host == self_.contact.host)) {
+    if (addresses_.size() >= kMostAddresses || find(address) != addresses_.end()) continue;
+    addresses_.push_back(address);
+    note_new_address();
+  }
 }
 
 void Line::prefer(const SocketAddress& address) {
   if (address.length == 0) return;
-  std::erase_if(addresses_, [&](const SocketAddress& each) { return each.text() == address.text(); });
+  if (const auto known = find(address); known != addresses_.end()) {
+    addresses_.erase(known);
+  } else {
+    note_new_address();
+  }
   addresses_.insert(addresses_.begin(), address);
 }
 
@@ -76,6 +97,7 @@ void Line::take_call(ProvenConnection connection) {
   if (has_died_) return;
   introduce(connection.contact);
   if (connection.purpose == Purpose::way_back) return take_outgoing(std::move(connection));
+  contact_.value().add_outer_address(peer_address(connection.stream.socket()));
   prefer(peer_address(connection.stream.socket()).with_port(connection.contact.port));
   if (handshake_ && handshake_->has_failed()) handshake_.reset();  // the way may be open again
   was_called_ = true;
@@ -101,6 +123,7 @@ void Line::take_incoming(ProvenConnection connection) {
 void Line::take_outgoing(ProvenConnection connection) {
   handshake_.reset();
   introduce(connection.contact);
+  contact_.value().add_outer_address(peer_address(connection.stream.socket()));
   data_contact_ = connection.data_contact;
   has_dialled_ = connection.purpose == Purpose::line;
   if (has_dialled_) prefer(peer_address(connection.stream.socket()));
@@ -340,9 +363,7 @@ bool Line::is_stalled() const noexcept {
 /// The kernel of a stopped process goes on acknowledging heartbeats, or the probes of its full buffer.
 bool Line::is_only_stopped(Seconds patience) const noexcept {
   if (!out_) return false;
-  const tcp_info info = info_of(out_->stream);
-  const bool is_unanswered = info.tcpi_retransmits > 0 || info.tcpi_probes > 1;
-  return !is_unanswered || std::chrono::milliseconds(info.tcpi_last_ack_recv) <= patience;
+  return unanswered_for(out_->stream.fd()).value_or(Clock::duration()) <= patience;
 }
 
 std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {

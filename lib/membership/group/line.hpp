@@ -29,7 +29,7 @@ class Line {
   ~Line() = default;
   Line(Line&&) = delete;
 
-  /// Says where the other process listens, if that is not known yet.
+  /// Says where the other process listens. Of a second contact only the new addresses count.
   void introduce(const Contact& contact);
   /// Takes a connection that the other process has dialled.
   void take_call(ProvenConnection connection);
@@ -73,6 +73,7 @@ class Line {
   [[nodiscard]] Seconds lateness(Clock::time_point now) const noexcept;
   /// The members that the other side has lost, as it last said.
   [[nodiscard]] const Names& missed() const noexcept { return missed_; }
+  /// The contact includes the address at which this process has seen the other through NAT.
   [[nodiscard]] const std::optional<Contact>& contact() const noexcept { return contact_; }
   /// Whether any of the descriptors is this line's, or the line is being dialled.
   [[nodiscard]] bool is_due(const std::vector<int>& ready) const noexcept;
@@ -128,6 +129,8 @@ class Line {
     std::size_t sent = 0;
   };
 
+  [[nodiscard]] std::vector<SocketAddress>::iterator find(const SocketAddress& address) noexcept;
+  void note_new_address() noexcept;
   void take_outgoing(ProvenConnection connection);
   void take_incoming(ProvenConnection connection);
   void dial();

@@ -27,6 +27,11 @@ Lines::Lines(Identity self, Fd listener, std::string_view interface, double pati
 void Lines::prefer_device(std::string_view device) {
   if (device.empty() || std::exchange(preferred_device_, device) == device) return;
   self_.contact.addresses = Contact::of_listener(handshakes_.port(), device).addresses;
+  self_.contact.add_outer_address(outer_address_);
+}
+
+void Lines::add_outer_address(const SocketAddress& address) {
+  if (address.length > 0) self_.contact.add_outer_address(outer_address_ = address);
 }
 
 Line& Lines::to(Name other) {
@@ -155,10 +160,19 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
   }
   std::vector<Event> events;
   for (auto& [other, line] : lines_) serve(other, line, ready, called.contains(other), events);
+  give_up_stalled();
   judge(events);
   data_.step(lines_, ready);
   forget_lost(now);
   return events;
+}
+
+/// Heartbeats may go on while a data connection is dead. Both ends of a lost line make all their connections anew.
+void Lines::give_up_stalled() {
+  for (const auto& [other, stall] : data_.pool()->take_stalls()) {
+    const auto line = lines_.find(other);
+    if (line != lines_.end() && !self_.is_lenient() && stall > patience_with(line->second)) line->second.give_up();
+  }
 }
 
 void Lines::forget_lost(Clock::time_point now) {

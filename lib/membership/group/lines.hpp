@@ -28,6 +28,8 @@ class Lines {
   [[nodiscard]] const Identity& self() const noexcept { return self_; }
   /// Lets others try the addresses of this network device first.
   void prefer_device(std::string_view device);
+  /// Lets others try this address last; see Contact::add_outer_address().
+  void add_outer_address(const SocketAddress& address);
   [[nodiscard]] const DataConnections& data() const noexcept { return data_; }
   [[nodiscard]] DataConnections& data() noexcept { return data_; }
   /// Made if there is none.
@@ -66,6 +68,7 @@ class Lines {
   void beat(Clock::time_point now);
   Names take_calls(const std::vector<int>& ready);
   void serve_scout(Clock::time_point now);
+  void give_up_stalled();
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
   void serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events);
@@ -76,6 +79,7 @@ class Lines {
   IncomingHandshakes handshakes_;
   DataConnections data_{self_, handshakes_.port()};
   std::string preferred_device_;
+  SocketAddress outer_address_;
   Patience patience_;
   std::map<Name, Line> lines_;
   Names members_;

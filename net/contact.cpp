@@ -17,21 +17,12 @@ namespace {
 constexpr std::size_t kMostAddresses = 8;
 constexpr std::size_t kHostBytes = 64;
 
-bool is_loopback(const SocketAddress& address) noexcept {
-  if (!address.is_ipv6()) return address.ip().front() == std::byte{IN_LOOPBACKNET};
-  return std::ranges::equal(address.ip(), std::as_bytes(std::span(in6addr_loopback.s6_addr)));
-}
-
-bool is_link_local(const SocketAddress& address) noexcept {
-  return address.is_ipv6() && IN6_IS_ADDR_LINKLOCAL(&reinterpret_cast<const sockaddr_in6&>(address.storage).sin6_addr);
-}
-
 /// When to try an address: 0 first, then 1 to 3; −1 never.
 int turn_of(const DeviceAddress& entry, std::string_view interface) {
   if ((entry.flags & IFF_UP) == 0) return -1;
   if (interface == entry.label) return 0;
   // Where routers lead to each host, its address is on the loopback device.
-  if ((entry.flags & IFF_LOOPBACK) != 0) return is_loopback(entry.address) ? -1 : 3;
+  if ((entry.flags & IFF_LOOPBACK) != 0) return entry.address.is_local_only() ? -1 : 3;
   return entry.address.is_ipv6() ? 2 : 1;
 }
 
@@ -54,7 +45,7 @@ Contact Contact::of_listener(std::uint16_t port, std::string_view interface) {
 
 void Contact::add_outer_address(const SocketAddress& address) {
   const SocketAddress outer = address.neutral().with_port(0);
-  if (outer.length == 0 || is_loopback(outer) || is_link_local(outer)) return;
+  if (outer.length == 0 || outer.is_local_only()) return;
   if (std::ranges::any_of(addresses, [&](const SocketAddress& each) { return each.has_ip_of(outer); })) return;
   if (addresses.size() == kMostAddresses) addresses.pop_back();
   addresses.push_back(outer);

@@ -31,7 +31,7 @@ struct Contact {
   /// Has only the bytes of blob() that from_blob() reads.
   [[nodiscard]] std::vector<std::byte> short_blob() const;
   /// Another host sees this host at that address, which may belong to a router with NAT. The router may forward the
-  /// port, so the address becomes the last to try. Known addresses, and those of a loopback or a link, are ignored.
+  /// port, so the address becomes the last to try. Known, loopback and link-local addresses are ignored.
   void add_outer_address(const SocketAddress& address);
   /// The addresses with the port. `same_host`: the loopback addresses come first.
   [[nodiscard]] std::vector<SocketAddress> candidates(bool same_host) const;

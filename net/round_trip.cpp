@@ -41,7 +41,9 @@ std::optional<Clock::duration> unanswered_for(int fd) noexcept {
   tcp_info info{};
   socklen_t length = sizeof info;
   if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return std::nullopt;
-  if (info.tcpi_retransmits == 0 && info.tcpi_probes <= 1) return std::nullopt;
+  // A receiver without room answers a repeated packet, and yet does not take that packet.
+  const bool repeats_in_vain = info.tcpi_retransmits > 0 && info.tcpi_last_data_sent < info.tcpi_last_ack_recv;
+  if (!repeats_in_vain && info.tcpi_probes <= 1) return std::nullopt;
   return std::chrono::milliseconds(info.tcpi_last_ack_recv);
 }
 

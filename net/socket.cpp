@@ -97,6 +97,13 @@ SocketAddress SocketAddress::neutral() const noexcept {
   return of_ip(is_mapped ? ip().last(sizeof(in_addr)) : ip()).with_port(port());
 }
 
+bool SocketAddress::is_local_only() const noexcept {
+  const SocketAddress plain = neutral();
+  if (!plain.is_ipv6()) return plain.ip().front() == std::byte{IN_LOOPBACKNET};
+  const in6_addr& address = reinterpret_cast<const sockaddr_in6&>(plain.storage).sin6_addr;
+  return IN6_IS_ADDR_LOOPBACK(&address) || IN6_IS_ADDR_LINKLOCAL(&address);
+}
+
 bool SocketAddress::has_ip_of(const SocketAddress& other) const noexcept {
   return std::ranges::equal(neutral().ip(), other.neutral().ip());
 }

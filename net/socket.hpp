@@ -31,6 +31,8 @@ struct SocketAddress {
   /// Returns a form that is the same on both ends of a connection: a listener for IPv6 shows IPv4 addresses in another
   /// form, and each host has its own numbers for interfaces.
   [[nodiscard]] SocketAddress neutral() const noexcept;
+  /// Whether the address is that of a loopback, or is a link-local address of IPv6. Other hosts cannot dial these.
+  [[nodiscard]] bool is_local_only() const noexcept;
   /// Whether both addresses have the same neutral() form, apart from their ports.
   [[nodiscard]] bool has_ip_of(const SocketAddress& other) const noexcept;
   /// "10.0.0.3:4242" or "[fe80::1]:4242".

@@ -37,6 +37,9 @@ class Bootstrap {
   [[nodiscard]] virtual SocketAddress outer_address() const { return {}; }
   /// Whether the ranks are the members of a view. They are in touch already, and tell each other when one fails.
   [[nodiscard]] virtual bool is_of_view() const noexcept { return false; }
+  /// The members of a view wait so many timeouts for each other in the next allgather(). Other ranks cannot wait
+  /// longer, since only the timeout shows them a host that has vanished.
+  virtual void allow_timeouts(int /*count*/) noexcept {}
 
   /// Ends the communicator that is made by this bootstrap; null: nothing does.
   std::shared_ptr<Alarm> alarm;

@@ -36,7 +36,7 @@ Ip peer_ip(const Fd& socket) {
 
 SocketAddress outer_address(const Fd& socket, const Ip& seen) {
   const SocketAddress address = SocketAddress::of_ip(seen).neutral();
-  return address.has_ip_of(local_address(socket)) ? SocketAddress() : address;
+  return address.is_local_only() || address.has_ip_of(local_address(socket)) ? SocketAddress() : address;
 }
 
 Fd connect_to(const SocketAddress& address, const Deadline& deadline) {

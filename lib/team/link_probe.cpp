@@ -318,6 +318,7 @@ std::vector<Measurement> probe(Bootstrap& bootstrap, const Config& config, std::
   std::vector<Measurement> found;
   MessageMemory memory;
   const Connections connections = connect_ranks(bootstrap, config, places, {partners});
+  bootstrap.allow_timeouts(bootstrap.size());  // A new host measures its links one after the other.
   all_or_none(bootstrap, [&] {
     const Engine::Options options{.rank = bootstrap.rank(),
                                   .timeout_seconds = config.timeout_seconds,

@@ -94,6 +94,15 @@ class MeasuredLinks(unittest.TestCase):
             fleet.works(members)
             self.assertEqual([self.measured(each) for each in members], [[1], [1], [1], [3]])
 
+    def test_members_wait_for_longer_than_the_timeout_while_a_new_host_measures(self):
+        """A pair takes some 35 round trips. The first partner of the new host waits for four more pairs."""
+        with Lab(6, "100mbit", "--rtt", "40ms", name="far") as far:
+            with Fleet("topology=auto timeout=4 log=info", far) as fleet:
+                fleet.works(fleet.found(5))
+                newcomer = fleet.start(None, 5)
+                fleet.works(fleet.processes)
+                self.assertEqual(self.measured(newcomer), [5])
+
     def test_the_second_rank_of_a_host_keeps_the_links_of_the_first(self):
         with Fleet(f"{PATIENT} topology=auto", lab) as fleet:
             fleet.founders = 4

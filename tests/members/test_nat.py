@@ -9,6 +9,7 @@ from fleet import Fleet, Lab
 RENDEZVOUS, MEMBERS = 29599, 29600
 CONFIG = f"codec=int8 log=info port={RENDEZVOUS} meet={Lab.address(0)}:{MEMBERS}"
 WEIGHTS = 1 << 17  # for which newcomers follow
+STALL = "a data connection unanswered"
 
 
 class Case(unittest.TestCase):
@@ -54,15 +55,27 @@ class ForgottenConnections(Case):
     group for that."""
 
     def test_members_replace_a_data_connection_while_their_heartbeats_go_on(self):
-        fleet = self.fleet_on("public", "public", "public", config="timeout=12")
+        fleet = self.fleet_on("public", "public", "public", config="timeout=600")
         members = fleet.found(3)
         command = "ss", "-HtniO", "state", "established", "dst", Lab.address(1)
         connections = re.findall(r":(\d+) +\S+:(\d+) .*bytes_sent:(\d+)", fleet.lab.run(2, *command))
         own, other, _ = max(connections, key=lambda each: int(each[2]))
         fleet.lab.set_firewalls({2: [1]}, f"tcp sport {other} tcp dport {own} drop")
-        fleet.until(lambda: "entered in" in members[0].said or not members[0].lives, "the members stay in their view")
+        fleet.until(lambda: STALL in members[1].said + members[2].said, "no member notices the stall")
         fleet.works(members)
+
+    def test_a_member_that_reads_nothing_for_long_keeps_its_connections(self):
+        """Gossip sends at once, and fills the buffers of a member that still computes."""
+        config = "timeout=600 transport=tcp:buffer_kib=64 codec=identity mixing=average"
+        fleet = self.fleet_on("public", "public", config=config)
+        fleet.founders = 2
+        members = [fleet.start(rank, rank, mode="mix", flush=1000, sleep=13 * rank) for rank in range(2)]
+        fleet.until(lambda: "persist" in fleet.lab.run(0, "ss", "-Htno"), "no window is closed")
+        fleet.works(members, steps=1)
+        self.assertNotIn(STALL, members[0].said)
 
 
 if __name__ == "__main__":
+    with Lab(1, "1gbit") as trial:  # Within a test, the exit with 77 would count as an error.
+        trial.put_behind_nat(0)
     unittest.main()

@@ -27,7 +27,7 @@ class Handshakes final : public StreamSource {
   std::vector<Arrival> step() override;
   [[nodiscard]] bool is_connecting() const noexcept override { return ranks_.is_connecting(); }
   [[nodiscard]] std::vector<pollfd> waits_for() const override { return ranks_.waits_for(); }
-  void note_stall(int /*peer*/, Clock::duration /*stall*/) override {}  // No call is made again.
+  void note_stall(int /*peer*/, Clock::duration /*stall*/) override {}  // Such connections cannot be replaced.
   void give_back(int /*peer*/, std::unique_ptr<Stream> /*stream*/) noexcept override {}
 
  private:

@@ -58,7 +58,7 @@ class Stream {
   [[nodiscard]] bool is_broken() const noexcept { return has_ended() && (bytes_.end_reason() != 0 || head_bytes_ > 0); }
   void close() noexcept { bytes_.close(); }
   /// Returns for how long the other host has left repeated packets unanswered. The time counts from the first call
-  /// that has seen such a packet, so the function is due from time to time.
+  /// that has seen such a packet, so the function must be called regularly.
   [[nodiscard]] Clock::duration stall(Clock::time_point now) noexcept;
 
   std::optional<Bursts> bursts;            ///< It is empty unless the library has chosen BBR.

@@ -185,6 +185,15 @@ void Steps::warn_of_other_groups() {
   }
 }
 
+void Steps::warn_of_stalls() {
+  for (const std::string& host : peer_->look([](Peer& peer) { return peer.lines().take_stalled_hosts(); })) {
+    Log(step_.rank, config_.log)
+        .warn("host ", printable(host),
+              " has left the packets of a data connection unanswered, but not the heartbeats; ",
+              "the connections are made anew. If that recurs, check the firewalls and the MTU on the way");
+  }
+}
+
 GroupStatus Steps::group_status() {
   return peer_->look([](Peer& peer) { return GroupStatus(peer); });
 }
@@ -323,6 +332,7 @@ bool Steps::end_as_member() {
   Setbacks setbacks(config_.timeout_seconds);
   GroupStatus now = group_status();
   for (; now.step == step_.number; now = group_status()) {
+    warn_of_stalls();
     if (now.is_out) return false;
     if (now.is_changing) {
       await_view(now);

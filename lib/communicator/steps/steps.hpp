@@ -74,6 +74,7 @@ class Steps {
   [[nodiscard]] GroupStatus group_status();
   void describe_program();
   void warn_of_other_groups();
+  void warn_of_stalls();
   void begin_in(const group::View& view, std::uint64_t step);
   [[nodiscard]] bool follows() const noexcept { return newcomer_ && step_.rank < 0; }
   bool end_as_member();

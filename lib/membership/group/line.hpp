@@ -29,7 +29,7 @@ class Line {
   ~Line() = default;
   Line(Line&&) = delete;
 
-  /// Says where the other process listens. Of a second contact only the new addresses count.
+  /// Says where the other process listens. While this process cannot send, a further contact adds addresses to dial.
   void introduce(const Contact& contact);
   /// Takes a connection that the other process has dialled.
   void take_call(ProvenConnection connection);

@@ -171,7 +171,9 @@ std::vector<Lines::Event> Lines::serve(const std::vector<pollfd>& polled) {
 void Lines::give_up_stalled() {
   for (const auto& [other, stall] : data_.pool()->take_stalls()) {
     const auto line = lines_.find(other);
-    if (line != lines_.end() && !self_.is_lenient() && stall > patience_with(line->second)) line->second.give_up();
+    if (line == lines_.end() || self_.is_lenient() || stall <= patience_with(line->second)) continue;
+    if (const std::optional<Contact>& contact = line->second.contact()) stalled_hosts_.insert(contact->host);
+    line->second.give_up();
   }
 }
 

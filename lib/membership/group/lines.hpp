@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <variant>
 
 #include "lib/membership/group/data_connections.hpp"
@@ -63,6 +64,8 @@ class Lines {
   [[nodiscard]] Seconds patience() const noexcept;
   /// These members have been silent for most of the patience.
   [[nodiscard]] Names nearly_lost() const;
+  /// Returns the hosts whose lines this process has given up since the last call, because data connections stalled.
+  [[nodiscard]] std::set<std::string> take_stalled_hosts() noexcept { return std::exchange(stalled_hosts_, {}); }
 
  private:
   void beat(Clock::time_point now);
@@ -82,6 +85,7 @@ class Lines {
   SocketAddress outer_address_;
   Patience patience_;
   std::map<Name, Line> lines_;
+  std::set<std::string> stalled_hosts_;
   Names members_;
   bool is_first_ = false;  // of the members
   Name predecessor_ = 0;   // the rank before this one, around the ring

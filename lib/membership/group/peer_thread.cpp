@@ -31,8 +31,10 @@ class ViewBootstrap final : public Bootstrap {
   [[nodiscard]] int size() const noexcept override { return static_cast<int>(view_.members.size()); }
   [[nodiscard]] std::string device() const override { return device_; }
   [[nodiscard]] bool is_of_view() const noexcept override { return true; }
+  void allow_timeouts(int count) noexcept override { timeouts_ = count; }
 
   std::vector<std::byte> allgather(Bytes mine) override {
+    const double seconds = seconds_ * std::exchange(timeouts_, 1);
     const Gathered part{view_.number, hash_of_members(view_), exchanges_++, blob_with(entry_.checksum, mine)};
     thread_.with([&](Peer& peer) {
       expect_view();
@@ -43,21 +45,22 @@ class ViewBootstrap final : public Bootstrap {
       return std::ranges::all_of(view_.members, [&](Name member) { return peer.gathered(member, part) != nullptr; });
     };
     while (!thread_.wait(seconds_, [&](Peer& peer) { return is_complete(peer) || entry_.is_awaited; })) continue;
-    thread_.wait(seconds_, is_complete);
-    return thread_.look([&](Peer& peer) { return joined(peer, part); });
+    thread_.wait(seconds, is_complete);
+    return thread_.look([&](Peer& peer) { return joined(peer, part, seconds); });
   }
 
  private:
   void expect_view() const {
     if (const std::string reason = alarm->reason(); !reason.empty()) fail(Status::peer, reason);
   }
-  Blob joined(Peer& peer, const Gathered& mine) const {
+  Blob joined(Peer& peer, const Gathered& mine, double waited_seconds) const {
     expect_view();
     Blob all;
     for (const Name member : view_.members) {
       const Blob* const part = peer.gathered(member, mine);
       if (part == nullptr) {
-        fail(Status::timeout, peer.name_of(member), " lives, but has not called goss_step_end within ", seconds_, " s");
+        fail(Status::timeout, peer.name_of(member), " lives, but has not called goss_step_end within ", waited_seconds,
+             " s");
       }
       if (part->size() != mine.bytes.size()) fail(Status::corrupt, peer.name_of(member), " is out of step");
       ByteReader reader(*part);
@@ -71,6 +74,7 @@ class ViewBootstrap final : public Bootstrap {
   View view_;
   int rank_;
   double seconds_;
+  int timeouts_ = 1;  // See allow_timeouts().
   ViewEntry& entry_;
   std::string device_;
   std::uint64_t exchanges_ = 0;

@@ -392,7 +392,8 @@ std::optional<std::size_t> tournament_partner(std::size_t member, std::size_t ro
 }
 
 Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::uint64_t tag_salt,
-                    Pairs pairs, LinkMemory* memory) {
+                    const WantedLinks& wanted) {
+  const auto [pairs, memory] = wanted;
   const auto on_first_host = [&](const Place& each) { return each.host == places.front().host; };
   if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
   const Tournaments rounds = tournaments_of(config, places, pairs);

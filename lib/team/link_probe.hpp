@@ -17,6 +17,13 @@ std::optional<std::size_t> tournament_partner(std::size_t member, std::size_t ro
 /// Which links to measure.
 enum class Pairs { all, between_hosts };
 
+struct WantedLinks {
+  Pairs pairs = Pairs::all;
+  /// The members of a view measure only the links that neither end has in its memory. Each rank adds its links to
+  /// its memory. Null stands for no memory, on all ranks or on none.
+  LinkMemory* memory = nullptr;
+};
+
 /// Measures the links between ranks by messages that go there and back over the configured transport, through endpoints
 /// that it closes again. Collective and blocking. All ranks return the same links, or all throw.
 ///
@@ -38,11 +45,8 @@ enum class Pairs { all, between_hosts };
 ///
 /// With Pairs::between_hosts the ranks of a host play no tournament, and on one host there is nothing to measure.
 ///
-/// The members of a view measure only those links that neither end has in its `memory`. The function adds this rank's
-/// links to the memory, unless that is null.
-///
 /// `tag_salt`: see Engine::Options. Throws `timeout` if a peer does not answer within the configured time.
 Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::uint64_t tag_salt,
-                    Pairs pairs = Pairs::all, LinkMemory* memory = nullptr);
+                    const WantedLinks& wanted = {});
 
 }  // namespace gossamer

@@ -259,8 +259,9 @@ Links TeamBuilder::choose_topology() {
   const bool by_links = Topology::wants_links(config_.topology);
   if (team_.size > 1 && (by_links || (is_automatic(config_.codec) && before_ == nullptr))) {
     const Clock::time_point start = Clock::now();
-    links = measure_links(bootstrap_, config_, team_.places, team_.tag_salt,
-                          by_links ? Pairs::all : Pairs::between_hosts, config_.shrinks ? &team_.link_memory : nullptr);
+    const WantedLinks wanted{by_links ? Pairs::all : Pairs::between_hosts,
+                             config_.shrinks ? &team_.link_memory : nullptr};
+    links = measure_links(bootstrap_, config_, team_.places, team_.tag_salt, wanted);
     if (links->measured()) team_.links_text = sentence(links->text(), ", measured in ", seconds_since(start), " s");
   }
   make_topology(links ? &*links : nullptr);

@@ -130,7 +130,7 @@ typedef enum goss_threads {
   GOSS_THREAD_MULTIPLE = 2    /* the library's own threads too */
 } goss_threads;
 
-/* The caller's MPI, as a table of functions for transport=mpi. gossamer_mpi.h and the bindings fill this table.
+/* The caller's MPI, as a table of functions. gossamer_mpi.h and the bindings fill this table. Set it to zero first.
  *
  * Peers have the numbers of the bootstrap. Tags are from 0 to 32767, and a message has less than 1 MiB. Messages of one
  * sender with one tag must keep their order. The library provides the memory of each request, and may move that memory.
@@ -153,11 +153,19 @@ typedef struct goss_messages {
   /* Gives up a receive without waiting. Only `end` calls this, and only for a peer that has not ended in time. */
   int (*cancel)(void* channel, void* request);
   void (*close)(void* channel);
+  /* Lets MPI move the program's own messages, and never blocks. A thread of the program calls this while it waits in a
+   * goss_ function, under every transport. Below GOSS_THREAD_MULTIPLE only the thread that has made the communicator
+   * calls this. May be NULL. */
+  int (*progress)(void* channel);
+  /* Writes the meaning of an error into `text`, cut to `capacity` bytes including the final NUL. May be NULL. */
+  void (*error_string)(int error, char* text, size_t capacity);
+  int needs_threads; /* 1: transport=auto takes MPI only at GOSS_THREAD_MULTIPLE, since other threads make calls */
 } goss_messages;
 
 /* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
- * calls `messages->open` only if the ranks take transport=mpi. It copies `messages`, whose functions must stay callable
- * until `close`. If any rank calls goss_comm_create instead, no rank takes transport=mpi. Collective and blocking.
+ * calls `messages->open` only if the ranks take transport=mpi, or if all ranks have `progress`. It copies `messages`,
+ * whose functions must stay callable until `close`. If any rank calls goss_comm_create instead, no rank takes
+ * transport=mpi. Collective and blocking.
  *
  * Errors: those of goss_comm_create, and SYSTEM (`open` has failed). */
 GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages,
@@ -283,6 +291,13 @@ GOSS_API void goss_tensor_destroy(goss_tensor* tensor);
 GOSS_API int goss_tensor_dtype(const goss_tensor* tensor);
 GOSS_API size_t goss_tensor_count(const goss_tensor* tensor);
 
+/* Compares an array of the row-major `dims` with the tensor. This is for bindings whose arrays know their shape. If the
+ * array has more elements than the tensor, or its rows have another length, the tensor logs one warning. An array with
+ * one dimension has no rows to compare. Local; never blocks.
+ *
+ * Errors: ARGUMENT (the array has fewer elements than the tensor). */
+GOSS_API goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t* dims);
+
 /* Sets which all-reduce sends first when several are in flight: the tensor with the largest priority does. Every tensor
  * starts with 0, and among equal priorities the tensor that was registered first wins. A backward pass computes the
  * first layer's gradient last, but the next forward pass needs that layer first.
@@ -297,7 +312,8 @@ GOSS_API goss_status goss_tensor_set_priority(goss_tensor* tensor, int priority)
 /* Calls on a tensor work in place. A blocking function returns when `data` holds the result. A function with an i in
  * its name (goss_iallreduce, goss_imix) returns a request at once, and the caller must not touch `data` until the
  * request has ended. Each tensor can have one call in flight, and any number of tensors can have calls at the same
- * time. After an all-reduce or a broadcast all ranks have the same bits.
+ * time. After an all-reduce or a broadcast all ranks have the same bits. Where messages go by an MPI that allows no
+ * progress thread, a function with an i first finishes its call (docs/transports.md#thread-levels).
  *
  * Every collective can return ARGUMENT, MISMATCH, NUMERIC, TIMEOUT, PEER, CORRUPT and SYSTEM.
  *
@@ -334,12 +350,49 @@ GOSS_API goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op
  * - The communicator's status, if the communicator has failed. */
 GOSS_API goss_status goss_allreduce_on(goss_tensor* tensor, void* data, goss_op op, void* stream);
 
+/* An array of the caller, for goss_allreduce_arrays. */
+typedef struct goss_array {
+  void* data;
+  goss_dtype dtype;
+  size_t rows, columns; /* row-major, for the codecs that compress matrices; a vector has 1 row */
+} goss_array;
+
+/* Some training samples: those of one rank, or those of all ranks. */
+typedef struct goss_samples {
+  double weight; /* how much the samples count, such as their number */
+  double loss;   /* their mean loss */
+} goss_samples;
+
+/* Replaces `count` arrays by their means or their sums over all ranks, in one call and without registration
+ * (docs/average.md). The communicator's codec compresses the arrays, with error feedback. GOSS_MEAN weighs each rank by
+ * mine->weight, and GOSS_SUM adds the arrays as they are. The arrays and the loss of a rank with weight 0 do not count.
+ *
+ * `mine` is only read. NULL stands for the weight 1 and the loss 0. *all gets the sum of the weights and the weighted
+ * mean of the losses, which is never compressed. `all` may be NULL.
+ *
+ * `model` is any number that tells the program's models apart, since each model has its own residuals. The library
+ * registers tensors when it first meets a list with this number and these types and shapes, and keeps the tensors until
+ * goss_comm_destroy. The arrays may move between calls.
+ *
+ * Collective and blocking. The rule for the order of calls and the errors are those of goss_average. */
+GOSS_API goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
+                                           const goss_samples* mine, goss_samples* all);
+
+/* Sets tensors[0 … count - 1] to the tensors that goss_allreduce_arrays uses for this list, for example to save and
+ * load their states. The tensors belong to the communicator: do not destroy them. The arrays' data are not used.
+ *
+ * Collective and blocking if the library has not met the list before, and otherwise local. Errors: those of
+ * goss_tensor_create_all. */
+GOSS_API goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
+                                            goss_tensor** tensors);
+
 /* Replace data[i] by the weighted mean over all ranks, for `count` tensors of one communicator in one call
  * (docs/average.md). The tensors may have any types and codecs. Small uncompressed tensors travel as one message.
  *
  * *weight is this rank's weight, such as its number of samples, and becomes the sum of all weights. NULL stands for the
  * weight 1. A rank with weight 0 gets the mean, but its own data do not count and may be anything. If all weights are
  * 0, all data become 0 and no tensor's state changes. Residuals have the same unit as in goss_allreduce with GOSS_MEAN.
+ * Set *weight before each call: the library warns if all ranks pass the last call's sum.
  *
  * All ranks must list the same tensors in the same order. They must also make these calls and goss_comm_allreduce in
  * the same order. The library copies the two lists. `weight` must stay valid as long as the data, and until then the
@@ -623,7 +676,8 @@ GOSS_API goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t 
 
 /* Restores a state that goss_tensor_save wrote for the same name, dtype, dims and codec. The next call then gives the
  * same bits as it would have given after saving. To resume on fewer ranks, load several states one after the other:
- * their residuals add up (docs/c_api.md#save-and-restore).
+ * their residuals add up (docs/c_api.md#save-and-restore). On any number of ranks the following sums or means get what
+ * the residuals owed to the sums or means of the run that saved.
  *
  * All ranks must load states of the same step. Otherwise the next call returns MISMATCH, and names two ranks and their
  * steps. goss_push and goss_pull have no common steps, and are exempt.

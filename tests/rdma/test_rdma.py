@@ -287,6 +287,25 @@ class Choice(LabTest):
                 self.assert_warning(None)
                 self.assert_by_tcp(traffic, 1, 3 * MIB)
 
+    def test_settings_of_ucx_that_leave_rdma_on(self):
+        for environment in (
+            {"UCX_TLS": "^ud"},
+            {"UCX_NET_DEVICES": "rxe{host}_[0-3]:1"},
+            {"UCX_NET_DEVICES": "^mlx5_[0-3]:1"},
+        ):
+            with self.subTest(environment):
+                traffic = Traffic()
+                ranks = self.succeed([1, 2], worker("sums", MIB // 4), **environment)
+                self.assert_warning(None)
+                self.assert_by_verbs(traffic, 1, 3 * MIB // 4)
+                self.assertIn("rc_verbs", ranks[0].lanes_to(1))
+
+    def test_settings_of_ucx_that_prevent_rdma_are_named(self):
+        self.succeed([1, 2], worker("sums", 4), UCX_TLS="^ud,ud:aux")
+        self.assert_warning("UCX_TLS=.ud,ud:aux leaves out the datagrams.*All ranks use TCP")
+        self.start([1, 2], worker("sums", 4), UCX_NET_DEVICES="mlx5_[0-3]:1")
+        self.assert_refusal("its host has no such RDMA port")
+
     def test_a_transport_that_the_adapter_lacks_means_tcp(self):
         self.succeed([1, 2], worker("sums", 4), UCX_TLS="dc,tcp")
         self.assert_warning("UCX cannot use port rxe1_1:1 by the transports dc,tcp")

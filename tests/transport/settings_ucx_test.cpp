@@ -50,6 +50,8 @@ TEST_CASE("ucx: RDMA ports have their states and their IP devices; bridges are t
   write("class/infiniband/mlx5_1/ports/1/state", "4: ACTIVE");
   write("class/infiniband/mlx5_1/ports/2/state", "1: DOWN");
   write("class/infiniband/mlx5_0/ports/1/state", "4: ACTIVE");
+  write("class/infiniband/mlx5_0/ports/1/rate", "200 Gb/sec (4X HDR)");
+  write("class/infiniband/mlx5_1/ports/2/rate", "2.5 Gb/sec (1X SDR)");
   write("class/net/br0/bridge/bridge_id", "8000.000000000000");
   write("class/net/eth0/address", "02:00:00:00:00:01");
   write("class/infiniband/mlx5_0/ports/1/link_layer", "Ethernet");
@@ -73,6 +75,20 @@ TEST_CASE("ucx: RDMA ports have their states and their IP devices; bridges are t
   CHECK(ucx::why_not_open(ports[0], system, system / "dev").empty());
   CHECK(ucx::why_not_open(ports[0], system, system / "none").find("uverbs3 cannot be opened") != std::string::npos);
   CHECK(ucx::why_not_open(ports[1], system, system / "dev").find("ib_uverbs") != std::string::npos);
+  CHECK(std::vector{ports[0].gigabits, ports[1].gigabits, ports[2].gigabits} == std::vector{200, 0, 2});
+  for (const char* only_ports : {"mlx5_0:1", "mlx5_[0-3]:1", "mlx5_[0-3]", "mlx5_7:1", "^mlx5_1:2", "^mlx5_[0-1]"}) {
+    CHECK_MESSAGE(ucx::devices_for_tcp(only_ports, system).empty(), only_ports);
+  }
+  CHECK(ucx::devices_for_tcp("mlx5_[0-3]:1,eth0", system) == "eth0");
+  CHECK(ucx::devices_for_tcp("^mlx5_0,ib[0-1]", system) == "^ib0,ib1");
+  CHECK(ucx::devices_for_tcp("eth9", system) == "eth9");
+  for (const std::string driver : {"mlx5_core", "bnxt_en"}) {
+    write("class/infiniband/rocep1s0/ports/1/state", "4: ACTIVE");
+    write("class/infiniband/rocep1s0/device/vendor", "");
+    std::filesystem::create_symlink("../../drivers/" + driver, system / "class/infiniband/rocep1s0/device/driver");
+    CHECK(ucx::rdma_ports(system).back().is_mlx5 == (driver == "mlx5_core"));
+    std::filesystem::remove_all(system / "class/infiniband/rocep1s0");
+  }
   CHECK(ucx::is_bridge("br0", system));
   CHECK(!ucx::is_bridge("eth0", system));
   std::filesystem::remove_all(system);
@@ -96,9 +112,38 @@ TEST_CASE("what values of UCX_TLS select") {
     CHECK(ucx::includes_shared_memory(rest) == row.memory);
     CHECK(ucx::includes_tcp(rest) == row.tcp);
     CHECK(!ucx::includes_rdma(rest));
-    const std::string rdma = ucx::only_rdma(row.tls);
+    const std::string rdma = ucx::RdmaTransports(row.tls).text();
     CHECK(ucx::includes_rdma(rdma) == row.rdma);
     CHECK(!(ucx::includes_shared_memory(rdma) || ucx::includes_tcp(rdma)));
+  }
+}
+
+TEST_CASE("which transports for RDMA a value of UCX_TLS leaves") {
+  const auto on_mlx5 = [](const char* tls) { return ucx::RdmaTransports(tls).text(); };
+  const auto on_others = [](const char* tls) { return ucx::RdmaTransports(tls, false).text(); };
+  CHECK(on_mlx5("all") == "rc_verbs,rc_mlx5,dc_mlx5,ud_verbs,ud_mlx5");
+  CHECK(on_mlx5("^ud") == "rc_verbs,rc_mlx5,dc_mlx5,ud_verbs:aux,ud_mlx5:aux");
+  CHECK(on_mlx5("^rc,ud") == "dc_mlx5,ud_verbs:aux,ud_mlx5:aux");
+  CHECK(on_mlx5("^dc,ud_x,ud_x:aux") == "rc_verbs,rc_mlx5,ud_verbs");
+  CHECK(on_mlx5("rc_x,sm") == "rc_mlx5,ud_mlx5:aux");
+  CHECK(on_mlx5("^ib").empty());
+  for (const char* tls : {"^ud", "^ud_v", "^ud_verbs", "^\\ud_verbs", "rc", "rc_v,tcp", "rc_verbs", "\\rc_verbs"}) {
+    CHECK_MESSAGE(on_others(tls) == "rc_verbs,ud_verbs:aux", tls);
+  }
+  CHECK(on_others("^ud:aux") == "rc_verbs,ud_verbs");
+  CHECK(on_others("^rc") == "ud_verbs");
+  CHECK(on_others("^ud,ud:aux") == "rc_verbs");
+  CHECK(on_others("^rc,ud").empty());
+  CHECK(on_others("dc,tcp").empty());
+}
+
+/// The values are those that `ucx_info -c` of UCX 1.22 prints.
+TEST_CASE("ranges in UCX_NET_DEVICES mean what they mean to UCX") {
+  CHECK(ucx::without_ranges("mlx5_[0-2]:1,eth0") == "mlx5_0:1,mlx5_1:1,mlx5_2:1,eth0");
+  CHECK(ucx::without_ranges("^a[09-10],b-[2-2]") == "^a9,a10,b-2");
+  CHECK(ucx::without_ranges("a[0-4000000000]").ends_with(",a126,a127"));
+  for (const char* plain : {"", "a[3-1]", "a[1-2]b[1-2]", "a[1]", "a[1,2]", "a[1-2", "a[-1-2]", "a[1-2]]", "a-b]"}) {
+    CHECK(ucx::without_ranges(plain) == plain);
   }
 }
 

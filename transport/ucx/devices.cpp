@@ -14,6 +14,7 @@
 #include <set>
 
 #include "base/fd.hpp"
+#include "base/number.hpp"
 #include "transport/site.hpp"
 #include "transport/transport.hpp"
 #include "transport/ucx/tls.hpp"
@@ -40,17 +41,41 @@ std::string first_line(const std::string& path) {
   return line;
 }
 
+/// A name has one range at most. UCX takes a name with any other brackets as it stands.
+void append_range(std::string_view name, std::vector<std::string>& names) {
+  constexpr std::size_t kMostNames = 128;  // UCX's limit
+  const std::size_t open = name.find('[');
+  const std::size_t dash = name.find('-', open);
+  const std::size_t close = name.find(']', dash);
+  if (close != std::string_view::npos && name.find_first_of("[]", close + 1) == std::string_view::npos) {
+    const auto first = parse_number<unsigned>(name.substr(open + 1, dash - open - 1));
+    const auto last = parse_number<unsigned>(name.substr(dash + 1, close - dash - 1));
+    if (first && last && *first <= *last) {
+      for (std::size_t number = *first; number <= *last && names.size() < kMostNames; ++number) {
+        names.push_back(sentence(name.substr(0, open), number, name.substr(close + 1)));
+      }
+      return;
+    }
+  }
+  names.emplace_back(name);
+}
+
 }  // namespace
 
 std::vector<RdmaPort> rdma_ports(const std::string& system) {
   std::vector<RdmaPort> ports;
   const std::string devices = system + "/class/infiniband";
   for (const std::string& device : names_in(devices)) {
+    std::error_code error;  // udev may have renamed the device, and a device in software has no driver
+    const auto driver = std::filesystem::read_symlink(sentence(devices, "/", device, "/device/driver"), error);
+    const bool is_mlx5 = device.starts_with("mlx5") || driver.filename().string().starts_with("mlx5");
     for (const std::string& number : names_in(sentence(devices, "/", device, "/ports"))) {
       const std::string folder = sentence(devices, "/", device, "/ports/", number);
       const std::string state = first_line(folder + "/state");  // "4: ACTIVE"
+      const std::string rate = first_line(folder + "/rate");    // "100 Gb/sec (4X EDR)"
       ports.push_back({device, sentence(device, ":", number), state.substr(state.find(' ') + 1),
-                       first_line(folder + "/link_layer")});
+                       first_line(folder + "/link_layer"),
+                       parse_number<int>(rate.substr(0, rate.find_first_of(". "))).value_or(0), is_mlx5});
     }
   }
   return ports;
@@ -87,6 +112,29 @@ std::string why_not_open(const RdmaPort& port, const std::string& system, const 
                     "); give the user or the container access to it (docker run --device /dev/infiniband)");
   }
   return "the kernel offers programs no verbs for it; load the module ib_uverbs";
+}
+
+std::string without_ranges(std::string_view devices) {
+  const std::string_view negation = devices.substr(0, devices.starts_with('^') ? 1 : 0);
+  std::vector<std::string> names;
+  for (const std::string_view name : split(devices.substr(negation.size()), ',')) append_range(name, names);
+  return sentence(negation, joined(names));
+}
+
+std::string devices_for_tcp(std::string_view devices, const std::string& system) {
+  std::string all = without_ranges(devices);
+  const bool negated = all.starts_with('^');
+  std::vector<std::string_view> names = split(std::string_view(all).substr(negated ? 1 : 0), ',');
+  const auto is_in = [&](const char* folder, std::string_view name) {
+    std::error_code error;
+    return std::filesystem::exists(sentence(system, folder, name), error);
+  };
+  const auto is_port = [&](std::string_view name) {
+    return name.find(':') != std::string_view::npos || is_in("/class/infiniband/", name);
+  };
+  if (std::ranges::none_of(names, is_port)) return all;
+  std::erase_if(names, [&](std::string_view name) { return !is_in("/class/net/", name); });
+  return sentence(negated && !names.empty() ? "^" : "", joined(names));
 }
 
 bool is_bridge(const std::string& device, const std::string& system) {

@@ -3,6 +3,7 @@
 #include "transport/rdma.hpp"
 #include "transport/ucx/endpoint.hpp"
 #include "transport/ucx/log.hpp"
+#include "transport/ucx/tls.hpp"
 
 namespace gossamer {
 
@@ -29,9 +30,10 @@ std::unique_ptr<Endpoint> open_endpoint(const Options& options, const EndpointCo
 }
 
 std::unique_ptr<Endpoint> open_probe(const std::string& port, const std::string& tls, int peers) {
+  if (RdmaTransports(tls).for_data.empty()) fail(Status::system, "UCX_TLS=", tls, " has no RDMA for messages");
   if (tls != "all") expect_transports(tls, port);
   const EndpointContext context{.size = peers, .interface = {}};
-  return std::make_unique<UcxEndpoint>(context, [&] { return make_probe_settings(port); });
+  return std::make_unique<UcxEndpoint>(context, [&] { return make_probe_settings(port, tls); });
 }
 
 }  // namespace ucx

@@ -14,16 +14,11 @@
 namespace gossamer {
 namespace {
 
+using ucx::joined;
 using ucx::RdmaPort;
 
 bool is_name_of(std::string_view name, const RdmaPort& port) {
   return name == port.name || name == port.device;
-}
-
-std::string joined(const std::vector<std::string>& texts, std::string_view separator) {
-  std::string all;
-  for (const std::string& text : texts) all += sentence(all.empty() ? "" : separator, text);
-  return all;
 }
 
 /// The ports that a list of devices selects. In `interface=` an IP device stands for its port. In UCX_NET_DEVICES it
@@ -39,6 +34,20 @@ std::vector<RdmaPort> selected(std::vector<RdmaPort> ports, std::string_view dev
            });
   });
   return ports;
+}
+
+/// Takes out the ports on which `tls` leaves no RDMA. Returns an obstacle if the user may not have meant that.
+std::string drop_excluded(std::vector<RdmaPort>& ports, const std::string& tls, const std::string& setting) {
+  std::string obstacle;
+  std::erase_if(ports, [&](const RdmaPort& port) {
+    const ucx::RdmaTransports left(tls, port.is_mlx5);
+    if (left.for_data.empty()) return tls.starts_with('^');  // Else open_probes() names what the port lacks.
+    if (left.datagrams.empty() && port.is_active()) {
+      obstacle = sentence(setting, " leaves out the datagrams that set RDMA up; take the names with :aux out of it");
+    }
+    return left.datagrams.empty();
+  });
+  return obstacle;
 }
 
 /// Empty if there is enough locked memory for so many ports.
@@ -88,18 +97,22 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
   if (offer.tls.empty() || offer.tls == "auto") offer.tls = "all";
   const std::string tls_setting = sentence(has_key ? "tls=" : "UCX_TLS=", offer.tls);
   std::ranges::replace(offer.tls, '+', ',');
-  if (!ucx::includes_datagrams(offer.tls)) return offer;
+  if (!ucx::includes_rdma(offer.tls)) return offer;
+  const std::vector<RdmaPort> all = ucx::rdma_ports();
+  std::vector<RdmaPort> allowed = all;
+  const std::string exclusion = drop_excluded(allowed, offer.tls, tls_setting);
+  if (allowed.empty() && !all.empty() && exclusion.empty()) return offer;
   offer.allows_tcp = ucx::includes_tcp(offer.tls);
   offer.allows_memory = ucx::includes_shared_memory(offer.tls);
 
   const std::string devices = interface.empty() ? own.chosen("NET_DEVICES", "all") : interface;
-  if (!devices.empty() && without_rdma_ports(devices).empty()) {
+  const std::string for_tcp = interface.empty() ? ucx::devices_for_tcp(devices) : without_rdma_ports(devices);
+  if (!devices.empty() && !devices.starts_with('^') && for_tcp.empty()) {
     offer.asked_for = sentence(interface.empty() ? "UCX_NET_DEVICES=" : "interface=", devices);
   } else if (!offer.allows_tcp) {
     offer.asked_for = tls_setting;
   }
-  const std::vector<RdmaPort> all = ucx::rdma_ports();
-  std::vector<RdmaPort> ports = selected(all, devices, !interface.empty());
+  std::vector<RdmaPort> ports = selected(allowed, ucx::without_ranges(devices), !interface.empty());
   // Hosts may name their adapters in different orders, and Ethernet beside InfiniBand is often for administration.
   std::stable_partition(ports.begin(), ports.end(),
                         [](const RdmaPort& port) { return port.link_layer == "InfiniBand"; });
@@ -109,6 +122,7 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
     offer.obstacle =
         sentence("interface=", interface, " has no RDMA port; name a port that has a link, such as ", active->name);
   }
+  if (ports.empty() && !exclusion.empty()) offer.obstacle = exclusion;
   if (const std::string device = slingshot_device(); !device.empty() && !offer.is_relevant()) {
     offer.obstacle = sentence("its host has Slingshot (", device, "), which only transport=mpi can use; make the ",
                               "communicator from an MPI communicator");

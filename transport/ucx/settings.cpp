@@ -176,8 +176,8 @@ std::string wanted_tls(const Options& options, const EndpointContext& context, C
 /// RDMA port. Empty: UCX's choice.
 std::string choose_devices(const EndpointContext& context, Configuration& configuration) {
   if (!context.interface.empty()) expect_devices(context.interface);
-  const std::string named = context.interface.empty() ? configuration.chosen(kDevices) : context.interface;
-  std::string devices = without_rdma_ports(named);
+  std::string devices = context.interface.empty() ? devices_for_tcp(configuration.chosen(kDevices))
+                                                  : without_rdma_ports(context.interface);
   if (devices.empty()) {
     std::vector<std::string> names = context.devices;
     // UCX 1.20 takes what stands for a host in the address of a loopback device for an IP address, and might connect to
@@ -255,7 +255,7 @@ Settings make_rdma_settings(const EndpointContext& context) {
   Configuration configuration;
   Settings settings{};
   settings.purpose = Purpose::rdma;
-  settings.tls = only_rdma(context.rdma.tls);
+  settings.tls = RdmaTransports(context.rdma.tls).text();
   for (const std::string& port : context.rdma.ports) settings.devices += (settings.devices.empty() ? "" : ",") + port;
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", settings.devices);
@@ -271,11 +271,11 @@ Settings make_rdma_settings(const EndpointContext& context) {
   return finished(std::move(settings), configuration);
 }
 
-Settings make_probe_settings(const std::string& port) {
+Settings make_probe_settings(const std::string& port, const std::string& tls) {
   Configuration configuration;
   Settings settings{};
   settings.purpose = Purpose::probe;
-  settings.tls = "ud";
+  settings.tls = joined(RdmaTransports(tls).datagrams);
   settings.devices = port;
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", port);

@@ -30,7 +30,7 @@ constexpr std::size_t kSharedMemoryBytes = std::size_t{2} << 20;
 Settings make_settings(const Options& options, const EndpointContext& context);
 /// The same for the endpoints of open_rdma() and RdmaOffer::open_probes().
 Settings make_rdma_settings(const EndpointContext& context);
-Settings make_probe_settings(const std::string& port);
+Settings make_probe_settings(const std::string& port, const std::string& tls);
 
 /// "UCX: <what>: <UCX's word for status>".
 std::string status_sentence(std::string_view what, ucs_status_t status);

@@ -9,6 +9,7 @@
 #include "base/number.hpp"
 #include "transport/rdma.hpp"
 #include "transport/ucx/decimal_points.hpp"
+#include "transport/ucx/devices.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
@@ -39,7 +40,8 @@ Site Site::read(const std::string& interface) {
   const ucx::DecimalPoints points;
   ucx::log_to_stderr();
   const auto own = ucx::OwnSettings::remembered();
-  const std::string devices = without_rdma_ports(interface.empty() ? own.chosen("NET_DEVICES", "all") : interface);
+  const std::string devices =
+      interface.empty() ? ucx::devices_for_tcp(own.chosen("NET_DEVICES", "all")) : without_rdma_ports(interface);
   Site site;
   site.ports = own.chosen("TCP_PORT_RANGE", "0");
   site.send_buffer_bytes = bytes_of(own.value("TCP_SNDBUF"));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,13 +14,32 @@ bool includes_shared_memory(std::string_view tls);
 bool includes_single_copy(std::string_view tls);
 bool includes_tcp(std::string_view tls);
 bool includes_rdma(std::string_view tls);
-/// False if the value leaves RDMA out, or the datagrams by which UCX sets RDMA connections up.
-bool includes_datagrams(std::string_view tls);
-/// Values that select a part of what `tls` selects.
+/// A value that selects what `tls` selects, but no RDMA.
 std::string without_rdma(std::string_view tls);
-std::string only_rdma(std::string_view tls);
+
+/// The transports for RDMA that a value selects, by the rules of UCX 1.22. A value that leaves the datagrams out still
+/// allows them for setting connections up, unless the value also leaves out ud:aux.
+struct RdmaTransports {
+  /// `has_mlx5`: false leaves out the transports that only Mellanox's newer adapters have.
+  explicit RdmaTransports(std::string_view tls, bool has_mlx5 = true);
+
+  /// A value of UCX_TLS that selects these transports and no others, in all versions of UCX.
+  [[nodiscard]] std::string text() const;
+  /// UCX opens queues for so many transports on a port.
+  [[nodiscard]] std::size_t count() const noexcept;
+
+  std::vector<std::string_view> for_data;   ///< "rc_verbs", "ud_verbs"
+  std::vector<std::string_view> datagrams;  ///< set connections up; some may be for data, too
+};
 
 /// The parts between separators, without the empty ones.
 std::vector<std::string_view> split(std::string_view text, char separator);
+/// The parts with `separator` between them.
+template <typename Text>
+std::string joined(const std::vector<Text>& parts, std::string_view separator = ",") {
+  std::string text;
+  for (const Text& part : parts) text.append(text.empty() ? "" : separator).append(part);
+  return text;
+}
 
 }  // namespace gossamer::ucx

@@ -3,8 +3,8 @@
 #ifndef GOSSAMER_PMPI_FLAVOUR_H
 #define GOSSAMER_PMPI_FLAVOUR_H
 
-/* Ends the process, and names the right library, if the process has loaded an MPI of another flavour. Comes before any
- * use of a handle. Only the first call checks. Thread-safe. */
-void expect_own_flavour(void);
+/* Returns 0 if the process has no MPI. Ends the process, and names the right library, if the process has loaded an MPI
+ * of another flavour. Comes before any use of a handle. Only the first call checks. Thread-safe. */
+int has_own_flavour(void);
 
 #endif

@@ -1,7 +1,6 @@
 #include "ranks.h"
 
 #include <dirent.h>
-#include <gossamer/gossamer_mpi.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdint.h>
@@ -10,7 +9,10 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "gpus.h"
 #include "library.h"
+#include "messages.h"
+#include "report.h"
 #include "settings.h"
 
 /* Bytes in sums that pay for the first communicator, which takes some 100 ms to make. Later ones cost more: a program
@@ -55,7 +57,7 @@ static int forget(MPI_Comm comm, int keyval, void* value, void* extra) {
 static int end(MPI_Comm comm, int keyval, void* value, void* extra) {
   (void)comm, (void)keyval, (void)value, (void)extra;
   pthread_mutex_lock(&mutex);
-  phase = FINALIZED;
+  __atomic_store_n(&phase, FINALIZED, __ATOMIC_RELEASE);
   pthread_mutex_unlock(&mutex);
   for (Ranks* ranks = first; ranks != NULL; ranks = ranks->next) {
     if (ranks->comm != NULL) gossamer.comm_destroy(ranks->comm);
@@ -65,16 +67,17 @@ static int end(MPI_Comm comm, int keyval, void* value, void* extra) {
 
 static int is_running(void) {
   int initialized = 0, finalized = 0, running;
+  if (__atomic_load_n(&phase, __ATOMIC_ACQUIRE) == RUNNING) return 1;
   pthread_mutex_lock(&mutex);
   if (phase == BEFORE_INIT) {
-    PMPI_Initialized(&initialized);
-    PMPI_Finalized(&finalized);
+    PMPI(Initialized)(&initialized);
+    PMPI(Finalized)(&finalized);
     if (initialized && !finalized) {
-      phase = RUNNING;
       read_settings();
-      PMPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, forget, &key_of_ranks, NULL);
-      PMPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, end, &key_of_end, NULL);
-      PMPI_Comm_set_attr(MPI_COMM_SELF, key_of_end, NULL);
+      PMPI(Comm_create_keyval)(MPI_COMM_NULL_COPY_FN, forget, &key_of_ranks, NULL);
+      PMPI(Comm_create_keyval)(MPI_COMM_NULL_COPY_FN, end, &key_of_end, NULL);
+      PMPI(Comm_set_attr)(MPI_COMM_SELF, key_of_end, NULL);
+      __atomic_store_n(&phase, RUNNING, __ATOMIC_RELEASE);
     }
   }
   running = phase == RUNNING;
@@ -91,18 +94,18 @@ static unsigned long hash_of(const void* data, size_t bytes) {
 
 static int holds_everywhere(MPI_Comm comm, int condition) {
   int all = condition != 0;
-  PMPI_Allreduce(MPI_IN_PLACE, &all, 1, MPI_INT, MPI_MIN, comm);
+  PMPI(Allreduce)(MPI_IN_PLACE, &all, 1, MPI_INT, MPI_MIN, comm);
   return all;
 }
 
 /* What ranks compare when they first meet. */
-enum { SETTINGS, HOST, THREADS, NUMBER, FACTS };
+enum { SETTINGS, HOST, THREADS, GPU_DEVICE, NUMBER, FACTS };
 
 /* Sets is_same[i] if facts[i] is the same on all ranks, and facts[i] to the largest. */
 static void compare(MPI_Comm comm, unsigned long* facts, int* is_same, int count) {
   unsigned long most[2 * FACTS];
   for (int i = 0; i < count; ++i) most[2 * i] = facts[i], most[2 * i + 1] = ~facts[i];
-  PMPI_Allreduce(MPI_IN_PLACE, most, 2 * count, MPI_UNSIGNED_LONG, MPI_MAX, comm);
+  PMPI(Allreduce)(MPI_IN_PLACE, most, 2 * count, MPI_UNSIGNED_LONG, MPI_MAX, comm);
   for (int i = 0; i < count; ++i) facts[i] = most[2 * i], is_same[i] = facts[i] == ~most[2 * i + 1];
 }
 
@@ -115,7 +118,7 @@ int is_common(MPI_Comm comm, unsigned long number) {
 static unsigned long hash_of_host(void) {
   char name[MPI_MAX_PROCESSOR_NAME] = "";
   int length = 0;
-  PMPI_Get_processor_name(name, &length);
+  PMPI(Get_processor_name)(name, &length);
   return hash_of(name, (size_t)length);
 }
 
@@ -126,11 +129,11 @@ static unsigned long key_of(MPI_Comm comm, int size) {
   unsigned long key;
   if (own == NULL) abort();
   for (int i = 0; i < size; ++i) own[i] = i;
-  PMPI_Comm_group(MPI_COMM_WORLD, &world);
-  PMPI_Comm_group(comm, &group);
-  PMPI_Group_translate_ranks(group, size, own, world, in_world);
-  PMPI_Group_free(&group);
-  PMPI_Group_free(&world);
+  PMPI(Comm_group)(MPI_COMM_WORLD, &world);
+  PMPI(Comm_group)(comm, &group);
+  PMPI(Group_translate_ranks)(group, size, own, world, in_world);
+  PMPI(Group_free)(&group);
+  PMPI(Group_free)(&world);
   key = hash_of(in_world, (size_t)size * sizeof *in_world);
   for (int i = 0; i < size; ++i) {
     if (in_world[i] == MPI_UNDEFINED) key = 0;
@@ -153,13 +156,14 @@ static Ranks* meet(MPI_Comm comm) {
   Ranks *ranks = calloc(1, sizeof *ranks), *known;
   if (ranks == NULL) abort();
   ranks->min_bytes = SIZE_MAX;
-  PMPI_Comm_test_inter(comm, &inter);
-  PMPI_Comm_size(comm, &size);
+  PMPI(Comm_test_inter)(comm, &inter);
+  PMPI(Comm_size)(comm, &size);
   if (inter || size == 1) return ranks;
-  PMPI_Query_thread(&level);
+  PMPI(Query_thread)(&level);
   facts[SETTINGS] = hash_of(&settings, sizeof settings);
   facts[HOST] = hash_of_host();
   facts[THREADS] = level == MPI_THREAD_MULTIPLE;
+  facts[GPU_DEVICE] = (unsigned long)has_gpu_device();
   facts[NUMBER] = __atomic_add_fetch(&met, 1, __ATOMIC_RELAXED) << 32 | (unsigned)rank_of_world; /* nobody else's */
   compare(comm, facts, is_same, FACTS);
   if (!is_same[SETTINGS]) {
@@ -172,6 +176,7 @@ static Ranks* meet(MPI_Comm comm) {
   ranks->min_bytes = settings.min_bytes > 0 ? settings.min_bytes : least_bytes(size, is_same[HOST]);
   ranks->price = settings.min_bytes > 0 ? 0 : kPrice;
   ranks->number = facts[NUMBER];
+  ranks->has_gpu_device = (int)facts[GPU_DEVICE];
   if (facts[THREADS]) return ranks;
   ranks->key = key_of(comm, size);
   if (ranks->key == 0) return ranks;
@@ -184,10 +189,10 @@ Ranks* ranks_of(MPI_Comm comm) {
   Ranks* ranks = NULL;
   int found = 0;
   if (!is_running()) return NULL;
-  PMPI_Comm_get_attr(comm, key_of_ranks, &ranks, &found);
+  PMPI(Comm_get_attr)(comm, key_of_ranks, &ranks, &found);
   if (found) return ranks;
   ranks = meet(comm);
-  PMPI_Comm_set_attr(comm, key_of_ranks, ranks);
+  PMPI(Comm_set_attr)(comm, key_of_ranks, ranks);
   return ranks;
 }
 
@@ -209,12 +214,12 @@ static int has_descriptors(void) {
 }
 
 static int gather(void* comm, const void* mine, void* all, size_t bytes) {
-  return PMPI_Allgather(mine, (int)bytes, MPI_BYTE, all, (int)bytes, MPI_BYTE, *(MPI_Comm*)comm);
+  return PMPI(Allgather)(mine, (int)bytes, MPI_BYTE, all, (int)bytes, MPI_BYTE, *(MPI_Comm*)comm);
 }
 
 /* Lets NaN pass, as MPI does, whatever the environment says. */
 static goss_status create(const goss_bootstrap* bootstrap, const char* timeout, goss_comm** comm) {
-  const goss_messages messages = goss_mpi_messages(bootstrap->context);
+  const goss_messages messages = messages_of(bootstrap->context);
   char text[100];
   snprintf(text, sizeof text, "timeout==%s progress=polling nonfinite==%s", timeout, is_lossy() ? "spread" : "pass");
   return gossamer.comm_create_over(bootstrap, &messages, text, comm);
@@ -236,7 +241,7 @@ static goss_status try_out(const goss_bootstrap* bootstrap) {
 /* Whether a call has succeeded on all ranks; else the first one that has failed says why. */
 static int has_succeeded(MPI_Comm comm, int rank, goss_status status) {
   int first_failed = status == GOSS_OK ? INT_MAX : rank;
-  PMPI_Allreduce(MPI_IN_PLACE, &first_failed, 1, MPI_INT, MPI_MIN, comm);
+  PMPI(Allreduce)(MPI_IN_PLACE, &first_failed, 1, MPI_INT, MPI_MIN, comm);
   if (first_failed == rank) fprintf(stderr, "gossamer: %s; sums are left to MPI\n", gossamer.last_error());
   return first_failed == INT_MAX;
 }
@@ -245,8 +250,8 @@ static int has_succeeded(MPI_Comm comm, int rank, goss_status status) {
 static void connect_ranks(Ranks* ranks, MPI_Comm mpi_comm) {
   goss_bootstrap bootstrap = {0, 0, gather, &mpi_comm};
   goss_comm* comm = NULL;
-  PMPI_Comm_rank(mpi_comm, &bootstrap.rank);
-  PMPI_Comm_size(mpi_comm, &bootstrap.size);
+  PMPI(Comm_rank)(mpi_comm, &bootstrap.rank);
+  PMPI(Comm_size)(mpi_comm, &bootstrap.size);
   const int works = has_succeeded(mpi_comm, bootstrap.rank, try_out(&bootstrap));
   const long before = open_descriptors();
   if (works && has_succeeded(mpi_comm, bootstrap.rank, create(&bootstrap, "1000000", &comm))) {
@@ -274,10 +279,19 @@ static int can_connect(const Ranks* ranks) {
   return can;
 }
 
-int are_connected(Ranks* ranks, MPI_Comm comm, size_t bytes) {
-  if (ranks->comm != NULL) return 1;
+/* Whether any rank may have its arrays on a GPU of AMD or Intel. Collective. */
+static int may_use_gpu(Ranks* ranks, MPI_Comm comm) {
+  const int own = loaded_gpu_library();
+  PMPI(Allreduce)(&own, &ranks->gpu_library, 1, MPI_INT, MPI_MAX, comm);
+  if (ranks->gpu_library != 0) report_gpu_library(name_of_gpu_library(ranks->gpu_library));
+  return ranks->gpu_library != 0;
+}
+
+int can_sum(Ranks* ranks, MPI_Comm comm, size_t bytes) {
+  if (ranks->gpu_library != 0) return 0;
+  if (ranks->comm != NULL) return !ranks->has_gpu_device || !may_use_gpu(ranks, comm);
   ranks->bytes += bytes;
-  if (ranks->bytes < ranks->price) return 0;
+  if (ranks->bytes < ranks->price || may_use_gpu(ranks, comm)) return 0;
   if (holds_everywhere(comm, can_connect(ranks))) connect_ranks(ranks, comm);
   ranks->price = 2 * ranks->bytes;
   return ranks->comm != NULL;

@@ -4,7 +4,8 @@
 #define GOSSAMER_PMPI_RANKS_H
 
 #include <gossamer/gossamer.h>
-#include <mpi.h>
+
+#include "symbols.h"
 
 /* Communicators over the same ranks share one of these, but not where threads could sum on several at a time. */
 typedef struct Ranks {
@@ -14,6 +15,8 @@ typedef struct Ranks {
   size_t price;         /* in such sums, before the ranks consider a communicator */
   unsigned long key;    /* hash of the ranks; 0: of a single MPI communicator */
   unsigned long number; /* all ranks have the same here, and another in each of these */
+  int has_gpu_device;   /* on any host: so a rank may begin to use a GPU at any time */
+  int gpu_library;      /* that a rank has loaded (gpus.h): all further sums are left to MPI */
   struct Ranks* next;
 } Ranks;
 
@@ -21,8 +24,8 @@ typedef struct Ranks {
  * sessions only. Collective in the first call for a communicator. */
 Ranks* ranks_of(MPI_Comm comm);
 
-/* Whether ranks->comm can make a sum of this size; makes it if it has earned itself. Collective. */
-int are_connected(Ranks* ranks, MPI_Comm comm, size_t bytes);
+/* Whether ranks->comm can make the next sum, of this size; makes ranks->comm if the sums have earned it. Collective. */
+int can_sum(Ranks* ranks, MPI_Comm comm, size_t bytes);
 
 /* Whether a number is the same on all ranks. Collective. */
 int is_common(MPI_Comm comm, unsigned long number);

@@ -16,4 +16,10 @@ typedef struct {
 /* Adds the calls and the seconds to those of the same caller, count and way. Thread-safe. */
 void add_to_report(const Row* calls);
 
+/* Lets the report say that sums were left to MPI because a rank has loaded this library. Thread-safe. */
+void report_gpu_library(const char* name);
+
+/* Lets the report say that `file` has a function of this name, which hides this library's function. Thread-safe. */
+void report_hidden(const char* name, const char* file);
+
 #endif

@@ -1,10 +1,11 @@
 #include "settings.h"
 
-#include <mpi.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "symbols.h"
 
 Settings settings;
 int rank_of_world;
@@ -25,7 +26,7 @@ int is_lossy(void) {
 void read_settings(void) {
   const char* smallest = getenv("GOSSAMER_PMPI_MIN");
   char* end = NULL;
-  PMPI_Comm_rank(MPI_COMM_WORLD, &rank_of_world);
+  PMPI(Comm_rank)(MPI_COMM_WORLD, &rank_of_world);
   settings.min_bytes = smallest == NULL ? 0 : strtoul(smallest, &end, 10);
   if (smallest != NULL && settings.min_bytes == 0) settings.min_bytes = 1;
   if (end != NULL && (end == smallest || *end != '\0')) {

@@ -1,5 +1,6 @@
 /* habits CASE…: what MPI programs do, and what must go on as it does without Gossamer. It ends with 0 if the sums
  * are right. The cases are in the table at the end. */
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <mpi.h>
 #include <pthread.h>
@@ -25,6 +26,15 @@ static void sum_on(MPI_Comm comm) {
   CHECK(MPI_Allreduce(MPI_IN_PLACE, values, COUNT, MPI_DOUBLE, MPI_SUM, comm) == MPI_SUCCESS);
   for (int i = 0; i < COUNT; ++i) CHECK(values[i] == (double)i * ranks);
   free(values);
+}
+
+static void sum(void) {
+  sum_on(MPI_COMM_WORLD);
+}
+
+/* Only the last rank loads the library that GPU_LIBRARY names. */
+static void gpu(void) {
+  if (rank == size - 1) CHECK(dlopen(getenv("GPU_LIBRARY"), RTLD_NOW | RTLD_LOCAL) != NULL);
 }
 
 static void late(void) {
@@ -143,7 +153,8 @@ int main(int argc, char** argv) {
     void (*run)(void);
   } kCases[] = {{"late", late},   {"many", many},       {"short_lived", short_lived},
                 {"freed", freed}, {"threads", threads}, {"forked", forked},
-                {"inter", inter}, {"empty", empty},     {"real8", real8}};
+                {"inter", inter}, {"empty", empty},     {"real8", real8},
+                {"sum", sum},     {"gpu", gpu}};
   const char* first = argc > 1 ? argv[1] : "";
   int level = MPI_THREAD_SINGLE;
   if (strcmp(first, "sessions") == 0) return sessions();

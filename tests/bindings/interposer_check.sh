@@ -10,13 +10,13 @@ library=$("$gossamer" preload "$flavour")
 
 cc=mpicc.$flavour fortran=mpifort.$flavour
 "$cc" -O1 "$here/sums.c" -o "$work/c"
-"$cc" -O1 "$here/habits.c" -o "$work/habits" -lpthread
+"$cc" -O1 "$here/habits.c" -o "$work/habits" -lpthread -ldl
 
-# launch RANKS PROGRAM [VARIABLE=VALUE…]: the variables are set for ranks only.
+# launch RANKS PROGRAM [VARIABLE=VALUE…]: the variables are set for ranks only. `preloaded` replaces $library.
 launch() {
   local ranks=$1 program=$2 set=()
   shift 2
-  for variable in "LD_PRELOAD=$library" GOSSAMER_PMPI_REPORT=1 "$@"; do
+  for variable in "LD_PRELOAD=${preloaded-$library}" GOSSAMER_PMPI_REPORT=1 "$@"; do
     if [ "$flavour" = openmpi ]; then set+=(-x "$variable"); else set+=(-genv "${variable%%=*}" "${variable#*=}"); fi
   done
   # shellcheck disable=SC2086  # a program with its arguments
@@ -49,22 +49,51 @@ run_all() {
   run "$@"
   expect_taken "$(sed -n 's/^large: //p' "$work/out")" "$2 on $1 ranks"
 }
+# late NAME: a program $work/NAME that has no MPI until it loads $work/NAME.so for itself alone.
+late() {
+  printf '#!/usr/bin/python3\nimport ctypes\nctypes.CDLL("%s").main(0, None)\n' "$work/$1.so" >"$work/$1"
+  chmod +x "$work/$1"
+}
+# expect_said PATTERN: the ranks have said this once.
+expect_said() {
+  [ "$(grep -c -- "$1" "$work/report")" = 1 ] || { cat "$work/report"; echo "not said once: $1"; exit 1; }
+}
+
+echo "== C and Python"
 run 1 "$work/c"
 expect_taken 0 "a single rank"
 run_all 3 "$work/c"
-[ "$flavour" != openmpi ] || run_all 2 "/usr/bin/python3 $here/sums.py"  # Debian's mpi4py is for Open MPI
+"$cc" -O1 -shared -fPIC "$here/sums.c" -o "$work/late_c.so"
+late late_c
+run_all 2 "$work/late_c" LD_BIND_NOW=1
+if [ "$(command -v "$cc")" = /usr/bin/mpicc.openmpi ]; then  # Debian's mpi4py is for Debian's Open MPI.
+  run_all 2 "/usr/bin/python3 $here/sums.py"
+fi
 
 if [ "$flavour" != abi ]; then  # the standard ABI has no Fortran functions
   echo "== Fortran"
   "$cc" -O1 "$here/plugin.c" -o "$work/plugin" -ldl
   "$fortran" -O1 -w -fallow-argument-mismatch -shared -fPIC "$here/plugin_sums.f90" -o "$work/plugin.so"
-  "$fortran" -O1 -J "$work" "$here/sums_f08.f90" -o "$work/f08"
   "$fortran" -O1 -w -cpp -J "$work" "$here/sums_old.f90" -o "$work/use_mpi"
   "$fortran" -O1 -cpp -DHEADER -w -fallow-argument-mismatch "$here/sums_old.f90" -o "$work/mpif_h"
+  "$fortran" -O1 -w -cpp -shared -fPIC "$here/sums_old.f90" -o "$work/late_fortran.so"
+  late late_fortran
+  run_all 2 "$work/late_fortran" GOSSAMER_PMPI_CALLER=late_fortran.so
   run_all 2 "$work/mpif_h"
   run_all 2 "$work/plugin $work/plugin.so"
-  run_all 3 "$work/f08" GOSSAMER_PMPI_CALLER=f08 GOSSAMER_CODEC=bf16
   run_all 2 "$work/use_mpi" GOSSAMER_PMPI_CALLER=use_mpi
+  if [ -z "${I_MPI_ROOT:-}" ]; then  # Intel MPI has mpi_f08 only for Intel's compilers.
+    "$fortran" -O1 -J "$work" "$here/sums_f08.f90" -o "$work/f08"
+    run_all 3 "$work/f08" GOSSAMER_PMPI_CALLER=f08 GOSSAMER_CODEC=bf16
+  fi
+
+  echo "== a program that links only MPI's Fortran library stays on its own MPI"
+  "$fortran" -Wl,--as-needed "$here/which_mpi.f90" -o "$work/which_mpi"
+  preloaded='' launch 2 "$work/which_mpi"
+  mv "$work/out" "$work/alone"
+  launch 2 "$work/which_mpi" GOSSAMER_PMPI_MIN=1000
+  diff "$work/alone" "$work/out"
+  expect_taken 1 which_mpi
 fi
 
 echo "== messages by the program's MPI"
@@ -80,9 +109,42 @@ run 2 "$work/c" GOSSAMER_CODEC=int8
 expect_taken 0 "compressed without a caller"
 grep -q "set GOSSAMER_PMPI_CALLER" "$work/report"
 
+echo "== profilers"
 "$cc" -O1 -DOWN_ALLREDUCE "$here/sums.c" -o "$work/own"
 run 2 "$work/own"
 expect_taken 0 "a program with an MPI_Allreduce of its own"
+expect_said "^gossamer: own has its own MPI_Allreduce"
+"$cc" -O1 -shared -fPIC "$here/profiler.c" -o "$work/profiler.so" -ldl
+# sums.c calls MPI_Allreduce 7 times. On 2 ranks Gossamer takes 3 of the calls.
+preloaded=$work/profiler.so:$library run 2 "$work/c"
+expect_taken 0 "behind a profiler"
+expect_said "^gossamer: profiler.so has its own MPI_Allreduce"
+expect_said "^profiler: 7 calls"
+preloaded=$work/profiler.so:$library run_all 2 "$work/c" PROFILER_PASSES_ON=1
+expect_said "^profiler: 7 calls"
+preloaded=$library:$work/profiler.so run_all 2 "$work/c"
+expect_said "^profiler: 4 calls"
+if grep "has its own" "$work/report"; then exit 1; fi
+if [ "$flavour" != abi ]; then
+  preloaded=$library:$work/profiler.so run_all 2 "$work/mpif_h"
+  expect_said "^profiler: .* 2 from Fortran"
+fi
+
+echo "== GPUs of AMD and Intel"
+cc -shared -fPIC "$here/mock_devices.c" -o "$work/mock_devices.so" -ldl
+for name in libamdhip64.so.6 libhsa-runtime64.so.1 libze_loader.so.1; do
+  cc -shared -x c /dev/null -o "$work/$name"
+  launch 2 "$work/habits gpu sum sum" GOSSAMER_PMPI_MIN=0 "GPU_LIBRARY=$work/$name"
+  expect_taken 0 "with $name on one rank"
+  expect_said "a rank has loaded ${name%%.*}.*left to MPI"
+done
+for device in kfd dri/renderD128; do
+  rm -rf "$work/root" && mkdir -p "$work/root/dev/dri" && touch "$work/root/dev/$device"
+  preloaded=$library:$work/mock_devices.so launch 2 "$work/habits sum sum gpu sum sum sum" GOSSAMER_PMPI_MIN=0 \
+    "GPU_LIBRARY=$work/libamdhip64.so.6" "MOCK_ROOT=$work/root"
+  expect_taken 2 "with /dev/$device, and a library that one rank loads after 2 sums"
+  expect_said "a rank has loaded libamdhip64"
+done
 
 echo "== ranks that differ"
 on_rank_1 settings "export GOSSAMER_PMPI_MIN=2000000"
@@ -111,10 +173,16 @@ habits 300 100000 short_lived
 made=$(grep -c "connected to 1 neighbours" "$work/report" || true)
 [ "$made" = 4 ] || { echo "$made connections instead of 2 on each rank: one to try, and one for 300 communicators"; exit 1; }
 
-echo "== children of the program, which inherit LD_PRELOAD, do not load Gossamer"
-LD_PRELOAD=$library /bin/cat /proc/self/maps >"$work/maps"
+echo "== children of the program, which inherit LD_PRELOAD, load neither Gossamer nor an MPI"
+GOSSAMER_PMPI_REPORT=1 LD_BIND_NOW=1 LD_PRELOAD=$library sh -c 'cat /proc/self/maps' >"$work/maps" 2>"$work/report"
+diff /dev/null "$work/report"
 grep -q gossamer_pmpi "$work/maps"
-if grep 'libgossamer\.so' "$work/maps"; then exit 1; fi
+if grep -E '/(libgossamer[.]so|libmpi)' "$work/maps"; then exit 1; fi
+
+echo "== a serial program, whose library stands in for MPI"
+cc -shared -fPIC -DLIBRARY "$here/serial.c" -o "$work/libserial.so"
+cc "$here/serial.c" "$work/libserial.so" -o "$work/serial" -ldl
+LD_PRELOAD=$library "$work/serial"
 
 echo "== a communicator only when it has earned itself"
 launch 2 "$work/habits short_lived"

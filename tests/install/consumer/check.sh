@@ -38,7 +38,7 @@ echo "== no symbol that a program might have as well"
 } | awk 'NF == 3 && $2 != "A" {print $3}' >"$work/symbols"
 [ -s "$work/symbols" ]
 # The preload replaces these functions of MPI on purpose.
-if grep -viE "^_*goss|^mpi_allreduce|^p?mpi_init(_thread)?$" "$work/symbols"; then
+if grep -viE "^_*goss|^p?mpi_allreduce|^p?mpi_init(_thread)?$" "$work/symbols"; then
   echo "the symbols above do not begin with goss"
   exit 1
 fi

@@ -53,10 +53,10 @@ prepare_intel() {
   intel=$(with_packages impi-rt impi-devel)
   modules=("$intel/include/mpi/gfortran/$(gfortran -dumpversion)".*)  # PyPI's mpif90 looks in another folder
   build=$root/build/intel_mpi
-  provide mpicc.mpich "${intel@Q}/bin/mpicc" "-Wl,-rpath,${intel@Q}/lib"
+  provide mpicc.mpich "${intel@Q}/bin/mpicc"
   provide mpifort.mpich "${intel@Q}/bin/mpif90" "-I${modules[0]@Q}"
   provide mpirun.mpich "${intel@Q}/bin/mpiexec"
-  variables=("PATH=$build/bin:$PATH" "I_MPI_ROOT=$intel" I_MPI_FABRICS=shm)
+  variables=("PATH=$build/bin:$PATH" "LD_LIBRARY_PATH=$intel/lib" "I_MPI_ROOT=$intel" I_MPI_FABRICS=shm)
   name="Intel MPI $(sed -n 's/^#define I_MPI_VERSION "\(.*\)"/\1/p' "$intel/include/mpi.h")"
 }
 

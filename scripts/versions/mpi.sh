@@ -66,10 +66,11 @@ build_tests() (
   configure release -B "$build" -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_CUDA=OFF
   mapfile -t targets < <(ninja -C "$build" -t targets all |
     sed -nE "s/^(\w+[.]($interface|env)|gossamer_pmpi[.]\w+|gossamer-perf-\w+): phony$/\1/p")
-  quietly "build-${build##*/}.log" "Building" cmake --build "$build" -j "$(nproc)" --target gossamer_command "${targets[@]}"
+  quietly "build-${build##*/}.log" "Building" \
+    cmake --build "$build" -j "$(nproc)" --target gossamer_command "${targets[@]}"
 )
 
-# exchange_preloads: programs of this MPI run under the preload that was built for Debian's MPI, and the other way round.
+# exchange_preloads: programs of this MPI run under the preload for Debian's MPI, and the other way round.
 exchange_preloads() (
   check=$root/tests/bindings/interposer_check.sh
   configure release &&

@@ -28,8 +28,20 @@
 
 #include <gossamer/gossamer_mpi.h>
 
+static void do_nothing(void* library) {
+  (void)library;
+}
+
+/* The channel must last as long as sums are taken, also in the program's callbacks within MPI_Finalize. The callback of
+ * ranks.c ends both. */
+static int open_lasting(void* comm, void (*end)(void*), void* library, void** channel) {
+  (void)end;
+  return goss_mpi_open_(comm, do_nothing, library, channel);
+}
+
 goss_messages messages_of(MPI_Comm* comm) {
   goss_messages messages = goss_mpi_messages(comm);
+  messages.open = open_lasting;
   /* `progress` would cost an MPI communicator for each group of ranks. A sum lets MPI progress by itself. */
   messages.progress = NULL;
   return messages;

@@ -32,6 +32,21 @@ static void sum(void) {
   sum_on(MPI_COMM_WORLD);
 }
 
+static int sum_in_callback(MPI_Comm self, int key, void* value, void* extra) {
+  (void)self, (void)key, (void)value, (void)extra;
+  return sum(), MPI_SUCCESS;
+}
+
+/* A library that makes its last sum within MPI_Finalize. Its callback comes between the first sum and the second. */
+static void finalizing(void) {
+  double small = 1;
+  int key;
+  MPI_Allreduce(MPI_IN_PLACE, &small, 1, MPI_DOUBLE, MPI_SUM, MPI_COMM_WORLD);
+  MPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, sum_in_callback, &key, NULL);
+  MPI_Comm_set_attr(MPI_COMM_SELF, key, NULL);
+  sum();
+}
+
 /* Only the last rank loads the library that GPU_LIBRARY names. */
 static void gpu(void) {
   if (rank == size - 1) CHECK(dlopen(getenv("GPU_LIBRARY"), RTLD_NOW | RTLD_LOCAL) != NULL);
@@ -154,7 +169,7 @@ int main(int argc, char** argv) {
   } kCases[] = {{"late", late},   {"many", many},       {"short_lived", short_lived},
                 {"freed", freed}, {"threads", threads}, {"forked", forked},
                 {"inter", inter}, {"empty", empty},     {"real8", real8},
-                {"sum", sum},     {"gpu", gpu}};
+                {"sum", sum},     {"gpu", gpu},         {"finalizing", finalizing}};
   const char* first = argc > 1 ? argv[1] : "";
   int level = MPI_THREAD_SINGLE;
   if (strcmp(first, "sessions") == 0) return sessions();

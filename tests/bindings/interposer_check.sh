@@ -100,6 +100,8 @@ echo "== messages by the program's MPI"
 run_all 2 "$work/c" GOSSAMER_TRANSPORT=mpi GOSSAMER_NODE=off
 launch 2 "$work/habits late freed forked inter empty real8" GOSSAMER_PMPI_MIN=0 GOSSAMER_TRANSPORT=mpi GOSSAMER_NODE=off
 expect_taken 7 "habits under transport=mpi"
+launch 2 "$work/habits finalizing" GOSSAMER_PMPI_MIN=1000 GOSSAMER_TRANSPORT=mpi GOSSAMER_NODE=off
+expect_taken 2 "a sum within MPI_Finalize"
 
 echo "== only the callers that are asked for"
 run_all 2 "$work/c" GOSSAMER_PMPI_CALLER=c GOSSAMER_CODEC=bf16

@@ -293,7 +293,8 @@ GOSS_API size_t goss_tensor_count(const goss_tensor* tensor);
 
 /* Compares an array of the row-major `dims` with the tensor. This is for bindings whose arrays know their shape. If the
  * array has more elements than the tensor, or its rows have another length, the tensor logs one warning. An array with
- * one dimension has no rows to compare. Local; never blocks.
+ * one dimension has no rows to compare, and dims of 1 do not count. The array of a sharded tensor may also be this
+ * rank's shard. Local; never blocks.
  *
  * Errors: ARGUMENT (the array has fewer elements than the tensor). */
 GOSS_API goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t* dims);
@@ -374,15 +375,17 @@ typedef struct goss_samples {
  * registers tensors when it first meets a list with this number and these types and shapes, and keeps the tensors until
  * goss_comm_destroy. The arrays may move between calls.
  *
- * Collective and blocking. The rule for the order of calls and the errors are those of goss_average. */
+ * Collective and blocking. The rule for the order of calls and the errors are those of goss_average, but `count` may be
+ * 0. Arrays that overlap give ARGUMENT on all ranks. Within a step the call gives UNSUPPORTED: pass the tensors of
+ * goss_tensors_of_arrays to goss_average there. */
 GOSS_API goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
                                            const goss_samples* mine, goss_samples* all);
 
 /* Sets tensors[0 … count - 1] to the tensors that goss_allreduce_arrays uses for this list, for example to save and
  * load their states. The tensors belong to the communicator: do not destroy them. The arrays' data are not used.
  *
- * Collective and blocking if the library has not met the list before, and otherwise local. Errors: those of
- * goss_tensor_create_all. */
+ * Collective and blocking if the library has not met the list before, in the same order as goss_average. Otherwise
+ * local. Errors: those of goss_tensor_create_all. */
 GOSS_API goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
                                             goss_tensor** tensors);
 

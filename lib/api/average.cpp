@@ -11,7 +11,7 @@ TensorSlot& start_average(int count, goss_tensor* const* tensors, void* const* d
   if (count < 1) fail(Status::argument, "count is ", count, ", but only a tensor tells which communicator is meant");
   required(tensors, "tensors");
   required(data, "data");
-  AverageList list{.entries = {}, .weight = weight == nullptr ? 1 : *weight, .total = weight};
+  AverageList list{.entries = {}, .mine = {.weight = weight == nullptr ? 1 : *weight}, .total = weight};
   list.entries.reserve(static_cast<std::size_t>(count));
   for (int i = 0; i < count; ++i) {
     if (tensors[i] == nullptr) fail(Status::argument, "tensors[", i, "] is NULL");

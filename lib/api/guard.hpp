@@ -6,6 +6,7 @@
 
 #include "base/error.hpp"
 #include "gossamer/gossamer.h"
+#include "lib/communicator/average/array_lists.hpp"
 #include "lib/communicator/communicator.hpp"
 #include "lib/config/idle_keys.hpp"
 
@@ -17,6 +18,7 @@ struct goss_comm {
   std::unique_ptr<gossamer::Steps>
       steps;  ///< null unless on_failure=shrink; gives the communicator a team for each view
   std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
+  gossamer::ArrayLists array_lists;
 };
 
 /// The boundary between C callers and the library. No exception passes it: functions return a status instead, and
@@ -97,6 +99,9 @@ inline Tensor& idle_tensor(const goss_tensor* tensor) {
   slot.comm->tensors().expect_idle(slot);
   return *slot.tensor;
 }
+
+/// To be called once for each tensor that has been registered.
+goss_tensor* handle_of(TensorSlot& slot, const goss_comm& comm);
 
 /// If the ranks are to survive a death, rank 0 warns of a launcher that is known to end all ranks then. `in_mpi` says
 /// that MPI_Init has been called.

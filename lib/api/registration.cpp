@@ -43,7 +43,9 @@ Communicator& registering(goss_comm* comm, std::string_view function) {
   return communicator;
 }
 
-goss_tensor* handle_of(TensorSlot& slot, const goss_comm& comm) {
+}  // namespace
+
+goss_tensor* gossamer::handle_of(TensorSlot& slot, const goss_comm& comm) {
   slot.idle_keys = comm.idle_keys.get();
   const Config& config = slot.tensor->team().config;
   const bool compresses_anywhere = config.shrinks && config.gossip().in_fragments();  // even within one host
@@ -52,8 +54,6 @@ goss_tensor* handle_of(TensorSlot& slot, const goss_comm& comm) {
   if (slot.tensor->shape().dims.size() > 1) slot.idle_keys->note(Use::shapes);
   return reinterpret_cast<goss_tensor*>(&slot);
 }
-
-}  // namespace
 
 goss_status goss_tensor_create(goss_comm* comm, const char* name, goss_dtype dtype, int ndim, const size_t* dims,
                                const char* codec, goss_tensor** tensor) {
@@ -110,6 +110,6 @@ goss_status goss_tensor_create_sharded(goss_comm* comm, const char* name, goss_d
 
 void goss_tensor_destroy(goss_tensor* tensor) {
   auto* const slot = reinterpret_cast<TensorSlot*>(tensor);
-  if (slot == nullptr || slot->comm->is_of_parent()) return;
+  if (slot == nullptr || slot->array || slot->comm->is_of_parent()) return;
   slot->comm->destroy_tensor(*slot);
 }

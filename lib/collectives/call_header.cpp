@@ -59,7 +59,9 @@ CallHeader CallHeader::of_unregistered(Reduction reduction, const Shape& shape, 
 std::string CallHeader::describe() const {
   const std::string_view name = name_of(kind);
   const std::string_view operation = operation_of(*this);
-  if (reduction == Reduction::bucket) return sentence("goss_average with a list of ", argument);
+  if (reduction == Reduction::bucket) {
+    return sentence(of_arrays ? "goss_allreduce_arrays" : "goss_average", " with a list of ", argument);
+  }
   if (kind == Kind::all_reduce) {
     const std::string layout = argument == 0 || has_other_owner ? "" : sentence(" of the set of tensors ", argument);
     return sentence(name, operation, values_of(*this), layout, flushes ? " in a flush" : "");
@@ -93,7 +95,7 @@ std::string_view name_of(CallHeader::Kind kind) noexcept {
 
 void expect_same_call(std::string_view tensor, const CallHeader& theirs, const CallHeader& mine) {
   if (theirs.reduction == Reduction::bucket && mine.reduction == Reduction::bucket) {
-    if (theirs.argument == mine.argument && theirs.step == mine.step) return;
+    if (is_same_average(theirs, mine)) return;
     throw DataError(Status::mismatch, "the ranks list different tensors");  // The Average finds out how they differ.
   }
   if (is_same_call(theirs, mine)) {

@@ -62,7 +62,12 @@ struct CallHeader {
   };
 
   std::int32_t rank = 0;
-  Kind kind = Kind::all_reduce;
+  Kind kind : 4 = Kind::all_reduce;
+  // Only an Average sets the next four flags.
+  bool of_arrays : 1 = false;      ///< The call is goss_allreduce_arrays.
+  bool of_sums : 1 = false;        ///< The tensors get sums, not means.
+  bool needs_headers : 1 = false;  ///< Only the tensors' own headers can tell whether the rank's values are finite.
+  bool has_loaded : 1 = false;     ///< A tensor has a loaded state that only an all-reduce by its own plan applies.
   Op op : 2 = Op::sum;
   bool may_overflow : 1 = false;  ///< The rank cannot rule out that a reduce-scatter gives NaN or Inf.
   bool is_unchanged : 1 = false;  ///< The rank's shard is the same as in the last all-gather.
@@ -97,6 +102,12 @@ static_assert(sizeof(CallHeader) == 16);
 [[nodiscard]] inline bool is_same_but_rank(Bytes a, Bytes b) noexcept {
   constexpr std::size_t kRank = sizeof(CallHeader::rank);
   return std::memcmp(a.data() + kRank, b.data() + kRank, sizeof(CallHeader) - kRank) == 0;
+}
+
+/// Whether both headers are of an Average, with the same list and the same op.
+[[nodiscard]] inline bool is_same_average(const CallHeader& a, const CallHeader& b) noexcept {
+  return a.reduction == Reduction::bucket && b.reduction == Reduction::bucket && a.argument == b.argument &&
+         a.step == b.step && a.of_sums == b.of_sums;
 }
 
 /// "all-reduce", "goss_alloc"

@@ -16,8 +16,12 @@ Communicator::~Communicator() {
   team_->disconnect();
 }
 
+bool Communicator::is_in_step() const noexcept {
+  return steps_ != nullptr && steps_->in_step();
+}
+
 void Communicator::expect_no_step(std::string_view what) const {
-  if (steps_ == nullptr || !steps_->in_step()) return;
+  if (!is_in_step()) return;
   fail(Status::unsupported, what, " could not be made again after a death: in a step only all-reduces and mixes of ",
        "registered tensors are; call goss_step_end first");
 }
@@ -34,6 +38,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     wanted.push_back({slot->tensor->name(), slot->tensor->shape(), carried[wanted.size()].codec});
     wanted.back().is_carried = true;
     wanted.back().matrices = slot->tensor->plan().matrices();
+    wanted.back().array = slot->array;
   }
   auto registrar = std::make_unique<Registrar>(*team);
   std::vector<std::unique_ptr<Tensor>> tensors;
@@ -81,6 +86,11 @@ std::vector<TensorSlot*> Communicator::create_tensors(CallHeader::Kind kind, std
   return add_tensors(call, wanted);
 }
 
+std::vector<TensorSlot*> Communicator::create_tensors(std::span<Registration> wanted) {
+  TeamCall call(*team_, wanted.front().name);
+  return add_tensors(call, wanted);
+}
+
 std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::span<Registration> wanted) {
   std::vector<std::unique_ptr<Tensor>> tensors = registrar_->make_tensors(call, wanted);
   std::vector<TensorSlot*> slots;
@@ -88,6 +98,7 @@ std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::span<Reg
     auto slot = std::make_unique<TensorSlot>(*this, std::move(tensors[i]));
     slot->codec = std::move(wanted[i].codec);
     slot->chosen = std::move(wanted[i].reason);
+    slot->array = wanted[i].array;
     slots.push_back(&tensors_.add(std::move(slot)));
   }
   return slots;
@@ -165,7 +176,7 @@ void Communicator::post(const AverageList& list, Form form) {
 }
 
 void Communicator::wait(TensorSlot& slot, ProgramStream* stream) {
-  steps_ != nullptr && steps_->in_step() ? steps_->collect(slot, stream) : collect(slot, stream);
+  is_in_step() ? steps_->collect(slot, stream) : collect(slot, stream);
 }
 
 void Communicator::start(const Exchange& exchange, Form form) {

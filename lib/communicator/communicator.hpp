@@ -21,15 +21,34 @@ struct Exchange {
   std::optional<Op> op;  ///< It is empty for a mix.
 };
 
+/// The samples of one rank, or of all ranks.
+struct Samples {
+  double weight = 1;
+  double loss = 0;
+};
+
 /// An average that the program asks for. The first tensor of the list has the job.
 struct AverageList {
   struct Entry {
     TensorSlot* slot;
     std::byte* data;
   };
-  std::vector<Entry> entries;  ///< It is not empty.
-  double weight = 1;
+  std::vector<Entry> entries;  ///< Only Average::make_without_tensors() takes an empty list.
+  Samples mine{};
   double* total = nullptr;  ///< Unless this pointer is null, it gets the sum of all ranks' weights.
+
+  // Only goss_allreduce_arrays sets the next fields.
+  bool of_arrays = false;
+  Op op = Op::mean;
+  double* loss = nullptr;                     ///< Unless this pointer is null, it gets the mean of the losses.
+  const TensorSlot* overlapping = nullptr;    ///< This tensor shares memory with another tensor of the list.
+  std::span<const Registration> announced{};  ///< An empty list compares these tensors, which do not exist yet.
+};
+
+/// What the averages of a communicator know of each other, to notice a weight that the program does not set anew.
+struct PassedTotals {
+  std::atomic<double> last = 0;
+  std::atomic<bool> has_warned = false;
 };
 
 /// What a tensor takes along to another team. A codec is chosen only once, since the state belongs to that codec.
@@ -52,11 +71,13 @@ class Communicator {
   [[nodiscard]] TensorTable& tensors() noexcept { return tensors_; }
   [[nodiscard]] const TensorTable& tensors() const noexcept { return tensors_; }
   [[nodiscard]] StreamCalls& stream_calls() noexcept { return stream_calls_; }
+  [[nodiscard]] PassedTotals& passed_totals() noexcept { return passed_totals_; }
   /// Whether this process is a child, forked from the process that has made the communicator.
   [[nodiscard]] bool is_of_parent() const noexcept { return team_->fork_guard.in_child(); }
 
   /// Under on_failure=shrink, `steps` gets the exchanges of each step, and must stay until the last call has ended.
   void log_in(Steps* steps) noexcept { steps_ = steps; }
+  [[nodiscard]] bool is_in_step() const noexcept;
   /// Throws `unsupported` within a step. `what` names a call that cannot be repeated.
   void expect_no_step(std::string_view what) const;
   /// Throws `argument` from the first step on.
@@ -73,6 +94,8 @@ class Communicator {
   TensorSlot& create_tensor(Registration wanted);
   /// Registers the tensors in one TeamCall of this kind, or throws and registers none.
   std::vector<TensorSlot*> create_tensors(CallHeader::Kind kind, std::span<Registration> wanted);
+  /// The same in a TeamCall that goes by the name of the first tensor.
+  std::vector<TensorSlot*> create_tensors(std::span<Registration> wanted);
   void destroy_tensor(TensorSlot& slot);
   /// Restores a state that goss_tensor_save has written.
   void load(TensorSlot& slot, Bytes state);
@@ -127,6 +150,7 @@ class Communicator {
   std::unique_ptr<Registrar> registrar_;
   TensorTable tensors_;
   Steps* steps_ = nullptr;
+  PassedTotals passed_totals_;
   StreamCalls stream_calls_{*this};
 };
 

@@ -56,7 +56,10 @@ void Registrar::take_name(Registration& wanted) {
   for (const std::string& each : names_of(wanted.name)) {
     const auto place = names_.find(Tag::id_of(each));
     if (place == names_.end()) continue;
-    if (place->second == each) fail(Status::argument, "a tensor named '", each, "' exists already");
+    if (place->second == each) {
+      fail(Status::argument, "a tensor named '", each, "' exists already; choose another name, or destroy that tensor ",
+           "first (in C++ by `tensor = {}`)");
+    }
     fail(Status::argument, "the names '", each, "' and '", place->second, "' have the same 32-bit hash; rename one");
   }
   add_name(wanted.name);
@@ -125,7 +128,7 @@ std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared
   spec.is_carried = wanted.is_carried;
   const std::lock_guard lock(mutex_);
   Tensor::Role role{.generation = generations_[Tag::id_of(wanted.name)]++};
-  if (!spec.shards && belongs_in_bucket(spec.shape, codec)) join_bucket(spec, role);
+  if (!spec.shards && belongs_in_bucket(wanted, codec)) join_bucket(spec, wanted.array, role);
   if (role.bucket) {
     spec.codec = make_codec("identity", spec.shape);
     spec.codec.spec = codec;
@@ -134,9 +137,11 @@ std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared
   return std::make_unique<Tensor>(team_, std::move(spec), std::move(role));
 }
 
-bool Registrar::belongs_in_bucket(const Shape& shape, const std::string& codec) const {
+bool Registrar::belongs_in_bucket(const Registration& wanted, const std::string& codec) const {
+  const Shape& shape = wanted.shape;
   if (team_.config.granularity == Granularity::tensor) return false;
   if (team_.config.granularity == Granularity::bundle) {
+    if (wanted.array) return false;  // The small arrays of a list travel together anyway.
     return codec == "identity" && shape.dtype == DType::float32 && shape.count() <= kLongestBundled;
   }
   const bool stays_exact = compresses_sums(team_, codec) && team_.host->group().hosts == 1;
@@ -144,11 +149,16 @@ bool Registrar::belongs_in_bucket(const Shape& shape, const std::string& codec) 
          make_codec(codec, {DType::float32, {std::max<std::size_t>(shape.count(), 1)}}).spec != "identity";
 }
 
-/// Leaves `role` as it is if the bucket has had its first call. The caller has locked mutex_.
-void Registrar::join_bucket(const PlanSpec& spec, Tensor::Role& role) {
-  std::shared_ptr<Bucket>& bucket = buckets_[spec.codec.spec];
+/// Leaves `role` as it is if the bucket has had its first call. A list of arrays has its own buckets, since its
+/// call blocks. The caller has locked mutex_.
+void Registrar::join_bucket(const PlanSpec& spec, const std::optional<ArrayPlace>& array, Tensor::Role& role) {
+  const std::string& codec = spec.codec.spec;
+  const std::string name = array                 ? array->name() + " by " + codec
+                           : codec == "identity" ? "the bundle"
+                                                 : "model of " + codec;
+  std::shared_ptr<Bucket>& bucket = buckets_[name];
   if (!bucket) {
-    bucket = std::make_shared<Bucket>(team_, spec.codec.spec);
+    bucket = std::make_shared<Bucket>(team_, name, codec);
     add_name(bucket->name());
   }
   const bool was_rounding = !bucket->cause_of_rounding().empty();
@@ -167,7 +177,8 @@ std::unique_ptr<Tensor> Registrar::make_unregistered(const UnregisteredKind& kin
   const std::string_view codec = choose_codec(team_, kind.codec, shape);
   // Random streams depend on the name, which is therefore the same on all ranks that make the same call.
   const std::string name = sentence(kind.count, " ", name_of(kind.dtype, kind.reduction), " by ", codec);
-  PlanSpec spec{kind.reduction == Reduction::bucket ? "a list" : name, shape,
+  // The bucket of an average serves many lists, and each call brings its own title.
+  PlanSpec spec{kind.reduction == Reduction::bucket ? "" : name, shape,
                 without_memory(make_codec(codec, shape, team_.config.min_compress)), unregistered_board_};
   const bool is_lossy = !is_uncompressed(*spec.codec.codec);
   const bool of_sums = compresses_sums(team_, codec);

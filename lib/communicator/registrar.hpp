@@ -45,8 +45,8 @@ class Registrar {
   [[nodiscard]] std::vector<std::string> names_of(const std::string& name) const;
   void add_name(const std::string& name);
   void prepare(Registration& wanted);
-  [[nodiscard]] bool belongs_in_bucket(const Shape& shape, const std::string& codec) const;
-  void join_bucket(const PlanSpec& spec, Tensor::Role& role);
+  [[nodiscard]] bool belongs_in_bucket(const Registration& wanted, const std::string& codec) const;
+  void join_bucket(const PlanSpec& spec, const std::optional<ArrayPlace>& array, Tensor::Role& role);
   std::unique_ptr<Tensor> make_tensor(Registration& wanted, std::shared_ptr<HostBoard> board);
 
   const Team& team_;
@@ -57,7 +57,7 @@ class Registrar {
   std::mutex mutex_;                                        // This mutex guards the next fields.
   std::map<std::uint32_t, std::string> names_;              // The key is the tensor's id in tags.
   std::map<std::uint32_t, std::uint64_t> generations_;      // This map counts the registrations of each id.
-  std::map<std::string, std::shared_ptr<Bucket>> buckets_;  // The key is the codec's spec.
+  std::map<std::string, std::shared_ptr<Bucket>> buckets_;  // The key is the bucket's name.
 };
 
 }  // namespace gossamer

@@ -11,6 +11,15 @@
 
 namespace gossamer {
 
+/// The list of goss_allreduce_arrays to which a tensor belongs.
+struct ArrayPlace {
+  int model = 0;
+  std::uint64_t shapes = 0;  ///< This is a hash of the types and shapes of all arrays in the list.
+
+  /// Saved states depend on these words.
+  [[nodiscard]] std::string name() const { return sentence("model ", model, ", list ", shapes % 100'000'000); }
+};
+
 /// A tensor that the program wants to register.
 struct Registration {
   std::string name;
@@ -20,6 +29,7 @@ struct Registration {
   std::optional<std::size_t> rows{};  ///< This rank owns so many rows. It is empty unless the tensor is sharded.
   Matrices matrices{};                ///< See PlanSpec.
   bool is_carried = false;            ///< The tensor has had `codec` in another team, so min_compress= has no say.
+  std::optional<ArrayPlace> array{};  ///< It is empty unless the tensor is one of goss_allreduce_arrays.
   // The Registrar fills in the next fields.
   CodecChoice choice{};
   std::string reason{};  ///< It explains the choice, if the library has made the choice.

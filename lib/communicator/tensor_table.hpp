@@ -45,6 +45,8 @@ struct TensorSlot {
   // Only a registered tensor has the next fields.
   IdleKeys* idle_keys = nullptr;
   std::unique_ptr<Average> average;  ///< It is null until the tensor is the first of an average's list.
+  std::optional<ArrayPlace> array;   ///< It is empty unless the tensor is one of goss_allreduce_arrays.
+  bool has_warned_of_shape = false;
 
   // The next fields belong to the call under way.
   HostView data;   ///< The call writes its result here.

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <array>
+#include <bit>
 #include <cstdint>
 
 #include "lib/collectives/call_header.hpp"
@@ -8,16 +8,21 @@
 
 namespace gossamer {
 
-/// What a rank says about an Average, beside its header.
+/// What a rank says about an Average, beside its header. A longer note would slow down all short calls without a
+/// tensor.
 struct AverageNote {
-  enum class Mistake : std::uint8_t { none, listed_twice, unusable_data };
+  enum class Mistake : std::uint32_t { none, listed_twice, overlapping_data, unusable_data };
+  /// The reason for which the call fails.
+  struct Culprit {
+    std::uint32_t id = 0;  ///< This is the Tag::id_of() a tensor.
+    Mistake mistake = Mistake::none;
+  };
 
   double weight = 0;
-  std::uint32_t culprit = 0;  ///< The mistake concerns the tensor with this Tag::id_of().
-  Mistake mistake = Mistake::none;
-  bool needs_headers = false;  ///< Only the tensors' own headers can tell whether the rank's values are finite.
-  bool has_loaded = false;     ///< A tensor has a loaded state that only an all-reduce by its own plan applies.
-  std::uint8_t padding = 0;
+  double loss = 0;  ///< A call that fails has no use for the loss, and has its Culprit here.
+
+  void blame(Culprit culprit) noexcept { loss = std::bit_cast<double>(culprit); }
+  [[nodiscard]] Culprit culprit() const noexcept { return std::bit_cast<Culprit>(loss); }
 };
 
 /// What the headers, densities and notes of any number of ranks say together.
@@ -31,15 +36,15 @@ struct HeaderSummary {
   CallHeader header;  ///< This is the header of one of the ranks.
   Measured measured;  ///< `own` is the sum over the ranks.
   /// So many ranks have measured. On a host with more ranks than other hosts, some ranks have no share to measure.
-  std::uint32_t measuring = 0;
+  std::uint32_t measuring : 28 = 0;
+  /// The ranks make the same call, and report neither a refusal, nor NaN, nor a residual of another rank.
+  std::uint32_t is_plain : 1 = 1;
+  std::uint32_t are_weights_alike : 1 = 1;
+  std::uint32_t needs_headers : 1 = 0;  ///< This field and the next say whether any rank's header has the flag.
+  std::uint32_t has_loaded : 1 = 0;
   double total_weight = 0;
   double weight = 0;  ///< This is the weight of one of the ranks.
-  /// The headers differ only in the rank, and report neither a refusal, nor NaN, nor a residual of another rank.
-  std::uint8_t is_plain = 1;
-  std::uint8_t are_weights_alike = 1;
-  std::uint8_t needs_headers = 0;  ///< This field and the next say whether any rank's note has the flag.
-  std::uint8_t has_loaded = 0;
-  std::array<std::uint8_t, 4> padding{};
+  double loss = 0;    ///< This is the weighted mean.
 };
 
 }  // namespace gossamer

@@ -118,8 +118,8 @@ Task Plan::all_reduce(std::byte* data, Op op) {
   return counted(unregistered_ ? unregistered_->in_turn(call_, sum(data, op)) : reduce(data, op));
 }
 
-Task Plan::sum_bucket(std::byte* data, CallHeader header, const AverageNote& note) {
-  call_.begin("goss_average", next_tag());
+Task Plan::sum_bucket(std::string_view title, std::byte* data, CallHeader header, const AverageNote& note) {
+  call_.begin(title, next_tag());
   network_.headers().set_note(note);
   return counted(unregistered_->in_turn(call_, sum_bucket_in_turn(data, header)));
 }
@@ -145,6 +145,7 @@ bool Plan::try_at_once(std::byte* data, Op op) {
 }
 
 Task Plan::reduce(std::byte* data, Op op) {
+  adapt_residual(op);
   return state_.carried.empty() ? sum(data, op) : sum_with_carried(data, op);
 }
 
@@ -198,6 +199,7 @@ Task Plan::sum_share(Op op) {
 }
 
 Task Plan::compare_changes(bool is_finite) {
+  adapt_residual(Op::mean_of_changes);
   CallHeader header = header_of(Op::mean_of_changes);
   header.is_finite = is_finite;
   header.is_isotropic = true;
@@ -260,6 +262,7 @@ void Plan::forget_call() noexcept {
 
 Task Plan::reduce_scatter(const ShardArrays& arrays, Op op) {
   call_.begin("reduce-scatter", next_tag());
+  adapt_residual(op);
   return counted(sharded_->reduce_scatter(arrays, header_of(op)));
 }
 
@@ -305,7 +308,7 @@ bool Plan::prepare_device(const DeviceAllocation& place) {
 }
 
 bool Plan::take_from_device(const std::byte* data, const DeviceAllocation& place) {
-  if (!local_) return state_.carried.empty() && network_.take_from_device(data, place);
+  if (!local_) return state_.carried.empty() && state_.residual_ranks == 0 && network_.take_from_device(data, place);
   const DeviceAllocation* const gpu = local_->gpu();
   if (gpu != nullptr && !place.shares_context(*gpu)) {
     fail(Status::argument, "the data are in memory of device ", place.device, ", and NCCL sums on device ", gpu->device,

@@ -71,8 +71,9 @@ class Plan {
   /// Whether try_at_once() can ever work.
   [[nodiscard]] bool sums_at_once() const noexcept { return at_once_ != nullptr; }
   /// For a plan of calls without a tensor: the all-reduce of an Average's bucket, with that call's header and note.
-  /// Afterwards headers() has the headers and notes of all ranks, even if the call was refused.
-  Task sum_bucket(std::byte* data, CallHeader header, const AverageNote& note);
+  /// Afterwards headers() has the headers and notes of all ranks, even if the call was refused. Errors call the
+  /// call by its `title`, which must outlive the call.
+  Task sum_bucket(std::string_view title, std::byte* data, CallHeader header, const AverageNote& note);
   Task broadcast(std::byte* data, int root);
   /// These two functions are only for a plan with shards().
   Task reduce_scatter(const ShardArrays& arrays, Op op);
@@ -118,6 +119,13 @@ class Plan {
   Task counted(Task body);
   /// An all-reduce as a part of a call that has begun. If it fails, `data` stay as they were.
   Task reduce(std::byte* data, Op op);
+  /// Every sum begins with this function. A mean divides a residual by the present number of ranks, so a residual of
+  /// another number of ranks is scaled. A sum takes the residual as it is.
+  void adapt_residual(Op op) {
+    if (state_.residual_ranks == 0) return;
+    const double factor = team_.size / static_cast<double>(std::exchange(state_.residual_ranks, 0));
+    if (is_mean(op)) state().scale_residual(factor);
+  }
   /// Compares the headers of an IsotropicMean, as a part of a call that has begun.
   Task compare_changes(bool is_finite);
   [[nodiscard]] const std::optional<DataError>& refusal() const noexcept { return refusal_; }
@@ -140,9 +148,9 @@ class Plan {
     return state_;
   }
   [[nodiscard]] Progress& progress() noexcept { return state_.progress; }
-  /// Whether the next all-reduce applies a loaded state: it tells the other ranks of the state, or carries a residual.
+  /// Whether the next all-reduce applies a loaded state: it tells the other ranks of the state, or changes a residual.
   [[nodiscard]] bool has_loaded() const noexcept {
-    return state_.residual_owner || state_.resets_codec || !state_.carried.empty();
+    return state_.residual_owner || state_.resets_codec || !state_.carried.empty() || state_.residual_ranks != 0;
   }
   /// The elements to which the state's codec and residual belong; empty if they belong to all elements.
   [[nodiscard]] std::optional<ElementRange> share() const noexcept {

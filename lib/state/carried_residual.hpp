@@ -29,6 +29,8 @@ class CarriedResidual {
     values_.resize(count);
     return values_;
   }
+  /// The span is empty if nothing is carried.
+  [[nodiscard]] std::span<float> all() noexcept { return values_; }
   /// These elements carry nothing.
   void forget(ElementRange range) noexcept;
   /// Adds floats to the elements from `offset` on, of `count` that the tensor has. Zeros are not carried.

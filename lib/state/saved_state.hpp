@@ -55,12 +55,13 @@ class SavedState {
 
   /// Which rank has saved the state, and what it did in the tensor's sums.
   struct Origin {
-    std::int32_t rank = 0;        ///< or the one whose state it had loaded, if no all-reduce came between
-    std::int32_t ranks = 0;       ///< 0: the state does not say, nor who `rank` is
-    std::uint64_t placement = 0;  ///< hash of which ranks sum together
-    ElementRange share;           ///< of the tensor, that the rank's codec compressed
-    std::uint64_t layout = 0;     ///< hash of TensorCodec::name(); 0: the codec's memory is of no use
-    std::uint32_t grouped = 0;    ///< 1: the codec compressed sums of several ranks
+    std::int32_t rank = 0;                  ///< or the one whose state it had loaded, if no all-reduce came between
+    std::int32_t ranks = 0;                 ///< 0: the state does not say, nor who `rank` is
+    std::uint64_t placement = 0;            ///< hash of which ranks sum together
+    ElementRange share;                     ///< of the tensor, that the rank's codec compressed
+    std::uint64_t layout = 0;               ///< hash of TensorCodec::name(); 0: the codec's memory is of no use
+    std::uint32_t grouped : 1 = 0;          ///< 1: the codec compressed sums of several ranks
+    std::uint32_t residual_ranks : 31 = 0;  ///< see TensorState::residual_ranks; 0: the residual is one of `ranks`
     Feedback feedback = Feedback::off;
     std::uint64_t outer = 0;  ///< hash of the outer optimiser, whose memory is the last of gossip's; 0: none
   };

@@ -89,6 +89,9 @@ struct TensorState {
   // The next all-reduce tells the other ranks what a loaded state means for them:
   std::optional<int> residual_owner;  ///< The rank in whose place this rank has loaded a residual.
   bool resets_codec = false;          ///< This rank could not take the codec's memory.
+  /// So many ranks have saved the residual, if that was another number than the team has, and no sum has come since.
+  /// Otherwise this is 0. See Plan::adapt_residual().
+  int residual_ranks = 0;
 
   [[nodiscard]] TensorCodec& codec() const noexcept { return *plans.front().codec; }
   /// Copies all that a sum of `data` changes. The data and the residual must be in host memory.
@@ -103,6 +106,12 @@ struct TensorState {
     ByteReader floats(taken.floats());
     for (const std::span<float> each : {std::span(residual), codec().state()})
       std::ranges::copy(floats.take(each.size_bytes()), std::as_writable_bytes(each).begin());
+  }
+  /// Scales the carried residual, too. The residual must be in host memory.
+  void scale_residual(double factor) noexcept {
+    for (const std::span<float> each : {std::span(residual), carried.all()}) {
+      for (float& value : each) value = static_cast<float>(value * factor);
+    }
   }
   void reset_codec() const {
     for (const ReductionPlan& plan : plans) plan.codec->reset();

@@ -15,7 +15,8 @@ bool is_of_doubles(const Bucket::Member& member) noexcept {
 
 }  // namespace
 
-Bucket::Bucket(const Team& team, std::string codec) : team_(team), codec_(std::move(codec)) {}
+Bucket::Bucket(const Team& team, std::string name, std::string codec)
+    : team_(team), name_(std::move(name)), codec_(std::move(codec)) {}
 
 Bucket::~Bucket() = default;
 

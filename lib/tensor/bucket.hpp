@@ -34,13 +34,13 @@ class Bucket {
   /// All members must ask for the same: an all-reduce, or a call of goss_mix that is due.
   using Request = std::variant<Op, MixStep>;
 
-  Bucket(const Team& team, std::string codec);
+  Bucket(const Team& team, std::string name, std::string codec);
   ~Bucket();
 
   // Any thread may call the next functions.
 
   /// The name of the vector in messages and errors.
-  [[nodiscard]] std::string name() const { return codec_ == "identity" ? "the bundle" : "model of " + codec_; }
+  [[nodiscard]] const std::string& name() const noexcept { return name_; }
   /// Returns null once the bucket is sealed.
   Member* add(const PlanSpec& spec);
   /// Does nothing once the bucket is sealed.
@@ -68,6 +68,7 @@ class Bucket {
   void share_costs(Call& call, const Member& member) const;
 
   const Team& team_;
+  std::string name_;
   std::string codec_;
   std::mutex mutex_;           // This mutex guards members_ and vector_ until the bucket is sealed.
   std::list<Member> members_;  // They are in the order of the vector, once the bucket is sealed.

@@ -28,6 +28,12 @@ Feedback feedback_of(const TensorState& state) noexcept {
   return state.error_feedback ? Feedback::on : Feedback::off;
 }
 
+/// Returns TensorState::residual_ranks for a team of `ranks` that takes the saved residual.
+int residual_ranks(const SavedState::Origin& from, int ranks) noexcept {
+  const int saved = from.residual_ranks != 0 ? static_cast<int>(from.residual_ranks) : from.ranks;
+  return saved == ranks ? 0 : std::max(saved, 0);
+}
+
 /// Hash of the outer optimiser and the fragments; 0 without both.
 std::uint64_t outer_of(const GossipChoice& choice, std::string_view outer) noexcept {
   if (choice.in_fragments()) return hash_of(outer) + 2 * choice.fragments + (choice.late > 0 ? 1 : 0);
@@ -170,6 +176,7 @@ auto Checkpoint::with_contents(Use use) const {
                       .share = part_.share.value_or(ElementRange{0, part_.elements.count}),
                       .layout = state.resets_codec ? 0 : hash_of(state.codec().name()),
                       .grouped = part_.share ? 1U : 0U,
+                      .residual_ranks = static_cast<std::uint32_t>(state.residual_ranks) & INT32_MAX,
                       .feedback = feedback_of(state),
                       .outer = gossip != nullptr ? outer_of(mixed_) : 0};
   return use(header, origin, floats);
@@ -214,12 +221,19 @@ void Checkpoint::load(const SavedState& saved) {
     part_.forget_residual();
   }
   if (use != LoadedStates::Use::without_residual) take_residual(saved, from, use == LoadedStates::Use::residual_too);
+  if (use != LoadedStates::Use::without_residual && !saved.residual().empty()) {
+    part_.state.residual_ranks = residual_ranks(from, team_.size);
+  }
   tensor_.loaded_states().add(saved, from, use, calls);
 }
 
 void Checkpoint::restore(const SavedState& saved, bool has_residual) {
   tensor_.wait_for_exchange();
   Origin from = origin_of(saved);
+  // After a loss of members the others' residuals stand in for the lost residuals, and a ResumedSum needs the same
+  // values.
+  const bool keeps_unit = saved.residual().empty() || (from.residual_ranks == 0 && from.ranks > team_.size);
+  const int ranks_of_residual = keeps_unit ? 0 : residual_ranks(from, team_.size);
   from.rank = team_.rank;
   from.ranks = team_.size;
   if (tensor_.mailbox() != nullptr) tensor_.mailbox()->restore({});
@@ -228,6 +242,7 @@ void Checkpoint::restore(const SavedState& saved, bool has_residual) {
   const bool has_all_elements = saved.header().residual_count == part_.elements.count;
   has_all_elements ? part_.forget_carried() : part_.forget_residual();
   if (!has_residual || !has_all_elements || tensor_.role().bucket) take_residual(saved, from, false);
+  if (ranks_of_residual != 0) part_.state.residual_ranks = ranks_of_residual;
   tensor_.set_flush(false);
   mixed_.set_outer(outer_after(from, team_.gossip));
   mixed_.forget_gossip();

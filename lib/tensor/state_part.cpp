@@ -32,6 +32,7 @@ void StatePart::forget_residual() const {
 void StatePart::forget_carried() const {
   state.carried.forget(elements);
   state.residual_owner.reset();
+  if (elements.count == summed.shape().count()) state.residual_ranks = 0;  // Otherwise other tensors have residuals.
   state.is_edited = true;
 }
 

@@ -3,6 +3,7 @@
 #include <cmath>
 
 #include "lib/collectives/direct_exchange.hpp"
+#include "lib/communicator/average/list_difference.hpp"
 
 namespace gossamer {
 
@@ -11,13 +12,19 @@ using Mistake = AverageNote::Mistake;
 // ---- On the caller's thread -----------------------------------------------------------------------------------------
 
 Task Average::start(const AverageList& list) {
-  header_ = CallHeader{
-      .rank = comm_.team().rank, .kind = CallHeader::Kind::unregistered_all_reduce, .reduction = Reduction::bucket};
-  note_ = {.weight = list.weight};
+  header_ = CallHeader{.rank = comm_.team().rank,
+                       .kind = CallHeader::Kind::unregistered_all_reduce,
+                       .of_arrays = list.of_arrays,
+                       .of_sums = list.op == Op::sum,
+                       .reduction = Reduction::bucket};
+  note_ = {list.mine.weight, list.mine.loss};
+  announced_ = list.announced;
   total_ = list.total;
+  loss_ = list.loss;
+  has_passed_total_ = note_.weight == last_total_ || note_.weight == comm_.passed_totals().last;
   was_refused_ = has_succeeded_ = false;
   try {
-    take_tensors(list);
+    if (!list.entries.empty()) take_tensors(list);
     bucket_.lay_out(list_);
     describe_call();
     carrier_ = &comm_.take_unregistered({bucket_.dtype(), bucket_.count(), "identity", Reduction::bucket});
@@ -30,46 +37,60 @@ Task Average::start(const AverageList& list) {
 
 void Average::take_tensors(const AverageList& list) {
   TensorSlot* const leader = list.entries.front().slot;
-  list_.clear();
   list_.reserve(list.entries.size());
   for (const auto& [slot, data] : list.entries) {
     if (slot->leader == leader) {
-      note_mistake(Mistake::listed_twice, {*slot, data}, Status::argument);
+      note_mistake(Mistake::listed_twice, *slot, Status::argument);
       continue;
     }
     if (slot != leader) comm_.tensors().begin_call(*slot, false);
     slot->leader = leader;
     list_.emplace_back(*slot, data);
   }
+  if (list.overlapping != nullptr) note_mistake(Mistake::overlapping_data, *list.overlapping, Status::argument);
 }
 
-void Average::note_mistake(Mistake mistake, const ListedTensor& culprit, Status status) {
-  if (note_.mistake != Mistake::none) return;
-  note_.mistake = mistake;
-  note_.culprit = culprit.tensor().plan().id();
+void Average::note_mistake(Mistake mistake, const TensorSlot& culprit, Status status) {
+  if (header_.refusal != 0) return;
+  note_.blame({culprit.tensor->plan().id(), mistake});
   header_.refusal = static_cast<std::uint8_t>(status);
 }
 
 /// Opens the data, and completes the header and the note as far as that needs no look at the values.
 void Average::describe_call() {
+  const std::size_t last_length = items_.size();
   items_.clear();
+  for (const Registration& each : announced_) items_.push_back({Tag::id_of(each.name), 0});
   for (ListedTensor& each : list_) {
     if (const std::optional<Error> error = error_of([&] { each.open(); })) {
-      if (note_.mistake == Mistake::none) reason_ = error->what();
-      note_mistake(Mistake::unusable_data, each, error->status());
+      if (header_.refusal == 0) reason_ = error->what();
+      note_mistake(Mistake::unusable_data, each.slot(), error->status());
     }
     Plan& own = each.tensor().plan();
     items_.push_back({own.id(), static_cast<std::uint32_t>(own.progress().calls)});
-    note_.has_loaded |= own.has_loaded();
+    header_.has_loaded |= own.has_loaded();
   }
   const std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(items_.data()), std::span(items_).size_bytes());
   header_.step = static_cast<std::uint32_t>(hash ^ hash >> 32);
   header_.argument = static_cast<std::int32_t>(items_.size());
+  if (title_.empty() || items_.size() != last_length || of_arrays_ != header_.of_arrays) make_title();
+}
+
+void Average::make_title() {
+  of_arrays_ = header_.of_arrays;
+  title_ = function();
+  if (items_.empty()) return;
+  title_ += sentence(" of '", list_.empty() ? announced_.front().name : list_.front().tensor().name(), "'");
+  if (items_.size() > 1) title_ += sentence(" and ", items_.size() - 1, " more");
 }
 
 void Average::end(FunctionRef<void(TensorSlot&)> end_call) {
   sums_.clear();
-  if (has_succeeded_ && total_ != nullptr) *total_ = findings_.total;
+  if (has_succeeded_ && total_ != nullptr) {
+    *total_ = findings_.total;
+    if (!of_arrays_ && header_.rank == 0) watch_weight();
+  }
+  if (has_succeeded_ && loss_ != nullptr) *loss_ = findings_.loss;
   if (carrier_ != nullptr) {
     plan().totals() = {};  // The tensors have counted the call.
     comm_.tensors().add_traffic(std::exchange(unshared_, {}));
@@ -80,6 +101,25 @@ void Average::end(FunctionRef<void(TensorSlot&)> end_call) {
     if (std::exchange(each.slot().leader, nullptr) != &each.slot()) end_call(each.slot());
   }
   list_.clear();
+}
+
+/// A total that one rank has contributed alone is not remembered, since that total may well be the next weight of all.
+void Average::watch_weight() {
+  PassedTotals& totals = comm_.passed_totals();
+  const bool is_shared = note_.weight > 0 && note_.weight < findings_.total;
+  totals.last = last_total_ = is_shared ? findings_.total : 0;
+  if (!has_passed_total_ || !is_shared || !findings_.are_alike || totals.has_warned.exchange(true)) return;
+  comm_.team().log.warn(title_, ": all ranks pass the weight ", note_.weight,
+                        ", which is the sum of the weights in the ",
+                        "last call. The call overwrites the weight: set the weight before each call, or take ",
+                        "goss_allreduce_arrays, which only reads the weight");
+}
+
+void Average::make_without_tensors(const AverageList& list) {
+  Task call = start(list);
+  const std::optional<Error> error = error_of([&] { comm_.team().engine->run(*this, std::move(call)); });
+  end([](TensorSlot&) {});
+  if (error) throw Error(*error);
 }
 
 // ---- The call -------------------------------------------------------------------------------------------------------
@@ -94,9 +134,10 @@ Task Average::run() {
     if (findings_.total == 0) {
       for (ListedTensor& each : list_) each.scale(0);
     } else {
-      const bool has_means = is_finite && !findings_.has_loaded && bucket_.divide(findings_.total);
-      if (has_means) take_bucket();
-      co_await sum_each(has_means);
+      const bool has_results = is_finite && !findings_.has_loaded &&
+                               (header_.of_sums ? bucket_.fits(list_) : bucket_.divide(findings_.total));
+      if (has_results) take_bucket();
+      co_await sum_each(has_results);
     }
   } catch (const Error& error) {
     if (error.status() != Status::numeric || !comm_.team().config.spreads_nonfinite) throw;
@@ -108,17 +149,20 @@ Task Average::run() {
 /// Returns when the headers of all ranks are there, whatever they say.
 Task Average::sum_bucket(bool& is_finite) {
   const bool is_weight = std::isfinite(note_.weight) && note_.weight >= 0;
-  const bool counts = is_weight && note_.weight > 0 && note_.mistake == Mistake::none;
-  if (!is_weight && header_.refusal == 0) header_.refusal = static_cast<std::uint8_t>(Status::argument);
+  const bool counts = is_weight && note_.weight > 0 && header_.refusal == 0;
+  if (!is_weight && header_.refusal == 0) {
+    header_.refusal = static_cast<std::uint8_t>(Status::argument);
+    note_.blame({});
+  }
   for (std::size_t i = 0; counts && header_.is_finite && i < list_.size(); ++i) {
     const ListedTensor::Verdict verdict = list_[i].look();
-    note_.needs_headers |= verdict == ListedTensor::Verdict::unknown;
+    header_.needs_headers |= verdict == ListedTensor::Verdict::unknown;
     header_.is_finite = verdict != ListedTensor::Verdict::not_finite;
-    note_.culprit = items_[i].id;
+    if (!header_.is_finite && !comm_.team().config.spreads_nonfinite) note_.blame({items_[i].id});
   }
-  bucket_.pack(list_, counts ? note_.weight : 0);
+  bucket_.pack(list_, !counts ? 0 : header_.of_sums ? 1 : note_.weight);
   try {
-    co_await plan().sum_bucket(bucket_.values().data(), header_, note_);
+    co_await plan().sum_bucket(title_, bucket_.values().data(), header_, note_);
   } catch (const Error& error) {
     if (!is_about_data(error)) throw;
     is_finite = false;
@@ -132,6 +176,7 @@ void Average::read_notes() {
   const HeaderSummary& all = headers.summary();
   findings_ = {};
   findings_.total = all.total_weight;
+  findings_.loss = all.total_weight > 0 ? all.loss : 0;
   findings_.are_alike = all.are_weights_alike != 0;
   findings_.has_loaded = all.has_loaded != 0;
   findings_.needs_headers = all.needs_headers != 0 || findings_.has_loaded;
@@ -140,15 +185,19 @@ void Average::read_notes() {
     const AverageNote note = headers.note(i);
     if (header.reduction != Reduction::bucket) expect_same_call(plan().name(), header, header_);
     if (header.refusal != 0) refuse_mistake(header, note);
+    if (const CallHeader first = headers.header(0); header.step == first.step && header.of_sums != first.of_sums) {
+      refuse(Status::mismatch, sentence("rank ", first.rank, " asks for ", first.of_sums ? "sums" : "means",
+                                        " and rank ", header.rank, " for ", header.of_sums ? "sums" : "means"));
+    }
     findings_.lists_differ |= header.argument != header_.argument || header.step != header_.step;
     if (header.is_finite || findings_.nonfinite >= 0) continue;
     findings_.nonfinite = header.rank;
-    findings_.nonfinite_id = note.culprit;
+    findings_.nonfinite_id = note.culprit().id;
   }
   if (std::isinf(findings_.total)) refuse(Status::argument, "the sum of the weights is too large for a double");
 }
 
-/// The small tensors get their means, and their shares of the bucket's costs.
+/// The small tensors get their results, and their shares of the bucket's costs.
 void Average::take_bucket() {
   bucket_.unpack(list_);
   const Call& all = plan().call();
@@ -173,13 +222,13 @@ void Average::take_bucket() {
 /// A mean of the values times n * weight / total keeps residuals in the unit that they have in an all-reduce. An exact
 /// sum has no residual, and its summands must not overflow.
 Task Average::sum_each(bool skips_small) {
-  const double share = note_.weight / findings_.total;
+  const double share = !header_.of_sums ? note_.weight / findings_.total : note_.weight > 0 ? 1 : 0;
   const double factor = findings_.are_alike ? 1 : share * comm_.team().size;
   sums_.clear();
   for (ListedTensor& each : list_) {
     if (skips_small && each.is_small()) continue;
     Tensor& tensor = each.tensor();
-    const bool is_sum = tensor.exact() && !findings_.are_alike && !findings_.has_loaded;
+    const bool is_sum = header_.of_sums || (tensor.exact() && !findings_.are_alike && !findings_.has_loaded);
     each.scale(is_sum ? share : factor);
     if (!findings_.needs_headers) tensor.plan().mark_agreed();
     sums_.push_back(tensor.all_reduce(each.values().data(), is_sum ? Op::sum : Op::mean));
@@ -191,18 +240,22 @@ Task Average::sum_each(bool skips_small) {
 
 void Average::refuse(Status status, const std::string& why) {
   was_refused_ = true;
-  throw DataError(status, "goss_average: " + why);
+  throw DataError(status, sentence(function(), ": ", why));
 }
 
 void Average::refuse_mistake(const CallHeader& header, const AverageNote& note) {
   const auto status = static_cast<Status>(header.refusal);
-  if (note.mistake == Mistake::none) {
+  const auto [id, mistake] = note.culprit();
+  if (mistake == Mistake::none) {
     refuse(status, sentence("the weight of rank ", header.rank, " is ", note.weight,
                             ", but must be finite and not negative; a rank without samples gives 0"));
   }
-  const std::string name = comm_.tensors().name_of(note.culprit);
-  if (note.mistake == Mistake::listed_twice)
-    refuse(status, sentence("rank ", header.rank, " lists '", name, "' twice"));
+  const std::string name = comm_.tensors().name_of(id);
+  if (mistake == Mistake::listed_twice) refuse(status, sentence("rank ", header.rank, " lists '", name, "' twice"));
+  if (mistake == Mistake::overlapping_data) {
+    refuse(status, sentence("on rank ", header.rank, " '", name, "' shares memory with another array of the list; ",
+                            "list each array once"));
+  }
   refuse(status, sentence("the data that rank ", header.rank, " has passed for '", name, "' cannot be used",
                           header.rank == header_.rank ? ": " + reason_ : "; its goss_last_error() says why"));
 }
@@ -227,29 +280,19 @@ Task Average::refuse_lists() {
   for (int i = 0; i < team.size; ++i) {
     longest = std::max(longest, static_cast<std::size_t>(plan().headers().header(i).argument));
   }
-  MessageVector<Item> all(team.owners.size() * longest, team.engine->memory());
-  std::ranges::copy(items_, &all[own_record(team.dimensions) * longest]);
-  const Records records{std::as_writable_bytes(std::span(all)), longest * sizeof(Item)};
+  MessageVector<ListPlace> all(team.owners.size() * longest, team.engine->memory());
+  ListPlace* const own = &all[own_record(team.dimensions) * longest];
+  for (std::size_t i = 0; i < items_.size(); ++i) {
+    own[i] = list_.empty() ? ListPlace::of(announced_[i].shape, announced_[i].array)
+                           : ListPlace::of(list_[i].tensor().shape(), list_[i].slot().array);
+    own[i].id = items_[i].id;
+    own[i].step = items_[i].step;
+  }
+  const Records records{std::as_writable_bytes(std::span(all)), longest * sizeof(ListPlace)};
   co_await gather_records(plan().call(), team.dimensions, Phase::broadcast, records);
-  for (std::size_t i = longest; i < all.size(); ++i) {
-    const std::size_t position = i % longest;
-    if (all[i] == all[position]) continue;
-    refuse(Status::mismatch, difference(position, {team.owners[0], team.owners[i / longest]}, all[position], all[i]));
-  }
-  refuse(Status::internal, "lists that are the same have different hashes");
-}
-
-std::string Average::difference(std::size_t position, std::array<int, 2> ranks, Item first, Item second) const {
-  const auto name_of = [this](Item item) {
-    const std::string name = comm_.tensors().name_of(item.id);
-    return item.id == Item().id ? "missing" : name.empty() ? "a tensor that this rank has destroyed" : "'" + name + "'";
-  };
-  if (first.id == second.id) {
-    return sentence("on ", name_of(first), " rank ", ranks[0], " is at call ", first.step, ", rank ", ranks[1], " at ",
-                    second.step, ": load states of one step");
-  }
-  return sentence("tensors[", position, "] is ", name_of(first), " on rank ", ranks[0], " and ", name_of(second),
-                  " on rank ", ranks[1], "; all ranks must list the same tensors in the same order");
+  const std::string difference = first_difference(all, team.owners, comm_.tensors());
+  if (difference.empty()) refuse(Status::internal, "lists that are the same have different hashes");
+  refuse(Status::mismatch, difference);
 }
 
 }  // namespace gossamer

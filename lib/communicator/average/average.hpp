@@ -8,11 +8,12 @@
 
 namespace gossamer {
 
-/// Makes the calls of goss_average whose lists begin with one tensor, one call at a time.
+/// Makes the calls of goss_average and goss_allreduce_arrays whose lists begin with one tensor, one call at a time.
 ///
-/// A call begins as an all-reduce without a tensor. Its header describes the whole list, and has the weight beside it.
-/// Its data are the *bucket*: the small uncompressed tensors times the weight. Afterwards each rank knows the sum of
-/// the weights, scales the other tensors by its share, and all-reduces them side by side by their own plans.
+/// A call begins as an all-reduce without a tensor. Its header describes the whole list, and has the weight and the
+/// loss beside it. Its data are the *bucket*: the small uncompressed tensors times the weight. Afterwards each rank
+/// knows the sum of the weights, scales the other tensors by its share, and all-reduces them side by side by their own
+/// plans.
 class Average : public CoroutineHome {
  public:
   explicit Average(Communicator& comm) noexcept : comm_(comm) {}
@@ -22,6 +23,8 @@ class Average : public CoroutineHome {
   Task start(const AverageList& list);
   /// To be called when the coroutine has ended. Calls end_call() for each tensor but the first.
   void end(FunctionRef<void(TensorSlot&)> end_call);
+  /// Makes a whole call with an empty list, and blocks.
+  void make_without_tensors(const AverageList& list);
 
   /// Whether all ranks have refused the last call, and nothing has changed.
   [[nodiscard]] bool was_refused() const noexcept { return was_refused_; }
@@ -31,13 +34,13 @@ class Average : public CoroutineHome {
  private:
   /// A tensor of a list, as the ranks compare it.
   struct Item {
-    std::uint32_t id = Tag::kFirstUnregistered;  // No tensor has this id.
+    std::uint32_t id = 0;
     std::uint32_t step = 0;
-    bool operator==(const Item&) const = default;
   };
   /// What the headers and notes of all ranks say.
   struct Findings {
     double total = 0;
+    double loss = 0;
     bool are_alike = true;  // All weights are the same.
     bool lists_differ = false;
     bool needs_headers = false;
@@ -48,7 +51,9 @@ class Average : public CoroutineHome {
 
   void take_tensors(const AverageList& list);
   void describe_call();
-  void note_mistake(AverageNote::Mistake mistake, const ListedTensor& culprit, Status status);
+  void make_title();
+  void note_mistake(AverageNote::Mistake mistake, const TensorSlot& culprit, Status status);
+  void watch_weight();
   Task run();
   Task sum_bucket(bool& is_finite);
   void read_notes();
@@ -58,16 +63,24 @@ class Average : public CoroutineHome {
   void refuse_mistake(const CallHeader& header, const AverageNote& note);
   Task refuse_nonfinite();
   Task refuse_lists();
-  [[nodiscard]] std::string difference(std::size_t position, std::array<int, 2> ranks, Item first, Item second) const;
+  [[nodiscard]] std::string_view function() const noexcept {
+    return of_arrays_ ? "goss_allreduce_arrays" : "goss_average";
+  }
   [[nodiscard]] Plan& plan() const noexcept { return carrier_->tensor->plan(); }
 
   Communicator& comm_;
   WeightedBucket bucket_;
+  std::string title_;      // Errors of the first all-reduce have these words.
+  double last_total_ = 0;  // See watch_weight().
 
   // The next fields belong to the call under way.
   std::vector<ListedTensor> list_;  // No tensor is here twice.
   std::vector<Item> items_;         // These describe the list.
+  std::span<const Registration> announced_;
+  bool of_arrays_ = false;
   double* total_ = nullptr;
+  double* loss_ = nullptr;
+  bool has_passed_total_ = false;  // This rank's weight is the total of an earlier call.
   TensorSlot* carrier_ = nullptr;  // This slot makes the all-reduce without a tensor.
   CallHeader header_;
   AverageNote note_;

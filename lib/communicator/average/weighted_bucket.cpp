@@ -1,5 +1,8 @@
 #include "lib/communicator/average/weighted_bucket.hpp"
 
+#include <algorithm>
+#include <cmath>
+
 #include "lib/tensor/convert.hpp"
 
 namespace gossamer {
@@ -18,6 +21,14 @@ void for_small_tensors(std::span<const ListedTensor> list, DType dtype, MutableB
     visit(each, vector.first(bytes));
     vector = vector.subspan(bytes);
   }
+}
+
+/// Whether no value is beyond the range of a narrower type.
+template <typename Wide>
+bool are_in_range(Bytes values, DType narrow) noexcept {
+  const Wide largest = narrow == DType::float16 ? 65504 : narrow == DType::bfloat16 ? 0x1.fep127F : 0x1.fffffep127F;
+  const std::span wide(reinterpret_cast<const Wide*>(values.data()), values.size() / sizeof(Wide));
+  return std::ranges::none_of(wide, [=](Wide value) { return std::abs(value) > largest; });
 }
 
 }  // namespace
@@ -52,6 +63,16 @@ void WeightedBucket::pack(std::span<const ListedTensor> list, double weight) {
 
 bool WeightedBucket::divide(double total) noexcept {
   return total >= kLeastTotalWeight && total <= kMostTotalWeight && kernels::rescale(dtype_, values(), 1 / total);
+}
+
+bool WeightedBucket::fits(std::span<const ListedTensor> list) const {
+  bool all_fit = true;
+  for_small_tensors(list, dtype_, values(), [&](const ListedTensor& each, Bytes part) {
+    if (each.dtype() == dtype_) return;
+    all_fit &=
+        dtype_ == DType::float64 ? are_in_range<double>(part, each.dtype()) : are_in_range<float>(part, each.dtype());
+  });
+  return all_fit;
 }
 
 void WeightedBucket::unpack(std::span<const ListedTensor> list) const {

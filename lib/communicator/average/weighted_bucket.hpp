@@ -17,6 +17,8 @@ class WeightedBucket {
   /// Divides the vector by the sum of the weights. Returns whether the vector then has the means: products with a
   /// weight that is very large or very small may have left the range of their type.
   [[nodiscard]] bool divide(double total) noexcept;
+  /// Whether each tensor's own type has the range for its part of the vector.
+  [[nodiscard]] bool fits(std::span<const ListedTensor> list) const;
   void unpack(std::span<const ListedTensor> list) const;
 
   [[nodiscard]] DType dtype() const noexcept { return dtype_; }

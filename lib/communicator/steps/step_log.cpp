@@ -344,7 +344,7 @@ void StepLog::restore() {
     call.error.reset();
     if (call.average) {
       call.average->is_refused = false;
-      call.average->set_total(call.average->list.weight);
+      call.average->set_total(call.average->list.mine.weight);
     }
     if (!call.has_input) continue;
     const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();

@@ -7,6 +7,7 @@
 #include "base/token.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/typed_values.hpp"
+#include "tests/support/warnings.hpp"
 
 namespace gossamer::test::average_test {
 namespace {
@@ -310,6 +311,48 @@ TEST_CASE("states of different steps and other calls are named") {
                     : goss_comm_allreduce(comm, other.data(), other.data(), 5000, GOSS_FLOAT32, GOSS_SUM, nullptr),
           GOSS_ERR_MISMATCH, {"goss_average with a list of 3", "5000 float32"}, "two calls");
   });
+}
+
+TEST_CASE("an average that waits in vain is named by its tensors") {
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, kWays[1] + " timeout=1 log=error");
+    Step step(comm.get(), kCompressed);
+    step.fill(rank, 0);
+    if (rank == 0) fails(step.average(nullptr), GOSS_ERR_TIMEOUT, {"goss_average of 't0' and 2 more"}, "goss_average");
+    group.barrier();
+  });
+}
+
+TEST_CASE("ranks that pass back the last total get one warning, and other weights get none") {
+  // In each call a rank gets the weight of `calls`, or keeps what its variable has. Two lists take turns.
+  constexpr double kKept = -1;
+  const auto warnings = [](const std::vector<std::vector<double>>& calls, std::size_t variables = 1) {
+    const CapturedStderr captured;
+    const auto ranks = static_cast<int>(calls.front().size());
+    ThreadGroup group(ranks);
+    run_ranks(ranks, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, kWays[1]);
+      Step step(comm.get(), Model(2, {GOSS_FLOAT32, {3}}));
+      step.fill(rank, 0);
+      std::array<double, 2> weights{};
+      for (std::size_t call = 0; call < calls.size(); ++call) {
+        double& weight = weights[call % variables];
+        if (const double given = calls[call][static_cast<std::size_t>(rank)]; given != kKept) weight = given;
+        ok(goss_average(1, &step.tensors[call % 2], &step.data[call % 2], &weight), "goss_average");
+      }
+    });
+    const std::string text = captured.text();
+    CHECK((text.empty() || text.find("set the weight before each call") != std::string::npos));
+    return std::ranges::count(text, '\n');
+  };
+  const std::vector kept = {kKept, kKept};
+  CHECK(warnings({{10, 30}, kept}) == 1);
+  CHECK(warnings({{0, 30}, kept, kept, kept, kept}) == 1);
+  CHECK(warnings({{10, 30}, {1, 2}, kept}, 2) == 1);
+  CHECK(warnings({{10}, {kKept}, {kKept}}) == 0);
+  CHECK(warnings({{0, 0}, kept, kept}) == 0);
+  CHECK(warnings({{32, 32}, {32, 0}, {32, 32}, {0, 32}, {32, 32}, {64, 1}, {1, 1}, {1, 1}}) == 0);
 }
 
 TEST_CASE("mistakes of which the other ranks hear nothing leave all tensors free") {

@@ -348,6 +348,36 @@ TEST_CASE("the process lives on if NCCL is aborted when no thread can start") {
 }
 #endif
 
+TEST_CASE("a list of plain arrays is summed in device memory, and a restart on fewer ranks delivers what means owed") {
+  constexpr std::size_t kCount = 2003;
+  for (const Job& job : {Job{}, Job{.inside = "memory"}, Job{.group = 1, .inside = "memory"}}) {
+    INFO(job.groups());
+    std::array<std::vector<std::byte>, 4> states;
+    std::vector<double> lost = mean_of(4, 0, kCount);
+    for (const int ranks : {4, 2}) {
+      run_job({ranks, job.group, job.inside, "codec=int4 log=error"}, [&](int rank, goss_comm* comm) {
+        Array<double> small(std::vector<double>(5, rank), true);
+        const goss_array of_sums{small.data(), GOSS_FLOAT64, 1, 5};
+        ok(goss_allreduce_arrays(comm, 1, 1, &of_sums, GOSS_SUM, nullptr, nullptr), "a sum");
+        expect(std::abs(small.values()[4] - ranks * (ranks - 1) / 2.0) < 1e-5, "the sum is ", small.values()[4]);
+        Array<float> lossy(ranks == 4 ? normal_values(7, rank, 0, kCount) : std::vector<float>(kCount), true);
+        const goss_array array{lossy.data(), GOSS_FLOAT32, 1, kCount};
+        goss_tensor* tensor = nullptr;
+        ok(goss_tensors_of_arrays(comm, 0, 1, &array, &tensor), "goss_tensors_of_arrays");
+        for (int each = rank; ranks == 2 && each < 4; each += 2) load(tensor, states[static_cast<std::size_t>(each)]);
+        ok(goss_allreduce_arrays(comm, 0, 1, &array, GOSS_MEAN, nullptr, nullptr), "a mean");
+        if (ranks == 4) states[static_cast<std::size_t>(rank)] = save(tensor);
+        std::vector<float> left = ranks == 2 ? residual_of(tensor, kCount) : std::vector<float>(kCount);
+        ok(goss_comm_allreduce(comm, left.data(), left.data(), kCount, GOSS_FLOAT32, GOSS_MEAN, "identity"),
+           "residuals");
+        const std::vector<float> mean = lossy.values();
+        for (std::size_t i = 0; rank == 0 && i < kCount; ++i) lost[i] -= mean[i] + left[i];
+      });
+    }
+    CHECK(std::ranges::all_of(lost, [](double each) { return std::abs(each) < 1e-5; }));
+  }
+}
+
 TEST_CASE("an average weighs device memory where it is, and the residuals have what the means lack") {
   constexpr std::size_t kLong = 33001;
   const std::array<double, 4> weights = {3, 0, 1, 4};

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/token.hpp"
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::test::restart_test {
@@ -73,6 +74,27 @@ void load_all(goss_tensor* tensor, const std::vector<State>& states, int rank, i
   for (int each = rank % saved; each < saved; each += ranks) load(tensor, states[static_cast<std::size_t>(each)]);
 }
 
+/// Returns the states of a run that ends before its first call.
+std::vector<State> loaded_and_saved(const std::vector<State>& states, const Placement& placement,
+                                    const std::string& codec) {
+  std::vector<State> again(static_cast<std::size_t>(placement.ranks));
+  ThreadGroup group(placement.ranks);
+  run_ranks(placement.ranks, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, placement.config());
+    const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, codec);
+    load_all(tensor.get(), states, rank, placement.ranks);
+    again[static_cast<std::size_t>(rank)] = save(tensor.get());
+  });
+  return again;
+}
+
+/// The largest magnitude among all elements.
+double largest(const std::function<double(std::size_t)>& value_of) {
+  double most = 0;
+  for (std::size_t i = 0; i < kCount; ++i) most = std::max(most, std::abs(value_of(i)));
+  return most;
+}
+
 /// Loads the states and makes a call with data: checks both that no residual is lost or counted twice.
 void check_restart(const std::vector<State>& states, const Total& before, const Placement& placement,
                    const std::string& codec) {
@@ -132,6 +154,118 @@ TEST_CASE("residuals keep their sum after a restart on other hosts, and on fewer
       check_restart(states, residuals, to, codec);
     }
   }
+}
+
+TEST_CASE("after a restart on fewer or more ranks, means get what the residuals owed to the means of the old run") {
+  INFO("seed " << kSeed);
+  const std::vector<std::pair<Placement, Placement>> restarts = {
+      {{4, "off"}, {2, "off"}}, {{4, "off"}, {1, "off"}},
+      {{2, "off"}, {5, "off"}}, {{4, "2"}, {6, "2"}},
+      {{5, "off"}, {2, "on"}},  {{4, "off", "granularity=model"}, {3, "off", "granularity=model"}}};
+  for (const std::string way : {"all-reduce", "weighted", "saved again", "refused first"}) {
+    for (const auto& restart : restarts) {
+      const Placement& to = restart.second;
+      INFO(way << ": from " << restart.first.text() << " to " << to.text());
+      const std::string codec = "topk:ratio=0.05";
+      Total owed;
+      std::vector<State> states = states_after(3, restart.first, codec, owed);
+      if (way == "saved again") states = loaded_and_saved(states, {3, "off", to.more}, codec);
+      Total left;
+      Total means;
+      ThreadGroup group(to.ranks);
+      run_ranks(to.ranks, [&](int rank) {
+        const CommHandle comm = make_comm(group, rank, to.config());
+        const TensorHandle handle = make_tensor(comm.get(), "w", kDims, codec);
+        goss_tensor* const tensor = handle.get();
+        load_all(tensor, states, rank, to.ranks);
+        for (int call = way == "refused first" ? 0 : 1; call < 3; ++call) {
+          std::vector<float> zeros(kCount, call == 0 ? NAN : 0);
+          void* const data = zeros.data();
+          double weight = 1 + rank;
+          const goss_status status =
+              way == "weighted" ? goss_average(1, &tensor, &data, &weight) : goss_allreduce(tensor, data, GOSS_MEAN);
+          fails(status, call == 0 ? GOSS_ERR_NUMERIC : GOSS_OK, {}, way);
+          if (rank == 0 && call > 0) means.add(zeros);
+        }
+        left.add(residual_of(tensor, kCount));
+      });
+      CHECK(largest([&](std::size_t i) { return means[i] + left[i] / to.ranks - owed[i] / restart.first.ranks; }) <
+            1e-5);
+    }
+  }
+}
+
+TEST_CASE("means of shards and outer steps get what is owed to them on another number of ranks") {
+  for (const std::string way : {"shards", "outer=none", "outer=iso"}) {
+    for (const std::pair<int, int>& ranks : {std::pair(3, 2), std::pair(2, 5)}) {
+      INFO(way << ": from " << ranks.first << " to " << ranks.second << " ranks");
+      std::vector<State> states;
+      Total owed;
+      // Run 0 saves, and run 1 loads. Run 2 sets the residuals that owe the same to a mean over its own ranks.
+      std::array<Total, 2> results;
+      for (const int run : {0, 1, 2}) {
+        const int size = run == 0 ? ranks.first : ranks.second;
+        std::vector<State> saved(static_cast<std::size_t>(size));
+        ThreadGroup group(size);
+        run_ranks(size, [&](int rank) {
+          const CommHandle comm = make_comm(
+              group, rank, kConfig + "node=off codec=topk:ratio=0.05 " + (way == "shards" ? "" : "mixing=mean " + way));
+          const std::size_t rows = kDims[0] / static_cast<std::size_t>(size);
+          const TensorHandle tensor = way == "shards" ? make_sharded(comm.get(), "w", {kDims, rows}, "")
+                                                      : make_tensor(comm.get(), "w", kDims, "");
+          if (run > 0) load_all(tensor.get(), states, rank, size);
+          if (run == 2) {
+            std::vector<float> residual = residual_of(tensor.get(), kCount);
+            for (float& value : residual) value = static_cast<float>(value * (1.0 * ranks.second / ranks.first));
+            ok(goss_tensor_set_residual(tensor.get(), residual.data()), "goss_tensor_set_residual");
+          }
+          std::vector<float> data(kCount);
+          for (int call = 0; call < (run == 0 ? 3 : 1); ++call) {
+            if (run == 0) data = normal_values(kSeed, rank, call, kCount);
+            float* const shard = &data[static_cast<std::size_t>(rank) * rows * kDims[1]];
+            ok(way == "shards" ? goss_reduce_scatter(tensor.get(), data.data(), 0, shard, GOSS_MEAN)
+                               : goss_mix(tensor.get(), data.data()),
+               way);
+          }
+          if (run == 0) saved[static_cast<std::size_t>(rank)] = save(tensor.get());
+          if (run == 0) owed.add(residual_of(tensor.get(), kCount));
+          if (run > 0) results[static_cast<std::size_t>(run - 1)].add(data);
+        });
+        if (run == 0) states = saved;
+      }
+      CHECK(owed.largest() > 0.1);
+      CHECK(results[0].far_from(results[1]) < 1e-5);
+    }
+  }
+}
+
+TEST_CASE("when a newcomer joins, the means get what the members' residuals owed") {
+  const std::string config =
+      sentence("on_failure=shrink patience=20 meet=127.0.0.1 node=off codec=topk:ratio=0.001 job=", random_token());
+  Total means;
+  Total left;
+  Total owed;
+  ThreadGroup founders(2);
+  run_ranks(3, [&](int rank) {
+    goss_comm* joined = nullptr;
+    if (rank == 2) ok(goss_comm_create_env(config.c_str(), &joined), "goss_comm_create_env");
+    const CommHandle comm = rank == 2 ? CommHandle(joined) : make_comm(founders, rank, config);
+    const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, "");
+    char together = 0;
+    ok(goss_comm_keep(comm.get(), "together", &together, 1), "goss_comm_keep");
+    while (together < 3) {
+      goss_step step{};
+      ok(goss_step_begin(comm.get(), &step), "goss_step_begin");
+      std::vector<float> data(kCount, together == 0 ? 0x1p-10F : 0);  // All ranks have the same input.
+      if (rank == 0) owed.add(data);
+      ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "goss_allreduce");
+      ok(goss_step_end(comm.get()), "goss_step_end");
+      if (rank == 0) means.add(data);
+      if (goss_comm_size(comm.get()) == 3) ++together;
+    }
+    left.add(residual_of(tensor.get(), kCount));
+  });
+  CHECK(largest([&](std::size_t i) { return means[i] + left[i] / 3 - owed[i]; }) < 1e-3 * owed.largest());
 }
 
 TEST_CASE("ranks that change places each load any state; the same one on two ranks is refused with words that help") {

@@ -535,6 +535,8 @@ if(NOT GOSSAMER_SANITIZE)
   endif()
 endif()
 
+include(mpi/guest.cmake)
+
 # The laws between far hosts.
 if(NOT GOSSAMER_SANITIZE)
   add_executable(laws_far mpi/laws_far.cpp)

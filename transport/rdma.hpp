@@ -28,6 +28,7 @@ struct RdmaOffer {
   std::string obstacle;
   std::string tls;            ///< the transports of UCX that the user allows
   std::string asked_for;      ///< the setting that allows nothing but RDMA between hosts, as in "UCX_TLS=rc"; or empty
+  bool needs_mpi = false;     ///< That is the obstacle, whose cure only the caller knows.
   bool allows_tcp = true;     ///< `tls` does
   bool allows_memory = true;  ///< `tls` allows shared memory
   bool copies = false;        ///< locked memory is limited, so that the program's buffers must not be registered

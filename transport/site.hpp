@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -22,7 +23,20 @@ struct Site {
 
 /// Why this process has no UCX, and the cure. Empty if the process has UCX. The ranks of a job may differ in that.
 std::string_view lack_of_ucx() noexcept;
-/// This host's first device of HPE's Slingshot, such as "cxi0", for which UCX has no transport. Empty if there is none.
-std::string slingshot_device();
+
+/// A fast network that MPI can use, and UCX hardly or not at all.
+struct ForeignFabric {
+  enum class Kind : std::uint8_t { none, omni_path, efa, slingshot };
+  /// Looks at this host's devices. `system` is where the kernel shows them.
+  static ForeignFabric find(const std::string& system = "/sys");
+
+  /// UCX has no transport for Slingshot, and none for EFA that can wake a sleeping rank. Omni-Path has slow verbs.
+  [[nodiscard]] bool needs_mpi() const noexcept { return kind == Kind::efa || kind == Kind::slingshot; }
+
+  Kind kind = Kind::none;
+  std::string title;  ///< with the first device, as in "Slingshot (cxi0)"
+};
+/// Whether this host has any adapter for RDMA, whether or not UCX can use it.
+bool has_rdma_device();
 
 }  // namespace gossamer

@@ -155,7 +155,7 @@ typedef struct goss_messages {
   void (*close)(void* channel);
   /* Lets MPI move the program's own messages, and never blocks. A thread of the program calls this while it waits in a
    * goss_ function, under every transport. Below GOSS_THREAD_MULTIPLE only the thread that has made the communicator
-   * calls this. May be NULL. */
+   * calls this. An error ends only these calls. May be NULL. */
   int (*progress)(void* channel);
   /* Writes the meaning of an error into `text`, cut to `capacity` bytes including the final NUL. May be NULL. */
   void (*error_string)(int error, char* text, size_t capacity);
@@ -164,8 +164,9 @@ typedef struct goss_messages {
 
 /* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
  * calls `messages->open` only if the ranks take transport=mpi, or if all ranks have `progress`. It copies `messages`,
- * whose functions must stay callable until `close`. If any rank calls goss_comm_create instead, no rank takes
- * transport=mpi. Collective and blocking.
+ * whose functions must stay callable until `close`. A shared object that holds `open` then stays loaded, so that MPI
+ * can call into the object at its end. If any rank calls goss_comm_create instead, no rank takes transport=mpi.
+ * Collective and blocking.
  *
  * Errors: those of goss_comm_create, and SYSTEM (`open` has failed). */
 GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages,
@@ -584,6 +585,10 @@ GOSS_API goss_status goss_wait(goss_request** request);
 
 /* Calls goss_wait for `count` requests. Frees all of them, and returns the first failure. */
 GOSS_API goss_status goss_wait_all(int count, goss_request** requests);
+
+/* Like goss_wait, for a program that is on its way out, such as by an exception. The other ranks may never make the
+ * call. So if no rank has answered for 5 seconds, the communicator fails with PEER on all ranks. */
+GOSS_API goss_status goss_abandon(goss_request** request);
 
 /* Like goss_wait, for data in device memory whose result only a CUDA stream needs. Later work on `stream` sees the
  * result, which may still be on its way to the device when this function returns. `stream` is as in goss_allreduce_on.

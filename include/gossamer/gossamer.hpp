@@ -15,6 +15,7 @@
 #include <gossamer/gossamer.h>
 
 #include <cstddef>
+#include <exception>
 #include <iterator>
 #include <memory>
 #include <stdexcept>
@@ -118,7 +119,7 @@ class Item;
 /// A call in flight. The call's data must outlive the request, so declare the data first.
 ///
 /// Destroying a request, or assigning to it, waits for the call and drops the call's error. Only wait() and test()
-/// report errors.
+/// report errors. A request that an exception destroys waits as goss_abandon does.
 class [[nodiscard]] Request {
  public:
   /// Makes a request that has ended.
@@ -154,12 +155,13 @@ class [[nodiscard]] Request {
     Call() = default;
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
-    ~Call() { (void)goss_wait(&handle); }
+    ~Call() { (void)(std::uncaught_exceptions() > exceptions ? goss_abandon(&handle) : goss_wait(&handle)); }
 
     std::vector<std::shared_ptr<void>> kept_alive;
     goss_request* handle = nullptr;
     bool is_average = false;
     double weight = 0;
+    int exceptions = std::uncaught_exceptions();
   };
 
   explicit Request(std::vector<std::shared_ptr<void>> kept_alive) : call_(std::make_unique<Call>()) {

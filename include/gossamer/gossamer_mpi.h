@@ -5,6 +5,7 @@
 
 #include <gossamer/gossamer.h>
 #include <mpi.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* NOLINTBEGIN(modernize-use-nullptr): also C */
@@ -17,39 +18,113 @@ static inline int goss_mpi_allgather_(void* context, const void* mine, void* all
 /* The channel of a goss_messages. */
 typedef struct goss_mpi_channel_ {
   MPI_Comm comm;
-  int key;            /* of an attribute of MPI_COMM_SELF, which MPI_Finalize deletes first; or MPI_KEYVAL_INVALID */
-  void (*end)(void*); /* NULL once the attribute is being deleted */
+#ifdef MPI_SESSION_NULL
+  MPI_Session session; /* from which `comm` derives; MPI_SESSION_NULL after MPI_Init */
+#endif
+  void (*end)(void*);
   void* library;
+  struct goss_mpi_channel_* older;
 } goss_mpi_channel_;
 
-static inline int goss_mpi_on_finalize_(MPI_Comm self, int key, void* attribute, void* extra) {
-  goss_mpi_channel_* channel = (goss_mpi_channel_*)attribute;
-  void (*const end)(void*) = channel->end;
-  (void)self, (void)key, (void)extra;
-  channel->end = NULL;
-  if (end) end(channel->library);
-  return MPI_SUCCESS;
+/* The open channels that MPI_Finalize must end. One attribute of MPI_COMM_SELF serves them all, and is never deleted:
+ * the program may destroy a communicator in a callback of its own, while MPI walks through the attributes. */
+typedef struct goss_mpi_channels_ {
+  goss_mpi_channel_* newest;
+  int has_attribute;
+  char is_locked;
+} goss_mpi_channels_;
+
+static inline goss_mpi_channels_* goss_mpi_lock_(void) {
+  static goss_mpi_channels_ channels;
+  while (__atomic_test_and_set(&channels.is_locked, __ATOMIC_ACQUIRE)) continue;
+  return &channels;
 }
 
+static inline void goss_mpi_unlock_(goss_mpi_channels_* channels) {
+  __atomic_clear(&channels->is_locked, __ATOMIC_RELEASE);
+}
+
+static inline int goss_mpi_on_finalize_(MPI_Comm self, int key, void* attribute, void* extra) {
+  (void)self, (void)key, (void)attribute, (void)extra;
+  for (;;) {
+    goss_mpi_channels_* const channels = goss_mpi_lock_();
+    goss_mpi_channel_ newest;
+    if (!channels->newest) return goss_mpi_unlock_(channels), MPI_SUCCESS;
+    newest = *channels->newest;
+    channels->newest = newest.older;
+    goss_mpi_unlock_(channels);
+    newest.end(newest.library);
+  }
+}
+
+static inline void goss_mpi_end_at_finalize_(goss_mpi_channel_* channel) {
+  goss_mpi_channels_* const channels = goss_mpi_lock_();
+  const int had_attribute = channels->has_attribute;
+  int key;
+  channel->older = channels->newest;
+  channels->newest = channel;
+  channels->has_attribute = 1;
+  goss_mpi_unlock_(channels);
+  if (had_attribute) return;
+  MPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, goss_mpi_on_finalize_, &key, NULL);
+  MPI_Comm_set_attr(MPI_COMM_SELF, key, NULL);
+}
+
+/* Whether the program is between MPI_Init and MPI_Finalize. If not, it can only use sessions. */
+static inline int goss_mpi_has_world_(void) {
+  int is_initialized = 0, is_finalized = 0;
+  MPI_Initialized(&is_initialized);
+  MPI_Finalized(&is_finalized);
+  return is_initialized && !is_finalized;
+}
+
+#ifdef MPI_SESSION_NULL
+/* Nothing tells a library of MPI_Session_finalize. So the channel has a session of its own, which outlives the
+ * program's session. */
+static inline int goss_mpi_open_session_(MPI_Comm ranks, goss_mpi_channel_* channel) {
+  MPI_Group all = MPI_GROUP_NULL, group = MPI_GROUP_NULL;
+  int size = 0, own = 0, code;
+  int* members;
+  MPI_Comm_size(ranks, &size);
+  members = (int*)malloc((size_t)size * sizeof *members);
+  code = members ? MPI_Session_init(MPI_INFO_NULL, MPI_ERRORS_RETURN, &channel->session) : MPI_ERR_NO_MEM;
+  if (code != MPI_SUCCESS) return free(members), code;
+  code = MPI_Group_from_session_pset(channel->session, "mpi://WORLD", &all);
+  if (code == MPI_SUCCESS) code = MPI_Group_rank(all, &own);
+  if (code == MPI_SUCCESS) code = MPI_Allgather(&own, 1, MPI_INT, members, 1, MPI_INT, ranks);
+  if (code == MPI_SUCCESS) code = MPI_Group_incl(all, size, members, &group);
+  if (code == MPI_SUCCESS) {
+    code = MPI_Comm_create_from_group(group, "gossamer", MPI_INFO_NULL, MPI_ERRORS_RETURN, &channel->comm);
+  }
+  if (group != MPI_GROUP_NULL) MPI_Group_free(&group);
+  if (all != MPI_GROUP_NULL) MPI_Group_free(&all);
+  if (code != MPI_SUCCESS) MPI_Session_finalize(&channel->session);
+  free(members);
+  return code;
+}
+#endif
+
 /* Unlike MPI_Comm_dup, MPI_Comm_split copies neither the program's attributes nor its hints. */
+static inline int goss_mpi_connect_(MPI_Comm ranks, goss_mpi_channel_* channel) {
+  int code;
+#ifdef MPI_SESSION_NULL
+  channel->session = MPI_SESSION_NULL;
+  if (!goss_mpi_has_world_()) return goss_mpi_open_session_(ranks, channel);
+#endif
+  code = MPI_Comm_split(ranks, 0, 0, &channel->comm);
+  if (code == MPI_SUCCESS) goss_mpi_end_at_finalize_(channel);
+  return code;
+}
+
 static inline int goss_mpi_open_(void* context, void (*end)(void*), void* library, void** opened) {
-  goss_mpi_channel_* channel;
-  MPI_Comm own;
-  int has_world = 0;
-  const int code = MPI_Comm_split(*(MPI_Comm*)context, 0, 0, &own);
-  if (code != MPI_SUCCESS) return code;
-  channel = (goss_mpi_channel_*)malloc(sizeof *channel);
+  goss_mpi_channel_* const channel = (goss_mpi_channel_*)malloc(sizeof *channel);
+  int code;
   if (!channel) return MPI_ERR_NO_MEM;
-  channel->comm = own;
-  channel->key = MPI_KEYVAL_INVALID;
   channel->end = end;
   channel->library = library;
-  MPI_Comm_set_errhandler(own, MPI_ERRORS_RETURN);
-  MPI_Initialized(&has_world); /* A program that has only sessions has no MPI_COMM_SELF. */
-  if (has_world) {
-    MPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, goss_mpi_on_finalize_, &channel->key, NULL);
-    MPI_Comm_set_attr(MPI_COMM_SELF, channel->key, channel);
-  }
+  code = goss_mpi_connect_(*(MPI_Comm*)context, channel);
+  if (code != MPI_SUCCESS) return free(channel), code;
+  MPI_Comm_set_errhandler(channel->comm, MPI_ERRORS_RETURN);
   *opened = channel;
   return MPI_SUCCESS;
 }
@@ -81,15 +156,30 @@ static inline int goss_mpi_cancel_(void* channel, void* request) {
 }
 
 static inline void goss_mpi_close_(void* opened) {
-  goss_mpi_channel_* channel = (goss_mpi_channel_*)opened;
-  if (channel->key != MPI_KEYVAL_INVALID) {
-    const int is_finalizing = !channel->end;
-    channel->end = NULL;
-    if (!is_finalizing) MPI_Comm_delete_attr(MPI_COMM_SELF, channel->key);
-    MPI_Comm_free_keyval(&channel->key);
-  }
+  goss_mpi_channel_* const channel = (goss_mpi_channel_*)opened;
+  goss_mpi_channels_* const channels = goss_mpi_lock_();
+  goss_mpi_channel_** place = &channels->newest;
+  while (*place && *place != channel) place = &(*place)->older;
+  if (*place) *place = channel->older;
+  goss_mpi_unlock_(channels);
   MPI_Comm_free(&channel->comm);
+#ifdef MPI_SESSION_NULL
+  if (channel->session != MPI_SESSION_NULL) MPI_Session_finalize(&channel->session);
+#endif
   free(channel);
+}
+
+static inline int goss_mpi_progress_(void* channel) {
+  MPI_Status status;
+  int has_message;
+  return MPI_Iprobe(MPI_ANY_SOURCE, MPI_ANY_TAG, ((goss_mpi_channel_*)channel)->comm, &has_message, &status);
+}
+
+static inline void goss_mpi_error_string_(int error, char* text, size_t capacity) {
+  char words[MPI_MAX_ERROR_STRING] = "";
+  int length = 0;
+  MPI_Error_string(error, words, &length);
+  snprintf(text, capacity, "%.*s", length, words);
 }
 
 /* Return the two arguments of goss_comm_create_over for the ranks of *mpi_comm, which must stay valid during that call.
@@ -104,9 +194,8 @@ static inline goss_bootstrap goss_mpi_bootstrap(MPI_Comm* mpi_comm) {
 }
 static inline goss_messages goss_mpi_messages(MPI_Comm* mpi_comm) {
   goss_messages messages;
-  int has_world = 0, level = MPI_THREAD_SINGLE;
-  MPI_Initialized(&has_world);
-  if (has_world) MPI_Query_thread(&level);
+  int level = MPI_THREAD_SINGLE; /* A communicator does not tell the thread level of its session. */
+  if (goss_mpi_has_world_()) MPI_Query_thread(&level);
   messages.struct_size = sizeof messages;
   messages.request_bytes = sizeof(MPI_Request);
   messages.threads = level == MPI_THREAD_MULTIPLE     ? GOSS_THREAD_MULTIPLE
@@ -120,13 +209,20 @@ static inline goss_messages goss_mpi_messages(MPI_Comm* mpi_comm) {
   messages.any = goss_mpi_any_;
   messages.cancel = goss_mpi_cancel_;
   messages.close = goss_mpi_close_;
+  messages.progress = goss_mpi_progress_;
+  messages.error_string = goss_mpi_error_string_;
+  messages.needs_threads = 0;
   return messages;
 }
 
 /* Returns the reason why no Gossamer communicator can be made over `comm`, or NULL if there is no obstacle. */
 static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
-  /* Since MPI 4 another communicator may belong to a session, which needs neither MPI_Init nor MPI_Finalize. */
-  const int needs_init = MPI_VERSION < 4 || comm == MPI_COMM_WORLD || comm == MPI_COMM_SELF;
+#ifdef MPI_SESSION_NULL
+  /* Another communicator may belong to a session, which needs neither MPI_Init nor MPI_Finalize. */
+  const int needs_init = comm == MPI_COMM_WORLD || comm == MPI_COMM_SELF;
+#else
+  const int needs_init = 1;
+#endif
   int yes = 0;
   if (comm == MPI_COMM_NULL) return "mpi_comm is MPI_COMM_NULL";
   MPI_Initialized(&yes);
@@ -141,8 +237,9 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
 /* Makes a communicator over the ranks of `mpi_comm`. That may be any intracommunicator, such as a subset of the ranks
  * from MPI_Comm_split. The library uses `mpi_comm` only during this call. Collective and blocking.
  *
- * Under transport=mpi, which `auto` takes on some machines, later calls send their messages by MPI, on a communicator
- * of their own. docs/transports.md#mpi says what that means for threads and for MPI_Finalize.
+ * Later calls let MPI move the program's own messages while they wait. Under transport=mpi, which `auto` takes on some
+ * machines, they also send their messages by MPI, on a communicator of their own. docs/threads.md#beside-mpi says what
+ * that means for threads and for the end of MPI.
  *
  * Calls goss_comm_check_launcher, so rank 0 warns if the launcher defeats on_failure=continue or shrink.
  *

@@ -1,4 +1,6 @@
 // How a goss_comm begins and ends.
+#include <cstring>
+
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
@@ -6,6 +8,7 @@
 #include "lib/communicator/steps/steps.hpp"
 #include "lib/team/mpi_choice.hpp"
 #include "lib/team/team_builder.hpp"
+#include "transport/mpi/packets.hpp"
 
 using namespace gossamer;
 
@@ -43,8 +46,8 @@ Belonging job_of(std::string_view config) {
 }
 
 void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
-               std::unique_ptr<group::Attendance> attendance) {
-  const Config config = Config::parse(text);
+               std::unique_ptr<group::Attendance> attendance, const MpiChoice& mpi = {}) {
+  const Config config = mpi.configuration(text, -1);
   expect_allowed(Refused::communicator, {config});
   comm.steps = std::make_unique<Steps>(comm.communicator, config, job, std::move(attendance));
 }
@@ -60,7 +63,7 @@ void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config,
   }));
   all_or_none(bootstrap, [&] {
     if (has_looked && comm.steps->group_number() == number) return;
-    add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, has_looked, number));
+    add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, has_looked, number), mpi);
     if (!has_looked && bootstrap.rank() == 0) comm.steps->finder().expect_no_group(bootstrap.size());
   });
   bootstrap.alarm = std::make_shared<Alarm>();
@@ -119,10 +122,13 @@ goss_comm* create_among(Bootstrap& ranks, std::string_view config, const MpiChoi
   return made.release();
 }
 
-const goss_messages& checked_table(const goss_messages& messages) {
-  if (messages.struct_size < sizeof messages) {
-    fail(Status::argument, "messages has struct_size ", messages.struct_size, ": set it to sizeof(goss_messages)");
+/// The table of an older program is shorter.
+goss_messages checked_table(const goss_messages& given) {
+  if (given.struct_size < offsetof(goss_messages, progress)) {
+    fail(Status::argument, "messages has struct_size ", given.struct_size, ": set it to sizeof(goss_messages)");
   }
+  goss_messages messages{};
+  std::memcpy(&messages, &given, std::min(given.struct_size, sizeof messages));
   if (messages.request_bytes == 0) fail(Status::argument, "messages has request_bytes 0: set it to a request's size");
   if (messages.open == nullptr || messages.isend == nullptr || messages.irecv == nullptr || messages.any == nullptr ||
       messages.cancel == nullptr || messages.close == nullptr) {
@@ -148,8 +154,10 @@ goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_me
                                   goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
-    const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(required(bootstrap, "bootstrap"));
-    const MpiChoice mpi(*ranks, checked_table(required(messages, "messages")), text_of(config), mpi_reason_of_host());
+    const goss_messages table = checked_table(required(messages, "messages"));
+    const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(
+        required(bootstrap, "bootstrap"), [&table](int code) { return mpi::error_text(table, code); });
+    const MpiChoice mpi(*ranks, table, text_of(config), [] { return mpi_reason_of_host(); });
     *comm = create_among(*ranks, text_of(config), mpi);
   });
 }

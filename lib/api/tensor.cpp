@@ -230,6 +230,15 @@ goss_status goss_wait(goss_request** request) {
   });
 }
 
+goss_status goss_abandon(goss_request** request) {
+  return guard([&] {
+    if (required(request, "request") == nullptr) return;
+    TensorSlot& slot = slot_of(tensor_of(std::exchange(*request, nullptr)));
+    slot.comm->team().abandon(slot.job);
+    slot.comm->wait(slot);
+  });
+}
+
 goss_status goss_wait_on(goss_request** request, void* stream) {
   return guard([&] {
     if (required(request, "request") == nullptr) return;
@@ -263,7 +272,7 @@ goss_status goss_test(goss_request** request, int* done) {
     }
     TensorSlot& slot = slot_of(tensor_of(*request));
     *done = slot.comm->poll(slot) ? 1 : 0;
-    if (*done == 0) return;
+    if (*done == 0) return slot.comm->team().config.idle_hook();
     *request = nullptr;
     slot.comm->wait(slot);
   });

@@ -13,7 +13,8 @@ namespace {
 
 class CallbackBootstrap final : public Bootstrap {
  public:
-  explicit CallbackBootstrap(const goss_bootstrap& callback) : callback_(callback) {
+  CallbackBootstrap(const goss_bootstrap& callback, std::function<std::string(int)> explain)
+      : callback_(callback), explain_(std::move(explain)) {
     if (callback.size < 1 || callback.rank < 0 || callback.rank >= callback.size) {
       fail(Status::argument, "bootstrap says rank ", callback.rank, " of ", callback.size,
            "; size is at least 1 and rank is from 0 to size - 1");
@@ -26,12 +27,15 @@ class CallbackBootstrap final : public Bootstrap {
   std::vector<std::byte> allgather(Bytes mine) override {
     std::vector<std::byte> all(mine.size() * static_cast<std::size_t>(callback_.size));
     const int result = callback_.allgather(callback_.context, mine.data(), all.data(), mine.size());
-    if (result != 0) fail(Status::system, "the bootstrap's allgather returned ", result, " instead of 0");
+    if (result != 0)
+      fail(Status::system, "the bootstrap's allgather returned ", result, " instead of 0",
+           explain_ ? ": " + explain_(result) : "");
     return all;
   }
 
  private:
   goss_bootstrap callback_;
+  std::function<std::string(int)> explain_;
 };
 
 int integer(std::string_view name, std::string_view text, int low, int high) {
@@ -119,8 +123,8 @@ Rendezvous rendezvous_of(const Launcher& launcher, int size, const EnvBootstrapO
 
 }  // namespace
 
-std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback) {
-  return std::make_unique<CallbackBootstrap>(callback);
+std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback, std::function<std::string(int)> explain) {
+  return std::make_unique<CallbackBootstrap>(callback, std::move(explain));
 }
 
 std::string name_in_launcher_store(const EnvBootstrapOptions& options) {

@@ -51,8 +51,9 @@ class Bootstrap {
 
 /// Exchanges blobs by the caller's function, which must stay callable as long as the Bootstrap lives.
 /// Throws `argument` for a rank outside 0 … size − 1 or a NULL function; allgather() throws `system` with the value
-/// that the function returned.
-std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback);
+/// that the function returned, and with the meaning that `explain` gives for that value.
+std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback,
+                                              std::function<std::string(int)> explain = {});
 
 /// The keys of a configuration that env_bootstrap() heeds.
 struct EnvBootstrapOptions {

@@ -134,6 +134,7 @@ class Communicator {
       tensors_.cancel_call(slot);
       throw;
     }
+    if (form == Form::non_blocking && team_->config.finishes_at_start) team_->finish_at_start(slot.job);
   }
   /// Returns whether the call is over. Makes progress without blocking, unless another thread does.
   bool poll(TensorSlot& slot);

@@ -76,14 +76,14 @@ void StreamCalls::prepare(TensorSlot& slot, Queue& queue, const ProgramStream& s
 }
 
 void StreamCalls::await_end(const Queue& queue, std::unique_lock<std::mutex>& lock) {
-  changed_.wait(lock, [&queue] { return queue.calls.empty(); });
+  while (!queue.calls.empty()) comm_.team().config.idle_hook.wait(changed_, lock);
 }
 
 void StreamCalls::while_idle(FunctionRef<void()> work) {
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] {
-    return std::ranges::all_of(queues_, [](const auto& each) { return each.second.calls.empty(); });
-  });
+  while (std::ranges::any_of(queues_, [](const auto& each) { return !each.second.calls.empty(); })) {
+    comm_.team().config.idle_hook.wait(changed_, lock);
+  }
   work();
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/idle_hook.hpp"
 #include "base/log.hpp"
 #include "base/secret.hpp"
 #include "base/spec.hpp"
@@ -58,7 +59,6 @@ struct Config {
   Encrypt encrypt = Encrypt::automatic;
   std::uint64_t seed = 0;
   bool progress_thread = true;
-  bool own_threads_send = true;    ///< False if the caller's MPI takes no calls from the library's threads.
   bool nonfinite_is_error = true;  ///< not nonfinite=pass
   bool spreads_nonfinite = false;  ///< nonfinite=spread: an all-reduce gives NaN instead of the error
   std::size_t min_compress = 1024;
@@ -72,6 +72,12 @@ struct Config {
   LogLevel log = LogLevel::warn;
   std::string trace;      ///< file name, or empty
   std::string interface;  ///< network device, or empty
+
+  // These four fields follow from the caller's MPI, and not from the text.
+  bool own_threads_send = true;    ///< False if MPI takes no calls from the library's threads.
+  bool finishes_at_start = false;  ///< In place of a progress thread: see Team::finish_at_start().
+  IdleHook idle_hook;
+  std::string_view way_to_mpi;  ///< How the user gets transport=mpi, for a warning on a network that needs it.
 
   struct Setting {
     std::string value;

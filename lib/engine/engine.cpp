@@ -1,5 +1,6 @@
 #include "lib/engine/engine.hpp"
 
+#include <poll.h>
 #include <sched.h>
 #include <sys/epoll.h>
 
@@ -41,6 +42,7 @@ constexpr unsigned kMostLostSlices = 4;
 constexpr auto kShortestCrowd = std::chrono::milliseconds(20);
 constexpr auto kLongestCrowd = std::chrono::seconds(1);
 constexpr int kSleepMilliseconds = 5;
+constexpr int kSleepMillisecondsBeforeHook = 1;
 constexpr auto kSleepBetweenPolls = std::chrono::microseconds(20);  // It applies while a handler must poll.
 
 constexpr auto kCheckInterval = std::chrono::milliseconds(5);
@@ -60,6 +62,13 @@ void watch(const Fd& epoll, int fd) {
   event.events = EPOLLIN;
   event.data.fd = fd;
   checked(epoll_ctl(epoll.get(), EPOLL_CTL_ADD, fd, &event), "epoll_ctl");
+}
+
+/// For less than a second. epoll_wait() counts only whole milliseconds.
+void await_events(const Fd& epoll, std::chrono::nanoseconds longest) noexcept {
+  pollfd events{.fd = epoll.get(), .events = POLLIN, .revents = 0};
+  const timespec time{.tv_sec = 0, .tv_nsec = longest.count()};
+  ::ppoll(&events, 1, &time, nullptr);
 }
 
 }  // namespace
@@ -318,8 +327,10 @@ void Engine::drive(Predicate&& finished) {
 void Engine::idle(Idleness& idleness) {
   // A simulated rank that spins keeps all other ranks from running.
   if ((!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr) {
-    check_peers(Clock::now());
-    if (ready_first_ == nullptr) sleep();
+    const Clock::time_point now = Clock::now();
+    if (idleness.turns++ == 0) idleness.since = now;
+    check_peers(now);
+    if (ready_first_ == nullptr) sleep(now - idleness.since);
     return;
   }
   const unsigned spins = options_.has_core && !yields_to_a_rank_ ? kSpinTurns : kSpinTurnsOnSharedCore;
@@ -335,7 +346,8 @@ void Engine::idle(Idleness& idleness) {
   if (callers_ > 0 && now - idleness.since < longer_spin_) return;
   if (std::exchange(idleness.yielded_long, false)) note_crowd(now);
   const unsigned yields = options_.shares_host ? kYieldTurns : kRemoteYieldTurns;
-  if (now < crowded_until_ || idleness.turns > yields) return sleep();
+  if (now < crowded_until_ || idleness.turns > yields) return sleep(now - idleness.since);
+  call_idle_hook(now - idleness.since);
   sched_yield();
   const Clock::duration away = Clock::now() - now;
   last_idle_ += away;
@@ -362,7 +374,15 @@ void Engine::note_crowd(Clock::time_point now) noexcept {
   crowded_until_ = now + crowded_for_;
 }
 
-void Engine::sleep() {
+/// The progress thread calls no hook: the program may be ending its MPI meanwhile.
+bool Engine::call_idle_hook(Clock::duration waited) const noexcept {
+  if (waited < IdleHook::kInterval || !options_.idle_hook || callers_ == 0) return false;
+  options_.idle_hook();
+  return true;
+}
+
+void Engine::sleep(Clock::duration waited) {
+  const bool has_called_hook = call_idle_hook(waited);
   options_.sleeper->begin();
   if (submitted_.load() == nullptr && !call_handlers() && (halted_ || endpoint_->arm())) {
     if (VirtualTime* const simulated = VirtualTime::active()) {
@@ -370,9 +390,15 @@ void Engine::sleep() {
     } else {
       std::array<epoll_event, 4> events;
       const bool polls = std::ranges::any_of(handlers_, &ProgressHandler::must_poll);
-      if (polls) std::this_thread::sleep_for(kSleepBetweenPolls);
-      const int count =
-          epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), polls ? 0 : kSleepMilliseconds);
+      int milliseconds = 0;
+      if (polls) {
+        std::this_thread::sleep_for(kSleepBetweenPolls);
+      } else if (has_called_hook) {
+        await_events(epoll_, IdleHook::kInterval);
+      } else {
+        milliseconds = options_.idle_hook && callers_ > 0 ? kSleepMillisecondsBeforeHook : kSleepMilliseconds;
+      }
+      const int count = epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), milliseconds);
       // The detector's descriptor stays ready, so the thread would spin until the next check.
       for (const epoll_event& event : std::span(events).first(static_cast<std::size_t>(std::max(count, 0)))) {
         if (detector_ != nullptr && event.data.fd == detector_->wait_fd()) read_detector();
@@ -391,7 +417,7 @@ void Engine::wait(Job& job) {
   while (!job.done.load(std::memory_order_acquire)) {
     if (is_driven_) {
       options_.sleeper->wake();  // The progress thread stops driving when a caller can.
-      driver_left_.wait(lock);
+      options_.idle_hook.wait(driver_left_, lock);
       continue;
     }
     is_driven_ = true;
@@ -405,6 +431,23 @@ void Engine::wait(Job& job) {
   const bool more = callers_ == 0 && active_jobs_.load() > 0;
   lock.unlock();
   if (more) work_available_.notify_one();
+}
+
+std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
+  const Clock::time_point start = Clock::now();
+  std::optional<int> silent;
+  const auto is_stuck = [&] {
+    silent.reset();
+    for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+      if (!is_other_rank(wait->transfer_.peer)) continue;
+      if (seconds_since(std::max(start, wait->since_)) < seconds) return false;
+      silent = wait->transfer_.peer;
+    }
+    return std::ranges::none_of(handlers_, &ProgressHandler::must_poll);  // Such a handler waits for a GPU.
+  };
+  const auto is_done = [&] { return job.done.load(std::memory_order_acquire); };
+  if (!is_done()) drive_alone([&] { drive([&] { return is_done() || (is_stuck() && !turn() && is_stuck()); }); });
+  return is_done() ? std::nullopt : silent;
 }
 
 bool Engine::try_to_drive() {
@@ -498,7 +541,7 @@ void Engine::check_peers(Clock::time_point now) {
   timeouts_.count_answers(now);
   end_doubts(now);
   if (detector_ != nullptr) check_lost_peers(now);
-  if (detector_ != nullptr) check_farewells(now);
+  detector_ != nullptr ? check_farewells(now) : check_departures();
   if (has_failed_.load(std::memory_order_relaxed)) return;
   if (const auto failure = timeouts_.check(now, with_delays(Timeouts::kRollCallInterval))) fail_all(*failure);
 }
@@ -648,10 +691,27 @@ void Engine::check_farewells(Clock::time_point now) {
     const std::optional<Clock::time_point> farewell = detector_->farewell_of(wait->transfer_.peer);
     const Clock::time_point since = std::max(wait->since_, timeouts_.counted_from());
     if (!farewell || now - std::max(*farewell, since) < with_delays(kLastMessages)) continue;
-    return on_failure({wait->transfer_.peer, Status::peer,
-                       sentence("rank ", wait->transfer_.peer, " has destroyed its communicator, and rank ",
-                                options_.rank, " waits for it in ", wait->call_.describe())});
+    return on_failure(departure_from(*wait));
   }
+}
+
+/// Without control connections only the endpoint hears of a farewell. It fails the transfers with that rank by itself,
+/// but not the waits in shared memory.
+void Engine::check_departures() {
+  while (const std::optional<int> peer = halted_ ? std::nullopt : endpoint_->take_lost_peer()) {
+    lost_peers_.emplace_back(*peer, Clock::time_point());
+  }
+  for (const Wait* wait = waiting_; wait != nullptr && !lost_peers_.empty(); wait = wait->next_) {
+    const auto is_awaited = [&](const auto& lost) { return lost.first == wait->transfer_.peer; };
+    if (wait->queued_ || std::ranges::none_of(lost_peers_, is_awaited)) continue;
+    return on_failure(departure_from(*wait));
+  }
+}
+
+Failure Engine::departure_from(const Wait& wait) const {
+  return {wait.transfer_.peer, Status::peer,
+          sentence("rank ", wait.transfer_.peer, " has destroyed its communicator, and rank ", options_.rank,
+                   " waits for it in ", wait.call_.describe())};
 }
 
 }  // namespace gossamer

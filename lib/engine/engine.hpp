@@ -14,6 +14,7 @@
 #include "base/error.hpp"
 #include "base/fd.hpp"
 #include "base/function_ref.hpp"
+#include "base/idle_hook.hpp"
 #include "base/task.hpp"
 #include "lib/engine/flight.hpp"
 #include "lib/engine/message_memory.hpp"
@@ -72,6 +73,7 @@ class Engine {
     std::uint64_t tag_salt = 0;  ///< XORed with every message's tag; the same on all ranks
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
     std::size_t threads = 1;                                         ///< So many threads share the work of codecs.
+    IdleHook idle_hook{};
   };
   /// The first three arguments outlive the engine. `detector` is null where ranks are threads of one process.
   Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options);
@@ -86,6 +88,9 @@ class Engine {
   void submit(Job& job, CoroutineHome& home, Task body, bool wait_follows);
   /// Blocks until the job is done, and drives meanwhile unless another thread does.
   void wait(Job& job);
+  /// Like wait(), but returns early if the job only waits for further calls of this rank, or if no awaited rank has
+  /// answered for `seconds`. Returns one of those silent ranks. Waits until no other thread drives.
+  std::optional<int> wait_while_answered(Job& job, double seconds);
   /// Submits `body` as a job, waits for it and throws its failure.
   void run(CoroutineHome& home, Task body);
   /// Runs `work` as the driving thread and returns its result, if the engine works and has no job. Otherwise returns
@@ -186,7 +191,8 @@ class Engine {
   bool move_messages();
   bool call_handlers();
   void note_crowd(Clock::time_point now) noexcept;
-  void sleep();
+  bool call_idle_hook(Clock::duration waited) const noexcept;
+  void sleep(Clock::duration waited);
   bool try_to_drive();
   void stop_driving();
   void progress_loop();
@@ -205,6 +211,8 @@ class Engine {
   void check_lost_peers(Clock::time_point now);
   [[nodiscard]] Failure failure_of_connection(int peer, Status status) const;
   void check_farewells(Clock::time_point now);
+  void check_departures();
+  [[nodiscard]] Failure departure_from(const Wait& wait) const;
 
   MessageMemory& memory_;
   Endpoint* endpoint_;

@@ -264,7 +264,8 @@ Findings Wiring::explore() {
       without_neighbours(Shortcuts::possible_peers(members_, bootstrap_.rank(), everybody_));
   connect_detector(spares);
 
-  Findings findings{.sees_files = lack_of_ucx().empty(), .round_trip = made_.detector->round_trip()};
+  Findings findings{.round_trip = made_.detector->round_trip()};
+  const bool may_use_ucx = Spec::parse(config_.transport).name != "tcp" && !made_.context.survives;
   const auto is_known = [&](const std::string& device) {
     return device.empty() || std::ranges::find(findings.devices, device) != findings.devices.end();
   };
@@ -273,7 +274,8 @@ Findings Wiring::explore() {
   };
   for (const int neighbour : neighbours_) {
     if (is_near(neighbour)) {
-      findings.sees_files &= cards_[static_cast<std::size_t>(neighbour)].file.is_visible();
+      findings.sees_files &=
+          may_use_ucx && cards_[static_cast<std::size_t>(neighbour)].file.is_visible() && lack_of_ucx().empty();
       continue;
     }
     note(made_.detector->device_to(neighbour));
@@ -438,6 +440,7 @@ Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
   if (config.encrypt != Encrypt::on) {  // RDMA stays unencrypted.
     rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
+    if (rdma.offer.needs_mpi) rdma.offer.obstacle += sentence("; ", config.way_to_mpi);
   }
   card.expects_rdma = rdma.offer.is_relevant();
   card.allows_tcp = rdma.offer.allows_tcp;

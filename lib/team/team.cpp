@@ -10,6 +10,9 @@
 namespace gossamer {
 namespace {
 
+/// A rank that is on its way out waits so long for the others.
+constexpr double kPartingSeconds = 5;
+
 std::string list_of(const std::vector<int>& ranks) {
   std::string text;
   for (const int rank : ranks) text += sentence(" ", rank);
@@ -25,13 +28,34 @@ void Team::disconnect() noexcept {
   if (engine && failure_detector) {
     failure_detector->farewell();
     // Neighbours may still need messages of this rank. So this rank stays until they have said farewell, too.
-    const double seconds = std::min(config.timeout_seconds, 5.0);
+    const double seconds = std::min(config.timeout_seconds, kPartingSeconds);
     if (!engine->fatal_failure()) engine->linger(seconds, [this] { return failure_detector->all_said_farewell(); });
   }
   if (nccl && engine && engine->fatal_failure()) nccl->abort();  // NCCL would wait for the rank that has failed.
   engine.reset();
   endpoint_with_proxies.reset();
   endpoint.reset();
+}
+
+/// The silent rank may start this call only after a message that this rank's program sends next. Such a program must
+/// not stall in every call.
+void Team::finish_at_start(Job& job) const {
+  constexpr double kLongestSeconds = 10;
+  if (has_stalled_at_start_) return;
+  const double seconds = std::min(config.timeout_seconds / 2, kLongestSeconds);
+  const std::optional<int> silent = engine->wait_while_answered(job, seconds);
+  if (!silent) return;
+  has_stalled_at_start_ = true;
+  log.warn("rank ", *silent, " has not joined a non-blocking call within ", seconds, " s. From now on such calls move ",
+           "only inside goss_ functions, since messages go by MPI, which allows no progress thread. So all ranks must ",
+           "wait for a call before a blocking MPI call, or all after it. MPI_THREAD_MULTIPLE lifts this rule, and ",
+           "progress=polling spares this wait");
+}
+
+void Team::abandon(Job& job) const {
+  engine->wait_while_answered(job, kPartingSeconds);
+  if (job.done) return;
+  engine->abort({rank, Status::peer, sentence("rank ", rank, " has abandoned a call, for example by an exception")});
 }
 
 void Team::expect_working() const {

@@ -50,6 +50,12 @@ class Team {
   /// Logs the new failures that the team survives, since no call returns them.
   void log_survived_failures() const;
 
+  /// Under Config::finishes_at_start nothing moves between the program's calls. A rank might then wait in MPI for a
+  /// rank that waits for this job. So the caller of a non-blocking call does the job at once.
+  void finish_at_start(Job& job) const;
+  /// Waits for the job while other ranks answer, and otherwise ends the team.
+  void abandon(Job& job) const;
+
   [[nodiscard]] bool sums_by_nccl() const noexcept {
     return !dimensions.empty() && dimensions.front().summed_by == SummedBy::nccl;
   }
@@ -129,6 +135,7 @@ class Team {
 
   [[nodiscard]] std::vector<int> ranks_cut_off() const;
 
+  mutable std::atomic<bool> has_stalled_at_start_{false};
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.
   mutable std::uint64_t team_calls_ = 0;
   mutable std::mutex mutex_;  // This mutex guards the next field.

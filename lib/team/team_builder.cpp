@@ -355,7 +355,8 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .survives = config_.survives,
       .tag_salt = team_.tag_salt,
       .sleeper = team_.sleeper,
-      .threads = threads};
+      .threads = threads,
+      .idle_hook = config_.idle_hook};
   team_.engine = std::make_unique<Engine>(team_.message_memory, *team_.endpoint, team_.failure_detector.get(), options);
 }
 

@@ -160,7 +160,8 @@ void Tensor::open_mailbox(Bytes model) {
   if (!is_mailbox_open_) {
     mailbox_->open();
     is_mailbox_open_ = true;
-    team().engine->hold();
+    // No call is in flight when the program calls MPI_Finalize, and no other thread may be inside MPI then.
+    if (!team().carrier) team().engine->hold();
   }
   plan_.expect_usable();
   // In a pull, NaN in this model would spoil the neighbours' models that are mixed into it.
@@ -184,7 +185,7 @@ Task Tensor::pull_models(std::byte* data, int& messages) {
 Task Tensor::close_mailbox() {
   mailbox_->close();
   is_mailbox_open_ = false;
-  team().engine->release();
+  if (!team().carrier) team().engine->release();
   co_return;
 }
 

@@ -30,6 +30,16 @@ ranks.Send(numpy.full(1, 7.0), (ranks.rank + 1) % ranks.size)
 any_message.Wait()
 assert own[0] == 7
 
+# Rank 1 comes to the barrier only when it has a strided message, which MPI packs piece by piece on rank 0.
+with gossamer.Comm("transport=tcp", ranks) as beside:
+    field, face = numpy.full(1 << 18, float(ranks.rank)), MPI.DOUBLE.Create_vector(1 << 17, 1, 2).Commit()
+    halo = ranks.Isend([field, 1, face], 1) if ranks.rank == 0 else MPI.REQUEST_NULL
+    if ranks.rank == 1:
+        ranks.Recv([field, 1, face], 0)
+    beside.barrier()
+    halo.Wait()
+    assert field[-2] == (0 if ranks.rank < 2 else ranks.rank)
+
 if ending == "close":
     comm.close()
 elif ending == "finalize":
@@ -45,7 +55,7 @@ elif ending == "interrupt":
 
     brief = gossamer.Comm("transport=mpi node=off timeout=2", ranks)
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    channel = gossamer._mpi._channels[max(gossamer._mpi._channels)]
+    channel = list(gossamer._mpi._channels.values())[-1]
     channel.requests = Interrupting(channel.requests)
     try:
         brief.barrier()

@@ -40,7 +40,7 @@ AutoEndpoint::AutoEndpoint(const EndpointContext& context)
     : RoutedEndpoint(context.rank),
       rdma_port_(context.rdma.ports.empty() ? "" : context.rdma.ports.front()),
       reason_for_ucx_(Site::read(context.interface).reason_for_ucx),
-      by_memory_(context.shares_memory && !context.survives && lack_of_ucx().empty()) {
+      by_memory_(context.any_same_host && context.shares_memory && !context.survives && lack_of_ucx().empty()) {
   if (reason_for_ucx_.empty() && context.any_wants_ucx) reason_for_ucx_ = "another rank";
   if (!rdma_port_.empty() && !context.any_same_host && !context.any_other_host) return;
   if (!reason_for_ucx_.empty()) {
@@ -52,7 +52,7 @@ AutoEndpoint::AutoEndpoint(const EndpointContext& context)
     ucx_ = open_by_name("ucx", context);
     return;
   }
-  if (context.any_same_host && by_memory_) {
+  if (by_memory_) {
     EndpointContext within_host = context;
     within_host.any_other_host = false;
     ucx_ = open_by_name("ucx", within_host);

@@ -11,12 +11,6 @@ class MpiCarrier final : public Carrier {
  public:
   MpiCarrier(std::shared_ptr<mpi::Channel> channel, int rank, mpi::EndpointSettings settings) noexcept
       : channel_(std::move(channel)), rank_(rank), settings_(std::move(settings)) {}
-  ~MpiCarrier() override {
-    const std::unique_lock lock = channel_->lock();
-    channel_->release();
-  }
-  MpiCarrier(const MpiCarrier&) = delete;
-  MpiCarrier& operator=(const MpiCarrier&) = delete;
 
   [[nodiscard]] std::string_view name() const noexcept override { return "mpi"; }
   std::unique_ptr<Endpoint> open(const EndpointContext& context) override {
@@ -38,6 +32,12 @@ class MpiCarrier final : public Carrier {
 std::shared_ptr<Carrier> mpi_carrier(const goss_messages& messages, int rank, double timeout_seconds,
                                      mpi::EndpointSettings settings) {
   return std::make_shared<MpiCarrier>(mpi::Channel::open(messages, timeout_seconds), rank, std::move(settings));
+}
+
+IdleHook mpi_progress(goss_messages messages) {
+  // Unless the messages go by MPI, the program need not serialize its other threads' calls with its calls of MPI.
+  if (messages.threads == GOSS_THREAD_SERIALIZED) messages.threads = GOSS_THREAD_FUNNELED;
+  return IdleHook([channel = mpi::Channel::open(messages, 0)] { channel->make_progress(); });
 }
 
 TransportEntry mpi_entry() noexcept {

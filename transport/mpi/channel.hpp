@@ -22,8 +22,13 @@ Clock::duration pause_after(Clock::duration idle) noexcept;
 /// The caller holds lock() while it uses any other function, or the channel's Packets.
 class Channel {
  public:
-  /// Collective. At its end MPI waits up to `timeout_seconds` for the peers. Throws `system`.
+  /// Collective. At its end MPI waits up to `timeout_seconds` for the peers. Throws `system`. When the last copy of the
+  /// result goes, the channel closes if all its Packets are drained. Otherwise MPI might give the late messages of a
+  /// peer to another communicator, which has taken this channel's place.
   static std::shared_ptr<Channel> open(const goss_messages& messages, double timeout_seconds);
+
+  /// Lets MPI move the program's own messages, if this thread may. The caller does not hold lock().
+  void make_progress() noexcept;
 
   [[nodiscard]] std::unique_lock<std::mutex> lock() { return std::unique_lock(mutex_); }
   [[nodiscard]] const goss_messages& messages() const noexcept { return messages_; }
@@ -34,15 +39,13 @@ class Channel {
   Packets& add();
   /// Says farewell, and waits up to `seconds` for the farewells of the peers.
   void remove(Packets& packets, double seconds) noexcept;
-  /// Closes the channel if all its Packets are drained. Otherwise MPI might give the late messages of a peer to another
-  /// communicator, which has taken this channel's place.
-  void release() noexcept;
 
  private:
   Channel(const goss_messages& messages, double timeout_seconds) noexcept
       : messages_(messages), timeout_seconds_(timeout_seconds) {}
 
   static void end(void* library) noexcept;
+  void release() noexcept;
   void drain(Packets& packets, const Deadline& deadline) const noexcept;
   void close() noexcept;
 
@@ -52,9 +55,10 @@ class Channel {
   std::mutex mutex_;  // MPI_Finalize may come while the progress thread polls.
   void* handle_ = nullptr;
   bool is_closed_ = false;
+  std::thread::id finalizer_;        // MPI has begun to end on this thread.
+  Clock::time_point next_progress_;  // make_progress() does nothing before this time.
   int next_tag_ = 0;
   std::list<Packets> packets_;
-  std::shared_ptr<Channel> self_;  // Not null while MPI may call end(), or write into the memory of the Packets.
 };
 
 }  // namespace gossamer::mpi

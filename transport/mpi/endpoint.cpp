@@ -46,6 +46,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override { linger_seconds_ = 0; }
   [[nodiscard]] Received received_from(int peer) const noexcept override;
+  std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] std::string_view failure() const noexcept override { return failure_; }
   [[nodiscard]] int event_fd() const noexcept override { return timer_.get(); }
   bool arm() override;
@@ -67,7 +68,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void on_packet(int peer, const Head& head, Bytes piece) override { peer_of(peer).inbox.on_packet(head, piece); }
   bool awaits(int peer) override { return peer_of(peer).inbox.is_waiting(); }
   void on_sent(int peer) override { peer_of(peer).outbox.on_sent(); }
-  void on_farewell(int peer) override { leaving_.emplace_back(&peer_of(peer), Deadline::in(kLingerSeconds)); }
+  void on_farewell(int peer) override { leaving_.emplace_back(peer, Deadline::in(kLingerSeconds)); }
 
   Peer& peer_of(int rank);
   Status status_of_new_transfer(const Peer& peer);
@@ -81,7 +82,9 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   EndpointSettings settings_;
   Fd timer_;  // It ends the pause between two polls.
   std::map<int, Peer> peers_;
-  std::vector<std::pair<Peer*, Deadline>> leaving_;  // These peers have said farewell, and will be gone then.
+  std::vector<std::pair<int, Deadline>> leaving_;  // These peers have said farewell, and will be gone then.
+  std::size_t gone_ = 0;                           // The first so many of them are gone.
+  std::size_t reported_ = 0;                       // take_lost_peer() has returned the first so many.
   std::string failure_;
   bool has_moved_ = true;  // Something has happened since the last arm().
   Clock::time_point idle_since_{};
@@ -164,6 +167,11 @@ Received MpiEndpoint::received_from(int peer) const noexcept {
   return found == peers_.end() ? Received() : found->second.inbox.received();
 }
 
+std::optional<int> MpiEndpoint::take_lost_peer() noexcept {
+  if (reported_ == gone_) return std::nullopt;
+  return leaving_[reported_++].first;
+}
+
 bool MpiEndpoint::arm() {
   if (channel_.messages().is_simulated != 0) {
     may_block_ = true;
@@ -206,9 +214,8 @@ bool MpiEndpoint::fail_transfers() {
 }
 
 bool MpiEndpoint::lose_peers_that_have_left() noexcept {
-  if (leaving_.empty() || !leaving_.front().second.expired()) return false;
-  Peer& peer = *leaving_.front().first;
-  leaving_.erase(leaving_.begin());
+  if (gone_ == leaving_.size() || !leaving_[gone_].second.expired()) return false;
+  Peer& peer = peers_.find(leaving_[gone_++].first)->second;
   peer.is_gone = true;
   peer.fail_all(Status::peer);
   return true;

@@ -13,6 +13,12 @@ constexpr Head kFarewellHead{.offset = kFarewellOffset};
 
 }  // namespace
 
+std::string error_text(const goss_messages& messages, int code) {
+  std::array<char, 1024> text{};
+  if (messages.error_string != nullptr) messages.error_string(code, text.data(), text.size());
+  return text.front() == '\0' ? sentence("error ", code) : sentence(text.data(), " (error ", code, ")");
+}
+
 void Packets::connect(int peer) {
   const auto [place, is_new] = peers_.try_emplace(peer);
   place->second.rank = peer;
@@ -163,7 +169,7 @@ Packets::Packet* Packets::take_completed(bool block) {
 void Packets::check(int code, const char* function) {
   if (code == 0) return;
   is_broken_ = true;
-  fail(Status::system, "transport mpi: ", function, " returned the error ", code);
+  fail(Status::system, "transport mpi: ", function, " has failed: ", error_text(messages_, code));
 }
 
 }  // namespace gossamer::mpi

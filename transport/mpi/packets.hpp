@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <list>
 #include <map>
+#include <string>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -15,6 +16,9 @@ namespace gossamer::mpi {
 /// A piece up to this size travels in the message of its head. MPIs send such a message without a rendezvous.
 inline constexpr std::size_t kShortBytes = 8000;
 inline constexpr std::size_t kLongestPiece = 512 * 1024;
+
+/// MPI's own words for an error, or else the error's number.
+std::string error_text(const goss_messages& messages, int code);
 
 /// Describes one piece of a message. MPI's own tags are too short for the library's tags.
 struct Head {

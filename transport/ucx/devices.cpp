@@ -15,7 +15,6 @@
 
 #include "base/fd.hpp"
 #include "base/number.hpp"
-#include "transport/site.hpp"
 #include "transport/transport.hpp"
 #include "transport/ucx/tls.hpp"
 
@@ -166,8 +165,3 @@ void expect_devices(std::string_view devices) {
 }
 
 }  // namespace gossamer::ucx
-
-std::string gossamer::slingshot_device() {
-  const std::vector<std::string> names = ucx::names_in("/sys/class/cxi");
-  return names.empty() ? "" : names.front();
-}

@@ -10,6 +10,7 @@
 
 #include "base/sentence.hpp"
 #include "transport/site.hpp"
+#include "transport/ucx/loader.hpp"
 #include "transport/ucx/own_settings.hpp"
 
 namespace gossamer {
@@ -24,14 +25,11 @@ struct Library {
 };
 
 Library::Library() {
-  void* const handle = ::dlopen("libucp.so.0", RTLD_LAZY | RTLD_LOCAL);
-  if (handle == nullptr) {
-    lack = sentence("UCX cannot be loaded (", ::dlerror(),
-                    "); install UCX (Debian: libucx0), or add its folder to LD_LIBRARY_PATH");
-    return;
-  }
+  const LoadedUcx loaded = load_ucx();
+  lack = loaded.lack;
+  if (!lack.empty()) return;
   const auto find = [&]<typename Pointer>(const char* name, Pointer& symbol) {
-    symbol = reinterpret_cast<Pointer>(::dlsym(handle, name));
+    symbol = reinterpret_cast<Pointer>(::dlsym(loaded.handle, name));
     if (symbol == nullptr) lack = sentence("libucp.so.0 has no ", name, "; install UCX 1.13 or later");
   };
 #define GOSSAMER_UCX_FIND(name) find(#name, symbols.name);
@@ -42,12 +40,6 @@ Library::Library() {
 const Library& library() {
   static const Library kLibrary;
   return kLibrary;
-}
-
-/// UCX must be loaded as early as a linked library would be. It rewrites the code of mmap() and munmap(), which is safe
-/// only before the program has threads, and it sets signal handlers, which the program must be able to replace.
-[[gnu::constructor]] void load_early() {
-  library();
 }
 
 }  // namespace

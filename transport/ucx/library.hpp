@@ -4,8 +4,8 @@
 #include <ucs/config/parser.h>
 #include <ucs/debug/log_def.h>
 
-/// UCX is opened when Gossamer is loaded, and is not linked. So one build runs on machines with and without UCX. And
-/// where the program's MPI brings a UCX along, Gossamer takes that copy: the loader would mix the files of two copies.
+/// UCX is opened at its first use, and is not linked. So one build runs on machines with and without UCX, and the
+/// program's MPI has loaded its own UCX by then. See loader.hpp.
 ///
 /// Only this header includes UCX's headers. A build without UCX has absent.cpp in place of all sources that include it.
 namespace gossamer::ucx {

@@ -6,11 +6,16 @@
 #include <map>
 #include <mutex>
 
+#include "transport/ucx/loader.hpp"
+#include "transport/ucx/log.hpp"
+
 namespace gossamer::ucx {
 
 OwnSettings::OwnSettings() : text_("\n" + printed_settings()) {}
 
 OwnSettings OwnSettings::remembered() {
+  if (!may_have_settings()) return OwnSettings("");
+  log_to_stderr();
   std::string variables;
   for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
     if (std::string_view(*each).starts_with(kVariablePrefix)) variables.append(*each).push_back('\0');

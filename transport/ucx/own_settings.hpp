@@ -2,6 +2,7 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace gossamer::ucx {
 
@@ -14,7 +15,8 @@ class OwnSettings {
   /// Asks UCX, which takes less than a millisecond.
   OwnSettings();
   /// Asks UCX only if its variables have changed, since members wait for each new team. UCX reads its files once. The
-  /// answer may lack the settings of modules that UCX has loaded later, such as those of RDMA.
+  /// answer may lack the settings of modules that UCX has loaded later, such as those of RDMA. Where nobody has set
+  /// anything, UCX is not loaded, and all values are empty.
   [[nodiscard]] static OwnSettings remembered();
   /// By the name of the variable, without UCX_. Empty if it is empty, or if this version of UCX has no such setting. Of
   /// a long value the first 127 characters.
@@ -24,6 +26,8 @@ class OwnSettings {
   [[nodiscard]] std::string chosen(const char* name, std::string_view usual) const;
 
  private:
+  explicit OwnSettings(std::string text) noexcept : text_(std::move(text)) {}
+
   std::string text_;  // see printed_settings()
 };
 

@@ -6,7 +6,6 @@
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/locked_memory.hpp"
-#include "transport/ucx/log.hpp"
 #include "transport/ucx/open.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
@@ -89,7 +88,6 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
   RdmaOffer offer;
   if (transport.name != "auto" && transport.name != "ucx") return offer;
   const ucx::DecimalPoints points;
-  ucx::log_to_stderr();
   const auto own = ucx::OwnSettings::remembered();
   const Options options("transport " + transport.name, transport, find_transport(transport.name).keys);
   const bool has_key = transport.name == "ucx" && options.given("tls");
@@ -123,9 +121,11 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
         sentence("interface=", interface, " has no RDMA port; name a port that has a link, such as ", active->name);
   }
   if (ports.empty() && !exclusion.empty()) offer.obstacle = exclusion;
-  if (const std::string device = slingshot_device(); !device.empty() && !offer.is_relevant()) {
-    offer.obstacle = sentence("its host has Slingshot (", device, "), which only transport=mpi can use; make the ",
-                              "communicator from an MPI communicator");
+  const ForeignFabric fabric = ForeignFabric::find();
+  if (fabric.needs_mpi() && (fabric.kind == ForeignFabric::Kind::efa || !offer.is_relevant())) {
+    offer.ports.clear();
+    offer.obstacle = sentence("its host has ", fabric.title, ", which only transport=mpi can use");
+    offer.needs_mpi = true;
   }
   return offer;
 }
@@ -167,8 +167,8 @@ std::string describe_rdma() {
     text += sentence("port ", port.name, ": ", port.state, ", ", port.link_layer,
                      ip_devices.empty() ? "" : ", IP devices " + ip_devices, closed.empty() ? "" : "; " + closed, '\n');
   }
-  if (const std::string device = slingshot_device(); !device.empty()) {
-    text += sentence("Slingshot (", device, "): only for transport=mpi\n");
+  if (const ForeignFabric fabric = ForeignFabric::find(); fabric.needs_mpi()) {
+    text += sentence(fabric.title, ": only for transport=mpi\n");
   }
   if (!lack_of_ucx().empty()) return sentence(text, "RDMA needs UCX, but ", lack_of_ucx());
   const ucx::LockedMemory memory = ucx::LockedMemory::read();

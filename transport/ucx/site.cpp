@@ -10,7 +10,6 @@
 #include "transport/rdma.hpp"
 #include "transport/ucx/decimal_points.hpp"
 #include "transport/ucx/devices.hpp"
-#include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
 
@@ -38,7 +37,6 @@ std::string first_with_ip(std::string_view devices) {
 
 Site Site::read(const std::string& interface) {
   const ucx::DecimalPoints points;
-  ucx::log_to_stderr();
   const auto own = ucx::OwnSettings::remembered();
   const std::string devices =
       interface.empty() ? ucx::devices_for_tcp(own.chosen("NET_DEVICES", "all")) : without_rdma_ports(interface);
@@ -47,12 +45,12 @@ Site Site::read(const std::string& interface) {
   site.send_buffer_bytes = bytes_of(own.value("TCP_SNDBUF"));
   site.receive_buffer_bytes = bytes_of(own.value("TCP_RCVBUF"));
   site.device = first_with_ip(devices);
-  if (!lack_of_ucx().empty()) return site;
   if (const std::string tls = own.chosen("TLS", "all"); !tls.empty()) {
     site.reason_for_ucx = "UCX_TLS=" + tls;
   } else if (devices != site.device) {
     site.reason_for_ucx = "devices " + devices;
   }
+  if (!site.reason_for_ucx.empty() && !lack_of_ucx().empty()) site.reason_for_ucx.clear();
   return site;
 }
 

@@ -156,7 +156,7 @@ class Comm(Closing):
             check(library.goss_comm_create_env(config.encode(), ctypes.byref(self._handle)))
         else:
             rendezvous = Rendezvous(group)
-            ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group, config)
+            ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group)
             settings, made = with_timeout(config, group).encode(), ctypes.byref(self._handle)
             if messages is None:
                 status = library.goss_comm_create(ranks, settings, made)
@@ -478,6 +478,8 @@ class Comm(Closing):
         """Waits for all requests, or for those of a tensor. Their errors are for those who wait for them, too."""
         for request in list(self._requests):
             if owner is None or owner in request._tensors:
+                if sys.exc_info()[1] is not None:  # The other ranks may never make the call.
+                    request._abandon()
                 try:
                     request.wait()
                 except Error:

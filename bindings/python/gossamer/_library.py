@@ -79,6 +79,7 @@ goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory);
 goss_status goss_free(goss_comm* comm, void* memory);
 goss_status goss_wait(goss_request** request);
 goss_status goss_wait_all(int count, goss_request** requests);
+goss_status goss_abandon(goss_request** request);
 goss_status goss_wait_on(goss_request** request, void* stream);
 goss_status goss_test(goss_request** request, int* done);
 goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status), void* context);

@@ -1,4 +1,4 @@
-"""A goss_messages over mpi4py, for transport=mpi. gossamer_mpi.h has the same in C."""
+"""A goss_messages over mpi4py. gossamer_mpi.h has the same in C."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import ctypes
 import functools
 import itertools
 import os
-import re
 import sys
 import traceback
 from typing import Any, Callable, Optional
@@ -23,6 +22,7 @@ _Start = ctypes.CFUNCTYPE(_int, _pointer, _int, _int, _pointer, _size, ctypes.PO
 _Any = ctypes.CFUNCTYPE(_int, _pointer, _int, ctypes.POINTER(_Request), _int, ctypes.POINTER(_int))
 _Cancel = ctypes.CFUNCTYPE(_int, _pointer, ctypes.POINTER(_Request))
 _Close = ctypes.CFUNCTYPE(None, _pointer)
+_Progress = ctypes.CFUNCTYPE(_int, ctypes.py_object)  # A channel's handle is the address of its communicator.
 
 
 class Messages(ctypes.Structure):
@@ -40,21 +40,31 @@ class Messages(ctypes.Structure):
         ("any", _Any),
         ("cancel", _Cancel),
         ("close", _Close),
+        ("progress", _Progress),
+        ("error_string", _pointer),  # NULL, since MPI's errors are printed as exceptions
+        ("needs_threads", _int),
     ]
+
+
+def _has_world(mpi: Any) -> bool:
+    """Whether the program is between MPI_Init and MPI_Finalize. If not, it can only use sessions."""
+    return bool(mpi.Is_initialized() and not mpi.Is_finalized())
 
 
 class _Channel:
     def __init__(self, group: Any, end: Callable[[], None]) -> None:
         self.mpi: Any = sys.modules["mpi4py.MPI"]
-        self.comm = group.Split(0, 0)
+        self._session: Any = None
+        if _has_world(self.mpi):
+            self.comm = group.Split(0, 0)
+            _watch_finalize(self.mpi)
+        else:
+            self.comm = self._in_own_session(group)
         self.comm.Set_errhandler(self.mpi.ERRORS_RETURN)
         self.memory = (getattr(self.mpi, "buffer", None) or self.mpi.memory).fromaddress  # mpi4py 4, or 3
         self.requests: dict[int, Any] = {}
-        self._end: Optional[Callable[[], None]] = end
+        self._end = end
         self._process = os.getpid()
-        self._is_finalizing = False
-        self._key = self.mpi.Comm.Create_keyval(delete_fn=self._on_finalize)
-        self.mpi.COMM_SELF.Set_attr(self._key, True)
 
     def keep(self, request: Any) -> int:
         number = next(_numbers)
@@ -62,23 +72,39 @@ class _Channel:
         return number
 
     def end(self) -> None:
-        if self._end is not None and self._process == os.getpid():
+        if self._process == os.getpid():
             self._end()
 
     def close(self) -> None:
-        self._end = None
-        if not self._is_finalizing:
-            self.mpi.COMM_SELF.Delete_attr(self._key)
-            self.mpi.Comm.Free_keyval(self._key)
         self.comm.Free()
+        if self._session is not None:
+            self._session.Finalize()
 
-    def _on_finalize(self, *_attribute: object) -> None:
-        self._is_finalizing = True
-        self.end()
+    def _in_own_session(self, group: Any) -> Any:
+        """Nothing tells a library of the end of the program's session, so this session must outlive that session."""
+        self._session = self.mpi.Session.Init()
+        everybody = self._session.Create_group("mpi://WORLD")
+        members = everybody.Incl(group.allgather(everybody.rank))
+        comm = self.mpi.Intracomm.Create_from_group(members, "gossamer")
+        members.Free()
+        everybody.Free()
+        return comm
 
 
 _numbers = itertools.count(1)
 _channels: dict[int, _Channel] = {}
+
+
+@functools.cache
+def _watch_finalize(mpi: Any) -> None:
+    """The attribute is never deleted: the program may close a communicator while MPI walks through the attributes."""
+    mpi.COMM_SELF.Set_attr(mpi.Comm.Create_keyval(delete_fn=lambda *_attribute: _end_all()), True)
+
+
+@functools.cache
+def _progress_of(mpi: Any) -> Any:
+    """No message matches the probe. No line of Python runs either, so signal handlers wait for the end of the call."""
+    return _Progress(mpi.Comm.Iprobe)
 
 
 def _with_code(function: Callable[..., None]) -> Callable[..., int]:
@@ -102,9 +128,9 @@ def _with_code(function: Callable[..., None]) -> Callable[..., int]:
 @_Open
 @_with_code
 def _open(group: Any, end: Callable[[int], None], library: int, handle: Any) -> None:
-    number = next(_numbers)
-    _channels[number] = _Channel(group, lambda: end(library))
-    handle[0] = number
+    channel = _Channel(group, lambda: end(library))
+    handle[0] = id(channel.comm)
+    _channels[handle[0]] = channel
 
 
 @_Start
@@ -144,18 +170,16 @@ def _close(handle: int) -> None:
     _channels.pop(handle).close()
 
 
-def messages_of(group: Any, config: str) -> Optional[Messages]:
-    """The table for a communicator of mpi4py. None for any other group, and where `auto` must not take MPI."""
+def messages_of(group: Any) -> Optional[Messages]:
+    """The table for a communicator of mpi4py. None for any other group."""
     mpi = sys.modules.get("mpi4py.MPI")
     if mpi is None or not isinstance(group, mpi.Intracomm):
         return None
     # The adapters call the library from threads of their own, which a program cannot serialize with its MPI calls.
-    threads = _MULTIPLE if mpi.Query_thread() == mpi.THREAD_MULTIPLE else _FUNNELED
-    is_named = re.search(r"transport\W+mpi", config) or "mpi" in os.environ.get("GOSSAMER_TRANSPORT", "")
-    if threads != _MULTIPLE and not is_named:
-        return None
+    threads = _MULTIPLE if _has_world(mpi) and mpi.Query_thread() == mpi.THREAD_MULTIPLE else _FUNNELED
     sizes = ctypes.sizeof(Messages), ctypes.sizeof(_Request)
-    return Messages(*sizes, threads, 0, group, _open, _isend, _irecv, _any, _cancel, _close)
+    functions = _open, _isend, _irecv, _any, _cancel, _close, _progress_of(mpi)
+    return Messages(*sizes, threads, 0, group, *functions, needs_threads=1)
 
 
 @atexit.register

@@ -93,6 +93,12 @@ class Request:
             yield from ended
         return self.wait()
 
+    def _abandon(self) -> None:
+        """Like `wait`, but ends the communicator if the other ranks do not answer, and raises no error."""
+        with self._lock:
+            if not self._ended:
+                self._end(library.goss_abandon(ctypes.byref(self._handle)))
+
     def _call_listeners(self) -> None:
         self._called = True
         while self._listeners:

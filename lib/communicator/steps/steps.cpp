@@ -101,7 +101,8 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Be
                .identity = identity_for(config_),
                .interface = config.interface,
                .patience_seconds = config.patience_seconds,
-               .timeout_seconds = config.timeout_seconds},
+               .timeout_seconds = config.timeout_seconds,
+               .idle_hook = config.idle_hook},
       peer_(std::in_place, options_) {}
 
 Steps::~Steps() {

@@ -126,7 +126,8 @@ PeerThread::~PeerThread() {
 }
 
 bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
-  return port_->wait(seconds, [&] { return is_over(peer_); });
+  return port_->wait(
+      seconds, [&] { return is_over(peer_); }, options_.idle_hook);
 }
 
 void PeerThread::watch(std::function<bool(Peer&)> is_done) noexcept {

@@ -29,6 +29,7 @@ class PeerThread {
     std::string interface;
     double patience_seconds;
     double timeout_seconds;
+    IdleHook idle_hook{};
   };
 
   static constexpr double kMomentSeconds = 0.1;

@@ -79,7 +79,7 @@ void Port::serve() {
   }
 }
 
-bool Port::wait(double seconds, FunctionRef<bool()> is_over) {
+bool Port::wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook) {
   constexpr double kSliceSeconds = 0.25;
   const auto has_answer = [&] {
     lines();
@@ -87,7 +87,7 @@ bool Port::wait(double seconds, FunctionRef<bool()> is_over) {
   };
   std::unique_lock lock(mutex_);
   for (double left = seconds; left > 0; left -= kSliceSeconds) {
-    if (served_.wait_for(lock, Seconds(std::min(left, kSliceSeconds)), has_answer)) return true;
+    if (idle_hook.wait_for(served_, lock, Seconds(std::min(left, kSliceSeconds)), has_answer)) return true;
   }
   return has_answer();
 }

@@ -5,6 +5,7 @@
 #include <mutex>
 #include <thread>
 
+#include "base/idle_hook.hpp"
 #include "lib/membership/group/control_inboxes.hpp"
 #include "lib/membership/group/lines.hpp"
 
@@ -33,7 +34,7 @@ class Port {
   void wake() const noexcept { wake_.raise(); }
   /// Blocks until `is_over`, which is called with the mutex held, or for so many seconds in which the process is not
   /// suspended. Returns the last answer. Throws like lines().
-  bool wait(double seconds, FunctionRef<bool()> is_over);
+  bool wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook = {});
 
   // ---- The following functions need this mutex
   // -----------------------------------------------------------------------

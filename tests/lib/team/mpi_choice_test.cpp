@@ -2,10 +2,10 @@
 #include "lib/team/mpi_choice.hpp"
 
 #include <doctest/doctest.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <memory>
 #include <string>
 #include <vector>
@@ -37,7 +37,7 @@ std::string outcome_of(const std::vector<Offer>& offers) {
     messages.close = [](void*) {};
     const std::unique_ptr<Bootstrap> bootstrap = callback_bootstrap(group.bootstrap(rank));
     try {
-      const MpiChoice choice(*bootstrap, messages, offer.config, offer.of_host);
+      const MpiChoice choice(*bootstrap, messages, offer.config, [&] { return offer.of_host; });
       const bool has_thread = choice.configuration(offer.config, rank).progress_thread;
       expect(has_thread || bootstrap->carrier, "the progress thread is left out without a reason");
       outcome = !bootstrap->carrier ? "other" : has_thread ? "thread" : "polling";
@@ -56,14 +56,14 @@ TEST_CASE("a rank that offers MPI meets a rank of an older program, which offers
     goss_messages messages{};
     messages.threads = GOSS_THREAD_MULTIPLE;
     const MpiChoice choice =
-        rank == 0 ? MpiChoice(*bootstrap) : MpiChoice(*bootstrap, messages, "", MpiReason::slingshot);
+        rank == 0 ? MpiChoice(*bootstrap) : MpiChoice(*bootstrap, messages, "", [] { return MpiReason::slingshot; });
     expect(!bootstrap->carrier && choice.configuration("", rank).progress_thread, "rank ", rank, " takes MPI");
   });
 }
 
 TEST_CASE("auto takes MPI if any rank has a reason, unless the configuration needs another transport") {
   CHECK(outcome_of({{""}, {""}}) == "other");
-  for (const MpiReason reason : {MpiReason::no_ucx, MpiReason::omni_path, MpiReason::slingshot}) {
+  for (const MpiReason reason : {MpiReason::no_ucx, MpiReason::omni_path, MpiReason::efa, MpiReason::slingshot}) {
     CHECK(outcome_of({{""}, {"", reason}, {""}}) == "thread");
     CHECK(outcome_of({{"", reason}}) == "other");
     CHECK(outcome_of({{"interface=lo"}, {"", reason}}) == "other");
@@ -84,20 +84,59 @@ TEST_CASE("all ranks fail if MPI fails on one") {
   CHECK(outcome_of({{"transport=mpi"}, {"transport=mpi", MpiReason::none, GOSS_THREAD_MULTIPLE, 5}}) == "system");
 }
 
-TEST_CASE("the devices of Slingshot and Omni-Path are reasons for MPI, and other adapters are not") {
-  std::string classes = "/tmp/gossamer-classes-XXXXXX";
-  REQUIRE(::mkdtemp(classes.data()) != nullptr);
-  std::vector<std::string> made = {classes};
-  const auto with = [&](const char* folder) {
-    REQUIRE(::mkdir(made.emplace_back(classes + folder).c_str(), S_IRWXU) == 0);
-    return mpi_reason_of_host(classes);
+TEST_CASE("a rank that cannot take MPI learns the true obstacle") {
+  const auto way_of = [](const std::string& config, goss_threads threads, bool is_offered_by_all = true) {
+    std::string way;
+    ThreadGroup group(2);
+    run_ranks(2, [&](int rank) {
+      const std::unique_ptr<Bootstrap> bootstrap = callback_bootstrap(group.bootstrap(rank));
+      goss_messages messages{};
+      messages.threads = rank == 0 ? GOSS_THREAD_MULTIPLE : threads;
+      messages.needs_threads = 1;
+      const MpiChoice choice = rank == 0 || is_offered_by_all
+                                   ? MpiChoice(*bootstrap, messages, config, [] { return MpiReason::slingshot; })
+                                   : MpiChoice(*bootstrap);
+      expect(!bootstrap->carrier, "the ranks take MPI");
+      if (rank == 0) way = choice.configuration(config, rank).way_to_mpi;
+    });
+    return way;
   };
-  const MpiReason without = mpi_reason_of_host(classes);
+  CHECK(way_of("", GOSS_THREAD_FUNNELED).find("MPI_THREAD_MULTIPLE") != std::string::npos);
+  CHECK(way_of("interface=lo", GOSS_THREAD_MULTIPLE).find("interface=") != std::string::npos);
+  CHECK(way_of("on_failure=shrink", GOSS_THREAD_FUNNELED).find("on_failure") != std::string::npos);
+  CHECK(way_of("", GOSS_THREAD_MULTIPLE, false).find("from an MPI communicator") != std::string::npos);
+  CHECK(MpiChoice().configuration("on_failure=continue", 0).way_to_mpi.find("on_failure") != std::string::npos);
+}
+
+TEST_CASE("the adapters of Slingshot, Omni-Path and EFA are reasons for MPI under any name, and others are not") {
+  struct Adapter {
+    std::string name, driver, link_layer;
+  };
+  const auto reason_of = [](const std::vector<Adapter>& adapters) {
+    std::string system = "/tmp/gossamer-sys-XXXXXX";
+    REQUIRE(::mkdtemp(system.data()) != nullptr);
+    for (const Adapter& each : adapters) {
+      const std::string folder = system + (each.driver == "cxi" ? "/class/cxi/" : "/class/infiniband/") + each.name;
+      std::filesystem::create_directories(folder + "/ports/1");
+      std::filesystem::create_directories(folder + "/device");
+      if (!each.driver.empty()) std::filesystem::create_symlink("../drivers/" + each.driver, folder + "/device/driver");
+      std::ofstream(folder + "/ports/1/state") << "4: ACTIVE\n";
+      std::ofstream(folder + "/ports/1/link_layer") << each.link_layer << '\n';
+    }
+    const MpiReason reason = mpi_reason_of_host(system);
+    std::filesystem::remove_all(system);
+    return reason;
+  };
+  const MpiReason without = reason_of({});
+  const Adapter mellanox{"ibp3s0", "mlx5_core", "InfiniBand"};
   CHECK((without == MpiReason::none || without == MpiReason::no_ucx));
-  for (const char* folder : {"/cxi", "/infiniband", "/infiniband/mlx5_0"}) CHECK(with(folder) == without);
-  CHECK(with("/infiniband/hfi1_0") == MpiReason::omni_path);
-  CHECK(with("/cxi/cxi0") == MpiReason::slingshot);
-  for (; !made.empty(); made.pop_back()) ::rmdir(made.back().c_str());
+  CHECK(reason_of({mellanox, {"rxe0", "", "Ethernet"}}) == without);
+  CHECK(reason_of({{"hfi1_0", "", "InfiniBand"}}) == MpiReason::omni_path);
+  CHECK(reason_of({{"opap3s0", "", "InfiniBand"}}) == MpiReason::omni_path);
+  CHECK(reason_of({mellanox, {"renamed", "hfi1", "InfiniBand"}}) == MpiReason::omni_path);
+  CHECK(reason_of({{"rdmap16s27", "efa", "Unknown"}}) == MpiReason::efa);
+  CHECK(reason_of({{"rdmap16s27", "", "Unknown"}}) == MpiReason::efa);
+  CHECK(reason_of({mellanox, {"cxi0", "cxi", ""}}) == MpiReason::slingshot);
 }
 
 }  // namespace

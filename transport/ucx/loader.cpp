@@ -1,0 +1,130 @@
+#include "transport/ucx/loader.hpp"
+
+#include <dlfcn.h>
+#include <link.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <filesystem>
+#include <string_view>
+#include <vector>
+
+#include "base/sentence.hpp"
+#include "transport/ucx/own_settings.hpp"
+
+namespace gossamer::ucx {
+namespace {
+
+/// Each library needs those before it. Libraries of different versions crash with each other.
+constexpr std::array kUcxParts = {"libucm.so.0", "libucs.so.0", "libuct.so.0", "libucp.so.0"};
+
+/// UCX reads these variables while it is loaded, and only then. Hooks on munmap() do not stack: UCX's hooks would
+/// replace those by which an MPI or libfabric empties its cache of registrations, and the program's own messages would
+/// then carry old data. The program's signal handlers stay, too.
+class GuestVariables {
+ public:
+  GuestVariables() {
+    // Another thread may be inside getenv(), so the list is never changed or freed.
+    static auto& list = *new std::vector<const char*>{"UCX_MEM_EVENTS=no"};
+    if (std::getenv("UCX_HANDLE_ERRORS") == nullptr) list.push_back("UCX_HANDLE_ERRORS=");
+    if (std::getenv("UCX_DEBUG_SIGNO") == nullptr) list.push_back("UCX_DEBUG_SIGNO=0");
+    for (char** each = usual_; each != nullptr && *each != nullptr; ++each) {
+      if (!std::string_view(*each).starts_with("UCX_MEM_EVENTS=")) list.push_back(*each);
+    }
+    list.push_back(nullptr);
+    environ = const_cast<char**>(list.data());
+  }
+  ~GuestVariables() { environ = usual_; }
+  GuestVariables(GuestVariables&&) = delete;
+
+ private:
+  char** usual_ = environ;
+};
+
+bool exists(const std::string& path) {
+  return ::access(path.c_str(), F_OK) == 0;
+}
+
+/// Empty if the process has not loaded the library.
+std::string folder_of_loaded(const char* name) {
+  void* const handle = ::dlopen(name, RTLD_LAZY | RTLD_NOLOAD);
+  if (handle == nullptr) return {};
+  link_map* library = nullptr;
+  ::dlinfo(handle, RTLD_DI_LINKMAP, &library);
+  std::error_code error;
+  std::string folder = std::filesystem::canonical(library->l_name, error).parent_path();
+  ::dlclose(handle);
+  return folder;
+}
+
+/// The folders of the program's RPATH and of LD_LIBRARY_PATH. An MPI that starts later looks for its UCX there.
+std::vector<std::string> folders_of_program() {
+  void* const program = ::dlopen(nullptr, RTLD_LAZY);
+  Dl_serinfo sizes{};
+  if (::dlinfo(program, RTLD_DI_SERINFOSIZE, &sizes) != 0) return {};
+  std::vector<Dl_serinfo> memory(sizes.dls_size / sizeof sizes + 1, sizes);
+  ::dlinfo(program, RTLD_DI_SERINFO, memory.data());
+  const Dl_serpath* const paths = memory.front().dls_serpath;
+  std::vector<std::string> folders;
+  for (unsigned i = 0; i < sizes.dls_cnt; ++i) {
+    const std::string_view folder = paths[i].dls_name;
+    if (folder.starts_with("/lib")) break;  // The loader asks its cache before the system's folders.
+    folders.emplace_back(folder);
+  }
+  return folders;
+}
+
+/// Empty if the choice is left to the loader.
+std::string chosen_folder() {
+  for (const char* const part : kUcxParts) {
+    if (std::string folder = folder_of_loaded(part); !folder.empty()) return folder;
+  }
+  for (const std::string& folder : folders_of_program()) {
+    if (exists(sentence(folder, "/", kUcxParts.back()))) return folder;
+  }
+  return {};
+}
+
+/// Empty if all libraries of UCX in this process are from one folder.
+std::string mixture() {
+  const std::string own = folder_of_loaded(kUcxParts.back());
+  for (const char* const part : kUcxParts) {
+    const std::string folder = folder_of_loaded(part);
+    if (folder.empty() || folder == own) continue;
+    return sentence("this process mixes two installations of UCX, ", own, "/", kUcxParts.back(), " and ", folder, "/",
+                    part, "; put the folder of one installation first in LD_LIBRARY_PATH");
+  }
+  return {};
+}
+
+}  // namespace
+
+LoadedUcx load_ucx() {
+  const GuestVariables variables;
+  std::string folder = chosen_folder();
+  void* handle = nullptr;
+  // By their names alone the loader might find libucp in one folder, and the libraries that it needs in another.
+  for (const char* const part : kUcxParts) {
+    const bool by_name = folder.empty() || !folder_of_loaded(part).empty();
+    handle = ::dlopen(by_name ? part : sentence(folder, "/", part).c_str(), RTLD_LAZY | RTLD_LOCAL);
+    if (folder.empty() && part != kUcxParts.back()) folder = folder_of_loaded(part);
+  }
+  if (handle != nullptr) return {handle, mixture()};
+  return {nullptr, sentence("UCX cannot be loaded (", ::dlerror(),
+                            "); install UCX (Debian: libucx0), or add its folder to LD_LIBRARY_PATH")};
+}
+
+bool may_have_settings() {
+  for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
+    if (std::string_view(*each).starts_with(kVariablePrefix)) return true;
+  }
+  const char* const home = std::getenv("HOME");
+  const std::array<std::string, 6> folders = {
+      "/etc/ucx", "/usr/etc/ucx", "/usr/local/etc/ucx", chosen_folder() + "/../etc/ucx", home == nullptr ? "." : home,
+      "."};
+  return std::ranges::any_of(folders, [](const std::string& folder) { return exists(folder + "/ucx.conf"); });
+}
+
+}  // namespace gossamer::ucx

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <string>
+
+namespace gossamer::ucx {
+
+struct LoadedUcx {
+  void* handle = nullptr;  ///< of libucp, for dlsym()
+  std::string lack;        ///< Why there is no usable UCX, and the cure. Empty if there is one.
+};
+
+/// Returns the UCX that the process has, such as that of its MPI. Otherwise loads one, all of whose libraries come from
+/// one folder. That UCX sets no signal handlers and no hooks on the memory functions, and so caches no registrations.
+/// To be called once.
+LoadedUcx load_ucx();
+
+/// Whether UCX might have other settings than its defaults, by a variable or a ucx.conf. Loads nothing.
+bool may_have_settings();
+
+}  // namespace gossamer::ucx

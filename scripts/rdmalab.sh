@@ -23,6 +23,7 @@ set -euo pipefail
 
 hosts=2 rails=1 seconds=1800
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+modules=(virtio_pci 9pnet_virtio 9p virtio_console veth bridge crc32_generic ib_uverbs rdma_ucm rdma_rxe)
 PATH=$PATH:/usr/sbin:/sbin
 
 die() { echo "rdmalab: $1" >&2; exit "${2:-2}"; }
@@ -53,8 +54,8 @@ unpack_kernel() (
   [ -d tree/lib/modules ] || ln -sfn usr/lib tree/lib
   release=$(ls tree/lib/modules)
   depmod -b "$PWD/tree" "$release"
-  modprobe -d "$PWD/tree" -S "$release" -a --show-depends virtio_pci 9pnet_virtio 9p virtio_console veth bridge \
-    crc32_generic ib_uverbs rdma_rxe | awk '$1 == "insmod" && !seen[$2]++ {print $2}' >order
+  modprobe -d "$PWD/tree" -S "$release" -a --show-depends "${modules[@]}" |
+    awk '$1 == "insmod" && !seen[$2]++ {print $2}' >order
   while read -r module; do
     number=$((number + 1))
     xz -dcf "$module" >"$1/modules/$number.ko"
@@ -106,7 +107,7 @@ require_tools
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-kernel=${XDG_CACHE_HOME:-$HOME/.cache}/gossamer/rdmalab
+kernel=${XDG_CACHE_HOME:-$HOME/.cache}/gossamer/rdmalab/$(sha256sum <<<"${modules[*]}" | cut -c 1-12)
 mkdir -p "$kernel" "$work/result" "$work/root"/{dev,new,lab}
 (
   flock 9

@@ -181,6 +181,32 @@ class Mpi(LabTest):
         self.succeed_under_open_mpi("transport_mpi.openmpi", "funneled", "conformance", "finalize")
 
 
+class Libfabric(LabTest):
+    """Open MPI over libfabric has a cache of registrations, which UCX's hooks on munmap() would leave stale."""
+
+    hosts = 1
+
+    def succeed_over_libfabric(self, *arguments, **variables):
+        # Soft-RoCE allows only short completion queues.
+        variables.update(FI_PROVIDER="verbs,ofi_rxm", FI_UNIVERSE_SIZE="4")
+        modules = {"pml": "cm", "mtl": "ofi", "btl": "self", "osc": "pt2pt", "coll": "basic,libnbc,self"}
+        modules.update(oob_tcp_if_include="lo", mtl_ofi_provider_include="verbs")
+        launch = ["mpirun.openmpi", "--allow-run-as-root", "--oversubscribe", "-n", "2"]
+        launch += [word for name, value in modules.items() for word in ("--mca", name, value)]
+        launch += [word for name, value in variables.items() for word in ("-x", f"{name}={value}")]
+        # Open MPI needs a host name that resolves to the loopback address.
+        local = ["unshare", "--uts", "sh", "-c", 'hostname localhost && exec "$@"', "sh"]
+        return self.succeed([1], [*local, *launch, str(BUILD / "tests/fresh_pages.openmpi"), *arguments])[0]
+
+    def test_beside_the_preload(self):
+        preload = BUILD / "bindings/libgossamer_pmpi.openmpi.so"
+        job = self.succeed_over_libfabric(LD_PRELOAD=preload, GOSSAMER_PMPI_MIN="1000", GOSSAMER_PMPI_REPORT="1")
+        self.assert_says(job, "fresh_pages.* Gossamer")
+
+    def test_beside_sums_by_verbs(self):
+        self.succeed_over_libfabric("transport=ucx:tls=rc_verbs node=off")
+
+
 class Rails(LabTest):
     rails = 2
 

@@ -25,12 +25,13 @@ provide() {
   chmod +x "$build/bin/$1"
 }
 
-# prepare_conda and prepare_intel set the folder `build`, the MPI's `name`, and the `variables` that its programs need.
+# prepare_conda and prepare_intel set the folder `build`, the MPI's `name`, the `variables` that its programs need, and
+# ctest's arguments for the tests that are `left_out`.
 prepare_conda() {
   local openmpi mpich
   openmpi=$(with_conda openmpi=5)
   mpich=$(with_conda mpich=5 gfortran_impl_linux-64=15)  # Debian's gfortran cannot read MPICH's modules
-  build=$root/build/mpi5
+  build=$root/build/mpi5 left_out=()
   provide mpicc.openmpi "${openmpi@Q}/bin/mpicc"
   provide mpifort.openmpi "${openmpi@Q}/bin/mpifort"
   provide mpirun.openmpi "${openmpi@Q}/bin/mpirun"
@@ -53,6 +54,7 @@ prepare_intel() {
   intel=$(with_packages impi-rt impi-devel)
   modules=("$intel/include/mpi/gfortran/$(gfortran -dumpversion)".*)  # PyPI's mpif90 looks in another folder
   build=$root/build/intel_mpi
+  left_out=(-E '^survivors.mpich.warned$')  # Intel's launcher hides its options from the ranks, so no rank can warn.
   provide mpicc.mpich "${intel@Q}/bin/mpicc"
   provide mpifort.mpich "${intel@Q}/bin/mpif90" "-I${modules[0]@Q}"
   provide mpirun.mpich "${intel@Q}/bin/mpiexec"
@@ -88,7 +90,7 @@ for flavour in "${flavours[@]}"; do
   build_tests >&2
   log=$logs/mpi-$flavour.log passed=yes
   env "${variables[@]}" ctest --test-dir "$build" --output-on-failure --no-tests=error -L "^$interface\$" \
-    "${selection[@]}" >"$log" 2>&1 || passed=
+    "${left_out[@]}" "${selection[@]}" >"$log" 2>&1 || passed=
   if [ $# -le 1 ] && [ "$flavour" != abi ]; then  # Debian's MPIs lack the standard ABI.
     exchange_preloads >>"$log" 2>&1 || passed=
   fi

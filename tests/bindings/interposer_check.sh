@@ -88,7 +88,7 @@ if [ "$flavour" != abi ]; then  # the standard ABI has no Fortran functions
   fi
 
   echo "== a program that links only MPI's Fortran library stays on its own MPI"
-  "$fortran" -Wl,--as-needed "$here/which_mpi.f90" -o "$work/which_mpi"
+  "$fortran" -w -Wl,--as-needed "$here/which_mpi.f90" -o "$work/which_mpi"
   preloaded='' launch 2 "$work/which_mpi"
   mv "$work/out" "$work/alone"
   launch 2 "$work/which_mpi" GOSSAMER_PMPI_MIN=1000
@@ -170,7 +170,8 @@ habits() {
 habits 7 0 late freed forked inter empty real8
 habits any 100000 many
 habits any 100000 threads
-habits 0 100000 sessions
+# A session of Intel MPI also starts MPI_COMM_WORLD.
+if [ -n "${I_MPI_ROOT:-}" ]; then habits 1 100000 sessions; else habits 0 100000 sessions; fi
 habits 300 100000 short_lived
 made=$(grep -c "connected to 1 neighbours" "$work/report" || true)
 [ "$made" = 4 ] || { echo "$made connections instead of 2 on each rank: one to try, and one for 300 communicators"; exit 1; }

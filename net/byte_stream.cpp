@@ -33,10 +33,15 @@ void ByteStream::close() noexcept {
   holds_bytes_ = false;
 }
 
-void ByteStream::encrypt(const Secret& secret, TlsRole role, Bytes arrived) {
-  tls_ = std::make_unique<Tls>(secret, role);
+void ByteStream::encrypt(const Secret& secret, TlsRole role, Bytes arrived, std::uint64_t records_for_each_key) {
+  tls_ = std::make_unique<Tls>(secret, role, records_for_each_key);
   is_shaking_hands_ = true;
-  tls_->shake_hands();  // The client speaks first.
+  try {
+    if (role == TlsRole::client) tls_->shake_hands();  // The client speaks first.
+  } catch (...) {
+    end_for_bad_records();
+    throw;
+  }
   send_records();
   feed(arrived);
 }

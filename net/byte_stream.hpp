@@ -23,8 +23,10 @@ class ByteStream {
   /// Closes the socket. The stream has then ended.
   void close() noexcept;
 
-  /// All further bytes go by TLS. `arrived`: bytes that have been received already, and belong to the handshake.
-  void encrypt(const Secret& secret, TlsRole role, Bytes arrived);
+  /// All further bytes go by TLS. `arrived`: bytes that have been received already, and belong to the handshake. A
+  /// client throws like receive() if its own OpenSSL forbids the handshake.
+  void encrypt(const Secret& secret, TlsRole role, Bytes arrived,
+               std::uint64_t records_for_each_key = kRecordsForEachKey);
   [[nodiscard]] bool is_encrypted() const noexcept { return tls_ != nullptr; }
   /// While this is true, receive() continues the handshake, and send() takes nothing.
   [[nodiscard]] bool is_shaking_hands() const noexcept { return is_shaking_hands_; }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <utility>
 
 #include "base/error.hpp"
 
@@ -57,16 +58,18 @@ Connector::Progress Connector::advance(Attempt& attempt) {
     const int result = connect_result(attempt.stream.socket());
     if (result == EINPROGRESS) return Progress::none;
     if (result != 0) return note_failure(attempt.candidate, errno_text(result));
-    attempt.connected = true;
-    attempt.stream.encrypt(secret_, TlsRole::client);
-    if (greeting_) attempt.stream.send(greeting_->kind, greeting_->payload);
   }
   try {
+    if (!std::exchange(attempt.connected, true)) {
+      attempt.stream.encrypt(secret_, TlsRole::client);
+      if (greeting_) attempt.stream.send(greeting_->kind, greeting_->payload);
+    }
     const std::optional<Frame> frame = attempt.stream.next();
     if (!frame) return attempt.stream.ended() ? note_failure(attempt.candidate, "turned away") : Progress::none;
     if (const Progress progress = handshake_(attempt, *frame); progress != Progress::failed) return progress;
   } catch (const Error& error) {
     if (error.status() == Status::mismatch) return note_failure(attempt.candidate, refusal_ = error.what());
+    if (error.status() == Status::system) return note_failure(attempt.candidate, error.what());  // of OpenSSL
   }
   return note_failure(attempt.candidate, "somebody else answers there");
 }

@@ -51,7 +51,7 @@ class Connector {
   }
   /// Returns a text like "10.0.0.3:4242: Connection refused; [::1]:4242: no answer".
   [[nodiscard]] std::string report() const;
-  /// Says which process has had another secret; empty if none has.
+  /// Says which process has had another secret, or why OpenSSL has refused a handshake; or is empty.
   [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
   [[nodiscard]] std::vector<Attempt>& attempts() noexcept { return attempts_; }
   [[nodiscard]] const SocketAddress& address_of(const Attempt& attempt) const { return candidates_[attempt.candidate]; }

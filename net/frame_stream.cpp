@@ -22,6 +22,10 @@ struct Header {
   std::uint32_t length;
 };
 
+bool is_tls(Bytes first) noexcept {
+  return first.size() >= 2 && (first[0] == kTlsAlert || first[0] == kTlsHandshake) && first[1] == kTlsMajor;
+}
+
 }  // namespace
 
 std::string printable(std::string_view text) {
@@ -41,7 +45,13 @@ std::string secrets_differ(bool is_set_here, bool is_set_there) {
 /// Bytes that have come behind the last frame belong to the handshake, so nobody can slip a frame in before it.
 void FrameStream::encrypt(const Secret& secret, TlsRole role) {
   if (!secret.is_set()) return;
-  bytes_.encrypt(secret, role, Bytes(in_).subspan(std::exchange(read_, 0)));
+  try {
+    bytes_.encrypt(secret, role, Bytes(in_).subspan(std::exchange(read_, 0)));
+  } catch (const Error& error) {
+    if (!is_encrypted()) throw;
+    fail(Status::mismatch, "this host's OpenSSL forbids TLS 1.3 with a pre-shared key (", error.what(),
+         "): check openssl.cnf and the host's crypto policy");
+  }
   in_.clear();
 }
 
@@ -131,24 +141,32 @@ bool FrameStream::fill() {
     do {
       in_.insert(in_.end(), read.data(), read.data() + bytes_.receive({&part, 1}));
     } while (bytes_.holds_bytes());
-  } catch (const Error&) {
-    if (bytes_.is_shaking_hands()) fail_for_opening(std::as_bytes(std::span(bytes_.first_bytes())));
+  } catch (const Error& error) {
+    if (bytes_.is_shaking_hands()) fail_for_handshake(error);
     throw;
   }
   if (was_shaking_hands) flush();
   return in_.size() > before;
 }
 
-/// `first`: what the other side has sent in place of a frame, or of a handshake with this side's secret.
+/// `first`: what the other side has sent in place of a frame, or of a handshake.
 void FrameStream::fail_for_opening(Bytes first) const {
-  const bool is_tls =
-      first.size() >= 2 && (first[0] == kTlsAlert || first[0] == kTlsHandshake) && first[1] == kTlsMajor;
-  if (!is_tls && !std::ranges::equal(first, std::as_bytes(std::span(kMagic)))) {
+  if (!is_tls(first) && !std::ranges::equal(first, std::as_bytes(std::span(kMagic)))) {
     fail(Status::corrupt, "bytes arrived that are no Gossamer message");
   }
+  fail(Status::mismatch, other_process(), secrets_differ(is_encrypted(), is_tls(first)));
+}
+
+void FrameStream::fail_for_handshake(const Error& error) const {
+  const bool is_wrong_secret = dynamic_cast<const WrongSecretError*>(&error) != nullptr;
+  if (is_wrong_secret || !is_tls(bytes_.first_bytes())) fail_for_opening(bytes_.first_bytes());
+  fail(Status::mismatch, "the handshake of TLS with ", other_process(), " has failed (", error.what(),
+       "): check openssl.cnf and the crypto policy on both hosts");
+}
+
+std::string FrameStream::other_process() const {
   const SocketAddress other = peer_address(socket());  // A connection that has been reset has no address.
-  fail(Status::mismatch, other.length == 0 ? "the other process" : "the process at " + other.text(),
-       secrets_differ(is_encrypted(), is_tls));
+  return other.length == 0 ? "the other process" : "the process at " + other.text();
 }
 
 }  // namespace gossamer

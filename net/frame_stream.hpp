@@ -25,8 +25,8 @@ std::string secrets_differ(bool is_set_here, bool is_set_there);
 
 /// A connected non-blocking socket that carries frames (magic, kind, length, payload). No function blocks. For one
 /// thread at a time. The other side is not trusted: next() throws `corrupt` for bytes that are no frame and for a frame
-/// longer than the limit, and `mismatch` if the two sides do not have the same secret. The stream must then not be
-/// used any more.
+/// longer than the limit, and `mismatch` if the two sides do not have the same secret, or if OpenSSL refuses
+/// their handshake. The stream must then not be used any more.
 class FrameStream {
  public:
   /// `largest`: the limit for the payload of a received frame, in bytes.
@@ -36,7 +36,8 @@ class FrameStream {
   [[nodiscard]] const Fd& socket() const noexcept { return bytes_.socket(); }
   void accept_up_to(std::size_t largest) noexcept { largest_ = largest; }
 
-  /// All further frames go by TLS, if there is a secret. Frames wait until next() has ended the handshake.
+  /// All further frames go by TLS, if there is a secret. Frames wait until next() has ended the handshake. A
+  /// client throws `mismatch` if this host's OpenSSL forbids the handshake.
   void encrypt(const Secret& secret, TlsRole role);
   [[nodiscard]] bool is_encrypted() const noexcept { return bytes_.is_encrypted(); }
 
@@ -64,6 +65,8 @@ class FrameStream {
   std::optional<Frame> take();
   bool fill();
   [[noreturn]] void fail_for_opening(Bytes first) const;
+  [[noreturn]] void fail_for_handshake(const Error& error) const;
+  [[nodiscard]] std::string other_process() const;
 
   ByteStream bytes_;
   std::size_t largest_;

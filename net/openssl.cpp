@@ -8,11 +8,13 @@ namespace gossamer {
 namespace {
 
 void* open_libssl() {
+  std::string reasons;
   for (const char* const name : {"libssl.so.3", "libssl.so.4", "libssl.so.1.1"}) {
     if (void* const library = dlopen(name, RTLD_LAZY | RTLD_LOCAL)) return library;
+    const char* const reason = dlerror();
+    reasons += sentence(reasons.empty() ? "" : "; ", reason == nullptr ? name : reason);
   }
-  fail(Status::unsupported,
-       "a secret needs OpenSSL, and this host has none of libssl.so.3, libssl.so.4 and libssl.so.1.1: install OpenSSL");
+  fail(Status::unsupported, "a secret needs OpenSSL, which cannot be loaded (", reasons, "): install OpenSSL");
 }
 
 }  // namespace
@@ -26,7 +28,18 @@ OpenSsl::Symbol OpenSsl::find(const char* name) {
 
 OpenSsl::OpenSsl() {
   // The library's threads may still send while the program exits.
-  if (OPENSSL_init_ssl(kNoCleanupAtExit, nullptr) != 1) fail(Status::system, "OpenSSL does not start");
+  if (OPENSSL_init_ssl(kNoCleanupAtExit, nullptr) == 1) return;
+  fail(Status::system, "OpenSSL does not start (", take_failure().words, "): check this host's openssl.cnf");
+}
+
+/// The first error is the cause of the others.
+OpenSsl::Failure OpenSsl::take_failure() const {
+  constexpr unsigned long kReasonBits = 0xFFF;  // Later versions have more bits, which the reasons of TLS leave alone.
+  const unsigned long error = ERR_get_error();
+  ERR_clear_error();
+  if (error == 0) return {0, "OpenSSL gives no reason"};
+  const char* const words = ERR_reason_error_string(error);
+  return {static_cast<int>(error & kReasonBits), "OpenSSL: " + (words != nullptr ? words : sentence("error ", error))};
 }
 
 const OpenSsl& OpenSsl::get() {

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 
 namespace gossamer {
 
@@ -23,13 +24,27 @@ struct OpenSsl {
   static constexpr int kWantsInput = 2;                       ///< SSL_ERROR_WANT_READ
   static constexpr int kResetBuffer = 1;                      ///< BIO_CTRL_RESET
   static constexpr int kShowBuffer = 3;                       ///< BIO_CTRL_INFO
+  static constexpr int kUpdateOwnKey = 0;                     ///< SSL_KEY_UPDATE_NOT_REQUESTED
+
+  /// Why a function has failed.
+  struct Failure {
+    static constexpr int kWrongBinder = 253;  ///< SSL_R_BINDER_DOES_NOT_VERIFY
+    static constexpr int kAlerts = 1000;      ///< SSL_AD_REASON_OFFSET: to this the other side's alert is added
+
+    int reason = 0;
+    std::string words;  ///< "OpenSSL: no suitable key share"
+  };
 
   /// Opens the library at the first call. Throws `unsupported` if this host has no such library.
   static const OpenSsl& get();
+  /// Each thread has one queue of OpenSSL's errors, which the program may use as well. So this call empties the queue.
+  [[nodiscard]] Failure take_failure() const;
 
   // NOLINTBEGIN(readability-identifier-naming): the names are OpenSSL's
   int (*OPENSSL_init_ssl)(std::uint64_t options, const void* settings) = find("OPENSSL_init_ssl");
   void (*ERR_clear_error)() = find("ERR_clear_error");
+  unsigned long (*ERR_get_error)() = find("ERR_get_error");
+  const char* (*ERR_reason_error_string)(unsigned long error) = find("ERR_reason_error_string");
   const Method* (*EVP_sha256)() = find("EVP_sha256");
   void* (*HMAC)(const Method*, const void* key, int key_bytes, const void* data, std::size_t bytes, void* out,
                 unsigned* out_bytes) = find("HMAC");
@@ -59,6 +74,7 @@ struct OpenSsl {
   int (*SSL_session_reused)(const Connection*) = find("SSL_session_reused");
   int (*SSL_read_ex)(Connection*, void* data, std::size_t room, std::size_t* bytes) = find("SSL_read_ex");
   int (*SSL_write_ex)(Connection*, const void* data, std::size_t bytes, std::size_t* taken) = find("SSL_write_ex");
+  int (*SSL_key_update)(Connection*, int kind) = find("SSL_key_update");
   int (*SSL_get_error)(const Connection*, int result) = find("SSL_get_error");
   // NOLINTEND(readability-identifier-naming)
 

@@ -51,7 +51,7 @@ bool RankHandshakes::is_over(Outgoing& outgoing, std::vector<Outcome>& outcomes)
     outgoing.since = Clock::now();
     return ++outgoing.tries > kSecondTries;
   }
-  outcomes.push_back({outgoing.rank, FrameStream({}, 0), outgoing.index == 0, outgoing.connector.report()});
+  outcomes.push_back({outgoing.rank, FrameStream({}, 0), outgoing.index == 0, report_of(outgoing)});
   return true;
 }
 
@@ -73,14 +73,20 @@ bool RankHandshakes::answer_hello(FrameStream& stream, const Admission& admit, s
     if (!answer || !answered_.emplace(hello.rank, hello.index).second) return true;
     stream.send(kRankWelcome, bytes_in(*answer));
     outcomes.push_back({hello.rank, std::move(stream)});
-  } catch (const Error&) {  // No rank sends such bytes.
+  } catch (const Error& error) {  // No rank sends such bytes, unless OpenSSL objects to a rank's handshake.
+    if (error.status() == Status::mismatch) refusal_ = error.what();
   }
   return true;
 }
 
 std::string RankHandshakes::report(int rank) const {
   const auto found = std::ranges::find(outgoing_, rank, &Outgoing::rank);
-  return found == outgoing_.end() ? "" : found->connector.report();
+  return found == outgoing_.end() ? "" : report_of(*found);
+}
+
+/// Only the side that listens knows why OpenSSL has refused a handshake.
+std::string RankHandshakes::report_of(const Outgoing& outgoing) const {
+  return outgoing.connector.report() + (refusal_.empty() ? "" : "; this rank has turned a caller away: " + refusal_);
 }
 
 std::vector<pollfd> RankHandshakes::waits_for() const {

@@ -54,6 +54,7 @@ class RankHandshakes {
     Clock::time_point since = Clock::now();
     int tries = 1;
   };
+  [[nodiscard]] std::string report_of(const Outgoing& outgoing) const;
   bool is_over(Outgoing& outgoing, std::vector<Outcome>& outcomes);
   [[nodiscard]] bool has_first_hello_under_way(int rank);
   bool answer_hello(FrameStream& stream, const Admission& admit, std::vector<Outcome>& outcomes);
@@ -64,6 +65,7 @@ class RankHandshakes {
   double second_turn_seconds_;  // The first turn waits so long for the second turn.
   std::list<Outgoing> outgoing_;
   std::set<std::pair<int, std::uint32_t>> answered_;  // These are the ranks and indices of the connections made.
+  std::string refusal_;                               // This says why the last caller's handshake of TLS has failed.
 };
 
 }  // namespace gossamer

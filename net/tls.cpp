@@ -1,5 +1,7 @@
 #include "net/tls.hpp"
 
+#include <algorithm>
+#include <array>
 #include <cstring>
 #include <new>
 
@@ -9,6 +11,16 @@ namespace gossamer {
 namespace {
 
 constexpr std::string_view kKeyIdentity = "gossamer";
+constexpr std::size_t kPlainBytesOfRecord = 16384;
+
+/// The length of the record that begins with these bytes. A head that is not whole counts as a record, and so does a
+/// head that OpenSSL will refuse.
+std::size_t bytes_of_record(Bytes first) noexcept {
+  constexpr std::size_t kHeadBytes = 5;  // the type, the version, and the length
+  if (first.size() < kHeadBytes || first[1] != std::byte{3}) return kHeadBytes;
+  const std::size_t length = 256 * static_cast<std::size_t>(first[3]) + static_cast<std::size_t>(first[4]);
+  return kHeadBytes + (length <= kPlainBytesOfRecord + 256 ? length : 0);
+}
 
 unsigned give_key(OpenSsl::Connection* connection, unsigned char* key, unsigned room) {
   const auto& own = *static_cast<const Secret::Key*>(OpenSsl::get().SSL_get_ex_data(connection, 0));
@@ -30,6 +42,7 @@ unsigned give_server_key(OpenSsl::Connection* connection, const char* identity, 
 }
 
 OpenSsl::Context* make_tls_context(const OpenSsl& ssl) {
+  ssl.ERR_clear_error();
   OpenSsl::Context* const context = ssl.SSL_CTX_new(ssl.TLS_method());
   const bool is_made =
       context != nullptr && ssl.SSL_CTX_ctrl(context, OpenSsl::kSetLowestVersion, OpenSsl::kVersion13, nullptr) == 1 &&
@@ -37,7 +50,10 @@ OpenSsl::Context* make_tls_context(const OpenSsl& ssl) {
       ssl.SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") == 1 &&
       // A ticket would be a second way in, and would come on connections whose server is to say nothing more.
       ssl.SSL_CTX_set_num_tickets(context, 0) == 1;
-  if (!is_made) fail(Status::system, "this host's OpenSSL does not offer TLS 1.3 with AES-128-GCM");
+  if (!is_made) {
+    fail(Status::system, "this host's OpenSSL does not offer TLS 1.3 with AES-128-GCM (", ssl.take_failure().words,
+         ")");
+  }
   ssl.SSL_CTX_set_psk_client_callback(context, give_client_key);
   ssl.SSL_CTX_set_psk_server_callback(context, give_server_key);
   return context;
@@ -55,14 +71,17 @@ Secret secret_from(std::string_view text) {
   constexpr std::string_view kPurpose = "gossamer tls 1";
   const OpenSsl& ssl = OpenSsl::get();
   Secret::Key key{};
+  ssl.ERR_clear_error();
   const void* const made = ssl.HMAC(ssl.EVP_sha256(), text.data(), static_cast<int>(text.size()), kPurpose.data(),
                                     kPurpose.size(), key.data(), nullptr);
-  if (made == nullptr) fail(Status::system, "OpenSSL cannot compute HMAC-SHA-256");
+  if (made == nullptr) fail(Status::system, "OpenSSL cannot compute HMAC-SHA-256 (", ssl.take_failure().words, ")");
   return Secret(key);
 }
 
-Tls::Tls(const Secret& secret, TlsRole role)
-    : key_(secret.key()), connection_(ssl_.SSL_new(tls_context(ssl_)), ssl_.SSL_free) {
+Tls::Tls(const Secret& secret, TlsRole role, std::uint64_t records_for_each_key)
+    : key_(secret.key()),
+      connection_(ssl_.SSL_new(tls_context(ssl_)), ssl_.SSL_free),
+      records_for_each_key_(records_for_each_key) {
   if (connection_ == nullptr) throw std::bad_alloc();
   input_ = ssl_.BIO_new(ssl_.BIO_s_mem());
   output_ = ssl_.BIO_new(ssl_.BIO_s_mem());
@@ -79,28 +98,69 @@ Tls::Tls(const Secret& secret, TlsRole role)
   ssl_.SSL_set_connect_state(connection_.get());
 }
 
+/// OpenSSL gets only whole records. Up to version 1.1.1k, which RHEL 8 has, an update of the own key destroys a record
+/// of which OpenSSL has read a part.
 void Tls::feed(Bytes records) {
-  const auto bytes = static_cast<int>(records.size());
-  if (bytes > 0 && ssl_.BIO_write(input_, records.data(), bytes) != bytes) throw std::bad_alloc();
+  const auto pass_on = [this](Bytes record) {
+    const auto bytes = static_cast<int>(record.size());
+    if (ssl_.BIO_write(input_, record.data(), bytes) != bytes) throw std::bad_alloc();
+  };
+  while (!records.empty()) {
+    const std::size_t lacking = bytes_of_record(begun_.empty() ? records : begun_) - begun_.size();
+    const Bytes part = records.first(std::min(lacking, records.size()));
+    records = records.subspan(part.size());
+    if (begun_.empty() && part.size() == lacking) {
+      pass_on(part);
+      continue;
+    }
+    begun_.insert(begun_.end(), part.begin(), part.end());
+    if (begun_.size() < bytes_of_record(begun_)) continue;
+    pass_on(begun_);
+    begun_.clear();
+  }
 }
 
 bool Tls::shake_hands() {
   ssl_.ERR_clear_error();
   const int result = ssl_.SSL_do_handshake(connection_.get());
-  if (result != 1) {
-    expect_lack_of_input(result);
-    return false;
-  }
-  if (ssl_.SSL_session_reused(connection_.get()) != 1)
-    fail(Status::corrupt, "a handshake of TLS did without the secret");
+  if (result != 1 && lacks_input(result)) return false;
+  if (result != 1) fail_handshake();
+  if (ssl_.SSL_session_reused(connection_.get()) != 1) fail(Status::corrupt, "the other side did without the secret");
   return true;
 }
 
+/// The binder proves that a client has the key. For a wrong binder RFC 8446 prescribes the alert decrypt_error. Older
+/// versions of OpenSSL send illegal_parameter, which has other causes as well.
+void Tls::fail_handshake() {
+  constexpr unsigned char kDecryptError = 51;
+  constexpr std::array<unsigned char, 7> kAlert = {21, 3, 3, 0, 2, 2, kDecryptError};
+  const OpenSsl::Failure failure = ssl_.take_failure();
+  if (failure.reason == OpenSsl::Failure::kWrongBinder) {
+    clear_output();
+    ssl_.BIO_write(output_, kAlert.data(), kAlert.size());
+  } else if (failure.reason != OpenSsl::Failure::kAlerts + kDecryptError) {
+    fail(Status::corrupt, failure.words);
+  }
+  throw WrongSecretError(Status::corrupt, failure.words);
+}
+
 void Tls::encrypt(Bytes plain) {
+  for (std::size_t done = 0; done < plain.size(); done += kPlainBytesOfRecord) {
+    encrypt_record(plain.subspan(done, std::min(kPlainBytesOfRecord, plain.size() - done)));
+  }
+}
+
+/// OpenSSL refuses an update of the key while a write is pending. No write ever is, since the output takes all bytes.
+void Tls::encrypt_record(Bytes plain) {
+  bool has_key = true;
+  if (records_ >= records_for_each_key_) {
+    has_key = ssl_.SSL_key_update(connection_.get(), OpenSsl::kUpdateOwnKey) == 1;
+    records_ = 0;
+  }
+  ++records_;
   std::size_t taken = 0;
-  if (plain.empty() || ssl_.SSL_write_ex(connection_.get(), plain.data(), plain.size(), &taken) == 1) return;
-  ssl_.ERR_clear_error();
-  fail(Status::system, "OpenSSL cannot encrypt ", plain.size(), " bytes");
+  if (has_key && ssl_.SSL_write_ex(connection_.get(), plain.data(), plain.size(), &taken) == 1) return;
+  fail(Status::system, "OpenSSL cannot encrypt ", plain.size(), " bytes (", ssl_.take_failure().words, ")");
 }
 
 std::size_t Tls::decrypt(MutableBytes plain) {
@@ -109,17 +169,19 @@ std::size_t Tls::decrypt(MutableBytes plain) {
   for (std::size_t bytes = 0; filled < plain.size(); filled += bytes) {
     const int result = ssl_.SSL_read_ex(connection_.get(), plain.data() + filled, plain.size() - filled, &bytes);
     if (result == 1) continue;
-    expect_lack_of_input(result);
-    break;
+    if (lacks_input(result)) break;
+    const OpenSsl::Failure failure = ssl_.take_failure();
+    fail(Status::corrupt,
+         failure.reason >= OpenSsl::Failure::kAlerts
+             ? "the other side has refused bytes of this connection ("
+             : "bytes arrived that the other side has not encrypted in this connection (",
+         failure.words, ")");
   }
   return filled;
 }
 
-/// Each thread has one queue of OpenSSL's errors, which the program may use as well. So no error stays there.
-void Tls::expect_lack_of_input(int result) const {
-  if (ssl_.SSL_get_error(connection_.get(), result) == OpenSsl::kWantsInput) return;
-  ssl_.ERR_clear_error();
-  fail(Status::corrupt, "bytes arrived that the other side has not encrypted in this connection");
+bool Tls::lacks_input(int result) const {
+  return ssl_.SSL_get_error(connection_.get(), result) == OpenSsl::kWantsInput;
 }
 
 Bytes Tls::output() const noexcept {

@@ -609,6 +609,8 @@ if(NOT GOSSAMER_SANITIZE)
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
 endif()
 
+include(net/openssl.cmake)
+
 # RDMA, on hosts that scripts/rdmalab.sh emulates. A test is a class of test_rdma.py, and has a lab of its own.
 if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_executable(rdma_worker rdma/worker.cpp)

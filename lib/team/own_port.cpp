@@ -27,6 +27,7 @@ group::Identity identity_for(const Config& config) {
   group::Identity self;
   self.secret = config.secret;
   self.encrypts_data = config.encrypt != Encrypt::off;
+  self.log = Log(-1, config.log);
   self.has_fixed_ranks = !config.shrinks;
   self.trusts_closes = !config.needs_majority;
   const std::vector<std::string> devices = tcp_settings_of(config).devices;

@@ -61,6 +61,36 @@ TEST_CASE("encrypted bytes arrive whole, however sender, system and receiver cut
   }
 }
 
+/// A socket's buffer takes less than a record here, so each update of a key finds a write that is pending. Each end
+/// updates its key while it holds a part of a record of the other end.
+TEST_CASE("encrypted bytes arrive whole while one end, or both, renew their keys") {
+  constexpr std::size_t kCount = 500000;
+  std::mt19937 random(2);
+  for (const std::size_t back : {std::size_t{0}, kCount}) {
+    struct End {
+      ByteStream stream;
+      Blob sent;
+      Blob received;
+      std::size_t taken = 0;
+      std::size_t filled = 0;
+    };
+    auto [near, far] = socket_pair(4096);
+    std::array ends = {End{ByteStream(std::move(near)), random_bytes(kCount, random), Blob(back + 1)},
+                       End{ByteStream(std::move(far)), random_bytes(back, random), Blob(kCount + 1)}};
+    ends[0].stream.encrypt(secret_from("sixteen letters!"), TlsRole::client, {}, 2);
+    ends[1].stream.encrypt(secret_from("sixteen letters!"), TlsRole::server, {}, 2);
+    for (std::size_t turns = 0; ends[0].filled < back || ends[1].filled < kCount; ++turns) {
+      REQUIRE(turns < kCount);
+      End& end = ends[random() % 2];
+      end.filled += end.stream.receive(two_parts(MutableBytes(end.received).subspan(end.filled), random));
+      end.taken += end.stream.send(two_parts(MutableBytes(end.sent).subspan(end.taken), random)).value();
+    }
+    for (End& end : ends) end.received.resize(end.filled);
+    CHECK(ends[1].received == ends[0].sent);
+    CHECK(ends[0].received == ends[1].sent);
+  }
+}
+
 /// Two ends, between which this test passes the bytes on, and flips a bit of one byte.
 class Conversation {
  public:

@@ -116,7 +116,9 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
     const std::uint64_t ends = hash_of_ends(caller.stream);
     caller.stream.send(welcome, bytes_in(Welcome{ends, contact_for(self_, said.purpose), blob_of(self_.data_contact)}));
     proven.push_back({said.name, contact, std::move(caller.stream), said.ends == ends, said.purpose, data_contact});
-  } catch (const Error&) {  // No process of a group sends such bytes.
+  } catch (const Error& error) {  // No process of a group sends such bytes, unless OpenSSL objects to its handshake.
+    const bool is_refusal = error.status() == Status::mismatch && caller.stream.is_encrypted();
+    if (is_refusal && !std::exchange(has_warned_, true)) self_.log.warn("turned away: ", error.what());
   }
   return true;
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/function_ref.hpp"
+#include "base/log.hpp"
 #include "lib/membership/group/view.hpp"
 #include "net/acceptor.hpp"
 #include "net/connector.hpp"
@@ -42,6 +43,7 @@ struct Identity {
   Names missed;                ///< These members are lost to this one.
   std::size_t kept_bytes = 0;  ///< The program keeps so much memory, which a newcomer must get.
   bool has_begun_steps = false;
+  Log log{-1};
 
   /// Without a group a lost process cannot return. So the evidence must be stronger: a stopped process is not lost.
   [[nodiscard]] bool is_lenient() const noexcept { return !is_member && !has_begun_steps; }
@@ -99,6 +101,7 @@ class IncomingHandshakes {
   Acceptor acceptor_;
   ClosedInChildren guard_{acceptor_.fd()};
   std::vector<SocketAddress> cards_;
+  bool has_warned_ = false;  // Callers try again and again.
 };
 
 /// This is the side of the handshake that calls. It tries all addresses of one process, again and again.

@@ -76,6 +76,7 @@ std::string devices_between(const TransportEntry& entry, bool same_host) {
       .rank = 0, .size = 2, .any_same_host = same_host, .any_other_host = !same_host, .interface = {}};
   RdmaOffer offer = same_host ? RdmaOffer() : RdmaOffer::read(spec, "");
   offer.open_probes(0);
+  offer.keep_one_port();
   if (!offer.ports.empty()) {
     context.any_other_host = false;
     context.rdma = {.ports = offer.ports, .tls = offer.tls, .copies = offer.copies, .peers = {1}, .witnesses = {}};

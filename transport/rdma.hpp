@@ -11,6 +11,12 @@
 /// known to work get RDMA, and no connection mixes RDMA with shared memory, which UCX cannot close after a failure.
 namespace gossamer {
 
+/// The place of a port among the ports that the user allows. A port keeps its slot while the port is down.
+struct RdmaSlot {
+  std::string port;
+  int gigabits = 0;  ///< the link's rate, for each second
+};
+
 /// What this host can contribute to RDMA, within what the user has set.
 struct RdmaOffer {
   /// `interface`: the configuration's key. `is_successor`: the communicator will replace one that has RDMA. Throws
@@ -20,10 +26,13 @@ struct RdmaOffer {
   /// For each port an endpoint that sends datagrams, to find out where the port leads. Takes the ports out of the offer
   /// that UCX cannot use. The endpoints print nothing, and may be destroyed at any time. `peers`: for each endpoint.
   std::vector<std::unique_ptr<Endpoint>> open_probes(int peers);
+  /// Takes all other ports out of the offer. An empty `port` stands for the first port.
+  void keep_one_port(std::string port = {});
   /// Whether the user may expect RDMA.
   [[nodiscard]] bool is_relevant() const noexcept { return !ports.empty() || !obstacle.empty(); }
 
   std::vector<std::string> ports;  ///< that have a link and can be opened
+  std::vector<RdmaSlot> slots;     ///< of these ports, and of the ports that are down
   /// Why `ports` is empty, and the cure. Empty if there are ports, or if nobody would expect any.
   std::string obstacle;
   std::string tls;            ///< the transports of UCX that the user allows

@@ -219,9 +219,7 @@ bool Wiring::may_use_rdma() const {
 
 void Wiring::choose_rdma(RdmaReport own) {
   const auto exchange = [this](FunctionRef<Blob()> make) { return exchange_addresses(make); };
-  const std::vector<RdmaReport> all =
-      probe_rdma(bootstrap_, std::move(own), {neighbours_, places_, exchange}, made_.context);
-  rdma_ = RdmaChoice::of(bootstrap_.rank(), all, places_);
+  rdma_ = probe_rdma(bootstrap_, std::move(own), {neighbours_, places_, exchange}, made_.context);
   made_.context.rdma = rdma_.plan;
   made_.rdma_warning = rdma_.warning;
   if (rdma_.is_used) made_.clear_way = "RDMA";

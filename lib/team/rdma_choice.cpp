@@ -1,9 +1,10 @@
 #include "lib/team/rdma_choice.hpp"
 
 #include <algorithm>
-#include <array>
-#include <bit>
+#include <cstdint>
 #include <set>
+
+#include "lib/team/rdma_rails.hpp"
 
 namespace gossamer {
 namespace {
@@ -14,9 +15,7 @@ class Fabric {
   Fabric(std::span<const RdmaReport> reports, std::span<const Place> places);
 
   [[nodiscard]] RdmaPlan plan_of(int rank) const;
-  [[nodiscard]] bool is_used() const {
-    return std::ranges::any_of(pairs_, [this](const Pair& pair) { return works(pair); });
-  }
+  [[nodiscard]] bool is_used() const { return std::ranges::any_of(pairs_, &Pair::works); }
   [[nodiscard]] std::string warning() const;
   [[nodiscard]] std::string refusal(int rank) const;
   [[nodiscard]] bool is_cut_off(int rank) const { return cut_off_.contains(host(rank)); }
@@ -25,51 +24,30 @@ class Fabric {
   struct Pair {
     int rank;
     int peer;
-    Rails rails;  // that work both ways
+    bool works;  // both ways
   };
 
   [[nodiscard]] const RdmaReport& report(int rank) const { return reports_[static_cast<std::size_t>(rank)]; }
   [[nodiscard]] std::uint64_t host(int rank) const { return places_[static_cast<std::size_t>(rank)].host; }
-  [[nodiscard]] bool works(const Pair& pair) const noexcept { return (pair.rails & rails_) != 0; }
   [[nodiscard]] bool is_at_fault(int rank) const { return report(rank).offer.ports.empty() || is_cut_off(rank); }
-  [[nodiscard]] const std::string& port(int rank, int rail) const {
-    const std::vector<std::string>& ports = report(rank).offer.ports;
-    return ports[static_cast<std::size_t>(rail) % ports.size()];
-  }
-  [[nodiscard]] Rails best_rail() const;
   void find_cut_off_hosts();
   [[nodiscard]] std::string cause(const Pair& pair) const;
 
   std::span<const RdmaReport> reports_;
   std::span<const Place> places_;
   std::vector<Pair> pairs_;  // each in both directions
-  Rails all_rails_ = 0;
-  Rails rails_ = 0;  // in use
   std::set<std::uint64_t> cut_off_;
 };
 
 Fabric::Fabric(std::span<const RdmaReport> reports, std::span<const Place> places)
     : reports_(reports), places_(places) {
   for (int rank = 0; rank < static_cast<int>(reports.size()); ++rank) {
-    all_rails_ |= static_cast<Rails>((std::uint64_t{1} << report(rank).offer.ports.size()) - 1);
-    for (const auto& [peer, rails] : report(rank).reached) {
+    for (const auto& [peer, is_reached] : report(rank).reached) {
       const auto back = report(peer).reached.find(rank);
-      pairs_.push_back({rank, peer, back == report(peer).reached.end() ? 0 : rails & back->second});
+      pairs_.push_back({rank, peer, is_reached && back != report(peer).reached.end() && back->second});
     }
   }
-  rails_ = all_rails_;
-  for (const Pair& pair : pairs_) rails_ &= pair.rails == 0 ? all_rails_ : pair.rails;
-  if (rails_ == 0) rails_ = best_rail();
   find_cut_off_hosts();
-}
-
-/// The rail that works for most pairs.
-Rails Fabric::best_rail() const {
-  std::array<std::size_t, kMostRails> pairs{};
-  for (const Pair& pair : pairs_) {
-    for (std::size_t rail = 0; rail < kMostRails; ++rail) pairs[rail] += pair.rails >> rail & 1U;
-  }
-  return Rails{1} << (std::ranges::max_element(pairs) - pairs.begin());
 }
 
 /// A host is cut off if it reaches no other host, although a host that it has tried does. Of two hosts that do not
@@ -77,7 +55,7 @@ Rails Fabric::best_rail() const {
 void Fabric::find_cut_off_hosts() {
   std::set<std::uint64_t> working;
   for (const Pair& pair : pairs_) {
-    if (works(pair) && host(pair.rank) != host(pair.peer)) working.insert(host(pair.rank));
+    if (pair.works && host(pair.rank) != host(pair.peer)) working.insert(host(pair.rank));
   }
   for (const Pair& pair : pairs_) {
     if (!working.contains(host(pair.rank)) && working.contains(host(pair.peer))) cut_off_.insert(host(pair.rank));
@@ -87,12 +65,10 @@ void Fabric::find_cut_off_hosts() {
 RdmaPlan Fabric::plan_of(int rank) const {
   RdmaPlan plan;
   for (const Pair& pair : pairs_) {
-    if (pair.rank == rank && works(pair)) plan.peers.push_back(pair.peer);
+    if (pair.rank == rank && pair.works) plan.peers.push_back(pair.peer);
   }
   if (plan.peers.empty()) return plan;
-  std::set<std::string> ports;
-  for (Rails rails = rails_; rails != 0; rails &= rails - 1) ports.insert(port(rank, std::countr_zero(rails)));
-  plan.ports = {ports.begin(), ports.end()};
+  plan.ports = report(rank).offer.ports;
   plan.tls = report(rank).offer.tls;
   plan.copies = std::ranges::any_of(
       reports_, [](const RdmaReport& each) { return each.offer.copies && !each.offer.ports.empty(); });
@@ -101,7 +77,7 @@ RdmaPlan Fabric::plan_of(int rank) const {
   return plan;
 }
 
-/// Why a pair lacks a rail, and the cure.
+/// Why a pair does not work, and the cure.
 std::string Fabric::cause(const Pair& pair) const {
   const auto [rank, peer] = !is_at_fault(pair.rank) && is_at_fault(pair.peer) ? std::pair(pair.peer, pair.rank)
                                                                               : std::pair(pair.rank, pair.peer);
@@ -115,23 +91,19 @@ std::string Fabric::cause(const Pair& pair) const {
     return sentence("rank ", each, " has no RDMA: its host has no port with a link, or its settings allow none; ",
                     "run gossamer info there");
   }
-  const int rail = std::countr_zero((works(pair) ? all_rails_ : rails_) & ~pair.rails);
-  return sentence("RDMA port ", port(rank, rail), " of rank ", rank, " does not reach port ", port(peer, rail),
-                  " of rank ", peer, "; check the cables and switches, or name the right port with interface=");
+  return does_not_reach(report(rank).offer.ports.front(), rank, report(peer).offer.ports.front(), peer);
 }
 
 std::string Fabric::warning() const {
-  const auto worst = std::ranges::min_element(
-      pairs_, {}, [this](const Pair& pair) { return works(pair) ? std::popcount(pair.rails) : 0; });
-  if (worst == pairs_.end() || (works(*worst) && worst->rails == all_rails_)) return {};
-  if (works(*worst)) return sentence(cause(*worst), ". The ranks use their other RDMA ports");
-  return sentence(cause(*worst), is_used() ? ". Ranks without RDMA between them use TCP" : ". All ranks use TCP",
+  const auto failed = std::ranges::find(pairs_, false, &Pair::works);
+  if (failed == pairs_.end()) return {};
+  return sentence(cause(*failed), is_used() ? ". Ranks without RDMA between them use TCP" : ". All ranks use TCP",
                   "; transport=tcp spares this warning");
 }
 
 std::string Fabric::refusal(int rank) const {
   const auto is_own = [&](const Pair& pair) {
-    return pair.rank == rank && !works(pair) && (is_at_fault(rank) || !is_at_fault(pair.peer));
+    return pair.rank == rank && !pair.works && (is_at_fault(rank) || !is_at_fault(pair.peer));
   };
   const auto failed = std::ranges::find_if(pairs_, is_own);
   if (failed == pairs_.end()) return {};

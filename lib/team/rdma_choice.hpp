@@ -1,6 +1,5 @@
 #pragma once
 
-#include <cstdint>
 #include <map>
 #include <span>
 #include <string>
@@ -11,15 +10,11 @@
 
 namespace gossamer {
 
-/// A set of rails, a bit for each. Rail k joins the k-th ports of all ranks. A rank with fewer ports counts them round.
-using Rails = std::uint32_t;
-constexpr std::size_t kMostRails = 32;
-
 /// What a rank has found out about RDMA.
 struct RdmaReport {
-  RdmaOffer offer;
-  bool had_rdma = false;         ///< in the last view of a group whose members come and go
-  std::map<int, Rails> reached;  ///< for each rank that this rank wants to reach by RDMA
+  RdmaOffer offer;              ///< after the probe with one port at most
+  bool had_rdma = false;        ///< in the last view of a group whose members come and go
+  std::map<int, bool> reached;  ///< for each rank that this rank wants to reach by RDMA
 };
 
 /// Thrown by a rank whose own host has no RDMA, although the other hosts have.
@@ -30,8 +25,7 @@ class CutOffError : public Error {
 
 /// What a rank makes of the reports of all ranks.
 struct RdmaChoice {
-  /// Any two ranks choose alike. All ranks use the same rails, since UCX takes every port for reachable: the rails
-  /// that work for all pairs that have any, or else the rail that works for most pairs.
+  /// Any two ranks choose alike.
   static RdmaChoice of(int rank, std::span<const RdmaReport> reports, std::span<const Place> places);
   /// Throws `system` if this rank cannot take part: RDMA was asked for by name, or its host has lost RDMA.
   void expect_allowed() const;

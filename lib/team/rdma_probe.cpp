@@ -1,30 +1,25 @@
 #include "lib/team/rdma_probe.hpp"
 
 #include <algorithm>
-#include <deque>
-#include <thread>
+#include <functional>
+#include <optional>
 
-#include "base/deadline.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/team/rdma_datagrams.hpp"
+#include "lib/team/rdma_survey.hpp"
 
 namespace gossamer {
 namespace {
-
-/// A working port answers within milliseconds, unless its rank waits for a core.
-double probing_seconds(double timeout_seconds) {
-  constexpr double kMost = 10;
-  return std::min(timeout_seconds / 4, kMost);
-}
 
 class RdmaProbe {
  public:
   RdmaProbe(Bootstrap& bootstrap, std::span<const Place> places) : bootstrap_(bootstrap), places_(places) {}
 
   void exchange_offers(RdmaReport own, bool shares_memory, std::size_t most_peers);
-  void exchange_addresses(AddressExchange exchange);
+  /// Empty unless some rank offers several ports.
+  [[nodiscard]] std::vector<RdmaOffer> offers_to_survey() const;
   void choose_peers(std::span<const int> neighbours, std::span<const int> witnesses);
-  void send_datagrams(double seconds);
-  void await_datagrams(const Deadline& deadline);
+  void try_peers(AddressExchange exchange, double timeout_seconds);
   std::vector<RdmaReport> exchange_results();
 
  private:
@@ -33,18 +28,15 @@ class RdmaProbe {
     bool had_rdma;
     bool copies;
     bool within_host;  // the rank has no other way to the ranks of its host
-    std::uint8_t ports;
+    std::uint8_t slots;
+  };
+  struct Slot {
+    std::uint16_t gigabits;
+    std::uint16_t is_usable;
   };
   struct Result {
     std::int32_t peer;
-    Rails rails;
-  };
-  /// The datagrams to and from a peer on one rail.
-  struct Trial {
-    int peer;
-    std::size_t rail;
-    Transfer out{};
-    Transfer in{};
+    std::uint32_t is_reached;
   };
 
   bool have_all_reached_all();
@@ -53,24 +45,26 @@ class RdmaProbe {
   Bootstrap& bootstrap_;
   std::span<const Place> places_;
   std::vector<RdmaReport> reports_;
-  std::vector<char> within_host_;                     // by rank, see Head
-  std::size_t rails_ = 0;                             // as many as any rank has ports
-  std::vector<Blob> told_;                            // by rank
-  std::vector<std::vector<Bytes>> addresses_;         // by rank and port, within told_
-  std::deque<Trial> trials_;                          // outlives the endpoints
-  std::vector<std::unique_ptr<Endpoint>> endpoints_;  // by port
+  std::vector<char> within_host_;  // by rank, see Head
+  std::optional<RdmaDatagrams> datagrams_;
 };
 
+/// A rank with a single port opens that port at once, which spares the ranks an exchange.
 void RdmaProbe::exchange_offers(RdmaReport own, bool shares_memory, std::size_t most_peers) {
   RdmaOffer& offer = own.offer;
   const std::vector<Blob> offers = gather_blobs(bootstrap_, [&] {
-    offer.ports.resize(std::min(offer.ports.size(), kMostRails));
-    endpoints_ = offer.open_probes(static_cast<int>(most_peers * kMostRails));
+    if (offer.ports.size() <= 1) datagrams_.emplace(bootstrap_.rank(), offer.open_probes(static_cast<int>(most_peers)));
+    const auto is_usable = [&](const RdmaSlot& slot) { return std::ranges::count(offer.ports, slot.port) > 0; };
+    if (offer.slots.size() > kMostRails) std::erase_if(offer.slots, std::not_fn(is_usable));
+    offer.slots.resize(std::min(offer.slots.size(), kMostRails));
     const bool within_host = !offer.allows_tcp && !(offer.allows_memory && shares_memory);
     std::vector<std::byte> blob;
-    append(blob, Head{own.had_rdma, offer.copies, within_host, static_cast<std::uint8_t>(offer.ports.size())});
+    append(blob, Head{own.had_rdma, offer.copies, within_host, static_cast<std::uint8_t>(offer.slots.size())});
     for (const std::string& text : {offer.obstacle, offer.tls, offer.asked_for}) append_text(blob, text);
-    for (const std::string& port : offer.ports) append_text(blob, port);
+    for (const RdmaSlot& slot : offer.slots) {
+      append(blob, Slot{static_cast<std::uint16_t>(slot.gigabits), static_cast<std::uint16_t>(is_usable(slot))});
+      append_text(blob, slot.port);
+    }
     return blob;
   });
   for (const Blob& blob : offers) {
@@ -83,82 +77,50 @@ void RdmaProbe::exchange_offers(RdmaReport own, bool shares_memory, std::size_t 
     for (std::string* text : {&report.offer.obstacle, &report.offer.tls, &report.offer.asked_for}) {
       *text = take_text(reader);
     }
-    const std::size_t ports = std::min<std::size_t>(head.ports, kMostRails);
-    while (report.offer.ports.size() < ports) report.offer.ports.push_back(take_text(reader));
-    rails_ = std::max(rails_, ports);
-  }
-}
-
-void RdmaProbe::exchange_addresses(AddressExchange exchange) {
-  told_ = exchange([this] {
-    Blob blob;
-    for (const std::unique_ptr<Endpoint>& endpoint : endpoints_) append_counted(blob, endpoint->address());
-    return blob;
-  });
-  for (const Blob& blob : told_) {
-    std::vector<Bytes>& addresses = addresses_.emplace_back();
-    for (ByteReader reader(blob); reader.remaining() > 0;) addresses.push_back(take_counted(reader));
-  }
-}
-
-void RdmaProbe::choose_peers(std::span<const int> neighbours, std::span<const int> witnesses) {
-  for (const int peer : witnesses) reports_[own()].reached[peer] = 0;
-  for (const int peer : neighbours) {
-    const auto index = static_cast<std::size_t>(peer);
-    const bool is_far = places_[index].host != places_[own()].host;
-    if (is_far || within_host_[index] != 0 || within_host_[own()] != 0) reports_[own()].reached[peer] = 0;
-  }
-}
-
-/// A tag names the sender and the rail. Each trial is a peer of its own to the endpoint. Connecting takes a second
-/// where nobody answers, so each rail has its part of `seconds` for connections that fail.
-void RdmaProbe::send_datagrams(double seconds) {
-  if (endpoints_.empty()) return;
-  const auto tag_of = [](std::size_t sender, std::size_t rail) { return sender * kMostRails + rail; };
-  for (std::size_t rail = 0; rail < rails_; ++rail) {
-    Endpoint& endpoint = *endpoints_[rail % endpoints_.size()];
-    double seconds_left = seconds / static_cast<double>(rails_);
-    for (const auto& [peer, none] : reports_[own()].reached) {
-      const std::vector<Bytes>& addresses = addresses_[static_cast<std::size_t>(peer)];
-      if (addresses.empty() || seconds_left <= 0) continue;
-      const auto number = static_cast<int>(trials_.size());
-      const Clock::time_point start = Clock::now();
-      try {
-        endpoint.connect(number, addresses[rail % addresses.size()], false);
-      } catch (const Error&) {
-        seconds_left -= seconds_since(start);
-        continue;  // the port is of another kind, or no route leads there
-      }
-      Trial& trial = trials_.emplace_back(Trial{peer, rail});
-      endpoint.receive(number, tag_of(static_cast<std::size_t>(peer), rail), {}, trial.in);
-      endpoint.send(number, tag_of(own(), rail), {}, trial.out);
-      for (const auto& each : endpoints_) each->progress();
+    while (report.offer.slots.size() < std::min<std::size_t>(head.slots, kMostRails)) {
+      const auto slot = reader.get<Slot>();
+      report.offer.slots.push_back({std::string(take_text(reader)), slot.gigabits});
+      if (slot.is_usable != 0) report.offer.ports.push_back(report.offer.slots.back().port);
     }
   }
 }
 
-/// A rank stays until its own datagrams have left, too.
-void RdmaProbe::await_datagrams(const Deadline& deadline) {
-  const auto is_over = [](const Trial& trial) {
-    return trial.in.state == Transfer::State::done && trial.out.state == Transfer::State::done;
-  };
-  while (!std::ranges::all_of(trials_, is_over) && !deadline.expired()) {
-    bool moved = false;
-    for (const auto& endpoint : endpoints_) moved |= endpoint->progress();
-    if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
-  for (const Trial& trial : trials_) {
-    if (is_over(trial) && trial.in.status == Status::ok) reports_[own()].reached[trial.peer] |= Rails{1} << trial.rail;
+std::vector<RdmaOffer> RdmaProbe::offers_to_survey() const {
+  std::vector<RdmaOffer> offers;
+  if (std::ranges::none_of(reports_, [](const RdmaReport& each) { return each.offer.ports.size() > 1; })) return offers;
+  for (const RdmaReport& report : reports_) offers.push_back(report.offer);
+  return offers;
+}
+
+void RdmaProbe::choose_peers(std::span<const int> neighbours, std::span<const int> witnesses) {
+  std::map<int, bool>& reached = reports_[own()].reached;
+  for (const int peer : witnesses) reached[peer] = false;
+  for (const int peer : neighbours) {
+    const auto index = static_cast<std::size_t>(peer);
+    const bool is_far = places_[index].host != places_[own()].host;
+    if (is_far || within_host_[index] != 0 || within_host_[own()] != 0) reached[peer] = false;
   }
 }
 
-/// Whether every rank has peers, and has reached all of them on all rails.
+void RdmaProbe::try_peers(AddressExchange exchange, double timeout_seconds) {
+  RdmaDatagrams& datagrams = datagrams_.value();
+  const std::vector<Blob> told = exchange([&] { return datagrams.addresses(); });
+  std::map<int, bool>& reached = reports_[own()].reached;
+  std::vector<RailTrial> trials;
+  trials.reserve(reached.size());
+  for (const auto& [peer, none] : reached) trials.push_back({.peer = peer});
+  const auto ends_of = [&](const RailTrial& trial) {
+    const std::vector<Bytes> theirs = RdmaDatagrams::addresses_in(told[static_cast<std::size_t>(trial.peer)]);
+    return RdmaDatagrams::Ends{0, theirs.empty() ? Bytes() : theirs.front()};
+  };
+  for (const RailTrial& trial : datagrams.run(trials, ends_of, timeout_seconds)) reached[trial.peer] = true;
+}
+
+/// Whether every rank has peers, and has reached all of them.
 bool RdmaProbe::have_all_reached_all() {
-  const std::map<int, Rails>& reached = reports_[own()].reached;
-  const auto all_rails = static_cast<Rails>((std::uint64_t{1} << rails_) - 1);
+  const std::map<int, bool>& reached = reports_[own()].reached;
   const std::vector<char> all = all_or_none<char>(bootstrap_, [&](char& has_all) {
-    has_all = all_rails != 0 && !reached.empty() ? 1 : 0;
-    for (const auto& [peer, rails] : reached) has_all = rails == all_rails ? has_all : 0;
+    has_all = !reached.empty() && std::ranges::all_of(reached, [](const auto& each) { return each.second; }) ? 1 : 0;
   });
   return std::ranges::count(all, 0) == 0;
 }
@@ -166,18 +128,18 @@ bool RdmaProbe::have_all_reached_all() {
 /// Where everything works, the pairs of other ranks make no difference to a rank's choice.
 std::vector<RdmaReport> RdmaProbe::exchange_results() {
   if (has_many_ranks(bootstrap_) && have_all_reached_all()) {
-    for (const auto& [peer, rails] : reports_[own()].reached) {
-      reports_[static_cast<std::size_t>(peer)].reached[bootstrap_.rank()] = rails;
+    for (const auto& [peer, is_reached] : reports_[own()].reached) {
+      reports_[static_cast<std::size_t>(peer)].reached[bootstrap_.rank()] = is_reached;
     }
     return std::move(reports_);
   }
   std::vector<std::byte> blob;
-  for (const auto& [peer, rails] : reports_[own()].reached) append(blob, Result{peer, rails});
+  for (const auto& [peer, is_reached] : reports_[own()].reached) append(blob, Result{peer, is_reached ? 1U : 0U});
   const std::vector<std::vector<std::byte>> all = gather_blobs(bootstrap_, blob);
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     for (ByteReader reader(all[rank]); reader.remaining() > 0;) {
-      const auto result = reader.get<Result>();
-      if (result.peer >= 0 && result.peer < bootstrap_.size()) reports_[rank].reached[result.peer] = result.rails;
+      const auto [peer, is_reached] = reader.get<Result>();
+      if (peer >= 0 && peer < bootstrap_.size()) reports_[rank].reached[peer] = is_reached != 0;
     }
   }
   return std::move(reports_);
@@ -195,17 +157,24 @@ std::vector<int> mutual_witnesses(int rank, std::span<const Place> places) {
   return witnesses;
 }
 
-std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, const ProbedRanks& ranks,
-                                   const EndpointContext& context) {
+RdmaChoice probe_rdma(Bootstrap& bootstrap, RdmaReport own, const ProbedRanks& ranks, const EndpointContext& context) {
   const std::vector<int> witnesses = mutual_witnesses(bootstrap.rank(), ranks.places);
-  RdmaProbe probe(bootstrap, ranks.places);
-  probe.exchange_offers(std::move(own), context.shares_memory, ranks.neighbours.size() + witnesses.size());
-  probe.exchange_addresses(ranks.exchange);
-  probe.choose_peers(ranks.neighbours, witnesses);
-  const double seconds = probing_seconds(context.timeout_seconds);
-  probe.send_datagrams(seconds / 2);
-  probe.await_datagrams(Deadline::in(seconds));
-  return probe.exchange_results();
+  const std::size_t most_peers = ranks.neighbours.size() + witnesses.size();
+  std::optional<RdmaProbe> probe(std::in_place, bootstrap, ranks.places);
+  probe->exchange_offers(own, context.shares_memory, most_peers);
+  RdmaRails::Choice rail;
+  if (std::vector<RdmaOffer> offers = probe->offers_to_survey(); !offers.empty()) {
+    probe.emplace(bootstrap, ranks.places);
+    rail = survey_rails(bootstrap, std::move(offers), ranks, context.timeout_seconds);
+    // If UCX can use none of the ports, opening the first port finds the obstacle.
+    own.offer.keep_one_port(rail.port);
+    probe->exchange_offers(std::move(own), context.shares_memory, most_peers);
+  }
+  probe->choose_peers(ranks.neighbours, witnesses);
+  probe->try_peers(ranks.exchange, context.timeout_seconds);
+  RdmaChoice choice = RdmaChoice::of(bootstrap.rank(), probe->exchange_results(), ranks.places);
+  if (choice.warning.empty()) choice.warning = rail.warning;
+  return choice;
 }
 
 }  // namespace gossamer

@@ -22,12 +22,10 @@ struct ProbedRanks {
   AddressExchange exchange;
 };
 
-/// Tries which RDMA ports reach each other, by a datagram on each rail to each neighbour on another host, and to the
-/// witnesses. A port that has a link may lead to another network, or nowhere. Collective and blocking; returns the
-/// reports of all ranks.
+/// Gives each rank one RDMA port, and tries that port by a datagram to each neighbour on another host, and to the
+/// witnesses. A port that has a link may lead to another network, or nowhere. Collective and blocking.
 ///
 /// `own`: this rank's report, with nothing reached yet. `context`: for the timeout, and whether memory is shared.
-std::vector<RdmaReport> probe_rdma(Bootstrap& bootstrap, RdmaReport own, const ProbedRanks& ranks,
-                                   const EndpointContext& context);
+RdmaChoice probe_rdma(Bootstrap& bootstrap, RdmaReport own, const ProbedRanks& ranks, const EndpointContext& context);
 
 }  // namespace gossamer

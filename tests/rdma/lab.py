@@ -76,6 +76,9 @@ class Rank:
         self.process.stdin.close()
         self.process.stdout.close()
 
+    def port(self):
+        return re.search(r"devices (rxe\S*)", self.text).group(1)
+
     def lanes_to(self, rank):
         return re.search(rf"^#? *  rank {rank}: (.*)$", self.text, re.MULTILINE).group(1)
 
@@ -111,6 +114,19 @@ class LabTest(unittest.TestCase):
     def change(self, what, host, state, rail=1):
         lab(what, host, state, rail)
         self.addCleanup(lab, what, host, {"cable": "mend", "port": "up", "devices": "all"}[what], rail)
+
+    def join_rails(self):
+        """All ports lead to one network."""
+
+        def ip(*words):
+            subprocess.run(["ip", *map(str, words)], check=True)
+
+        for host, rail in itertools.product(range(1, self.hosts + 1), range(1, self.rails + 1)):
+            route = "10.77.0.0/16", "dev", f"eth{host}_{rail}", "table", rail * 256 + host
+            ip("link", "set", f"r{host}_{rail}", "master", "roce1")
+            ip("route", "add", *route)
+            self.addCleanup(ip, "route", "delete", *route)
+            self.addCleanup(lab, "cable", host, "mend", rail)
 
     def start(self, hosts, command, **environment):
         """A rank on each of these hosts. In the command and the environment, {host} is the rank's host."""

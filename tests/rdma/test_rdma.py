@@ -208,15 +208,43 @@ class Libfabric(LabTest):
 
 
 class Rails(LabTest):
-    rails = 2
+    rails = 3
 
-    def test_two_rails(self):
+    def test_ranks_on_separate_rails_take_the_same_rail(self):
         traffic = Traffic()
-        ranks = self.succeed([1, 2], worker("sums", MIB))
+        ranks = self.succeed([1, 1, 2, 2], as_user(16384, worker("sums", MIB, "node=off")))
         self.assert_warning(None)
-        self.assert_says(ranks[0], "devices rxe1_1:1,rxe1_2:1")
-        self.assertGreaterEqual(sum(traffic.of(1, rail)["roce_bytes"] for rail in (1, 2)), 3 * MIB)
-        self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", ranks[0].text).group(1)), 16e6)
+        self.assertEqual([rank.port() for rank in ranks[1:3]], ["rxe1_1:1", "rxe2_1:1"])
+        self.assert_by_verbs(traffic, 2, 3 * MIB)
+        self.assertLess(1024 * int(re.search(r"VmPin:\s*(\d+)", ranks[0].text).group(1)), 8 * MIB)
+
+    def test_ranks_are_spread_over_the_ports_of_one_network(self):
+        self.join_rails()
+        traffic = Traffic()
+        ranks = self.succeed([1, 1, 1, 2, 2, 2], worker("sums", MIB, "topology=complete node=off"))
+        self.assert_warning(None)
+        self.assertEqual([rank.port() for rank in ranks], [f"rxe{host}_{rail}:1" for host in (1, 2) for rail in (1, 2, 3)])
+        self.assertGreaterEqual(sum(traffic.of(2, rail)["roce_bytes"] for rail in (1, 2, 3)), 3 * MIB)
+        self.assertLess(traffic.of(2)["tcp_bytes"], 100_000)
+
+    def test_only_one_rank_of_a_host_opens_all_ports(self):
+        ranks = self.succeed([1, 1, 2, 2], worker("sums", 4), UCX_LOG_LEVEL="debug")
+        for rank, ports in zip(ranks, (3, 1, 3, 1)):
+            self.assertEqual(len(set(re.findall(r"using ud_verbs/(rxe\S*)", rank.text))), ports, self.said())
+
+    def test_a_port_that_is_down_keeps_its_place(self):
+        self.change("port", 2, "down", 1)
+        traffic = Traffic()
+        self.succeed([1, 2, 3], worker("sums", MIB))
+        self.assert_warning("port rxe2_1:1 of rank 1 has no link.*other RDMA ports")
+        self.assert_by_verbs(traffic, 2, 4 * MIB, rail=2)
+
+    def test_a_host_without_a_working_rail_takes_tcp(self):
+        for rail in 1, 2, 3:
+            self.change("cable", 2, "cut", rail)
+        ranks = self.succeed([1, 2, 3], worker("sums", MIB, "timeout==20"))
+        self.assert_warning("port rxe2_1:1 of rank 1 does not reach.*between them use TCP")
+        self.assertIn("rc_verbs", ranks[0].lanes_to(2))
 
     def test_a_dead_rail_is_left_out(self):
         for dead, working in (2, 1), (1, 2):

@@ -8,6 +8,7 @@
 
 #include "tests/transport/transport_processes.hpp"
 #include "transport/ucx/devices.hpp"
+#include "transport/ucx/locked_memory.hpp"
 #include "transport/ucx/tls.hpp"
 
 namespace gossamer::test::settings_ucx_test {
@@ -135,6 +136,16 @@ TEST_CASE("which transports for RDMA a value of UCX_TLS leaves") {
   CHECK(on_others("^ud,ud:aux") == "rc_verbs");
   CHECK(on_others("^rc,ud").empty());
   CHECK(on_others("dc,tcp").empty());
+}
+
+TEST_CASE("the guard for locked memory leaves room for the receive buffers of each transport, in two views") {
+  constexpr std::uint64_t kReceiveBytes = std::uint64_t{256} * 8256;  // IB_RX_QUEUE_LEN times IB_SEG_SIZE
+  CHECK(ucx::RdmaTransports("all").count() == 5);
+  CHECK(ucx::RdmaTransports("rc_x").count() == 2);
+  CHECK(ucx::RdmaTransports("all", false).count() == 2);
+  CHECK(ucx::locked_bytes_for(5, 2) > kReceiveBytes * 2 * 5);
+  CHECK(ucx::locked_bytes_for(5, 64) > kReceiveBytes / 2 * 64);
+  CHECK(ucx::locked_bytes_for(5, 16) <= std::uint64_t{64} << 20);  // Eight ports go with a common limit.
 }
 
 /// The values are those that `ucx_info -c` of UCX 1.22 prints.

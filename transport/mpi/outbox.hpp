@@ -30,7 +30,8 @@ class Outbox {
   [[nodiscard]] std::size_t piece_bytes() const noexcept { return piece_bytes_; }
 
  private:
-  /// So many packets are under way at most. That bounds the memory for copies, here and on the peer.
+  /// So many packets are with MPI at most. That bounds the memory for copies here, but not on the peer: MPI ends the
+  /// send of a short piece before the peer has received that piece.
   static constexpr std::size_t kWindow = 64;
 
   struct Send {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -14,10 +15,11 @@ struct LockedMemory {
   std::uint64_t pinned_bytes = 0;            ///< by other communicators and by MPI
 };
 
-/// The locked memory without which no endpoint for RDMA is opened. The queues of a port take less than 8 MiB, and the
-/// rest is for messages that wait.
-constexpr std::uint64_t locked_bytes_for(std::size_t ports) noexcept {
-  return (std::uint64_t{8} << 20) * (ports + 1);
+/// The locked memory without which no endpoint for RDMA is opened. `transports`: UCX opens so many on the rank's port.
+/// The queues of each take less than 4 MiB, and as much again is for messages that wait. `probes`: a rank that tries
+/// all ports opens so many transports before, with shorter queues.
+constexpr std::uint64_t locked_bytes_for(std::size_t transports, std::size_t probes) noexcept {
+  return std::max<std::uint64_t>({16, 8 * transports, 2 * probes}) << 20;
 }
 
 }  // namespace gossamer::ucx

@@ -49,9 +49,21 @@ std::string drop_excluded(std::vector<RdmaPort>& ports, const std::string& tls, 
   return obstacle;
 }
 
-/// Empty if there is enough locked memory for so many ports.
-std::string lack_of_locked_memory(const ucx::LockedMemory& memory, std::size_t ports) {
-  const std::uint64_t needed = ucx::locked_bytes_for(ports);
+/// The locked memory for a communicator that may use any of the active ports.
+std::uint64_t locked_bytes_of(const std::vector<RdmaPort>& ports, const std::string& tls) {
+  std::size_t transports = 0;
+  std::size_t probes = 0;
+  for (const RdmaPort& port : ports) {
+    if (!port.is_active()) continue;
+    const ucx::RdmaTransports opened(tls, port.is_mlx5);
+    transports = std::max(transports, opened.count());
+    probes += opened.datagrams.size();
+  }
+  return ucx::locked_bytes_for(transports, probes);
+}
+
+/// Empty if there is enough locked memory.
+std::string lack_of_locked_memory(const ucx::LockedMemory& memory, std::uint64_t needed) {
   if (!memory.limit_bytes || *memory.limit_bytes >= memory.pinned_bytes + needed) return {};
   return sentence("ulimit -l allows ", *memory.limit_bytes / 1024, " KiB of locked memory",
                   memory.pinned_bytes > 0 ? sentence(", of which ", memory.pinned_bytes / 1024, " KiB are taken") : "",
@@ -63,6 +75,7 @@ std::string lack_of_locked_memory(const ucx::LockedMemory& memory, std::size_t p
 void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_expected, bool is_successor) {
   std::string obstacle;
   for (const RdmaPort& port : ports) {
+    offer.slots.push_back({port.name, port.gigabits});
     if (!port.is_active()) continue;
     const std::string closed = lack_of_ucx().empty() ? ucx::why_not_open(port) : std::string(lack_of_ucx());
     if (closed.empty()) offer.ports.push_back(port.name);
@@ -72,7 +85,7 @@ void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_ex
     ucx::LockedMemory memory = ucx::LockedMemory::read();
     if (is_successor) memory.pinned_bytes = 0;  // the room for one communicator holds the queues of two
     offer.copies = memory.limit_bytes.has_value();
-    obstacle = lack_of_locked_memory(memory, offer.ports.size());
+    obstacle = lack_of_locked_memory(memory, locked_bytes_of(ports, offer.tls));
     if (!obstacle.empty()) offer.ports.clear();
   } else if (obstacle.empty() && is_expected) {
     obstacle = ports.empty() ? "its host has no such RDMA port; gossamer info lists the ports"
@@ -146,6 +159,12 @@ std::vector<std::unique_ptr<Endpoint>> RdmaOffer::open_probes(int peers) {
   return probes;
 }
 
+void RdmaOffer::keep_one_port(std::string port) {
+  if (port.empty() && !ports.empty()) port = ports.front();
+  std::erase_if(ports, [&](const std::string& each) { return each != port; });
+  std::erase_if(slots, [&](const RdmaSlot& each) { return each.port != port; });
+}
+
 std::string without_rdma_ports(std::string_view devices) {
   if (devices.empty() || devices.starts_with('^')) return std::string(devices);
   const std::vector<RdmaPort> ports = ucx::rdma_ports();
@@ -173,11 +192,11 @@ std::string describe_rdma() {
   if (!lack_of_ucx().empty()) return sentence(text, "RDMA needs UCX, but ", lack_of_ucx());
   const ucx::LockedMemory memory = ucx::LockedMemory::read();
   if (!memory.limit_bytes) return text + "locked memory (ulimit -l): unlimited";
-  const auto active = static_cast<std::size_t>(std::ranges::count_if(ports, &RdmaPort::is_active));
   text += sentence("locked memory (ulimit -l): ", *memory.limit_bytes / 1024, " KiB");
-  if (active == 0) return text;
-  if (lack_of_locked_memory(memory, active).empty()) return text + "; RDMA copies all messages, unless it is unlimited";
-  return sentence(text, "; too little for RDMA, which needs ", ucx::locked_bytes_for(active) / 1024, " KiB");
+  if (std::ranges::none_of(ports, &RdmaPort::is_active)) return text;
+  const std::uint64_t needed = locked_bytes_of(ports, "all");
+  if (lack_of_locked_memory(memory, needed).empty()) return text + "; RDMA copies all messages, unless it is unlimited";
+  return sentence(text, "; too little for RDMA, which needs ", needed / 1024, " KiB");
 }
 
 }  // namespace gossamer

@@ -64,7 +64,7 @@ constexpr std::array kRdma = {
     Setting{"KEEPALIVE_INTERVAL", "inf", {"20000000.00us", "60000000.00us"}},
 };
 /// UCX 1.22 looks for the routes of all ports at the device of the first port that it has asked about. The probe finds
-/// out more. With several ports the routes still keep UCX from joining a port to another rail.
+/// out more.
 constexpr Setting kAnyRoute = {"IB_ROCE_REACHABILITY_MODE", "all", {"route"}};
 /// Without lanes for reading and writing the peer's memory, a rendezvous sends copies, and registers no buffer.
 constexpr Setting kNoRemoteAccess = {"MAX_RNDV_RAILS", "0", {"2"}};
@@ -256,13 +256,13 @@ Settings make_rdma_settings(const EndpointContext& context) {
   Settings settings{};
   settings.purpose = Purpose::rdma;
   settings.tls = RdmaTransports(context.rdma.tls).text();
-  for (const std::string& port : context.rdma.ports) settings.devices += (settings.devices.empty() ? "" : ",") + port;
+  settings.devices = joined(context.rdma.ports);
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", settings.devices);
   configuration.suggest("WARN_INVALID_CONFIG", "n");
   for (const Setting& setting : kRdma) configuration.suggest(setting);
   suggest_patience(context.timeout_seconds, configuration);
-  if (is_at_least(1, 18) && context.rdma.ports.size() == 1) configuration.suggest(kAnyRoute);
+  if (is_at_least(1, 18)) configuration.suggest(kAnyRoute);
   if (context.rdma.copies) {
     // UCX 1.13 ends the process when it cannot register a buffer.
     configuration.insist(kNoZeroCopy);

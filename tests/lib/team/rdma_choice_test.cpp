@@ -11,15 +11,15 @@ namespace {
 
 /// Ranks that all try to reach each other between hosts.
 struct Cluster {
-  /// `hosts`: of each rank. `working`: for each host, the rails on which its cables work.
-  Cluster(const std::vector<std::size_t>& hosts, const std::vector<Rails>& working, std::size_t ports = 1) {
+  /// `hosts`: of each rank. `working`: for each host 1 if its cable works.
+  Cluster(const std::vector<std::size_t>& hosts, const std::vector<int>& working) {
     for (std::size_t rank = 0; rank < hosts.size(); ++rank) {
       places.push_back({.host = 100 + hosts[rank]});
       RdmaReport& report = reports.emplace_back();
-      for (std::size_t port = 0; port < ports; ++port) report.offer.ports.push_back(sentence("mlx5_", port, ":1"));
+      report.offer.ports = {"mlx5_0:1"};
       for (std::size_t peer = 0; peer < hosts.size(); ++peer) {
         if (hosts[peer] == hosts[rank]) continue;
-        report.reached[static_cast<int>(peer)] = working[hosts[rank]] & working[hosts[peer]];
+        report.reached[static_cast<int>(peer)] = working[hosts[rank]] == 1 && working[hosts[peer]] == 1;
       }
     }
   }
@@ -41,36 +41,29 @@ struct Cluster {
   std::vector<RdmaReport> reports;
 };
 
-TEST_CASE("rdma choice: both ends of a pair choose alike, and only rails that work") {
+TEST_CASE("rdma choice: both ends of a pair choose alike, and only ports that work") {
   std::minstd_rand random(7);
   for (int trial = 0; trial < 300; ++trial) {
-    const std::size_t ports = 1 + random() % 3;
-    std::vector<Rails> working(1 + random() % 5);
-    for (Rails& rails : working) rails = (random() % 3 == 0 ? static_cast<Rails>(random()) : ~0U) % (1U << ports);
+    std::vector<int> working(1 + random() % 5);
+    for (int& works : working) works = random() % 4 == 0 ? 0 : 1;
     std::vector<std::size_t> hosts(1 + random() % 8);
     for (std::size_t& host : hosts) host = random() % working.size();
-    const Cluster cluster(hosts, working, ports);
+    const Cluster cluster(hosts, working);
     CAPTURE(trial);
     for (int rank = 0; rank < std::ssize(hosts); ++rank) {
       const RdmaChoice choice = cluster.of(rank);
       CHECK(choice.warning == cluster.of(0).warning);
       CHECK(choice.refusal.empty());
       for (const int peer : choice.plan.peers) CHECK(std::ranges::count(cluster.of(peer).plan.peers, rank) == 1);
-      for (const std::string& port : choice.plan.ports) {
-        CHECK((working[hosts[static_cast<std::size_t>(rank)]] >> (port[5] - '0') & 1U) == 1);
-      }
+      if (!choice.plan.ports.empty()) CHECK(working[hosts[static_cast<std::size_t>(rank)]] == 1);
       const std::size_t wanted = cluster.reports[static_cast<std::size_t>(rank)].reached.size();
       if (choice.plan.peers.size() < wanted) CHECK(!choice.warning.empty());
     }
   }
 }
 
-TEST_CASE("rdma choice: a dead rail costs that rail, and a dead host that host") {
-  CHECK(Cluster({0, 1, 2}, {3, 3, 3}, 2).of(0).warning.empty());
-  const RdmaChoice rail = Cluster({0, 1, 2}, {3, 2, 3}, 2).of(0);
-  CHECK(rail.plan.ports == std::vector<std::string>{"mlx5_1:1"});
-  CHECK(rail.plan.peers == std::vector{1, 2});
-  CHECK(rail.warning.find("port mlx5_0:1") != std::string::npos);
+TEST_CASE("rdma choice: a dead host costs that host") {
+  CHECK(Cluster({0, 1, 2}, {1, 1, 1}).of(0).warning.empty());
   const RdmaChoice host = Cluster({0, 1, 2}, {1, 0, 1}).of(0);
   CHECK(host.plan.peers == std::vector{2});
   CHECK(host.warning.starts_with("RDMA port mlx5_0:1 of rank 1 does not reach"));

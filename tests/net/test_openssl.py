@@ -15,7 +15,8 @@ GOSSAMER = os.environ.get("GOSSAMER_COMMAND", str(Path(__file__).resolve().paren
 PERF = [GOSSAMER, "perf", "--transport", "tcp", "--end", "64", "-n", "1"]
 SECRET = {"GOSSAMER_SECRET": "the same on all hosts"}
 WRONG_CAUSES = "another secret|no Gossamer rank|has not encrypted|somebody else"
-ONE_CURVE, OTHER_CURVE, OLD_TLS, USUAL = "Groups=P-256", "Groups=X25519", "MaxProtocol=TLSv1.2", "Options=ServerPreference"
+ONE_CURVE, OTHER_CURVE = "Groups=P-256", "Groups=X25519"
+OLD_TLS, USUAL = "MaxProtocol=TLSv1.2", "Options=ServerPreference"
 
 
 class Policies(unittest.TestCase):
@@ -63,7 +64,8 @@ class Policies(unittest.TestCase):
             ((OLD_TLS, OLD_TLS), "on_failure=fail", "no protocols available"),
         ):
             with self.subTest(policies=policies, config=config):
-                first, second = (["-n", "1", "env", f"OPENSSL_CONF={self.policy(each)}", *PERF, "--config", config] for each in policies)
+                command = [*PERF, "--config", config]
+                first, second = (["-n", "1", "env", f"OPENSSL_CONF={self.policy(each)}", *command] for each in policies)
                 self.assert_fails(self.start([str(launcher), *first, ":", *second]), reason)
 
     def test_between_a_member_and_a_newcomer(self) -> None:

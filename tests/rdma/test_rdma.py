@@ -223,7 +223,8 @@ class Rails(LabTest):
         traffic = Traffic()
         ranks = self.succeed([1, 1, 1, 2, 2, 2], worker("sums", MIB, "topology=complete node=off"))
         self.assert_warning(None)
-        self.assertEqual([rank.port() for rank in ranks], [f"rxe{host}_{rail}:1" for host in (1, 2) for rail in (1, 2, 3)])
+        ports = [f"rxe{host}_{rail}:1" for host in (1, 2) for rail in (1, 2, 3)]
+        self.assertEqual([rank.port() for rank in ranks], ports)
         self.assertGreaterEqual(sum(traffic.of(2, rail)["roce_bytes"] for rail in (1, 2, 3)), 3 * MIB)
         self.assertLess(traffic.of(2)["tcp_bytes"], 100_000)
 

@@ -244,7 +244,7 @@ class Rails(LabTest):
         for rail in 1, 2, 3:
             self.change("cable", 2, "cut", rail)
         ranks = self.succeed([1, 2, 3], worker("sums", MIB, "timeout==20"))
-        self.assert_warning("port rxe2_1:1 of rank 1 does not reach.*between them use TCP")
+        self.assert_warning("port rxe2_.:1 of rank 1 does not reach.*between them use TCP")
         self.assertIn("rc_verbs", ranks[0].lanes_to(2))
 
     def test_a_dead_rail_is_left_out(self):

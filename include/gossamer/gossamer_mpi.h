@@ -5,7 +5,6 @@
 
 #include <gossamer/gossamer.h>
 #include <mpi.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 /* NOLINTBEGIN(modernize-use-nullptr): also C */
@@ -26,11 +25,12 @@ typedef struct goss_mpi_channel_ {
   struct goss_mpi_channel_* older;
 } goss_mpi_channel_;
 
-/* The open channels that MPI_Finalize must end. One attribute of MPI_COMM_SELF serves them all, and is never deleted:
- * the program may destroy a communicator in a callback of its own, while MPI walks through the attributes. */
+/* The open channels, which must end before MPI does. One attribute of MPI_COMM_SELF serves them all, and is never
+ * deleted: the program may destroy a communicator in a callback of its own, while MPI walks through the attributes. */
 typedef struct goss_mpi_channels_ {
   goss_mpi_channel_* newest;
   int has_attribute;
+  int owner; /* the id of the process that has set the exit handler, or 0 */
   char is_locked;
 } goss_mpi_channels_;
 
@@ -44,25 +44,37 @@ static inline void goss_mpi_unlock_(goss_mpi_channels_* channels) {
   __atomic_clear(&channels->is_locked, __ATOMIC_RELEASE);
 }
 
-static inline int goss_mpi_on_finalize_(MPI_Comm self, int key, void* attribute, void* extra) {
-  (void)self, (void)key, (void)attribute, (void)extra;
+static inline void goss_mpi_end_all_(void) {
   for (;;) {
     goss_mpi_channels_* const channels = goss_mpi_lock_();
-    goss_mpi_channel_ newest;
-    if (!channels->newest) return goss_mpi_unlock_(channels), MPI_SUCCESS;
-    newest = *channels->newest;
-    channels->newest = newest.older;
+    goss_mpi_channel_* const newest = channels->newest;
+    void (*const end)(void*) = newest ? newest->end : NULL;
+    void* const library = newest ? newest->library : NULL;
+    if (newest) channels->newest = newest->older;
     goss_mpi_unlock_(channels);
-    newest.end(newest.library);
+    if (!end) return;
+    end(library);
   }
 }
 
-static inline void goss_mpi_end_at_finalize_(goss_mpi_channel_* channel) {
+/* Returns the channels with their lock held. */
+static inline goss_mpi_channels_* goss_mpi_lock_with_(goss_mpi_channel_* newest) {
   goss_mpi_channels_* const channels = goss_mpi_lock_();
+  newest->older = channels->newest;
+  channels->newest = newest;
+  return channels;
+}
+
+static inline int goss_mpi_on_finalize_(MPI_Comm self, int key, void* attribute, void* extra) {
+  (void)self, (void)key, (void)attribute, (void)extra;
+  goss_mpi_end_all_();
+  return MPI_SUCCESS;
+}
+
+static inline void goss_mpi_end_at_finalize_(goss_mpi_channel_* channel) {
+  goss_mpi_channels_* const channels = goss_mpi_lock_with_(channel);
   const int had_attribute = channels->has_attribute;
   int key;
-  channel->older = channels->newest;
-  channels->newest = channel;
   channels->has_attribute = 1;
   goss_mpi_unlock_(channels);
   if (had_attribute) return;
@@ -79,6 +91,23 @@ static inline int goss_mpi_has_world_(void) {
 }
 
 #ifdef MPI_SESSION_NULL
+/* Two functions of the C library, whose headers would bring many other names into the program. */
+extern int goss_mpi_at_exit_(void (*function)(int, void*), void* argument) __asm__("on_exit");
+extern int goss_mpi_process_(void) __asm__("getpid");
+
+/* A process that fails must not wait for the other ranks, and a forked child has no MPI. */
+static inline void goss_mpi_on_exit_(int status, void* owner) {
+  if (status == 0 && *(const int*)owner == goss_mpi_process_()) goss_mpi_end_all_();
+}
+
+static inline void goss_mpi_end_at_exit_(goss_mpi_channel_* channel) {
+  goss_mpi_channels_* const channels = goss_mpi_lock_with_(channel);
+  if (channels->owner == 0 && goss_mpi_at_exit_(goss_mpi_on_exit_, &channels->owner) == 0) {
+    channels->owner = goss_mpi_process_();
+  }
+  goss_mpi_unlock_(channels);
+}
+
 /* Nothing tells a library of MPI_Session_finalize. So the channel has a session of its own, which outlives the
  * program's session. */
 static inline int goss_mpi_open_session_(MPI_Comm ranks, goss_mpi_channel_* channel) {
@@ -98,6 +127,7 @@ static inline int goss_mpi_open_session_(MPI_Comm ranks, goss_mpi_channel_* chan
   }
   if (group != MPI_GROUP_NULL) MPI_Group_free(&group);
   if (all != MPI_GROUP_NULL) MPI_Group_free(&all);
+  if (code == MPI_SUCCESS) goss_mpi_end_at_exit_(channel);
   if (code != MPI_SUCCESS) MPI_Session_finalize(&channel->session);
   free(members);
   return code;
@@ -179,7 +209,8 @@ static inline void goss_mpi_error_string_(int error, char* text, size_t capacity
   char words[MPI_MAX_ERROR_STRING] = "";
   int length = 0;
   MPI_Error_string(error, words, &length);
-  snprintf(text, capacity, "%.*s", length, words);
+  if ((size_t)length >= capacity) length = (int)capacity - 1;
+  for (text[length] = '\0'; length-- > 0;) text[length] = words[length];
 }
 
 /* Return the two arguments of goss_comm_create_over for the ranks of *mpi_comm, which must stay valid during that call.

@@ -1,6 +1,6 @@
 /* A program with a session and without MPI_Init:  mpirun -n 3 sessions WHEN CONFIGURATION
  *
- * WHEN says when the program destroys its communicators: `before` or `after` MPI_Session_finalize. */
+ * WHEN says when the program destroys its communicators: `before` or `after` MPI_Session_finalize, or `never`. */
 #include "tests/support/c99_check.h"
 
 /* The program frees the MPI communicator at once, and that communicator has the ranks in reverse order. */

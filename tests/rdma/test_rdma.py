@@ -188,15 +188,19 @@ class Libfabric(LabTest):
 
     def succeed_over_libfabric(self, *arguments, **variables):
         # Soft-RoCE allows only short completion queues.
-        variables.update(FI_PROVIDER="verbs,ofi_rxm", FI_UNIVERSE_SIZE="4")
+        variables.update(FI_PROVIDER="verbs,ofi_rxm", FI_UNIVERSE_SIZE="4", FI_LOG_LEVEL="info", FI_LOG_SUBSYS="mr")
         modules = {"pml": "cm", "mtl": "ofi", "btl": "self", "osc": "pt2pt", "coll": "basic,libnbc,self"}
         modules.update(oob_tcp_if_include="lo", mtl_ofi_provider_include="verbs")
         launch = ["mpirun.openmpi", "--allow-run-as-root", "--oversubscribe", "-n", "2"]
         launch += [word for name, value in modules.items() for word in ("--mca", name, value)]
         launch += [word for name, value in variables.items() for word in ("-x", f"{name}={value}")]
-        # Open MPI needs a host name that resolves to the loopback address.
+        # The job runs outside the hosts, since the kernel's connection manager does not serve their namespaces.
         local = ["unshare", "--uts", "sh", "-c", 'hostname localhost && exec "$@"', "sh"]
-        return self.succeed([1], [*local, *launch, str(BUILD / "tests/fresh_pages.openmpi"), *arguments])[0]
+        self.ranks = [Rank([*local, *launch, str(BUILD / "tests/fresh_pages.openmpi"), *arguments], {})]
+        self.addCleanup(self.ranks[0].end)
+        self.assert_codes([0])
+        self.assert_says(self.ranks[0], "MR cache stats: searches [1-9]")
+        return self.ranks[0]
 
     def test_beside_the_preload(self):
         preload = BUILD / "bindings/libgossamer_pmpi.openmpi.so"

@@ -9,7 +9,7 @@ include(CMakeDependentOption)
 cmake_dependent_option(GOSSAMER_BUILD_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL} BUILD_TESTING OFF)
 option(GOSSAMER_BUILD_TOOLS "Build the gossamer command" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
-option(GOSSAMER_BUILD_BINDINGS "Build the adapters to MPI programs and to Fortran" ${PROJECT_IS_TOP_LEVEL})
+option(GOSSAMER_BUILD_BINDINGS "Build the adapters to MPI programs" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_WERROR "Treat warnings as errors" OFF)
 set(GOSSAMER_SANITIZE "" CACHE STRING "Sanitizers to build with: address,undefined or thread")
 
@@ -55,6 +55,9 @@ target_include_directories(gossamer INTERFACE
 target_link_libraries(gossamer PRIVATE ${gossamer_parts} gossamer_internals)
 target_link_options(gossamer PRIVATE
   LINKER:--version-script=${PROJECT_BINARY_DIR}/exports.map LINKER:--as-needed)
+
+include(gossamer-fortran)
+gossamer_declare_fortran(${PROJECT_SOURCE_DIR}/bindings/fortran)
 
 include(cuda_kernels)
 include(xla_call)

@@ -19,5 +19,3 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   set_target_properties(${interposer} PROPERTIES INSTALL_RPATH "$ORIGIN/..")
   install(TARGETS ${interposer} LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/gossamer)
 endforeach()
-
-include(${PROJECT_SOURCE_DIR}/cmake/fortran.cmake)

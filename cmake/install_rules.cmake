@@ -1,4 +1,4 @@
-# Installation: headers, library, CMake package, pkg-config file. gossamer_core stays in the build tree.
+# Installation: headers, Fortran modules, library, CMake package, pkg-config file. gossamer_core stays in the build tree.
 include(CMakePackageConfigHelpers)
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/gossamer)
 
@@ -6,9 +6,14 @@ set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/gossamer)
 install(TARGETS gossamer EXPORT gossamer_targets
   LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library NAMELINK_COMPONENT development)
 install(DIRECTORY include/gossamer DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} FILES_MATCHING PATTERN "*.h" PATTERN "*.hpp")
-install(EXPORT gossamer_targets NAMESPACE gossamer:: FILE gossamer-config.cmake DESTINATION ${package_dir})
+install(EXPORT gossamer_targets NAMESPACE gossamer:: FILE gossamer-targets.cmake DESTINATION ${package_dir})
+install(DIRECTORY bindings/fortran DESTINATION ${CMAKE_INSTALL_DATADIR}/gossamer)
+file(RELATIVE_PATH modules_from_package
+  ${CMAKE_INSTALL_FULL_LIBDIR}/cmake/gossamer ${CMAKE_INSTALL_FULL_DATADIR}/gossamer/fortran)
+configure_file(cmake/gossamer-config.cmake.in package/gossamer-config.cmake @ONLY)
 write_basic_package_version_file(gossamer-config-version.cmake COMPATIBILITY SameMinorVersion)
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/gossamer-config-version.cmake DESTINATION ${package_dir})
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/package/gossamer-config.cmake cmake/gossamer-fortran.cmake
+  ${CMAKE_CURRENT_BINARY_DIR}/gossamer-config-version.cmake DESTINATION ${package_dir})
 
 # The prefix is relative to the .pc file, so that the installed tree may move.
 file(RELATIVE_PATH prefix_from_pc /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)

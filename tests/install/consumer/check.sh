@@ -19,6 +19,9 @@ cmake --build "$work/build"
 "$here/../run_env.sh" 3 29708 "$work/build/consumer_cpp17"
 env RANK=0 WORLD_SIZE=1 MASTER_ADDR=127.0.0.1 MASTER_PORT=29796 "$work/build/consumer_fortran"
 
+echo "== Fortran projects"
+"$here/fortran/check.sh" "$prefix"
+
 echo "== every header is installed"
 diff -r "$here/../../../include/gossamer" "$prefix/include/gossamer"
 

@@ -6,3 +6,7 @@ FetchContent_Declare(gossamer SOURCE_DIR ${GOSSAMER_SOURCE_DIR})  # others name 
 FetchContent_MakeAvailable(gossamer)
 add_executable(consumer ../consumer/consumer.c)
 target_link_libraries(consumer PRIVATE gossamer::gossamer)
+
+enable_language(Fortran)
+find_package(MPI REQUIRED COMPONENTS Fortran)
+add_subdirectory(../consumer/fortran/code code)

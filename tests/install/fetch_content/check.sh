@@ -8,5 +8,6 @@ build=$root/build/fetched
 
 cmake -G Ninja -S "$here" -B "$build" -DGOSSAMER_SOURCE_DIR="$root" -DGOSSAMER_CUDA=OFF -DCMAKE_BUILD_TYPE=Debug \
   -DCMAKE_CXX_FLAGS_DEBUG=-DHWY_COMPILE_ONLY_STATIC
-cmake --build "$build" --target consumer
+cmake --build "$build" --target consumer solver checker
 "$build/consumer"
+"$build/code/solver"

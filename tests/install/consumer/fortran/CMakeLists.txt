@@ -1,0 +1,13 @@
+# A Fortran project. STEPS says what its top directory does, and in which order. code/ does what is left.
+cmake_minimum_required(VERSION 3.25)
+project(fortran_consumer NONE)
+foreach(step ${STEPS})
+  if(step STREQUAL fortran)
+    enable_language(Fortran)
+  elseif(step STREQUAL mpi)
+    find_package(MPI REQUIRED COMPONENTS Fortran)
+  else()
+    find_package(gossamer 0.1 REQUIRED)
+  endif()
+endforeach()
+add_subdirectory(code)

@@ -192,9 +192,7 @@ endif()
 
 # Fortran, and unmodified MPI programs.
 if(GOSSAMER_BUILD_BINDINGS AND GOSSAMER_BUILD_TOOLS AND MPICC_openmpi AND MPICC_mpich)
-  add_test(NAME fortran COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/fortran_check.sh $<TARGET_FILE:gossamer>)
-  set_tests_properties(fortran PROPERTIES LABELS mpi TIMEOUT 900
-    ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
+  include(bindings/fortran.cmake)
   foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_test(NAME interposer.${flavour} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/interposer_check.sh
       ${flavour} $<TARGET_FILE:gossamer_command>)

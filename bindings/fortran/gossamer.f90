@@ -1,8 +1,15 @@
 ! Gossamer for Fortran: the functions of gossamer.h under their names. gossamer.h documents them; docs/fortran.md shows
 ! how they go together. Functions return GOSS_OK or another status, of which goss_last_error() says why.
 !
-! Arrays may have any rank. Their type and size are compared with the tensor's. Sections with holes are copied, and the
-! result is copied back; goss_iallreduce, which goes on after its return, refuses them, and so does goss_average.
+! Arrays may have any rank. Their type and shape are compared with the tensor's. Sections with holes are copied, and the
+! result is copied back; goss_iallreduce, which goes on after its return, refuses them, and so do the calls on lists.
+!
+! The modules are compiled with the user's flags, so they follow these rules:
+! - Every procedure is `recursive`. Otherwise -fno-automatic makes threads share the local variables.
+! - No result and no local variable is a text of deferred length. Under -fno-automatic gfortran loses such lengths.
+! - No assignment allocates, because of -fno-realloc-lhs.
+! - What goes to C or to MPI has a named kind, because of -fdefault-integer-8.
+! - Types that go to C have no hidden padding, because of -fpack-derived.
 module gossamer
   use, intrinsic :: iso_c_binding
   implicit none
@@ -16,6 +23,10 @@ module gossamer
   integer(c_int), parameter :: GOSS_INT32 = 4, GOSS_INT64 = 5, GOSS_THIS_RANK = -1
   character(*), parameter :: dtype_names(0:3) = [character(21) :: "GOSS_FLOAT32, real(4)", "GOSS_FLOAT64, real(8)", &
                                                  "GOSS_FLOAT16", "GOSS_BFLOAT16"]
+  integer(c_size_t), parameter :: value_bytes(0:3) = [4, 8, 2, 2]
+  ! Flags such as -freal-8-real-16 change even the kinds of C. This division by zero then stops the compiler.
+  integer, parameter :: kinds_of_c_are_unchanged = 1 / merge(1, 0, &
+    storage_size(0._c_float) == 32 .and. storage_size(0._c_double) == 64 .and. storage_size(0_c_int) == 32)
 
   type, public, bind(c) :: goss_comm
     type(c_ptr) :: handle = c_null_ptr
@@ -32,14 +43,33 @@ module gossamer
     type(c_ptr) :: context
   end type
 
-  ! An entry in the list of goss_average. goss_array(x) points to x, a real array of any rank or a scalar. If x has
+  ! An entry in a list of arrays. goss_array(x) points to x, a real array of any rank or a scalar. If x has
   ! another type or lacks `target`, gfortran's error names only the first component, so that name says what is wrong.
   type, public, bind(c) :: goss_array
     private
     type(c_ptr) :: real_array_with_target_attribute = c_null_ptr
     integer(c_size_t) :: count = 0
+    integer(c_size_t) :: dims(15) = 0 ! row-major
     integer(c_int) :: dtype = GOSS_FLOAT32
-    logical(c_bool) :: contiguous = .true.
+    integer(c_int16_t) :: ndim = 0
+    logical(c_bool) :: contiguous = .true., exists = .false.
+  end type
+  ! The last address that is_freed has found, until goss_array meets an array there. The memory may get another owner.
+  integer(c_intptr_t), volatile :: known_to_be_freed = 0
+  type, bind(c) :: c_array
+    type(c_ptr) :: data
+    integer(c_int) :: dtype, padding
+    integer(c_size_t) :: rows, columns
+  end type
+  type, public, bind(c) :: goss_samples
+    real(c_double) :: weight = 1, loss = 0
+  end type
+
+  type, public, bind(c) :: goss_stats
+    integer(c_size_t) :: struct_size = 0 ! The module sets this.
+    integer(c_int64_t) :: calls = 0, dense_bytes = 0, bytes_sent = 0, bytes_received = 0
+    real(c_double) :: seconds = 0, encode_seconds = 0, reduce_seconds = 0, decode_seconds = 0, wait_seconds = 0
+    real(c_double) :: residual_norm = 0, device_seconds = 0
   end type
 
   ! The arguments of goss_tensor_create, for goss_tensor_create_all.
@@ -64,6 +94,8 @@ module gossamer
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
+  public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_check
+  public :: goss_comm_describe, goss_comm_stats, goss_tensor_stats
 
   interface
     integer(c_int) function c_comm_create(bootstrap, config, comm) bind(c, name="goss_comm_create")
@@ -113,7 +145,7 @@ module gossamer
       import
       type(goss_tensor), value :: tensor
     end subroutine
-    integer(c_int) function goss_tensor_set_priority(tensor, priority) bind(c, name="goss_tensor_set_priority")
+    integer(c_int) function c_tensor_set_priority(tensor, priority) bind(c, name="goss_tensor_set_priority")
       import
       type(goss_tensor), value :: tensor
       integer(c_int), value :: priority
@@ -236,11 +268,21 @@ module gossamer
       import
       character(kind=c_char), intent(in) :: words(*)
     end function
-    type(c_ptr) function c_last_error() bind(c, name="goss_last_error")
+    integer(c_int) function c_tensor_check_shape(tensor, ndim, dims) bind(c, name="goss_tensor_check_shape")
+      import
+      type(goss_tensor), value :: tensor
+      integer(c_int), value :: ndim
+      integer(c_size_t), intent(in) :: dims(*)
+    end function
+    pure type(c_ptr) function c_last_error() bind(c, name="goss_last_error")
       import
     end function
-    type(c_ptr) function c_version() bind(c, name="goss_version")
+    pure type(c_ptr) function c_version() bind(c, name="goss_version")
       import
+    end function
+    pure integer(c_size_t) function c_strlen(string) bind(c, name="strlen")
+      import
+      type(c_ptr), value :: string
     end function
   end interface
 
@@ -252,6 +294,38 @@ module gossamer
   end interface
   interface goss_array
     module procedure array_of_float32, array_of_float64
+  end interface
+  interface goss_allreduce_arrays
+    module procedure allreduce_list, allreduce_from_float32, allreduce_from_float64
+  end interface
+
+  ! These take integers of 4 or of 8 bytes, since a program may have -fdefault-integer-8 whether the module has or not.
+  interface goss_tensor_create
+    module procedure goss_tensor_create, long_tensor_create
+  end interface
+  interface goss_tensor_create_sharded
+    module procedure goss_tensor_create_sharded, long_tensor_create_sharded
+  end interface
+  interface goss_tensor_set_priority
+    module procedure goss_tensor_set_priority, long_tensor_set_priority
+  end interface
+  interface goss_broadcast
+    module procedure goss_broadcast, long_broadcast
+  end interface
+  interface goss_comm_broadcast
+    module procedure goss_comm_broadcast, long_comm_broadcast
+  end interface
+  interface goss_reduce_scatter
+    module procedure goss_reduce_scatter, long_reduce_scatter
+  end interface
+  interface goss_ireduce_scatter
+    module procedure goss_ireduce_scatter, long_ireduce_scatter
+  end interface
+  interface goss_allgather
+    module procedure goss_allgather, long_allgather
+  end interface
+  interface goss_iallgather
+    module procedure goss_iallgather, long_iallgather
   end interface
 
   ! The C descriptor of an array (Fortran 2018, 18.5.3). `more` has the rank and the type, in an order and in codes of the
@@ -319,20 +393,20 @@ module gossamer
   end interface
   include 'gossamer_steps.inc'
 contains
-  integer(c_int) function create_over_bootstrap(bootstrap, config, comm) result(status)
+  recursive integer(c_int) function create_over_bootstrap(bootstrap, config, comm) result(status)
     type(goss_bootstrap), intent(in) :: bootstrap
     character(*), intent(in) :: config
     type(goss_comm), intent(out) :: comm
-    status = c_comm_create(bootstrap, c_text(config), comm)
+    status = c_comm_create(bootstrap, trim(config) // c_null_char, comm)
   end function
 
-  integer(c_int) function goss_comm_create_env(config, comm) result(status)
+  recursive integer(c_int) function goss_comm_create_env(config, comm) result(status)
     character(*), intent(in) :: config
     type(goss_comm), intent(out) :: comm
-    status = c_comm_create_env(c_text(config), comm)
+    status = c_comm_create_env(trim(config) // c_null_char, comm)
   end function
 
-  integer(c_int) function goss_tensor_residual(tensor, out) result(status)
+  recursive integer(c_int) function goss_tensor_residual(tensor, out) result(status)
     type(goss_tensor), intent(in) :: tensor
     real(c_float), intent(inout), target :: out(..)
     type(section) :: holes
@@ -341,7 +415,7 @@ contains
     call move(holes, back=.true.)
   end function
 
-  integer(c_int) function goss_allreduce(tensor, data, op) result(status)
+  recursive integer(c_int) function goss_allreduce(tensor, data, op) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), target :: data(..)
     integer(c_int), intent(in) :: op
@@ -353,7 +427,7 @@ contains
   end function
 
   ! Without bind(c) gfortran would pass a copy of a section such as cells%mass, and free that copy at once.
-  integer(c_int) function goss_iallreduce(tensor, data, op, request) result(status) bind(c, name="")
+  recursive integer(c_int) function goss_iallreduce(tensor, data, op, request) result(status) bind(c, name="")
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), asynchronous, target :: data(..)
     integer(c_int), intent(in) :: op
@@ -363,7 +437,7 @@ contains
     if (status == GOSS_OK) status = c_iallreduce(tensor, c_loc(data), op, request)
   end function
 
-  integer(c_int) function goss_broadcast(tensor, data, root) result(status)
+  recursive integer(c_int) function goss_broadcast(tensor, data, root) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), target :: data(..)
     integer(c_int), intent(in) :: root
@@ -373,7 +447,7 @@ contains
     call move(holes, back=.true.)
   end function
 
-  integer(c_int) function goss_mix(tensor, data) result(status)
+  recursive integer(c_int) function goss_mix(tensor, data) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), target :: data(..)
     type(section) :: holes
@@ -383,7 +457,7 @@ contains
     call move(holes, back=.true.)
   end function
 
-  integer(c_int) function goss_push(tensor, data) result(status)
+  recursive integer(c_int) function goss_push(tensor, data) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(in), target :: data(..)
     type(section) :: holes
@@ -391,7 +465,7 @@ contains
     if (status == GOSS_OK) status = c_push(tensor, values_of(data, holes))
   end function
 
-  integer(c_int) function goss_pull(tensor, data, messages) result(status)
+  recursive integer(c_int) function goss_pull(tensor, data, messages) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), target :: data(..)
     integer(c_int), intent(out) :: messages
@@ -401,44 +475,33 @@ contains
     call move(holes, back=.true.)
   end function
 
+  include 'gossamer_entries.inc'
   include 'gossamer_average.inc'
+  include 'gossamer_lists.inc'
   include 'gossamer_reductions.inc'
   include 'gossamer_registration.inc'
   include 'gossamer_state.inc'
   include 'gossamer_bytes.inc'
   include 'gossamer_shards.inc'
+  include 'gossamer_long_integers.inc'
+  include 'gossamer_reports.inc'
   include 'gossamer_arrays.inc'
 
-  ! What the last failure on this thread was, and what to do.
-  function goss_last_error() result(text)
-    character(:), allocatable :: text
-    text = text_of(c_last_error())
+  recursive integer(c_int) function refuse(words) result(status)
+    character(*), intent(in) :: words
+    status = c_refuse(trim(words) // c_null_char)
   end function
 
-  function goss_version() result(text)
-    character(:), allocatable :: text
-    text = text_of(c_version())
-  end function
-
-  ! For C; of an argument that is left out the empty text, which stands for the default.
-  function c_text(text) result(string)
+  ! For C. A text that is left out becomes the empty text, which stands for the default.
+  recursive subroutine spell(text, letters)
     character(*), intent(in), optional :: text
-    character(:), allocatable :: string
-    string = c_null_char
-    if (present(text)) string = trim(text) // c_null_char
-  end function
-
-  function text_of(string) result(text)
-    type(c_ptr), intent(in) :: string
-    character(:), allocatable :: text
-    character(kind=c_char), pointer :: letters(:)
-    integer :: length
-    call c_f_pointer(string, letters, [huge(1)])
+    character(kind=c_char), allocatable, intent(out) :: letters(:)
+    integer :: i, length
     length = 0
-    do while (letters(length + 1) /= c_null_char)
-      length = length + 1
+    if (present(text)) length = len_trim(text)
+    allocate (letters(length + 1), source=c_null_char)
+    do i = 1, length
+      letters(i) = text(i:i)
     end do
-    allocate (character(length) :: text)
-    text = transfer(letters(:length), text)
-  end function
+  end subroutine
 end module

@@ -1,6 +1,6 @@
   ! Collectives of arrays of any type, without a tensor. Part of the module `gossamer`, which includes this file.
 
-  integer(c_int) function goss_comm_broadcast(comm, data, root) result(status)
+  recursive integer(c_int) function goss_comm_broadcast(comm, data, root) result(status)
     type(goss_comm), intent(in) :: comm
     type(*), intent(inout), target :: data(..)
     integer(c_int), intent(in) :: root
@@ -20,7 +20,7 @@
   end function
 
   ! `all` gets the elements of rank 0, then those of rank 1, and so on; `counts` how many each rank has given.
-  integer(c_int) function goss_comm_allgather(comm, mine, all, counts) result(status)
+  recursive integer(c_int) function goss_comm_allgather(comm, mine, all, counts) result(status)
     type(goss_comm), intent(in) :: comm
     type(*), intent(in), target :: mine(..)
     type(*), intent(inout), target, optional :: all(..) ! left out on all ranks: only the counts travel
@@ -54,16 +54,17 @@
     if (status == GOSS_OK) status = c_comm_allgather(comm, values_of(mine, holes(1)), bytes_of(mine), place, capacity, sizes)
     call move(holes(2), back=.true.)
     form = describe(mine)
-    if (status == GOSS_OK .and. present(counts)) counts = sizes / max(form%element_bytes, 1_c_size_t)
+    if (status /= GOSS_OK .or. .not. present(counts)) return
+    allocate (counts(size(sizes)), source=sizes / max(form%element_bytes, 1_c_size_t))
   end function
 
-  integer(c_int) function expect_size(data) result(status)
+  recursive integer(c_int) function expect_size(data) result(status)
     type(*), intent(in) :: data(..)
     status = GOSS_OK
-    if (any(shape(data) < 0)) status = c_refuse(c_text("array(*) has no size: pass array(:n)"))
+    if (count_of(data) < 0) status = refuse("array(*) has no size: pass array(:n)")
   end function
 
-  integer(c_size_t) function bytes_of(data)
+  recursive integer(c_size_t) function bytes_of(data)
     type(*), intent(in) :: data(..)
     type(descriptor) :: form
     form = describe(data)

@@ -1,11 +1,9 @@
 ! A simulation that trains its surrogate while it runs: every rank computes how heat spreads in a rod of its own, and all
-! ranks together train a small network to foresee ten time steps at once. The gradients travel while the simulation goes
-! on, which is what goss_iaverage is for.
+! ranks together train a small network to foresee ten time steps at once. One call averages the gradients.
 !
 !   mpirun -n 4 ./heat_surrogate           or with another codec than int8: ./heat_surrogate bf16
 !   mpirun -n 4 ./heat_surrogate --outer   for slow networks: ranks step alone, and exchange in every 30th step
 program heat_surrogate
-  use, intrinsic :: iso_c_binding, only: c_double, c_float
   use mpi_f08
   use gossamer
   use gossamer_mpi
@@ -14,28 +12,26 @@ program heat_surrogate
   integer, parameter :: cells = 400, reach = 5, inputs = 2 * reach + 2, hidden = 24, updates = 3000
   real, parameter :: diffusion = 0.2, rate = 2e-3
   type(goss_comm) :: comm
-  type(goss_tensor) :: layers(2)
-  type(goss_request) :: request
-  real(c_float), target :: gradient1(hidden, inputs), gradient2(hidden)
-  real(c_double), target :: samples ! of which the gradients are the mean: this rank's weight in the average
+  type(goss_tensor) :: layers(2) ! only for outer steps
+  real :: gradient1(hidden, inputs), gradient2(hidden)
   real :: weights1(hidden, inputs), weights2(hidden), moments1(hidden, inputs, 2), moments2(hidden, 2)
   real :: rod(0:cells + 1), before(0:cells + 1), error, unchanged
   character(100) :: codec, config
   logical :: outer
   integer :: rank, update
+  integer :: samples ! of which the gradients are the mean: this rank's weight in the average
 
   call MPI_Init()
   codec = "int8"
   if (command_argument_count() > 0) call get_command_argument(1, codec)
-  config = "min_compress=0"
+  config = "min_compress=100 codec=" // trim(codec) ! The second layer has less than 100 values, and travels exactly.
   outer = codec == "--outer"
-  if (outer) codec = "int4"
   if (outer) config = "min_compress=0 mixing=mean every=30 outer=iso"
-  call check(goss_comm_create(MPI_COMM_WORLD, config, comm))
+  call goss_check(goss_comm_create(MPI_COMM_WORLD, config, comm))
   rank = goss_comm_rank(comm)
-  call check(goss_tensor_create_all(comm, &
-    [goss_tensor_descriptor("first layer", GOSS_FLOAT32, shape(gradient1), codec), &
-     goss_tensor_descriptor("second layer", GOSS_FLOAT32, shape(gradient2), "identity")], layers))
+  if (outer) call goss_check(goss_tensor_create_all(comm, &
+    [goss_tensor_descriptor("first layer", GOSS_FLOAT32, shape(weights1), "int4"), &
+     goss_tensor_descriptor("second layer", GOSS_FLOAT32, shape(weights2), "identity")], layers))
 
   call random_init(repeatable=.true., image_distinct=.false.)
   call random_number(weights1)
@@ -53,11 +49,10 @@ program heat_surrogate
   if (rank == 0) print "(a)", " update   error of the surrogate (%; 100: as good as 'nothing changes')"
   do update = 1, updates
     call learn(before, rod)
-    if (.not. outer) call check(goss_iaverage(layers, [goss_array(gradient1), goss_array(gradient2)], request, samples))
+    if (.not. outer) call goss_allreduce_arrays(comm, gradient1, gradient2, mine=goss_samples(weight=samples))
     if (mod(update, 20) == 0) call heat(rod)
     before = rod
-    call spread_heat(rod) ! while the gradients are under way
-    if (.not. outer) call check(goss_wait(request))
+    call spread_heat(rod)
     call adam(weights1, gradient1, moments1(:, :, 1), moments1(:, :, 2))
     call adam(weights2, gradient2, moments2(:, 1), moments2(:, 2))
     if (outer) call mix()
@@ -68,8 +63,8 @@ program heat_surrogate
     end if
   end do
   if (outer) then ! all ranks end with one model, whatever the number of steps
-    call check(goss_mix_flush(layers(1)))
-    call check(goss_mix_flush(layers(2)))
+    call goss_check(goss_mix_flush(layers(1)))
+    call goss_check(goss_mix_flush(layers(2)))
     call mix()
   end if
   if (sqrt(error / unchanged) > 0.3) error stop "the surrogate has not learnt"
@@ -79,17 +74,10 @@ program heat_surrogate
   call goss_comm_destroy(comm)
   call MPI_Finalize()
 contains
-  subroutine check(status)
-    integer(c_int), intent(in) :: status
-    if (status == GOSS_OK) return
-    print "(2a)", "gossamer: ", goss_last_error()
-    call MPI_Abort(MPI_COMM_WORLD, 1)
-  end subroutine
-
   ! Returns at once 29 times of 30.
   subroutine mix()
-    call check(goss_mix(layers(1), weights1))
-    call check(goss_mix(layers(2), weights2))
+    call goss_check(goss_mix(layers(1), weights1))
+    call goss_check(goss_mix(layers(2), weights2))
   end subroutine
 
   ! Heats the rod here and there, on each rank elsewhere.

@@ -168,7 +168,7 @@ contains
   end subroutine
 
   ! Rank 1 passes a wrong list. All ranks must get an error, and nothing may change.
-  subroutine on_rank_1(wrong, words)
+  recursive subroutine on_rank_1(wrong, words)
     type(goss_array), intent(in) :: wrong(:)
     character(*), intent(in) :: words
     type(goss_array), allocatable :: arrays(:)
@@ -176,8 +176,8 @@ contains
     real(c_double), target :: weight
     integer(c_int) :: status
     integer :: turn
-    arrays = list()
-    if (rank == 1) arrays = wrong
+    if (rank == 1) allocate (arrays, source=wrong)
+    if (rank /= 1) allocate (arrays(4), source=list())
     weight = 5
     do turn = 1, 2
       if (turn == 1) status = goss_average(tensors, arrays, weight)

@@ -76,9 +76,7 @@ program fortran_calls
 
   big = rank + 1
   call check(goss_allreduce(matrix, big(1:128:2, 1:64:2), GOSS_SUM))
-#if __GNUC__ != 11 /* whose descriptors of empty arrays are those of array(*) */
   call refuse(goss_allreduce(matrix, big(:, :0), GOSS_SUM), "0 values")
-#endif
   call expect(all(big(1:128:2, 1:64:2) == total) .and. all(big(2:128:2, :) == rank + 1), "a section with holes")
   call expect(goss_iallreduce(matrix, big(1:128:2, 1:64:2), GOSS_SUM, refused) == GOSS_ERR_ARGUMENT, "not refused")
   call expect(index(goss_last_error(), "section with holes") > 0, goss_last_error())

@@ -72,12 +72,19 @@ for compiler in gfortran gfortran-11 flang-22; do
   optimising=("$compiler" -O2 -I"$work/$compiler" "$work/$compiler/gossamer.o")
   compile "$compiler" "${optimising[@]}" -DNO_MPI -cpp "$calls"
   try "$compiler, no MPI" "$compiler/program"
-  for test in types memory average steps; do
+  for test in types memory average steps lists kept shapes; do
     compile "$compiler-$test" "${optimising[@]}" "$sources/tests/bindings/fortran_$test.f90"
   done
   try "$compiler, types" "$compiler-types/program"
   try "$compiler, memory" "$compiler-memory/program"
   try "$compiler, average" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-average/program"
+  try "$compiler, lists" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-lists/program"
+  if "$compiler-lists/program" stop >out 2>&1; then echo "$compiler: no stop without status="; exit 1; fi
+  grep -q "gossamer: array 1 of the list is a section with holes" out || { cat out; exit 1; }
+  try "$compiler, kept lists" "$compiler-kept/program"
+  try "$compiler, shapes" "$compiler-shapes/program"
+  diff <(sed -n 's/^warning wanted: //p' out | sort) \
+    <(sed -nE "s/.*warn: [^']*'([a-z_]+)'.*/\1/p; s/.*warn: an array has .* but its (shard).*/\1/p" out | sort)
   compiles "$compiler" "goss_array(lasting)" lasting || { cat out; exit 1; }
   for mistake in "goss_array(plain) lasting" "goss_array(2*lasting) lasting" "goss_array(lasting) plain"; do
     if compiles "$compiler" "${mistake% *}" "${mistake#* }"; then echo "$compiler accepts $mistake"; exit 1; fi

@@ -61,7 +61,22 @@ program fortran_types
   call accept(goss_tensor_residual(single, wide))
   call expect(all(wide(:n) == 0) .and. all(wide(n + 1:) == 1), "a residual")
   call unsized(r4)
+  call bounds()
 contains
+  subroutine bounds()
+    real(c_float), allocatable :: cells(:, :)
+    real(c_float), pointer :: pointed(:)
+    allocate (cells(0:3, -2:3), pointed(5:n + 4))
+    cells(:, :) = 1
+    pointed = 1
+    call accept(goss_allreduce(single, cells, GOSS_SUM))
+    call accept(goss_allreduce(single, pointed, GOSS_SUM))
+    call goss_allreduce_arrays(comm, cells, pointed)
+    call expect(all(lbound(cells) == [0, -2]) .and. lbound(pointed, 1) == 5, "the bounds of an array have changed")
+    call finish(goss_iallreduce(single, cells, GOSS_SUM, request))
+    call expect(all(lbound(cells) == [0, -2]), "goss_iallreduce has changed the bounds of an array")
+  end subroutine
+
   subroutine every_call(tensor, data, one, other)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), asynchronous, target :: data(..)

@@ -13,6 +13,7 @@ versions = {
     "debian/changelog": r"^gossamer \(([\d.]+)-",
     "conda/recipe.yaml": r'version: "(.*)"',
     "spack/package.py": r' version\("(.*)"\)',
+    "../fpm.toml": r'^version = "(.*)"',
     "../pyproject.toml": r'^version = "(.*)"',
 }
 for name, pattern in versions.items():

@@ -5,6 +5,7 @@
 #include <hwy/highway.h>
 
 #include <algorithm>
+#include <bit>
 
 #include "compress/kernels/finite-inl.hpp"
 #include "compress/kernels/kernels.hpp"
@@ -32,7 +33,8 @@ void copy(Bytes in, std::byte* out) {
   if (at < in.size()) std::memcpy(to + at, from + at, in.size() - at);
 }
 
-template <class Lanes>
+/// kKeepsEqual: where all summands are equal, the result is that value.
+template <class Lanes, bool kKeepsEqual = false>
 HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* also) {
   const typename Lanes::D d;
   using Value = typename Lanes::Value;
@@ -42,10 +44,20 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
   const std::byte* const* const from = in.arrays.data();
   const std::size_t count = in.arrays.size();
   const std::size_t first = in.first;
-  const auto sum_at = [=](std::size_t at) {
-    auto sum = hn::Mul(Lanes::load(d, from[0] + first + at), factor);
+  const auto sum_by = [=](const auto& summand) HWY_ATTR {
+    const auto leading = summand(0);
+    auto last = leading;
+    auto sum = hn::Mul(leading, factor);
     for (std::size_t i = 1; i < count; ++i) {
-      sum = hn::Add(sum, hn::Mul(Lanes::load(d, from[i] + first + at), factor));  // not fused: see the header
+      last = summand(i);
+      sum = hn::Add(sum, hn::Mul(last, factor));  // not fused: see the header
+    }
+    if constexpr (kKeepsEqual) {
+      // Gradients are rarely equal unless they are zeros, and the sum of zeros is right.
+      auto are_equal = hn::AndNot(hn::Eq(leading, hn::Zero(d)), hn::Eq(leading, last));
+      if (HWY_LIKELY(hn::AllFalse(d, are_equal))) return sum;
+      for (std::size_t i = 1; i + 1 < count; ++i) are_equal = hn::And(are_equal, hn::Eq(leading, summand(i)));
+      sum = hn::IfThenElse(are_equal, leading, sum);
     }
     return sum;
   };
@@ -59,19 +71,17 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
     }
   }
   for (; at + step <= out.size(); at += step) {
-    const auto sum = sum_at(at);
+    const auto sum = sum_by([=](std::size_t i) HWY_ATTR { return Lanes::load(d, from[i] + first + at); });
     found = look_at(d, Lanes::store(d, sum, out.data() + at), found);
     if (also != nullptr) Lanes::store(d, sum, also + at);
   }
   if (at < out.size()) {
     const std::size_t rest = out.size() - at;
     HWY_ALIGN std::byte tail[hn::MaxLanes(d) * Lanes::kBytes] = {};
-    std::memcpy(tail, from[0] + first + at, rest);
-    auto sum = hn::Mul(Lanes::load(d, tail), factor);
-    for (std::size_t i = 1; i < count; ++i) {
+    const auto sum = sum_by([&](std::size_t i) HWY_ATTR {
       std::memcpy(tail, from[i] + first + at, rest);
-      sum = hn::Add(sum, hn::Mul(Lanes::load(d, tail), factor));
-    }
+      return Lanes::load(d, tail);
+    });
     found = look_at(d, Lanes::store(d, sum, tail), found);
     std::memcpy(out.data() + at, tail, rest);
     if (also != nullptr) std::memcpy(also + at, tail, rest);
@@ -79,9 +89,16 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
   return nothing_in(d, found);
 }
 
+/// Whether `scale` is the factor of a mean, and is rounded. Three times a rounded third of 97 is not 97.
+HWY_INLINE bool is_rounded_mean(std::size_t count, double scale) {
+  return !std::has_single_bit(count) && scale == 1 / static_cast<double>(count);
+}
+
+// The rounding to 16 bits gives equal values back by itself.
 bool sum(DType type, Summands in, double scale, MutableBytes out, std::byte* also) {
   switch (type) {
     case DType::float64:
+      if (is_rounded_mean(in.arrays.size(), scale)) return sum_of<Float64Lanes, true>(in, scale, out, also);
       return sum_of<Float64Lanes>(in, scale, out, also);
     case DType::float16:
       return sum_of<Float16Lanes>(in, scale, out, also);
@@ -90,6 +107,7 @@ bool sum(DType type, Summands in, double scale, MutableBytes out, std::byte* als
     case DType::float32:
       break;
   }
+  if (is_rounded_mean(in.arrays.size(), scale)) return sum_of<Float32Lanes, true>(in, scale, out, also);
   return sum_of<Float32Lanes>(in, scale, out, also);
 }
 

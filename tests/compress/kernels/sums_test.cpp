@@ -50,7 +50,35 @@ void check_sums(DType type) {
   }
 }
 
+/// Every second element is equal in all arrays. In the other elements a single array differs.
+template <typename T>
+void check_means_of_equal_values(DType type) {
+  constexpr std::size_t kCount = 1009;
+  for (const std::size_t summands : {3U, 5U, 6U, 7U, 12U}) {
+    const std::vector<T> values = normal_summands<T>(1, kCount).front();
+    std::vector<std::vector<T>> in(summands, values);
+    for (std::size_t i = 1; i < kCount; i += 2) in[i / 2 % summands][i] += static_cast<T>(summands);
+    std::vector<const std::byte*> from;
+    for (const std::vector<T>& each : in) from.push_back(reinterpret_cast<const std::byte*>(each.data()));
+    std::vector<T> out(kCount);
+    CHECK(kernels::sum(type, from, 1 / static_cast<double>(summands), std::as_writable_bytes(std::span(out)), nullptr));
+    std::size_t wrong = 0;
+    for (std::size_t i = 0; i < kCount; ++i) {
+      const bool is_right = i % 2 == 0 ? out[i] == values[i] : std::abs(out[i] - values[i] - 1) < static_cast<T>(1e-4);
+      if (!is_right) ++wrong;
+    }
+    CHECK_MESSAGE(wrong == 0, summands, " summands");
+  }
+}
+
 }  // namespace
+
+TEST_CASE("kernels: the mean of equal values is that value") {
+  on_every_target([] {
+    check_means_of_equal_values<float>(DType::float32);
+    check_means_of_equal_values<double>(DType::float64);
+  });
+}
 
 TEST_CASE("kernels: sums of several arrays") {
   on_every_target([] {

@@ -1,9 +1,11 @@
-// Data-parallel training of a torch::nn::Module (docs/cpp.md). The program compiles this header with its own LibTorch.
+// Data-parallel training with LibTorch (docs/cpp.md). The program compiles this header with its own LibTorch.
 #ifndef GOSSAMER_LIBTORCH_HPP
 #define GOSSAMER_LIBTORCH_HPP
 
 #include <gossamer/gossamer.hpp>
+#include <gossamer/libtorch/drift.hpp>
 #include <gossamer/libtorch/gradients.hpp>
+#include <gossamer/libtorch/model.hpp>
 #include <gossamer/libtorch/outer_steps.hpp>
 #include <gossamer/libtorch/parameters.hpp>
 #if __has_include(<mpi.h>)
@@ -12,29 +14,45 @@
 
 #include <torch/serialize/archive.h>
 
+#include <array>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace goss {
 
-/// This rank's copy of a module that all ranks train together, either by averaging gradients or by outer steps.
+/// What a replica does with a module's buffers.
+enum class Buffers {
+  shared,  ///< The constructor, reset() and flush() give all ranks the buffers of one rank.
+  local    ///< Each rank keeps its own buffers, which may have other shapes than those of other ranks.
+};
+
+/// This rank's copy of a model that all ranks train together, either by averaging gradients or by outer steps. The
+/// model is a torch::nn::Module, a torch::jit::Module or a list of tensors, such as the list that the optimiser gets.
 ///
-/// All functions but comm() and save() are collective, and only one thread at a time may call them. The module must
-/// live during each call. The replica may outlive the module, and may be destroyed after MPI_Finalize.
+/// All functions but comm() and save() are collective, and only one thread at a time may call them. A torch::nn::Module
+/// must live during each call. The replica may outlive the module, and may be destroyed after MPI_Finalize.
 ///
 /// Frozen parameters take no part in the training, and a parameter with several names counts once. Tensors on a device
 /// travel through host memory.
 class Replica {
  public:
-  /// Gives all ranks the parameters and buffers of rank 0. Throws MISMATCH if the ranks' modules differ.
-  Replica(torch::nn::Module& module, Comm comm) : module_(&module), comm_(std::move(comm)) { reset(); }
+  /// Gives all ranks the parameters and buffers of rank 0. Throws MISMATCH if the ranks' models differ.
+  Replica(detail::Model model, Comm comm, Buffers buffers = Buffers::shared)
+      : model_(std::move(model)),
+        comm_(std::move(comm)),
+        buffers_(buffers),
+        allows_any_thread_(detail::allows_any_thread(comm_)) {
+    reset();
+  }
 
   template <typename MpiComm>
-  Replica(torch::nn::Module& module, MpiComm mpi_comm, const std::string& config = "")
-      : Replica(module, Comm(mpi_comm, config)) {}
+  Replica(detail::Model model, MpiComm mpi_comm, const std::string& config = "", Buffers buffers = Buffers::shared)
+      : Replica(std::move(model), Comm(mpi_comm, config), buffers) {}
 
   /// The communicator may carry the program's own calls, too.
   [[nodiscard]] const Comm& comm() const noexcept { return comm_; }
@@ -45,47 +63,81 @@ class Replica {
   ///
   /// A missing gradient counts as zeros. A gradient that all ranks with a weight lack is missing on all ranks
   /// afterwards. The means are new, dense tensors. After an error the gradients are unchanged.
-  double average_gradients(double weight = 1) { return averaging(weight).finish(); }
+  ///
+  /// In the steps 1, 2, 4, 8 and so on, one rank warns if trained tensors differ between the ranks.
+  double average_gradients(double weight = 1) {
+    detail::Averaging step = averaging(weight);
+    return finish(step);
+  }
 
   /// Has the effect of loss.backward() and average_gradients(weight), but sends gradients while the backward pass
   /// computes the next ones. Other ranks may call average_gradients instead. With weight 0 there is no backward pass,
   /// and `loss` may be undefined.
   double backward(const torch::Tensor& loss, double weight = 1) {
     detail::Averaging step = averaging(weight);
-    if (weight != 0) step.backward(loss);
-    return step.finish();
+    if (weight != 0) step.backward(loss, allows_any_thread_);
+    return finish(step);
+  }
+
+  /// Returns the weighted mean of the ranks' losses, uncompressed, as a double in host memory. All ranks get the same
+  /// bits, so an optimiser that decides by the loss, such as L-BFGS, decides alike on all ranks. With weight 0 `loss`
+  /// may be undefined or NaN. If all weights are 0, the mean is 0.
+  [[nodiscard]] torch::Tensor average_loss(const torch::Tensor& loss, double weight = 1) {
+    const bool is_valid = weight == 0 || (weight > 0 && std::isfinite(weight) && loss.defined() && loss.numel() == 1);
+    const bool counts = is_valid && weight > 0;
+    std::array<double, 3> sums = {counts ? weight * loss.item<double>() : 0, counts ? weight : 0, is_valid ? 0.0 : 1.0};
+    comm_.allreduce(sums, GOSS_SUM, "identity");
+    const auto [weighted_loss, total_weight, invalid_ranks] = sums;
+    if (invalid_ranks > 0) {
+      const std::string who = is_valid ? "another rank" : "this rank, with the weight " + std::to_string(weight) + ",";
+      throw Error(GOSS_ERR_ARGUMENT, who +
+                                         " has no valid loss and weight: pass average_loss a loss of one element, "
+                                         "and a finite weight from 0");
+    }
+    averages_loss_ = true;
+    return torch::scalar_tensor(total_weight > 0 ? weighted_loss / total_weight : 0, torch::kDouble);
   }
 
   /// Counts a step of the optimiser, and exchanges the parameters if that is due (goss_mix, docs/outer.md). The first
   /// call begins with the uncompressed mean of the ranks' parameters.
   void outer_step() {
-    detail::expect_unchanged(*module_, trained_);
+    detail::expect_unchanged(model_, trained_);
     if (vectors_.empty()) flush_parameters();
     for (detail::Packed& vector : vectors_) vector.step();
+    drift_->end_step();
   }
 
   /// Ends a period of outer steps (goss_mix_flush). Under mixing=mean all ranks then have the same parameters. All
-  /// ranks get the buffers of rank 0.
+  /// ranks get the buffers of rank 0, unless the buffers are local.
   void flush() {
-    detail::expect_unchanged(*module_, trained_);
+    detail::expect_unchanged(model_, trained_);
     flush_parameters();
-    broadcast_buffers();
+    if (buffers_ == Buffers::shared) broadcast_buffers();
+    drift_->compare(comm_, false);
   }
 
-  /// Gives all ranks the buffers of rank `root`, such as the statistics of batch normalisation.
-  void broadcast_buffers(int root = 0) { detail::broadcast(comm_, detail::distinct(module_->named_buffers()), root); }
+  /// Gives all ranks the buffers of rank `root`, such as the statistics of batch normalisation. This call
+  /// overwrites local buffers, too.
+  void broadcast_buffers(int root = 0) {
+    detail::broadcast(comm_, detail::distinct(model_.buffers()), root,
+                      ", or make the replica with goss::Buffers::local, so that each rank keeps its own buffers");
+  }
 
-  /// Begins anew from the parameters and buffers of rank `root`, and drops residuals and outer momentum. Call this
-  /// after you have frozen, unfrozen, replaced or cast parameters, or have loaded weights without the replica's state.
+  /// Begins anew from the parameters and shared buffers of rank `root`, and drops residuals and outer momentum. Call
+  /// this after you have frozen, unfrozen, replaced or cast parameters, or have loaded weights without the replica's
+  /// state.
   void reset(int root = 0) {
-    detail::broadcast(comm_, detail::distinct(module_->named_parameters()), root);
-    broadcast_buffers(root);
+    detail::broadcast(comm_, detail::distinct(model_.parameters()), root);
+    if (buffers_ == Buffers::shared) broadcast_buffers(root);
     gradients_.clear();
     vectors_.clear();
-    trained_ = detail::trained_parameters(*module_);
+    trained_ = detail::trained_parameters(model_);
+    drift_.reset();  // Its hooks hold nodes of autograd, which remember the parameters' former shapes.
+    drift_ = std::make_unique<detail::DriftWatch>(trained_);
     if (trained_.empty()) {
       throw Error(GOSS_ERR_ARGUMENT,
-                  "the module has no parameter that requires a gradient: register its layers by register_module");
+                  "the module has no parameter that requires a gradient: register its layers by register_module, or "
+                  "call requires_grad_() on the tensors. A TorchScript module must not be frozen");
     }
   }
 
@@ -102,7 +154,7 @@ class Replica {
   /// Restores what save() wrote for the same trained parameters and codec (goss_tensor_load). After an error, load
   /// another state or call reset().
   void load(torch::serialize::InputArchive& archive) {
-    detail::expect_unchanged(*module_, trained_);
+    detail::expect_unchanged(model_, trained_);
     const std::vector<torch::Tensor> of_gradients = states_in(archive, kGradientsKey);
     const std::vector<torch::Tensor> of_vectors = states_in(archive, kVectorsKey);
     if (of_gradients.empty()) gradients_.clear();
@@ -141,9 +193,23 @@ class Replica {
   }
 
   detail::Averaging averaging(double weight) {
-    detail::expect_unchanged(*module_, trained_);
+    detail::expect_unchanged(model_, trained_);
     register_gradients();
     return {trained_, gradients_, weight};
+  }
+
+  double finish(detail::Averaging& step) {
+    try {
+      const double total_weight = step.finish();
+      if (drift_->end_step()) drift_->compare(comm_, vectors_.empty());
+      step.give_back();
+      return total_weight;
+    } catch (const Error& error) {
+      if (error.status() != GOSS_ERR_TIMEOUT || averages_loss_) throw;
+      throw Error(error.status(), std::string(error.what()) +
+                                      ". Under L-BFGS the closure must return average_loss(loss, weight), or the ranks "
+                                      "make different numbers of calls");
+    }
   }
 
   void flush_parameters() {
@@ -167,11 +233,15 @@ class Replica {
     throw Error(GOSS_ERR_CORRUPT, "the archive has no '" + key + "': load a file that a replica was saved to");
   }
 
-  torch::nn::Module* module_;
+  detail::Model model_;
   Comm comm_;
+  Buffers buffers_;
+  bool allows_any_thread_;
+  bool averages_loss_ = false;
   std::vector<detail::Named> trained_;
   std::vector<Tensor> gradients_;
   std::vector<detail::Packed> vectors_;
+  std::unique_ptr<detail::DriftWatch> drift_;
 };
 
 }  // namespace goss

@@ -5,9 +5,11 @@
 
 #include <array>
 #include <cmath>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "../support/cpp17_check.hpp"
@@ -222,6 +224,165 @@ void takes_outer_steps() {
   expect(buffer.item<float>() == 7, "the buffer of rank 0");
 }
 
+/// Collects LibTorch's warnings while it lives.
+class Warnings : c10::WarningHandler {
+ public:
+  /// Collective. Returns how many warnings of all ranks have these words.
+  [[nodiscard]] int count(const std::string& words) const {
+    int found = 0;
+    for (const std::string& text : texts_) found += text.find(words) == std::string::npos ? 0 : 1;
+    MPI_Allreduce(MPI_IN_PLACE, &found, 1, MPI_INT, MPI_SUM, MPI_COMM_WORLD);
+    return found;
+  }
+
+ private:
+  void process(const c10::Warning& warning) override { texts_.push_back(warning.msg()); }
+
+  std::vector<std::string> texts_;
+  c10::WarningUtils::WarningHandlerGuard guard_{this};
+};
+
+Tensor trainable(double value, std::int64_t count = 1) {
+  return torch::full({count}, value, torch::kDouble).requires_grad_();
+}
+
+Tensor all_points() {
+  return torch::linspace(-1, 2, 12, torch::kDouble);
+}
+
+/// Rank 0 has no points, rank 1 has four, and rank 2 has eight.
+Tensor own_points() {
+  const std::array<int, kRanks + 1> cuts = {0, 0, 4, 12};
+  return all_points().slice(0, cuts[my_rank()], cuts[my_rank() + 1]);
+}
+
+Tensor misfit(const Tensor& slope, const Tensor& rate, const Tensor& x) {
+  return (slope * x + (rate * x).exp() - 3 * x.sin()).square().mean();
+}
+
+void trains_a_list_by_lbfgs_as_one_process() {
+  const Warnings warnings;
+  const std::vector<Tensor> list = {trainable(my_rank()), trainable(0.1)};
+  const std::vector<Tensor> twin = {trainable(0), trainable(0.1)};
+  goss::Replica replica(list, MPI_COMM_WORLD);
+  const auto options = torch::optim::LBFGSOptions(1).max_iter(3).line_search_fn("strong_wolfe");
+  torch::optim::LBFGS optimizer(list, options);
+  torch::optim::LBFGS twins_optimizer(twin, options);
+  const auto weight = static_cast<double>(own_points().size(0));
+  for (int step = 0; step < 2; ++step) {
+    const Tensor mean = optimizer.step([&] {
+      optimizer.zero_grad();
+      const Tensor loss = misfit(list[0], list[1], own_points());
+      replica.backward(loss, weight);
+      return replica.average_loss(loss, weight);
+    });
+    const Tensor twins_loss = twins_optimizer.step([&] {
+      twins_optimizer.zero_grad();
+      Tensor loss = misfit(twin[0], twin[1], all_points());
+      loss.backward();
+      return loss;
+    });
+    expect(mean.allclose(twins_loss, 0, 1e-10), "the loss of all points");
+  }
+  expect(torch::cat(list).allclose(torch::cat(twin), 0, 1e-9), "the twin's parameters");
+  expect(warnings.count("gossamer") == 0, "no warning");
+
+  expect(replica.average_loss({}, 0).item<double>() == 0, "the loss 0 without any weight");
+  expect_error(GOSS_ERR_ARGUMENT, "valid loss", [&] { (void)replica.average_loss(list[0], my_rank() - 1); });
+  expect_error(GOSS_ERR_ARGUMENT, "valid loss", [&] { (void)replica.average_loss(torch::ones({1 + my_rank()})); });
+  expect_error(GOSS_ERR_ARGUMENT, "'tensor 2' was computed", [&] {
+    const goss::Replica refused({list[0], Tensor(), 2 * list[1]}, MPI_COMM_WORLD);
+  });
+}
+
+/// Ranks that decide by their own losses take steps of other lengths, or other numbers of steps.
+void names_the_mean_loss_to_ranks_that_part() {
+  const Warnings warnings;
+  const Tensor parameter = trainable(1);
+  goss::Replica replica({parameter}, MPI_COMM_WORLD, "timeout=2");
+  for (int step = 0; step < 4; ++step) {
+    replica.backward(parameter.sum());
+    parameter.detach().sub_(0.01 * my_rank() * parameter.grad());
+  }
+  expect(warnings.count("parameters differ in step 2") == 1 && warnings.count("average_loss") == 1, "one warning");
+  if (my_rank() == 1) expect_error(GOSS_ERR_TIMEOUT, "average_loss", [&] { replica.backward(parameter.sum()); });
+  MPI_Barrier(MPI_COMM_WORLD);
+}
+
+/// The optimiser also trains `rate`, which the replica lacks. The points have gradients, too, but are not trained.
+void names_a_trained_tensor_outside_the_replica() {
+  enum class Way { backward, average_gradients, outer_steps, second_replica };
+  for (const Way way : {Way::backward, Way::average_gradients, Way::outer_steps, Way::second_replica}) {
+    const Warnings warnings;
+    const Tensor slope = trainable(0);
+    const Tensor rate = trainable(0.1, 2);
+    const Tensor points = own_points().clone().requires_grad_();
+    const auto weight = static_cast<double>(points.size(0));
+    goss::Replica replica({slope}, MPI_COMM_WORLD, way == Way::outer_steps ? "mixing=mean every=2" : "");
+    goss::Replica second({rate}, MPI_COMM_WORLD);
+    torch::optim::SGD optimizer({slope, rate}, 0.01);
+    for (int step = 0; step < 5; ++step) {
+      optimizer.zero_grad();
+      const Tensor loss = misfit(slope, rate.sum(), points * trainable(1 + step));
+      if (way != Way::backward && weight > 0) loss.backward();
+      if (way == Way::backward) replica.backward(loss, weight);
+      if (way == Way::average_gradients || way == Way::second_replica) replica.average_gradients(weight);
+      if (way == Way::second_replica) second.average_gradients(weight);
+      optimizer.step();
+      if (way == Way::outer_steps) replica.outer_step();
+    }
+    if (way == Way::outer_steps) replica.flush();
+    const int wanted = way == Way::second_replica ? 0 : 1;
+    expect(warnings.count("gossamer") == wanted && warnings.count("shape [2]") == wanted,
+           std::to_string(wanted) + " warnings in way " + std::to_string(static_cast<int>(way)));
+  }
+}
+
+void leaves_local_buffers_alone() {
+  const int rank = my_rank();
+  Plain model({torch::full({2}, 1.0 + rank)});
+  const Tensor mesh = model.register_buffer("mesh", torch::full({3 + rank}, rank));
+  expect_error(GOSS_ERR_MISMATCH, "goss::Buffers::local", [&] { const goss::Replica refused(model, MPI_COMM_WORLD); });
+  goss::Replica replica(model, MPI_COMM_WORLD, "mixing=mean", goss::Buffers::local);
+  replica.outer_step();
+  replica.flush();
+  replica.reset(1);
+  expect(model.p[0].allclose(torch::ones({2})), "the parameters of rank 0");
+  expect(mesh.equal(torch::full({3 + rank}, rank)), "this rank's buffer");
+}
+
+void trains_a_torchscript_module() {
+  const int rank = my_rank();
+  torch::jit::Module layer("Layer");
+  layer.register_parameter("factor", trainable(2 + rank), false);
+  layer.register_buffer("shift", torch::full({1}, 5.0 + rank, torch::kDouble));
+  layer.define("def forward(self, x):\n  return self.factor * (x + self.shift)\n");
+  torch::jit::Module model("Model");
+  model.register_module("layer", layer);
+  model.define("def forward(self, x):\n  return self.layer.forward(x).sum()\n");
+  goss::Replica replica(model, MPI_COMM_WORLD);
+  const Tensor factor = layer.attr("factor").toTensor();
+  for (int step = 0; step < 4; ++step) {  // TorchScript optimises a function after its first calls.
+    factor.mutable_grad().reset();
+    replica.backward(model.forward({torch::full({1}, 1.0 * rank, torch::kDouble)}).toTensor());
+    expect(factor.item<double>() == 2 && std::abs(factor.grad().item<double>() - 6) < 1e-12, "(5 + 6 + 7) / 3");
+  }
+  layer.setattr("factor", trainable(0));
+  expect_error(GOSS_ERR_ARGUMENT, "'layer.factor' was frozen", [&] { replica.average_gradients(); });
+}
+
+/// The gradient of p1 comes on another thread, as on a GPU. After MPI_Init only the main thread may call MPI.
+void starts_groups_only_on_threads_that_may_call() {
+  for (const std::string transport : {"mpi progress=polling", "tcp"}) {
+    Plain model({torch::ones({3}), torch::ones({1 << 18})});
+    goss::Replica replica(std::ref(model), MPI_COMM_WORLD, "node=off transport=" + transport);
+    const auto on_other_thread = [&] { std::thread([&] { (my_rank() * model.p[1]).sum().backward(); }).join(); };
+    replica.backward(watched(model.p[0], on_other_thread).sum());
+    expect(model.p[1].grad().allclose(model.p[1]), "(0 + 1 + 2) / 3");
+    expect(goss::detail::allows_any_thread(replica.comm()) == (transport == "tcp"), "any thread without MPI");
+  }
+}
+
 /// A training whose state matters: with residuals, or with outer momentum.
 struct Training {
   Training(const std::string& config, bool outer_steps)
@@ -284,6 +445,12 @@ int main(int argc, char** argv) {
   separates_gradients_that_share_memory();
   names_modules_that_differ_or_change();
   takes_outer_steps();
+  trains_a_list_by_lbfgs_as_one_process();
+  names_the_mean_loss_to_ranks_that_part();
+  names_a_trained_tensor_outside_the_replica();
+  leaves_local_buffers_alone();
+  trains_a_torchscript_module();
+  starts_groups_only_on_threads_that_may_call();
   resumes_with_the_same_bits(argv[1], "codec=topk:ratio=0.1", false);
   resumes_with_the_same_bits(argv[1], "mixing=mean outer=iso every=2 codec=int4", true);
 

@@ -15,6 +15,8 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -29,6 +31,15 @@ inline std::vector<Tensor> gradient_tensors(const Comm& comm, const std::vector<
   }
   wanted.push_back({"gradients that exist", GOSS_FLOAT64, {parameters.size()}, "identity"});
   return comm.tensors(wanted);
+}
+
+/// Whether threads that autograd has started may make calls. An MPI below MPI_THREAD_MULTIPLE may forbid that, and such
+/// an MPI also takes the communicator's progress thread away (docs/transports.md#thread-levels).
+inline bool allows_any_thread(const Comm& comm) {
+  std::vector<char> text(std::size_t{1} << 16);
+  check(goss_comm_describe(comm.get(), text.data(), text.size()));
+  const std::string words = text.data();
+  return words.find("\ntransport mpi") == std::string::npos || words.find("progress=polling") == std::string::npos;
 }
 
 /// Calls a function whenever a backward pass has added to a parameter's gradient, as long as this object lives.
@@ -71,20 +82,22 @@ class Averaging {
         unsent_(parameters.size()) {}
 
   /// Runs the backward pass, and starts each group as soon as its gradients and all earlier groups are complete.
-  void backward(const torch::Tensor& loss) {
+  /// Without `on_any_thread` only the calling thread starts groups.
+  void backward(const torch::Tensor& loss, bool on_any_thread) {
+    const std::thread::id caller = std::this_thread::get_id();
     std::mutex mutex;  // Autograd has a thread for each device.
     std::deque<GradientHook> hooks;
     for (std::size_t i = 0; i < parameters_.size(); ++i) {
-      hooks.emplace_back(parameters_[i].tensor, [this, i, &mutex] {
+      hooks.emplace_back(parameters_[i].tensor, [this, i, &mutex, caller, on_any_thread] {
         const std::lock_guard<std::mutex> lock(mutex);
         take(i);
-        start_complete_groups();
+        if (on_any_thread || std::this_thread::get_id() == caller) start_complete_groups();
       });
     }
     loss.backward();
   }
 
-  /// Averages what is left, and only then replaces the gradients. Returns the sum of the ranks' weights.
+  /// Averages what is left. Returns the sum of the ranks' weights.
   double finish() {
     for (std::size_t i = 0; i < unsent_; ++i) {
       if (!copies_[i].defined()) take(i);
@@ -94,8 +107,12 @@ class Averaging {
     last_group.emplace_back(tensors_.back(), exists_);
     const double total_weight = average(last_group, weight_);
     for (Request& request : requests_) request.wait();
-    for (std::size_t i = 0; i < parameters_.size(); ++i) give_back(i);
     return total_weight;
+  }
+
+  /// Replaces the gradients by their means, after finish().
+  void give_back() {
+    for (std::size_t i = 0; i < parameters_.size(); ++i) give_back(i);
   }
 
  private:

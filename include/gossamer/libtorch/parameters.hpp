@@ -3,8 +3,8 @@
 #define GOSSAMER_LIBTORCH_PARAMETERS_HPP
 
 #include <gossamer/gossamer.hpp>
+#include <gossamer/libtorch/model.hpp>
 
-#include <torch/nn/module.h>
 #include <torch/types.h>
 #include <torch/utils.h>
 
@@ -27,7 +27,7 @@ struct Named {
 };
 
 /// Lists a tensor with several names once, and leaves out tensors without elements.
-inline std::vector<Named> distinct(const torch::OrderedDict<std::string, torch::Tensor>& tensors) {
+inline std::vector<Named> distinct(const Model::Tensors& tensors) {
   std::unordered_set<const void*> seen;
   std::vector<Named> list;
   for (const auto& item : tensors) {
@@ -38,16 +38,16 @@ inline std::vector<Named> distinct(const torch::OrderedDict<std::string, torch::
   return list;
 }
 
-inline std::vector<Named> trained_parameters(const torch::nn::Module& module) {
-  std::vector<Named> list = distinct(module.named_parameters());
+inline std::vector<Named> trained_parameters(const Model& model) {
+  std::vector<Named> list = distinct(model.parameters());
   const auto is_frozen = [](const Named& parameter) { return !parameter.tensor.requires_grad(); };
   list.erase(std::remove_if(list.begin(), list.end(), is_frozen), list.end());
   return list;
 }
 
-/// Throws unless the module still trains exactly the `known` parameters.
-inline void expect_unchanged(const torch::nn::Module& module, const std::vector<Named>& known) {
-  const std::vector<Named> present = trained_parameters(module);
+/// Throws unless the model still trains exactly the `known` parameters.
+inline void expect_unchanged(const Model& model, const std::vector<Named>& known) {
+  const std::vector<Named> present = trained_parameters(model);
   const auto is_same = [](const Named& a, const Named& b) {
     return a.tensor.is_same(b.tensor) && a.type == b.type && a.shape == b.shape;
   };
@@ -119,7 +119,7 @@ inline std::string layout_of(const std::vector<Named>& tensors) {
 }
 
 /// Collective. Throws MISMATCH on all ranks unless their tensors have the same names, types and shapes.
-inline void expect_same_layout(const Comm& comm, const std::vector<Named>& tensors) {
+inline void expect_same_layout(const Comm& comm, const std::vector<Named>& tensors, const std::string& other_cure) {
   const std::string mine = layout_of(tensors);
   const std::string first = text_of_rank(comm, 0, mine);
   const int other = comm.allreduce(mine == first ? comm.size() : comm.rank(), GOSS_MIN);
@@ -130,12 +130,13 @@ inline void expect_same_layout(const Comm& comm, const std::vector<Named>& tenso
   std::string of_other;
   while (std::getline(firsts, of_first) && std::getline(others, of_other) && of_first == of_other) continue;
   throw Error(GOSS_ERR_MISMATCH, "rank 0 has " + of_first + " where rank " + std::to_string(other) + " has " +
-                                     of_other + ": build the same module on all ranks");
+                                     of_other + ": build the same module on all ranks" + other_cure);
 }
 
-/// Collective. Gives all ranks the values of rank `root`, bit for bit.
-inline void broadcast(const Comm& comm, const std::vector<Named>& tensors, int root) {
-  expect_same_layout(comm, tensors);
+/// Collective. Gives all ranks the values of rank `root`, bit for bit. `other_cure` ends the message of MISMATCH.
+inline void broadcast(const Comm& comm, const std::vector<Named>& tensors, int root,
+                      const std::string& other_cure = "") {
+  expect_same_layout(comm, tensors, other_cure);
   for (const Named& each : tensors) {
     if (each.tensor.layout() != torch::kStrided) {
       throw Error(GOSS_ERR_UNSUPPORTED,

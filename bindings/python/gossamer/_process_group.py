@@ -46,6 +46,7 @@ class _Work(c10d.Work):  # type: ignore[misc]
         self._future = future
         # PyTorch's own callers in C++ hold a work, but up to some version not the Python object that it is.
         self._kept = kept
+        self.is_behind_barrier = False
         kept.add(self)
 
     def wait(self, timeout: timedelta = timedelta(0)) -> bool:
@@ -125,16 +126,39 @@ class _Sums:
         if op == "mean" and all(tensor.dtype in _INTEGERS for tensor in tensors):
             return self._mean_of_integers(tensors)
         tensor, *others = tensors  # Gloo reduces the tensors of a longer list with each other, too.
-        if op is None or others or not _is_on_host(tensor) or not can_reduce(tensor.dtype, op):
+        if op is None or others or not _can_reduce(tensor, op):
             return self._leave("allreduce", tensors, options)
+        return self._reduce_into(tensors, [tensor.detach().contiguous()], op)
+
+    def allreduce_coalesced(self, tensors: Any, options: Any = None) -> Any:
+        """Each tensor is compressed by itself. The tensors may overlap, so the library gets copies."""
+        options = options or c10d.AllreduceCoalescedOptions()
+        op = _op_of(options)
+        if op == "mean" and tensors and all(tensor.dtype in _INTEGERS for tensor in tensors):
+            return self._mean_of_integers(tensors, coalesced=True)
+        if op is None or not tensors or not all(_can_reduce(tensor, op) for tensor in tensors):
+            return self._leave("allreduce_coalesced", tensors, options)
+        return self._reduce_into(tensors, [_copy_of(tensor) for tensor in tensors], op)
+
+    def reduce(self, tensors: Any, *rest: Any, **named: Any) -> Any:
+        """An all-reduce whose result only the root keeps."""
+        is_usual = isinstance(tensors, list) and len(tensors) == 1 and len(rest) + len(named) == 1
+        options: Any = [*rest, *named.values()][0] if is_usual else None
+        op = _op_of(options) if is_usual else None
+        if op is None or not _can_reduce(tensors[0], op) or not 0 <= options.rootRank < self._gloo.size():
+            return self._leave("reduce", tensors, *rest, **named)
+        return self._reduce_into(tensors, [_copy_of(tensors[0])], op, writes=options.rootRank == self._gloo.rank())
+
+    def _reduce_into(self, tensors: Any, arrays: list[torch.Tensor], op: str, writes: bool = True) -> _Work:
+        """arrays: for each tensor its own memory, or a contiguous copy."""
         self._take_call()
-        array = tensor.detach().contiguous()
-        request = self._comm.iallreduce(array, op, codec=codec_for(tensor.dtype, op, self._codec))
+        requests = [self._comm.iallreduce(each, op, codec=codec_for(each.dtype, op, self._codec)) for each in arrays]
 
         def end() -> Any:
-            request.wait()
-            if array.data_ptr() != tensor.data_ptr():
-                _write(tensor, array)
+            for tensor, array, request in zip(tensors, arrays, requests):
+                request.wait()
+                if writes and array.data_ptr() != tensor.data_ptr():
+                    _write(tensor, array)
             return tensors
 
         return _Work(self._finisher.future(end), self._works)
@@ -157,6 +181,20 @@ class _Sums:
         if op not in ("sum", "mean") or not _are_alike(output, whole):
             return self._leave(name, output, whole, options)
         return self._scatter(output, whole.detach().contiguous().view(-1), self._equal_rows(output, whole), op)
+
+    def _reduce_scatter_coalesced(self, outputs: Any, wholes: Any, *rest: Any, **named: Any) -> _Work:
+        """By this call a DTensor goes from partial sums to shards."""
+        if len(outputs) != len(wholes):
+            refuse(f"there are {len(outputs)} outputs and {len(wholes)} inputs: pass one input for each output")
+        name = "reduce_scatter_single" if hasattr(self._gloo, "reduce_scatter_single") else "_reduce_scatter_base"
+        works = [self._reduce_scatter_single(name, *pair, *rest, *named.values()) for pair in zip(outputs, wholes)]
+
+        def end() -> Any:
+            for work in works:
+                work.wait()
+            return outputs
+
+        return _Work(self._finisher.future(end), self._works)
 
     def _scatter(self, output: torch.Tensor, data: torch.Tensor, rows: list[int], op: str) -> _Work:
         self._take_call()
@@ -189,9 +227,9 @@ class _Sums:
             refuse(f"the whole tensor has {whole.numel()} elements, not {ranks} times the {shard.numel()} of a shard")
         return [shard.numel()] * ranks
 
-    def _leave(self, name: str, *arguments: Any) -> Any:
+    def _leave(self, name: str, *arguments: Any, **named: Any) -> Any:
         self.left += 1
-        return getattr(self._gloo, name)(*arguments)
+        return getattr(self._gloo, name)(*arguments, **named)
 
     def _work(self, make: Callable[[], torch.Tensor], output: torch.Tensor) -> _Work:
         """The finisher's thread makes the whole call, since a registration would block the program."""
@@ -204,10 +242,10 @@ class _Sums:
 
         return _Work(self._finisher.future(end), self._works)
 
-    def _mean_of_integers(self, tensors: Any) -> _Work:
+    def _mean_of_integers(self, tensors: Any, coalesced: bool = False) -> _Work:
         """Gloo has no such mean, and Lightning asks every other backend for it. It is rounded towards zero."""
         sums = [tensor.to(torch.int64, copy=True) for tensor in tensors]
-        work = self.allreduce(sums)
+        work = self.allreduce_coalesced(sums) if coalesced else self.allreduce(sums)
 
         def end() -> Any:
             work.wait()
@@ -217,10 +255,28 @@ class _Sums:
 
         return _Work(self._finisher.future(end), self._works)
 
+    def barrier(self, *arguments: Any, **named: Any) -> Any:
+        """Ends after this rank's earlier calls, and raises an error of theirs that the program has not waited for.
+        Gloo's barrier waits for Gloo's calls, and the finisher ends the library's calls in their order."""
+        earlier = [work for work in list(self._works) if not work.is_behind_barrier]
+        for work in earlier:
+            work.is_behind_barrier = True
+        meeting = self._gloo.barrier(*arguments, **named)
+
+        def end() -> list[torch.Tensor]:
+            meeting.wait()
+            for error in filter(None, map(_Work.exception, earlier)):
+                raise error
+            return []
+
+        return _Work(self._finisher.future(end), self._works)
+
     def monitored_barrier(self, timeout: Any = None, wait_all_ranks: bool = False) -> None:
         """timeout: as a program gives it, or in BarrierOptions, as PyTorch's own group does."""
         timeout = getattr(timeout, "timeout", timeout)
-        self._gloo.monitored_barrier(timeout or self._gloo.options._timeout, wait_all_ranks)
+        if timeout is None or timeout < timedelta(0):  # BarrierOptions without a timeout have -1 ms.
+            timeout = self._gloo.options._timeout
+        self._gloo.monitored_barrier(timeout, wait_all_ranks)
 
     def _get_sequence_number_for_group(self) -> int:
         """By which TORCH_DISTRIBUTED_DEBUG=DETAIL compares the calls of the ranks."""
@@ -299,6 +355,8 @@ class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
     def reconfigure(self, options: Any) -> Any:
         """Blocks until the new members have met."""
         self.shutdown()
+        for former in list(self._works):  # The errors of the former members are no errors of the next barrier.
+            former.is_behind_barrier = True
         work = self._gloo.reconfigure(options)
         work.wait()
 
@@ -316,6 +374,10 @@ class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
         self._expect_members()
         return super().allreduce(tensors, options)
 
+    def barrier(self, *arguments: Any, **named: Any) -> Any:
+        self._expect_members()
+        return super().barrier(*arguments, **named)
+
     def _take_call(self) -> None:
         self._expect_members()
         super()._take_call()
@@ -332,6 +394,14 @@ class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
 
 def _is_on_host(tensor: torch.Tensor) -> bool:
     return tensor.layout is torch.strided and tensor.device.type == "cpu"
+
+
+def _can_reduce(tensor: torch.Tensor, op: str) -> bool:
+    return _is_on_host(tensor) and can_reduce(tensor.dtype, op)
+
+
+def _copy_of(tensor: torch.Tensor) -> torch.Tensor:
+    return tensor.detach().clone(memory_format=torch.contiguous_format)
 
 
 def _are_alike(*tensors: torch.Tensor) -> bool:
@@ -370,17 +440,16 @@ def _under_name(method: Any, name: str) -> Any:
 # Versions of PyTorch have different names for the calls on one flat tensor.
 for _name in "_reduce_scatter_base", "reduce_scatter_single":
     setattr(_Sums, _name, _under_name(_Sums._reduce_scatter_single, _name))
+for _name in "reduce_scatter_tensor_coalesced", "reduce_scatter_single_coalesced":
+    setattr(_Sums, _name, _Sums._reduce_scatter_coalesced)
 for _name in "_allgather_base", "all_gather_single":
     setattr(_Sums, _name, _under_name(_Sums._all_gather_single, _name))
 
+# A group could hand these calls to Gloo by itself. But some versions then keep the interpreter's lock while they wait
+# for Gloo's queue, which a thread of Gloo's holds while it waits for that lock to free a tensor.
 for _name in (
-    ()
-    if _GROUP_OF_GLOO
-    else (
-        "broadcast allreduce_sparse allreduce_coalesced reduce allgather allgather_coalesced "
-        "all_gather_single_coalesced gather scatter reduce_scatter_single_coalesced all_to_all_single alltoall "
-        "alltoall_base send recv recv_anysource barrier"
-    ).split()
-):
+    "broadcast allreduce_sparse allgather allgather_coalesced all_gather_single_coalesced gather scatter "
+    "all_to_all_single alltoall alltoall_base send recv recv_anysource"
+).split():
     if hasattr(c10d.ProcessGroupGloo, _name):
         setattr(ProcessGroup, _name, _by_gloo(_name))

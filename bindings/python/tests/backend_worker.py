@@ -127,6 +127,61 @@ for dtype, op, wanted in (
     exact = torch.arange(50000, dtype=dtype) * (rank + 1)
     dist.all_reduce(exact, op, compressed)
     check(f"{dtype} under a codec", exact, torch.arange(50000) * wanted)
+
+
+def is_compressed(result, exact):
+    """int8 has errors of about a hundredth of the largest value. The sums of these integers are exact without it."""
+    return 0.01 < float((result - exact).abs().max()) < 0.03 * float(exact.abs().max())
+
+
+with mock.patch.dict(os.environ, GOSSAMER_CODEC="int8", GOSSAMER_NODE="off"):
+    lossy = dist.new_group()
+everybodys = torch.randint(-999, 999, (size, 6 << 12), generator=torch.Generator().manual_seed(1)).float()
+mine, sums = everybodys[rank], everybodys.sum(0)
+first, second = mine.clone(), mine.clone()
+dist.all_reduce_coalesced([first, second], group=lossy)
+found["coalesced sums are compressed"] = is_compressed(first, sums) and is_compressed(second, sums)
+reduced = mine.clone()
+dist.reduce(reduced, 1, group=lossy)
+found["reduce is compressed"] = is_compressed(reduced, sums) if rank == 1 else torch.equal(reduced, mine)
+twice = torch.full((4, 4), rank + 1.0)
+dist.all_reduce_coalesced([twice, twice.t()[:2]])
+check("coalesced tensors that overlap", twice, total)
+integers = [torch.tensor([size * rank]), torch.tensor([-size * rank, 0])]
+dist.all_reduce_coalesced(integers, dist.ReduceOp.AVG)
+check("coalesced means of integers", torch.cat(integers), torch.tensor([1, -1, 0]) * (total - size))
+if hasattr(dist, "DeviceMesh"):
+    from torch.distributed.tensor import DTensor, Partial, Shard
+
+    def scattered(local, of_group, op="sum"):
+        mesh = dist.DeviceMesh.from_group(of_group, "cpu")
+        return DTensor.from_local(local.clone(), mesh, [Partial(op)]).redistribute(mesh, [Shard(0)]).to_local()
+
+    found["a DTensor's sums are compressed"] = is_compressed(scattered(mine, lossy), sums.chunk(size)[rank])
+    check("a DTensor's uneven shards", scattered(mine[:7], dist.group.WORLD), sums[:7].chunk(size)[rank])
+    maxima = torch.empty(len(mine) // size)
+    scatter(maxima, mine.clone(), dist.ReduceOp.MAX, gloo)
+    check("a DTensor's maxima are Gloo's", scattered(mine, lossy, "max"), maxima)
+    check("a DTensor's integers", scattered(mine.long(), lossy), sums.chunk(size)[rank])
+
+summed, gathered = torch.ones(1 << 20), torch.zeros(size * 200_001)
+dist.all_reduce(summed, async_op=True)
+gather(gathered, torch.ones(200_001), async_op=True)
+dist.barrier()
+found["a barrier waits for earlier calls"] = float(gathered[-1]) == 1 and float(summed[-1]) == size
+if os.environ.get("TORCH_DISTRIBUTED_DEBUG") != "DETAIL":
+    if rank > 0:
+        dist.recv(torch.ones(1), 0)  # so that rank 0 must not block in its barrier
+    meeting = dist.barrier(async_op=True)
+    for other in range(1, size if rank == 0 else 0):
+        dist.send(torch.ones(1), other)
+    meeting.wait()
+    dist.all_reduce(torch.ones(1 + rank), group=lossy, async_op=True)
+    try:
+        dist.barrier(lossy)
+        found["a barrier raises an earlier error"] = False
+    except RuntimeError as error:
+        found["a barrier raises an earlier error"] = "ranks disagree" in str(error)
 if hasattr(dist, "set_timeout"):
     dist.set_timeout(timedelta(seconds=77))
     dist.all_reduce(torch.ones(2))

@@ -12,8 +12,9 @@ from ._errors import Error, Status
 
 
 def gather_json(comm: Comm, value: Any) -> list[Any]:
-    """Collective. The values of all ranks, by rank."""
-    return [json.loads(each) for each in comm.allgather(json.dumps(value).encode())]
+    """Collective. The values of all ranks, by rank. Numbers of NumPy and of frameworks arrive as Python's."""
+    mine = json.dumps(value, default=lambda number: number.tolist() if hasattr(number, "tolist") else int(number))
+    return [json.loads(each) for each in comm.allgather(mine.encode())]
 
 
 def broadcast_state(comm: Comm, state: Mapping[str, bytes], root: int) -> dict[str, bytes]:

@@ -61,11 +61,11 @@ class LearningRateScheduleCallback(keras.callbacks.Callback):
         self._start_epoch = start_epoch
         self._end_epoch = math.inf if end_epoch is None else end_epoch
         self._is_staircase = staircase
-        self._steps = steps_per_epoch
+        self._given_steps = self._steps = steps_per_epoch
         self._epoch = 0
 
     def on_train_begin(self, logs: Any = None) -> None:
-        self._steps = self._steps or self.params.get("steps")
+        self._steps = self._given_steps or self.params.get("steps")
         if not self._is_staircase and not self._steps:
             refuse("Keras does not know the steps of an epoch: give the callback steps_per_epoch")
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import numbers
+import sys
+import traceback
 import warnings
 from collections.abc import Mapping, Sequence
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
 import keras
 import numpy
 
+from .._checksums import checksums_of, difference
 from .._communicator import Comm
 from .._errors import refuse
 from .._roll_call import answer_all
@@ -45,6 +48,28 @@ def expect_same_steps(comm: Comm, params: Mapping[str, Any]) -> None:
             )
 
 
+class _Last(keras.callbacks.Callback):
+    """Makes a call at the end of `fit`, after the program's callbacks."""
+
+    def __init__(self, call: Callable[[], None]) -> None:
+        super().__init__()
+        self.call = call
+
+    def on_train_end(self, logs: Any = None) -> None:
+        self.call()
+
+
+def call_after_all_callbacks(callback: keras.callbacks.Callback, call: Callable[[], None]) -> None:
+    """For `on_train_begin`. Later callbacks may change the weights when `fit` ends, as EarlyStopping does. Keras tells
+    no callback of its list, but that list is the caller."""
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        caller = frame.f_locals.get("self")
+        if isinstance(caller, keras.callbacks.CallbackList) and callback in caller.callbacks:
+            if not any(isinstance(each, _Last) and each.call == call for each in caller.callbacks):
+                caller.callbacks.append(_Last(call))
+            return
+
+
 def _announce(states: Sequence[State], call: str) -> None:
     """Fails at once, on all ranks, if another rank is in a step instead."""
     answer_all([state._connected() for state in states], call)
@@ -54,7 +79,7 @@ class SameStart(keras.callbacks.Callback):
     """All ranks begin `fit` with the weights and the optimiser's state of rank `root`.
 
     The callback also refuses a `fit` that averages nothing, or whose ranks make different numbers of steps or epochs.
-    It warns if one of a model's several optimisers does not average.
+    It warns if one of a model's several optimisers does not average, or if `fit` ends with different weights.
     """
 
     def __init__(self, root: int = 0) -> None:
@@ -72,6 +97,7 @@ class SameStart(keras.callbacks.Callback):
         self._plain_steps = {name: _steps_of(each) for name, each in self._plain.items()}
         _announce(self._states, "the beginning of fit")
         expect_same_steps(self._comm, self.params)
+        call_after_all_callbacks(self, self._warn_of_other_weights)
         # Under TensorFlow the first batch builds a model that has no Input.
         self._is_unbuilt = any(gather_json(self._comm, not self.model.built or not self.model.weights))
         if self._is_unbuilt:
@@ -107,6 +133,20 @@ class SameStart(keras.callbacks.Callback):
 
     def on_train_end(self, logs: Any = None) -> None:
         _announce(self._states, "the end of fit")
+
+    def _warn_of_other_weights(self) -> None:
+        if not self._comm._handle:  # A callback has closed the state.
+            return
+        weights = [each for each in self.model.trainable_weights if 0 not in each.shape]
+        arrays = [numpy.asarray(keras.ops.convert_to_numpy(each), "float32") for each in weights]
+        mine = [float(each) for array in arrays for each in checksums_of(array, numpy, numpy.arange)]
+        found = difference([each.path for each in weights], gather_json(self._comm, mine))
+        if found:
+            warnings.warn(
+                f"at the end of fit {found}. Put MeanMetrics before EarlyStopping, so that all ranks restore the same "
+                "epoch, and load weights on all ranks",
+                stacklevel=1,
+            )
 
     def _compare_weights(self, compares: bool) -> None:
         for state in self._states:

@@ -12,10 +12,10 @@ import numpy
 from .._communicator import Comm
 from .._errors import refuse
 from .._groups import Group, with_defaults, with_outer_defaults
-from .._outer_steps import OuterSteps, Weights
+from .._outer_steps import OuterSteps, Weights, setting
 from .._same import checksum, gather_json
 from .._tensors import Tensors
-from ._callbacks import broadcast_variables, expect_same_steps
+from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
 from ._optimizer import DEFAULTS, expect_no_ddp, is_averaged
 
 
@@ -179,6 +179,8 @@ class Outer(keras.callbacks.Callback):
             refuse("the optimiser averages the gradients in every step: give a model with outer steps a plain one")
         expect_no_ddp(self.model)
         expect_same_steps(self.state.comm, self.params)
+        if setting(self.state.comm, "mixing") == "mean":
+            call_after_all_callbacks(self, self._flush_if_ranks_differ)
         if self.state.steps is None and self.model.built:
             self._begin()
 
@@ -233,6 +235,11 @@ class Outer(keras.callbacks.Callback):
         while self.state.waiting:
             steps.load_state_dict(self.state.waiting.pop(0))
         self._rest()
+
+    def _flush_if_ranks_differ(self) -> None:
+        comm = self.state.comm  # which a callback may have closed
+        if comm._handle and len(set(gather_json(comm, _checksum_of(self.model.weights)))) > 1:
+            self.flush()
 
     def _rest(self) -> None:
         if self._weights is not None:

@@ -30,6 +30,15 @@ class Script(unittest.TestCase):
         self.assertNotEqual(flat(loaded).tobytes(), flat(model).tobytes())
         self.assertEqual(len(set(hvd.allgather_object((flat(loaded).tobytes(), *history["loss"])))), 1)
 
+    def test_a_schedule_follows_the_steps_on_which_the_ranks_agree_for_each_fit(self):
+        model = network()
+        model.compile(hvd.DistributedOptimizer(keras.optimizers.SGD()), "mse", jit_compile=False)
+        start = hvd.callbacks.BroadcastGlobalVariablesCallback(numpy.int64(0))
+        schedule = hvd.callbacks.LearningRateScheduleCallback(0.1, lambda epoch: epoch, staircase=False)
+        for steps in 4, 2:
+            history = fit(model, [start, schedule], steps_per_epoch=hvd.allreduce(steps + hvd.rank(), op=hvd.Min))
+            numpy.testing.assert_allclose(history["lr"], [0.1 * (steps - 1) / steps], rtol=1e-6)
+
     def test_one_rank_loads_a_model_and_a_plain_optimiser_averages_metrics(self):
         model = network()
         model.compile("sgd", "mse", jit_compile=False)

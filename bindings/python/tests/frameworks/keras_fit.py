@@ -244,6 +244,18 @@ class Traps(Case):
         history = fit(self.averaged(), [SameStart(), Local(), MeanMetrics(), stop], epochs=5)
         self.assertEqual(history["score"], [5, 4.75, 4.5, 5])
 
+    def test_ranks_that_restore_different_epochs_are_warned(self):
+        class Local(keras.callbacks.Callback):
+            def on_epoch_end(self, epoch, logs=None):
+                logs["score"] = abs(epoch - RANK)
+
+        for means in [], [MeanMetrics()]:
+            best = keras.callbacks.EarlyStopping("score", mode="min", patience=9, restore_best_weights=True)
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always")
+                fit(self.averaged(), [SameStart(), Local(), *means, best], epochs=2)
+            self.assertEqual(sum("at the end of fit ranks [1]" in str(each.message) for each in caught), not means)
+
     def test_averaged_twice(self):
         optimizer = self.averaged().optimizer
         for again in optimizer, keras.optimizers.LossScaleOptimizer(optimizer):
@@ -321,6 +333,22 @@ class OuterSteps(Case):
         model.set_weights(network(8).get_weights())
         fit(model, [outer], epochs=2)
         numpy.testing.assert_array_equal(flat(model), flat(network(8)))
+
+    def test_the_best_weights_are_the_same_in_either_order_of_the_callbacks(self):
+        results = []
+        for order in 1, -1:
+            model, outer = self.plain("every=30 codec=identity outer=none")
+            first = keras.callbacks.EarlyStopping("loss", mode="max", patience=9, restore_best_weights=True)
+            fit(model, [MeanMetrics(outer.state.comm), *[first, outer][::order]], epochs=3)
+            self.expect_same(model)
+            results.append(flat(model))
+        numpy.testing.assert_allclose(*results, atol=1e-6)
+
+    def test_a_later_callback_may_close_the_state_and_counts_may_be_numpys(self):
+        model, outer = self.plain("every=3")
+        close = keras.callbacks.LambdaCallback(on_train_end=lambda _: outer.state.close())
+        fit(model, [outer, close], steps_per_epoch=numpy.int64(4), epochs=numpy.int32(1))
+        self.expect_same(model)
 
     def test_a_rank_with_nan_is_healed_and_a_layer_may_be_unfrozen(self):
         model, outer = network(), Outer("every=2")

@@ -24,7 +24,7 @@ def gradients(bucket: dist.GradBucket) -> list[tuple[torch.Tensor, torch.Tensor]
 
     GradBucket.gradients() is of no use here: for complex parameters it covers half of the buffer.
     """
-    buffer = bucket.buffer()
+    buffer = bucket.buffer().detach()  # Under create_graph=True the buffer is part of a graph.
     numbers = (torch.view_as_real(buffer) if buffer.is_complex() else buffer).view(-1)
     parameters = bucket.parameters()
     shapes = [real_form(parameter)[1] for parameter in parameters]

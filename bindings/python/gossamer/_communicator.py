@@ -693,6 +693,8 @@ class ShardedTensor(Tensor):
         whole, own = view(data, written=gathers), view(shard, written=not gathers)
         if own.dtype != self.dtype or own.elements != math.prod(self.shard_shape):
             refuse(f"the shard of '{self.name}' is {self.shard_shape} {self.dtype}, the array {own.shape} {own.dtype}")
+        if own.shape != self.shard_shape:
+            expect_like(f"{self.name} (shard)", View(0, self.dtype, self.shard_shape), own)
         if stride < 0:
             refuse(f"stride is {stride}, and must not be negative")
         if stride == 0 or whole.dtype != self.dtype:

@@ -12,7 +12,6 @@ import array
 import collections
 import contextlib
 import json
-import re
 import secrets
 import threading
 import warnings
@@ -22,6 +21,7 @@ from collections.abc import Sequence
 from . import _channels
 from ._channels import Channel, Progress, Snapshot, Wait
 from ._communicator import Comm, _open_communicators
+from ._config import words_by_key
 from ._errors import Error
 
 CURE = "Give all ranks equally many batches, and let them make the same calls in the same order"
@@ -29,7 +29,7 @@ CURE = "Give all ranks equally many batches, and let them make the same calls in
 _ROUND_SECONDS = 0.5
 _SHORTEST_WAIT_SECONDS = 2  # ordinary waits then cost no snapshots
 # The environment's settings are meant for the gradients.
-_NETWORK_KEY = r"""(?<!\S)(?:transport|interface|timeout|secret_file|encrypt)=(?:"[^"]*"|'[^']*'|\S)+"""
+_NETWORK_KEYS = ("transport", "interface", "timeout", "secret_file", "encrypt")
 _CONFIG = (
     "codec==identity granularity==tensor node==off topology==ring shortcuts==off weights==auto mixing==average "
     "fragments==1 late==0 on_failure==fail log==error trace=="
@@ -42,10 +42,10 @@ class _Watch:
     traces and timeouts. The watch ends when any rank closes it, or fails."""
 
     def __init__(self, comm: Comm) -> None:
-        network = re.findall(_NETWORK_KEY, comm._config)
+        network = {key: word for key, word in words_by_key(comm._config).items() if key in _NETWORK_KEYS}
         if "\ntransport mpi" in comm.describe():  # The watch's thread may not be allowed to call MPI.
-            network = [word for word in network if not word.startswith("transport=")] + ["transport==auto"]
-        self._comm = Comm(" ".join([*network, _CONFIG]), (comm.rank, comm.size, comm.allgather))
+            network["transport"] = "transport==auto"
+        self._comm = Comm(" ".join([*network.values(), _CONFIG]), (comm.rank, comm.size, comm.allgather))
         del _open_communicators[self._comm]  # only the thread closes it
         self.id = self._comm.allgather(secrets.token_hex(8).encode())[0].decode()
         self._users = 0

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Callable, Optional, Tuple, Union
 
+from ._config import words_by_key
 from ._errors import refuse
 from ._library import AllGather, Bootstrap
 
@@ -41,7 +42,7 @@ def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
 
 def says(config: str, key: str) -> bool:
     """Whether the configuration or the environment names the key."""
-    return f"GOSSAMER_{key.upper()}" in os.environ or re.search(rf"(^|\s){key}=", config) is not None
+    return f"GOSSAMER_{key.upper()}" in os.environ or key in words_by_key(config)
 
 
 def of_all_ranks(config: str) -> Any:
@@ -59,8 +60,10 @@ def with_defaults(config: str, **defaults: str) -> str:
 
 def with_outer_defaults(config: str) -> str:
     """The configuration of outer steps. outer=iso needs the mean of all ranks, so gossip has another default."""
-    named = re.search(r"""(?:^|\s)mixing=["'\s]*([\w-]+)""", config)
-    is_mean = os.environ.get("GOSSAMER_MIXING", named[1] if named else "mean").strip() == "mean"
+    value = words_by_key(config).get("mixing", "mixing=mean").partition("=")[2]
+    if not value.startswith("="):  # The environment does not override key==value.
+        value = os.environ.get("GOSSAMER_MIXING", value)
+    is_mean = re.findall(r"[\w-]+", value)[:1] == ["mean"]
     return with_defaults(config, mixing="mean", outer="iso" if is_mean else "nesterov:rate=1,momentum=0.75")
 
 

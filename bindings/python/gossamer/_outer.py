@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Mapping
 from typing import Any, NoReturn, Optional
 
@@ -50,6 +51,15 @@ class Outer(Closing):
         optimizer: Optional[torch.optim.Optimizer] = None,
     ) -> None:
         self._weights = ModuleWeights(module, optimizer, "Outer")
+        known = set(map(id, module.parameters()))
+        groups = optimizer.param_groups if optimizer else []
+        if any(each.requires_grad and id(each) not in known for group in groups for each in group["params"]):
+            warnings.warn(
+                "gossamer: the optimiser trains parameters that the module has not, so each rank trains them alone. If "
+                "all ranks are to share these parameters, make them parameters of the module",
+                RuntimeWarning,
+                stacklevel=2,
+            )
         self.comm = Comm(with_outer_defaults(config), group)
         self._steps = OuterSteps(self.comm, self._weights)
         self._steps.start()

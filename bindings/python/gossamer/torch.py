@@ -26,6 +26,7 @@ from ._closing import Closing
 from ._communicator import Comm, Stats, Tensor, as_weight
 from ._errors import ArgumentError, Error, Status, refuse
 from ._finisher import Finisher
+from ._groups import with_defaults
 from ._members import Group as Group
 from ._outer import Outer as Outer
 from ._same import expect_all_or_none_weighted
@@ -73,8 +74,7 @@ class State(Closing):
         codecs: Optional[Mapping[str, str]] = None,
         weighted: bool = False,
     ) -> None:
-        if "nonfinite=" not in config:
-            config += " nonfinite=spread"
+        config = with_defaults(config, nonfinite="spread")
         # Kept, since buckets say by the parameters' ids which gradients they hold.
         self._parameters = {name: each for name, each in module.named_parameters() if each.requires_grad}
         codec_of = codecs_by_name(list(self._parameters), codecs or {})

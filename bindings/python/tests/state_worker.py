@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import warnings
 from datetime import timedelta
 from typing import Any
 from unittest import mock
@@ -112,6 +113,23 @@ with gossamer.torch.State(torch.nn.Linear(1, 1)) as state:
     found["a whole bucket"] = bool((gossamer.torch.hook(state, complete).wait() == 1).all())
     found["half a bucket"] = refused(lambda: gossamer.torch.hook(state, half), "14", "7")
 found["the stream of a GPU"] = on_a_gpu()
+
+small = torch.nn.Linear(3, 1, bias=False)
+with gossamer.torch.State(small, '"nonfinite=pass"') as state:
+    model = DistributedDataParallel(small)
+    model.register_comm_hook(state, gossamer.torch.hook)
+    model(torch.full((3,), rank + 1.0)).square().sum().backward(create_graph=True)
+    found["create_graph"] = bool(torch.allclose(small.weight.grad, (1 + 4) * small.weight.sum(), atol=1e-6))
+    found["a key in quotes"] = "nonfinite=pass" in state.comm.describe()
+
+with gossamer.torch.Group(small, torch.optim.SGD(small.parameters(), 0.1), '"every=5"') as members:
+    found["outer steps by a key in quotes"] = "mixing=mean" in members.comm.describe()
+
+optimizer = torch.optim.SGD([*small.parameters(), torch.ones(1, requires_grad=True)], 0.1)
+with warnings.catch_warnings(record=True) as caught:
+    warnings.simplefilter("always")
+    gossamer.torch.Outer(small, optimizer=optimizer).close()
+found["a parameter outside the module"] = sum("the module has not" in str(each.message) for each in caught) == 1
 
 state = gossamer.torch.State(layers)
 model = DistributedDataParallel(layers)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import unittest
+import warnings
 from typing import Any
 
 import gossamer
@@ -62,6 +63,42 @@ class Refusals(unittest.TestCase):
             tensor = comm.tensor("w", shape=(3,))
             with self.assertRaisesRegex(gossamer.ArgumentError, "filled"):
                 tensor.allreduce(numpy.ma.masked_array(numpy.ones(3, "f4"), [0, 1, 0]))
+
+        run_threads(1, body)
+
+
+class Shapes(unittest.TestCase):
+    def test_a_transposed_matrix_is_named_at_the_line_of_the_program(self) -> None:
+        def body(comm: gossamer.Comm) -> None:
+            tensor, sharded = comm.tensor("w", shape=(3, 4)), comm.sharded_tensor("s", shape=(3, 4))
+            for right in numpy.ones((3, 4), "f4"), torch.ones(3, 4):
+                wrong = right.reshape(4, 3) + 1
+                for call, *arguments in (
+                    (tensor.allreduce, wrong),
+                    (lambda array: tensor.iallreduce(array).wait(), wrong),
+                    (tensor.broadcast, wrong),
+                    (tensor.set_residual, wrong),
+                    (comm.average, [tensor], [wrong]),
+                    (lambda array, out: comm.allreduce(array, out=out), wrong, right),
+                    (sharded.reduce_scatter, wrong, right),
+                    (sharded.reduce_scatter, right, wrong),
+                ):
+                    with self.assertWarnsRegex(RuntimeWarning, "3 x 4 float32, the array 4 x 3") as caught:
+                        call(*arguments)
+                    self.assertEqual(caught.filename, __file__)
+
+        run_threads(1, body)
+
+    def test_flat_arrays_and_dimensions_of_length_one_pass_and_other_sizes_do_not(self) -> None:
+        def body(comm: gossamer.Comm) -> None:
+            matrix, flat = comm.tensor("w", shape=(3, 4)), comm.tensor("v", shape=12)
+            with warnings.catch_warnings():
+                warnings.simplefilter("error")
+                for tensor, shape in (matrix, (12,)), (matrix, (1, 3, 4)), (matrix, (12, 1)), (flat, (4, 3)):
+                    tensor.allreduce(numpy.ones(shape, "f4"))
+            for shape in (3, 3), (4, 4):
+                with self.assertRaisesRegex(gossamer.ArgumentError, f"3 x 4 float32, the array {shape[0]} x"):
+                    matrix.allreduce(numpy.ones(shape, "f4"))
 
         run_threads(1, body)
 

@@ -19,6 +19,8 @@ import numpy
 
 import gossamer
 from gossamer import _library
+from gossamer._groups import says, with_outer_defaults
+from gossamer._same import gather_json
 from tests.ranks import run_processes, run_threads
 
 import torch
@@ -104,6 +106,53 @@ class Bytes(unittest.TestCase):
         self.assertEqual(run_threads(2, body), [total(2, (2, 3)).tolist()] * 2)
 
 
+class Configurations(unittest.TestCase):
+    def test_name_the_keys_that_the_library_finds(self) -> None:
+        """The library refuses a key that is given twice."""
+        for config in (
+            "every=5",
+            '"every=5"',
+            "log=error\t'every=5'",
+            "every==5",
+            "timeout=  7 every= 5",
+            "job='a every=5'",
+            '"job=a every=5"',
+            'job="a\\" every=5"',
+            "job=it's every=5 meet=it's",
+            "every_from=5",
+        ):
+            try:
+                run_threads(1, lambda comm: None, f"{config} every=1")
+                is_named = False
+            except gossamer.ArgumentError as error:
+                is_named = "every twice" in str(error)
+            self.assertEqual(says(config, "every"), is_named, config)
+
+    def test_only_the_mean_of_all_ranks_gets_the_isotropic_outer_step(self) -> None:
+        for config in "", "mixing=mean", '"mixing=mean"', "mixing='mean'", "mixing==mean", "job='a mixing=choco'":
+            self.assertIn("outer=iso", with_outer_defaults(config))
+        for config in "mixing=average", '"mixing=average"', "mixing==average", "mixing='choco:gamma=0.5'":
+            self.assertIn("outer=nesterov", with_outer_defaults(config))
+
+
+class NumbersOfNumPy(unittest.TestCase):
+    def test_serve_as_arguments(self) -> None:
+        one, two = numpy.int64(1), numpy.int32(2)
+
+        def body(comm: gossamer.Comm) -> None:
+            tensor = comm.tensor("w", shape=two)
+            tensor.set_priority(one)
+            self.assertEqual(tensor.broadcast(numpy.full(2, comm.rank, "f4"), one).tolist(), [1, 1])
+            self.assertEqual(comm.broadcast(bytearray([comm.rank]), one), b"\1")
+            self.assertEqual(comm.average([tensor], [numpy.ones(2, "f4")], two), 4)
+            sharded = comm.sharded_tensor("s", shape=two, rows=one)
+            spaced = sharded.allgather(numpy.ones(1, "f4"), numpy.zeros(3, "f4"), stride=two)
+            self.assertEqual(spaced[::2].tolist(), [1, 1])
+            self.assertEqual(gather_json(comm, [one, numpy.array(2), numpy.True_]), [[1, 2, True]] * 2)
+
+        run_threads(2, body)
+
+
 class Declarations(unittest.TestCase):
     def test_are_those_of_the_header(self) -> None:
         header = Path(__file__).parents[3] / "include/gossamer/gossamer.h"
@@ -131,6 +180,20 @@ class AllReduce(unittest.TestCase):
                         numpy.testing.assert_array_equal(out, data)
 
                     run_threads(size, body)
+
+    def test_the_mean_of_equal_values_is_that_value(self) -> None:
+        def body(comm: gossamer.Comm) -> None:
+            for dtype in "float32", "float64":
+                for count in 100, 100_000:
+                    equal = numpy.arange(count, dtype=dtype)
+                    numpy.testing.assert_array_equal(comm.allreduce(equal.copy(), "mean"), equal)
+                    whole = numpy.tile(equal, comm.size)
+                    with comm.sharded_tensor("equal", whole) as tensor:
+                        numpy.testing.assert_array_equal(tensor.reduce_scatter(whole, equal * 0, "mean"), equal)
+
+        for size, config in (3, "node=off"), (3, "node=on caches=off"), (7, "node=on caches=off"):
+            with self.subTest(size=size, config=config):
+                run_threads(size, body, config)
 
     def test_sums_in_shared_memory(self) -> None:
         left = []

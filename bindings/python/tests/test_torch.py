@@ -119,7 +119,7 @@ class States(unittest.TestCase):
         cls.found = said(ended[0])
 
     def test_every_check_of_the_worker_holds(self) -> None:
-        self.assertEqual(len(self.found), 13)
+        self.assertEqual(len(self.found), 17)
         self.assertEqual([name for name, right in self.found.items() if right is not True], [], self.found)
 
 
@@ -168,6 +168,34 @@ class Backend(unittest.TestCase):
             self.assertEqual((found.pop("taken"), found.pop("left")), (24, 12))
             self.assertGreaterEqual(len(found), 12)
             self.assertEqual([name for name, right in found.items() if not right], [])
+
+    def test_a_monitored_barrier_takes_a_timeout_of_zero(self) -> None:
+        program = """
+import datetime, torch, torch.distributed as dist, gossamer.torch
+dist.init_process_group("gossamer", timeout=datetime.timedelta(seconds=20))
+group = dist.group.WORLD
+backend = group if hasattr(group, "taken") else group._get_backend(torch.device("cpu"))
+if dist.get_rank() == 0:
+    try:
+        backend.monitored_barrier(datetime.timedelta(0))
+    except RuntimeError as error:
+        print(" 0 ms" in str(error))
+dist.all_reduce(torch.ones(1))
+"""
+        self.assertEqual(run_processes(2, program)[0].stdout.splitlines()[-1:], ["True"])
+
+    def test_gloo_may_free_tensors_while_the_program_makes_its_next_call(self) -> None:
+        program = """
+import torch, torch.distributed as dist, gossamer.torch
+dist.init_process_group("gossamer")
+for _ in range(1000):
+    dist.all_gather([torch.zeros(2) for _ in range(3)], torch.ones(2))
+    dist.broadcast(torch.ones(3), 1)
+dist.barrier()
+dist.destroy_process_group()
+"""
+        for ended in run_processes(3, program, seconds=90):
+            self.assertEqual(ended.returncode, 0, ended.stderr)
 
     def test_raises_when_a_rank_has_failed(self) -> None:
         program = """

@@ -47,6 +47,10 @@ goss_status goss_tensor_set_priority(goss_tensor* tensor, int priority);
 goss_status goss_allreduce(goss_tensor* tensor, void* data, goss_op op);
 goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op, goss_request** request);
 goss_status goss_allreduce_on(goss_tensor* tensor, void* data, goss_op op, void* stream);
+goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
+                                  const goss_samples* mine, goss_samples* all);
+goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
+                                   goss_tensor** tensors);
 goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, double* weight);
 goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, double* weight,
                           goss_request** request);
@@ -92,6 +96,7 @@ goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity,
 goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes);
 size_t goss_tensor_count(const goss_tensor* tensor);
 int goss_tensor_dtype(const goss_tensor* tensor);
+goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t* dims);
 goss_status goss_tensor_reset(goss_tensor* tensor);
 goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments);
 goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* stats);

@@ -28,6 +28,10 @@ Feedback feedback_of(const TensorState& state) noexcept {
   return state.error_feedback ? Feedback::on : Feedback::off;
 }
 
+bool owes_something(const SavedState& saved) noexcept {
+  return std::ranges::any_of(saved.residual(), [](std::byte each) { return each != std::byte{0}; });
+}
+
 /// Returns TensorState::residual_ranks for a team of `ranks` that takes the saved residual.
 int residual_ranks(const SavedState::Origin& from, int ranks) noexcept {
   const int saved = from.residual_ranks != 0 ? static_cast<int>(from.residual_ranks) : from.ranks;
@@ -221,7 +225,7 @@ void Checkpoint::load(const SavedState& saved) {
     part_.forget_residual();
   }
   if (use != LoadedStates::Use::without_residual) take_residual(saved, from, use == LoadedStates::Use::residual_too);
-  if (use != LoadedStates::Use::without_residual && !saved.residual().empty()) {
+  if (use != LoadedStates::Use::without_residual && owes_something(saved)) {
     part_.state.residual_ranks = residual_ranks(from, team_.size);
   }
   tensor_.loaded_states().add(saved, from, use, calls);
@@ -232,7 +236,7 @@ void Checkpoint::restore(const SavedState& saved, bool has_residual) {
   Origin from = origin_of(saved);
   // After a loss of members the others' residuals stand in for the lost residuals, and a ResumedSum needs the same
   // values.
-  const bool keeps_unit = saved.residual().empty() || (from.residual_ranks == 0 && from.ranks > team_.size);
+  const bool keeps_unit = (from.residual_ranks == 0 && from.ranks >= team_.size) || !owes_something(saved);
   const int ranks_of_residual = keeps_unit ? 0 : residual_ranks(from, team_.size);
   from.rank = team_.rank;
   from.ranks = team_.size;
@@ -348,8 +352,7 @@ void Checkpoint::take_residual(const SavedState& saved, const Origin& from, bool
   const std::uint64_t count = floats.size() / sizeof(float);
   part_.place_residual(floats, count == from.share.count ? from.share.offset : 0, adds);
   const int owner = tensor_.loaded_states().residual_owner_of(from);
-  const auto is_set = [](std::byte each) { return each != std::byte{0}; };
-  if (owner != team_.rank && std::ranges::any_of(floats, is_set)) part_.state.residual_owner = owner;
+  if (owner != team_.rank && owes_something(saved)) part_.state.residual_owner = owner;
 }
 
 /// Returns the memory into which the end of the saved gossip state is to be loaded. That is all of gossip's memory or,

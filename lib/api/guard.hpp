@@ -19,6 +19,7 @@ struct goss_comm {
       steps;  ///< null unless on_failure=shrink; gives the communicator a team for each view
   std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
   gossamer::ArrayLists array_lists;
+  std::atomic<bool> has_warned_of_codec = false;
 };
 
 /// The boundary between C callers and the library. No exception passes it: functions return a status instead, and

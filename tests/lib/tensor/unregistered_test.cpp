@@ -7,6 +7,7 @@
 #include <numeric>
 
 #include "tests/support/library_cases.hpp"
+#include "tests/support/warnings.hpp"
 
 namespace gossamer::test::unregistered_test {
 namespace {
@@ -37,6 +38,33 @@ goss_status all_reduce(goss_comm* comm, std::vector<float>& data, const char* co
 }
 
 }  // namespace
+
+TEST_CASE("a sum that takes a lossy codec from the communicator says so once, and other sums say nothing") {
+  const auto warnings = [](const char* config, const char* codec, std::size_t count, goss_op op = GOSS_SUM) {
+    const CapturedStderr captured;
+    ThreadGroup group(2);
+    run_ranks(2, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, sentence("transport=inproc node=off ", config));
+      for (std::size_t call = 0; call < 3; ++call) {
+        std::vector<float> data = input_of(rank, call, count + call);
+        ok(all_reduce(comm.get(), data, codec, op), "goss_comm_allreduce");
+      }
+    });
+    const std::string text = captured.text();
+    const std::string words = "goss_comm_allreduce compresses";
+    CHECK(text.find(words) == text.rfind(words));
+    return text.find(words) == std::string::npos ? "" : text;
+  };
+  CHECK(warnings("codec=int8", nullptr, 2000).find("2000 values by the communicator's codec int8") !=
+        std::string::npos);
+  CHECK(warnings("codec=int8", nullptr, 20) == "");
+  CHECK(warnings("codec=int8", nullptr, 2000, GOSS_MAX) == "");
+  CHECK(warnings("codec=int8", "identity", 2000) == "");
+  CHECK(warnings("codec=int8", "int8", 2000) == "");
+  CHECK(warnings("", nullptr, 2000) == "");
+  const EnvironmentVariable experiment("GOSSAMER_CODEC", "bf16");
+  CHECK(warnings("", nullptr, 2000) != "");
+}
 
 TEST_CASE("all-reduces without a tensor give the sum, for all sizes and numbers of ranks") {
   for (int ranks = 1; ranks <= 8; ++ranks) {

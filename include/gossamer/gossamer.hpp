@@ -102,14 +102,32 @@ class Array {
     }
   }
 
+  /// Views the same elements as a row-major matrix, for the codecs that compress matrices: {values, rows, columns}.
+  /// Throws ARGUMENT unless the matrix has as many elements.
+  template <typename Rows, typename Columns,
+            typename = std::enable_if_t<std::is_integral_v<Rows> && std::is_integral_v<Columns>>>
+  Array(const Array& elements, Rows rows, Columns columns) : Array(elements) {
+    rows_ = static_cast<std::size_t>(rows);
+    if (count_ == 0 ? rows == 0 || columns == 0
+                    : rows_ > 0 && count_ % rows_ == 0 && count_ / rows_ == static_cast<std::size_t>(columns)) {
+      return;
+    }
+    throw Error(GOSS_ERR_ARGUMENT, detail::elements_in_words(count_, dtype_) + " are no matrix of " +
+                                       std::to_string(rows) + " x " + std::to_string(columns));
+  }
+
   [[nodiscard]] void* data() const noexcept { return data_; }
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   [[nodiscard]] goss_dtype dtype() const noexcept { return dtype_; }
+  /// A vector has one row.
+  [[nodiscard]] std::size_t rows() const noexcept { return rows_; }
+  [[nodiscard]] std::size_t columns() const noexcept { return rows_ == 0 ? 0 : count_ / rows_; }
 
  private:
   void* data_;
   std::size_t count_;
   goss_dtype dtype_;
+  std::size_t rows_ = 1;
 };
 
 // ---- Requests ----
@@ -174,7 +192,7 @@ class [[nodiscard]] Request {
 // ---- Tensors ----
 
 /// A registered tensor, which Comm::tensor makes. Every call throws ARGUMENT, on this rank alone and before anything is
-/// sent, if the data's dtype or number of elements is not the tensor's.
+/// sent, if the data's dtype or number of elements is not the tensor's. A matrix with other rows gives a warning.
 class Tensor {
  public:
   /// Makes an empty handle, like one that was moved from.
@@ -245,7 +263,11 @@ class Tensor {
     if (!handle_) throw Error(GOSS_ERR_ARGUMENT, "the tensor is empty or was moved from: make one by Comm::tensor");
     const auto dtype = static_cast<goss_dtype>(goss_tensor_dtype(get()));
     const std::size_t count = goss_tensor_count(get());
-    if (data.dtype() == dtype && data.count() == count) return data.data();
+    if (data.dtype() == dtype && data.count() == count) {
+      const std::size_t dims[] = {data.rows(), data.columns()};
+      if (data.rows() > 1) check(goss_tensor_check_shape(get(), 2, dims));
+      return data.data();
+    }
     throw Error(GOSS_ERR_ARGUMENT, "'" + name_ + "' has " + detail::elements_in_words(count, dtype) +
                                        ", but the data have " + detail::elements_in_words(data.count(), data.dtype()) +
                                        ": pass the array for which the tensor was registered");
@@ -405,6 +427,28 @@ class Comm {
     return owning(made, name);
   }
 
+  /// goss_allreduce_arrays. Returns the sum of the ranks' weights and the weighted mean of their losses.
+  goss_samples allreduce_arrays(const std::vector<Array>& arrays, goss_op op, double weight = 1, double loss = 0,
+                                int model = 0) const {
+    const goss_samples mine{weight, loss};
+    goss_samples all{};
+    check(goss_allreduce_arrays(get(), model, static_cast<int>(arrays.size()), described(arrays).data(), op, &mine,
+                                &all));
+    return all;
+  }
+
+  /// goss_tensors_of_arrays.
+  [[nodiscard]] std::vector<Tensor> tensors_of_arrays(const std::vector<Array>& arrays, int model = 0) const {
+    std::vector<goss_tensor*> found(arrays.size());
+    check(goss_tensors_of_arrays(get(), model, static_cast<int>(found.size()), described(arrays).data(), found.data()));
+    std::vector<Tensor> shared;
+    shared.reserve(found.size());
+    for (goss_tensor* const tensor : found) {
+      shared.push_back(Tensor({handle_, tensor}, "array " + std::to_string(shared.size())));
+    }
+    return shared;
+  }
+
   /// goss_comm_allreduce and goss_comm_iallreduce, in place.
   void allreduce(Array data, goss_op op, const std::string& codec = "") const {
     check(goss_comm_allreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op,
@@ -420,8 +464,14 @@ class Comm {
   /// Returns the sum, mean, minimum or maximum of one number of each rank, uncompressed.
   template <typename Number, typename = std::enable_if_t<std::is_arithmetic_v<Number>>>
   [[nodiscard]] Number allreduce(Number value, goss_op op) const {
-    allreduce(Array(&value, 1), op, "identity");
-    return value;
+    if constexpr (std::is_unsigned_v<Number> && sizeof(Number) >= sizeof(int)) {
+      // Unsigned numbers have the sums of signed numbers, and also their order if the highest bit is flipped.
+      const Number flip = op == GOSS_MIN || op == GOSS_MAX ? ~(~Number{0} >> 1) : 0;
+      return static_cast<Number>(allreduce(static_cast<std::make_signed_t<Number>>(value ^ flip), op)) ^ flip;
+    } else {
+      allreduce(Array(&value, 1), op, "identity");
+      return value;
+    }
   }
 
   /// goss_comm_broadcast.
@@ -441,6 +491,13 @@ class Comm {
   }
 
  private:
+  static std::vector<goss_array> described(const std::vector<Array>& arrays) {
+    std::vector<goss_array> list;
+    list.reserve(arrays.size());
+    for (const Array& each : arrays) list.push_back({each.data(), each.dtype(), each.rows(), each.columns()});
+    return list;
+  }
+
   [[nodiscard]] Tensor owning(goss_tensor* made, const std::string& name) const {
     const auto destroy = [kept_alive = handle_](goss_tensor* tensor) { goss_tensor_destroy(tensor); };
     return {std::shared_ptr<goss_tensor>(made, destroy), name};

@@ -69,7 +69,36 @@ void averages_by_weight(const goss::Comm& comm) {
   expect_error(GOSS_ERR_ARGUMENT, "weight", [&] { goss::iaverage({{tensors[0], matrix}}, wrong).wait(); });
 }
 
+void reduces_plain_arrays(const goss::Comm& comm) {
+  const int samples = std::array{0, 1, 3}[comm.rank()];
+  const double mine = std::array{std::nan(""), 8.0, 4.0}[comm.rank()];
+  int rows = 2;
+  Doubles matrix(6, mine);
+  float bias[2] = {static_cast<float>(mine), -1};
+  const auto [total, loss] = comm.allreduce_arrays({{matrix, rows, 3}, bias}, GOSS_MEAN, samples, 2 * mine);
+  expect(total == 4 && loss == 10 && matrix == Doubles(6, 5) && bias[0] == 5, "(1 * 8 + 3 * 4) / 4");
+  comm.allreduce_arrays({View<double*>{matrix.data(), 2}, {&matrix[2], 4}}, GOSS_SUM);
+  expect(matrix == Doubles(6, 15), "the sums of a view and of a pointer's elements");
+  std::vector<std::array<float, 2>> layers(3, {1, 2});
+  comm.allreduce_arrays({layers.begin(), layers.end()}, GOSS_SUM);
+  expect(layers[2][1] == 6, "the sums of a range of arrays");
+  expect_error(GOSS_ERR_ARGUMENT, "6 elements of float64 are no matrix of 2 x 4", [&] {
+    comm.allreduce_arrays({{matrix, rows, 4}}, GOSS_SUM);
+  });
+
+  for (const int model : {0, 1}) {
+    goss_stats stats{};
+    stats.struct_size = sizeof stats;
+    goss::check(goss_tensor_stats(comm.tensors_of_arrays({{matrix, rows, 3}, bias}, model)[1].get(), &stats));
+    expect(stats.calls == (model == 0 ? 1 : 0), "that each model has its own tensors");
+  }
+}
+
 void reduces_without_a_tensor(const goss::Comm& comm) {
+  const Doubles cells(static_cast<std::size_t>(comm.rank()));
+  expect(comm.allreduce(cells.size(), GOSS_SUM) == 3, "a sum of sizes");
+  expect(comm.allreduce(cells.size() - 1, GOSS_MAX) == SIZE_MAX, "the largest unsigned number");
+  expect(comm.allreduce(static_cast<unsigned>(comm.rank() - 1), GOSS_MIN) == 0, "the least unsigned number");
   const std::int64_t large = std::int64_t{1} << 60;  // A double would lose the last bits.
   expect(comm.allreduce(large + comm.rank(), GOSS_SUM) == 3 * large + 3, "an exact sum of integers");
   expect(comm.allreduce(comm.rank() - 1.5, GOSS_MIN) == -1.5, "the minimum");
@@ -92,10 +121,15 @@ void refuses_data_that_do_not_fit(const goss::Comm& comm) {
   expect_error(GOSS_ERR_ARGUMENT, "gaps", [&] { comm.allreduce(backwards, GOSS_SUM); });
   expect_error(GOSS_ERR_ARGUMENT, "empty", [&] { goss::Tensor().mix(four); });
   expect_error(GOSS_ERR_ARGUMENT, "zip", [&] { (void)comm.tensor("zipped", GOSS_FLOAT32, {1}, "zip"); });
+  expect_error(GOSS_ERR_ARGUMENT, "`tensor = {}`", [&] { tensor = comm.tensor("three", GOSS_FLOAT64, {4}); });
 
   four[0] = comm.rank();
   tensor.broadcast({four.data(), 3}, 1);
   expect(four[0] == 1, "that the tensor still works");
+  tensor = {};
+  tensor = comm.tensor("three", GOSS_FLOAT64, {2, 2});
+  tensor.allreduce({four, 2, 2}, GOSS_SUM);
+  expect(four[0] == 3, "that the name is free for a larger tensor");
 }
 
 void resumes_with_the_same_bits(const goss::Comm& comm) {
@@ -160,6 +194,7 @@ int main(int argc, char** /*argv*/) {
 #endif
   expect(comm.size() == 3, "three ranks");
   averages_by_weight(comm);
+  reduces_plain_arrays(comm);
   reduces_without_a_tensor(comm);
   refuses_data_that_do_not_fit(comm);
   resumes_with_the_same_bits(comm);

@@ -253,6 +253,14 @@ TEST_CASE("a run that loads the states of its lists goes on with the same bits, 
   }
 }
 
+// The number is FNV-1a of the dtype, the rows and the columns of each array, as words of 64 bits, modulo 10^8.
+TEST_CASE("the tensors of a list have the names under which earlier runs have saved their states") {
+  on_ranks(1, kWays[0], [](int rank, goss_comm* comm) {
+    static_cast<void>(List(kLayer, rank, 0).tensors(comm, -3));
+    expect(describe(comm).find("'array 1 of model -3, list 69237430'") != std::string::npos, describe(comm));
+  });
+}
+
 TEST_CASE("one rank's mistake with arrays is named on all ranks, whether the lists are new or known") {
   struct Mistake {
     goss_status status;

@@ -12,15 +12,13 @@
 #include "network.h"
 #include "rod.h"
 
-enum { CHECKPOINT_EVERY = 100 };
+enum { CHECKPOINT_EVERY = 100, MODEL = 0 };
 
 /* What a rank has if it trains. */
 typedef struct Trainer {
   Network network;
   goss_comm* comm;
-  goss_tensor* tensors[LAYERS];
-  goss_request* request;
-  double samples; /* this rank's weight in the average; afterwards the samples of all ranks */
+  goss_array gradients[LAYERS];
   double waited_seconds;
 } Trainer;
 
@@ -50,31 +48,24 @@ static Trainer* start_trainer(void) {
   MPI_Comm_free(&trainers);
 
   network_start(&trainer->network);
+  check(goss_comm_broadcast(trainer->comm, trainer->network.weights, sizeof trainer->network.weights, 0));
   for (int k = 0; k < LAYERS; ++k) {
-    const Layer* layer = &layers[k];
-    check(goss_tensor_create(trainer->comm, layer->name, GOSS_FLOAT32, 2, layer->dims, NULL, &trainer->tensors[k]));
-    check(goss_broadcast(trainer->tensors[k], trainer->network.weights + layer->offset, 0));
+    float* gradient = trainer->network.gradient + layers[k].offset;
+    trainer->gradients[k] = (goss_array){gradient, GOSS_FLOAT32, layers[k].dims[0], layers[k].dims[1]};
   }
   return trainer;
 }
 
-static void begin_update(Trainer* trainer, const Rod* rod) {
+static void train(Trainer* trainer, const Rod* rod, int step) {
   network_gradient(&trainer->network, rod);
-  void* gradients[LAYERS];
-  for (int k = 0; k < LAYERS; ++k) gradients[k] = trainer->network.gradient + layers[k].offset;
-  trainer->samples = CELLS;
-  check(goss_iaverage(LAYERS, trainer->tensors, gradients, &trainer->samples, &trainer->request));
-}
-
-static void end_update(Trainer* trainer, int step) {
   const double start = MPI_Wtime();
-  check(goss_wait(&trainer->request));
+  const goss_samples mine = {.weight = CELLS};
+  check(goss_allreduce_arrays(trainer->comm, MODEL, LAYERS, trainer->gradients, GOSS_MEAN, &mine, NULL));
   trainer->waited_seconds += MPI_Wtime() - start;
   network_update(&trainer->network, step);
 }
 
 static void end_trainer(Trainer* trainer) {
-  for (int k = 0; k < LAYERS; ++k) goss_tensor_destroy(trainer->tensors[k]);
   goss_comm_destroy(trainer->comm);
   free(trainer);
 }
@@ -94,7 +85,14 @@ static void load_tensor(goss_tensor* tensor, FILE* file) {
   checkpoint_read(file, &bytes, sizeof bytes);
   void* state = allocate(bytes);
   checkpoint_read(file, state, bytes);
-  check(goss_tensor_load(tensor, state, bytes));
+  const goss_status status = goss_tensor_load(tensor, state, bytes);
+  if (status == GOSS_ERR_MISMATCH) {
+    fputs(
+        "surrogate: the checkpoint is of another codec, or of a version of this program that gave its tensors names: "
+        "resume with that codec or version, or name another folder\n",
+        stderr);
+  }
+  check(status);
   free(state);
 }
 
@@ -103,7 +101,9 @@ static void save(const char* folder, int step, const Rod* rod, const Trainer* tr
   checkpoint_write(file, rod, sizeof *rod);
   if (trainer) {
     checkpoint_write(file, &trainer->network, sizeof trainer->network);
-    for (int k = 0; k < LAYERS; ++k) save_tensor(trainer->tensors[k], file);
+    goss_tensor* tensors[LAYERS];
+    check(goss_tensors_of_arrays(trainer->comm, MODEL, LAYERS, trainer->gradients, tensors));
+    for (int k = 0; k < LAYERS; ++k) save_tensor(tensors[k], file);
   }
   checkpoint_commit(file, folder, step);
 }
@@ -113,7 +113,9 @@ static void load(const char* folder, int step, Rod* rod, Trainer* trainer) {
   checkpoint_read(file, rod, sizeof *rod);
   if (trainer) {
     checkpoint_read(file, &trainer->network, sizeof trainer->network);
-    for (int k = 0; k < LAYERS; ++k) load_tensor(trainer->tensors[k], file);
+    goss_tensor* tensors[LAYERS];
+    check(goss_tensors_of_arrays(trainer->comm, MODEL, LAYERS, trainer->gradients, tensors));
+    for (int k = 0; k < LAYERS; ++k) load_tensor(tensors[k], file);
   }
   fclose(file);
 }
@@ -153,9 +155,8 @@ int main(int argc, char** argv) {
 
   const double start = MPI_Wtime();
   for (int step = done + 1; step <= steps; ++step) {
-    if (trainer) begin_update(trainer, &rod);
-    rod_advance(&rod, step); /* The gradients travel meanwhile. */
-    if (trainer) end_update(trainer, step);
+    if (trainer) train(trainer, &rod, step);
+    rod_advance(&rod, step);
     if (step % CHECKPOINT_EVERY == 0 || step == steps) {
       if (trainer) report_error(trainer, step);
       save(folder, step, &rod, trainer);

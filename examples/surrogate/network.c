@@ -6,9 +6,9 @@
 #include "random.h"
 
 const Layer layers[LAYERS] = {
-    {"input", {INPUTS, WIDTH}, 0},
-    {"hidden", {WIDTH, WIDTH}, (size_t)INPUTS* WIDTH},
-    {"output", {WIDTH, 1}, (size_t)(INPUTS + WIDTH) * WIDTH},
+    {{INPUTS, WIDTH}, 0},
+    {{WIDTH, WIDTH}, (size_t)INPUTS* WIDTH},
+    {{WIDTH, 1}, (size_t)(INPUTS + WIDTH) * WIDTH},
 };
 
 void network_start(Network* network) {

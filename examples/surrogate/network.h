@@ -10,7 +10,6 @@ enum { LAYERS = 3, INPUTS = 2 * REACH + 1, WIDTH = 64, WEIGHTS = INPUTS * WIDTH 
 
 /* A matrix of weights, with a row for each input and a column for each output. */
 typedef struct Layer {
-  const char* name;
   size_t dims[2];
   size_t offset; /* in the arrays of a Network */
 } Layer;

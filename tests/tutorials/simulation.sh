@@ -24,3 +24,6 @@ cmp whole/weights resumed/weights || fail "the resumed training has other weight
 
 if "$mpirun" -n 1 "$program" resumed 300 >fewer.log 2>&1; then fail "one rank has taken the checkpoint of three"; fi
 grep -q "the checkpoint is of 3 ranks" fewer.log || fail "the refusal does not name the number of ranks"
+
+if GOSSAMER_CODEC=int4 "$mpirun" -n 3 "$program" resumed 300 >codec.log 2>&1; then fail "int4 has resumed int8"; fi
+grep -q "the checkpoint is of another codec, or of a version" codec.log || fail "the refusal does not name the causes"

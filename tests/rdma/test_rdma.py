@@ -12,7 +12,7 @@ import tempfile
 import time
 import unittest
 
-from lab import BUILD, GOSSAMER, MIB, ROOT, LabTest, PromptResult, Rank, Traffic, as_user, worker
+from lab import BUILD, GOSSAMER, HANG_SECONDS, MIB, ROOT, LabTest, PromptResult, Rank, Traffic, as_user, worker
 
 # Emulated ranks are slow to start. A configuration with timeout== goes before this variable.
 os.environ["GOSSAMER_TIMEOUT"] = "90"
@@ -250,6 +250,16 @@ class Rails(LabTest):
         ranks = self.succeed([1, 2, 3], worker("sums", MIB, "timeout==20"))
         self.assert_warning("port rxe2_.:1 of rank 1 does not reach.*between them use TCP")
         self.assertIn("rc_verbs", ranks[0].lanes_to(2))
+
+    def test_all_members_move_to_another_rail_when_a_cable_is_cut(self):
+        ranks = self.start([1, 2, 3], worker("steps", MIB // 4, "on_failure=shrink patience=10 timeout==30"))
+        self.await_first_call()
+        self.change("cable", 2, "cut")
+        traffic, deadline = Traffic(), time.monotonic() + HANG_SECONDS
+        while traffic.of(2, rail=2)["roce_bytes"] < MIB:
+            self.assertLess(time.monotonic(), deadline, self.said())
+            self.assertEqual([rank.process.poll() for rank in ranks], [None] * 3, self.said())
+            time.sleep(1)
 
     def test_a_dead_rail_is_left_out(self):
         for dead, working in (2, 1), (1, 2):

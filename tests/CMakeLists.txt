@@ -16,7 +16,7 @@ set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
   GOSSAMER_SOURCE_DIR="${PROJECT_SOURCE_DIR}" GOSSAMER_BINARY_DIR="${PROJECT_BINARY_DIR}")
 
 # Five seconds and more each: scripts/test.sh quick leaves them out.
-string(JOIN "|" slow alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
+string(JOIN "|" slow abandon alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
   every_topology failure gossip gossip_failure gossip_graphs group gtopk_oktopk helping_threads host_gossip isotropic
   laws_test[.][2-7] limits_process mean memory pairwise parsers reduce_auto reduction_plan rendezvous residual shards
   shards_process simulated_topologies sparse state steps_on_device tampered_messages transport transport_tcp transport_ucx traps values
@@ -521,7 +521,7 @@ if(NOT GOSSAMER_SANITIZE)
     add_mpi_test(transport_mpi.laws ${flavour} 4 ${laws} multiple whole)
   endforeach()
   if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
-    foreach(case multiple.close multiple.forget multiple.interrupt serialized.finalize single.raise)
+    foreach(case multiple.close multiple.forget multiple.interrupt multiple.finally serialized.finalize single.raise)
       string(REPLACE . ";" arguments ${case})
       # A rank that raises must not make mpirun kill the other ranks.
       add_mpi_test(transport_mpi.mpi4py.${case} openmpi 3 sh -c "\"$@\" || true" sh env

@@ -4,10 +4,10 @@
 # waits takes one. A test whose ranks spin, or which measures how soon ranks learn of a death, takes three: on two
 # cores only a waiting test then runs beside it. Tests of three slots start first, so that the waiting tests fill the
 # slot that is left.
-string(JOIN "|" waiting bootstrap_test calls_failure_test errors_test failure_detector_test ports_test rendezvous_test
+string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test errors_test failure_detector_test ports_test rendezvous_test
   groups_process_test failure[.]hosts far members[.]hosts members[.]launchers members[.]nat)
-string(JOIN "|" spinning failure_test gossip_failure_test fortran interposer[.].* laws_mpi[.].* every_topology[.].*
-  members[.]churn rdma[.].* transport_mpi[.].*)
+string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.].* laws_mpi[.].* every_topology[.].*
+  members[.]churn rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
 # A minute and more each: .ci/run takes them in turn.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
@@ -39,7 +39,7 @@ get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  #
 foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
-    "^(quick|gossamer_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+    "^(quick|gossamer_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|guest.*|sessions.*|fresh_pages.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
   if(targets)
     add_dependencies(quick ${targets})
   endif()

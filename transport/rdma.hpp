@@ -20,8 +20,9 @@ struct RdmaSlot {
 /// What this host can contribute to RDMA, within what the user has set.
 struct RdmaOffer {
   /// `interface`: the configuration's key. `is_successor`: the communicator will replace one that has RDMA. Throws
-  /// `argument` for keys that the transport does not have.
-  static RdmaOffer read(const Spec& transport, const std::string& interface, bool is_successor = false);
+  /// `argument` for keys that the transport does not have. `way_to_mpi`: see Config.
+  static RdmaOffer read(const Spec& transport, const std::string& interface, bool is_successor = false,
+                        std::string_view way_to_mpi = "make the communicator from an MPI communicator");
 
   /// For each port an endpoint that sends datagrams, to find out where the port leads. Takes the ports out of the offer
   /// that UCX cannot use. The endpoints print nothing, and may be destroyed at any time. `peers`: for each endpoint.
@@ -35,12 +36,12 @@ struct RdmaOffer {
   std::vector<RdmaSlot> slots;     ///< of these ports, and of the ports that are down
   /// Why `ports` is empty, and the cure. Empty if there are ports, or if nobody would expect any.
   std::string obstacle;
-  std::string tls;            ///< the transports of UCX that the user allows
-  std::string asked_for;      ///< the setting that allows nothing but RDMA between hosts, as in "UCX_TLS=rc"; or empty
-  bool needs_mpi = false;     ///< That is the obstacle, whose cure only the caller knows.
-  bool allows_tcp = true;     ///< `tls` does
-  bool allows_memory = true;  ///< `tls` allows shared memory
-  bool copies = false;        ///< locked memory is limited, so that the program's buffers must not be registered
+  std::string tls;        ///< the transports of UCX that the user allows
+  std::string asked_for;  ///< the setting that allows nothing but RDMA between hosts, as in "UCX_TLS=rc"; or empty
+  std::string foreign_obstacle;  ///< the obstacle if UCX cannot use the ports of a ForeignFabric; or empty
+  bool allows_tcp = true;        ///< `tls` does
+  bool allows_memory = true;     ///< `tls` allows shared memory
+  bool copies = false;           ///< locked memory is limited, so that the program's buffers must not be registered
 };
 
 /// A list of network devices, joined by commas, without the RDMA ports.

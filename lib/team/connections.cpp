@@ -437,8 +437,7 @@ Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
   card.file = OpenFile::of(witness.get());
   card.wants_ucx = !Site::read(config.interface).reason_for_ucx.empty();
   if (config.encrypt != Encrypt::on) {  // RDMA stays unencrypted.
-    rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma);
-    if (rdma.offer.needs_mpi) rdma.offer.obstacle += sentence("; ", config.way_to_mpi);
+    rdma.offer = RdmaOffer::read(Spec::parse(config.transport), config.interface, rdma.had_rdma, config.way_to_mpi);
   }
   card.expects_rdma = rdma.offer.is_relevant();
   card.allows_tcp = rdma.offer.allows_tcp;

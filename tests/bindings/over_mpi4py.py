@@ -1,4 +1,4 @@
-"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL close|forget|finalize|raise|interrupt
+"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL close|forget|finalize|raise|interrupt|finally
 
 The second argument says how the program ends. Each rank prints "ok"."""
 
@@ -62,6 +62,15 @@ elif ending == "interrupt":
         sys.exit("the barrier has not been interrupted")
     except KeyboardInterrupt:
         pass
+elif ending == "finally":
+    patient = gossamer.Comm("timeout=100000", ranks)
+    try:
+        if ranks.rank == 0:
+            patient.iallreduce(own)
+            raise RuntimeError
+    except RuntimeError:
+        patient.close()
+    ranks.Barrier()
 elif ending == "raise":
     if comm.rank == 0:
         sys.excepthook = lambda *_: print("ok")

@@ -97,7 +97,8 @@ void take_ports(RdmaOffer& offer, const std::vector<RdmaPort>& ports, bool is_ex
 
 }  // namespace
 
-RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, bool is_successor) {
+RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, bool is_successor,
+                          std::string_view way_to_mpi) {
   RdmaOffer offer;
   if (transport.name != "auto" && transport.name != "ucx") return offer;
   const ucx::DecimalPoints points;
@@ -135,10 +136,12 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
   }
   if (ports.empty() && !exclusion.empty()) offer.obstacle = exclusion;
   const ForeignFabric fabric = ForeignFabric::find();
+  if (fabric.kind == ForeignFabric::Kind::none) return offer;
+  offer.foreign_obstacle = sentence("its host has ", fabric.title, ", which only transport=mpi can use; ", way_to_mpi);
   if (fabric.needs_mpi() && (fabric.kind == ForeignFabric::Kind::efa || !offer.is_relevant())) {
     offer.ports.clear();
-    offer.obstacle = sentence("its host has ", fabric.title, ", which only transport=mpi can use");
-    offer.needs_mpi = true;
+    offer.slots.clear();
+    offer.obstacle = offer.foreign_obstacle;
   }
   return offer;
 }
@@ -153,6 +156,7 @@ std::vector<std::unique_ptr<Endpoint>> RdmaOffer::open_probes(int peers) {
       obstacle = sentence("UCX cannot use port ", port, tls == "all" ? "" : " by the transports " + tls,
                           "; ucx_info -d must list the port, which takes a UCX that ",
                           "was built with verbs, and the adapter's driver (ibverbs-providers)");
+      if (!foreign_obstacle.empty()) obstacle = foreign_obstacle;
     }
   }
   if (!ports.empty()) obstacle.clear();

@@ -357,6 +357,9 @@ contains
     associate (unused => NUMBER(self) + key + attribute + extra) ! MPI prescribes these arguments.
     end associate
     error = MPI_SUCCESS
+    call lock(mutex)
+    has_attribute = .false. ! Intel MPI calls this subroutine at the end of a session, and another may follow.
+    call unlock(mutex)
     call end_channels()
   end subroutine
 

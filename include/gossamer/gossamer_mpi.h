@@ -66,7 +66,10 @@ static inline goss_mpi_channels_* goss_mpi_lock_with_(goss_mpi_channel_* newest)
 }
 
 static inline int goss_mpi_on_finalize_(MPI_Comm self, int key, void* attribute, void* extra) {
+  goss_mpi_channels_* const channels = goss_mpi_lock_();
   (void)self, (void)key, (void)attribute, (void)extra;
+  channels->has_attribute = 0; /* Intel MPI calls this function at the end of a session, and another may follow. */
+  goss_mpi_unlock_(channels);
   goss_mpi_end_all_();
   return MPI_SUCCESS;
 }

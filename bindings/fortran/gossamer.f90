@@ -56,6 +56,8 @@ module gossamer
   end type
   ! The last address that is_freed has found, until goss_array meets an array there. The memory may get another owner.
   integer(c_intptr_t), volatile :: known_to_be_freed = 0
+  ! How often the memory at some addresses has been in a call. Threads that race here only change when is_freed looks.
+  integer(c_intptr_t), volatile :: counted_memory(0:250) = 0, calls_of_memory(0:250) = 0
   type, bind(c) :: c_array
     type(c_ptr) :: data
     integer(c_int) :: dtype, padding
@@ -94,7 +96,7 @@ module gossamer
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
-  public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_check
+  public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_or_stop
   public :: goss_comm_describe, goss_comm_stats, goss_tensor_stats
 
   interface

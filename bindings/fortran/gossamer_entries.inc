@@ -74,7 +74,9 @@
     integer :: i, failure
     address = transfer(memory, address)
     is_freed = address == known_to_be_freed
-    if (bytes >= never_mapped .and. .not. is_freed) then
+    if (is_freed) return
+    if (.not. is_due(address + bytes)) return
+    if (bytes >= never_mapped) then
       if (.not. is_mapped(address)) is_freed = is_mapped(transfer(c_loc(on_the_stack), address)) ! if Linux tells at all
     end if
     do i = 1, merge(size(blocks), 1, bytes <= cached) ! More large blocks would make the heap grow and shrink.
@@ -84,6 +86,19 @@
       is_freed = abs(transfer(c_loc(blocks(i)%bytes), address) - address) < bytes
     end do
     if (is_freed) known_to_be_freed = address
+  end function
+
+  ! A look at the allocator takes as long as a small call. An array that moves does so in the first steps of a training.
+  ! So the first calls with some memory look, and then ever fewer calls.
+  recursive logical function is_due(memory)
+    integer(c_intptr_t), intent(in) :: memory
+    integer(c_intptr_t), parameter :: first_calls = 16
+    integer(c_intptr_t) :: place, calls
+    place = modulo(memory, size(counted_memory, kind=c_intptr_t))
+    calls = merge(calls_of_memory(place) + 1, 1_c_intptr_t, counted_memory(place) == memory)
+    counted_memory(place) = memory
+    calls_of_memory(place) = calls
+    is_due = calls <= first_calls .or. popcnt(calls) == 1
   end function
 
   recursive logical function is_mapped(address)

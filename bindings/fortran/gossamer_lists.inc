@@ -11,11 +11,16 @@
     type(goss_samples), intent(inout), optional :: all
     integer, intent(in), optional :: model
     integer(c_int), intent(out), optional :: status
-    character(200) :: flaws(size(arrays))
+    character(200), allocatable :: flaws(:) ! An automatic array might take the memory that is_freed looks for.
+    character(200) :: flaw
     integer :: i
     do i = 1, size(arrays)
-      flaws(i) = flaw_of_kept(arrays(i))
+      flaw = flaw_of_kept(arrays(i))
+      if (flaw /= "") exit
     end do
+    allocate (flaws(size(arrays)))
+    flaws(:) = ""
+    if (i <= size(arrays)) flaws(i) = flaw
     call report(allreduce_entries(comm, arrays, flaws, op, mine, all, model), status)
   end subroutine
 
@@ -129,6 +134,6 @@
     if (present(status)) then
       status = outcome
     else
-      call goss_check(outcome)
+      call goss_or_stop(outcome)
     end if
   end subroutine

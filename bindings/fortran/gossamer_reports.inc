@@ -12,7 +12,7 @@
   end function
 
   ! Stops the program with the last error, unless the status is GOSS_OK.
-  recursive subroutine goss_check(status)
+  recursive subroutine goss_or_stop(status)
     use, intrinsic :: iso_fortran_env, only: error_unit
     integer(c_int), intent(in) :: status
     if (status == GOSS_OK) return

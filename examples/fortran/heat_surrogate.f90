@@ -27,9 +27,9 @@ program heat_surrogate
   config = "min_compress=100 codec=" // trim(codec) ! The second layer has less than 100 values, and travels exactly.
   outer = codec == "--outer"
   if (outer) config = "min_compress=0 mixing=mean every=30 outer=iso"
-  call goss_check(goss_comm_create(MPI_COMM_WORLD, config, comm))
+  call goss_or_stop(goss_comm_create(MPI_COMM_WORLD, config, comm))
   rank = goss_comm_rank(comm)
-  if (outer) call goss_check(goss_tensor_create_all(comm, &
+  if (outer) call goss_or_stop(goss_tensor_create_all(comm, &
     [goss_tensor_descriptor("first layer", GOSS_FLOAT32, shape(weights1), "int4"), &
      goss_tensor_descriptor("second layer", GOSS_FLOAT32, shape(weights2), "identity")], layers))
 
@@ -63,8 +63,8 @@ program heat_surrogate
     end if
   end do
   if (outer) then ! all ranks end with one model, whatever the number of steps
-    call goss_check(goss_mix_flush(layers(1)))
-    call goss_check(goss_mix_flush(layers(2)))
+    call goss_or_stop(goss_mix_flush(layers(1)))
+    call goss_or_stop(goss_mix_flush(layers(2)))
     call mix()
   end if
   if (sqrt(error / unchanged) > 0.3) error stop "the surrogate has not learnt"
@@ -76,8 +76,8 @@ program heat_surrogate
 contains
   ! Returns at once 29 times of 30.
   subroutine mix()
-    call goss_check(goss_mix(layers(1), weights1))
-    call goss_check(goss_mix(layers(2), weights2))
+    call goss_or_stop(goss_mix(layers(1), weights1))
+    call goss_or_stop(goss_mix(layers(2), weights2))
   end subroutine
 
   ! Heats the rod here and there, on each rank elsewhere.

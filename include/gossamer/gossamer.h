@@ -130,7 +130,9 @@ typedef enum goss_threads {
   GOSS_THREAD_MULTIPLE = 2    /* the library's own threads too */
 } goss_threads;
 
-/* The caller's MPI, as a table of functions. gossamer_mpi.h and the bindings fill this table. Set it to zero first.
+#define GOSS_MESSAGES_EXTENDED 0x676f7373u
+
+/* The caller's MPI, as a table of functions. gossamer_mpi.h and the bindings fill this table.
  *
  * Peers have the numbers of the bootstrap. Tags are from 0 to 32767, and a message has less than 1 MiB. Messages of one
  * sender with one tag must keep their order. The library provides the memory of each request, and may move that memory.
@@ -154,12 +156,13 @@ typedef struct goss_messages {
   int (*cancel)(void* channel, void* request);
   void (*close)(void* channel);
   /* Lets MPI move the program's own messages, and never blocks. A thread of the program calls this while it waits in a
-   * goss_ function, under every transport. Below GOSS_THREAD_MULTIPLE only the thread that has made the communicator
-   * calls this. An error ends only these calls. May be NULL. */
+   * goss_ function, under every transport. Below GOSS_THREAD_MULTIPLE, and under `needs_threads`, only the thread that
+   * has made the communicator calls this. An error ends only these calls. May be NULL. */
   int (*progress)(void* channel);
   /* Writes the meaning of an error into `text`, cut to `capacity` bytes including the final NUL. May be NULL. */
   void (*error_string)(int error, char* text, size_t capacity);
   int needs_threads; /* 1: transport=auto takes MPI only at GOSS_THREAD_MULTIPLE, since other threads make calls */
+  uint32_t extended; /* the three fields above count only if this field is GOSS_MESSAGES_EXTENDED */
 } goss_messages;
 
 /* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library

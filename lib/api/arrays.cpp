@@ -78,6 +78,7 @@ goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const g
       note_call(*slot, Use::all_reduce);
       list.entries.push_back({slot, static_cast<std::byte*>(arrays[list.entries.size()].data)});
     }
+    if (model == 0 && communicator.team().rank == 0) comm->array_lists.note_address(slots, arrays->data);
     list.overlapping = find_overlap(list.entries);
     communicator.post(list, Communicator::Form::blocking);
     communicator.wait(*slots.front());

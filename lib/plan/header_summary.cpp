@@ -9,7 +9,10 @@ namespace {
 double mean_loss(const HeaderSummary& a, const HeaderSummary& b) noexcept {
   if (a.total_weight == 0 || a.loss == b.loss) return b.loss;
   const double total = a.total_weight + b.total_weight;
-  return a.total_weight / total * a.loss + b.total_weight / total * b.loss;
+  // A fused multiply-add rounds only one of the products, so all ranks must add in one order.
+  const HeaderSummary& low = a.loss < b.loss ? a : b;
+  const HeaderSummary& high = a.loss < b.loss ? b : a;
+  return low.total_weight / total * low.loss + high.total_weight / total * high.loss;
 }
 
 }  // namespace

@@ -43,8 +43,8 @@ program fortran_guest
   world = MPI_COMM_WORLD
 #endif
   call MPI_Comm_rank(world, rank)
-  call goss_check(goss_comm_create(world%MPI_VAL, "timeout=20", comms(1)))
-  call goss_check(goss_comm_create(int(world%MPI_VAL), "timeout=20", comms(2)))
+  call goss_or_stop(goss_comm_create(world%MPI_VAL, "timeout=20", comms(1)))
+  call goss_or_stop(goss_comm_create(int(world%MPI_VAL), "timeout=20", comms(2)))
 
   allocate (field(2 * cells), source=real(rank, 8))
   call MPI_Type_vector(cells, one, two, MPI_REAL8, halo)

@@ -4,10 +4,10 @@ program fortran_kept
   use, intrinsic :: iso_c_binding
   use gossamer
   implicit none
-  integer, parameter :: sizes(*) = [2, 10, 40, 150, 400, 3000] ! 16 bytes to 36 MB: each way in which glibc allocates
+  integer, parameter :: sizes(*) = [2, 7, 10, 40, 150, 400, 3000] ! 16 bytes to 36 MB: each way in which glibc allocates
   type(goss_comm) :: comm
   integer :: i
-  call goss_check(goss_comm_create_env("", comm))
+  call goss_or_stop(goss_comm_create_env("", comm))
   do i = 1, size(sizes)
     call keep(sizes(i))
   end do
@@ -20,9 +20,9 @@ contains
     type(goss_array) :: list(1)
     integer(c_int) :: status
     allocate (gradient(n, n), source=1._c_float)
-    call goss_check(goss_tensor_create(comm, "gradient", GOSS_FLOAT32, shape(gradient), tensors(1)))
+    call goss_or_stop(goss_tensor_create(comm, "gradient", GOSS_FLOAT32, shape(gradient), tensors(1)))
     list(1) = goss_array(gradient)
-    call goss_check(goss_average(tensors, list))
+    call goss_or_stop(goss_average(tensors, list))
     call goss_allreduce_arrays(comm, list)
     allocate (moved(n, n), source=2._c_float)
     call move_alloc(moved, gradient) ! as gfortran does in gradient = matmul(a, b)
@@ -30,8 +30,8 @@ contains
     allocate (moved(n, n), source=3._c_float) ! a new owner for the memory
     call goss_allreduce_arrays(comm, list, status=status)
     call expect_refusal(status, n)
-    call goss_check(goss_average(tensors, [goss_array(gradient)]))
-    call goss_check(goss_average(tensors, [goss_array(moved)]))
+    call goss_or_stop(goss_average(tensors, [goss_array(gradient)]))
+    call goss_or_stop(goss_average(tensors, [goss_array(moved)]))
     call goss_tensor_destroy(tensors(1))
   end subroutine
 

@@ -14,7 +14,7 @@ program fortran_lists
   real(c_double) :: bias(5), scale
   integer :: rank
 
-  call goss_check(goss_comm_create_env("timeout=20", comm))
+  call goss_or_stop(goss_comm_create_env("timeout=20", comm))
   rank = goss_comm_rank(comm)
   if (command_argument_count() > 0) then
     call goss_allreduce_arrays(comm, bias(::2))
@@ -26,7 +26,7 @@ program fortran_lists
   call mistakes()
   call default_integers()
   call goss_comm_destroy(comm)
-  call goss_check(goss_comm_create_env("timeout=20 node=off codec=topk:ratio=0.1 min_compress=0", comm))
+  call goss_or_stop(goss_comm_create_env("timeout=20 node=off codec=topk:ratio=0.1 min_compress=0", comm))
   call models()
   call exact_sums()
   call reports()
@@ -77,7 +77,7 @@ contains
                                t(:, 10), t(:, 11), t(:, 12), t(:, 13), t(:, 14), t(:, 15), t(:, 16), op=GOSS_SUM)
     call expect(all(nint(t) == spread([(3 * i + 3, i=1, 16)], 1, 2)), "sixteen arrays")
     allocate (layers(1)%weights(2, 0:-1))
-    call goss_check(goss_comm_allreduce(comm, layers(1)%weights, GOSS_SUM))
+    call goss_or_stop(goss_comm_allreduce(comm, layers(1)%weights, GOSS_SUM))
     call goss_allreduce_arrays(comm, t(:, 1), layers(1)%weights, layers(2)%weights, op=GOSS_SUM)
     call expect(all(nint(t(:, 1)) == 18), "beside an empty array and an array that is not allocated")
   end subroutine
@@ -140,20 +140,20 @@ contains
     type(goss_tensor) :: tensor, sharded, several(1)
     real(c_double) :: whole(2, 3), spaced(4, 3), own(2, 1)
     integer :: root
-    call goss_check(goss_tensor_create(comm, "bias", GOSS_FLOAT64, shape(bias), tensor))
-    call goss_check(goss_tensor_set_priority(tensor, 2))
+    call goss_or_stop(goss_tensor_create(comm, "bias", GOSS_FLOAT64, shape(bias), tensor))
+    call goss_or_stop(goss_tensor_set_priority(tensor, 2))
     bias = rank
-    call goss_check(goss_broadcast(tensor, bias, 2))
+    call goss_or_stop(goss_broadcast(tensor, bias, 2))
     root = rank
-    call goss_check(goss_comm_broadcast(comm, root, 1))
+    call goss_or_stop(goss_comm_broadcast(comm, root, 1))
     call expect(all(nint(bias) == 2) .and. root == 1, "broadcasts")
-    call goss_check(goss_tensor_create_all(comm, [goss_tensor_descriptor("all", GOSS_FLOAT64, shape(whole))], several))
+    call goss_or_stop(goss_tensor_create_all(comm, [goss_tensor_descriptor("all", GOSS_FLOAT64, shape(whole))], several))
     whole = 1
-    call goss_check(goss_allreduce(several(1), whole, GOSS_SUM))
-    call goss_check(goss_tensor_create_sharded(comm, "sharded", GOSS_FLOAT64, shape(whole), 1, sharded))
-    call goss_check(goss_reduce_scatter(sharded, whole, own, GOSS_SUM))
+    call goss_or_stop(goss_allreduce(several(1), whole, GOSS_SUM))
+    call goss_or_stop(goss_tensor_create_sharded(comm, "sharded", GOSS_FLOAT64, shape(whole), 1, sharded))
+    call goss_or_stop(goss_reduce_scatter(sharded, whole, own, GOSS_SUM))
     spaced = 0
-    call goss_check(goss_allgather(sharded, own, spaced, stride=size(spaced, 1)))
+    call goss_or_stop(goss_allgather(sharded, own, spaced, stride=size(spaced, 1)))
     call expect(all(nint(spaced(:2, :)) == 9) .and. all(nint(spaced(3:, :)) == 0), "shards")
     call goss_tensor_destroy(tensor)
     call goss_tensor_destroy(sharded)
@@ -168,14 +168,14 @@ contains
     call random_number(input)
     gradient = input
     call goss_allreduce_arrays(comm, gradient, op=GOSS_SUM, model=7)
-    call goss_check(goss_tensors_of_arrays(comm, [goss_array(gradient)], tensors, model=7))
-    call goss_check(goss_tensor_residual(tensors(1), residual))
+    call goss_or_stop(goss_tensors_of_arrays(comm, [goss_array(gradient)], tensors, model=7))
+    call goss_or_stop(goss_tensor_residual(tensors(1), residual))
     call expect(any(abs(residual) > 0), "the codec has dropped nothing")
     input = input - residual
-    call goss_check(goss_comm_allreduce(comm, input, GOSS_SUM, codec="identity"))
+    call goss_or_stop(goss_comm_allreduce(comm, input, GOSS_SUM, codec="identity"))
     call expect(all(abs(gradient - input) < 1e-5), "the result and the residuals do not add up to the inputs")
-    call goss_check(goss_tensors_of_arrays(comm, [goss_array(gradient)], tensors))
-    call goss_check(goss_tensor_residual(tensors(1), residual))
+    call goss_or_stop(goss_tensors_of_arrays(comm, [goss_array(gradient)], tensors))
+    call goss_or_stop(goss_tensor_residual(tensors(1), residual))
     call expect(.not. any(abs(residual) > 0), "another model has a residual")
   end subroutine
 
@@ -183,9 +183,9 @@ contains
     real(c_double) :: bins(2000)
     integer :: i
     bins = [(i, i=1, size(bins))]
-    call goss_check(goss_comm_allreduce(comm, bins, GOSS_SUM))
+    call goss_or_stop(goss_comm_allreduce(comm, bins, GOSS_SUM))
     call expect(all(nint(bins) == [(3 * i, i=1, size(bins))]), "a sum without a codec is not exact")
-    call goss_check(goss_comm_allreduce(comm, bins, GOSS_SUM, codec=""))
+    call goss_or_stop(goss_comm_allreduce(comm, bins, GOSS_SUM, codec=""))
     call expect(any(nint(bins) == 0), "the communicator's codec has dropped nothing")
   end subroutine
 
@@ -195,20 +195,20 @@ contains
     type(goss_stats) :: before, after, stats
     character(:), allocatable :: text
     integer :: call
-    call goss_check(goss_tensor_create(comm, "gradient", GOSS_FLOAT32, shape(gradient), tensor))
-    call goss_check(goss_comm_stats(comm, before))
+    call goss_or_stop(goss_tensor_create(comm, "gradient", GOSS_FLOAT32, shape(gradient), tensor))
+    call goss_or_stop(goss_comm_stats(comm, before))
     do call = 1, 3
       call random_number(gradient)
-      call goss_check(goss_allreduce(tensor, gradient, GOSS_MEAN))
+      call goss_or_stop(goss_allreduce(tensor, gradient, GOSS_MEAN))
     end do
-    call goss_check(goss_tensor_stats(tensor, stats))
-    call goss_check(goss_comm_stats(comm, after))
-    call goss_check(goss_tensor_residual(tensor, residual))
+    call goss_or_stop(goss_tensor_stats(tensor, stats))
+    call goss_or_stop(goss_comm_stats(comm, after))
+    call goss_or_stop(goss_tensor_residual(tensor, residual))
     call expect(stats%calls == 3 .and. stats%dense_bytes == 3 * 600 * 4, "the calls of a tensor")
     call expect(stats%bytes_sent > 0 .and. stats%bytes_sent < stats%dense_bytes, "the bytes of a tensor")
     call expect(abs(stats%residual_norm / norm2(residual) - 1) < 1e-4, "the norm of the residual")
     call expect(after%dense_bytes - before%dense_bytes == stats%dense_bytes, "the bytes of a communicator")
-    call goss_check(goss_comm_describe(comm, text))
+    call goss_or_stop(goss_comm_describe(comm, text))
     call expect(index(text, "topk") > 0 .and. index(text, c_null_char) == 0 .and. len(text) > 256, text)
     call expect(len(goss_version()) >= len("0.1.0"), "the version")
     call goss_tensor_destroy(tensor)

@@ -10,7 +10,7 @@ program fortran_shapes
   type(goss_comm) :: comm
   real(c_float), target :: fitting(4, 6) = 1, flat(24) = 1, transposed(6, 4) = 1, larger(4, 7) = 1, other(4, 6) = 1
   integer :: i
-  call goss_check(goss_comm_create_env("mixing=average", comm))
+  call goss_or_stop(goss_comm_create_env("mixing=average", comm))
   do i = 1, size(calls)
     call try(trim(calls(i)), "fitting", fitting, .false.)
     call try(trim(calls(i)), "flat", flat, .false.)
@@ -32,28 +32,28 @@ contains
     if (is_wrong) print "(4a)", "warning wanted: ", call, "_", form
     flush (6)
     if (index(call, "scatter") > 0 .or. index(call, "gather") > 0 .or. call == "own") then
-      call goss_check(goss_tensor_create_sharded(comm, call // "_" // form, GOSS_FLOAT32, [4, 6], 6, tensor))
+      call goss_or_stop(goss_tensor_create_sharded(comm, call // "_" // form, GOSS_FLOAT32, [4, 6], 6, tensor))
     else
-      call goss_check(goss_tensor_create(comm, call // "_" // form, GOSS_FLOAT32, [4, 6], tensor))
+      call goss_or_stop(goss_tensor_create(comm, call // "_" // form, GOSS_FLOAT32, [4, 6], tensor))
     end if
     do turn = 1, 2
-      if (call == "allreduce") call goss_check(goss_allreduce(tensor, data, GOSS_SUM))
-      if (call == "iallreduce") call goss_check(goss_iallreduce(tensor, data, GOSS_SUM, request))
-      if (call == "broadcast") call goss_check(goss_broadcast(tensor, data, 0))
-      if (call == "mix") call goss_check(goss_mix(tensor, data))
-      if (call == "push") call goss_check(goss_push(tensor, data))
-      if (call == "pull") call goss_check(goss_pull(tensor, data, messages))
-      if (call == "residual") call goss_check(goss_tensor_residual(tensor, data))
-      if (call == "set_residual") call goss_check(goss_tensor_set_residual(tensor, data))
-      if (call == "reduce_scatter") call goss_check(goss_reduce_scatter(tensor, data, other, GOSS_SUM))
-      if (call == "ireduce_scatter") call goss_check(goss_ireduce_scatter(tensor, data, other, GOSS_SUM, request))
-      if (call == "allgather") call goss_check(goss_allgather(tensor, other, data))
-      if (call == "iallgather") call goss_check(goss_iallgather(tensor, other, data, request))
-      if (call == "own") call goss_check(goss_allgather(tensor, data, other))
-      if (call == "average" .and. form == "fitting") call goss_check(goss_average([tensor], [goss_array(fitting)]))
-      if (call == "average" .and. form == "flat") call goss_check(goss_average([tensor], [goss_array(flat)]))
-      if (call == "average" .and. is_wrong) call goss_check(goss_average([tensor], [goss_array(transposed)]))
-      if (call(1:1) == "i") call goss_check(goss_wait(request))
+      if (call == "allreduce") call goss_or_stop(goss_allreduce(tensor, data, GOSS_SUM))
+      if (call == "iallreduce") call goss_or_stop(goss_iallreduce(tensor, data, GOSS_SUM, request))
+      if (call == "broadcast") call goss_or_stop(goss_broadcast(tensor, data, 0))
+      if (call == "mix") call goss_or_stop(goss_mix(tensor, data))
+      if (call == "push") call goss_or_stop(goss_push(tensor, data))
+      if (call == "pull") call goss_or_stop(goss_pull(tensor, data, messages))
+      if (call == "residual") call goss_or_stop(goss_tensor_residual(tensor, data))
+      if (call == "set_residual") call goss_or_stop(goss_tensor_set_residual(tensor, data))
+      if (call == "reduce_scatter") call goss_or_stop(goss_reduce_scatter(tensor, data, other, GOSS_SUM))
+      if (call == "ireduce_scatter") call goss_or_stop(goss_ireduce_scatter(tensor, data, other, GOSS_SUM, request))
+      if (call == "allgather") call goss_or_stop(goss_allgather(tensor, other, data))
+      if (call == "iallgather") call goss_or_stop(goss_iallgather(tensor, other, data, request))
+      if (call == "own") call goss_or_stop(goss_allgather(tensor, data, other))
+      if (call == "average" .and. form == "fitting") call goss_or_stop(goss_average([tensor], [goss_array(fitting)]))
+      if (call == "average" .and. form == "flat") call goss_or_stop(goss_average([tensor], [goss_array(flat)]))
+      if (call == "average" .and. is_wrong) call goss_or_stop(goss_average([tensor], [goss_array(transposed)]))
+      if (call(1:1) == "i") call goss_or_stop(goss_wait(request))
     end do
     call goss_tensor_destroy(tensor)
   end subroutine

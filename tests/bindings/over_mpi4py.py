@@ -2,8 +2,10 @@
 
 The second argument says how the program ends. Each rank prints "ok"."""
 
+import atexit
 import signal
 import sys
+import time
 
 import mpi4py
 
@@ -71,6 +73,11 @@ elif ending == "finally":
     except RuntimeError:
         patient.close()
     ranks.Barrier()
+    left = gossamer.Comm("timeout=100000", ranks)
+    if ranks.rank == 0:
+        left.iallreduce(own)  # The end of the program abandons this call.
+    else:
+        atexit.register(time.sleep, 6)
 elif ending == "raise":
     if comm.rank == 0:
         sys.excepthook = lambda *_: print("ok")

@@ -68,5 +68,6 @@ int main(int argc, char** argv) {
   *(void**)&last_error = dlsym(library, "goss_last_error");
   if (create(&alone, argv[2], &comm) != GOSS_OK) return puts(last_error()), 0;
   report("created", &before);
+  if (getenv("SET_WHILE_LOADING") != NULL) printf("kept: %s %s\n", getenv("UCX_MEM_EVENTS"), getenv("HOME"));
   return 0;
 }

@@ -48,3 +48,11 @@ expect "loaded: UCX from $work/own;created: UCX from $work/own" \
   env LD_PRELOAD="$work/own/libucm.so.0 $work/own/libucs.so.0" ./plain "$library" $by_ucx
 expect "*mixes two installations of UCX, $work/half/libucp.so.0 and $system/*" \
   env LD_PRELOAD="$work/half/libucp.so.0" ./plain "$library" $by_ucx
+
+echo "== a variable that is set while UCX is being loaded"
+mkdir setting
+cp own/libuc{m,s,t}.so.0 setting
+echo 'int setenv(const char*, const char*, int);
+  __attribute__((constructor)) void set(void) { setenv("SET_WHILE_LOADING", "1", 1); }' |
+  cc -shared -fPIC -x c - -x none -Wl,--no-as-needed own/libucp.so.0 -o setting/libucp.so.0
+expect "*kept: yes $work" env LD_LIBRARY_PATH="$work/setting" UCX_MEM_EVENTS=yes ./plain "$library" transport=tcp

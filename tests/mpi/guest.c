@@ -115,7 +115,7 @@ static void* meet_late_rank(void* comm) {
 }
 
 /* Below MPI_THREAD_MULTIPLE the program's main thread may be inside MPI while another thread waits in the library. The
- * table of an older program has no `progress`, and what follows that table in memory means nothing. */
+ * table of an older program is shorter, or has its last fields unset. */
 static void other_thread(void) {
   MPI_Comm world = MPI_COMM_WORLD;
   const goss_bootstrap ranks = goss_mpi_bootstrap(&world);
@@ -124,7 +124,8 @@ static void other_thread(void) {
   pthread_t thread;
   messages.progress = count_poll;
   OK(goss_comm_create_over(&ranks, &messages, "transport==tcp", &comm));
-  messages.struct_size = offsetof(goss_messages, progress);
+  if (level == MPI_THREAD_SINGLE) messages.struct_size = offsetof(goss_messages, progress);
+  if (level != MPI_THREAD_SINGLE) messages.extended = 0xA5A5A5A5;
   OK(goss_comm_create_over(&ranks, &messages, "transport==tcp", &older));
   polls = 0;
   meet_late_rank(older);

@@ -25,22 +25,36 @@ constexpr std::array kUcxParts = {"libucm.so.0", "libucs.so.0", "libuct.so.0", "
 /// then carry old data. The program's signal handlers stay, too.
 class GuestVariables {
  public:
+  /// setenv() would be unsafe beside another thread's getenv(). So the process gets another list, which is never freed.
   GuestVariables() {
-    // Another thread may be inside getenv(), so the list is never changed or freed.
     static auto& list = *new std::vector<const char*>{"UCX_MEM_EVENTS=no"};
     if (std::getenv("UCX_HANDLE_ERRORS") == nullptr) list.push_back("UCX_HANDLE_ERRORS=");
     if (std::getenv("UCX_DEBUG_SIGNO") == nullptr) list.push_back("UCX_DEBUG_SIGNO=0");
+    added_ = list;
     for (char** each = usual_; each != nullptr && *each != nullptr; ++each) {
-      if (!std::string_view(*each).starts_with("UCX_MEM_EVENTS=")) list.push_back(*each);
+      (std::string_view(*each).starts_with("UCX_MEM_EVENTS=") ? hidden_ : list).push_back(*each);
     }
     list.push_back(nullptr);
-    environ = const_cast<char**>(list.data());
+    given_ = list;
+    environ = own_ = const_cast<char**>(list.data());
   }
-  ~GuestVariables() { environ = usual_; }
+  ~GuestVariables() {
+    if (environ == own_ && std::equal(given_.begin(), given_.end(), own_)) {
+      environ = usual_;
+      return;
+    }
+    // Somebody has changed a variable meanwhile, and may have freed the usual list.
+    for (const std::string_view each : added_) ::unsetenv(std::string(each.substr(0, each.find('='))).c_str());
+    for (const char* const each : hidden_) ::putenv(const_cast<char*>(each));
+  }
   GuestVariables(GuestVariables&&) = delete;
 
  private:
   char** usual_ = environ;
+  char** own_ = nullptr;
+  std::vector<const char*> given_;  // own_ had these entries at first.
+  std::vector<const char*> added_;
+  std::vector<const char*> hidden_;
 };
 
 bool exists(const std::string& path) {

@@ -432,6 +432,8 @@ class Comm(Closing):
         """Waits for requests, ends the tensors, and leaves the other ranks in order."""
         if not self._handle:
             return
+        if sys.exc_info()[1] is not None:
+            self._abandon_requests()
         while self._before_close:
             self._before_close.pop()()
         self._end_requests()
@@ -478,12 +480,15 @@ class Comm(Closing):
         """Waits for all requests, or for those of a tensor. Their errors are for those who wait for them, too."""
         for request in list(self._requests):
             if owner is None or owner in request._tensors:
-                if sys.exc_info()[1] is not None:  # The other ranks may never make the call.
-                    request._abandon()
                 try:
                     request.wait()
                 except Error:
                     pass
+
+    def _abandon_requests(self) -> None:
+        """For a rank on its way out. The other ranks may never make the calls."""
+        for request in list(self._requests):
+            request._abandon()
 
     def _forget(self, request: Request) -> None:
         self._requests.discard(request)
@@ -718,4 +723,5 @@ def _close_all() -> None:
     # A program that ends by an exception must not say farewell: the other ranks are to hear that it has failed.
     if getattr(sys, "last_type", None) is None:
         for comm in reversed(list(_open_communicators)):
+            comm._abandon_requests()
             comm.close()

@@ -44,6 +44,18 @@ std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, int model, std:
   return kept;
 }
 
+void ArrayLists::note_address(std::span<TensorSlot* const> list, const void* address) {
+  if (std::ranges::all_of(list, [](const TensorSlot* slot) { return slot->tensor->exact(); })) return;
+  const std::lock_guard lock(mutex_);
+  Addresses& known = addresses_.try_emplace(list.front(), Addresses{address}).first->second;
+  known.has_left |= address != known.first;
+  if (!known.has_left || address != known.first || std::exchange(has_warned_of_sharing_, true)) return;
+  list.front()->comm->team().log.warn(
+      "goss_allreduce_arrays gets lists of the same shapes from several addresses in turn, all as model 0. Different ",
+      "layers or models would get each other's residuals: give each list its own `model`. If one list only moves, any ",
+      "other number than 0 spares this warning");
+}
+
 /// The caller has locked mutex_.
 void ArrayLists::warn_of_growth(const Log& log, int model) {
   const std::ptrdiff_t of_model =

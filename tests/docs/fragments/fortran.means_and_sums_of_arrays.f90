@@ -11,7 +11,7 @@ program layers_in_a_list
   type(layer) :: layers(20)
   integer :: i
   call MPI_Init()
-  call goss_check(goss_comm_create(MPI_COMM_WORLD, "", comm))
+  call goss_or_stop(goss_comm_create(MPI_COMM_WORLD, "", comm))
   do i = 1, size(layers)
     allocate (layers(i)%weights(i, 3), source=real(goss_comm_rank(comm)))
     allocate (layers(i)%bias(i), source=real(goss_comm_rank(comm)))

@@ -364,6 +364,24 @@ TEST_CASE("lists that keep changing give one warning, and many lasting models gi
   CHECK(warnings(1100, [](int call) { return std::pair(call % 200, call % 400 / 200); }) == 0);
 }
 
+TEST_CASE("two layers that would share residuals under the default model give one warning") {
+  const auto warnings = [](const std::string& codec, int first_model, int second_model) {
+    const CapturedStderr captured;
+    on_ranks(2, sentence(kHosts, " codec=", codec), [&](int rank, goss_comm* comm) {
+      List first({{nullptr, GOSS_FLOAT32, 1, 5000}}, rank, 0);
+      List second({{nullptr, GOSS_FLOAT32, 1, 5000}}, rank, 1);
+      for (int step = 0; step < 3; ++step) {
+        ok(first.reduce(comm, GOSS_MEAN, first_model), "goss_allreduce_arrays");
+        ok(second.reduce(comm, GOSS_MEAN, second_model), "goss_allreduce_arrays");
+      }
+    });
+    return occurrences(captured.text(), "each other's residuals");
+  };
+  CHECK(warnings("int8", 0, 0) == 1);
+  CHECK(warnings("int8", 0, 1) == 0);
+  CHECK(warnings("identity", 0, 0) == 0);
+}
+
 TEST_CASE("a new list does not disturb another thread's barriers and registrations") {
   on_ranks(3, kWays[0], [](int, goss_comm* comm) {
     run_ranks(2, [&](int thread) {

@@ -80,19 +80,32 @@ static void save_tensor(goss_tensor* tensor, FILE* file) {
   free(state);
 }
 
-static void load_tensor(goss_tensor* tensor, FILE* file) {
+/* A checkpoint may be of a program that has registered its layers by name. Such a state gives its residual. */
+static void load_named_layer(goss_comm* comm, int layer, goss_tensor* tensor, const void* state, size_t bytes) {
+  static const char* const kNames[LAYERS] = {"input", "hidden", "output"};
+  goss_tensor* named = NULL;
+  float* residual = allocate(goss_tensor_count(tensor) * sizeof *residual);
+  check(goss_tensor_create(comm, kNames[layer], GOSS_FLOAT32, 2, layers[layer].dims, NULL, &named));
+  const goss_status status = goss_tensor_load(named, state, bytes);
+  if (status == GOSS_ERR_MISMATCH) fputs("surrogate: the checkpoint is of another codec: take that codec\n", stderr);
+  check(status);
+  check(goss_tensor_residual(named, residual));
+  check(goss_tensor_set_residual(tensor, residual));
+  goss_tensor_destroy(named);
+  free(residual);
+}
+
+static void load_tensor(goss_comm* comm, int layer, goss_tensor* tensor, FILE* file) {
   size_t bytes = 0;
   checkpoint_read(file, &bytes, sizeof bytes);
   void* state = allocate(bytes);
   checkpoint_read(file, state, bytes);
   const goss_status status = goss_tensor_load(tensor, state, bytes);
   if (status == GOSS_ERR_MISMATCH) {
-    fputs(
-        "surrogate: the checkpoint is of another codec, or of a version of this program that gave its tensors names: "
-        "resume with that codec or version, or name another folder\n",
-        stderr);
+    load_named_layer(comm, layer, tensor, state, bytes);
+  } else {
+    check(status);
   }
-  check(status);
   free(state);
 }
 
@@ -115,7 +128,7 @@ static void load(const char* folder, int step, Rod* rod, Trainer* trainer) {
     checkpoint_read(file, &trainer->network, sizeof trainer->network);
     goss_tensor* tensors[LAYERS];
     check(goss_tensors_of_arrays(trainer->comm, MODEL, LAYERS, trainer->gradients, tensors));
-    for (int k = 0; k < LAYERS; ++k) load_tensor(tensors[k], file);
+    for (int k = 0; k < LAYERS; ++k) load_tensor(trainer->comm, k, tensors[k], file);
   }
   fclose(file);
 }

@@ -2,6 +2,7 @@
 # simulation.sh MPIRUN SURROGATE: the program of docs/tutorials/simulation.md learns, and resumes to the bit.
 set -euo pipefail
 mpirun=$1 program=$2
+here=$(cd "$(dirname "$0")" && pwd)
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
@@ -26,4 +27,9 @@ if "$mpirun" -n 1 "$program" resumed 300 >fewer.log 2>&1; then fail "one rank ha
 grep -q "the checkpoint is of 3 ranks" fewer.log || fail "the refusal does not name the number of ranks"
 
 if GOSSAMER_CODEC=int4 "$mpirun" -n 3 "$program" resumed 300 >codec.log 2>&1; then fail "int4 has resumed int8"; fi
-grep -q "the checkpoint is of another codec, or of a version" codec.log || fail "the refusal does not name the causes"
+grep -q "the checkpoint is of another codec" codec.log || fail "the refusal does not name the cause"
+
+tar -xJf "$here/checkpoint-2b26062.tar.xz"
+"$mpirun" -n 3 "$program" released 250 >released.log
+grep -qx "resumed after step 130" released.log || fail "the checkpoint of a released program has not been resumed"
+awk '$2 == "250:" && $4 < 15 { learnt = 1 } END { exit !learnt }' released.log || fail "its error is not below 15 %"

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "tests/transport/transport_processes.hpp"
+#include "transport/site.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/locked_memory.hpp"
 #include "transport/ucx/tls.hpp"
@@ -15,6 +16,7 @@ namespace gossamer::test::settings_ucx_test {
 namespace {
 
 std::string settings_of_process() {
+  expect(lack_of_ucx().empty(), lack_of_ucx());
   void* const ucx = ::dlopen("libucp.so.0", RTLD_LAZY | RTLD_NOLOAD);
   const auto print = reinterpret_cast<void (*)(std::FILE*, int)>(::dlsym(ucx, "ucs_global_opts_print"));
   expect(ucx != nullptr && print != nullptr, "the library has not loaded UCX");

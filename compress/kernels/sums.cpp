@@ -91,7 +91,7 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
 
 /// Whether `scale` is the factor of a mean, and is rounded. Three times a rounded third of 97 is not 97.
 HWY_INLINE bool is_rounded_mean(std::size_t count, double scale) {
-  return !std::has_single_bit(count) && scale == 1 / static_cast<double>(count);
+  return count > 0 && !std::has_single_bit(count) && scale == 1 / static_cast<double>(count);
 }
 
 // The rounding to 16 bits gives equal values back by itself.

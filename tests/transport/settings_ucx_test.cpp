@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "tests/support/traps.hpp"
 #include "tests/transport/transport_processes.hpp"
 #include "transport/site.hpp"
 #include "transport/ucx/devices.hpp"
@@ -28,6 +29,15 @@ std::string settings_of_process() {
   std::string settings(text, size);
   std::free(text);
   return settings;
+}
+
+TEST_CASE("ucx: a program that traps floating-point exceptions opens endpoints, and keeps its traps") {
+  CHECK_NOTHROW(run_processes(2, [](World& world) {
+    const Traps traps;
+    world.open("ucx");
+    expect(fegetexcept() == Traps::kExceptions, "the traps have changed");
+    world.close();
+  }));
 }
 
 TEST_CASE("ucx: an endpoint leaves the settings of the whole process as they were") {

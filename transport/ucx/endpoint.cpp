@@ -16,7 +16,7 @@
 
 #include "base/blob.hpp"
 #include "base/fd.hpp"
-#include "transport/ucx/decimal_points.hpp"
+#include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/log.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
@@ -103,7 +103,7 @@ std::string lanes_of(ucp_ep_h ep) {
 
 UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()> settings_of)
     : rank_(context.rank), peers_(static_cast<std::size_t>(context.size)), link_check_(context.rdma) {
-  const DecimalPoints points;
+  const CDefaults defaults;
   log_to_stderr();
   expect_descriptors();
   settings_ = settings_of();
@@ -151,6 +151,7 @@ std::vector<std::byte> UcxEndpoint::address() const {
 }
 
 void UcxEndpoint::connect(int peer, Bytes address, bool same_host) {
+  const CDefaults defaults;
   std::uint64_t magic = 0;
   if (address.size() > sizeof magic) std::memcpy(&magic, address.data(), sizeof magic);
   if (magic != kMagic) {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/sentence.hpp"
+#include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/own_settings.hpp"
 
 namespace gossamer::ucx {
@@ -116,6 +117,7 @@ std::string mixture() {
 }  // namespace
 
 LoadedUcx load_ucx() {
+  const CDefaults defaults;
   const GuestVariables variables;
   std::string folder = chosen_folder();
   void* handle = nullptr;

@@ -3,7 +3,7 @@
 
 #include "transport/rdma.hpp"
 #include "transport/site.hpp"
-#include "transport/ucx/decimal_points.hpp"
+#include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/locked_memory.hpp"
 #include "transport/ucx/open.hpp"
@@ -101,7 +101,7 @@ RdmaOffer RdmaOffer::read(const Spec& transport, const std::string& interface, b
                           std::string_view way_to_mpi) {
   RdmaOffer offer;
   if (transport.name != "auto" && transport.name != "ucx") return offer;
-  const ucx::DecimalPoints points;
+  const ucx::CDefaults defaults;
   const auto own = ucx::OwnSettings::remembered();
   const Options options("transport " + transport.name, transport, find_transport(transport.name).keys);
   const bool has_key = transport.name == "ucx" && options.given("tls");

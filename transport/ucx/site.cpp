@@ -8,7 +8,7 @@
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "transport/rdma.hpp"
-#include "transport/ucx/decimal_points.hpp"
+#include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
@@ -36,7 +36,7 @@ std::string first_with_ip(std::string_view devices) {
 }  // namespace
 
 Site Site::read(const std::string& interface) {
-  const ucx::DecimalPoints points;
+  const ucx::CDefaults defaults;
   const auto own = ucx::OwnSettings::remembered();
   const std::string devices =
       interface.empty() ? ucx::devices_for_tcp(own.chosen("NET_DEVICES", "all")) : without_rdma_ports(interface);

@@ -69,7 +69,6 @@ class AllReduce {
   /// When the coroutine ends, `operands.data` holds the result. If `operands.check_finite` is set, a result that is not
   /// finite makes all ranks throw `numeric`.
   Task run(Call& call, Operands operands);
-  [[nodiscard]] const AllReducePlan& plan() const noexcept { return plan_; }
   /// Bytes of slots that this object has allocated; 0 with `shared` slots.
   [[nodiscard]] std::size_t held_bytes() const noexcept { return own_slots_ ? own_slots_->size() : 0; }
 

@@ -60,7 +60,6 @@ std::size_t Partition::longest_chunk() const noexcept {
 }
 
 Chunk Partition::chunks(std::size_t slab, std::size_t first, std::size_t chunks) const noexcept {
-  if (!listed.empty()) return listed[slab * ranks + first];  // A single dimension asks for one chunk at a time.
   const std::size_t start = slab * slab_count();
   const std::size_t length = std::min(slab_count(), count - start);
   if (gathered) return {nullptr, length, start, first};

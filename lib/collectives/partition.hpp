@@ -29,13 +29,11 @@ struct Partition {
   bool gathered = false;
   const Balanced* balanced = nullptr;  ///< the codec, if it chooses the borders of chunks; else null
   std::vector<double> borders = {};    ///< of unequal chunks: the part of a slab before each, and 1; else empty
-  std::vector<Chunk> listed = {};  ///< Unless empty, these are the chunks, slab after slab. They need not be adjacent.
 
   /// Most elements that a chunk can have.
   [[nodiscard]] std::size_t longest_chunk() const noexcept;
   [[nodiscard]] std::size_t slab_count() const noexcept { return gathered ? chunk_count : chunk_count * ranks; }
   [[nodiscard]] std::size_t slabs() const noexcept {
-    if (!listed.empty()) return listed.size() / ranks;
     return count == 0 ? 0 : (count + slab_count() - 1) / slab_count();
   }
   /// Chunks [first, first + chunks) of a slab, which are contiguous, as one Chunk. Its `data` is not set.

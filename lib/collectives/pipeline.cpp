@@ -2,9 +2,6 @@
 
 #include <cstring>
 
-#include "lib/collectives/direct_exchange.hpp"
-#include "lib/collectives/kept_payloads.hpp"
-
 namespace gossamer {
 namespace {
 
@@ -44,7 +41,6 @@ void Pipeline::begin(Call& call, const Operands& operands) {
   call_ = &call;
   tensor_ = operands.data;
   on_finished_ = operands.on_finished;
-  kept_ = operands.kept;
   reducer_->begin(operands);
 }
 
@@ -244,47 +240,6 @@ Task Pipeline::reduce_scatter_direct(const RankDimension& dimension, Segment seg
   }
 }
 
-Task Pipeline::reduce_scatter_kept(const RankDimension& dimension, std::size_t slab) {
-  std::list<Flight> arrivals;
-  for (std::size_t distance = 1; distance < dimension.size; ++distance) {
-    const std::size_t sender = (dimension.digit + dimension.size - distance) % dimension.size;
-    arrivals.emplace_back(call_->engine, true)
-        .receive(dimension.peers[sender], tag(dimension, Phase::reduce_scatter, sender), kept_->place(slab, sender));
-  }
-  co_await part_.begin({plan_.message_bytes, steps_}, *call_, arrivals.front());
-  std::size_t sent = 0;
-  std::array tasks = {send_in_turn(dimension, slab, 0, sent), send_in_turn(dimension, slab, 1, sent),
-                      add_kept(dimension, slab, arrivals)};
-  co_await side_by_side(*call_, tasks);
-}
-
-/// Sends the next message whenever this slot is free. All slots count their messages in `sent`.
-Task Pipeline::send_in_turn(const RankDimension& dimension, std::size_t slab, std::size_t slot, std::size_t& sent) {
-  while (sent + 1 < dimension.size) {
-    const std::size_t owner = (dimension.digit + ++sent) % dimension.size;
-    Bytes payload;
-    co_await compute([&] {
-      const Stopwatch watch(call_->time.encode);
-      payload = reducer_->partial_sum(plan_.partition.chunks(slab, owner, 1), true, outgoing_[slot]);
-    });
-    sends_[slot].send(dimension.peers[owner], tag(dimension, Phase::reduce_scatter, dimension.digit), payload,
-                      call_->traffic);
-    co_await sends_[slot].done(*call_);
-  }
-}
-
-Task Pipeline::add_kept(const RankDimension& dimension, std::size_t slab, std::list<Flight>& arrivals) {
-  std::size_t added = 0;
-  for (Flight& flight : arrivals) {
-    call_->at("reduce-scatter", added, arrivals.size());
-    const std::size_t bytes = co_await flight.done(*call_);
-    call_->traffic.received += bytes;
-    const std::size_t sender = (dimension.digit + arrivals.size() - added) % dimension.size;
-    co_await compute([&] { keep({slab, dimension.digit, 1, added == 0}, kept_->place(slab, sender).first(bytes)); });
-    ++added;
-  }
-}
-
 Task Pipeline::all_gather_ring(const RankDimension& dimension, Segment segment) {
   const std::size_t n = dimension.size;
   const std::size_t own_chunks = order_.size();
@@ -344,8 +299,6 @@ Task Pipeline::one_slab(std::size_t slab) {
   for (const RankDimension& dimension : plan_.dimensions) {
     if (partition.gathered) {
       // Nothing is reduced: the all-gather carries this rank's contribution.
-    } else if (kept_ != nullptr) {
-      co_await reduce_scatter_kept(dimension, slab);
     } else if (dimension.direct) {
       co_await reduce_scatter_direct(dimension, segment);
     } else {

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <array>
-#include <list>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -26,7 +25,7 @@ struct Segment {
 
 /// Moves one slab at a time through reduce-scatter and all-gather, with memory, transfers and coroutines of its own. At
 /// most two receives and two sends are under way, so that the next message is posted before the processor works on the
-/// last one. Only KeptPayloads are all received at once.
+/// last one.
 class Pipeline {
  public:
   /// Takes its memory from `slots`. `plan` and `slots` must outlive the pipeline, which may own the slots itself: it is
@@ -54,10 +53,6 @@ class Pipeline {
   // In a ring, a rank first sends the chunks of the digit before its own; the last chunks that it receives are its own.
   Task reduce_scatter_ring(const RankDimension& dimension, Segment segment);
   Task reduce_scatter_direct(const RankDimension& dimension, Segment segment);
-  /// Has the messages and the bits of reduce_scatter_direct(). A silent rank holds up no message between other ranks.
-  Task reduce_scatter_kept(const RankDimension& dimension, std::size_t slab);
-  Task send_in_turn(const RankDimension& dimension, std::size_t slab, std::size_t slot, std::size_t& sent);
-  Task add_kept(const RankDimension& dimension, std::size_t slab, std::list<Flight>& arrivals);
   Task all_gather_ring(const RankDimension& dimension, Segment segment);
   Task all_gather_direct(const RankDimension& dimension, Segment segment);
 
@@ -106,7 +101,6 @@ class Pipeline {
   Call* call_ = nullptr;    // the call under way
   std::uint32_t slab_ = 0;  // the one under way, as its tags call it
   const OnFinished* on_finished_ = nullptr;
-  const KeptPayloads* kept_ = nullptr;
   std::byte* tensor_ = nullptr;
   std::size_t steps_;  // messages of a slab that wait for each other
 

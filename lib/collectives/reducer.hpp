@@ -17,8 +17,6 @@
 
 namespace gossamer {
 
-class KeptPayloads;
-
 /// Completes this rank's values of a chunk when a hop first touches them: adds the residual, scales, or projects.
 /// Codecs with blocks have it done piece by piece, by several threads at once: then it must not throw.
 using Loader = FunctionRef<void(Chunk)>;
@@ -53,7 +51,6 @@ struct Operands {
   std::optional<std::span<const std::uint32_t>> sent{};
   std::vector<FinishedChunk>* finished = nullptr;  ///< gets those that are decoded on the processor, if not null
   const OnFinished* on_finished = nullptr;         ///< Unless this is null, it gets the chunks that this rank finishes.
-  const KeptPayloads* kept = nullptr;  ///< Unless this is null, the only dimension is direct, and receives there.
 };
 
 /// Sent in place of the payload of a sum that is not finite, which codecs cannot encode. Shorter than any codec's

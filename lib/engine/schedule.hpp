@@ -91,7 +91,6 @@ class Schedule {
   /// Whether a call may copy so many bytes in order to save a latency: as long as all such copies together take the
   /// processor a small part of that time.
   [[nodiscard]] bool may_copy(std::size_t bytes) const noexcept;
-  [[nodiscard]] bool has_copies() const noexcept { return copied_ > 0; }
   void add_copy(std::size_t bytes) noexcept { copied_ += bytes; }
   void remove_copy(std::size_t bytes) noexcept { copied_ -= bytes; }
 

@@ -106,8 +106,6 @@ class Plan {
   /// Lends a step's snapshot of the next all-reduce's data and state, which spares a speculative sum its own snapshot.
   /// Null ends the loan. A carried residual changes the data before the sum.
   void lend(const Snapshot* taken) noexcept { state_.lent = state_.is_edited || has_loaded() ? nullptr : taken; }
-  /// Applies to the following all-reduces.
-  void set_attempt(const Attempt& attempt) noexcept { state_.attempt = attempt; }
 
   // ---- The parts from which gossip and buckets make their own calls -------------------------------------------------
 

@@ -13,14 +13,7 @@
 
 namespace gossamer {
 
-class KeptPayloads;
 struct SumTranscript;
-
-/// What a step lends to an all-reduce, so that a repetition need not begin from nothing. See ResumedSum.
-struct Attempt {
-  KeptPayloads* kept = nullptr;  ///< It is null outside of steps.
-  bool resumes = false;          ///< The team has a former team, and all ranks make their first call on the tensor.
-};
 
 /// The calls that a tensor's state has seen. Ranks with different counts must not go on together. A call that a failure
 /// has cut short does not count; on ranks where the same call has succeeded, the state is one step ahead.
@@ -81,10 +74,7 @@ struct TensorState {
   CarriedResidual carried;
   SumTranscript* transcript = nullptr;  ///< See Plan::transcribe().
   const Snapshot* lent = nullptr;       ///< A step has this snapshot of the all-reduce under way, unless it is null.
-  Attempt attempt;
-  /// Making, loading, setting or resetting the state sets this flag. The flag is cleared when a step takes its
-  /// snapshot, and when a change of members has restored the whole state from that snapshot.
-  bool is_edited = true;
+  bool is_edited = true;                ///< The state was made, loaded, set or reset after a step's last snapshot.
 
   // The next all-reduce tells the other ranks what a loaded state means for them:
   std::optional<int> residual_owner;  ///< The rank in whose place this rank has loaded a residual.

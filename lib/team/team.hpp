@@ -26,12 +26,6 @@ namespace group {
 class Port;
 }
 
-/// A larger team, of which all ranks of a team are the survivors.
-struct FormerTeam {
-  std::vector<int> owners;  ///< See Team::owners.
-  std::vector<int> ranks;   ///< The survivors had these ranks. Their present ranks are the indices.
-};
-
 /// One set of connected ranks. build_team() fills the fields, and afterwards the ranks never change: when members come
 /// or go, the communicator gets another team. Any thread may call the member functions.
 class Team {
@@ -59,11 +53,6 @@ class Team {
   [[nodiscard]] bool sums_by_nccl() const noexcept {
     return !dimensions.empty() && dimensions.front().summed_by == SummedBy::nccl;
   }
-  /// Whether each rank has a far host of its own, and short sums go directly between all ranks.
-  [[nodiscard]] bool sums_far_and_directly() const noexcept {
-    const std::vector<RankDimension>& direct = shortcuts.for_records(dimensions);
-    return shortcuts.most_payload_bytes() > 0 && !host && direct.size() == 1 && direct.front().direct;
-  }
   [[nodiscard]] bool is_on_this_host(int other) const noexcept;
   /// All ranks to which this rank sends messages, in ascending order.
   [[nodiscard]] std::vector<int> neighbours() const;
@@ -86,10 +75,6 @@ class Team {
   const int rank;
   const int size;
   const Log log;
-
-  /// All ranks have this random number. To forge a message that a call accepts, an attacker would have to guess it.
-  std::uint64_t tag_salt = 0;
-  std::optional<FormerTeam> former;  ///< It is empty unless that team sums_far_and_directly().
 
   std::vector<Place> places;
   Cores cores = Cores::usable();

@@ -31,8 +31,6 @@ struct Introduction {
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
   bool names_topology = false;
   bool has_secret = false;
-  std::uint64_t former_team = 0;  // Team::tag_salt, or 0 if no sum of that team can be resumed
-  int former_rank = 0;
   Card card;
 
   [[nodiscard]] Blob blob() const {
@@ -40,11 +38,7 @@ struct Introduction {
     for (const std::uint64_t each : {config, place.host}) append(bytes, each);
     for (const std::uint32_t each : {cores, tag_salt}) append(bytes, each);
     for (const int each : {place.numa, place.cache, trace}) append_number(bytes, static_cast<std::uint32_t>(each));
-    append_number(bytes, (names_topology ? 1 : 0) | (has_secret ? 2 : 0) | (former_team != 0 ? 4 : 0));
-    if (former_team != 0) {
-      append(bytes, former_team);
-      append(bytes, former_rank);
-    }
+    append_number(bytes, (names_topology ? 1 : 0) | (has_secret ? 2 : 0));
     card.append_to(bytes);
     return bytes;
   }
@@ -59,10 +53,6 @@ struct Introduction {
     const auto flags = take_number(reader);
     theirs.names_topology = (flags & 1) != 0;
     theirs.has_secret = (flags & 2) != 0;
-    if ((flags & 4) != 0) {
-      theirs.former_team = reader.get<std::uint64_t>();
-      theirs.former_rank = reader.get<int>();
-    }
     theirs.card = Card::take(reader);
     return theirs;
   }
@@ -117,7 +107,6 @@ class TeamBuilder {
  private:
   [[noreturn]] void fail_for_configuration(std::size_t rank);
   void open_traces(const std::vector<Introduction>& all);
-  void find_former_team(const std::vector<Introduction>& all);
   void make_topology(const Links* links);
   Links choose_topology();
   void share_memory(const Links& links);
@@ -135,13 +124,14 @@ class TeamBuilder {
   Team& team_;
   const Config& config_;
   const Team* before_;
+  // All ranks have this random number. To forge a message that a call accepts, an attacker would have to guess it.
+  std::uint64_t tag_salt_ = 0;
   bool has_default_topology_ = true;  // No rank names one. The configuration is equal to that of topology=ring.
 };
 
 void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener) {
   compare_configurations(all);
   open_traces(all);
-  find_former_team(all);
   for (const Introduction& each : all) listener.cards.push_back(each.card);
   team_.port = bootstrap_.port;
   team_.device = bootstrap_.device();
@@ -164,10 +154,6 @@ void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   mine.place = place;
   mine.cores = static_cast<std::uint32_t>(team_.cores.pool ^ team_.cores.pool >> 32);
   mine.tag_salt = static_cast<std::uint32_t>(random_token());
-  if (before_ != nullptr && before_->sums_far_and_directly()) {
-    mine.former_team = before_->tag_salt;
-    mine.former_rank = before_->rank;
-  }
   if (config_.trace.empty()) return;
   if (team_.rank == 0) team_.trace = std::make_unique<Trace>(config_.trace, team_.rank);
   mine.trace = team_.trace ? team_.trace->number() : 1;
@@ -180,19 +166,6 @@ void TeamBuilder::open_traces(const std::vector<Introduction>& all) {
     if (team_.trace || config_.trace.empty()) return;
     team_.trace = std::make_unique<Trace>(config_.trace, team_.rank, std::max(all.front().trace, 1));
   });
-}
-
-void TeamBuilder::find_former_team(const std::vector<Introduction>& all) {
-  if (before_ == nullptr || before_->size <= team_.size) return;
-  FormerTeam former{before_->owners, {}};
-  for (const Introduction& each : all) {
-    if (each.former_team == 0 || each.former_team != before_->tag_salt) return;
-    if (each.former_rank < 0 || each.former_rank >= before_->size ||
-        std::ranges::count(former.ranks, each.former_rank) > 0)
-      fail(Status::corrupt, "rank ", former.ranks.size(), " cannot have been rank ", each.former_rank, " before");
-    former.ranks.push_back(each.former_rank);
-  }
-  team_.former = std::move(former);
 }
 
 /// The texts travel only now that their hashes differ between `rank` and rank 0.
@@ -225,8 +198,7 @@ void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
     const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
     if (all[rank].place.host == own.place.host && all[rank].cores == own.cores) ++team_.ranks_on_cores;
     if (all[rank].names_topology) has_default_topology_ = false;
-    team_.tag_salt =
-        fnv1a(reinterpret_cast<const char*>(&all[rank].tag_salt), sizeof all[rank].tag_salt, team_.tag_salt);
+    tag_salt_ = fnv1a(reinterpret_cast<const char*>(&all[rank].tag_salt), sizeof all[rank].tag_salt, tag_salt_);
   }
 }
 
@@ -261,7 +233,7 @@ Links TeamBuilder::choose_topology() {
     const Clock::time_point start = Clock::now();
     const WantedLinks wanted{by_links ? Pairs::all : Pairs::between_hosts,
                              config_.shrinks ? &team_.link_memory : nullptr};
-    links = measure_links(bootstrap_, config_, team_.places, team_.tag_salt, wanted);
+    links = measure_links(bootstrap_, config_, team_.places, tag_salt_, wanted);
     if (links->measured()) team_.links_text = sentence(links->text(), ", measured in ", seconds_since(start), " s");
   }
   make_topology(links ? &*links : nullptr);
@@ -353,7 +325,7 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .shares_host = std::ranges::any_of(neighbours, [this](int other) { return team_.is_on_this_host(other); }),
       .has_core = team_.ranks_on_cores <= team_.cores.count,
       .survives = config_.survives,
-      .tag_salt = team_.tag_salt,
+      .tag_salt = tag_salt_,
       .sleeper = team_.sleeper,
       .threads = threads,
       .idle_hook = config_.idle_hook};

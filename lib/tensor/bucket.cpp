@@ -103,10 +103,7 @@ Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request reque
          std::holds_alternative<Op>(request) ? "all-reduced by another op" : "mixed, in another call",
          " than the rest of its model");
   }
-  if (is_first(member)) {
-    all.plan().transcribe(plan.state().transcript);
-    all.plan().set_attempt(plan.state().attempt);
-  }
+  if (is_first(member)) all.plan().transcribe(plan.state().transcript);
   const MutableBytes mine = values_of(member);
   const MutableBytes bytes(data, member.shape.bytes());
   convert_values(member.shape.dtype, bytes, all.shape().dtype, mine);

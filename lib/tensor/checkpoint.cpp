@@ -234,8 +234,7 @@ void Checkpoint::load(const SavedState& saved) {
 void Checkpoint::restore(const SavedState& saved, bool has_residual) {
   tensor_.wait_for_exchange();
   Origin from = origin_of(saved);
-  // After a loss of members the others' residuals stand in for the lost residuals, and a ResumedSum needs the same
-  // values.
+  // After a loss of members the others' residuals stand in for the lost residuals.
   const bool keeps_unit = (from.residual_ranks == 0 && from.ranks >= team_.size) || !owes_something(saved);
   const int ranks_of_residual = keeps_unit ? 0 : residual_ranks(from, team_.size);
   from.rank = team_.rank;

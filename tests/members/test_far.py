@@ -114,21 +114,6 @@ class MeasuredLinks(unittest.TestCase):
             self.assertEqual([self.measured(each) for each in members], [[]] * 2)
 
 
-class ResumedSums(unittest.TestCase):
-    def test_payloads_that_arrive_during_the_patience_do_not_travel_again(self):
-        """A member that stops just when all have the sums spoils none, so each case has several attempts."""
-        for config, mode in ("", "sum"), ("granularity=model", "parts"), ("mixing=mean every=2", "mix"):
-            with self.subTest(config):
-                self.assertTrue(any(self.all_had_arrived(config, mode) for _ in range(10)))
-
-    def all_had_arrived(self, config, mode):
-        with Fleet(f"{CONFIG} patience=1 log=debug {config}", lab, weights=1 << 16, mode=mode, sleep=0.05) as fleet:
-            sleeper, *others = fleet.found(4)
-            sleeper.send(signal.SIGSTOP)
-            fleet.works(others)
-            return all(re.search(r"is resumed: (\d+) of \1 payloads", each.said) for each in others)
-
-
 class Relays(unittest.TestCase):
     """Newcomers that come together pass the members' shares on to each other."""
 

@@ -64,7 +64,6 @@ class LockstepTensor {
     return std::ranges::all_of(statuses, [status](Status each) { return each == status; });
   }
   [[nodiscard]] std::size_t stray_messages() const { return lockstep_.stray_messages(); }
-  [[nodiscard]] Team& team(std::size_t rank) { return lockstep_.team(static_cast<int>(rank)); }
   CoroutineHome& home() noexcept { return *homes_.front(); }
 
  private:

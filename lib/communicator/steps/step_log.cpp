@@ -102,7 +102,7 @@ void StepLog::begin() {
   calls_.clear();
   exchanging_.clear();
   exchanges_ = 0;
-  has_states_ = is_repeated_ = false;
+  has_states_ = false;
   send_chunk_ = nullptr;
 }
 
@@ -202,14 +202,12 @@ void StepLog::start(Posted& call, Communicator::Form form) {
   // An average may spread NaN over tensors whose sums have ended.
   const bool transcribes =
       send_chunk_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
-  const bool resumes = is_repeated_ && slot.comm->team().former;
   for_tensors_of(call, [&](Posted& each) {
     each.has_begun = true;
     each.transcript = {};
     if (transcribes)
       each.transcript.send_own = std::bind_front(&StepLog::send_chunk, this, each.wanted.slot.tensor->name());
     each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
-    each.wanted.slot.tensor->plan().set_attempt({&copies_[&each.wanted.slot].kept, resumes});
   });
   if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && send_chunk_ && !call.wanted.op)
     journal->open();
@@ -237,7 +235,6 @@ void StepLog::end(Posted& call, const std::optional<Error>& error) {
   call.wanted.slot.tensor->plan().lend(nullptr);
   for_tensors_of(call, [&](Posted& each) {
     each.wanted.slot.tensor->plan().transcribe(nullptr);
-    each.wanted.slot.tensor->plan().set_attempt({});
     each.error = error;
   });
 }
@@ -258,11 +255,7 @@ void StepLog::forget(const TensorSlot& slot) {
       if (bucket && other.wanted.slot.tensor->role().bucket == bucket) finish(other, nullptr);
     }
     // After a failure the bucket's remaining tensors may yet start the vector's call.
-    if (bucket && bucket->is_sealed()) {
-      Plan& summed = slot.tensor->summed().plan();
-      summed.transcribe(nullptr);
-      summed.set_attempt({});
-    }
+    if (bucket && bucket->is_sealed()) slot.tensor->summed().plan().transcribe(nullptr);
     if (call->average)
       std::erase_if(call->average->list.entries, [&](const auto& entry) { return entry.slot == &slot; });
   }
@@ -331,12 +324,6 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
     carried.push_back({plan.registered_codec(), copies_.at(slot).state.value(), keeps_residual});
   }
   comm.change_team(std::move(team), carried);
-  for (TensorSlot* const slot : comm.tensors().registered()) {
-    // A state that is only a residual is again what its snapshot says. A codec's memory may yet be reset.
-    TensorState& state = slot->tensor->plan().state();
-    state.is_edited = copies_.at(slot).state.value().header().residual_count != state.residual.size() ||
-                      !state.codec().state().empty();
-  }
 }
 
 void StepLog::restore() {
@@ -353,7 +340,6 @@ void StepLog::restore() {
 }
 
 void StepLog::repeat() {
-  is_repeated_ = true;
   restore();
   for (Posted& call : calls_) {
     Tensor& tensor = *call.wanted.slot.tensor;

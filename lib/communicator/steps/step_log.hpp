@@ -4,7 +4,6 @@
 #include <map>
 #include <optional>
 
-#include "lib/collectives/kept_payloads.hpp"
 #include "lib/communicator/communicator.hpp"
 #include "lib/membership/group/packing.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
@@ -95,7 +94,6 @@ class StepLog {
     Snapshot snapshot;
     std::optional<SavedState> state;  // It refers to the snapshot.
     bool replays = false;             // a transcript of this tensor has given its result
-    KeptPayloads kept;
   };
 
   Posted* exchange_on(const TensorSlot& slot);
@@ -118,7 +116,6 @@ class StepLog {
   std::map<const TensorSlot*, Copies> copies_;
   Blob values_;  // of one result at a time, in host memory
   bool has_states_ = false;
-  bool is_repeated_ = false;
   SendChunk send_chunk_;  // It is empty unless newcomers follow.
 };
 

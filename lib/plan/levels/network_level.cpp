@@ -167,18 +167,12 @@ bool NetworkLevel::can_speculate() const noexcept {
          dynamic_cast<TakesSecondMoments*>(&state_.codec()) == nullptr;
 }
 
-/// A resumable sum is short, and has the same messages whichever call came before. A lent snapshot spares the copy, and
-/// belongs to a tensor whose shape the ranks have compared.
-bool NetworkLevel::speculates_freely() const noexcept {
-  return state_.lent != nullptr && sum_->is_resumable();
-}
-
 /// Each rank decides for itself. All ranks that speculate make the same sum, namely the sum that follows their last.
 bool NetworkLevel::speculates(const CallHeader& mine) const noexcept {
   const bool as_last_time =
       last_sum_ && last_sum_->op == mine.op && last_sum_->flushes == mine.flushes && last_sum_->step + 1 == mine.step;
   const bool has_news = !mine.is_finite || mine.refusal != 0 || mine.has_other_owner || mine.resets_codec;
-  return (as_last_time || speculates_freely()) && !has_news && !device_data_finite_;
+  return as_last_time && !has_news && !device_data_finite_;
 }
 
 /// Sets `summed` if the sum has been made meanwhile. If the headers call a speculative sum off, all ranks make that sum
@@ -187,9 +181,7 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
   Schedule& schedule = call_.engine.schedule();
   const Bytes input(data, setup_.shape.bytes());
   const std::size_t bytes = input.size() + (state_.residual.size() + state_.codec().state().size()) * sizeof(float);
-  // Many sums that begin at once are slower where queues are short. One sum keeps the links busy.
-  mine.is_speculative =
-      speculates(mine) && (schedule.may_copy(bytes) || (speculates_freely() && !schedule.has_copies()));
+  mine.is_speculative = speculates(mine) && schedule.may_copy(bytes);
   Snapshot own = mine.is_speculative && state_.lent == nullptr ? state_.snapshot(input) : Snapshot();
   if (mine.is_speculative) schedule.add_copy(bytes);
   last_sum_.reset();
@@ -262,7 +254,6 @@ bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
 
 bool NetworkLevel::take_from_device(const std::byte* data, const DeviceAllocation& place) {
   device_data_finite_.reset();
-  if (state_.attempt.resumes && sum_->is_resumable()) return false;
   if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return false;
   try {
     device_data_finite_ = device_sum_->can_take(data);

@@ -81,7 +81,6 @@ class NetworkLevel {
   [[nodiscard]] Summation& next_sum(Op op);
   [[nodiscard]] StepContext sum_context() const noexcept;
   [[nodiscard]] bool can_speculate() const noexcept;
-  [[nodiscard]] bool speculates_freely() const noexcept;
   [[nodiscard]] bool speculates(const CallHeader& mine) const noexcept;
   Task compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed);
   Task join_with_zeros(double mean);

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cmath>
 
-#include "lib/plan/sums/resumed_sum.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
 
 namespace gossamer {
@@ -15,7 +14,7 @@ constexpr std::uint32_t kStale = 32;
 }  // namespace
 
 StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state)
-    : LossySum(shape, state), team_(ranks.team), dimensions_(ranks.summed()) {
+    : LossySum(shape, state), dimensions_(ranks.summed()) {
   std::vector<AllReducePlan> needs;
   for (const ReductionPlan& plan : state_.plans) {
     Codec& of_plan = *plan.codec->stepwise();
@@ -44,33 +43,19 @@ bool StepwiseSum::look(std::span<const float> tensor) {
   return largest_known_;
 }
 
-bool StepwiseSum::is_resumable() const noexcept {
-  return state_.attempt.kept != nullptr && !chooses() && ResumedSum::suits(team_, all_reduces_.front()->plan());
-}
-
-const KeptPayloads* StepwiseSum::arrange_kept_payloads() const {
-  if (!is_resumable()) return nullptr;
-  const AllReducePlan& plan = all_reduces_.front()->plan();
-  state_.attempt.kept->arrange(plan.partition, plan.dimensions.front().digit, plan.codec);
-  return state_.attempt.kept;
-}
-
 /// For a mean, inputs are divided before the sum, so that payloads of few bits do not overflow.
 Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
-  const bool resumes = state_.attempt.resumes && is_resumable();
   context.input_scale = mean;
-  if (resumes) context = ResumedSum::former_context(team_, context);
   const Chunk chunk{reinterpret_cast<std::byte*>(tensor.data()), tensor.size()};
   const std::span<float> residual(state_.residual);
   const auto complete = [&](Chunk part) {
-    add_residual(part.floats(), residual.empty() ? residual : residual.subspan(part.offset, part.count),
-                 context.input_scale);
+    add_residual(part.floats(), residual.empty() ? residual : residual.subspan(part.offset, part.count), mean);
   };
   Entries entries;
   Operands operands;
   operands.data = chunk.data;
   operands.residual = residual.empty() ? nullptr : residual.data();
-  operands.input_scale = context.input_scale;
+  operands.input_scale = mean;
   operands.check_finite = true;
   operands.entries = chooses() ? &entries : nullptr;
   if (SumTranscript* const transcript = state_.transcript) {
@@ -93,13 +78,7 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, St
     }
   }
   if (maxima_) co_await maxima_->run(call, codec().maxima());
-  if (resumes) {
-    ResumedSum resumed(team_, all_reduces_.front()->plan(), *state_.attempt.kept, *slots_);
-    co_await resumed.run(call, operands, mean);
-  } else {
-    operands.kept = arrange_kept_payloads();
-    co_await all_reduces_[taken_]->run(call, operands);
-  }
+  co_await all_reduces_[taken_]->run(call, operands);
   ++calls_;
   if (chooses()) note_density(entries);
   if (Balanced* balanced = codec().balanced()) {

@@ -21,7 +21,6 @@ class StepwiseSum final : public LossySum {
   StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state);
 
   [[nodiscard]] bool chooses() const noexcept override { return state_.plans.size() > 1; }
-  [[nodiscard]] bool is_resumable() const noexcept override;
   void choose(const Measured& all) override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
   [[nodiscard]] std::string describe() const override;
@@ -30,10 +29,8 @@ class StepwiseSum final : public LossySum {
   bool look(std::span<const float> tensor) override;
   Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
   [[nodiscard]] Codec& codec() const noexcept { return *state_.plans[taken_].codec->stepwise(); }
-  [[nodiscard]] const KeptPayloads* arrange_kept_payloads() const;
   void note_density(const Entries& entries) noexcept;
 
-  const Team& team_;
   std::vector<Dimension> dimensions_;
   TopKSelector selector_;
   SparseVector largest_;        // what this rank sends of the sum of tensor and residual

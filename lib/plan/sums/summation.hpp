@@ -37,8 +37,6 @@ class Summation {
   [[nodiscard]] virtual MemorySum* in_memory() noexcept { return nullptr; }
   /// Whether it takes data in host memory only.
   [[nodiscard]] virtual bool on_host() const noexcept { return false; }
-  /// Whether a step keeps the payloads for a ResumedSum. The lengths of the messages are then the same in all calls.
-  [[nodiscard]] virtual bool is_resumable() const noexcept { return false; }
   /// Whether there are several plans, of which each call takes the one that choose() has found.
   [[nodiscard]] virtual bool chooses() const noexcept { return false; }
   /// Chooses the plan of the next call. `all`: HeaderSummary::all_measured().

@@ -97,16 +97,6 @@ TEST_CASE("a newcomer stops following when the sums of steps exceed half of the 
   CHECK(outcome.said == "done");
 }
 
-TEST_CASE("a newcomer stops following when the parcels behind a gap exceed half of the memory") {
-  const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Lines lines = lines_of_newcomer();
-    Peer peer(lines);
-    flood(peer, cap, [](std::uint64_t i) { return Parcel{{1, 0}, 0, i + 1, 1, 0, {}, Blob(kMiB)}; });
-    fuzz::promise(peer.is_out(), "the newcomer begins anew");
-  });
-  CHECK(outcome.said == "done");
-}
-
 TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far ahead") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
     Lines lines = lines_of_newcomer();

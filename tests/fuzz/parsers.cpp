@@ -367,9 +367,6 @@ Input envelopes_of(bool is_founder) {
     add(2, Roster{{{2, contact}, {3, contact}}});
     add(2, Referral{{kNewcomer, contact}});
     for (const std::uint32_t rank : {0, 1}) add(2 + rank, Share{{1, 0}, 0, rank, 2, Blob(3), {{{"int8", Blob(2)}}}});
-    const Blob share = pack(Share{{1, 1}, 1, 0, 1, Blob(3), {}});
-    add(3, Parcel{{1, 1}, 0, 1, 0, 3, Names({1, 3}), {share.end() - 9, share.end()}});
-    add(2, Parcel{{1, 1}, 0, 0, 9, 1, Names({1, 3}), {share.begin(), share.end() - 9}});
     add(3, Refusal{"another\nprogram"});
     add(2, Message(Decided{second}));
   }

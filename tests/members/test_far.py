@@ -114,19 +114,17 @@ class MeasuredLinks(unittest.TestCase):
             self.assertEqual([self.measured(each) for each in members], [[]] * 2)
 
 
-class Relays(unittest.TestCase):
-    """Newcomers that come together pass the members' shares on to each other."""
-
+class NewcomersThatComeTogether(unittest.TestCase):
     WEIGHTS = 1 << 19
 
-    def come_together(self, fleet, **of_first):
+    def come_together(self, fleet):
         """The members end no step before the newcomers have connected to each other."""
         members = fleet.found(2)
         members[1].send(signal.SIGSTOP)
-        newcomers = [fleet.start(None, 2, **of_first), fleet.start(None, 3)]
+        for host in 2, 3:
+            fleet.start(None, host)
         fleet.until(lambda: sum(lab.address(2) in far for _, far in lab.connections(3)) >= 3, "no data connection")
         members[1].send(signal.SIGCONT)
-        return members, newcomers
 
     def test_all_get_the_same_bits(self):
         for config, mode in ("", "sum"), ("codec=identity", "parts"), ("mixing=mean every=2", "mix"):
@@ -134,21 +132,6 @@ class Relays(unittest.TestCase):
                 self.come_together(fleet)
                 fleet.works(fleet.processes)
                 self.assertNotIn("cannot follow", "".join(each.said for each in fleet.processes))
-
-    def test_a_relay_dies_while_it_passes_the_state_on(self):
-        """Only a relay sends so many long frames. A busy machine may keep the newcomers from coming together."""
-        self.assertTrue(any(self.a_relay_dies() for _ in range(10)))
-
-    def a_relay_dies(self):
-        """The results are too short to pile up, so the members never wait, which would bypass the relay, too."""
-        with Fleet(f"{PATIENT} codec=topk:ratio=0.00001", lab, weights=self.WEIGHTS) as fleet:
-            members, (relay, other) = self.come_together(fleet, die="share:20")
-            fleet.until(lambda: not relay.lives or any(each.rank >= 0 for each in relay.ended), "no state comes")
-            if relay.lives:
-                return False
-            self.assertIn(relay.wait(), (-signal.SIGKILL, 128 + signal.SIGKILL))
-            fleet.works([*members, other])
-            return True
 
 
 if __name__ == "__main__":

@@ -45,18 +45,6 @@ std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks
   return states;
 }
 
-/// Relays spare the links of members that go on. But each relay sends nearly a whole state, which takes long on a home
-/// connection. So members that wait, or that are many, send everything themselves.
-bool should_relay(group::PeerThread& peer, const GroupStatus& now, const group::Names& newcomers) {
-  constexpr std::size_t kMostMembersForEach = 3;
-  if (newcomers.size() < 2 || !now.admitted.empty() || now.view.members.size() > kMostMembersForEach * newcomers.size())
-    return false;
-  return peer.look([&](group::Peer& own) {
-    const auto is_far = [&](const auto& each) { return newcomers.contains(each.first) && each.second.is_far(); };
-    return std::ranges::any_of(own.lines().all(), is_far);
-  });
-}
-
 }  // namespace
 
 GroupStatus::GroupStatus(group::Peer& peer)
@@ -72,19 +60,21 @@ void StateTransfer::drop_uninvited(const GroupStatus& now) {
   std::erase_if(receivers_, [&](const auto& each) {
     return each.second.transfer.view != now.view.number || !now.invited.contains(each.first);
   });
-  for (group::Audience& audience : audiences_) audience.newcomers = audience.newcomers & now.invited;
-  std::erase_if(audiences_, [&](const group::Audience& each) {
-    return each.transfer.view != now.view.number || each.newcomers.empty();
-  });
+}
+
+StateTransfer::Audiences StateTransfer::audiences() const {
+  Audiences all;
+  for (const auto& [newcomer, receiver] : receivers_) all[receiver.transfer].insert(newcomer);
+  return all;
 }
 
 /// When the members wait for some newcomers, the transfers to the others are about to become void.
-void StateTransfer::send(group::PeerThread& peer, group::Audience to, const GroupStatus& now, Blob bytes,
-                         const Communicator& comm) {
+void StateTransfer::send(group::PeerThread& peer, group::TransferId transfer, group::Names to, const GroupStatus& now,
+                         Blob bytes, const Communicator& comm) {
   const bool is_awaited = !now.admitted.empty();
-  if (is_awaited) to.newcomers = to.newcomers & now.admitted;
-  if (to.newcomers.empty()) return;
-  group::Share share{.transfer = to.transfer,
+  if (is_awaited) to = to & now.admitted;
+  if (to.empty()) return;
+  group::Share share{.transfer = transfer,
                      .step = now.step,
                      .rank = static_cast<std::uint32_t>(now.rank),
                      .ranks = static_cast<std::uint32_t>(now.view.members.size()),
@@ -94,7 +84,7 @@ void StateTransfer::send(group::PeerThread& peer, group::Audience to, const Grou
   const bool is_first = share.step == share.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
   share.has_sequel = is_awaited && mixes && !is_first;
-  if (share.has_sequel) lacking_sequel_.push_back({to.transfer, to.newcomers});  // It takes no relay.
+  if (share.has_sequel) lacking_sequel_[transfer] = to;
   if (is_awaited || (is_first && mixes)) {
     share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
   }
@@ -106,29 +96,25 @@ void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, 
   drop_uninvited(now);
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
-  for (const group::Audience& audience : std::exchange(lacking_sequel_, {})) {
-    peer.send_share(
-        audience,
-        {audience.transfer, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
+  for (const auto& [transfer, to] : std::exchange(lacking_sequel_, {})) {
+    peer.send_share(to, {transfer, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
   }
-  group::Audience audience{{now.view.number, now.step}, {}};
+  const group::TransferId transfer{now.view.number, now.step};
+  group::Names added;
   for (const group::Name newcomer : now.invited) {
-    if (receivers_.try_emplace(newcomer, Receiver{audience.transfer}).second) audience.newcomers.insert(newcomer);
+    if (receivers_.try_emplace(newcomer, Receiver{transfer}).second) added.insert(newcomer);
   }
-  if (audience.newcomers.empty()) return;
-  if (should_relay(peer, now, audience.newcomers)) audience.parcels = std::make_shared<std::atomic<std::uint64_t>>();
-  audiences_.push_back(audience);
-  send(peer, audience, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
+  if (!added.empty()) send(peer, transfer, added, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
 }
 
 StepLog::SendChunk StateTransfer::chunk_sender(group::PeerThread& peer, const GroupStatus& now) const {
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
-  return [&peer, audiences = audiences_, step = now.step + 1, rank, ranks](const Blob& chunk) {
-    for (const group::Audience& audience : audiences) {
-      group::Share share{audience.transfer, step, rank, ranks, chunk, {}};
+  return [&peer, audiences = audiences(), step = now.step + 1, rank, ranks](const Blob& chunk) {
+    for (const auto& [transfer, to] : audiences) {
+      group::Share share{transfer, step, rank, ranks, chunk, {}};
       share.is_chunk = true;
-      peer.send_share(audience, std::move(share));
+      peer.send_share(to, std::move(share));
     }
   };
 }
@@ -147,7 +133,7 @@ void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, co
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size() + results.chunk_bytes;
-  for (const group::Audience& audience : audiences_) send(peer, audience, now, share, comm);
+  for (const auto& [transfer, to] : audiences()) send(peer, transfer, to, now, share, comm);
 }
 
 bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const {

@@ -65,13 +65,16 @@ class StateTransfer {
     std::uint64_t least_lag = std::numeric_limits<std::uint64_t>::max();
     std::uint64_t gained_at = 0;  // the step in which the lag has last shrunk
   };
+  /// The newcomers of one transfer get the same shares.
+  using Audiences = std::map<group::TransferId, group::Names>;
 
+  [[nodiscard]] Audiences audiences() const;
   [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
-  void send(group::PeerThread& peer, group::Audience to, const GroupStatus& now, Blob bytes, const Communicator& comm);
+  void send(group::PeerThread& peer, group::TransferId transfer, group::Names to, const GroupStatus& now, Blob bytes,
+            const Communicator& comm);
 
   std::map<group::Name, Receiver> receivers_;
-  std::vector<group::Audience> audiences_;  // Each receiver is in one audience.
-  std::vector<group::Audience> lacking_sequel_;
+  Audiences lacking_sequel_;
   std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not
   bool has_awaited_exchange_ = false;
 };

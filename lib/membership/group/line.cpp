@@ -143,7 +143,6 @@ void Line::give_up() noexcept {
   handshake_.reset();
   way_back_.reset();
   long_out_.clear();
-  waiting_long_bytes_ = 0;
   waiting_.clear();
   if (!out_) return;
   out_->guard.reset();
@@ -192,13 +191,11 @@ void Line::send(std::uint32_t kind, Bytes payload) {
 
 void Line::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
   if (!out_ && reach_) return;
-  waiting_long_bytes_ += payload->size();
   long_out_.push_back({kind, std::move(payload)});
 }
 
 void Line::drop_waiting_long() noexcept {
   std::erase_if(long_out_, [](const LongFrame& frame) { return frame.sent == 0; });
-  waiting_long_bytes_ = 0;
 }
 
 void Line::beat() {
@@ -246,10 +243,7 @@ void Line::write_long() {
   for (std::size_t i = 0; i < most && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
     LongFrame& frame = long_out_.front();
     const std::size_t bytes = std::min(kPieceBytes, frame.payload->size() - frame.sent);
-    if (frame.sent == 0) {
-      waiting_long_bytes_ -= frame.payload->size();
-      send(long_head, bytes_in(LongHead{frame.kind, frame.payload->size()}));
-    }
+    if (frame.sent == 0) send(long_head, bytes_in(LongHead{frame.kind, frame.payload->size()}));
     send_piece(Bytes(*frame.payload).subspan(frame.sent, bytes));
     frame.sent += bytes;
     if (frame.sent == frame.payload->size()) long_out_.pop_front();

@@ -46,8 +46,6 @@ class Line {
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
   /// Drops the long frames of which nothing has been sent yet.
   void drop_waiting_long() noexcept;
-  /// The long frames of which nothing has been sent yet have this size.
-  [[nodiscard]] std::size_t waiting_long_bytes() const noexcept { return waiting_long_bytes_; }
   /// Says that this process lives, whether it hears the other, and what its Identity says of its state.
   void beat();
   /// Beats unless the other side allows a longer pause.
@@ -162,7 +160,6 @@ class Line {
   bool is_direct_ = false;      // in_
   std::vector<Frame> waiting_;  // for out_
   std::deque<LongFrame> long_out_;
-  std::size_t waiting_long_bytes_ = 0;
   ArrivingFrame long_in_;
   std::uint64_t long_bytes_ = 0;
   Seconds round_trip_{0};

@@ -23,9 +23,6 @@ struct JoinRequest {
   bool holds = false;                 ///< with that of the tensors: it can be a member in this step
   bool can_follow = true;             ///< it can take sums from the members while they go on
   Names unreached{};                  ///< the members to which it has no line
-  Names relays{};                     ///< the other newcomers to which it has a line that has never been lost
-  TransferId transfer{};
-  std::vector<std::uint64_t> parcels{};  ///< By rank: it has so many parcels of that transfer, without a gap.
 };
 /// The answer to a JoinRequest of another program.
 struct Refusal {
@@ -92,20 +89,9 @@ struct Share {
   bool is_chunk = false;
 };
 
-/// A part of a packed Share for several newcomers. The member sends the parcel to a relay, which passes it on.
-struct Parcel {
-  TransferId transfer;
-  std::uint32_t rank = 0;    ///< of the member
-  std::uint64_t number = 0;  ///< Each member counts its parcels of a transfer from 0.
-  std::uint64_t rest = 0;    ///< So many bytes of the share follow in later parcels.
-  Name relay = 0;            ///< It is 0 if the member sends the parcel to each newcomer.
-  Names newcomers;
-  Blob bytes;
-};
-
 struct Envelope {
   std::uint64_t group = 0;  ///< see Affiliation
-  std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Farewell, Share, Referral, Parcel> content;
+  std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Farewell, Share, Referral> content;
 };
 
 // clang-format off
@@ -119,9 +105,7 @@ inline auto fields(Promise& m) {
 inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
-inline auto fields(JoinRequest& m) {
-  return std::tie(m.program, m.step, m.holds, m.can_follow, m.unreached, m.relays, m.transfer, m.parcels);
-}
+inline auto fields(JoinRequest& m) { return std::tie(m.program, m.step, m.holds, m.can_follow, m.unreached); }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
 inline auto fields(Referral& m) { return std::tie(m.newcomer); }
@@ -132,7 +116,6 @@ inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_
 inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state, m.followed); }
 inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.forecast, m.has_sequel, m.is_chunk); }
-inline auto fields(Parcel& m) { return std::tie(m.transfer, m.rank, m.number, m.rest, m.relay, m.newcomers, m.bytes); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 
@@ -140,9 +123,6 @@ inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 inline void expect_valid(const View& view) {
   if (view.members.size() > kMostMembers) fail(Status::corrupt, "a view of ", view.members.size(), " members");
   if (Names(view.members).size() != view.members.size()) fail(Status::corrupt, "a view with a member twice");
-}
-inline void expect_valid(const JoinRequest& request) {
-  if (request.parcels.size() > kMostMembers) fail(Status::corrupt, "parcels of ", request.parcels.size(), " members");
 }
 inline void expect_valid(const Roster& roster) {
   if (roster.members.size() > kMostMembers) fail(Status::corrupt, "a roster of ", roster.members.size(), " members");

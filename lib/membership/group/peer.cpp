@@ -1,7 +1,6 @@
 #include "lib/membership/group/peer.hpp"
 
 #include "base/philox.hpp"
-#include "net/spare_memory.hpp"
 
 namespace gossamer::group {
 namespace {
@@ -57,11 +56,7 @@ void Peer::send(Name to, const Envelope& envelope) {
 }
 
 void Peer::notice(Name other, Reach reach) {
-  if (reach != Reach::alive) {
-    pending_joins_.erase(other);
-    share_outbox_.forget(other);
-    if (!is_member()) ever_lost_.insert(other);
-  }
+  if (reach != Reach::alive) pending_joins_.erase(other);
   // The line may be back before the view is decided, but parts of an exchange may be missing.
   if (reach != Reach::alive && forecast_alarm_ && forecast_.rank_of(other) >= 0) {
     forecast_alarm_->raise("a member was lost during the vote");
@@ -80,7 +75,6 @@ void Peer::settle() {
   while (proposal_due_ && *proposal_due_ <= now);
   follow_view();
   for (Ballots::Outgoing& each : ballots_.take_outgoing()) send(each.to, {group(), std::move(each.message)});
-  for (auto& [to, envelope] : share_outbox_.take_outgoing()) lines_.to(to).send_long(kEnvelope, std::move(envelope));
   if (alarm_ && (ballots_.is_ending() || ballots_.is_out())) alarm_->raise(why_ending());
 }
 
@@ -126,8 +120,9 @@ void Peer::follow_view() {
   lines_.set_members(view.members);
   std::erase_if(gathered_, [&](const auto& each) { return each.second.back().view < view.number; });
   share_inbox_ = {};
-  share_outbox_ = {};
-  drop_waiting_shares();
+  // A new view makes all transfers void.
+  for (auto& [newcomer, pending] : pending_joins_) pending.outbox = {};
+  for (const auto& [other, line] : lines_.all()) lines_.to(other).drop_waiting_long();
   known_members_ = Names(view.members) - Names({name()});
   for (const Name member : view.members) {
     // Newcomers of the same view may have yet to hear of each other.
@@ -287,12 +282,6 @@ void Peer::ask_to_join(JoinRequest request) {
   ballots_.hold(request.holds ? request.step : std::nullopt);
   if (ballots_.view().number > 0) return;
   request.unreached = unreached();
-  request.transfer = share_inbox_.transfer();
-  request.parcels = share_inbox_.parcels();
-  for (const auto& [other, line] : lines_.all()) {
-    if (line.reach() == Reach::alive && !line.leads_to_member() && !ever_lost_.contains(other))
-      request.relays.insert(other);
-  }
   for (const auto& [other, line] : lines_.all()) send(other, {group(), request});
 }
 
@@ -310,27 +299,9 @@ void Peer::on(Name from, const JoinRequest& request) {
   pending.asked = Clock::now();
   pending.view = view.number;
   refer(from, pending);
-  share_outbox_.hear(from, request);
-  if (lines_.data().reach(from) && view.members.size() < kMostMembers) invite(from, pending);
-}
-
-/// Newcomers enter together. A newcomer that got its state earlier would need the results of more steps, and could not
-/// relay for the others.
-void Peer::invite(Name newcomer, const PendingJoin& pending) {
-  constexpr Seconds kLongest{1};
-  const auto is_early = [&](const PendingJoin& each) {
-    return !each.request.step && pending.asked - each.first_asked < kLongest;
-  };
-  if (!is_early(pending))
-    return ballots_.add_pending(newcomer, pending.request.holds ? pending.request.step : std::nullopt);
-  Names early;
-  for (const auto& [other, its] : pending_joins_) {
-    if (!lines_.data().reach(other)) return;
-    if (is_early(its)) early.insert(other);
-  }
-  const auto knows_the_others = [&](Name each) { return (early - pending_joins_.at(each).request.relays).size() <= 1; };
-  if (!std::ranges::all_of(early, knows_the_others)) return;
-  for (const Name each : early) ballots_.add_pending(each, std::nullopt);
+  send_due_shares(from, pending);
+  if (lines_.data().reach(from) && view.members.size() < kMostMembers)
+    ballots_.add_pending(from, request.holds ? request.step : std::nullopt);
 }
 
 /// Newcomers may enter the same view, so the first member lets them connect to each other.
@@ -390,48 +361,22 @@ void Peer::turn_away_silent(Seconds longest) {
 
 // ---- Shares --------------------------------------------------------------------------------------------------------
 
-void Peer::send_share(const PackedShare& share) {
+void Peer::send_share(const Names& newcomers, const PackedShare& share) {
   if (share.transfer.view != ballots_.view().number) return;
-  for (const auto& [newcomer, pending] : pending_joins_) {
-    if (share.step != share.transfer.step || !share.newcomers.contains(newcomer)) continue;
-    share_outbox_.begin(newcomer, share.transfer, pending.request);
-    lines_.to(newcomer).drop_waiting_long();
+  for (auto& [newcomer, pending] : pending_joins_) {
+    if (!newcomers.contains(newcomer)) continue;
+    if (share.is_of_state()) lines_.to(newcomer).drop_waiting_long();
+    pending.outbox.add(share);
+    send_due_shares(newcomer, pending);
   }
-  share_outbox_.add(share);
 }
 
-/// A new view makes all transfers void.
-void Peer::drop_waiting_shares() {
-  for (const auto& [other, line] : lines_.all()) lines_.to(other).drop_waiting_long();
-}
-
-/// Returns false if the transfer is of no use to this process, nor to those for which it relays.
-bool Peer::note_transfer(TransferId transfer) {
-  if (ballots_.view().number > 0) return false;
-  if (transfer.view > share_inbox_.transfer().view) drop_waiting_shares();
-  return transfer.view >= share_inbox_.transfer().view;
+void Peer::send_due_shares(Name newcomer, PendingJoin& pending) {
+  while (auto envelope = pending.outbox.take_due(pending.request)) lines_.to(newcomer).send_long(kEnvelope, envelope);
 }
 
 void Peer::on(Name /*from*/, Share share) {
-  if (note_transfer(share.transfer)) share_inbox_.add(std::move(share), lines_.self().kept_bytes);
-}
-
-void Peer::on(Name /*from*/, Parcel parcel) {
-  if (!note_transfer(parcel.transfer)) return;
-  if (parcel.relay == name()) relay(parcel);
-  share_inbox_.add(std::move(parcel), lines_.self().kept_bytes);
-}
-
-/// A newcomer whose line fails tells the members so, and gets the parcel from its member.
-void Peer::relay(const Parcel& parcel) {
-  const auto envelope = std::make_shared<const Blob>(pack(Envelope{group(), parcel}));
-  for (const Name other : parcel.newcomers) {
-    if (!lines_.all().contains(other) || parcel.transfer < relayed_[other]) continue;
-    Line& line = lines_.to(other);
-    if (std::exchange(relayed_[other], parcel.transfer) != parcel.transfer) line.drop_waiting_long();
-    if (line.waiting_long_bytes() > spare_memory() / 4) line.give_up();
-    if (line.can_send()) line.send_long(kEnvelope, envelope);
-  }
+  if (ballots_.view().number == 0) share_inbox_.add(std::move(share), lines_.self().kept_bytes);
 }
 
 std::uint64_t Peer::bytes_taken_in() const noexcept {

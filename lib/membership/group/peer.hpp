@@ -77,14 +77,14 @@ class Peer {
     Clock::time_point asked;
     std::uint64_t view = 0;  ///< whose roster it has
     Names referred{};        ///< the processes that this member has asked to call the newcomer
-    Clock::time_point first_asked = Clock::now();
+    ShareOutbox outbox{};
   };
   /// The newcomers that have asked to join.
   [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
   /// Turns away the newcomers that lack the state, and whose last request is older than `longest`.
   void turn_away_silent(Seconds longest);
   /// Skips the newcomers that have been lost, since their transfers are void.
-  void send_share(const PackedShare& share);
+  void send_share(const Names& newcomers, const PackedShare& share);
   [[nodiscard]] std::uint64_t group() const noexcept { return lines_.self().affiliation.group; }
 
   // ---- Newcomers ---------------------------------------------------------------------------------------------------
@@ -116,13 +116,9 @@ class Peer {
   void on(Name from, const Gathered& part);
   void on(Name from, const Farewell& farewell);
   void on(Name from, Share share);
-  void on(Name from, Parcel parcel);
-  void relay(const Parcel& parcel);
-  void drop_waiting_shares();
-  bool note_transfer(TransferId transfer);
   void on(Name /*from*/, const Referral& referral) { introduce({{referral.newcomer}}); }
   void refer(Name newcomer, PendingJoin& pending);
-  void invite(Name newcomer, const PendingJoin& pending);
+  void send_due_shares(Name newcomer, PendingJoin& pending);
   [[nodiscard]] Names unreached() const;
   void notice(Name other, Reach reach);
   void send(Name to, const Envelope& envelope);
@@ -149,11 +145,8 @@ class Peer {
   Names said_farewell_;
   std::map<Name, std::array<Gathered, 2>> gathered_;  // A member is at most one exchange ahead.
   std::map<Name, PendingJoin> pending_joins_;
-  ShareOutbox share_outbox_;
 
   ShareInbox share_inbox_;
-  std::map<Name, TransferId> relayed_;  // the newest transfer of which each other newcomer has got a parcel
-  Names ever_lost_;                     // while this process is a newcomer
   std::string refusal_;
   Names known_members_;
   Roster last_roster_;

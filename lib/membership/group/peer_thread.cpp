@@ -185,10 +185,11 @@ void PeerThread::publish(const Log& log) {
   }
 }
 
-void PeerThread::send_share(const Audience& audience, Share share) {
+void PeerThread::send_share(const Names& newcomers, Share share) {
   const std::uint64_t group = look([](Peer& peer) { return peer.group(); });
-  const PackedShare packed(group, audience, std::move(share));  // while the thread goes on
-  with([&](Peer& peer) { peer.send_share(packed); });
+  PackedShare packed{share.transfer, share.step, nullptr};
+  packed.envelope = std::make_shared<const Blob>(pack(Envelope{group, std::move(share)}));  // while the thread goes on
+  with([&](Peer& peer) { peer.send_share(newcomers, packed); });
 }
 
 std::unique_ptr<Bootstrap> PeerThread::bootstrap(const View& view, ViewEntry& entry) {

@@ -83,7 +83,7 @@ class PeerThread {
   /// only. A failure is a warning, perhaps of a later call.
   void publish(const Log& log);
   /// Sends a share behind the steps.
-  void send_share(const Audience& audience, Share share);
+  void send_share(const Names& newcomers, Share share);
   /// Between the members of the present view or of a forecast: see Peer::alarm_for(). Its exchanges throw `peer` once
   /// the view ends, and so does a communicator that is made by it. `entry` must outlive the bootstrap.
   [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(const View& view, ViewEntry& entry);

@@ -16,75 +16,21 @@ std::size_t bytes_of(const Share& share) noexcept {
 
 }  // namespace
 
-/// Returns false if the transfer is void.
-bool ShareInbox::follow(TransferId transfer) {
-  if (has_overflowed_ || transfer < transfer_) return false;
-  if (transfer != transfer_) *this = ShareInbox();
-  transfer_ = transfer;
-  return true;
-}
-
-bool ShareInbox::make_room(std::size_t bytes, std::size_t kept_bytes) {
-  const std::size_t most = kept_bytes + spare_memory();
-  bytes_ += bytes;
-  if (bytes <= most && bytes_ <= most) return true;
-  has_overflowed_ = true;
-  assemblies_.clear();
-  shares_.clear();
-  chunks_.clear();
-  return false;
-}
-
 void ShareInbox::add(Share share, std::size_t kept_bytes) {
-  if (share.rank >= share.ranks || share.ranks > kMostMembers || !follow(share.transfer)) return;
-  if (!make_room(bytes_of(share), kept_bytes)) {
+  if (share.rank >= share.ranks || share.ranks > kMostMembers || has_overflowed_ || share.transfer < transfer_) return;
+  if (share.transfer != transfer_) *this = ShareInbox();
+  transfer_ = share.transfer;
+  bytes_ += bytes_of(share);
+  if (bytes_ > kept_bytes + spare_memory()) {
+    has_overflowed_ = true;
+    shares_.clear();
+    chunks_.clear();
     if (share.step == transfer_.step) expect_spare_memory(bytes_ - kept_bytes, "the members' shares");
   } else if (share.is_chunk) {
     chunks_[share.step].push_back(std::move(share));
   } else {
     shares_[share.step].insert_or_assign(share.rank, std::move(share));
   }
-}
-
-void ShareInbox::add(Parcel parcel, std::size_t kept_bytes) {
-  if (parcel.rank >= kMostMembers || !follow(parcel.transfer)) return;
-  Assembly& assembly = assemblies_[parcel.rank];
-  const std::uint64_t number = parcel.number;
-  if (number < assembly.next || assembly.early.contains(number)) return;
-  if (!make_room(kBookkeeping + parcel.bytes.size(), kept_bytes)) return;
-  parcel.newcomers = Names();
-  assembly.early.emplace(number, std::move(parcel));
-  for (Share& share : assemble(assembly, kept_bytes)) add(std::move(share), kept_bytes);
-}
-
-/// Returns the shares that have become complete.
-std::vector<Share> ShareInbox::assemble(Assembly& assembly, std::size_t kept_bytes) {
-  std::vector<Share> complete;
-  while (const auto entry = assembly.early.extract(assembly.next)) {
-    const Parcel& parcel = entry.mapped();
-    if (assembly.rest == 0) {
-      if (!make_room(parcel.rest, kept_bytes)) return {};
-      assembly.share.reserve(parcel.bytes.size() + parcel.rest);
-    } else if (parcel.rest < assembly.rest && parcel.bytes.size() == assembly.rest - parcel.rest) {
-      bytes_ -= parcel.bytes.size();
-    } else {
-      fail(Status::corrupt, "a parcel that does not continue its share");
-    }
-    bytes_ -= kBookkeeping;
-    ++assembly.next;
-    assembly.rest = parcel.rest;
-    append_bytes(assembly.share, parcel.bytes);
-    if (assembly.rest > 0) continue;
-    bytes_ -= assembly.share.size();
-    complete.push_back(unpack<Share>(std::exchange(assembly.share, {})));
-  }
-  return complete;
-}
-
-std::vector<std::uint64_t> ShareInbox::parcels() const {
-  std::vector<std::uint64_t> counts(assemblies_.empty() ? 0 : assemblies_.rbegin()->first + 1);
-  for (const auto& [rank, assembly] : assemblies_) counts[rank] = assembly.next;
-  return counts;
 }
 
 std::optional<std::vector<Share>> ShareInbox::take(std::uint64_t step) {

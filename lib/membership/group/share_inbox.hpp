@@ -13,35 +13,18 @@ class ShareInbox {
  public:
   /// The shares may take spare_memory() besides `kept_bytes`. Throws `memory` if those of the state alone exceed that.
   void add(Share share, std::size_t kept_bytes);
-  /// Parcels may come in any order, and more than once. Also throws `corrupt` if parcels do not make a share.
-  void add(Parcel parcel, std::size_t kept_bytes);
-  /// Whether parcels or the sums of later steps have piled up beyond the limit. No share is kept then.
+  /// Whether the sums of later steps have piled up beyond the limit. No share is kept then.
   [[nodiscard]] bool has_overflowed() const noexcept { return has_overflowed_; }
   [[nodiscard]] const TransferId& transfer() const noexcept { return transfer_; }
-  /// See JoinRequest::parcels.
-  [[nodiscard]] std::vector<std::uint64_t> parcels() const;
   /// The shares of all members for this step, in rank order, once they are all here.
   std::optional<std::vector<Share>> take(std::uint64_t step);
   /// Returns the bytes of the chunks that belong to the shares which take() has returned.
   std::vector<Blob> take_chunks(std::uint64_t step);
 
  private:
-  /// What has come of one member's parcels.
-  struct Assembly {
-    std::uint64_t next = 0;
-    Blob share;                             // up to the parcel `next`
-    std::size_t rest = 0;                   // See Parcel. These bytes count as taken.
-    std::map<std::uint64_t, Parcel> early;  // by number
-  };
-
-  bool follow(TransferId transfer);
-  bool make_room(std::size_t bytes, std::size_t kept_bytes);
-  std::vector<Share> assemble(Assembly& assembly, std::size_t kept_bytes);
-
   TransferId transfer_;
   std::size_t bytes_ = 0;
   bool has_overflowed_ = false;
-  std::map<std::uint32_t, Assembly> assemblies_;                    // by rank
   std::map<std::uint64_t, std::map<std::uint32_t, Share>> shares_;  // by step and rank
   std::map<std::uint64_t, std::vector<Share>> chunks_;              // by step
 };

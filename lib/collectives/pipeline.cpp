@@ -40,7 +40,6 @@ Pipeline::Pipeline(Engine& engine, const AllReducePlan& plan, std::unique_ptr<Re
 void Pipeline::begin(Call& call, const Operands& operands) {
   call_ = &call;
   tensor_ = operands.data;
-  on_finished_ = operands.on_finished;
   reducer_->begin(operands);
 }
 
@@ -97,11 +96,8 @@ void Pipeline::keep(const Segment& segment, Bytes incoming) {
 
 void Pipeline::finish(const Segment& segment) {
   const Stopwatch watch(call_->time.encode);
-  finished_ = message(segment, {}, [&](Chunk chunk, Bytes, MutableBytes slot) {
-    const Bytes payload = reducer_->finish(chunk, segment.fresh, slot);
-    if (on_finished_ != nullptr) (*on_finished_)(chunk, payload);
-    return payload;
-  });
+  finished_ = message(
+      segment, {}, [&](Chunk chunk, Bytes, MutableBytes slot) { return reducer_->finish(chunk, segment.fresh, slot); });
   if (!plan_.framed) return;
   append_finished(0, finished_);
   order_.assign(1, segment.first);

@@ -100,7 +100,6 @@ class Pipeline {
   std::unique_ptr<Reducer> reducer_;
   Call* call_ = nullptr;    // the call under way
   std::uint32_t slab_ = 0;  // the one under way, as its tags call it
-  const OnFinished* on_finished_ = nullptr;
   std::byte* tensor_ = nullptr;
   std::size_t steps_;  // messages of a slab that wait for each other
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -33,8 +32,6 @@ struct FinishedChunk {
   std::vector<std::byte> payload;
 };
 
-using OnFinished = std::function<void(Chunk chunk, Bytes payload)>;
-
 /// The arrays and factors of an all-reduce. With a residual, values that encoding drops stay in `data` until the result
 /// of their chunk arrives, and only then move to `residual`. So a call that fails before its all-gather leaves the
 /// residual as it was.
@@ -50,7 +47,6 @@ struct Operands {
   /// `data` is this rank's input until the result arrives: without the residual, which is needed here, and not scaled.
   std::optional<std::span<const std::uint32_t>> sent{};
   std::vector<FinishedChunk>* finished = nullptr;  ///< gets those that are decoded on the processor, if not null
-  const OnFinished* on_finished = nullptr;         ///< Unless this is null, it gets the chunks that this rank finishes.
 };
 
 /// Sent in place of the payload of a sum that is not finite, which codecs cannot encode. Shorter than any codec's

@@ -130,12 +130,11 @@ void Newcomer::arrive(std::span<group::Share> shares) {
 }
 
 /// Returns the shares that lead to `step`, or nothing if the transfer has become void.
-std::optional<std::vector<group::Share>> Newcomer::await_shares(std::uint64_t step, std::vector<Blob>* chunks) {
+std::optional<std::vector<group::Share>> Newcomer::await_shares(std::uint64_t step) {
   std::optional<std::vector<group::Share>> shares;
   await_members([&](Peer& peer) {
     if (peer.share_inbox().transfer() != transfer_ || peer.is_out()) return true;
     shares = peer.share_inbox().take(step);
-    if (shares && chunks != nullptr) *chunks = peer.share_inbox().take_chunks(step);
     return shares.has_value();
   });
   if (!shares) request_.step.reset();
@@ -180,13 +179,12 @@ bool Newcomer::await_vote() {
 
 /// Without results the step is void: the next one begins with a new state.
 bool Newcomer::end_step(StepLog& log) {
-  std::vector<Blob> chunks;
-  std::optional<std::vector<group::Share>> shares = await_shares(*request_.step + 1, &chunks);
+  std::optional<std::vector<group::Share>> shares = await_shares(*request_.step + 1);
   common_models_.reset();
   if (!shares) return true;
   try {
     const auto [results, checksums] = StateTransfer::results_in(*shares);
-    log.take_results(results, checksums, chunks);
+    log.take_results(results, checksums);
     arrive(*shares);
     common_models_ = checksum_of_common_models(comm_);
   } catch (const Error& error) {

@@ -41,7 +41,7 @@ class Newcomer {
   bool take_state(group::Peer& peer, std::vector<group::Share>& shares);
   void restore_tensors(std::span<const CarriedTensor> carried);
   void arrive(std::span<group::Share> shares);
-  std::optional<std::vector<group::Share>> await_shares(std::uint64_t step, std::vector<Blob>* chunks = nullptr);
+  std::optional<std::vector<group::Share>> await_shares(std::uint64_t step);
   void await_sequel();
 
   group::PeerThread& peer_;

@@ -107,18 +107,6 @@ void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, 
   if (!added.empty()) send(peer, transfer, added, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
 }
 
-StepLog::SendChunk StateTransfer::chunk_sender(group::PeerThread& peer, const GroupStatus& now) const {
-  const auto rank = static_cast<std::uint32_t>(now.rank);
-  const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
-  return [&peer, audiences = audiences(), step = now.step + 1, rank, ranks](const Blob& chunk) {
-    for (const auto& [transfer, to] : audiences) {
-      group::Share share{transfer, step, rank, ranks, chunk, {}};
-      share.is_chunk = true;
-      peer.send_share(to, std::move(share));
-    }
-  };
-}
-
 /// A share begins with a hash of all results, by which the newcomer sees that members have written them alike. The
 /// member's own checksum and its part of the results follow.
 void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
@@ -132,7 +120,7 @@ void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, co
   append(share, results.checksum);
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
-  for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size() + results.chunk_bytes;
+  for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size();
   for (const auto& [transfer, to] : audiences()) send(peer, transfer, to, now, share, comm);
 }
 

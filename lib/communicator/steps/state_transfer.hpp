@@ -32,9 +32,6 @@ class StateTransfer {
   /// Ends the transfers of earlier views, and those to newcomers that some member has lost.
   void drop_uninvited(const GroupStatus& now);
   [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
-  /// Chunks of a sum go to the newcomers while they go to the other members. So a newcomer has the result as soon as
-  /// the members have, and they need not wait for it when it enters.
-  [[nodiscard]] StepLog::SendChunk chunk_sender(group::PeerThread& peer, const GroupStatus& now) const;
   struct Moment {
     bool can_be_followed;  ///< The step's calls allow that.
     bool owes_exchange;    ///< A late exchange is under way.

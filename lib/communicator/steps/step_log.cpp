@@ -48,33 +48,6 @@ auto fields(CallResult& result) {
                   result.reason, result.mix);
 }
 
-/// The member that finishes a chunk of a transcript sends this during the sum.
-struct SentChunk {
-  std::string tensor;
-  std::uint64_t offset = 0;
-  std::uint64_t index = 0;
-  Blob piece;  // See SumTranscript::piece_of().
-};
-
-auto fields(SentChunk& chunk) {
-  return std::tie(chunk.tensor, chunk.offset, chunk.index, chunk.piece);
-}
-
-/// Appends the chunks to their transcripts, in the order in which the members have decoded overlapping chunks. A sum
-/// that was undone and made again has sent its chunks twice, and the later chunks count. If their borders have
-/// moved, the result's checksum fails.
-void complete_transcripts(std::vector<CallResult>& results, std::span<const Blob> chunks) {
-  std::map<std::string, std::map<std::pair<std::uint64_t, std::uint64_t>, Blob>> pieces;
-  for (const Blob& bytes : chunks) {
-    auto chunk = group::unpack<SentChunk>(bytes);
-    pieces[chunk.tensor][{chunk.offset, chunk.index}] = std::move(chunk.piece);
-  }
-  for (CallResult& result : results) {
-    if (!result.is_transcript) continue;
-    for (const auto& [place, piece] : pieces[result.tensor]) append_bytes(result.bytes, piece);
-  }
-}
-
 /// Returns the call's values, for which it may use `room`.
 Bytes values_of(const CallResult& result, Tensor& tensor, MutableBytes room) {
   const Tensor::Role& role = tensor.role();
@@ -103,7 +76,7 @@ void StepLog::begin() {
   exchanging_.clear();
   exchanges_ = 0;
   has_states_ = false;
-  send_chunk_ = nullptr;
+  transcribes_ = false;
 }
 
 void StepLog::reserve(const Communicator& comm) {
@@ -201,15 +174,13 @@ void StepLog::start(Posted& call, Communicator::Form form) {
   if (call.average && call.average->list.entries.front().slot != &slot) return;
   // An average may spread NaN over tensors whose sums have ended.
   const bool transcribes =
-      send_chunk_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
+      transcribes_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
   for_tensors_of(call, [&](Posted& each) {
     each.has_begun = true;
     each.transcript = {};
-    if (transcribes)
-      each.transcript.send_own = std::bind_front(&StepLog::send_chunk, this, each.wanted.slot.tensor->name());
     each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
   });
-  if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && send_chunk_ && !call.wanted.op)
+  if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && !call.wanted.op)
     journal->open();
   // Averages and mixes sum other values than their inputs.
   if (call.wanted.op && !call.average) slot.tensor->plan().lend(&copies_.at(&slot).snapshot);
@@ -314,7 +285,7 @@ std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) const {
 
 void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   save_states(comm);
-  send_chunk_ = nullptr;  // A new view has no followers yet.
+  transcribes_ = false;  // A new view has no followers yet.
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
     Plan& plan = slot->tensor->plan();
@@ -371,20 +342,16 @@ MutableBytes StepLog::room_for(const Exchange& call) {
   return MutableBytes(values_).first(bytes);
 }
 
-void StepLog::send_chunk(const std::string& tensor, Chunk chunk, Bytes payload) const {
-  send_chunk_(group::pack(SentChunk{tensor, chunk.offset, chunk.index, SumTranscript::piece_of(chunk, payload)}));
-}
-
-/// Returns the transcript without its chunks, or nothing if a newcomer could not replay it. A member checks that until
-/// one replay has given the result. Should a later replay fail, the newcomer sees that by the checksums.
+/// Returns nothing if a newcomer could not replay the transcript. A member checks that until one replay has given the
+/// result. Should a later replay fail, the newcomer sees that by the checksums.
 std::optional<Blob> StepLog::transcript_of(Posted& call, Bytes result) {
   const Tensor& tensor = call.wanted.slot.tensor->summed();
   if (const auto& bucket = call.wanted.slot.tensor->role().bucket) result = bucket->values();
   if (call.transcript.is_empty()) return std::nullopt;
+  Blob encoded = call.transcript.encode(tensor.codec_spec());
   bool& replays = copies_.at(&call.wanted.slot).replays;
-  replays = replays || SumTranscript::gives(call.transcript.encode(tensor.codec_spec()), tensor.shape(), result);
-  call.transcript.chunks.clear();
-  return replays ? std::optional(call.transcript.encode(tensor.codec_spec())) : std::nullopt;
+  replays = replays || SumTranscript::gives(encoded, tensor.shape(), result);
+  return replays ? std::optional(std::move(encoded)) : std::nullopt;
 }
 
 StepLog::Results StepLog::results() {
@@ -405,7 +372,6 @@ StepLog::Results StepLog::results() {
                     parts != nullptr ? parts->owed() : std::nullopt};
     }
     const Tensor& summed = slot.tensor->summed();
-    for (const FinishedChunk& each : call->transcript.chunks) results.chunk_bytes += each.payload.size();
     if (!call->journal.empty()) told.insert(&summed);
     if (call->error || (result.mix && told.contains(&summed))) continue;
     const MutableBytes values = room_for(call->wanted);
@@ -425,9 +391,8 @@ StepLog::Results StepLog::results() {
   return results;
 }
 
-void StepLog::take_results(Bytes results, std::span<const std::uint64_t> checksums, std::span<const Blob> chunks) {
-  auto all = group::unpack<std::vector<CallResult>>(results);
-  complete_transcripts(all, chunks);
+void StepLog::take_results(Bytes results, std::span<const std::uint64_t> checksums) {
+  const auto all = group::unpack<std::vector<CallResult>>(results);
   const std::vector<Posted*> calls = exchanges_by_name();
   const auto name_of = [](const Posted* call) { return call->wanted.slot.tensor->name(); };
   if (!std::ranges::equal(all, calls, {}, &CallResult::tensor, name_of)) {

@@ -17,15 +17,12 @@ class StepLog {
   /// What becomes of a call when it is posted.
   enum class Fate { made, deferred, followed };
 
-  /// Takes a part of the results on the thread that sums.
-  using SendChunk = std::function<void(Blob)>;
-
   /// Forgets the last step.
   void begin();
   /// Touches the memory of the snapshots. A newcomer does that early, since all members wait for its first call.
   void reserve(const Communicator& comm);
-  /// Says that newcomers follow this step. They need results(), and the chunks that all members pass to `send`.
-  void transcribe(SendChunk send) { send_chunk_ = std::move(send); }
+  /// Says that newcomers follow this step, who need results().
+  void transcribe() noexcept { transcribes_ = true; }
   /// Throws only for mistakes that this rank has made alone; errors of the exchange wait for expect_results().
   void post(const Exchange& wanted, Communicator::Form form, Fate fate);
   void post(const AverageList& list, Communicator::Form form, Fate fate);
@@ -54,15 +51,14 @@ class StepLog {
   void restore();
 
   struct Results {
-    Blob bytes;                   ///< the same on all ranks
-    bool is_inflated = false;     ///< results of a lossy codec stand there uncompressed
-    std::size_t chunk_bytes = 0;  ///< All members together have sent so much during the sums.
-    std::uint64_t checksum = 0;   ///< It covers this rank's part of all values that transcripts stand for.
+    Blob bytes;                  ///< the same on all ranks
+    bool is_inflated = false;    ///< results of a lossy codec stand there uncompressed
+    std::uint64_t checksum = 0;  ///< It covers this rank's part of all values that transcripts stand for.
   };
   [[nodiscard]] Results results();
   /// For calls that were `followed`: writes the results. Throws `corrupt` if they are those of other calls, or
   /// come out with other bits than the members have. `checksums` has Results::checksum by rank.
-  void take_results(Bytes results, std::span<const std::uint64_t> checksums, std::span<const Blob> chunks);
+  void take_results(Bytes results, std::span<const std::uint64_t> checksums);
 
  private:
   struct PostedAverage {
@@ -106,7 +102,6 @@ class StepLog {
   void finish(Posted& call, ProgramStream* stream);
   void end(Posted& call, const std::optional<Error>& error);
   [[nodiscard]] std::vector<Posted*> exchanges_by_name();
-  void send_chunk(const std::string& tensor, Chunk chunk, Bytes payload) const;
   [[nodiscard]] std::optional<Blob> transcript_of(Posted& call, Bytes result);
   [[nodiscard]] MutableBytes room_for(const Exchange& call);
 
@@ -116,7 +111,7 @@ class StepLog {
   std::map<const TensorSlot*, Copies> copies_;
   Blob values_;  // of one result at a time, in host memory
   bool has_states_ = false;
-  SendChunk send_chunk_;  // It is empty unless newcomers follow.
+  bool transcribes_ = false;  // Newcomers follow.
 };
 
 }  // namespace gossamer

@@ -254,7 +254,7 @@ Steps::Step Steps::begin() {
       begin_in(now.view, now.step);
       warn_of_other_groups();
       state_transfer_.begin_step(*peer_, now, kept_, *comm_);
-      if (state_transfer_.any()) step_log_.transcribe(state_transfer_.chunk_sender(*peer_, now));
+      if (state_transfer_.any()) step_log_.transcribe();
       return build_early(std::bind_front(foresee_view, now.step, entered_));
     }
   });

@@ -85,8 +85,6 @@ struct Share {
   View forecast{};  ///< Its number is 0 unless the members wait for the newcomer before this step.
   /// The small blocks of the kept memory come next, as the share of the following step.
   bool has_sequel = false;
-  /// The bytes are a chunk of the sums. Any number of chunks come before the same rank's share of the same step.
-  bool is_chunk = false;
 };
 
 struct Envelope {
@@ -115,7 +113,7 @@ inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
 inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_from); }
 inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state, m.followed); }
-inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.forecast, m.has_sequel, m.is_chunk); }
+inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.forecast, m.has_sequel); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 

@@ -24,10 +24,7 @@ void ShareInbox::add(Share share, std::size_t kept_bytes) {
   if (bytes_ > kept_bytes + spare_memory()) {
     has_overflowed_ = true;
     shares_.clear();
-    chunks_.clear();
     if (share.step == transfer_.step) expect_spare_memory(bytes_ - kept_bytes, "the members' shares");
-  } else if (share.is_chunk) {
-    chunks_[share.step].push_back(std::move(share));
   } else {
     shares_[share.step].insert_or_assign(share.rank, std::move(share));
   }
@@ -44,16 +41,6 @@ std::optional<std::vector<Share>> ShareInbox::take(std::uint64_t step) {
     all.push_back(std::move(share));
   }
   shares_.erase(found);
-  return all;
-}
-
-std::vector<Blob> ShareInbox::take_chunks(std::uint64_t step) {
-  std::vector<Blob> all;
-  for (Share& chunk : chunks_[step]) {
-    bytes_ -= bytes_of(chunk);
-    all.push_back(std::move(chunk.bytes));
-  }
-  chunks_.erase(step);
   return all;
 }
 

@@ -18,15 +18,12 @@ class ShareInbox {
   [[nodiscard]] const TransferId& transfer() const noexcept { return transfer_; }
   /// The shares of all members for this step, in rank order, once they are all here.
   std::optional<std::vector<Share>> take(std::uint64_t step);
-  /// Returns the bytes of the chunks that belong to the shares which take() has returned.
-  std::vector<Blob> take_chunks(std::uint64_t step);
 
  private:
   TransferId transfer_;
   std::size_t bytes_ = 0;
   bool has_overflowed_ = false;
   std::map<std::uint64_t, std::map<std::uint32_t, Share>> shares_;  // by step and rank
-  std::map<std::uint64_t, std::vector<Share>> chunks_;              // by step
 };
 
 }  // namespace gossamer::group

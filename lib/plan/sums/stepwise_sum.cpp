@@ -58,10 +58,7 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, St
   operands.input_scale = mean;
   operands.check_finite = true;
   operands.entries = chooses() ? &entries : nullptr;
-  if (SumTranscript* const transcript = state_.transcript) {
-    operands.finished = &transcript->begin(context, mean).chunks;
-    if (transcript->send_own) operands.on_finished = &transcript->send_own;
-  }
+  if (state_.transcript != nullptr) operands.finished = &state_.transcript->begin(context, mean).chunks;
   {
     const Stopwatch watch(call.time.encode);
     state_.codec().stepwise()->condition(chunk, context);  // the first plan's codec has the momentum for all plans

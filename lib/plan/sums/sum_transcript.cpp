@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstring>
 
-#include "base/blob.hpp"
 #include "compress/linear_codec.hpp"
 #include "compress/staging.hpp"
 #include "lib/gossip/payload_stream.hpp"
@@ -117,10 +116,6 @@ std::vector<std::byte> SumTranscript::encode(const std::string& codec) {
   for (const std::span<const float> sum : vectors)
     put_piece(writer, {0, sum.size(), sum.size_bytes()}, std::as_bytes(sum));
   return all;
-}
-
-std::vector<std::byte> SumTranscript::piece_of(Chunk chunk, Bytes payload) {
-  return blob_with(Piece{chunk.offset, chunk.count, payload.size()}, payload);
 }
 
 bool SumTranscript::gives(Bytes encoded, const Shape& shape, Bytes result) {

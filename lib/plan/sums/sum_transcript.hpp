@@ -18,18 +18,14 @@ struct SumTranscript {
   /// Unless this is empty, the owners of shards have sent the chunks by a PayloadStream each, and the shards are rows
   /// of an array with these dimensions. A chunk then has the range of its shard, and the index of its message.
   std::vector<std::size_t> sharded_dims;
-  /// Unless this is empty, it gets each chunk of a Codec as soon as this rank has finished that chunk.
-  OnFinished send_own;
 
   /// Forgets what there is.
   SumTranscript& begin(const StepContext& context, float mean_of_call) {
-    return *this = {context.shared, context.ranks, mean_of_call, {}, {}, {}, std::move(send_own)};
+    return *this = {context.shared, context.ranks, mean_of_call, {}, {}, {}};
   }
   [[nodiscard]] bool is_empty() const noexcept { return ranks == 0; }
   /// The same bytes on all ranks.
   [[nodiscard]] std::vector<std::byte> encode(const std::string& codec);
-  /// An encoded transcript ends with such a piece for each chunk, by offset and then by index.
-  [[nodiscard]] static std::vector<std::byte> piece_of(Chunk chunk, Bytes payload);
   /// Whether replay() makes the bits of `result`: some codecs decode with memory of earlier calls.
   [[nodiscard]] static bool gives(Bytes encoded, const Shape& shape, Bytes result);
   /// Writes the result. Throws `corrupt`.

@@ -48,18 +48,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
   }
-  const auto hand_on = [](Plan& from, Plan& to) {
-    return to.state().take_memory(from.state(), from.share() == to.share());
-  };
-  try {
-    for (std::size_t i = 0; i < slots.size(); ++i) {
-      const bool has_moved = hand_on(slots[i]->tensor->plan(), tensors[i]->plan());
-      Checkpoint(*tensors[i]).restore(carried[i].state, has_moved && carried[i].keeps_residual);
-    }
-  } catch (...) {
-    for (std::size_t i = 0; i < slots.size(); ++i) hand_on(tensors[i]->plan(), slots[i]->tensor->plan());
-    throw;
-  }
+  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.

@@ -55,7 +55,6 @@ struct PassedTotals {
 struct CarriedTensor {
   std::string codec;
   SavedState state;
-  bool keeps_residual = false;  ///< The tensor still has the residual of `state`.
 };
 
 /// A goss_comm: the program's tensors, and the team on which their calls run. Any thread may call the member functions.

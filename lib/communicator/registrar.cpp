@@ -125,7 +125,6 @@ std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared
   PlanSpec spec{wanted.name, wanted.shape, std::move(wanted.choice), std::move(board)};
   spec.shards = std::move(wanted.shards);
   spec.matrices = std::move(wanted.matrices);
-  spec.is_carried = wanted.is_carried;
   const std::lock_guard lock(mutex_);
   Tensor::Role role{.generation = generations_[Tag::id_of(wanted.name)]++};
   if (!spec.shards && belongs_in_bucket(wanted, codec)) join_bucket(spec, wanted.array, role);

@@ -66,7 +66,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       random_(team, name(), team.size),
       unregistered_(spec.unregistered),
       local_(choose_levels(spec)),
-      state_(local_ ? local_->share_shape() : shape_, spec.codec, network_ranks().summed(), spec.is_carried),
+      state_(local_ ? local_->share_shape() : shape_, spec.codec, network_ranks().summed()),
       network_(call_, state_, network_setup(spec.codec.dense_calls), std::move(spec.sum)) {
   if (local_) local_->stack_on(network_);
   MemorySum* const in_memory = local_ ? nullptr : network_.in_memory();

@@ -43,7 +43,6 @@ struct PlanSpec {
   std::unique_ptr<Summation> sum{};
   std::optional<Shards> shards{};  ///< It is empty unless the tensor is sharded.
   Matrices matrices{};             ///< A vector consists of these matrices. If there are none, the shape decides.
-  bool is_carried = false;         ///< See TensorState::take_memory().
 };
 
 /// Whether the lossy codec compresses the sums of a host's ranks, and not each rank's values. A single host then

@@ -40,33 +40,18 @@ struct Measured {
 /// All that a tensor's sums remember from call to call. The state refers to no engine and holds no buffer of messages.
 /// Where a host's ranks sum first, the codec and the residual belong to this rank's share of the tensor.
 struct TensorState {
-  /// Moves the codec out of `choice`. A state that `is_carried` has no residual before take_memory().
-  TensorState(const Shape& shape, CodecChoice& choice, std::span<const Dimension> dimensions, bool is_carried = false)
+  /// Moves the codec out of `choice`.
+  TensorState(const Shape& shape, CodecChoice& choice, std::span<const Dimension> dimensions)
       : error_feedback(choice.error_feedback), plans(plans_to_take(choice, shape, dimensions)) {
     if (is_uncompressed(codec())) error_feedback = false;
-    if (error_feedback && is_carried) awaited_floats = shape.count();
-    if (error_feedback && !is_carried) residual.resize(shape.count());
-  }
-  /// Takes the residual's memory from the last team's state, since new pages take longer than a copy into old pages.
-  /// The caller restores the values. `before` can take the memory back by this function.
-  /// Returns whether the memory has moved.
-  bool take_memory(TensorState& before, bool has_same_elements) {
-    if (awaited_floats == 0) return false;
-    const bool moves = has_same_elements && before.residual.size() == awaited_floats;
-    if (moves) {
-      residual.swap(before.residual);
-      before.awaited_floats = awaited_floats;
-    }
-    residual.resize(std::exchange(awaited_floats, 0));
-    return moves;
+    if (error_feedback) residual.resize(shape.count());
   }
 
   bool error_feedback;
 
   /// Each call takes one of these plans. Every plan has a codec object; the first plan's keeps the state.
   std::vector<ReductionPlan> plans;
-  std::vector<float> residual;     ///< empty without error feedback
-  std::size_t awaited_floats = 0;  ///< The residual gets this size in take_memory().
+  std::vector<float> residual;  ///< empty without error feedback
   /// It is null unless the tensor is sharded and compressed. `plans` then has the codec `identity`.
   std::unique_ptr<ShardMemory> shards;
   Measured measured;

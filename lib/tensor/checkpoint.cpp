@@ -231,7 +231,7 @@ void Checkpoint::load(const SavedState& saved) {
   tensor_.loaded_states().add(saved, from, use, calls);
 }
 
-void Checkpoint::restore(const SavedState& saved, bool has_residual) {
+void Checkpoint::restore(const SavedState& saved) {
   tensor_.wait_for_exchange();
   Origin from = origin_of(saved);
   // After a loss of members the others' residuals stand in for the lost residuals.
@@ -244,7 +244,7 @@ void Checkpoint::restore(const SavedState& saved, bool has_residual) {
   take_codec_memory(saved, from);
   const bool has_all_elements = saved.header().residual_count == part_.elements.count;
   has_all_elements ? part_.forget_carried() : part_.forget_residual();
-  if (!has_residual || !has_all_elements || tensor_.role().bucket) take_residual(saved, from, false);
+  take_residual(saved, from, false);
   if (ranks_of_residual != 0) part_.state.residual_ranks = ranks_of_residual;
   tensor_.set_flush(false);
   mixed_.set_outer(outer_after(from, team_.gossip));

@@ -25,9 +25,8 @@ class Checkpoint {
   /// `mismatch` if the state is another tensor's, and then nothing has changed.
   void load(const SavedState& saved);
   /// Restores a state that was saved on another team, as this rank's own. Gossip with neighbours begins anew, and keeps
-  /// only the outer optimiser's memory. Throws like load(). A tensor that `has_residual` of that state already needs no
-  /// copy.
-  void restore(const SavedState& saved, bool has_residual = false);
+  /// only the outer optimiser's memory. Throws like load().
+  void restore(const SavedState& saved);
   /// Restores the state of a new tensor.
   void reset();
 

@@ -176,7 +176,6 @@ void StepLog::start(Posted& call, Communicator::Form form) {
   const bool transcribes =
       transcribes_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
   for_tensors_of(call, [&](Posted& each) {
-    each.has_begun = true;
     each.transcript = {};
     each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
   });
@@ -288,11 +287,7 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   transcribes_ = false;  // A new view has no followers yet.
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
-    Plan& plan = slot->tensor->plan();
-    const Posted* const call = exchange_on(*slot);
-    const bool keeps_residual =
-        call != nullptr && call->wanted.op && !call->has_begun && !plan.state().is_edited && !plan.has_loaded();
-    carried.push_back({plan.registered_codec(), copies_.at(slot).state.value(), keeps_residual});
+    carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
   }
   comm.change_team(std::move(team), carried);
 }

@@ -76,7 +76,6 @@ class StepLog {
     bool exchanges = false;  // not a local step of every=
     bool flushes = false;
     bool has_input = false;
-    bool has_begun = false;   // on some team, so the state may have changed
     bool is_open = false;     // for the program
     bool is_running = false;  // on the communicator
     std::optional<Error> error{};

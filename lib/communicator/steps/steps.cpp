@@ -421,7 +421,7 @@ void Steps::await_sums(const GroupStatus& now) {
       can_be_followed_ && !results_.is_inflated,
       state_transfer_.any() && std::ranges::any_of(comm_->tensors().registered(), owes_exchange)};
   peer_->with([&](Peer& peer) {
-    if (!is_over(peer)) peer.say_summed(state_transfer_.ready(peer, now.step, moment));
+    if (!is_over(peer)) peer.ballots().say_summed(state_transfer_.ready(peer, now.step, moment));
   });
   // A send over RDMA is done before its message has arrived, and only the sender's endpoint learns of a loss. So the
   // engine must go on, and tell the member that waits for such a message.

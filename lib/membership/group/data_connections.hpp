@@ -4,7 +4,6 @@
 #include <map>
 
 #include "lib/membership/group/line.hpp"
-#include "lib/membership/group/warm_up.hpp"
 #include "transport/tcp/stream_pool.hpp"
 
 namespace gossamer::group {
@@ -25,8 +24,6 @@ class DataConnections {
 
   /// Takes a connection that the other process has dialled.
   void take_call(ProvenConnection connection);
-  /// Says that this member's link is idle between two sums. `turn` is the member's rank plus the number of the step.
-  void use_pause(std::uint64_t turn);
   /// The connections end with their line: after a cut TCP would wait for long before it sends again.
   void notice(Name other, Reach reach);
   /// Continues all handshakes, and begins those that are due. Line::write() describes `ready`.
@@ -40,15 +37,11 @@ class DataConnections {
   struct Link {
     std::optional<bool> dials;  // Says whether this process has dialled a connection. It is empty before the first.
     std::list<OutgoingHandshake> calls;
-    std::list<WarmUp> warm_ups;
     Clock::time_point since = Clock::now();
     std::string obstacle;
   };
 
-  bool dial(Name other, const Line& line, Link& link, bool are_few);
-  void add(ProvenConnection connection, Link& link);
-  [[nodiscard]] bool needs_warm_up(const Line& line) const noexcept;
-  void warm_up(const std::map<Name, Line>& lines);
+  bool dial(Name other, const Line& line, Link& link);
 
   const Identity& self_;
   std::shared_ptr<tcp::StreamPool> pool_;

@@ -6,7 +6,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 16;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 17;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
 enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, start_tls = 104, card = 105 };
@@ -55,11 +55,11 @@ std::uint64_t hash_of_ends(const FrameStream& stream) {
 
 /// A data connection may go in the clear, and must not give the token away.
 ContactBlob contact_for(const Identity& self, Purpose purpose) {
-  return blob_of(is_for_data(purpose) ? Contact() : self.contact);
+  return blob_of(purpose == Purpose::data ? Contact() : self.contact);
 }
 
 bool needs_tls(const Identity& self, Purpose purpose) noexcept {
-  return self.secret.is_set() && (!is_for_data(purpose) || self.encrypts_data);
+  return self.secret.is_set() && (purpose != Purpose::data || self.encrypts_data);
 }
 
 /// Throws `corrupt` for any other frame.
@@ -107,9 +107,9 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
     }
     const auto said = content_of<Hello>(*frame, hello);
     if (said.head != ChallengeHead{self_.job, kVersion} || said.callee != self_.name) return true;
-    if (said.name == 0 || said.name == self_.name || said.purpose > Purpose::warm_data) return true;
+    if (said.name == 0 || said.name == self_.name || said.purpose > Purpose::data) return true;
     if (needs_tls(self_, said.purpose) && !caller.stream.is_encrypted()) return true;
-    const bool needs_token = self_.has_fixed_ranks || is_for_data(said.purpose);
+    const bool needs_token = self_.has_fixed_ranks || said.purpose == Purpose::data;
     if ((needs_token && said.token != self_.contact.token) || !is_welcome(said.name, said.purpose)) return true;
     const Contact data_contact = Contact::from_blob(said.data_contact);
     const Contact contact = Contact::from_blob(said.contact);

@@ -58,15 +58,10 @@ struct Sighting {
 
 /// What a connection is for.
 enum class Purpose : std::uint64_t {
-  line,       ///< The caller sends on this half of a Line.
-  way_back,   ///< The side that listens sends, since that side cannot connect to the caller.
-  data,       ///< The connection goes to the transport.
-  warm_data,  ///< The connection goes to the transport after a WarmUp.
+  line,      ///< The caller sends on this half of a Line.
+  way_back,  ///< The side that listens sends, since that side cannot connect to the caller.
+  data,      ///< The connection goes to the transport.
 };
-
-constexpr bool is_for_data(Purpose purpose) noexcept {
-  return purpose == Purpose::data || purpose == Purpose::warm_data;
-}
 
 /// Both sides of this connection have proved who they are. The name and the contact are those of the other side.
 struct ProvenConnection {

@@ -132,8 +132,7 @@ void Line::take_outgoing(ProvenConnection connection) {
   tune(out_->stream);
   round_trip_ = round_trip_of(out_->stream.fd());
   // Where BBR is refused, the system's choice stays.
-  may_choose_bbr_ = set_congestion(out_->stream, "bbr");
-  out_->has_reno = may_choose_bbr_ && is_far() && set_congestion(out_->stream, "reno");
+  out_->has_reno = set_congestion(out_->stream, "bbr") && is_far() && set_congestion(out_->stream, "reno");
   device_out_ = local_device(out_->stream.fd());
   beat();
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);

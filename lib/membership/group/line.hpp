@@ -100,7 +100,6 @@ class Line {
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
   [[nodiscard]] Seconds round_trip() const noexcept { return round_trip_; }
   [[nodiscard]] bool is_far() const noexcept;
-  [[nodiscard]] bool may_choose_bbr() const noexcept { return may_choose_bbr_; }
   /// The kernel's present figure, which may be lower than that after the handshake.
   [[nodiscard]] Clock::duration shortest_round_trip() const noexcept;
   /// See local_device(). Both ends name the network of the same connection.
@@ -163,7 +162,6 @@ class Line {
   ArrivingFrame long_in_;
   std::uint64_t long_bytes_ = 0;
   Seconds round_trip_{0};
-  bool may_choose_bbr_ = false;
   std::string device_out_;
   std::string device_in_;
 

@@ -126,12 +126,12 @@ void Lines::excuse_absence(Clock::time_point now) {
 /// Returns the processes whose lines have got a connection. Their streams may have read more than the hello.
 Names Lines::take_calls(const std::vector<int>& ready) {
   const auto is_welcome = [this](Name other, Purpose purpose) {
-    if (is_for_data(purpose)) return lines_.contains(other) && to(other).can_send();
+    if (purpose == Purpose::data) return lines_.contains(other) && to(other).can_send();
     return purpose == Purpose::line || (has_room_for(other) && to(other).needs_way_back());
   };
   Names called;
   for (ProvenConnection& connection : handshakes_.step(ready, is_welcome)) {
-    if (is_for_data(connection.purpose)) {
+    if (connection.purpose == Purpose::data) {
       data_.take_call(std::move(connection));
     } else if (has_room_for(connection.name)) {
       called.insert(connection.name);

@@ -32,7 +32,6 @@ class Lines {
   /// Lets others try this address last; see Contact::add_outer_address().
   void add_outer_address(const SocketAddress& address);
   [[nodiscard]] const DataConnections& data() const noexcept { return data_; }
-  [[nodiscard]] DataConnections& data() noexcept { return data_; }
   /// Made if there is none.
   Line& to(Name other);
   /// Whether there is a line to `other`, or may be made on the word of another process.

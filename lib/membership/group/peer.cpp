@@ -89,13 +89,6 @@ void Peer::describe_program(std::string program, std::size_t kept_bytes) {
   lines_.begin_steps(kept_bytes);
 }
 
-void Peer::say_summed(const Names& ready) {
-  const std::uint64_t turn = ballots_.step() + static_cast<std::uint64_t>(ballots_.view().rank_of(name()));
-  ballots_.say_summed(ready);
-  settle();  // The other members wait for this message, so it goes first.
-  lines_.data().use_pause(turn);
-}
-
 // ---- Views ---------------------------------------------------------------------------------------------------------
 
 void Peer::found(const Affiliation& affiliation, const Roster& founders, std::shared_ptr<Alarm> alarm) {

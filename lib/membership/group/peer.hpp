@@ -61,8 +61,6 @@ class Peer {
   [[nodiscard]] std::shared_ptr<Alarm> alarm_for(const View& view);
   /// A member that has said farewell is missed only when this one has come further.
   void reach(const Position& position);
-  /// See Ballots::say_summed().
-  void say_summed(const Names& ready);
   /// The members' contacts in rank order, as far as they are known.
   [[nodiscard]] std::vector<Contact> contacts();
   /// "rank 3 (host node4)", of the present view.

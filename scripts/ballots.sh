@@ -43,7 +43,6 @@ without 'an accepted view is taken over' 'latest != nullptr ? View(latest->accep
 without 'the least step' 'std::min(next.step, promise.steps)' 'std::max(next.step + 1, promise.steps + 1) - 1'
 without 'newcomers confirm their state' '|| held_ == next.step' '|| true' 'holds(newcomer, next.step)' 'true'
 without 'a step of batches is left out' 'first_batch(next.step + 1)' 'first_batch(next.step)'
-without 'the batches of a forecast are left out' 'promise.free_batch' 'next.batch'
 without 'who is left out asks elsewhere' 'members_ | elsewhere' 'members_'
 without 'who works in an old view is told' 'if (view < view_.number) send(other, Decided{view_});' ''
 without 'a lost newcomer ends the wait' '.empty()) return true;

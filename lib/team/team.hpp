@@ -87,7 +87,6 @@ class Team {
   std::vector<RankDimension> dimensions;
   std::vector<int> owners;  ///< All ranks, in the order of their records in a gather.
   Shortcuts shortcuts;
-  bool has_only_tcp = false;          ///< No rank has asked for UCX, and this rank uses neither RDMA nor MPI.
   bool has_rdma = false;              ///< This rank reaches some rank by RDMA.
   bool lacks_rdma = false;            ///< Some ranks do without RDMA, and rank 0 has warned of that.
   std::vector<std::string> warnings;  ///< Rank 0 of this team or of an earlier one has given these.

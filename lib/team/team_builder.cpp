@@ -281,7 +281,6 @@ void TeamBuilder::connect(Listener listener) {
   if (team_.lacks_rdma && !has_warned && team_.rank == 0) team_.log.warn(connections.rdma_warning);
   warn_of_clear_data(connections.clear_way);
   warn_of_cut_buffers();
-  team_.has_only_tcp = connections.clear_way.empty();
   team_.has_rdma = !connections.context.rdma.peers.empty();
   team_.shortcuts = std::move(connections.shortcuts);
   team_.failure_detector = std::move(connections.detector);

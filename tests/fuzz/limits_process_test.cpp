@@ -101,7 +101,7 @@ TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far a
   const Outcome outcome = under_a_cap([](std::size_t cap) {
     Lines lines = lines_of_newcomer();
     Peer peer(lines);
-    flood(peer, cap, [](std::uint64_t exchange) { return Gathered{2, 0, exchange, Blob(kMiB)}; });
+    flood(peer, cap, [](std::uint64_t exchange) { return Gathered{2, exchange, Blob(kMiB)}; });
     std::vector<Name> names(kMostLines);
     std::iota(names.begin(), names.end(), 1);
     const Names pending(names);

@@ -370,7 +370,7 @@ Input envelopes_of(bool is_founder) {
     add(3, Refusal{"another\nprogram"});
     add(2, Message(Decided{second}));
   }
-  add(2, Gathered{2, 0, 0, Blob(4)});
+  add(2, Gathered{2, 0, Blob(4)});
   add(2, Message(Prepare{second, {1, 2}}));
   add(2, Message(Accept{second, {1, 2}, {.number = 3, .members = {1, 2}}}));
   return script;

@@ -1,5 +1,4 @@
-"""Changes of members between far hosts, which build their teams during the vote. Exit code 77 where there can be no
-such hosts."""
+"""Changes of members between far hosts. Exit code 77 where there can be no such hosts."""
 
 import os
 import re
@@ -16,22 +15,7 @@ WEIGHTS = 1 << 17  # for which newcomers follow
 MEASURES = "measures its links to "
 
 
-class Forecasts(unittest.TestCase):
-    def others_go_on(self, fleet, *victims):
-        for victim in victims:
-            victim.wait()
-            self.assertNotIn("error", victim.said)
-        fleet.works([each for each in fleet.processes if each not in victims])
-
-    def test_a_second_death_makes_the_forecast_wrong(self):
-        for rank, plan in (0, "prepare:2"), (0, "decided:2"), (2, "promise:1"), (2, "entry:2"), (2, "entry:5"):
-            with self.subTest(plan), Fleet(CONFIG, lab, weights=WEIGHTS) as fleet:
-                fleet.founders = 5
-                members = [fleet.start(i, i, die=plan if i == rank else "", after=2) for i in range(5)]
-                fleet.works(members)
-                members[4].kill()
-                self.others_go_on(fleet, members[rank], members[4])
-
+class Changes(unittest.TestCase):
     def test_a_member_stops_while_the_next_team_measures_its_links(self):
         with Fleet(f"{CONFIG} topology=auto", lab, weights=WEIGHTS) as fleet:
             sleeper, *others = fleet.found(4)
@@ -40,24 +24,6 @@ class Forecasts(unittest.TestCase):
             time.sleep(0.5)  # The measurement takes more than a second.
             sleeper.send(signal.SIGSTOP)
             fleet.works([*others, newcomer])
-
-    def test_a_member_dies_while_a_newcomer_computes_by_the_forecast(self):
-        for rank, plan in (0, "prepare:1"), (0, "decided:1"), (2, "entry:1"), (2, "entry:5"):
-            with self.subTest(plan), Fleet(CONFIG, lab, weights=WEIGHTS) as fleet:
-                fleet.founders = 3
-                members = [fleet.start(i, i, die=plan if i == rank else "", after=2) for i in range(3)]
-                fleet.works(members)
-                fleet.start(None, 3)
-                self.others_go_on(fleet, members[rank])
-
-    def test_a_newcomer_begins_its_step_before_the_vote_has_ended(self):
-        """The proposer dies, and the other member alone can decide nothing."""
-        with Fleet(f"{CONFIG} quorum=majority", lab, weights=WEIGHTS) as fleet:
-            fleet.founders = 2
-            fleet.works([fleet.start(0, 0, die="prepare:1", after=2), fleet.start(1, 1)])
-            newcomer = fleet.start(None, 2)
-            fleet.until(lambda: any(each.rank == 2 for each in newcomer.begun), "the newcomer waits for the vote")
-            self.assertEqual([each for each in newcomer.ended if each.rank >= 0], [])
 
     def test_a_newcomer_that_stops_leaves_the_others_a_way_in(self):
         with Fleet(CONFIG, lab, weights=WEIGHTS) as fleet:

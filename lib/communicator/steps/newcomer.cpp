@@ -123,7 +123,7 @@ void Newcomer::arrive(std::span<group::Share> shares) {
   transfer_ = shares.front().transfer;
   request_.step = shares.front().step;
   request_.holds = false;
-  forecast_ = shares.front().forecast;
+  is_awaited_ = shares.front().is_awaited;
   lacks_sequel_ = shares.front().has_sequel;
   members_ = static_cast<int>(shares.size());
   if (shares.front().tensors) restore_tensors(StateTransfer::tensors_in(shares, comm_));
@@ -148,33 +148,20 @@ void Newcomer::await_sequel() {
 std::optional<std::uint64_t> Newcomer::begin_step() {
   if (std::exchange(lacks_sequel_, false)) await_sequel();
   for (;;) {
-    request_.holds = forecast_.number > 0;
+    request_.holds = is_awaited_;
     std::vector<group::Share> shares;
-    bool has_followed = false;
+    bool is_decided = false;
     await_members([&](Peer& peer) {
-      const bool is_current = request_.step && peer.share_inbox().transfer() == transfer_;
-      const bool is_expected = is_current && forecast_.rank_of(peer.name()) >= 0;
-      has_followed = peer.is_member() || peer.is_out() || is_expected;
-      return has_followed || (is_current && !request_.holds) || take_state(peer, shares);
+      is_decided = peer.is_member() || peer.is_out();
+      const bool follows = request_.step && !is_awaited_ && peer.share_inbox().transfer() == transfer_;
+      return is_decided || follows || take_state(peer, shares);
     });
-    if (has_followed) return std::nullopt;
+    if (is_decided) return std::nullopt;
     if (shares.empty()) return request_.step;
     kept_.write(shares, KeptMemory::Blocks::all);
     arrive(shares);
     Log(-1, config_.log).info("has the ", kept_.bytes(), " bytes of the state before step ", shares.front().step);
   }
-}
-
-/// Members that go on without this process send it a new state.
-bool Newcomer::await_vote() {
-  common_models_.reset();
-  bool is_member = false;
-  await_members([&](Peer& peer) {
-    is_member = peer.is_member();
-    return is_member || peer.is_out() || peer.share_inbox().transfer() != transfer_;
-  });
-  if (!is_member) request_ = {.step = {}, .can_follow = request_.can_follow};
-  return is_member;
 }
 
 /// Without results the step is void: the next one begins with a new state.

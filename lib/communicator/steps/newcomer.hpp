@@ -18,16 +18,10 @@ class Newcomer {
   Newcomer(group::PeerThread& peer, const Config& config, KeptMemory& kept, Communicator& comm, bool can_follow)
       : peer_(peer), config_(config), kept_(kept), comm_(comm), request_{.step = {}, .can_follow = can_follow} {}
 
-  /// Returns the number of the step to follow. Returns nothing once this process is a member, is in the forecast(), or
-  /// has been left out.
+  /// Returns the number of the step to follow. Returns nothing once this process is a member, or has been left out.
   std::optional<std::uint64_t> begin_step();
   /// Writes the members' results for the calls in the log. Returns false if the results do not fit these calls.
   [[nodiscard]] bool end_step(StepLog& log);
-
-  /// The members wait for this process, and will probably decide on this view. Meanwhile the program makes its step.
-  [[nodiscard]] const group::View& forecast() const noexcept { return forecast_; }
-  /// Ends a step that has begun by the forecast. Returns whether this process has become a member.
-  [[nodiscard]] bool await_vote();
 
   /// Whether the program has changed a common model since the last step, as a reset for new weights does.
   [[nodiscard]] bool has_reset_tensors() const;
@@ -51,7 +45,7 @@ class Newcomer {
   group::JoinRequest request_;
   group::TransferId transfer_;  // This process has the state of that transfer.
   int members_ = 0;
-  group::View forecast_;                        // See Share::forecast.
+  bool is_awaited_ = false;                     // See Share::is_awaited.
   bool lacks_sequel_ = false;                   // See Share::has_sequel.
   std::optional<std::uint64_t> common_models_;  // They had this checksum after the last followed step.
   double blocked_seconds_ = 0;                  // A data connection has failed for so long.

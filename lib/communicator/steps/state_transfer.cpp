@@ -79,8 +79,8 @@ void StateTransfer::send(group::PeerThread& peer, group::TransferId transfer, gr
                      .rank = static_cast<std::uint32_t>(now.rank),
                      .ranks = static_cast<std::uint32_t>(now.view.members.size()),
                      .bytes = std::move(bytes),
-                     .tensors = {}};
-  if (is_awaited) share.forecast = now.view.forecast(now.step, now.admitted);
+                     .tensors = {},
+                     .is_awaited = is_awaited};
   const bool is_first = share.step == share.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
   share.has_sequel = is_awaited && mixes && !is_first;

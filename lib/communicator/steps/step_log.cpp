@@ -1,7 +1,6 @@
 #include "lib/communicator/steps/step_log.hpp"
 
 #include <algorithm>
-#include <cstring>
 #include <set>
 
 #include "lib/communicator/average/average.hpp"
@@ -77,15 +76,6 @@ void StepLog::begin() {
   exchanges_ = 0;
   has_states_ = false;
   transcribes_ = false;
-}
-
-void StepLog::reserve(const Communicator& comm) {
-  for (TensorSlot* const slot : comm.tensors().registered()) {
-    Copies& copies = copies_[slot];
-    if (copies.state) continue;
-    copies.state = Checkpoint(*slot->tensor).snapshot(copies.snapshot);
-    if (const MutableBytes data = copies.snapshot.data(); !data.empty()) std::memset(data.data(), 0, data.size());
-  }
 }
 
 /// Saves all states at once, since a model's tensors share a codec that works as soon as the last of them is posted.
@@ -273,12 +263,11 @@ std::optional<Error> StepLog::common_error() const {
 
 // ---- Among other members -------------------------------------------------------------------------------------------
 
-std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) const {
+std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) {
+  save_states(comm);
   Blob counts;
-  for (const TensorSlot* const slot : comm.tensors().registered()) {
-    append(counts, has_states_ ? copies_.at(slot).state.value().header().calls
-                               : slot->tensor->summed().plan().progress().calls);
-  }
+  for (const TensorSlot* const slot : comm.tensors().registered())
+    append(counts, copies_.at(slot).state.value().header().calls);
   return checksum_of(counts);
 }
 

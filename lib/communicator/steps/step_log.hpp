@@ -19,8 +19,6 @@ class StepLog {
 
   /// Forgets the last step.
   void begin();
-  /// Touches the memory of the snapshots. A newcomer does that early, since all members wait for its first call.
-  void reserve(const Communicator& comm);
   /// Says that newcomers follow this step, who need results().
   void transcribe() noexcept { transcribes_ = true; }
   /// Throws only for mistakes that this rank has made alone; errors of the exchange wait for expect_results().
@@ -42,7 +40,7 @@ class StepLog {
   [[nodiscard]] std::optional<Error> common_error() const;
 
   /// Returns a checksum of how many calls each tensor had seen before this step's exchanges.
-  [[nodiscard]] std::uint64_t checksum_of_call_counts(const Communicator& comm) const;
+  [[nodiscard]] std::uint64_t checksum_of_call_counts(const Communicator& comm);
   /// Moves the tensors to another team, as they were before this step's exchanges. See Communicator::change_team().
   void change_team(Communicator& comm, std::unique_ptr<Team> team);
   /// Makes all calls again, after change_team().

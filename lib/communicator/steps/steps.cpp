@@ -4,6 +4,7 @@
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/team/own_port.hpp"
 #include "lib/team/rdma_choice.hpp"
+#include "lib/team/team_builder.hpp"
 #include "lib/tensor/fragments.hpp"
 #include "lib/tensor/state_part.hpp"
 
@@ -46,13 +47,6 @@ class Setbacks {
 Config with_secret(Config config) {
   config.secret = read_secret(config.secret_file);
   return config;
-}
-
-/// For a member that makes `step`, and has the team of the view number `entered`.
-std::optional<group::View> foresee_view(std::uint64_t step, std::uint64_t entered, Peer& peer) {
-  const group::Ballots& ballots = peer.ballots();
-  if (ballots.step() != step) return std::nullopt;
-  return ballots.view().number == entered || ballots.is_changing() ? peer.forecast() : ballots.view();
 }
 
 bool owes_exchange(const TensorSlot* slot) {
@@ -202,7 +196,6 @@ GroupStatus Steps::group_status() {
 /// The last team would keep the port open.
 void Steps::leave_group() noexcept {
   if (!peer_) return;
-  early_team_.reset();
   const std::shared_ptr<group::Port> own = port();
   peer_.reset();
   own->close();
@@ -233,7 +226,6 @@ Steps::Step Steps::begin() {
   or_leave([this] {
     // The members may have reset their tensors for new weights, which a follower gets only with a new state.
     if (newcomer_ && newcomer_->has_reset_tensors()) begin_anew();
-    if (newcomer_) step_log_.reserve(*comm_);
     for (;;) {
       describe_program();
       if (const std::optional<std::uint64_t> followed = newcomer_ ? newcomer_->begin_step() : std::nullopt) {
@@ -245,30 +237,18 @@ Steps::Step Steps::begin() {
         begin_anew();
         continue;
       }
-      if (newcomer_ && now.view.number == 0) {
-        const group::View& forecast = newcomer_->forecast();
-        begin_in(forecast, forecast.step);
-        return build_early([forecast](Peer&) { return forecast; });
-      }
       newcomer_.reset();
-      begin_in(now.view, now.step);
+      const std::uint64_t batch = now.view.first_batch(now.step) + static_cast<std::uint64_t>(now.rank);
+      step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
+      peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
       warn_of_other_groups();
       state_transfer_.begin_step(*peer_, now, kept_, *comm_);
       if (state_transfer_.any()) step_log_.transcribe();
-      return build_early(std::bind_front(foresee_view, now.step, entered_));
+      return;
     }
   });
   in_step_ = true;
   return step_;
-}
-
-void Steps::begin_in(const group::View& view, std::uint64_t step) {
-  peer_->look([&](Peer& peer) {
-    const int rank = view.rank_of(peer.name());
-    step_ = {step, view.first_batch(step) + static_cast<std::uint64_t>(rank), rank,
-             static_cast<int>(view.members.size())};
-    peer.reach({step, 0});
-  });
 }
 
 void Steps::post(const Exchange& wanted, Communicator::Form form) {
@@ -291,8 +271,8 @@ void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
     return ballots.view().number == entered_ && !ballots.is_changing();
   });
   using Fate = StepLog::Fate;
-  to_log(follows() ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
-  if (!follows()) peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); });
+  to_log(newcomer_ ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
+  if (!newcomer_) peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); });
 }
 
 void Steps::end() {
@@ -300,16 +280,10 @@ void Steps::end() {
   step_log_.expect_collected();
   in_step_ = false;
   or_leave([this] {
-    if (follows()) {
+    if (newcomer_) {
       if (!newcomer_->end_step(step_log_)) begin_anew();
       return;
     }
-    if (newcomer_ && !newcomer_->await_vote()) {
-      early_team_.reset();
-      step_.rank = -1;
-      return step_log_.restore();
-    }
-    newcomer_.reset();
     try {
       if (end_as_member()) return;
     } catch (const Error& error) {
@@ -353,7 +327,6 @@ bool Steps::end_as_member() {
       });
     }
   }
-  early_team_.reset();
   drops_ = 0;
   state_transfer_.end_step(*peer_, now, results_, *comm_);
   // Not those of the newest view, which some members may know already and others not.
@@ -372,25 +345,18 @@ void Steps::make_sums(const GroupStatus& now) {
   results_ = state_transfer_.any() ? step_log_.results() : StepLog::Results();
 }
 
-void Steps::build_early(EarlyTeam::Foresee foresee) {
-  if (!EarlyTeam::is_worthwhile(*peer_, comm_->team())) return;
-  early_team_ = std::make_unique<EarlyTeam>(*peer_, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_),
-                                            std::move(foresee));
-}
-
-std::unique_ptr<NextTeam> Steps::next_team(const group::View& view) {
-  std::unique_ptr<NextTeam> started = early_team_ ? early_team_->take(view) : nullptr;
-  early_team_.reset();
-  if (started) return started;
-  return std::make_unique<NextTeam>(*peer_, view, config_, comm_->team(), step_log_.checksum_of_call_counts(*comm_));
-}
-
 void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
   const int size = comm_->team().size;
-  const std::unique_ptr<NextTeam> next = next_team(now.view);
-  step_log_.change_team(*comm_, next->take());
-  if (next->checksums_differ()) level_call_counts(next->members(), *comm_);
+  group::ViewEntry entry{.checksum = step_log_.checksum_of_call_counts(*comm_)};
+  const std::unique_ptr<Bootstrap> members = peer_->bootstrap(now.view.number, entry);
+  const auto configuration = [&] {
+    Config config = config_;
+    if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
+    return config;
+  };
+  step_log_.change_team(*comm_, build_team(*members, configuration, &comm_->team()));
+  if (entry.checksums_differ) level_call_counts(*members, *comm_);
   for (const TensorSlot* const slot : exchanged_between_steps_) {
     TensorState& state = StatePart(*slot->tensor).state;
     state.resets_codec |= state.codec().linear() != nullptr;

@@ -4,7 +4,6 @@
 #include <optional>
 #include <set>
 
-#include "lib/communicator/steps/early_team.hpp"
 #include "lib/communicator/steps/newcomer.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/finder.hpp"
@@ -75,12 +74,8 @@ class Steps {
   void describe_program();
   void warn_of_other_groups();
   void warn_of_stalls();
-  void begin_in(const group::View& view, std::uint64_t step);
-  [[nodiscard]] bool follows() const noexcept { return newcomer_ && step_.rank < 0; }
   bool end_as_member();
   void make_sums(const GroupStatus& now);
-  void build_early(EarlyTeam::Foresee foresee);
-  std::unique_ptr<NextTeam> next_team(const group::View& view);
   void enter(const GroupStatus& now);
   void await_sums(const GroupStatus& now);
   void await_view(const GroupStatus& now);
@@ -94,7 +89,6 @@ class Steps {
   std::unique_ptr<group::Attendance> attendance_;  // null after failure_
   group::PeerThread::Options options_;
   std::optional<group::PeerThread> peer_;  // none after failure_
-  std::unique_ptr<EarlyTeam> early_team_;  // It refers to peer_, and is null between steps.
   std::optional<Error> failure_;
   KeptMemory kept_;
   StepLog step_log_;

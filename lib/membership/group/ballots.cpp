@@ -54,9 +54,6 @@ bool Ballots::holds(Name newcomer, std::uint64_t step) const {
 void Ballots::say_summed(const Names& ready) {
   if (is_out_ || is_ending() || now_.is_summed || !now_.admitted.empty()) return;
   now_.is_summed = true;
-  if (const std::size_t most = (ready & pending_).size(); most > 0) {
-    now_.free_batch = view_.first_batch(step_ + 2) + most;
-  }
   send(members_, Summed{view_.number, step_, pending_ - std::exchange(turned_away_, {}), ready});
 }
 
@@ -179,10 +176,8 @@ View Ballots::choose(const Names& promised) const {
   for (const auto& [member, promise] : now_.proposal->promises) {
     next.step = std::min(next.step, promise.steps);  // a member that has applied a sum knows that all have it
     any_gave_up |= promise.gave_up;
-    next.batch = std::max(next.batch, promise.free_batch);
   }
-  // Members may have begun that step with this view's batches.
-  next.batch = std::max(next.batch, view_.first_batch(next.step + 1));
+  next.batch = view_.first_batch(next.step + 1);  // Members may have begun that step with this view's batches.
   if (next.step == view_.step) next.on_probation = view_.on_probation & promised;
   // A member that is missing would explain the failure. Else the newcomers do, since the others worked without them.
   if (any_gave_up && promised == members_) next.dropped = std::exchange(next.on_probation, {});
@@ -196,7 +191,8 @@ View Ballots::choose(const Names& promised) const {
 void Ballots::add_newcomers(View& next) const {
   Names newcomers = pending_ - dead_;
   for (const auto& [member, promise] : now_.proposal->promises) newcomers = newcomers & promise.pending;
-  const std::size_t most = next.most_with_newcomers();
+  // The old members stay the majority, unless there is only one.
+  const std::size_t most = std::min(std::max<std::size_t>(2 * next.members.size() - 1, 2), kMostMembers);
   for (const Name newcomer : newcomers) {
     if (holds(newcomer, next.step) && next.members.size() < most) {
       next.members.push_back(newcomer);
@@ -240,7 +236,7 @@ void Ballots::on(Name from, const Prepare& prepare) {
   if (now_.yield == Yield::no && from != self_) now_.yield = Yield::once;
   const std::uint64_t steps = step_ + (now_.is_summed ? 1 : 0);
   send(from, Promise{view_.number, prepare.ballot, now_.accepted_in, now_.accepted, steps, dead_ & members_, pending_,
-                     now_.gave_up, now_.free_batch});
+                     now_.gave_up});
 }
 
 void Ballots::on(Name from, const Accept& accept) {

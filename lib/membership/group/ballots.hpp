@@ -43,8 +43,7 @@ struct Promise {
   std::uint64_t steps = 0;  ///< of which the sender has all sums
   Names dead;
   Names pending;
-  bool gave_up = false;          ///< the sender's sums have failed before it knew of any other reason to end the view
-  std::uint64_t free_batch = 0;  ///< Newcomers may have taken lower batches from a forecast.
+  bool gave_up = false;  ///< the sender's sums have failed before it knew of any other reason to end the view
 };
 struct Accept {
   View view;
@@ -121,10 +120,6 @@ class Ballots {
   /// Whether the next sums are made in another view.
   [[nodiscard]] bool is_changing() const noexcept { return is_ending() || !now_.admitted.empty(); }
   [[nodiscard]] bool wants_change() const;
-  /// Whether this member has said that it has all sums of step(). If not, no view ends that step without new sums.
-  [[nodiscard]] bool is_summed() const noexcept { return now_.is_summed; }
-  /// Whether the newcomer has said that it has the state before this step.
-  [[nodiscard]] bool holds(Name newcomer, std::uint64_t step) const;
   /// The number of the first view on whose successor this process has not begun to vote.
   [[nodiscard]] std::uint64_t first_view_without_vote() const noexcept {
     return view_.number + (now_.has_promised() ? 1 : 0);
@@ -158,7 +153,6 @@ class Ballots {
     bool is_summed = false;  // step_
     bool is_revoked = false;
     bool gave_up = false;
-    std::uint64_t free_batch = 0;
     Names invited;
     Names admitted;
     Ballot promised;
@@ -183,6 +177,7 @@ class Ballots {
 
   void count_sums();
   void finish_step();
+  [[nodiscard]] bool holds(Name newcomer, std::uint64_t step) const;
   [[nodiscard]] bool is_leaderless() const noexcept { return lost_.contains(now_.promised.proposer); }
   void propose(const Names& elsewhere);
   bool is_current(Name from, const View& theirs);

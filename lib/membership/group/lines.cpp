@@ -106,15 +106,6 @@ Seconds Lines::patience() const noexcept {
   return patience_.at(served_, longest);
 }
 
-Names Lines::nearly_lost() const {
-  Names late;
-  for (const auto& [other, line] : lines_) {
-    const bool is_late = line.lateness(served_) > kNearly * patience_.at(served_, line.round_trip());
-    if (is_late && members_.contains(other)) late.insert(other);
-  }
-  return late;
-}
-
 /// A process that was stopped, or had no core, does not blame the others. Their hosts may be as busy as this one.
 void Lines::excuse_absence(Clock::time_point now) {
   const Clock::duration absence = now - std::exchange(served_, now);

@@ -61,8 +61,6 @@ class Lines {
   std::vector<Event> serve(const std::vector<pollfd>& polled);
   /// In which all members can be expected to answer.
   [[nodiscard]] Seconds patience() const noexcept;
-  /// These members have been silent for most of the patience.
-  [[nodiscard]] Names nearly_lost() const;
   /// Returns the hosts whose lines this process has given up since the last call, because data connections stalled.
   [[nodiscard]] std::set<std::string> take_stalled_hosts() noexcept { return std::exchange(stalled_hosts_, {}); }
 

@@ -43,7 +43,6 @@ struct Roster {
 /// A member's part of an exchange by which a view's communicator is made.
 struct Gathered {
   std::uint64_t view = 0;
-  std::uint64_t team = 0;  ///< This hash of the members tells forecasts of the same view apart.
   std::uint64_t exchange = 0;
   Blob bytes;
 };
@@ -82,7 +81,7 @@ struct Share {
   /// The states of the tensors that fall to this rank. They come if the newcomer is awaited, or is to follow outer
   /// steps.
   std::optional<std::vector<HandedTensor>> tensors;
-  View forecast{};  ///< Its number is 0 unless the members wait for the newcomer before this step.
+  bool is_awaited = false;  ///< The members wait for the newcomer before this step.
   /// The small blocks of the kept memory come next, as the share of the following step.
   bool has_sequel = false;
 };
@@ -98,7 +97,7 @@ inline auto fields(Ballot& m) { return std::tie(m.round, m.proposer); }
 inline auto fields(Summed& m) { return std::tie(m.view, m.step, m.pending, m.ready); }
 inline auto fields(Prepare& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Promise& m) {
-  return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.pending, m.gave_up, m.free_batch);
+  return std::tie(m.view, m.ballot, m.accepted_in, m.accepted, m.steps, m.dead, m.pending, m.gave_up);
 }
 inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
@@ -108,12 +107,12 @@ inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }
 inline auto fields(Referral& m) { return std::tie(m.newcomer); }
 inline auto fields(Roster& m) { return std::tie(m.members); }
-inline auto fields(Gathered& m) { return std::tie(m.view, m.team, m.exchange, m.bytes); }
+inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); }
 inline auto fields(Position& m) { return std::tie(m.step, m.calls); }
 inline auto fields(Farewell& m) { return std::tie(m.view, m.position, m.excused_from); }
 inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(HandedTensor& m) { return std::tie(m.codec, m.state, m.followed); }
-inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.forecast, m.has_sequel); }
+inline auto fields(Share& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_sequel); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 

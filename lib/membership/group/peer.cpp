@@ -57,10 +57,6 @@ void Peer::send(Name to, const Envelope& envelope) {
 
 void Peer::notice(Name other, Reach reach) {
   if (reach != Reach::alive) pending_joins_.erase(other);
-  // The line may be back before the view is decided, but parts of an exchange may be missing.
-  if (reach != Reach::alive && forecast_alarm_ && forecast_.rank_of(other) >= 0) {
-    forecast_alarm_->raise("a member was lost during the vote");
-  }
   if (!said_farewell_.contains(other)) ballots_.notice(other, reach);
 }
 
@@ -106,10 +102,8 @@ void Peer::follow_view() {
   if (view.number == followed_.number) return;
   if (view.number > 1) {
     if (alarm_) alarm_->raise("the members have changed");
-    alarm_ = forecast_.has_team_of(view) ? std::exchange(forecast_alarm_, nullptr) : std::make_shared<Alarm>();
+    alarm_ = std::make_shared<Alarm>();
   }
-  if (forecast_alarm_) std::exchange(forecast_alarm_, nullptr)->raise("the vote has chosen other members");
-  forecast_ = {};
   lines_.set_members(view.members);
   std::erase_if(gathered_, [&](const auto& each) { return each.second.back().view < view.number; });
   share_inbox_ = {};
@@ -123,29 +117,6 @@ void Peer::follow_view() {
     pending_joins_.erase(member);
   }
   followed_ = view;
-}
-
-/// The members on the other side of a split fall silent together, but are lost one after the other.
-std::optional<View> Peer::forecast() const {
-  if (!is_member() || ballots_.is_summed() || !ballots_.is_changing()) return std::nullopt;
-  const View& view = ballots_.view();
-  View next = view.forecast(ballots_.step(), ballots_.admitted());
-  if (ballots_.is_ending()) {
-    const Names missing = ballots_.lost() | lines_.nearly_lost();
-    std::erase_if(next.members, [&](Name member) { return missing.contains(member); });
-  }
-  if (next.members == view.members || 2 * next.members.size() < view.members.size()) return std::nullopt;
-  return next;
-}
-
-std::shared_ptr<Alarm> Peer::alarm_for(const View& view) {
-  if (view.has_team_of(ballots_.view())) return alarm_;
-  const bool may_come = view.number > std::max(ballots_.view().number, forecast_.number) &&
-                        (ballots_.lost() & Names(view.members)).empty();
-  if (!may_come) fail(Status::peer, "the members have changed");
-  forecast_alarm_ = std::make_shared<Alarm>();
-  forecast_ = view;
-  return forecast_alarm_;
 }
 
 std::string Peer::name_of(Name member) const {
@@ -199,9 +170,9 @@ Roster Peer::acquaintances() const {
   return all;
 }
 
-void Peer::contribute(const View& view, const Gathered& mine) {
+void Peer::contribute(const Gathered& mine) {
   const Blob bytes = pack(Envelope{group(), mine});
-  for (const Name member : view.members) {
+  for (const Name member : ballots_.view().members) {
     if (member != name()) lines_.to(member).send(kEnvelope, bytes);
   }
   on(name(), mine);
@@ -217,7 +188,7 @@ const Blob* Peer::gathered(Name member, const Gathered& mine) const {
   const auto parts = gathered_.find(member);
   if (parts == gathered_.end()) return nullptr;
   for (const Gathered& part : parts->second) {
-    if (part.view == mine.view && part.team == mine.team && part.exchange == mine.exchange) return &part.bytes;
+    if (part.view == mine.view && part.exchange == mine.exchange) return &part.bytes;
   }
   return nullptr;
 }
@@ -346,7 +317,6 @@ void Peer::on(Name /*from*/, const Refusal& refusal) {
 
 void Peer::turn_away_silent(Seconds longest) {
   for (const Name newcomer : Names(ballots_.admitted())) {
-    if (ballots_.holds(newcomer, ballots_.step())) continue;  // Its program computes.
     const auto pending = pending_joins_.find(newcomer);
     if (pending == pending_joins_.end() || Clock::now() - pending->second.asked > longest) ballots_.turn_away(newcomer);
   }

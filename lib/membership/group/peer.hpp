@@ -53,12 +53,8 @@ class Peer {
 
   /// Enters the first view.
   void found(const Affiliation& affiliation, const Roster& founders, std::shared_ptr<Alarm> alarm);
-  /// Returns the likely next view, if this member is sure to make its step in another view and knows why.
-  [[nodiscard]] std::optional<View> forecast() const;
-  /// Returns the alarm of the team for `view`, which is the present view or a forecast. The alarm is raised when
-  /// the view ends, or will not come. Throws `peer` if that is so already. A process builds for one forecast of each
-  /// view at most: the other members could not tell two attempts apart.
-  [[nodiscard]] std::shared_ptr<Alarm> alarm_for(const View& view);
+  /// The alarm of the present view's team. It is raised when the view ends.
+  [[nodiscard]] const std::shared_ptr<Alarm>& alarm() const noexcept { return alarm_; }
   /// A member that has said farewell is missed only when this one has come further.
   void reach(const Position& position);
   /// The members' contacts in rank order, as far as they are known.
@@ -66,7 +62,7 @@ class Peer {
   /// "rank 3 (host node4)", of the present view.
   [[nodiscard]] std::string name_of(Name member) const;
   /// Sends this member's part of an exchange to all of the view.
-  void contribute(const View& view, const Gathered& mine);
+  void contribute(const Gathered& mine);
   /// Returns the member's part of the same exchange, or null if that part has not come.
   [[nodiscard]] const Blob* gathered(Name member, const Gathered& mine) const;
 
@@ -79,7 +75,7 @@ class Peer {
   };
   /// The newcomers that have asked to join.
   [[nodiscard]] const std::map<Name, PendingJoin>& pending_joins() const noexcept { return pending_joins_; }
-  /// Turns away the newcomers that lack the state, and whose last request is older than `longest`.
+  /// Turns away the newcomers whose last request is older than `longest`.
   void turn_away_silent(Seconds longest);
   /// Skips the newcomers that have been lost, since their transfers are void.
   void send_share(const Names& newcomers, const PackedShare& share);
@@ -136,8 +132,6 @@ class Peer {
 
   View followed_;  // by alarm_ and the lines
   std::shared_ptr<Alarm> alarm_;
-  View forecast_;  // A team is being built for this view while forecast_alarm_ is set.
-  std::shared_ptr<Alarm> forecast_alarm_;
   Position position_;
   std::map<Name, Position> left_;  // where members said farewell, until they count as missing
   Names said_farewell_;

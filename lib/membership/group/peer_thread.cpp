@@ -2,26 +2,21 @@
 
 #include <csignal>
 
-#include "base/philox.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "net/open_files.hpp"
 
 namespace gossamer::group {
 namespace {
 
-std::uint64_t hash_of_members(const View& view) noexcept {
-  return fnv1a(reinterpret_cast<const char*>(view.members.data()), std::span(view.members).size_bytes());
-}
-
 class ViewBootstrap final : public Bootstrap {
  public:
-  ViewBootstrap(PeerThread& thread, Peer& peer, View view, double timeout_seconds, ViewEntry& entry)
+  ViewBootstrap(PeerThread& thread, Peer& peer, double timeout_seconds, ViewEntry& entry)
       : thread_(thread),
-        view_(std::move(view)),
+        view_(peer.ballots().view()),
         rank_(view_.rank_of(peer.name())),
         seconds_(timeout_seconds),
         entry_(entry) {
-    alarm = peer.alarm_for(view_);
+    alarm = peer.alarm();
     port = thread.port();
     for (const Name member : view_.members) {
       if (device_.empty() && member != peer.name()) device_ = peer.lines().to(member).device();
@@ -35,16 +30,15 @@ class ViewBootstrap final : public Bootstrap {
 
   std::vector<std::byte> allgather(Bytes mine) override {
     const double seconds = seconds_ * std::exchange(timeouts_, 1);
-    const Gathered part{view_.number, hash_of_members(view_), exchanges_++, blob_with(entry_.checksum, mine)};
+    const Gathered part{view_.number, exchanges_++, blob_with(entry_.checksum, mine)};
     thread_.with([&](Peer& peer) {
       expect_view();
-      peer.contribute(view_, part);
+      peer.contribute(part);
     });
     const auto is_complete = [&](Peer& peer) {
       expect_view();
       return std::ranges::all_of(view_.members, [&](Name member) { return peer.gathered(member, part) != nullptr; });
     };
-    while (!thread_.wait(seconds_, [&](Peer& peer) { return is_complete(peer) || entry_.is_awaited; })) continue;
     thread_.wait(seconds, is_complete);
     return thread_.look([&](Peer& peer) { return joined(peer, part, seconds); });
   }
@@ -105,7 +99,8 @@ Lines& lines_of(Port& port) {
 
 PeerThread::PeerThread(const Options& options) : options_(options), port_(open_port(options)), peer_(lines_of(*port_)) {
   const std::lock_guard lock(port_->mutex());
-  port_->set_protocol(Port::Protocol{[this](const auto& events) { serve(events); }, [this] { return peer_.due(); }});
+  port_->set_protocol(
+      Port::Protocol{[this](const auto& events) { peer_.serve(events); }, [this] { return peer_.due(); }});
 }
 
 PeerThread::~PeerThread() {
@@ -128,17 +123,6 @@ PeerThread::~PeerThread() {
 bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
   return port_->wait(
       seconds, [&] { return is_over(peer_); }, options_.idle_hook);
-}
-
-void PeerThread::watch(std::function<bool(Peer&)> is_done) noexcept {
-  const std::lock_guard lock(port_->mutex());
-  watch_ = std::move(is_done);
-  if (watch_) port_->wake();
-}
-
-void PeerThread::serve(const std::vector<Lines::Event>& events) {
-  peer_.serve(events);
-  if (watch_ && watch_(peer_)) watch_ = nullptr;
 }
 
 void PeerThread::learn_places(double seconds) {
@@ -192,9 +176,11 @@ void PeerThread::send_share(const Names& newcomers, Share share) {
   with([&](Peer& peer) { peer.send_share(newcomers, packed); });
 }
 
-std::unique_ptr<Bootstrap> PeerThread::bootstrap(const View& view, ViewEntry& entry) {
-  return look(
-      [&](Peer& peer) { return std::make_unique<ViewBootstrap>(*this, peer, view, options_.timeout_seconds, entry); });
+std::unique_ptr<Bootstrap> PeerThread::bootstrap(std::uint64_t view, ViewEntry& entry) {
+  return look([&](Peer& peer) {
+    if (peer.ballots().view().number != view) fail(Status::peer, "the members have changed");
+    return std::make_unique<ViewBootstrap>(*this, peer, options_.timeout_seconds, entry);
+  });
 }
 
 }  // namespace gossamer::group

@@ -12,11 +12,10 @@
 
 namespace gossamer::group {
 
-/// The state of the exchanges by which a member enters a view. The port's mutex guards the fields.
+/// The state of the exchanges by which a member enters a view.
 struct ViewEntry {
   std::uint64_t checksum = 0;     ///< The members compare this number on the way, which takes no round trip.
   bool checksums_differ = false;  ///< After the first exchange all members have the same answer.
-  bool is_awaited = false;  ///< No exchange times out before the program waits, since all programs may still compute.
 };
 
 /// A Peer with a new name, and the Port whose thread lets it give signs of life and vote whatever the program does. The
@@ -70,10 +69,6 @@ class PeerThread {
   /// answer.
   bool wait(double seconds, FunctionRef<bool(Peer&)> is_over);
 
-  /// Calls `is_done` on the port's thread, soon and after each event, until the answer is true. A later call replaces
-  /// the function, which may be empty.
-  void watch(std::function<bool(Peer&)> is_done) noexcept;
-
   /// Begins to look for members at the places of the meeting. Waits so many seconds for the name service and the disk,
   /// and then makes do with the places that it knows.
   void search(double seconds = kMomentSeconds);
@@ -84,12 +79,11 @@ class PeerThread {
   void publish(const Log& log);
   /// Sends a share behind the steps.
   void send_share(const Names& newcomers, Share share);
-  /// Between the members of the present view or of a forecast: see Peer::alarm_for(). Its exchanges throw `peer` once
-  /// the view ends, and so does a communicator that is made by it. `entry` must outlive the bootstrap.
-  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(const View& view, ViewEntry& entry);
+  /// Between the members of the present view, which has this number. Its exchanges throw `peer` once the view ends, and
+  /// so does a communicator that is made by it. `entry` must outlive the bootstrap.
+  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ViewEntry& entry);
 
  private:
-  void serve(const std::vector<Lines::Event>& events);
   void learn_places(double seconds);
 
   const Options& options_;
@@ -97,8 +91,7 @@ class PeerThread {
   Errands<std::vector<MeetingPlace>> looking_up_;
   Errands<bool> publishing_;
   std::shared_ptr<Port> port_;
-  Peer peer_;                         // The port's mutex guards the peer.
-  std::function<bool(Peer&)> watch_;  // It guards this function, too.
+  Peer peer_;  // The port's mutex guards the peer.
 };
 
 }  // namespace gossamer::group

@@ -74,23 +74,6 @@ struct View {
   [[nodiscard]] std::uint64_t first_batch(std::uint64_t of_step) const noexcept {
     return batch + (of_step - step) * members.size();
   }
-  /// The next view may have so many members. The old members stay the majority, unless there is only one.
-  [[nodiscard]] std::size_t most_with_newcomers() const noexcept {
-    return std::min(std::max<std::size_t>(2 * members.size() - 1, 2), kMostMembers);
-  }
-  /// Returns the likely next view if the members wait for these newcomers before `next_step`. The members keep their
-  /// batches of that step. The newcomers get the following batches, which no view gives out: see Promise::free_batch.
-  [[nodiscard]] View forecast(std::uint64_t next_step, const Names& admitted) const {
-    View next{number + 1, members, next_step, first_batch(next_step)};
-    for (const Name newcomer : admitted) {
-      if (next.members.size() < most_with_newcomers()) next.members.push_back(newcomer);
-    }
-    return next;
-  }
-  /// Whether a team that was built for this view or forecast serves the other view, too.
-  [[nodiscard]] bool has_team_of(const View& other) const noexcept {
-    return number == other.number && members == other.members;
-  }
   bool operator==(const View&) const = default;
 };
 

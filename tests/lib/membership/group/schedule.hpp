@@ -164,28 +164,22 @@ class RandomSchedule {
     const View& view = one.ballots.view();
     if (views_.emplace(view.number, view).first->second != view) throw Broken("two views have one number");
     if (models_.emplace(place.second, one.model).first->second != one.model) throw Broken("members have other bits");
-    take_batch(one, view, place.second);
+    const std::uint64_t batch = view.first_batch(place.second) + static_cast<std::uint64_t>(view.rank_of(one.name));
+    if (!batches_.emplace(batch, one.name).second) throw Broken("a batch is given out twice");
     for (const Name newcomer : one.ballots.admitted()) send_share(one, newcomer);
     if (!one.ballots.admitted().empty()) return;
     after(slowness_ * uniform(2, 6),
           [this, name = one.name, place] { act(name, [this, place](Process& member) { contribute(member, place); }); });
   }
 
-  void take_batch(const Process& one, const View& view, std::uint64_t step) {
-    const std::uint64_t batch = view.first_batch(step) + static_cast<std::uint64_t>(view.rank_of(one.name));
-    if (!batches_.emplace(batch, one.name).second) throw Broken("a batch is given out twice");
-  }
-
   void send_share(const Process& member, Name to) {
-    const View forecast = member.ballots.view().forecast(member.place.second, member.ballots.admitted());
     const std::size_t feeders = member.ballots.view().members.size();
     post(member.name, to,
-         [this, from = member.name, place = member.place, model = member.model, feeders, forecast](Process& one) {
+         [this, from = member.name, place = member.place, model = member.model, feeders](Process& one) {
            one.parts[place].insert(from);
            if (one.place.first > 0 || one.parts[place].size() < feeders || place != one.parts.rbegin()->first) return;
            one.model = model;
            one.ballots.hold(one.holds = place.second);
-           if (forecast.rank_of(one.name) >= 0) take_batch(one, forecast, place.second);
            ask_to_join(one);
          });
   }

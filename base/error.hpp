@@ -35,6 +35,10 @@ class Error : public std::runtime_error {
   Status status_;
 };
 
+/// Returns the exception that is being handled as an Error. The status is `memory` for std::bad_alloc, `system` for
+/// std::system_error, and `internal` for all others that are no Error. Only for use within a handler.
+[[nodiscard]] Error current_error() noexcept;
+
 namespace detail {
 
 [[noreturn]] void throw_error(Status status, std::initializer_list<Part> parts);

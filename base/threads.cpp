@@ -11,10 +11,11 @@
 #include <exception>
 #include <mutex>
 #include <set>
-#include <system_error>
 #include <thread>
 #include <utility>
 #include <vector>
+
+#include "base/start_thread.hpp"
 
 namespace gossamer {
 namespace {
@@ -113,8 +114,10 @@ class Pool {
     for (std::size_t i = wanted; i < threads_.size(); ++i) threads_[i].join();
     threads_.resize(std::min(wanted, threads_.size()));
     try {
-      while (threads_.size() < wanted) threads_.emplace_back([this, number = threads_.size()] { serve(number); });
-    } catch (const std::system_error&) {
+      threads_.reserve(wanted);
+      while (threads_.size() < wanted)
+        threads_.push_back(start_thread("for codecs", [this, number = threads_.size()] { serve(number); }));
+    } catch (const std::exception&) {
       // The system has no more threads: those that there are do the work.
     }
   }
@@ -159,7 +162,7 @@ class Pool {
 
   std::mutex changing_;  // guards wanted_ and threads_
   std::multiset<std::size_t> wanted_;
-  std::vector<std::thread> threads_;
+  std::vector<std::jthread> threads_;
 
   std::mutex mutex_;  // guards changes of what follows, and of Shared::helpers
   std::condition_variable has_news_;

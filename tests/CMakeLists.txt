@@ -605,6 +605,7 @@ if(NOT GOSSAMER_SANITIZE)
     members.encryption members.churn PROPERTIES
     LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
+  include(members/refusals.cmake)
 endif()
 
 include(net/openssl.cmake)

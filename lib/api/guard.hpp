@@ -1,7 +1,5 @@
 #pragma once
 
-#include <exception>
-#include <new>
 #include <string>
 
 #include "base/error.hpp"
@@ -45,14 +43,9 @@ goss_status guard(Body&& body) noexcept {
   try {
     body();
     return GOSS_OK;
-  } catch (const Error& error) {
-    return report(error.status(), error.what());
-  } catch (const std::bad_alloc&) {
-    return report(Status::memory, "out of memory");
-  } catch (const std::exception& error) {
-    return report(Status::internal, error.what());
   } catch (...) {
-    return report(Status::internal, "an unknown exception");
+    const Error error = current_error();
+    return report(error.status(), error.what());
   }
 }
 

@@ -74,7 +74,8 @@ std::vector<Blob> gather_blobs(Bootstrap& bootstrap, FunctionRef<Blob()> make, s
   try {
     mine = make();
     if (mine.size() > kLongestBlob) fail(Status::unsupported, "a rank has ", mine.size(), " bytes to tell the others");
-  } catch (const Error& error) {
+  } catch (...) {
+    const Error error = current_error();
     own_error = std::current_exception();
     head.status = static_cast<std::uint32_t>(error.status());
     mine.clear();

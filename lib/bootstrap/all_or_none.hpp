@@ -21,7 +21,7 @@ class OthersError : public Error {
 [[nodiscard]] bool has_many_ranks(const Bootstrap& bootstrap) noexcept;
 
 /// A step that succeeds on all ranks or on none. Returns the blobs that `make` returns on the ranks, in rank order. If
-/// `make` throws an Error on any rank, all ranks throw: that rank its own error, the others one that names the rank.
+/// `make` throws on any rank, all ranks throw: that rank its own error, the others one that names the rank.
 /// Many ranks need a second round trip if a blob has more than `usual_bytes`, which is the same number on all ranks.
 std::vector<Blob> gather_blobs(Bootstrap& bootstrap, FunctionRef<Blob()> make, std::size_t usual_bytes = 0);
 std::vector<Blob> gather_blobs(Bootstrap& bootstrap, Bytes mine);

@@ -88,10 +88,17 @@ Task AllReduce::run(Call& call, Operands operands) {
   std::size_t begun = 0;
   std::size_t busy = 0;
   while (busy > 0 || begun < slabs) {
-    for (; begun < slabs; ++begun, ++busy) {
-      Pipeline* const pipeline = next(busy, call, operands);
-      if (pipeline == nullptr) break;
-      pipeline->start(begun);
+    try {
+      for (; begun < slabs; ++begun, ++busy) {
+        Pipeline* const pipeline = next(busy, call, operands);
+        if (pipeline == nullptr) break;
+        pipeline->start(begun);
+      }
+    } catch (...) {
+      if (busy == 0) throw;
+      error = std::current_exception();
+      engine_.tell_others_of_exception();  // That ends the busy pipelines, which refer to this coroutine.
+      begun = slabs;
     }
     Pipeline& oldest = *pipelines_.front();
     try {

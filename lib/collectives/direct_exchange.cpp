@@ -15,6 +15,9 @@ Task telling_others(Call& call, Task task) {
   } catch (const Error& error) {
     if (!is_about_data(error)) call.engine.tell_others(error.status(), error.what());
     throw;
+  } catch (...) {
+    call.engine.tell_others_of_exception();
+    throw;
   }
 }
 

@@ -36,7 +36,7 @@ class DirectExchange {
   };
 
   /// `call` must outlive this object.
-  explicit DirectExchange(Call& call) noexcept : call_(call) {}
+  explicit DirectExchange(Call& call) : call_(call) {}
 
   /// The caller fills the rows before run(). Each peer has one row at most in each direction.
   std::vector<Row> outgoing;

@@ -335,6 +335,7 @@ Task Pipeline::guarded(std::size_t slab) {
   try {
     co_await one_slab(slab);
   } catch (const Error& error) {
+    abandon();
     Engine& engine = call_->engine;
     // If the communicator survives a rank's death, all ranks learn of the death without being told by this one, and so
     // do the other pipelines.
@@ -342,10 +343,10 @@ Task Pipeline::guarded(std::size_t slab) {
       engine.fail_all({engine.rank(), error.status(),
                        sentence("rank ", engine.rank(), ", ", call_->describe(), ": ", error.what())});
     }
-    abandon();
     throw;
   } catch (...) {
     abandon();
+    call_->engine.tell_others_of_exception();
     throw;
   }
 }

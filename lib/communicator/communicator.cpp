@@ -7,6 +7,10 @@
 
 namespace gossamer {
 
+bool is_of_another(const Failure& failure, int rank) noexcept {
+  return failure.rank != rank && failure.status != Status::mismatch && failure.status != Status::timeout;
+}
+
 Communicator::Communicator(std::unique_ptr<Team> team)
     : team_(std::move(team)), registrar_(std::make_unique<Registrar>(*team_)) {}
 
@@ -40,13 +44,18 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
     wanted.back().matrices = slot->tensor->plan().matrices();
     wanted.back().array = slot->array;
   }
-  auto registrar = std::make_unique<Registrar>(*team);
+  std::unique_ptr<Registrar> registrar;
   std::vector<std::unique_ptr<Tensor>> tensors;
-  {
+  try {
+    registrar = std::make_unique<Registrar>(*team);
     TeamCall call(*team, CallHeader::Kind::registration);
     // A rank may have destroyed a tensor earlier than the others. Calls would find that out, but shared memory would
     // not.
     tensors = registrar->make_tensors(call, wanted, team->host == nullptr);
+  } catch (const Error&) {
+    if (const std::optional<Failure> failure = team->failure(); failure && is_of_another(*failure, team->rank))
+      fail(Status::peer, failure->sentence);
+    throw;
   }
   for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
 

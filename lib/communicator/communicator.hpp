@@ -57,6 +57,9 @@ struct CarriedTensor {
   SavedState state;
 };
 
+/// Whether a team has failed by the trouble of another rank than `rank`, so that the next team may work.
+[[nodiscard]] bool is_of_another(const Failure& failure, int rank) noexcept;
+
 /// A goss_comm: the program's tensors, and the team on which their calls run. Any thread may call the member functions.
 /// They throw Error.
 class Communicator {

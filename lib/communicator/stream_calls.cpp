@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/start_thread.hpp"
 #include "lib/communicator/communicator.hpp"
 
 namespace gossamer {
@@ -20,6 +21,8 @@ void StreamCalls::stop() {
 
 void StreamCalls::put(TensorSlot& slot, const ProgramArray& data, const ProgramArray& input, void* stream,
                       std::function<void()> start) {
+  if (const std::lock_guard lock(mutex_); !thread_.joinable())
+    thread_ = start_thread("for calls on streams", [this] { work(); });
   Queue& queue = queue_of(slot);
   Call call;
   call.data = data;
@@ -43,7 +46,6 @@ void StreamCalls::put(TensorSlot& slot, const ProgramArray& data, const ProgramA
   ++slot.on_streams;
   std::unique_lock lock(mutex_);
   queue.calls.push_back(std::move(call));
-  if (!thread_.joinable()) thread_ = std::thread([this] { work(); });
   changed_.notify_all();
   if (!refusal) return;
   await_end(queue, lock);  // after which the program may use the tensor without a stream

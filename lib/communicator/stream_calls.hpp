@@ -82,7 +82,7 @@ class StreamCalls {
   std::condition_variable changed_;  // the number of calls
   std::map<TensorSlot*, Queue> queues_;
   bool stopping_ = false;
-  std::thread thread_;  // since the first call
+  std::jthread thread_;  // since the first call
 };
 
 }  // namespace gossamer

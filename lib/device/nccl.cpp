@@ -6,6 +6,7 @@
 
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "base/start_thread.hpp"
 #include "lib/device/device_memory.hpp"
 
 namespace gossamer {
@@ -187,7 +188,7 @@ void Nccl::abort() noexcept {
     }
   };
   try {
-    aborting_ = std::jthread(end_work);
+    aborting_ = start_thread("to abort NCCL", end_work);
   } catch (const std::exception&) {
     end_work();  // Without an abort the stream would wait for ever.
   }

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/start_thread.hpp"
 #include "lib/engine/call.hpp"
 #include "lib/engine/data_error.hpp"
 
@@ -51,6 +52,8 @@ constexpr auto kDoubtInterval = std::chrono::milliseconds(500);
 // The last messages of a rank that has said farewell may take so long.
 constexpr auto kLastMessages = std::chrono::seconds(3);
 
+constexpr const char* kNoWords = "out of memory";  // A string holds so few letters without an allocation.
+
 int checked(int result, const char* call) {
   if (result < 0) fail(Status::system, call, " failed: ", std::strerror(errno));
   return result;
@@ -85,7 +88,7 @@ Engine::Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detec
   options_.sleeper->add_to(epoll_.get());
   watch(epoll_, endpoint_->event_fd());
   if (detector_ != nullptr) watch(epoll_, detector_->wait_fd());
-  if (options_.progress_thread) progress_ = std::thread([this] { progress_loop(); });
+  if (options_.progress_thread) progress_ = start_thread("for progress=thread", [this] { progress_loop(); });
 }
 
 Engine::~Engine() {
@@ -122,36 +125,42 @@ void Job::tell() {
 }
 
 Task Engine::run_job(CoroutineHome&, Job& job, Task body) {
-  bool all_know = false;  // The other ranks notice the failure by themselves.
   try {
     co_await body;
     job.status = Status::ok;
   } catch (const Error& error) {
-    job.status = error.status();
-    job.sentence = error.what();
-    all_know = is_about_data(error);
-  } catch (const std::bad_alloc&) {
-    job.status = Status::memory;
-    job.sentence = "out of memory during a call";
-  } catch (const std::exception& error) {
-    job.status = Status::internal;
-    job.sentence = error.what();
+    end_with(job, error);
+  } catch (...) {
+    end_with(job, current_error());
   }
-  if (job.status != Status::ok && !all_know) tell_others(job.status, job.sentence);
   job.next = finished_;
   finished_ = &job;
 }
 
-void Engine::tell_others(Status status, std::string_view why) {
-  if (status == Status::numeric || (status == Status::peer && options_.survives)) return;
-  fail_all({rank(), status, sentence("rank ", rank(), ": ", why)});
+void Engine::end_with(Job& job, const Error& error) noexcept {
+  job.status = error.status();
+  try {
+    job.sentence = error.what();
+  } catch (const std::bad_alloc&) {
+    job.sentence = kNoWords;
+  }
+  if (!is_about_data(error)) tell_others(error.status(), error.what());  // Else they notice the failure by themselves.
+}
+
+void Engine::tell_others(Status status, std::string_view why) noexcept {
+  if (status != Status::numeric && (status != Status::peer || !options_.survives)) fail_here(status, why);
+}
+
+void Engine::tell_others_of_exception() noexcept {
+  const Error error = current_error();
+  tell_others(error.status(), error.what());
 }
 
 void Engine::submit(Job& job, CoroutineHome& home, Task body, bool wait_follows) {
+  job.task = run_job(home, job, std::move(body));  // If this throws, the job stays done.
   job.done.store(false, std::memory_order_relaxed);
   job.tell_ = nullptr;
   job.notified_.store(Job::Notified::nobody, std::memory_order_relaxed);
-  job.task = run_job(home, job, std::move(body));
   bool wake_driver = false;
   bool wake_progress = false;
   {
@@ -410,6 +419,40 @@ void Engine::sleep(Clock::duration waited) {
 
 // ---- Who drives ----------------------------------------------------------------------------------------------------
 
+/// The calling thread has the role of the driving thread while this object lives. The lock is held before and after
+/// that time, and is free meanwhile.
+class Engine::Driving {
+ public:
+  Driving(Engine& engine, std::unique_lock<std::mutex>& lock) : engine_(engine), lock_(lock) {
+    engine_.is_driven_ = true;
+    lock_.unlock();
+  }
+  ~Driving() {
+    lock_.lock();
+    engine_.is_driven_ = false;
+    engine_.driver_left_.notify_all();
+  }
+  Driving(Driving&&) = delete;
+
+ private:
+  Engine& engine_;
+  std::unique_lock<std::mutex>& lock_;
+};
+
+/// An exception ends the communicator, and does not reach the caller: the engine still refers to the callers' jobs, and
+/// the progress thread has no caller. Further turns then end all jobs.
+template <typename Work>
+void Engine::as_driver(std::unique_lock<std::mutex>& lock, const Work& work) {
+  const Driving driving(*this, lock);
+  try {
+    work();
+  } catch (...) {
+    const Error error = current_error();
+    fail_here(error.status(), error.what());
+    halt_endpoint();
+  }
+}
+
 void Engine::wait(Job& job) {
   if (job.done.load(std::memory_order_acquire)) return;
   std::unique_lock lock(mutex_);
@@ -420,12 +463,7 @@ void Engine::wait(Job& job) {
       options_.idle_hook.wait(driver_left_, lock);
       continue;
     }
-    is_driven_ = true;
-    lock.unlock();
-    drive([&job] { return job.done.load(std::memory_order_acquire); });
-    lock.lock();
-    is_driven_ = false;
-    driver_left_.notify_all();
+    as_driver(lock, [&] { drive([&job] { return job.done.load(std::memory_order_acquire); }); });
   }
   --callers_;
   const bool more = callers_ == 0 && active_jobs_.load() > 0;
@@ -450,30 +488,24 @@ std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
   return is_done() ? std::nullopt : silent;
 }
 
-bool Engine::try_to_drive() {
-  std::lock_guard lock(mutex_);
-  return !std::exchange(is_driven_, true);
-}
-
-void Engine::stop_driving() {
-  std::lock_guard lock(mutex_);
-  is_driven_ = false;
-  driver_left_.notify_all();
+template <typename Work>
+void Engine::drive_unless_driven(const Work& work) {
+  std::unique_lock lock(mutex_);
+  if (is_driven_) return;
+  as_driver(lock, work);
   work_available_.notify_one();  // Jobs may have been submitted meanwhile.
 }
 
 void Engine::progress() {
-  if (!try_to_drive()) return;
-  turn();
-  finish_batch();
-  check_peers(Clock::now());
-  stop_driving();
+  drive_unless_driven([this] {
+    turn();
+    finish_batch();
+    check_peers(Clock::now());
+  });
 }
 
 void Engine::poll_failures() {
-  if (detector_ == nullptr || !try_to_drive()) return;
-  read_detector();
-  stop_driving();
+  if (detector_ != nullptr) drive_unless_driven([this] { read_detector(); });
 }
 
 void Engine::hold() {
@@ -486,7 +518,7 @@ void Engine::release() noexcept {
   active_jobs_.fetch_sub(1);
 }
 
-void Engine::linger(double seconds, const std::function<bool()>& finished) {
+void Engine::linger(double seconds, FunctionRef<bool()> finished) {
   const Deadline deadline = Deadline::in(seconds);
   drive_alone([&] { drive([&] { return finished() || has_failed_.load() || deadline.expired(); }); });
 }
@@ -498,20 +530,21 @@ void Engine::abort(const Failure& failure) {
   });
 }
 
+void Engine::abort(const Error& own) noexcept {
+  drive_alone([&] {
+    fail_here(own.status(), own.what());
+    halt_endpoint();
+  });
+}
+
 void Engine::drive_alone(FunctionRef<void()> work) {
-  {
-    std::unique_lock lock(mutex_);
-    ++callers_;
-    if (is_driven_) options_.sleeper->wake();
-    driver_left_.wait(lock, [this] { return !is_driven_; });
-    is_driven_ = true;
-  }
-  const auto leave = [](Engine* engine) {
-    --engine->callers_;  // No waiter misses this change, since stop_driving() notifies under the lock.
-    engine->stop_driving();
-  };
-  const std::unique_ptr<Engine, decltype(leave)> driving(this, leave);
-  work();
+  std::unique_lock lock(mutex_);
+  ++callers_;
+  if (is_driven_) options_.sleeper->wake();
+  driver_left_.wait(lock, [this] { return !is_driven_; });
+  as_driver(lock, work);
+  --callers_;
+  work_available_.notify_one();  // Jobs may have been submitted meanwhile.
 }
 
 void Engine::progress_loop() {
@@ -520,12 +553,7 @@ void Engine::progress_loop() {
     work_available_.wait(lock,
                          [this] { return stopping_ || (active_jobs_.load() > 0 && !is_driven_ && callers_ == 0); });
     if (stopping_) return;
-    is_driven_ = true;
-    lock.unlock();
-    drive([this] { return active_jobs_.load() == 0 || callers_ > 0 || stopping_; });
-    lock.lock();
-    is_driven_ = false;
-    driver_left_.notify_all();
+    as_driver(lock, [this] { drive([this] { return active_jobs_.load() == 0 || callers_ > 0 || stopping_; }); });
   }
 }
 
@@ -591,16 +619,30 @@ void Engine::mark_failed(const Failure& failure) {
   }
 }
 
+/// All waits end, or the function throws before it has changed anything.
 void Engine::fail_all(const Failure& failure) {
   {
     std::lock_guard lock(mutex_);
     if (fatal_failure_) return;
-    fatal_failure_ = failure;
-    has_failed_.store(true);
+    Failure copy = failure;
     if (failure.status == Status::peer && failure.rank >= 0) failed_ranks_.insert(failed_ranks_.begin(), failure.rank);
+    fatal_failure_ = std::move(copy);
+    has_failed_.store(true);
   }
-  if (detector_ != nullptr) detector_->announce(failure);
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) make_ready(*wait);
+  try {
+    if (detector_ != nullptr) detector_->announce(failure);
+  } catch (const std::bad_alloc&) {
+    // The others learn of the failure when this rank ends its communicator or its step.
+  }
+}
+
+void Engine::fail_here(Status status, std::string_view why) noexcept {
+  try {
+    fail_all({rank(), status, sentence("rank ", rank(), ": ", why)});
+  } catch (const std::bad_alloc&) {
+    fail_all({rank(), Status::memory, kNoWords});
+  }
 }
 
 std::optional<Failure> Engine::fatal_failure() const {

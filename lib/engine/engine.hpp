@@ -111,9 +111,11 @@ class Engine {
   void hold();
   void release() noexcept;
   /// Drives without a job until `finished` returns true, the communicator fails or `seconds` have passed.
-  void linger(double seconds, const std::function<bool()>& finished);
+  void linger(double seconds, FunctionRef<bool()> finished);
   /// Fails all calls, unless they have failed already, and halts the endpoint. Waits until no other thread drives.
   void abort(const Failure& failure);
+  /// The same for an error of this rank.
+  void abort(const Error& own) noexcept;
 
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> fatal_failure() const;
@@ -153,7 +155,9 @@ class Engine {
   void fail_all(const Failure& failure);
   /// A call has failed here, and the other ranks are in the middle of it: ends the communicator, unless they notice by
   /// themselves, as they do NaN or Inf in the input, and a death that the communicator survives.
-  void tell_others(Status status, std::string_view why);
+  void tell_others(Status status, std::string_view why) noexcept;
+  /// The same for the exception that is being handled.
+  void tell_others_of_exception() noexcept;
   /// Whether the rank is among failures().
   [[nodiscard]] bool failed(int rank) const noexcept;
   /// Throws `peer` if the call needs all ranks and one of them has failed.
@@ -165,6 +169,8 @@ class Engine {
   friend class Signal;
   friend class Schedule;
 
+  class Driving;
+
   /// This says how long the driving thread has had nothing to do.
   struct Idleness {
     unsigned turns = 0;
@@ -174,6 +180,7 @@ class Engine {
   };
 
   Task run_job(CoroutineHome& home, Job& job, Task body);  // `home` keeps the coroutine's frame.
+  void end_with(Job& job, const Error& error) noexcept;
   bool start_submitted();
   bool take_submitted();
   bool publish_finished();
@@ -193,8 +200,10 @@ class Engine {
   void note_crowd(Clock::time_point now) noexcept;
   bool call_idle_hook(Clock::duration waited) const noexcept;
   void sleep(Clock::duration waited);
-  bool try_to_drive();
-  void stop_driving();
+  template <typename Work>
+  void as_driver(std::unique_lock<std::mutex>& lock, const Work& work);
+  template <typename Work>
+  void drive_unless_driven(const Work& work);
   void progress_loop();
   void drive_alone(FunctionRef<void()> work);
 
@@ -202,6 +211,7 @@ class Engine {
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;
   void read_detector();
   void on_failure(const Failure& failure);
+  void fail_here(Status status, std::string_view why) noexcept;
   [[nodiscard]] bool is_other_rank(int rank) const noexcept { return rank >= 0 && rank != options_.rank; }
   void mark_failed(const Failure& failure);
   [[nodiscard]] bool awaits_failed_rank(const Wait& wait) const noexcept;
@@ -261,7 +271,7 @@ class Engine {
   unsigned lost_slices_ = 0;           // So many time slices in a row were much longer than the work before them.
 
   Fd epoll_;
-  std::thread progress_;
+  std::jthread progress_;
 };
 
 }  // namespace gossamer

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <thread>
 
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/membership/control_messages.hpp"
 #include "net/open_files.hpp"
 
@@ -77,7 +78,7 @@ void FailureDetector::reach_all(std::span<const int> neighbours, std::span<const
         grace = Deadline::in(kOthersSeconds);
       }
     }
-    if (const std::optional<Failure> failure = poll()) throw Error(failure->status, failure->sentence);
+    if (const std::optional<Failure> failure = poll()) throw OthersError(failure->status, failure->sentence);
     const auto neighbour = std::ranges::find_if_not(missing, is_spare);
     const bool lacks_neighbour = neighbour != missing.end();
     if (!lacks_neighbour && !grace) grace = Deadline::in(std::min(kSparesSeconds, deadline.remaining_seconds()));

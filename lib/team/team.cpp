@@ -26,7 +26,11 @@ Team::Team(Config configuration, int own_rank, int ranks)
 
 void Team::disconnect() noexcept {
   if (engine && failure_detector) {
-    failure_detector->farewell();
+    try {
+      failure_detector->farewell();
+    } catch (...) {
+      engine->abort(current_error());
+    }
     // Neighbours may still need messages of this rank. So this rank stays until they have said farewell, too.
     const double seconds = std::min(config.timeout_seconds, kPartingSeconds);
     if (!engine->fatal_failure()) engine->linger(seconds, [this] { return failure_detector->all_said_farewell(); });

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lib/bootstrap/all_or_none.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/collectives/record_merge.hpp"
 
@@ -41,8 +42,8 @@ std::vector<TeamCall::Entry> TeamCall::compare_entries(Entry mine, const std::op
     const CallHeader& theirs = each.header;
     if (theirs.refusal == 0) continue;
     const std::string what = trouble.empty() ? sentence("cannot make ", name_of(theirs.kind)) : std::string(trouble);
-    fail(trouble.empty() ? Status::argument : static_cast<Status>(theirs.refusal), "rank ", theirs.rank, " ", what,
-         "; its goss_last_error() says why");
+    throw OthersError(trouble.empty() ? Status::argument : static_cast<Status>(theirs.refusal),
+                      sentence("rank ", theirs.rank, " ", what, "; its goss_last_error() says why"));
   }
   for (const Entry& each : all) expect_same_call(call_.name(), each.header, mine.header);
   return all;
@@ -91,8 +92,8 @@ void TeamCall::broadcast(MutableBytes data, int root) {
 std::optional<Error> error_of(FunctionRef<void()> work) {
   try {
     work();
-  } catch (const Error& error) {
-    return error;
+  } catch (...) {
+    return current_error();
   }
   return std::nullopt;
 }

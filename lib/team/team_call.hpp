@@ -84,7 +84,7 @@ class TeamCall {
   Call call_;
 };
 
-/// Runs `work`, and returns the Error that it throws.
+/// Runs `work`, and returns what it throws: see current_error().
 std::optional<Error> error_of(FunctionRef<void()> work);
 
 }  // namespace gossamer

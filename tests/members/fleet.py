@@ -187,7 +187,7 @@ class Fleet:
             self.check_laws()
         else:
             for number, process in enumerate(self.processes):
-                print(f"process {number}: {process.ended[-1:]}\n{process.said[-2000:]}", file=sys.stderr)
+                print(f"process {number}: {process.ended[-1:]}\n{process.said[-4000:]}", file=sys.stderr)
 
     def start(self, rank=None, host=None, config="", environment=(), wrapper=(), **arguments):
         """With a rank: as a founder is started. `wrapper` is a command that runs the worker."""

@@ -38,7 +38,7 @@ void before(std::string_view deed) {
 /// What the first frame in these bytes is for. The transport sends no frames.
 std::string_view deed_of(Bytes bytes) {
   constexpr std::array kContents = {"", "join", "refusal", "roster", "entry", "farewell", "share", "referral"};
-  constexpr std::array kBallots = {"summed", "prepare", "promise", "accept", "accepted", "decided"};
+  constexpr std::array kBallots = {"summed", "prepare", "promise", "accept", "accepted", "decided", "gave up"};
   constexpr std::uint32_t kLongestOther = 1024;  // bytes of a frame that is no envelope and no piece of a share
   if (!std::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size()).starts_with("GSM1")) return "sum";
   try {

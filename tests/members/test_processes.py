@@ -273,6 +273,19 @@ class Newcomers(unittest.TestCase):
             lines = Path(folder, "members").read_text().splitlines()
             self.assertEqual(len({line.split()[0].rpartition(":")[2] for line in lines}), 2)
 
+    def test_a_member_joins_anew_while_the_folder_of_the_file_is_away(self):
+        with tempfile.TemporaryDirectory() as folder:
+            disk = Path(folder, "disk")
+            disk.mkdir()
+            with Fleet(f"meet={disk}/members interface=lo patience=0.3") as fleet:
+                sleeper, *others = fleet.found(3)
+                disk.rename(disk.with_name("away"))
+                sleeper.send(signal.SIGSTOP)
+                fleet.works(others)
+                sleeper.send(signal.SIGCONT)
+                fleet.works(fleet.processes)
+                self.assertIn("a folder that does not exist", sleeper.said)
+
 
 class Secrets(unittest.TestCase):
     def test_only_who_knows_the_secret_joins(self):

@@ -434,8 +434,11 @@ TcpEndpoint::~TcpEndpoint() {
     peer->in.close();
     peer->out.forget_transfers();
   }
-  while (has_unsent() && !deadline.expired()) {
-    if (!progress()) ::usleep(50);
+  try {
+    while (has_unsent() && !deadline.expired()) {
+      if (!progress()) ::usleep(50);
+    }
+  } catch (const std::exception&) {  // The peers take the missing bytes for a lost connection.
   }
   give_back_streams();
 }

@@ -35,7 +35,7 @@ class TcpEndpoint final : public Endpoint {
 
  private:
   struct Peer {
-    explicit Peer(int its_rank) noexcept : rank(its_rank), in(its_rank), out(its_rank) {}
+    explicit Peer(int its_rank) : rank(its_rank), in(its_rank), out(its_rank) {}
     [[nodiscard]] bool has_left() const noexcept;
 
     int rank;

@@ -12,7 +12,7 @@ namespace gossamer::tcp {
 /// in another order than they were sent: those that perhaps have equal tags are matched in order all the same.
 class Inbox {
  public:
-  explicit Inbox(int peer) noexcept : peer_(peer) {}
+  explicit Inbox(int peer) : peer_(peer) {}
 
   void post(std::uint64_t tag, MutableBytes buffer, Transfer& transfer);
   /// The message of which a segment begins. Valid until arrived() has been called for that segment. Throws `corrupt`

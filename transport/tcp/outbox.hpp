@@ -15,7 +15,7 @@ struct Segment {
 /// The sends to one peer, in the order in which they were posted. Streams take segments of them.
 class Outbox {
  public:
-  explicit Outbox(int peer) noexcept : peer_(peer) {}
+  explicit Outbox(int peer) : peer_(peer) {}
 
   Send& post(std::uint64_t tag, Bytes data, Transfer& transfer);
   /// The next segment, with at most `most` bytes of a message. False when all are taken.

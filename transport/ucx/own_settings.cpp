@@ -26,7 +26,7 @@ OwnSettings OwnSettings::remembered() {
   return answers[variables];
 }
 
-std::string_view OwnSettings::value(std::string_view name) const noexcept {
+std::string_view OwnSettings::value(std::string_view name) const {
   const std::string line = "\n" + (kVariablePrefix + std::string(name)) + "=";
   const std::size_t start = text_.find(line);
   if (start == std::string::npos) return {};

@@ -20,7 +20,7 @@ class OwnSettings {
   [[nodiscard]] static OwnSettings remembered();
   /// By the name of the variable, without UCX_. Empty if it is empty, or if this version of UCX has no such setting. Of
   /// a long value the first 127 characters.
-  [[nodiscard]] std::string_view value(std::string_view name) const noexcept;
+  [[nodiscard]] std::string_view value(std::string_view name) const;
   /// Empty if the setting has UCX's own default, `usual`. A variable is taken as it stands, since UCX says nothing of a
   /// value that it cannot read.
   [[nodiscard]] std::string chosen(const char* name, std::string_view usual) const;

@@ -86,7 +86,7 @@ void Newcomer::await_members(FunctionRef<bool(Peer&)> is_over) {
            missing.empty() ? "" : "; ", missing);
     }
     if (!all_answer && seconds_since(searched) > kSearchSeconds) {
-      peer_.search();
+      peer_.search_again(Log(-1, config_.log));
       searched = Clock::now();
     }
   } while (!peer_.wait(kRequestSeconds, is_over));

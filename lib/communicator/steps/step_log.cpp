@@ -169,14 +169,18 @@ void StepLog::start(Posted& call, Communicator::Form form) {
     each.transcript = {};
     each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
   });
-  if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && !call.wanted.op)
-    journal->open();
   // Averages and mixes sum other values than their inputs.
   if (call.wanted.op && !call.average) slot.tensor->plan().lend(&copies_.at(&slot).snapshot);
-  const std::optional<Error> error = error_of(
-      [&] { call.average ? slot.comm->start(call.average->list, form) : slot.comm->start(call.wanted, form); });
+  const std::optional<Error> error = error_of([&] {
+    if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && !call.wanted.op)
+      journal->open();
+    call.average ? slot.comm->start(call.average->list, form) : slot.comm->start(call.wanted, form);
+  });
   call.is_running = !error;
-  if (error) end(call, error);
+  if (!error) return;
+  // The others would wait in this call, while this member waits for them in the next call.
+  if (error->status() == Status::memory || error->status() == Status::system) slot.comm->team().engine->abort(*error);
+  end(call, error);
 }
 
 void StepLog::finish(Posted& call, ProgramStream* stream) {
@@ -251,9 +255,7 @@ void StepLog::expect_results(const Communicator& comm) const {
   if (call == calls_.end()) return;
   const std::optional<Failure> failure = comm.team().failure();
   if (!failure) throw Error(*call->error);
-  const bool is_of_all = failure->status == Status::mismatch || failure->status == Status::timeout;
-  const bool is_of_other = !is_of_all && failure->rank != comm.team().rank;
-  throw Error(is_of_other ? Status::peer : failure->status, failure->sentence);
+  throw Error(is_of_another(*failure, comm.team().rank) ? Status::peer : failure->status, failure->sentence);
 }
 
 std::optional<Error> StepLog::common_error() const {

@@ -201,21 +201,22 @@ void Steps::leave_group() noexcept {
   own->close();
 }
 
-/// A process whose step fails leaves the group, so that the others need not wait for it.
-template <typename Work>
-auto Steps::or_leave(Work&& work) {
-  if (failure_) fail(failure_->status(), "this process has left the group: ", failure_->what());
-  try {
-    return work();
-  } catch (const Error& error) {
-    failure_ = error;
-  } catch (const std::bad_alloc&) {
-    failure_.emplace(Status::memory, "out of memory");
-  }
+/// A process whose step fails leaves the group, so that the others need not wait for it. Does nothing after that.
+void Steps::try_or_leave(FunctionRef<void()> work) noexcept {
+  if (failure_) return;
+  failure_ = error_of(work);
+  if (!failure_) return;
+  newcomer_.reset();
   leave_group();
   attendance_.reset();
   step_.rank = -1;
-  throw Error(*failure_);
+}
+
+/// The same, but throws why this process has left.
+void Steps::or_leave(FunctionRef<void()> work) {
+  if (failure_) fail(failure_->status(), "this process has left the group: ", failure_->what());
+  try_or_leave(work);
+  if (failure_) throw Error(*failure_);
 }
 
 Steps::Step Steps::begin() {
@@ -265,14 +266,18 @@ void Steps::post(const AverageList& list, Communicator::Form form) {
   post([&](StepLog::Fate fate) { step_log_.post(list, form, fate); });
 }
 
+/// If this process leaves the group here, the end of the step says so.
 void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
-  const bool can_be_made = !newcomer_ && peer_->look([this](Peer& peer) {
-    const group::Ballots& ballots = peer.ballots();
-    return ballots.view().number == entered_ && !ballots.is_changing();
-  });
   using Fate = StepLog::Fate;
-  to_log(newcomer_ ? Fate::followed : can_be_made ? Fate::made : Fate::deferred);
-  if (!newcomer_) peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); });
+  if (newcomer_) return to_log(Fate::followed);
+  Fate fate = Fate::deferred;
+  try_or_leave([&] {
+    peer_->look([&](Peer& peer) {
+      if (peer.ballots().view().number == entered_ && !peer.ballots().is_changing()) fate = Fate::made;
+    });
+  });
+  to_log(fate);
+  try_or_leave([this] { peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); }); });
 }
 
 void Steps::end() {
@@ -280,26 +285,27 @@ void Steps::end() {
   step_log_.expect_collected();
   in_step_ = false;
   or_leave([this] {
-    if (newcomer_) {
-      if (!newcomer_->end_step(step_log_)) begin_anew();
-      return;
-    }
-    try {
-      if (end_as_member()) return;
-    } catch (const Error& error) {
-      // A process that was stopped may meet an error before it hears what has become of the group.
-      constexpr double kNewsSeconds = 1;
-      const bool may_be_out = error.status() == Status::timeout || error.status() == Status::peer;
-      if (!may_be_out || !peer_->wait(kNewsSeconds, [](Peer& peer) { return peer.ballots().is_out(); })) throw;
-    }
-    step_log_.restore();
-    begin_anew();
+    if (newcomer_ ? !newcomer_->end_step(step_log_) : !end_unless_left_out()) begin_anew();
+    if (entered_ == group_status().view.number) exchanged_between_steps_.clear();
   });
-  if (entered_ == group_status().view.number) exchanged_between_steps_.clear();
   if (const std::optional<Error> error = step_log_.common_error()) throw Error(*error);
 }
 
 // ---- The end of a step ---------------------------------------------------------------------------------------------
+
+/// Returns false if this process has been left out. The program then has its inputs back.
+bool Steps::end_unless_left_out() {
+  try {
+    if (end_as_member()) return true;
+  } catch (const Error& error) {
+    // A process that was stopped may meet an error before it hears what has become of the group.
+    constexpr double kNewsSeconds = 1;
+    const bool may_be_out = error.status() == Status::timeout || error.status() == Status::peer;
+    if (!may_be_out || !peer_->wait(kNewsSeconds, [](Peer& peer) { return peer.ballots().is_out(); })) throw;
+  }
+  step_log_.restore();
+  return false;
+}
 
 /// False if this process has been left out.
 bool Steps::end_as_member() {
@@ -317,6 +323,8 @@ bool Steps::end_as_member() {
       make_sums(now);
       await_sums(now);
     } catch (const Error& error) {
+      // A refused allocation may have left any object half changed.
+      if (error.status() == Status::memory && dynamic_cast<const OthersError*>(&error) == nullptr) throw;
       // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
       const bool has_suspects = now.step == now.view.step && !now.view.on_probation.empty();
       if (!has_suspects && !setbacks.may_pass(error, entered_ != now.view.number)) throw;
@@ -425,7 +433,8 @@ void Steps::await_view(const GroupStatus& now) {
            " s; it takes more than half of them to go on",
            config_.needs_majority ? " (quorum=majority)" : ", or half if the others are known to be dead");
     }
-    if (votes) peer_->search();  // the group may go on with processes that this one does not know
+    // The group may go on with processes that this one does not know.
+    if (votes) peer_->search_again(Log(now.rank, config_.log));
   }
 }
 
@@ -463,7 +472,7 @@ void Steps::begin_anew() {
     peer.lines().affiliate(affiliation);
     peer.introduce(known);
   });
-  peer_->search();
+  peer_->search_again(Log(-1, config_.log));
   is_described_ = false;
   entered_ = 0;
   state_transfer_ = {};

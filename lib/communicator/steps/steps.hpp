@@ -66,14 +66,15 @@ class Steps {
   [[nodiscard]] int size() const noexcept { return step_.size; }
 
  private:
-  template <typename Work>
-  auto or_leave(Work&& work);
+  void try_or_leave(FunctionRef<void()> work) noexcept;
+  void or_leave(FunctionRef<void()> work);
   void leave_group() noexcept;
   void post(FunctionRef<void(StepLog::Fate)> to_log);
   [[nodiscard]] GroupStatus group_status();
   void describe_program();
   void warn_of_other_groups();
   void warn_of_stalls();
+  bool end_unless_left_out();
   bool end_as_member();
   void make_sums(const GroupStatus& now);
   void enter(const GroupStatus& now);

@@ -22,11 +22,23 @@ void Ballots::notice(Name other, Reach reach) {
   turn_away(other);
   now_.is_revoked |= members_.contains(other);
   count_promises();
+  count_votes();
 }
 
 void Ballots::excuse(Name other, std::uint64_t view) {
   excused_.emplace(other, view);
   count_promises();
+  count_votes();
+}
+
+void Ballots::give_up_view() {
+  if (is_ending()) return;
+  now_.gave_up = now_.is_revoked = true;
+  send(members_, GaveUp{view_});
+}
+
+void Ballots::on(Name from, const GaveUp& gave_up) {
+  if (is_current(from, gave_up.view)) now_.is_revoked = true;
 }
 
 // ---- Newcomers -----------------------------------------------------------------------------------------------------
@@ -210,7 +222,13 @@ void Ballots::on(Name from, const Accepted& accepted) {
   std::optional<Proposal>& own = now_.proposal;
   if (accepted.view != view_.number || !own || accepted.ballot != own->ballot || !own->next) return;
   own->votes.insert(from);
-  if (is_quorum(own->votes)) decide(View(*own->next));
+  count_votes();
+}
+
+/// A death may make a quorum of the votes that are there.
+void Ballots::count_votes() {
+  const std::optional<Proposal>& own = now_.proposal;
+  if (!is_out_ && own && own->next && is_quorum(own->votes)) decide(View(*own->next));
 }
 
 void Ballots::decide(const View& next) {

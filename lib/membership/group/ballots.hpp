@@ -57,7 +57,11 @@ struct Accepted {
 struct Decided {
   View view;
 };
-using Message = std::variant<Summed, Prepare, Promise, Accept, Accepted, Decided>;
+/// The sender can make no sums in this view. Its trouble may be such that no other member notices.
+struct GaveUp {
+  View view;
+};
+using Message = std::variant<Summed, Prepare, Promise, Accept, Accepted, Decided, GaveUp>;
 
 /// What a process knows of its line to another.
 enum class Reach {
@@ -93,10 +97,7 @@ class Ballots {
   /// first_view_without_vote().
   void excuse(Name other, std::uint64_t view);
   /// The members cannot make sums in this view any more. If all of them still answer, those on probation are dropped.
-  void give_up_view() noexcept {
-    now_.gave_up |= !is_ending();
-    now_.is_revoked = true;
-  }
+  void give_up_view();
   /// This member has all sums of step(). `ready`: see Summed. Without effect once the view is_ending().
   void say_summed(const Names& ready);
   /// Some member of view number `view` has finished `steps` steps, so that all have their sums.
@@ -172,6 +173,7 @@ class Ballots {
   void on(Name from, const Accept& accept);
   void on(Name from, const Accepted& accepted);
   void on(Name from, const Decided& decided);
+  void on(Name from, const GaveUp& gave_up);
   void send(const Names& to, const Message& message);
   void send(Name to, const Message& message) { send(Names({to}), message); }
 
@@ -186,6 +188,7 @@ class Ballots {
   [[nodiscard]] View choose(const Names& promised) const;
   void add_newcomers(View& next) const;
   void ask_for_votes(const View& next);
+  void count_votes();
   void decide(const View& next);
   void enter(const View& next);
 

@@ -7,10 +7,10 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <thread>
 #include <utility>
 
 #include "base/deadline.hpp"
+#include "base/start_thread.hpp"
 
 namespace gossamer::group {
 
@@ -25,7 +25,7 @@ class Errands {
     std::unique_lock lock(desk_->mutex);
     desk_->next = std::packaged_task<Result()>(std::move(errand));
     if (!desk_->is_busy) {
-      std::thread(work, desk_).detach();
+      start_thread("for the meeting places", [desk = desk_] { work(desk); }).detach();
       desk_->is_busy = true;
       desk_->idle.wait_for(lock, Seconds(seconds), [this] { return !desk_->is_busy; });
     }

@@ -102,6 +102,7 @@ inline auto fields(Promise& m) {
 inline auto fields(Accept& m) { return std::tie(m.view, m.ballot, m.next); }
 inline auto fields(Accepted& m) { return std::tie(m.view, m.ballot); }
 inline auto fields(Decided& m) { return std::tie(m.view); }
+inline auto fields(GaveUp& m) { return std::tie(m.view); }
 inline auto fields(JoinRequest& m) { return std::tie(m.program, m.step, m.holds, m.can_follow, m.unreached); }
 inline auto fields(Refusal& m) { return std::tie(m.program); }
 inline auto fields(Address& m) { return std::tie(m.name, m.contact); }

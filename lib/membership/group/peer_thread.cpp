@@ -117,7 +117,7 @@ PeerThread::~PeerThread() {
   }
   const std::lock_guard lock(port_->mutex());
   port_->set_protocol(std::nullopt);
-  peer_.lines().resign();
+  if (port_->has_lines()) port_->lines().resign();
 }
 
 bool PeerThread::wait(double seconds, FunctionRef<bool(Peer&)> is_over) {
@@ -134,6 +134,16 @@ void PeerThread::learn_places(double seconds) {
 
 void PeerThread::search(double seconds) {
   learn_places(seconds);
+  with([](Peer& peer) { peer.lines().scout().search(); });
+}
+
+void PeerThread::search_again(const Log& log) {
+  try {
+    learn_places(kMomentSeconds);
+  } catch (const Error& error) {
+    if (!std::exchange(has_warned_, true))
+      log.warn("looks for the group only where it has been before: ", error.what());
+  }
   with([](Peer& peer) { peer.lines().scout().search(); });
 }
 

@@ -19,7 +19,7 @@ struct ViewEntry {
 };
 
 /// A Peer with a new name, and the Port whose thread lets it give signs of life and vote whatever the program does. The
-/// functions search(), found() and publish() are for one other thread at a time.
+/// functions search(), search_again(), found() and publish() are for one other thread at a time.
 class PeerThread {
  public:
   struct Options {
@@ -30,8 +30,6 @@ class PeerThread {
     double timeout_seconds;
     IdleHook idle_hook{};
   };
-
-  static constexpr double kMomentSeconds = 0.1;
 
   /// `options` must outlive this object. Throws `system`.
   explicit PeerThread(const Options& options);
@@ -71,7 +69,10 @@ class PeerThread {
 
   /// Begins to look for members at the places of the meeting. Waits so many seconds for the name service and the disk,
   /// and then makes do with the places that it knows.
-  void search(double seconds = kMomentSeconds);
+  void search(double seconds);
+  /// The same for a process that knows its group. It waits for a moment only, and a failure of the meeting is a
+  /// warning.
+  void search_again(const Log& log);
   /// Enters the first view, with the ranks and the alarm of `founders`. `run`: see Belonging. Collective and blocking.
   void found(Bootstrap& founders, std::uint64_t run);
   /// Says in the meeting's file, if there is one, where the members are. Waits for the disk for a moment
@@ -84,10 +85,13 @@ class PeerThread {
   [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ViewEntry& entry);
 
  private:
+  static constexpr double kMomentSeconds = 0.1;
+
   void learn_places(double seconds);
 
   const Options& options_;
   bool knows_places_ = false;
+  bool has_warned_ = false;  // of a failure of the meeting
   Errands<std::vector<MeetingPlace>> looking_up_;
   Errands<bool> publishing_;
   std::shared_ptr<Port> port_;

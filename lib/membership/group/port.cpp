@@ -2,6 +2,7 @@
 
 #include <csignal>
 
+#include "base/start_thread.hpp"
 #include "base/token.hpp"
 
 namespace gossamer::group {
@@ -17,12 +18,12 @@ Identity with_new_name(Identity self) {
 Port::Port(Identity self, Fd listener, std::string_view interface, double patience_seconds)
     : lines_(std::in_place, with_new_name(std::move(self)), std::move(listener), interface, patience_seconds),
       streams_(lines_->data().pool()),
-      thread_([this] { run(); }) {}
+      thread_(start_thread("for heartbeats", [this] { run(); })) {}
 
 void Port::close() noexcept {
   {
     const std::lock_guard lock(mutex_);
-    if (!lines_) return;
+    if (std::exchange(is_closed_, true)) return;
     lines_.reset();
     inboxes_.end_all();
   }
@@ -44,18 +45,19 @@ void Port::run() noexcept {
   sigset_t all;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, nullptr);  // Signals are for the program's threads.
+  std::unique_lock lock(mutex_);
   try {
-    serve();
+    serve(lock);
   } catch (...) {
-    const std::lock_guard lock(mutex_);
+    if (!lock) lock.lock();  // No other thread may see what the exception has left half changed.
     failure_ = std::current_exception();
+    lines_.reset();  // The others need not wait for a process that will never answer.
     inboxes_.end_all();
     served_.notify_all();
   }
 }
 
-void Port::serve() {
-  std::unique_lock lock(mutex_);
+void Port::serve(std::unique_lock<std::mutex>& lock) {
   while (lines_) {
     std::vector<pollfd> ready = lines_->waits_for();
     ready.push_back({wake_.fd(), POLLIN, 0});

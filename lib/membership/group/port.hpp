@@ -41,6 +41,7 @@ class Port {
   [[nodiscard]] std::mutex& mutex() noexcept { return mutex_; }
   /// Throws what has ended the thread, or `peer` after close().
   Lines& lines();
+  [[nodiscard]] bool has_lines() const noexcept { return lines_.has_value(); }
   /// Null if there is no such line.
   [[nodiscard]] Line* line_to(Name other) noexcept;
   [[nodiscard]] ControlInboxes& inboxes() noexcept { return inboxes_; }
@@ -48,19 +49,20 @@ class Port {
 
  private:
   void run() noexcept;
-  void serve();
+  void serve(std::unique_lock<std::mutex>& lock);
   void announce_fork(bool is_forking) noexcept;
 
   Event wake_;
   std::mutex mutex_;  // This mutex guards the fields up to failure_.
   std::condition_variable served_;
-  std::optional<Lines> lines_;  // It is empty after close().
+  std::optional<Lines> lines_;  // It is empty after close(), and after a failure of the thread.
+  bool is_closed_ = false;
   ControlInboxes inboxes_;
   std::optional<Protocol> protocol_;
   std::exception_ptr failure_;
   std::shared_ptr<tcp::StreamPool> streams_;
   ForkNotice fork_notice_{[this](bool is_forking) { announce_fork(is_forking); }};
-  std::thread thread_;
+  std::jthread thread_;
 };
 
 }  // namespace gossamer::group

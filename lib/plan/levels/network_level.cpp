@@ -183,11 +183,11 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
   const std::size_t bytes = input.size() + (state_.residual.size() + state_.codec().state().size()) * sizeof(float);
   mine.is_speculative = speculates(mine) && schedule.may_copy(bytes);
   Snapshot own = mine.is_speculative && state_.lent == nullptr ? state_.snapshot(input) : Snapshot();
-  if (mine.is_speculative) schedule.add_copy(bytes);
   last_sum_.reset();
   Task comparison = exchange_headers(mine, nullptr);
-  comparison.start();
   Task sum = mine.is_speculative ? sum_->run(call_, data, mean, sum_context()) : Task();
+  if (mine.is_speculative) schedule.add_copy(bytes);
+  comparison.start();
   sum.start();
   std::exception_ptr error;
   bool all_go_on = true;
@@ -197,6 +197,10 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
     error = std::current_exception();
     all_go_on = is_about_data(failure);
     if (!all_go_on) call_.engine.tell_others(failure.status(), failure.what());  // That ends the sum.
+  } catch (...) {
+    error = std::current_exception();
+    all_go_on = false;
+    call_.engine.tell_others_of_exception();
   }
   if (mine.is_speculative) schedule.remove_copy(bytes);
   const Snapshot& before = state_.lent != nullptr ? *state_.lent : own;
@@ -230,6 +234,8 @@ Task NetworkLevel::undo(Task& sum, const Snapshot& before, std::byte* data) {
     co_await sum.joined();
   } catch (const Error& error) {
     if (error.status() != Status::numeric) failure = std::current_exception();
+  } catch (...) {
+    failure = std::current_exception();
   }
   state_.restore(before, data);
   if (failure) std::rethrow_exception(failure);

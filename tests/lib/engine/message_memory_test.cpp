@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <set>
+#include <system_error>
 
 #include "lib/engine/buffer.hpp"
 #include "lib/gossip/asynchronous/pairwise.hpp"
@@ -133,10 +134,40 @@ TEST_CASE("pairwise gossip asks the next neighbour by other buffers than a neigh
   CHECK(std::set(endpoint.posted.begin(), endpoint.posted.end()).size() == 6);
 }
 
-TEST_CASE("nobody drives an engine after an exception has ended its lingering") {
-  const std::unique_ptr<Team> team = team_with(Ending::succeeds);
-  CHECK_THROWS_AS(team->engine->linger(1, []() -> bool { throw Error(Status::internal, "thrown"); }), Error);
-  CHECK(team->engine->try_while_idle([] { return true; }));
+/// Throws in each turn of the engine.
+class ThrowingHandler final : public ProgressHandler {
+ public:
+  bool on_progress() override { throw std::system_error(EAGAIN, std::generic_category(), "thrown"); }
+};
+
+Task wait_for_ever(Call& call) {
+  Signal never(call.engine);
+  never.expect();
+  co_await never.raised(call);
+}
+
+TEST_CASE("an exception on the driving thread ends the jobs, and frees that thread's role") {
+  const std::array<std::function<void(Engine&, Job&)>, 4> drivers = {
+      [](Engine& engine, Job& job) { engine.wait(job); }, [](Engine& engine, Job&) { engine.progress(); },
+      [](Engine& engine, Job&) { engine.linger(1000, [] { return false; }); },
+      [](Engine&, Job& job) {  // The progress thread drives.
+        while (!job.done) std::this_thread::yield();
+      }};
+  for (const auto& drive : drivers) {
+    LateEndpoint endpoint(Ending::succeeds);
+    MessageMemory memory;
+    ThrowingHandler handler;
+    Engine engine(memory, endpoint, nullptr, {.progress_thread = &drive == &drivers.back()});
+    engine.add_handler(handler);
+    Call call(engine, "x");
+    Job job;
+    engine.submit(job, call, wait_for_ever(call), false);
+    drive(engine, job);
+    engine.wait(job);
+    CHECK(job.status == Status::system);
+    CHECK(job.sentence.find("thrown") != std::string::npos);
+    job.task = Task();
+  }
 }
 
 }  // namespace

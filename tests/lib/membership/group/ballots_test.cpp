@@ -109,6 +109,30 @@ TEST_CASE("a view that makes no sums drops its newcomers, unless a member is mis
   CHECK(later.on_probation.empty());
 }
 
+TEST_CASE("a death that makes a quorum of the votes decides the view at once") {
+  Ballots ballots = first_of(4);
+  ballots.notice(4, Reach::dead);
+  ballots.tick(0, 1, {});
+  ballots.tick(0, 1, {});
+  for (const Name member : {2, 3}) ballots.receive(member, Promise{1, {1, 1}, {}, {}, 0, {}, {}});
+  ballots.receive(2, Accepted{1, {1, 1}});
+  REQUIRE(ballots.view().number == 1);
+  ballots.notice(3, Reach::dead);
+  CHECK(ballots.view().number == 2);
+}
+
+TEST_CASE("the first member proposes at once when another member gives the view up") {
+  Ballots first = first_of(3);
+  Ballots last(3);
+  last.hold(0);
+  last.receive(1, Decided{first.view()});
+  last.give_up_view();
+  for (const auto& [to, message] : last.take_outgoing()) {
+    if (to == 1) first.receive(3, message);
+  }
+  CHECK(first.tick(0, 1, {}) == 0.0);
+}
+
 TEST_CASE("a message comes back from its bytes, and damaged bytes are a message or corrupt") {
   const Promise promise{3, {2, 7}, {1, 9}, {4, {9, 7, 8}, 100, 800}, 101, Names({8}), Names({5, 6})};
   const Blob bytes = pack(Envelope{42, Message(promise)});

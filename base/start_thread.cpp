@@ -1,0 +1,18 @@
+#include "base/start_thread.hpp"
+
+#include <system_error>
+
+#include "base/error.hpp"
+
+namespace gossamer {
+
+std::jthread start_thread(std::string_view purpose, std::function<void()> work) {
+  try {
+    return std::jthread(std::move(work));
+  } catch (const std::system_error& error) {
+    fail(Status::system, "cannot start a thread ", purpose, ": ", error.code().message(),
+         ". Raise the limit on tasks: ulimit -u, or the cgroup's pids.max (docker --pids-limit, systemd's TasksMax)");
+  }
+}
+
+}  // namespace gossamer

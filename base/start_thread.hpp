@@ -1,0 +1,12 @@
+#pragma once
+
+#include <functional>
+#include <string_view>
+#include <thread>
+
+namespace gossamer {
+
+/// Starts every thread of the library. `purpose` continues the words "cannot start a thread". Throws `system`.
+[[nodiscard]] std::jthread start_thread(std::string_view purpose, std::function<void()> work);
+
+}  // namespace gossamer

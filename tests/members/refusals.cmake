@@ -1,0 +1,11 @@
+# The system refuses a member a thread, an allocation or a descriptor. The long tests try every request: the threads and
+# descriptors of each role, and the allocations of one member. Those of all roles take half an hour.
+add_executable(members_worker_refused members/refused_worker.cpp members/refusals.cpp)
+target_include_directories(members_worker_refused PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(members_worker_refused PRIVATE gossamer gossamer_warnings ${CMAKE_DL_LIBS})
+set(refusals /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/test_refusals.py)
+add_test(NAME members.refusals COMMAND ${refusals} --sample 8)
+add_test(NAME members.every_descriptor COMMAND ${refusals} --resources thread descriptor)
+add_test(NAME members.every_allocation COMMAND ${refusals} --resources allocation --roles proposer --nodes auto)
+set_tests_properties(members.refusals members.every_descriptor members.every_allocation PROPERTIES
+  LABELS "processes;slow" TIMEOUT 1800 ENVIRONMENT MEMBERS_WORKER=$<TARGET_FILE:members_worker>)

@@ -79,32 +79,8 @@ class Churn:
         self.fleet.works(list(self.on.values()))
 
 
-def report_causes(fleet, events, steps, usual):
-    """Divides the lost time by the kinds of steps. A sum that lacks a member's data must be made again, and that cannot
-    begin before the kill, or before the patience with a silent member has run out."""
-    followed = {each.step for process in fleet.processes for each in process.begun if each.rank < 0}
-    failures = [(when, kind) for when, kind in events if kind not in ("return", "newcomer")]
-    causes = Counter()
-    count = HOSTS
-    for ended, seconds in steps:
-        lost = seconds - usual[ended.count]
-        if ended.count < count:
-            when, kind = max((each for each in failures if each[0] < ended.time), default=failures[0])
-            known = when + (0 if kind == "kill" else PATIENCE_SECONDS)
-            spoiled = max(0, known - (ended.time - seconds + SLEEP_SECONDS))
-            causes["spoiled sums and patience"] += spoiled
-            causes["noticing failures, votes and new teams"] += lost - spoiled
-        elif ended.count > count:
-            causes["steps in which newcomers enter"] += lost
-        else:
-            causes["steps that newcomers follow" if ended.step in followed else "scatter of all other steps"] += lost
-        count = ended.count
-    for cause, lost in causes.most_common():
-        print(f"  {100 * lost / sum(seconds for _, seconds in steps):.1f} % lost by {cause}")
-
-
 def report(fleet, events, second):
-    """A step could have taken as long as steps of so many members usually do."""
+    """Returns the median cost of an event. A step could have taken as long as steps of so many members usually do."""
     events = [(when / second, kind) for when, kind in events]
     ends = [each[0]._replace(time=each[0].time / second) for each in fleet.results().values()]
     steps = [(after, after.time - before.time) for before, after in itertools.pairwise(ends)]
@@ -119,12 +95,11 @@ def report(fleet, events, second):
 
     print(", ".join(f"{count} x {kind}" for kind, count in Counter(kind for _, kind in events).items()))
     print(f"{len(ends)} steps: no hang, no differing bit, no batch twice; one of all takes {usual[HOSTS]:.3f} s")
-    share = 1 - lost(times[0], times[-1]) / (times[-1] - times[0])
-    print(f"{100 * share:.1f} % of the steps that the members could have made")
-    report_causes(fleet, events, steps, usual)
+    costs = [(kind, lost(when, when + 4)) for when, kind in events]
+    median, most = statistics.median(cost for _, cost in costs), max(cost for _, cost in costs)
+    print(f"an event costs {median:.2f} s (median), {most:.2f} s at most")
     for kind in dict.fromkeys(EVENTS):
-        seconds = [lost(when, when + 4) for when, each in events if each == kind]
-        print(f"{kind}: costs {statistics.median(seconds):.2f} s (median)")
+        print(f"{kind}: costs {statistics.median(cost for each, cost in costs if each == kind):.2f} s (median)")
     # A step may still end with the data of the dead.
     views = [line.split() for each in fleet.processes for line in each.words if "entered in" in line]
     first_steps = {int(words[words.index("step") + 1]) for words in views}
@@ -138,6 +113,7 @@ def report(fleet, events, second):
     print(f"a newcomer's state comes at {100 * rate / BYTES_PER_SECOND:.0f} % of its link's rate (median)")
     entries = [float(words[-2]) for words in views]
     print(f"a member enters a view in {statistics.median(entries) / second:.3f} s (median)")
+    return median
 
 
 def report_plain_transfer(fleet, second):
@@ -171,6 +147,7 @@ def main():
     parser.add_argument("--seed", type=int, default=1, help="of who is hit, and for how long")
     parser.add_argument("--slower", type=float, default=1, help="links, sleep and events; figures are scaled back")
     parser.add_argument("--floor", action="store_true", help="also sends a state by plain TCP, which needs BBR")
+    parser.add_argument("--goal", type=float, help="fails if an event costs more seconds at the median")
     options = parser.parse_args()
     second = options.slower
     if not 1 <= second <= 20:
@@ -183,10 +160,12 @@ def main():
         with Fleet(config, lab, weights=WEIGHTS, sleep=SLEEP_SECONDS * second) as fleet:
             churn = Churn(fleet, options.seed, second)
             churn.run(60 * options.minutes)
-        report(fleet, churn.events, second)
+        cost = report(fleet, churn.events, second)
         if options.floor:
             with Fleet(config, lab, weights=WEIGHTS, sleep=SLEEP_SECONDS * second) as fleet:
                 report_plain_transfer(fleet, second)
+    if options.goal is not None and cost > options.goal:
+        sys.exit(f"An event costs {cost:.2f} s at the median, and the goal is {options.goal} s at most")
 
 
 if __name__ == "__main__":

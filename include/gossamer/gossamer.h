@@ -210,6 +210,20 @@ GOSS_API int goss_comm_size(const goss_comm* comm);
  * is cut to `capacity` bytes, including the final NUL. Local. */
 GOSS_API goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity);
 
+/* Writes the value that a key of the configuration has in this communicator into `value`, with a final NUL. The value
+ * comes from the environment, from the configuration, or from the key's default. Quotes around the value are removed,
+ * and the keys that take only integers have plain digits. `auto` stays `auto`. Local.
+ *
+ * Errors: ARGUMENT (there is no such key, or the value needs more than `capacity` bytes; the message says how many). */
+GOSS_API goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity);
+
+/* Like goss_comm_config_value, for a configuration from which no communicator has been made yet. *is_set gets 1 if the
+ * configuration or the environment names the key, and 0 if `value` is the default. `is_set` may be NULL. Mistakes in
+ * the configuration are left to the creation, which reports them on all ranks.
+ *
+ * Errors: ARGUMENT (as above, or a quote in the key's own word is not closed). */
+GOSS_API goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
+
 /* Tells whose models this rank averages in round `round` of goss_mix, as if no rank had failed. *count gets the number
  * of these in-neighbours, `ranks` and `weights` get at most `capacity` of them, and *self_weight gets the weight of
  * this rank's own model. `ranks`, `weights` and `self_weight` may be NULL. Local.

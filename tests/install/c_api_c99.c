@@ -85,6 +85,19 @@ static void questions(const goss_comm* comm) {
   REFUSED(goss_comm_describe(comm, NULL, sizeof text));
   REFUSED(goss_comm_describe(comm, text, 0));
 
+  OK(goss_comm_config_value(comm, "outer", text, sizeof "none"));
+  TRUE(strcmp(text, "none") == 0);
+  REFUSED(goss_comm_config_value(comm, "outer", text, sizeof "none" - 1));
+  REFUSED(goss_comm_config_value(comm, "outer", NULL, sizeof text));
+  REFUSED(goss_comm_config_value(comm, NULL, text, sizeof text));
+  REFUSED(goss_comm_config_value(NULL, "outer", text, sizeof text));
+  OK(goss_config_value("trace='a b'", "trace", text, sizeof text, &count));
+  TRUE(strcmp(text, "a b") == 0 && count == 1);
+  OK(goss_config_value(NULL, "every", text, sizeof text, &count));
+  TRUE(strcmp(text, "1") == 0 && count == 0);
+  OK(goss_config_value("", "every", text, sizeof text, NULL));
+  REFUSED(goss_config_value("", "ever", text, sizeof text, &count));
+
   OK(goss_comm_neighbours(comm, 0, ranks, weights, 8, &count, &self));
   TRUE(count == (size > 2 ? 2 : size - 1));
   sum = self;

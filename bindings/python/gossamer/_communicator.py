@@ -16,6 +16,7 @@ from typing import Any, Callable, NamedTuple, Optional
 from . import _library
 from ._arrays import DTYPES, FLOATS, View, expect_like, memory_of, view
 from ._closing import Closing
+from ._config import encoded, read_value
 from ._errors import Error, Status, check, refuse
 from ._groups import Group, Rendezvous, of_all_ranks, with_timeout
 from ._library import library
@@ -145,7 +146,6 @@ class Comm(Closing):
         self._kept: dict[str, Any] = {}
         self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
-        self._config = config
         # For _deadlocks.py: hooks for the calls without a tensor, and why all calls have been ended.
         self._blocking_call: Callable[[str], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
         self._count_posted_call: Callable[[], None] = lambda: None
@@ -153,11 +153,11 @@ class Comm(Closing):
         if group is None:
             group = of_all_ranks(config)
         if group is None:
-            check(library.goss_comm_create_env(config.encode(), ctypes.byref(self._handle)))
+            check(library.goss_comm_create_env(encoded(config), ctypes.byref(self._handle)))
         else:
             rendezvous = Rendezvous(group)
             ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group)
-            settings, made = with_timeout(config, group).encode(), ctypes.byref(self._handle)
+            settings, made = encoded(with_timeout(config, group)), ctypes.byref(self._handle)
             if messages is None:
                 status = library.goss_comm_create(ranks, settings, made)
             else:
@@ -423,6 +423,10 @@ class Comm(Closing):
         text = ctypes.create_string_buffer(1 << 16)
         check(library.goss_comm_describe(self._handle, text, len(text)))
         return text.value.decode(errors="replace")
+
+    def config_value(self, key: str) -> str:
+        """The value of a key of the configuration: from the environment, from `config`, or the key's default."""
+        return read_value(lambda *room: library.goss_comm_config_value(self._handle, key.encode(), *room))
 
     def stats(self) -> Stats:
         """Summed over all tensors."""

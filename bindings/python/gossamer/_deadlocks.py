@@ -21,7 +21,7 @@ from collections.abc import Sequence
 from . import _channels
 from ._channels import Channel, Progress, Snapshot, Wait
 from ._communicator import Comm, _open_communicators
-from ._config import words_by_key
+from ._config import final_word
 from ._errors import Error
 
 CURE = "Give all ranks equally many batches, and let them make the same calls in the same order"
@@ -42,10 +42,11 @@ class _Watch:
     traces and timeouts. The watch ends when any rank closes it, or fails."""
 
     def __init__(self, comm: Comm) -> None:
-        network = {key: word for key, word in words_by_key(comm._config).items() if key in _NETWORK_KEYS}
-        if "\ntransport mpi" in comm.describe():  # The watch's thread may not be allowed to call MPI.
-            network["transport"] = "transport==auto"
-        self._comm = Comm(" ".join([*network.values(), _CONFIG]), (comm.rank, comm.size, comm.allgather))
+        network = {key: comm.config_value(key) for key in _NETWORK_KEYS}
+        if network["transport"] == "mpi":  # The watch's thread may not be allowed to call MPI.
+            network["transport"] = "auto"
+        words = [final_word(key, value) for key, value in network.items()]
+        self._comm = Comm(" ".join([*words, _CONFIG]), (comm.rank, comm.size, comm.allgather))
         del _open_communicators[self._comm]  # only the thread closes it
         self.id = self._comm.allgather(secrets.token_hex(8).encode())[0].decode()
         self._users = 0

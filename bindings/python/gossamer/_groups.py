@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import os
-import re
 import sys
 from collections.abc import Iterator
 from typing import Any, Callable, Optional, Tuple, Union
 
-from ._config import words_by_key
+from ._config import says
 from ._errors import refuse
 from ._library import AllGather, Bootstrap
 
@@ -40,31 +38,12 @@ def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
     )
 
 
-def says(config: str, key: str) -> bool:
-    """Whether the configuration or the environment names the key."""
-    return f"GOSSAMER_{key.upper()}" in os.environ or key in words_by_key(config)
-
-
 def of_all_ranks(config: str) -> Any:
     """PyTorch's process group of all ranks. None if there is none, or the configuration says how the ranks meet."""
     dist = sys.modules.get("torch.distributed")
     if dist is None or not dist.is_available() or not dist.is_initialized():
         return None
     return None if any(says(config, key) for key in ("bootstrap", "port", "job")) else dist.group.WORLD
-
-
-def with_defaults(config: str, **defaults: str) -> str:
-    """The configuration, with these values for the keys that it does not name."""
-    return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
-
-
-def with_outer_defaults(config: str) -> str:
-    """The configuration of outer steps. outer=iso needs the mean of all ranks, so gossip has another default."""
-    value = words_by_key(config).get("mixing", "mixing=mean").partition("=")[2]
-    if not value.startswith("="):  # The environment does not override key==value.
-        value = os.environ.get("GOSSAMER_MIXING", value)
-    is_mean = re.findall(r"[\w-]+", value)[:1] == ["mean"]
-    return with_defaults(config, mixing="mean", outer="iso" if is_mean else "nesterov:rate=1,momentum=0.75")
 
 
 def with_timeout(config: str, group: Any) -> str:

@@ -29,6 +29,8 @@ void goss_comm_destroy(goss_comm* comm);
 int goss_comm_rank(const goss_comm* comm);
 int goss_comm_size(const goss_comm* comm);
 goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity);
+goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity);
+goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
 goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ranks, double* weights, int capacity,
                                  int* count, double* self_weight);
 goss_status goss_comm_spectral_gap(const goss_comm* comm, double* gap);

@@ -15,12 +15,12 @@ import torch
 from ._alike import find_drift, is_check_due
 from ._closing import Closing
 from ._communicator import Comm, Stats, Step, as_weight
+from ._config import says, with_defaults, with_outer_defaults
 from ._errors import Error, PeerError, Status, refuse
 from ._gradients import Gradients
-from ._groups import says, with_defaults, with_outer_defaults
 from ._module_weights import ModuleWeights
 from ._notes import Note
-from ._outer_steps import OuterSteps, setting
+from ._outer_steps import OuterSteps
 from ._progress import KeptProgress, Progress
 from ._same import broadcast_state, expect_same_layout, gather_json
 from ._training_state import TrainingState
@@ -80,7 +80,7 @@ class Group(Closing):
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
         self.comm = Comm(with_defaults(config, on_failure="shrink"), group)
-        if is_outer and (mixing := setting(self.comm, "mixing")) != "mean":
+        if is_outer and (mixing := self.comm.config_value("mixing")) != "mean":
             self._leave()
             raise Error(Status.UNSUPPORTED, f"a Group trains one model: take mixing=mean, not mixing={mixing}")
         self._turns = Turns.of(self.comm)

@@ -10,8 +10,8 @@ import torch
 
 from ._closing import Closing
 from ._communicator import Comm, Stats
+from ._config import with_outer_defaults
 from ._errors import refuse
-from ._groups import with_outer_defaults
 from ._module_weights import ModuleWeights
 from ._outer_steps import OuterSteps
 

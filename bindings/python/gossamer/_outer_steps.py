@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import abc
-import re
 import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional, Protocol
@@ -76,12 +75,6 @@ class Weights(abc.ABC):
         """Refuses a model whose gradients the framework averages. Called only if all ranks have made the same steps."""
 
 
-def setting(comm: Comm, key: str, default: str = "0") -> str:
-    """The value that a key of the configuration has, wherever it was set."""
-    found = re.search(rf"\s{key}=(\S+)", comm.describe())
-    return found.group(1) if found else default
-
-
 class OuterSteps:
     """Keeps a model and the library's common model in step.
 
@@ -94,10 +87,10 @@ class OuterSteps:
     def __init__(self, comm: Comm, weights: Weights) -> None:
         self._comm = comm
         self._weights = weights
-        self._is_late = setting(comm, "late") != "0"
-        self._is_in_fragments = self._is_late or setting(comm, "fragments", "1") != "1"
+        self._is_late = comm.config_value("late") != "0"
+        self._is_in_fragments = self._is_late or comm.config_value("fragments") != "1"
         # Gossip with neighbours waits for no other ranks, and may outlive them.
-        self._notes = Notes(comm) if setting(comm, "mixing") == "mean" else None
+        self._notes = Notes(comm) if comm.config_value("mixing") == "mean" else None
         self._vectors: Sequence[Vector] = ()
         self._is_loaded = False
         self._resumes = False  # until the next step: weights that are loaded belong to the state that was
@@ -217,7 +210,7 @@ class OuterSteps:
         self._resumes = False
         if is_news and self._notes is not None:
             self._is_loaded = True
-        elif is_news and setting(self._comm, "outer", "none") != "none":  # no note could tell the other ranks
+        elif is_news and self._comm.config_value("outer") != "none":  # no note could tell the other ranks
             warnings.warn(
                 "gossamer: weights were loaded, and under gossip with neighbours the outer momentum takes that for "
                 "training. After loading, call reset() on all ranks",

@@ -14,8 +14,8 @@ import torch.distributed as dist
 from ._arrays import View
 from ._checksums import EVERY_STEPS, difference, torch_checksums
 from ._communicator import Comm, Tensor
+from ._config import with_defaults
 from ._errors import refuse
-from ._groups import with_defaults
 from ._roll_call import RollCall
 from ._small import reduce_together
 from ._tensors import SMALL, Tensors, codecs_by_name

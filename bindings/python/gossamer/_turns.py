@@ -6,7 +6,6 @@ import dataclasses
 import itertools
 
 from ._communicator import Comm
-from ._outer_steps import setting
 
 
 @dataclasses.dataclass(frozen=True)
@@ -20,8 +19,7 @@ class Turns:
 
     @classmethod
     def of(cls, comm: Comm) -> Turns:
-        defaults = {"every": "1", "every_from": "0", "fragments": "1", "late": "0"}
-        return cls(**{key: int(setting(comm, key, default)) for key, default in defaults.items()})
+        return cls(*(int(comm.config_value(field.name)) for field in dataclasses.fields(cls)))
 
     @property
     def are_in_fragments(self) -> bool:

@@ -14,19 +14,18 @@ import math
 from collections.abc import Mapping
 from typing import Any, Callable, NoReturn, Optional
 
+import gossamer_torch
 import torch
 import torch.distributed as dist
-
-import gossamer_torch
 
 from ._alike import find_drift, is_check_due
 from ._arrays import View
 from ._buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._closing import Closing
 from ._communicator import Comm, Stats, Tensor, as_weight
+from ._config import with_defaults
 from ._errors import ArgumentError, Error, Status, refuse
 from ._finisher import Finisher
-from ._groups import with_defaults
 from ._members import Group as Group
 from ._outer import Outer as Outer
 from ._same import expect_all_or_none_weighted

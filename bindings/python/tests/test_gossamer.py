@@ -14,12 +14,13 @@ import threading
 import unittest
 import weakref
 from pathlib import Path
+from unittest import mock
 
 import numpy
 
 import gossamer
 from gossamer import _library
-from gossamer._groups import says, with_outer_defaults
+from gossamer._config import final_word, given, says, with_outer_defaults
 from gossamer._same import gather_json
 from tests.ranks import run_processes, run_threads
 
@@ -127,6 +128,43 @@ class Configurations(unittest.TestCase):
             except gossamer.ArgumentError as error:
                 is_named = "every twice" in str(error)
             self.assertEqual(says(config, "every"), is_named, config)
+
+    def test_have_the_same_values_before_and_after_creation(self) -> None:
+        for config, environment, key, expected in (
+            ("every=5", {}, "every", "5"),
+            ("every= 007", {}, "every", "7"),
+            ("every=1", {}, "every", "1"),
+            ("every=5", {"GOSSAMER_EVERY": "6"}, "every", "6"),
+            ("every==5", {"GOSSAMER_EVERY": "6"}, "every", "5"),
+            ("", {"GOSSAMER_JOB": ""}, "job", ""),
+            ("job=", {}, "job", ""),
+            ("job==", {"GOSSAMER_JOB": "other"}, "job", ""),
+            ("job=007", {}, "job", "007"),
+            ("job='a late=3'", {}, "job", "a late=3"),
+            ("codec='topk:ratio=0.5'", {}, "codec", "topk:ratio=0.5"),
+            ("codec=topk:ratio='0.5'", {}, "codec", "topk:ratio='0.5'"),
+        ):
+            with self.subTest(config), mock.patch.dict(os.environ, environment):
+                self.assertEqual(given(config, key), expected)
+                self.assertEqual(run_threads(1, lambda comm: comm.config_value(key), config), [expected])
+
+    def test_a_key_that_nobody_names_has_its_default(self) -> None:
+        config = "job='a late=3'"
+        self.assertIsNone(given(config, "late"))
+        self.assertEqual(run_threads(1, lambda comm: comm.config_value("late"), config), ["0"])
+        with self.assertRaisesRegex(gossamer.ArgumentError, "no key 'lat'.* late "):
+            run_threads(1, lambda comm: comm.config_value("lat"))
+
+    def test_leave_mistakes_to_the_communicator(self) -> None:
+        """A rank that raised earlier would let the other ranks wait."""
+        self.assertEqual(given("nonsense every=x", "every"), "x")
+        self.assertIsNone(given("nonsense every=x", "late"))
+        self.assertTrue(says("job='open", "job"))
+
+    def test_take_any_value_as_a_final_word(self) -> None:
+        for value in "", "a b", "it's", '"', "'a'", "a\\", '\\" late=1', "=a", "caf\udce9":
+            with self.subTest(ascii(value)), mock.patch.dict(os.environ, GOSSAMER_JOB="other"):
+                self.assertEqual(given(final_word("job", value), "job"), value)
 
     def test_only_the_mean_of_all_ranks_gets_the_isotropic_outer_step(self) -> None:
         for config in "", "mixing=mean", '"mixing=mean"', "mixing='mean'", "mixing==mean", "job='a mixing=choco'":

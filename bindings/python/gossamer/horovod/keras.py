@@ -13,8 +13,8 @@ import keras
 import numpy
 
 from .._communicator import Comm, can_reduce, codec_for
+from .._config import with_defaults
 from .._errors import refuse
-from .._groups import with_defaults
 from .._roll_call import RollCall
 from ..keras import _callbacks, _optimizer
 from . import _job, _missing

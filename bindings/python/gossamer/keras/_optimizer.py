@@ -14,9 +14,10 @@ import keras
 from .._channels import settle
 from .._checksums import checksums_of
 from .._communicator import Comm
+from .._config import with_defaults
 from .._deadlocks import watch_own_calls
 from .._errors import refuse
-from .._groups import Group, with_defaults
+from .._groups import Group
 from .._means import Means, Review, form_of
 from .._roll_call import RollCall
 from .._tensors import Tensors

@@ -10,9 +10,10 @@ import keras
 import numpy
 
 from .._communicator import Comm
+from .._config import with_defaults, with_outer_defaults
 from .._errors import refuse
-from .._groups import Group, with_defaults, with_outer_defaults
-from .._outer_steps import OuterSteps, Weights, setting
+from .._groups import Group
+from .._outer_steps import OuterSteps, Weights
 from .._same import checksum, gather_json
 from .._tensors import Tensors
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
@@ -179,7 +180,7 @@ class Outer(keras.callbacks.Callback):
             refuse("the optimiser averages the gradients in every step: give a model with outer steps a plain one")
         expect_no_ddp(self.model)
         expect_same_steps(self.state.comm, self.params)
-        if setting(self.state.comm, "mixing") == "mean":
+        if self.state.comm.config_value("mixing") == "mean":
             call_after_all_callbacks(self, self._flush_if_ranks_differ)
         if self.state.steps is None and self.model.built:
             self._begin()

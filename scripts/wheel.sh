@@ -56,8 +56,8 @@ sum_over() {
   for rank in 0 1; do
     env -u PYTHONPATH -u GOSSAMER_LIBRARY RANK=$rank WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 MASTER_PORT=29790 \
       "$clean/bin/python" -c '
-import array, sys, gossamer, gossamer._xla
-assert gossamer._xla.custom_call() is not None
+import array, sys, gossamer, gossamer._training.xla
+assert gossamer._training.xla.custom_call() is not None
 with gossamer.Comm("timeout=20") as comm:
     assert comm.allreduce(array.array("f", [comm.rank + 1.0]))[0] == 3
     assert f"transport {sys.argv[1]}:" in comm.describe(), comm.describe()

@@ -57,7 +57,7 @@ elif ending == "interrupt":
 
     brief = gossamer.Comm("transport=mpi node=off timeout=2", ranks)
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    channel = list(gossamer._mpi._channels.values())[-1]
+    channel = list(gossamer._core.mpi._channels.values())[-1]
     channel.requests = Interrupting(channel.requests)
     try:
         brief.barrier()

@@ -7,10 +7,13 @@ with gossamer.Comm("codec=topk:ratio=0.01") as comm:  # under torchrun, mpirun o
     weight.allreduce(gradient, op="mean")             # in place, on all ranks
 """
 
-from ._communicator import Comm, ShardedTensor, Stats, Step, Tensor
-from ._errors import ArgumentError, Error, PeerError, Status, TimeoutError
-from ._library import library as _c_library
-from ._requests import Request
+from ._core.communicator import Comm, ShardedTensor, Stats, Step, Tensor
+from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
+from ._core.library import library as _c_library
+from ._core.pickles import name_modules as _name_modules
+from ._core.requests import Request
+
+_name_modules()
 
 #: The version of the C library.
 __version__ = _c_library.goss_version().decode()

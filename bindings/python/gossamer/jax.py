@@ -19,14 +19,14 @@ import jax
 import jax.numpy as jnp
 import numpy
 
-from . import _jax_call
-from ._checksums import checksums_of
-from ._communicator import Comm
-from ._deadlocks import watch_own_calls
-from ._errors import refuse
-from ._means import Means, Review, form_of
-from ._roll_call import RollCall, first_disagreement
-from ._tensors import Tensors, codecs_by_name
+from ._checks.checksums import checksums_of
+from ._checks.deadlocks import watch_own_calls
+from ._checks.roll_call import RollCall, first_disagreement
+from ._core.communicator import Comm
+from ._core.errors import refuse
+from ._training import jax_call as _jax_call
+from ._training.means import Means, Review, form_of
+from ._training.tensors import Tensors, codecs_by_name
 
 __all__ = ["Average", "broadcast"]
 

@@ -12,7 +12,7 @@ import time
 from typing import Callable
 
 from . import Comm
-from ._library import library
+from ._core.library import library
 
 
 def _median_seconds(comm: Comm, calls: int, call: Callable[[], object]) -> float:

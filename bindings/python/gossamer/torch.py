@@ -14,23 +14,24 @@ import math
 from collections.abc import Mapping
 from typing import Any, Callable, NoReturn, Optional
 
-import gossamer_torch
 import torch
 import torch.distributed as dist
 
-from ._alike import find_drift, is_check_due
-from ._arrays import View
-from ._buckets import BackwardErrors, gradients, is_in_backward, real_form
-from ._closing import Closing
-from ._communicator import Comm, Stats, Tensor, as_weight
-from ._config import with_defaults
-from ._errors import ArgumentError, Error, Status, refuse
-from ._finisher import Finisher
-from ._members import Group as Group
-from ._outer import Outer as Outer
-from ._same import expect_all_or_none_weighted
-from ._sharded import ShardedState as ShardedState
-from ._tensors import SMALL, codecs_by_name, register
+import gossamer_torch
+
+from ._checks.alike import find_drift, is_check_due
+from ._checks.same import expect_all_or_none_weighted
+from ._core.arrays import View
+from ._core.closing import Closing
+from ._core.communicator import Comm, Stats, Tensor, as_weight
+from ._core.config import with_defaults
+from ._core.errors import ArgumentError, Error, Status, refuse
+from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
+from ._torch.finisher import Finisher
+from ._torch.members import Group as Group
+from ._torch.outer import Outer as Outer
+from ._torch.sharded import ShardedState as ShardedState
+from ._training.tensors import SMALL, codecs_by_name, register
 
 
 def _stale(change: str) -> Error:

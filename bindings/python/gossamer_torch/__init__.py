@@ -21,7 +21,7 @@ def register() -> None:
 
 
 def _create(options: Any, _backend_options: Any) -> Any:
-    from gossamer._process_group import ProcessGroup, ReconfigurableGroup
+    from gossamer._torch.process_group import ProcessGroup, ReconfigurableGroup
 
     kind = ReconfigurableGroup if getattr(options, "enable_reconfigure", False) else ProcessGroup
     return kind(options.store, options.group_rank, options.group_size, options.timeout)

@@ -10,7 +10,7 @@ from typing import Any
 import gossamer
 import numpy
 import torch
-from gossamer._arrays import view
+from gossamer._core.arrays import view
 from tests.ranks import run_threads
 
 FLOATS = 5000

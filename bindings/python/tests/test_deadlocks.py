@@ -3,8 +3,8 @@
 import random
 import unittest
 
-from gossamer._channels import Progress, Snapshot, Wait
-from gossamer._deadlocks import deadlocked
+from gossamer._checks.channels import Progress, Snapshot, Wait
+from gossamer._checks.deadlocks import deadlocked
 from tests.ranks import run_processes
 
 
@@ -72,7 +72,8 @@ class Proof(unittest.TestCase):
 TWO_COMMUNICATORS = """
 import array, threading, time
 import gossamer
-from gossamer import _channels, _deadlocks
+from gossamer._checks import channels as _channels
+from gossamer._checks import deadlocks as _deadlocks
 
 _deadlocks._ROUND_SECONDS, _deadlocks._SHORTEST_WAIT_SECONDS = 0.01, 0
 

@@ -17,14 +17,13 @@ from pathlib import Path
 from unittest import mock
 
 import numpy
+import torch
 
 import gossamer
-from gossamer import _library
-from gossamer._config import final_word, given, says, with_outer_defaults
-from gossamer._same import gather_json
+from gossamer._checks.same import gather_json
+from gossamer._core import library as _library
+from gossamer._core.config import final_word, given, says, with_outer_defaults
 from tests.ranks import run_processes, run_threads
-
-import torch
 
 
 def values(rank: int, shape: tuple[int, ...], dtype: str = "float32") -> numpy.ndarray:
@@ -447,6 +446,19 @@ class Refusals(unittest.TestCase):
     def test_can_be_pickled(self) -> None:
         error = pickle.loads(pickle.dumps(gossamer.PeerError(gossamer.Status.PEER, "rank 3 died", [3])))
         self.assertEqual((str(error), error.status, error.ranks), ("rank 3 died", gossamer.Status.PEER, (3,)))
+
+
+class Pickles(unittest.TestCase):
+    def test_of_a_released_version_load(self) -> None:
+        written = (Path(__file__).parent / "2b26062.pickle").read_bytes()
+        step, stats, *errors = pickle.loads(written)
+        self.assertEqual((type(step), step), (gossamer.Step, (1, 2, 3, 4)))
+        self.assertEqual((type(stats), stats), (gossamer.Stats, tuple(range(len(stats)))))
+        kinds = [gossamer.PeerError, gossamer.Error, gossamer.ArgumentError, gossamer.TimeoutError]
+        self.assertEqual(list(map(type, errors)), kinds)
+        self.assertIs(errors[0].status, gossamer.Status.PEER)
+        for kind in gossamer.Step, gossamer.Stats, gossamer.Status, *kinds:  # as torch.load looks for allowed classes
+            self.assertIn(f"{kind.__module__}\n{kind.__name__}\n".encode(), written)
 
 
 class TensorsTogether(unittest.TestCase):

@@ -9,10 +9,10 @@ import threading
 from collections.abc import Collection, Sequence
 from typing import Any, Callable, Optional
 
-from .._channels import Channel, settle
-from .._communicator import Comm
-from .._errors import Error, Status, refuse
-from .._shard_pool import ShardPool
+from .._checks.channels import Channel, settle
+from .._core.communicator import Comm
+from .._core.errors import Error, Status, refuse
+from .._training.shard_pool import ShardPool
 
 _PAUSE_SECONDS = 0.002  # before ranks that have no call in common compare again
 _CURE = "Give all ranks equally many batches, and let them make the same calls with the same names"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Optional
 
-from .._errors import refuse
+from .._core.errors import refuse
 
 
 class _Compressor(str):

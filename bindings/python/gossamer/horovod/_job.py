@@ -12,11 +12,11 @@ import weakref
 from collections.abc import Iterable, Sequence
 from typing import Any, Callable, NamedTuple, Optional, Union
 
-from .._communicator import Comm
-from .._deadlocks import watch
-from .._errors import Error, refuse
-from .._groups import Group
-from .._roll_call import RollCall, answer_all
+from .._checks.deadlocks import watch
+from .._checks.roll_call import RollCall, answer_all
+from .._core.communicator import Comm
+from .._core.errors import Error, refuse
+from .._core.groups import Group
 from ._calls import Call, Calls
 from ._compression import Compression
 

@@ -7,7 +7,7 @@ from typing import Any, Callable, NoReturn, Optional, Union
 
 import keras
 
-from .._errors import refuse
+from .._core.errors import refuse
 from ..keras import MeanMetrics, SameStart
 from ..keras._optimizer import is_averaged, optimizers_of
 from ._job import allgather_object, rank, size

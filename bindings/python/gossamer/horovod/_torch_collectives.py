@@ -9,9 +9,9 @@ from typing import Any, Callable, Optional
 
 import torch
 
-from .._communicator import Comm, can_reduce, codec_for, even_rows
-from .._errors import Error, refuse
-from .._same import bytes_of
+from .._checks.same import bytes_of
+from .._core.communicator import Comm, can_reduce, codec_for, even_rows
+from .._core.errors import Error, refuse
 from ._calls import Call
 from ._compression import codec_of
 from ._job import Average, Max, Min, ProcessSet, Product, Sum, global_process_set, op_of, rank

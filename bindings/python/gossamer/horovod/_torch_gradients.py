@@ -11,15 +11,15 @@ from typing import Any, NamedTuple
 
 import torch
 
-from .._arrays import View
-from .._buckets import real_form
-from .._checksums import EVERY_STEPS, difference, torch_checksums
-from .._errors import refuse
-from .._requests import Request
-from .._roll_call import first_disagreement
-from .._small import reduce_together
-from .._tensors import SMALL, Tensors
-from .._vectors import real
+from .._checks.checksums import EVERY_STEPS, difference, torch_checksums
+from .._checks.roll_call import first_disagreement
+from .._core.arrays import View
+from .._core.errors import refuse
+from .._core.requests import Request
+from .._torch.buckets import real_form
+from .._torch.small import reduce_together
+from .._torch.vectors import real
+from .._training.tensors import SMALL, Tensors
 from ._job import TIMEOUT, ProcessSet
 from ._torch_sparse import reduce_sparse, without_entries
 

@@ -12,7 +12,7 @@ from typing import Any, Optional
 
 import torch
 
-from .._errors import refuse
+from .._core.errors import refuse
 from ._compression import codec_of
 from ._job import Average, ProcessSet, Sum, global_process_set
 from ._torch_gradients import Gradients, Settings

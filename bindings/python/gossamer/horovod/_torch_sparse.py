@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import torch
 
-from .._communicator import Comm
-from .._same import bytes_of
+from .._checks.same import bytes_of
+from .._core.communicator import Comm
 
 
 def from_bytes(blob: bytes, dtype: torch.dtype) -> torch.Tensor:

@@ -12,10 +12,10 @@ from typing import Any, NoReturn, Optional
 import keras
 import numpy
 
-from .._communicator import Comm, can_reduce, codec_for
-from .._config import with_defaults
-from .._errors import refuse
-from .._roll_call import RollCall
+from .._checks.roll_call import RollCall
+from .._core.communicator import Comm, can_reduce, codec_for
+from .._core.config import with_defaults
+from .._core.errors import refuse
 from ..keras import _callbacks, _optimizer
 from . import _job, _missing
 from . import _keras_callbacks as callbacks  # noqa: F401

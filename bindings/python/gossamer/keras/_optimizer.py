@@ -11,16 +11,16 @@ from typing import Any, Callable, NamedTuple, Optional, Union
 
 import keras
 
-from .._channels import settle
-from .._checksums import checksums_of
-from .._communicator import Comm
-from .._config import with_defaults
-from .._deadlocks import watch_own_calls
-from .._errors import refuse
-from .._groups import Group
-from .._means import Means, Review, form_of
-from .._roll_call import RollCall
-from .._tensors import Tensors
+from .._checks.channels import settle
+from .._checks.checksums import checksums_of
+from .._checks.deadlocks import watch_own_calls
+from .._checks.roll_call import RollCall
+from .._core.communicator import Comm
+from .._core.config import with_defaults
+from .._core.errors import refuse
+from .._core.groups import Group
+from .._training.means import Means, Review, form_of
+from .._training.tensors import Tensors
 from ._loss_scale import scaled_on_demand
 
 DEFAULTS = {"nonfinite": "spread", "timeout": "600"}  # ranks compile, validate and save in their own time
@@ -254,7 +254,7 @@ def _checksums_of(value: Any) -> Any:
 def _call(means: Means, arrays: Sequence[Any]) -> list[Any]:
     backend = keras.backend.backend()
     if backend == "jax":
-        from .. import _jax_call
+        from .._training import jax_call as _jax_call
 
         return _jax_call.call(means, arrays)
     if backend == "tensorflow":

@@ -9,13 +9,13 @@ from typing import Any, Optional
 import keras
 import numpy
 
-from .._communicator import Comm
-from .._config import with_defaults, with_outer_defaults
-from .._errors import refuse
-from .._groups import Group
-from .._outer_steps import OuterSteps, Weights
-from .._same import checksum, gather_json
-from .._tensors import Tensors
+from .._checks.same import checksum, gather_json
+from .._core.communicator import Comm
+from .._core.config import with_defaults, with_outer_defaults
+from .._core.errors import refuse
+from .._core.groups import Group
+from .._training.outer_steps import OuterSteps, Weights
+from .._training.tensors import Tensors
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
 from ._optimizer import DEFAULTS, expect_no_ddp, is_averaged
 

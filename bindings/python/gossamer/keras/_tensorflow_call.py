@@ -10,9 +10,9 @@ from typing import Any
 
 import tensorflow as tf
 
-from .. import _xla
-from .._errors import refuse
-from .._means import Means
+from .._core.errors import refuse
+from .._training import xla as _xla
+from .._training.means import Means
 
 _TYPES = {"float32": "f32", "float64": "f64", "float16": "f16", "bfloat16": "bf16"}
 

@@ -10,7 +10,7 @@ import jax.numpy as jnp
 import numpy
 
 import gossamer
-from gossamer import _xla
+from gossamer._training import xla as _xla
 from gossamer.jax import Average, broadcast
 
 jax.config.update("jax_num_cpu_devices", 2)

@@ -292,7 +292,8 @@ class Cases:
         training = self.training("codec=int8")
         training.losses(range(1))
         training.net.a.bias.detach().to_local()[-1] += RANK // 2
-        with mock.patch("gossamer._sharded.EVERY_STEPS", 3), self.assertRaisesRegex(ValueError, "first in 'a.bias'"):
+        soon = mock.patch("gossamer._torch.sharded.EVERY_STEPS", 3)
+        with soon, self.assertRaisesRegex(ValueError, "first in 'a.bias'"):
             training.losses()
 
     def test_hosts_in_different_calls_are_told_at_once(self):

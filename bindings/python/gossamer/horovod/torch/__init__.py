@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 
 import torch
 
-from ..._errors import refuse
+from ..._core.errors import refuse
 from .. import _job, _missing
 from .._job import *  # noqa: F403
 from .._torch_collectives import *  # noqa: F403

@@ -1,0 +1,1 @@
+"""Finds ranks that have different models, or that make different calls."""

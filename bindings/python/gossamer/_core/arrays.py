@@ -1,0 +1,228 @@
+"""Where the elements of an array are: NumPy, PyTorch, CuPy, DLPack and the buffer protocol."""
+
+from __future__ import annotations
+
+import ctypes
+import math
+import sys
+import warnings
+from typing import Any, NamedTuple
+
+from .errors import refuse
+
+FLOATS = {"float32": 0, "float64": 1, "float16": 2, "bfloat16": 3}  # goss_dtype
+DTYPES = {**FLOATS, "int32": 4, "int64": 5}  # The integers are only for all-reduces without a tensor.
+# Modules whose arrays never change, though DLPack shows their memory without saying so.
+_CONSTANT = {"jax": "JAX", "jaxlib": "JAX", "tensorflow": "TensorFlow"}
+_DEFAULT_STREAM = 1  # in __cuda_array_interface__; the library waits for it by itself
+
+
+class View(NamedTuple):
+    """An array as the C library sees it."""
+
+    address: int
+    dtype: str
+    shape: tuple[int, ...]
+    export: Any = None  # keeps the memory where it is, as long as this object lives
+
+    @property
+    def elements(self) -> int:
+        return math.prod(self.shape)
+
+
+def view(array: Any, *, written: bool = True) -> View:
+    """The place, type and shape of an array. `written`: the call writes to the array.
+
+    Waits for the CUDA stream that fills the array, if the array names one. Raises ArgumentError for arrays that the
+    library cannot use where they are.
+    """
+    torch = sys.modules.get("torch")
+    if torch is not None and isinstance(array, torch.Tensor):
+        return _of_torch(array)
+    constant = _CONSTANT.get(type(array).__module__.partition(".")[0])
+    if constant and not written:
+        readable = sys.modules["numpy"].asarray(array)
+        return view(readable, written=False)._replace(export=readable)
+    if constant:
+        refuse(f"arrays of {constant} cannot be changed, and the result goes into the array: pass numpy.array(…)")
+    if not hasattr(array, "__setitem__") and not hasattr(array, "__dlpack__"):
+        refuse(f"{type(array).__name__} is no array whose values can be changed: pass numpy.array([…])")
+    if hasattr(array, "mask") and hasattr(array, "filled"):
+        refuse("a masked array has no memory without its masked values: pass array.filled(0), or array.data with them")
+    for interface in ("__array_interface__", "__cuda_array_interface__"):
+        description = getattr(array, interface, None)
+        if description is not None:
+            return _of_interface(array, description, written)
+    if hasattr(array, "__dlpack__"):
+        return _of_dlpack(array)
+    try:
+        buffer = memoryview(array)
+    except TypeError:
+        refuse(f"{type(array).__name__} is no array: pass one of NumPy, PyTorch, CuPy, DLPack or the buffer protocol")
+    return _of_buffer(buffer if written or not buffer.readonly else _writable(buffer))
+
+
+def _writable(buffer: memoryview) -> memoryview:
+    """A copy, since ctypes does not tell the address of a read-only buffer."""
+    copy: Any = memoryview(bytearray(buffer))
+    return copy.cast(buffer.format.lstrip("@=<"), buffer.shape) if buffer.nbytes else copy.cast(buffer.format[-1])
+
+
+def memory_of(array: Any) -> tuple[int, int]:
+    """Address and bytes of an array of any type, whose elements lie together in any order. Waits like `view`."""
+    torch = sys.modules.get("torch")
+    if torch is not None and isinstance(array, torch.Tensor):
+        is_plain = not hasattr(array, "to_local") and str(array.layout) == "torch.strided"
+        if not is_plain or not array.permute(sorted(range(array.dim()), key=array.stride)[::-1]).is_contiguous():
+            refuse("the tensor is spread over ranks, or has gaps between its elements: pass a contiguous one")
+        if array.is_cuda:
+            torch.cuda.current_stream(array.device).synchronize()
+        return array.data_ptr(), array.numel() * array.element_size()
+    try:
+        buffer = memoryview(array)
+    except (TypeError, ValueError):
+        place = view(array)
+        return place.address, place.elements * int(place.dtype[-2:]) // 8
+    if buffer.format == "O":
+        refuse("the array holds Python objects, whose addresses mean nothing to another process")
+    _expect("float32", contiguous=buffer.c_contiguous, writable=not buffer.readonly)
+    return ctypes.addressof(ctypes.c_char.from_buffer(buffer)) if buffer.nbytes else 0, buffer.nbytes
+
+
+def _expect(dtype: str, *, contiguous: bool, writable: bool = True) -> None:
+    if dtype not in DTYPES:
+        refuse(f"an array of {dtype} cannot be reduced; one of {', '.join(DTYPES)} can")
+    if not contiguous:
+        refuse("the array is not contiguous (row-major): make a contiguous copy, and copy the result back")
+    if not writable:
+        refuse("the array is read-only, and the result goes into it")
+
+
+def _of_torch(tensor: Any) -> View:
+    if hasattr(tensor, "to_local"):
+        refuse("a DTensor is spread over ranks: pass this rank's part, tensor.to_local()")
+    if str(tensor.layout) != "torch.strided" or tensor.device.type not in ("cpu", "cuda"):
+        refuse(f"a {tensor.layout} tensor on {tensor.device} has no memory that the library can use")
+    dtype = str(tensor.dtype).removeprefix("torch.")
+    _expect(dtype, contiguous=tensor.is_contiguous())
+    if tensor.is_neg():
+        refuse("the tensor is a negated view, whose memory has the opposite signs: pass tensor.resolve_neg()")
+    if tensor.device.type == "cuda":
+        sys.modules["torch"].cuda.current_stream(tensor.device).synchronize()
+    try:
+        address = tensor.data_ptr()
+    except RuntimeError:  # in newer versions; in older ones the address is 0
+        address = 0
+    if address == 0 and tensor.numel() > 0:
+        refuse(f"a {type(tensor).__name__} has no memory of its own: pass a plain tensor")
+    return View(address, dtype, tuple(tensor.shape))
+
+
+def _of_interface(array: Any, description: dict[str, Any], written: bool) -> View:
+    kind = description["typestr"]
+    dtype = {"<f4": "float32", "<f8": "float64", "<f2": "float16", "<i4": "int32", "<i8": "int64"}.get(kind)
+    if dtype is None:
+        dtype = str(getattr(array, "dtype", kind))  # bfloat16, which the interface has no letters for
+    if not isinstance(description.get("data"), tuple):
+        refuse(f"{type(array).__name__} does not say at which address its data are: pass numpy.asarray(array)")
+    address, read_only = description["data"]
+    strides = description.get("strides")
+    shape = tuple(description["shape"])
+    contiguous = strides is None or _is_contiguous(shape, strides, int(kind[2:]))
+    _expect(dtype, contiguous=contiguous, writable=not (written and read_only))
+    if description.get("stream") not in (None, _DEFAULT_STREAM):
+        _await_stream(description["stream"])
+    return View(address, dtype, shape)
+
+
+def _await_stream(stream: int) -> None:
+    """Returns when the array's CUDA stream has done its work; 2 stands for the thread's own default stream."""
+    driver = ctypes.CDLL("libcuda.so.1")  # which the array's module has loaded
+    error = driver.cuStreamSynchronize(ctypes.c_void_p(stream))
+    if error != 0:
+        refuse(f"CUDA error {error} while waiting for the stream of the array")
+
+
+def _is_contiguous(shape: tuple[int, ...], strides: tuple[int, ...], step: int) -> bool:
+    for length, stride in zip(reversed(shape), reversed(strides)):
+        if length > 1 and stride != step:
+            return False
+        step *= length
+    return True
+
+
+def _of_buffer(buffer: memoryview) -> View:
+    letter = buffer.format.lstrip("@=<")  # little-endian, as the machine
+    names = {"f": "float32", "d": "float64", "e": "float16", **dict.fromkeys("ilq", f"int{8 * buffer.itemsize}")}
+    dtype = names.get(letter, f"format {buffer.format}")
+    _expect(dtype, contiguous=buffer.c_contiguous, writable=not buffer.readonly)
+    if buffer.nbytes == 0:
+        return View(0, dtype, tuple(buffer.shape or ()))
+    first = ctypes.c_char.from_buffer(buffer.cast("B"))
+    return View(ctypes.addressof(first), dtype, tuple(buffer.shape or ()), first)
+
+
+class _DLTensor(ctypes.Structure):
+    _fields_ = [
+        ("data", ctypes.c_void_p),
+        ("device_type", ctypes.c_int),
+        ("device_id", ctypes.c_int),
+        ("ndim", ctypes.c_int),
+        ("code", ctypes.c_uint8),
+        ("bits", ctypes.c_uint8),
+        ("lanes", ctypes.c_uint16),
+        ("shape", ctypes.POINTER(ctypes.c_int64)),
+        ("strides", ctypes.POINTER(ctypes.c_int64)),
+        ("byte_offset", ctypes.c_uint64),
+    ]
+
+
+_pointer_in = ctypes.pythonapi.PyCapsule_GetPointer
+_pointer_in.restype = ctypes.c_void_p
+_pointer_in.argtypes = [ctypes.py_object, ctypes.c_char_p]
+
+
+def _of_dlpack(array: Any) -> View:
+    capsule = array.__dlpack__()  # gives the memory back when it is dropped; the array itself stays
+    tensor = _DLTensor.from_address(_pointer_in(capsule, b"dltensor"))
+    if tensor.device_type not in (1, 2, 3, 13):  # CPU, CUDA, pinned and managed memory
+        refuse(f"DLPack device {tensor.device_type} has no memory that the library can use")
+    names = {(2, 32): "float32", (2, 64): "float64", (2, 16): "float16", (4, 16): "bfloat16"}
+    names.update({(0, 32): "int32", (0, 64): "int64"})
+    dtype = names.get((tensor.code, tensor.bits), f"DLPack type {tensor.code} of {tensor.bits} bits")
+    shape = tuple(tensor.shape[: tensor.ndim])
+    contiguous = not tensor.strides or _is_contiguous(shape, tuple(tensor.strides[: tensor.ndim]), 1)
+    _expect(dtype, contiguous=contiguous)
+    return View((tensor.data or 0) + tensor.byte_offset, dtype, shape)
+
+
+def expect_like(name: str, expected: View, got: View) -> None:
+    """Raises ArgumentError unless an array has the type and size of a tensor. Warns of another shape, unless one of the
+    two is flat. Dimensions of length 1 do not count."""
+    if got.dtype == expected.dtype and got.shape == expected.shape:
+        return
+    if got.dtype != expected.dtype or got.elements != expected.elements:
+        refuse(_difference(name, expected, got))
+    ours, theirs = ([length for length in each.shape if length != 1] for each in (expected, got))
+    if len(ours) > 1 and len(theirs) > 1 and ours != theirs and got.elements > 0:
+        warnings.warn(
+            f"gossamer: {_difference(name, expected, got)}. The elements are taken in the order of their memory, so a "
+            "transposed matrix gets wrong rows: pass an array of the tensor's shape, or a flat array",
+            RuntimeWarning,
+            stacklevel=_level_of_program(),
+        )
+
+
+def _difference(name: str, expected: View, got: View) -> str:
+    def words(each: View) -> str:
+        return f"{' x '.join(map(str, each.shape)) or 'one'} {each.dtype}"
+
+    return f"tensor '{name}' has {words(expected)}, the array {words(got)}"
+
+
+def _level_of_program() -> int:
+    """The stacklevel at which the caller's warning names the first line outside of this package."""
+    level, frame = 1, sys._getframe(1)
+    while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
+        level, frame = level + 1, frame.f_back
+    return level

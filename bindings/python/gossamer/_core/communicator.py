@@ -1,0 +1,731 @@
+"""Communicators and tensors."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import ctypes
+import itertools
+import math
+import operator
+import sys
+import weakref
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Callable, NamedTuple, Optional
+
+from . import library as _library
+from .arrays import DTYPES, FLOATS, View, expect_like, memory_of, view
+from .closing import Closing
+from .config import encoded, read_value
+from .errors import Error, Status, check, refuse
+from .groups import Group, Rendezvous, of_all_ranks, with_timeout
+from .library import library
+from .mpi import messages_of
+from .requests import AverageRequest, Request
+
+_SUMS = {"sum": 0, "mean": 1}  # goss_op
+_OPS = {**_SUMS, "min": 2, "max": 3}  # Minima and maxima are only for all-reduces without a tensor.
+# A communicator that nobody has closed may have requests under way. In the order of creation, the same on all ranks.
+_open_communicators: dict[Comm, None] = {}
+
+
+class Stats(NamedTuple):
+    """What calls have sent and how long they took, on this rank. Times are in seconds."""
+
+    calls: int
+    dense_bytes: int  # size of the arrays
+    bytes_sent: int
+    bytes_received: int
+    seconds: float
+    encode_seconds: float
+    reduce_seconds: float
+    decode_seconds: float
+    wait_seconds: float
+    residual_norm: float
+    device_seconds: float
+
+
+class Step(NamedTuple):
+    """Of a group whose members come and go."""
+
+    number: int
+    batch: int  # that no other rank and no other step gets
+    rank: int  # -1: this process catches up, and its own data do not count
+    size: int
+
+
+def _stats(function: Any, handle: ctypes.c_void_p) -> Stats:
+    stats = _library.Stats(struct_size=ctypes.sizeof(_library.Stats))
+    check(function(handle, ctypes.byref(stats)))
+    return Stats(*(getattr(stats, field) for field in Stats._fields))
+
+
+def _op(name: str) -> int:
+    if name not in _SUMS:
+        refuse(f"op is '{name}': a tensor takes 'sum' and 'mean', and comm.allreduce also 'min' and 'max'")
+    return _SUMS[name]
+
+
+def _op_without_tensor(name: str) -> int:
+    if name not in _OPS:
+        refuse(f"op is '{name}': 'sum', 'mean', 'min' and 'max' are known")
+    return _OPS[name]
+
+
+def can_reduce(dtype: object, op: Optional[str]) -> bool:
+    """Whether `Comm.allreduce` takes this type of NumPy or PyTorch with this operation."""
+    name = str(dtype).removeprefix("torch.")
+    return name in DTYPES and op in _OPS and (name in FLOATS or op != "mean")
+
+
+def codec_for(dtype: object, op: Optional[str], wanted: str) -> str:
+    """The wanted codec for sums and means of floats. All other all-reduces are exact, and refuse a codec."""
+    return wanted if str(dtype).removeprefix("torch.") in FLOATS and op in _SUMS else "identity"
+
+
+def as_weight(weight: float) -> float:
+    """Takes a number of Python, NumPy or PyTorch. The library judges the value, so that all ranks hear of a bad one."""
+    try:
+        return ctypes.c_double(weight).value
+    except (TypeError, ValueError, RuntimeError):
+        refuse(f"weight is {weight!r}: pass one number, such as this rank's number of samples")
+
+
+def _text(value: Optional[str]) -> Optional[bytes]:
+    return None if value is None else value.encode()
+
+
+def _dtype(form: View) -> int:
+    if form.dtype not in FLOATS:
+        refuse(f"dtype is '{form.dtype}': a tensor takes {', '.join(FLOATS)}, and comm.allreduce also int32 and int64")
+    return FLOATS[form.dtype]
+
+
+def _shape(shape: int | Sequence[int]) -> tuple[int, ...]:
+    """As NumPy reads it: one integer or several, of Python, NumPy or PyTorch."""
+    lengths: Any = shape
+    are_several = getattr(lengths, "ndim", isinstance(lengths, Iterable))
+    try:
+        dims = tuple(map(operator.index, lengths if are_several else [lengths]))
+    except TypeError:
+        refuse(f"shape is {shape!r}: pass an integer, or a sequence of integers")
+    if any(length < 0 for length in dims):
+        refuse(f"shape is {shape!r}: no length may be negative")
+    return dims
+
+
+def _dims(form: View) -> Any:
+    return (ctypes.c_size_t * len(form.shape))(*form.shape)
+
+
+def _pointers(addresses: Sequence[Optional[int]]) -> Any:
+    return (ctypes.c_void_p * len(addresses))(*addresses)
+
+
+def even_rows(rows: int, ranks: int) -> list[int]:
+    """Divides rows among ranks. The first ranks get the rows that are left over."""
+    return [rows // ranks + (rank < rows % ranks) for rank in range(ranks)]
+
+
+class Comm(Closing):
+    """Ranks that average arrays.
+
+    config: settings as text, "codec=int8 topology=ring"; see docs/configuration.md. GOSSAMER_<KEY> in the environment
+    overrides a key.
+    group: how the ranks find each other: an mpi4py communicator, a torch process group, whose timeout counts unless
+    config names one, or (rank, size, allgather). None: all ranks, by torch.distributed if the program has initialised
+    it, otherwise by the environment that torchrun, mpirun or srun sets.
+
+    All ranks make the communicator together. Use it in a `with` statement, or call `close`.
+    """
+
+    def __init__(self, config: str = "", group: Group = None) -> None:
+        self._handle = ctypes.c_void_p()
+        self._requests: set[Request] = set()  # under way: they keep their arrays alive
+        self._tensors: weakref.WeakSet[Tensor] = weakref.WeakSet()
+        self._kept: dict[str, Any] = {}
+        self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
+        self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
+        # For _deadlocks.py: hooks for the calls without a tensor, and why all calls have been ended.
+        self._blocking_call: Callable[[str], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
+        self._count_posted_call: Callable[[], None] = lambda: None
+        self._abort_reason: Optional[str] = None
+        if group is None:
+            group = of_all_ranks(config)
+        if group is None:
+            check(library.goss_comm_create_env(encoded(config), ctypes.byref(self._handle)))
+        else:
+            rendezvous = Rendezvous(group)
+            ranks, messages = ctypes.byref(rendezvous.structure), messages_of(group)
+            settings, made = encoded(with_timeout(config, group)), ctypes.byref(self._handle)
+            if messages is None:
+                status = library.goss_comm_create(ranks, settings, made)
+            else:
+                status = library.goss_comm_create_over(ranks, ctypes.byref(messages), settings, made)
+            if rendezvous.error is not None:
+                raise rendezvous.error
+            check(status)
+        self.rank: int = library.goss_comm_rank(self._handle)
+        self.size: int = library.goss_comm_size(self._handle)
+        _open_communicators[self] = None
+
+    def tensor(
+        self,
+        name: str,
+        like: Any = None,
+        *,
+        shape: int | Sequence[int] = (),
+        dtype: str = "float32",
+        codec: Optional[str] = None,
+    ) -> Tensor:
+        """Registers a tensor, on all ranks: by an array that is like it, or by shape and dtype.
+
+        codec: "powersgd:rank=4"; None: the communicator's. Later calls on the tensor take arrays of its type and shape.
+        """
+        form = View(0, dtype, _shape(shape)) if like is None else view(like, written=False)
+        tensor = Tensor(self, name, form)
+        self._check(
+            library.goss_tensor_create(
+                self._handle,
+                name.encode(),
+                _dtype(form),
+                len(form.shape),
+                _dims(form),
+                _text(codec),
+                ctypes.byref(tensor._handle),
+            )
+        )
+        self._tensors.add(tensor)
+        return tensor
+
+    def tensors(self, likes: Mapping[str, Any], *, codec: Optional[str] = None) -> dict[str, Tensor]:
+        """Registers a tensor for each array, by its name: all at once, which between distant hosts takes no longer than
+        one. The arrays are the same on all ranks, and in the same order."""
+        return self._register({name: (view(like, written=False), codec) for name, like in likes.items()})
+
+    def sharded_tensor(
+        self,
+        name: str,
+        like: Any = None,
+        *,
+        shape: int | Sequence[int] = (),
+        dtype: str = "float32",
+        rows: Optional[int] = None,
+        codec: Optional[str] = None,
+    ) -> ShardedTensor:
+        """Registers a tensor of which each rank owns some rows, on all ranks and in the same order (docs/shards.md).
+
+        like, shape, dtype: describe the whole tensor.
+        rows: this rank owns so many rows, after those of the ranks before it. None: the rows are divided evenly, and
+        the first ranks get the rows that are left over.
+        """
+        form = View(0, dtype, _shape(shape)) if like is None else view(like, written=False)
+        if rows is None:
+            rows = even_rows(form.shape[0] if form.shape else 0, self.size)[self.rank]
+        if operator.index(rows) < 0:
+            refuse(f"rows is {rows}, and must not be negative")
+        tensor = ShardedTensor(self, name, form, operator.index(rows))
+        status = library.goss_tensor_create_sharded(
+            self._handle,
+            name.encode(),
+            _dtype(form),
+            len(form.shape),
+            _dims(form),
+            tensor.shard_shape[0],
+            _text(codec),
+            ctypes.byref(tensor._handle),
+        )
+        self._check(status)
+        self._tensors.add(tensor)
+        return tensor
+
+    def _packed_tensor(self, name: str, sides: Sequence[tuple[int, int]], dtype: str, codec: Optional[str]) -> Tensor:
+        """Registers a vector that consists of arrays with these rows and columns, which outer=iso needs to know."""
+        form = View(0, dtype, (sum(rows * columns for rows, columns in sides),))
+        tensor = Tensor(self, name, form)
+        numbers = (ctypes.c_size_t * (2 * len(sides)))(*(side for pair in sides for side in pair))
+        status = library.goss_tensor_create_packed(
+            self._handle, name.encode(), _dtype(form), len(sides), numbers, _text(codec), ctypes.byref(tensor._handle)
+        )
+        self._check(status)
+        self._tensors.add(tensor)
+        return tensor
+
+    def _register(self, forms: Mapping[str, tuple[View, Optional[str]]]) -> dict[str, Tensor]:
+        """`forms`: with their codecs."""
+        size = ctypes.sizeof(_library.TensorDescriptor)
+        each = [
+            _library.TensorDescriptor(size, name.encode(), _dtype(form), len(form.shape), _dims(form), _text(codec))
+            for name, (form, codec) in forms.items()
+        ]
+        descriptors = (_library.TensorDescriptor * len(each))(*each)
+        handles = (ctypes.c_void_p * len(forms))()
+        self._check(library.goss_tensor_create_all(self._handle, len(forms), descriptors, handles))
+        made = {name: Tensor(self, name, form) for name, (form, _) in forms.items()}
+        for tensor, handle in zip(made.values(), handles):
+            tensor._handle.value = handle
+            self._tensors.add(tensor)
+        return made
+
+    def average(self, tensors: Iterable[Tensor], arrays: Iterable[Any], weight: float = 1) -> float:
+        """Replaces each array by its weighted mean over all ranks, and returns the sum of the weights.
+
+        All ranks list the same tensors in the same order, and make these calls and `allreduce` in the same order
+        (docs/average.md). Within a step the returned sum is not final: take `iaverage` if you need the sum there.
+
+        tensors: one for each array, with any types and codecs.
+        weight: this rank's weight, such as its number of samples. With weight 0 its arrays may hold anything.
+        """
+        tensors, arrays = self._lists(tensors, arrays)
+        handles = _pointers([tensor.handle for tensor in tensors])
+        data = _pointers([tensor._address(array) for tensor, array in zip(tensors, arrays)])
+        total = self._room_for(weight)
+        with self._blocking_call("comm.average()"):
+            self._check(library.goss_average(len(tensors), handles, data, ctypes.byref(total)))
+        return total.value
+
+    def iaverage(self, tensors: Iterable[Tensor], arrays: Iterable[Any], weight: float = 1) -> Request:
+        """`average` that returns at once. The request's `wait` returns the sum of the weights. Within a step, that sum
+        is final if `wait` is called after `step_end`."""
+        tensors, arrays = self._lists(tensors, arrays)
+        places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
+        handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers([each.address for each in places])
+        total = self._room_for(weight)
+        request = AverageRequest(self, total, *tensors)
+        request._export = arrays, places
+        status = library.goss_iaverage(len(tensors), handles, data, ctypes.byref(total), ctypes.byref(request._handle))
+        self._posted(request, status)
+        self._count_posted_call()
+        return request
+
+    def allreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Any:
+        """An all-reduce without a tensor: in the array itself, or in `out`. Returns where the result is.
+
+        All ranks must make these calls in the same order. Codecs remember nothing between them.
+
+        op: "sum", "mean", "min" or "max". Arrays of int32 and int64 have no mean. Integers, minima and maxima are
+        exact, whatever the communicator's codec is.
+        """
+        target = array if out is None else out
+        source, result = self._pair(array, target)
+        with self._blocking_call("comm.allreduce()"):
+            self._check(
+                library.goss_comm_allreduce(
+                    self._handle,
+                    source.address,
+                    result.address,
+                    source.elements,
+                    DTYPES[source.dtype],
+                    _op_without_tensor(op),
+                    _text(codec),
+                )
+            )
+        return target
+
+    def iallreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Request:
+        """`allreduce` that returns at once. Any number may be under way."""
+        target = array if out is None else out
+        source, result = self._pair(array, target)
+        request = Request(self, target)
+        request._export = source, result
+        status = library.goss_comm_iallreduce(
+            self._handle,
+            source.address,
+            result.address,
+            source.elements,
+            DTYPES[source.dtype],
+            _op_without_tensor(op),
+            _text(codec),
+            ctypes.byref(request._handle),
+        )
+        self._posted(request, status)
+        self._count_posted_call()
+        return request
+
+    def broadcast(self, array: Any, root: int = 0) -> Any:
+        """The array of rank `root`, of any type, in the array itself on all ranks. Returns it.
+
+        All ranks make these calls, `allgather` and `barrier` in the same order.
+        """
+        with self._blocking_call("comm.broadcast()"):
+            self._check(library.goss_comm_broadcast(self._handle, *memory_of(array), root))
+        return array
+
+    def allgather(self, data: Any) -> list[bytes]:
+        """The bytes of all ranks, by rank. data: bytes, or another buffer; each rank's has its own size."""
+        mine = memoryview(data).tobytes()
+        sizes = (ctypes.c_size_t * self.size)()
+        with self._blocking_call("comm.allgather()"):
+            self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, 0, sizes))
+            gathered = ctypes.create_string_buffer(sum(sizes))
+            self._check(library.goss_comm_allgather(self._handle, mine, len(mine), gathered, len(gathered), None))
+        ends = itertools.accumulate(sizes)
+        return [memoryview(gathered)[end - size : end].tobytes() for size, end in zip(sizes, ends)]
+
+    def zeros(self, shape: int | Sequence[int], dtype: str = "float32") -> Any:
+        """A NumPy array in memory that the ranks of a host share: they all-reduce it without copies.
+
+        All ranks make it together. `torch.from_numpy` makes a tensor of it, in the same memory.
+        """
+        import numpy
+
+        kind = numpy.dtype(dtype)
+        dims = _shape(shape)
+        size = math.prod(dims) * kind.itemsize
+        memory = ctypes.c_void_p()
+        self._check(library.goss_alloc(self._handle, size, ctypes.byref(memory)))
+        buffer: Any = (ctypes.c_byte * size).from_address(memory.value or 0)
+        # When no array uses the buffer any more. Not at exit: the program, or a request, may still use it then.
+        weakref.finalize(buffer, self._free, memory).atexit = False
+        return numpy.ndarray(dims, kind, buffer)
+
+    def _free(self, memory: ctypes.c_void_p) -> None:
+        if self._handle:  # otherwise the memory stays until the process ends
+            library.goss_free(self._handle, memory)
+
+    def keep(self, name: str, array: Any) -> None:
+        """Under on_failure=shrink (docs/members.md): an array of any type that all members have alike between steps.
+        A newcomer's is filled from theirs."""
+        check(library.goss_comm_keep(self._handle, name.encode(), *memory_of(array)))
+        self._kept[name] = array
+
+    def step_begin(self) -> Step:
+        """Blocks a newcomer until it has all that is kept."""
+        step = _library.Step()
+        self._check(library.goss_step_begin(self._handle, ctypes.byref(step)))
+        self._in_step = []
+        self.rank, self.size = step.rank, step.size
+        return Step(step.number, step.batch, step.rank, step.size)
+
+    def step_end(self) -> None:
+        """Blocks until all members have the results of the step's calls, which may be used only then. `rank` and `size`
+        tell of those who have made them; the rank is -1 if this process was not among them."""
+        self._end_requests()
+        status = library.goss_step_end(self._handle)
+        self._in_step = None
+        self.rank, self.size = library.goss_comm_rank(self._handle), library.goss_comm_size(self._handle)
+        check(status)
+
+    def barrier(self) -> None:
+        """Returns when all ranks have called."""
+        with self._blocking_call("comm.barrier()"):
+            self._check(library.goss_barrier(self._handle))
+
+    def failed(self) -> list[int]:
+        """The ranks that are known to have failed."""
+        ranks = (ctypes.c_int * self.size)()
+        count = ctypes.c_int()
+        check(library.goss_comm_failed(self._handle, ranks, self.size, ctypes.byref(count)))
+        return list(ranks[: count.value])
+
+    def describe(self) -> str:
+        """The configuration and the choices in use, in several lines."""
+        text = ctypes.create_string_buffer(1 << 16)
+        check(library.goss_comm_describe(self._handle, text, len(text)))
+        return text.value.decode(errors="replace")
+
+    def config_value(self, key: str) -> str:
+        """The value of a key of the configuration: from the environment, from `config`, or the key's default."""
+        return read_value(lambda *room: library.goss_comm_config_value(self._handle, key.encode(), *room))
+
+    def stats(self) -> Stats:
+        """Summed over all tensors."""
+        return _stats(library.goss_comm_stats, self._handle)
+
+    def close(self) -> None:
+        """Waits for requests, ends the tensors, and leaves the other ranks in order."""
+        if not self._handle:
+            return
+        if sys.exc_info()[1] is not None:
+            self._abandon_requests()
+        while self._before_close:
+            self._before_close.pop()()
+        self._end_requests()
+        for tensor in list(self._tensors):
+            tensor.close()
+        library.goss_comm_destroy(self._handle)
+        self._handle = ctypes.c_void_p()
+        _open_communicators.pop(self, None)
+
+    def _pair(self, array: Any, out: Any) -> tuple[View, View]:
+        result = view(out)
+        if array is out:
+            return result, result
+        source = view(array, written=False)
+        expect_like("out", result, source)
+        return source, result
+
+    def _lists(self, tensors: Iterable[Tensor], arrays: Iterable[Any]) -> tuple[list[Tensor], list[Any]]:
+        if isinstance(tensors, Tensor) or hasattr(arrays, "shape"):
+            refuse("an average takes a list of tensors and a list of arrays: pass [tensor], [array]")
+        tensors, arrays = list(tensors), list(arrays)
+        for tensor in tensors:
+            if not isinstance(tensor, Tensor):
+                refuse(f"tensors has a {type(tensor).__name__}: pass results of comm.tensor, or a dict's values()")
+            if tensor._comm is not self:
+                refuse(f"tensor '{tensor.name}' belongs to another communicator: call that communicator's average")
+        if len(tensors) != len(arrays):
+            refuse(f"there are {len(tensors)} tensors and {len(arrays)} arrays: pass one array for each tensor")
+        return tensors, arrays
+
+    def _room_for(self, weight: float) -> ctypes.c_double:
+        """The library replaces the weight by the sum of the weights, and may do so again when the step ends."""
+        room = ctypes.c_double(as_weight(weight))
+        if self._in_step is not None:
+            self._in_step.append(room)
+        return room
+
+    def _posted(self, request: Request, status: int) -> Request:
+        self._check(status)
+        self._requests.add(request)
+        return request
+
+    def _end_requests(self, owner: Optional[Tensor] = None) -> None:
+        """Waits for all requests, or for those of a tensor. Their errors are for those who wait for them, too."""
+        for request in list(self._requests):
+            if owner is None or owner in request._tensors:
+                try:
+                    request.wait()
+                except Error:
+                    pass
+
+    def _abandon_requests(self) -> None:
+        """For a rank on its way out. The other ranks may never make the calls."""
+        for request in list(self._requests):
+            request._abandon()
+
+    def _forget(self, request: Request) -> None:
+        self._requests.discard(request)
+
+    def _check(self, status: int) -> None:
+        if status == 0:
+            return
+        if self._abort_reason is not None:
+            raise Error(Status.MISMATCH, self._abort_reason)
+        check(status, self.failed)
+
+
+class Tensor(Closing):
+    """A named array that all ranks have, with its codec and what that remembers between calls: see `Comm.tensor`.
+
+    All calls work in place and return the array. One call at a time.
+    """
+
+    def __init__(self, comm: Comm, name: str, form: View) -> None:
+        self.name = name
+        self.shape = form.shape
+        self.dtype = form.dtype
+        self._comm = comm
+        self._form = form
+        self._typestr = {"float32": "<f4", "float64": "<f8", "float16": "<f2"}.get(form.dtype)
+        self._handle = ctypes.c_void_p()
+
+    @property
+    def handle(self) -> Optional[int]:
+        """The goss_tensor*, for code in C; None after `close`."""
+        return self._handle.value
+
+    def allreduce(self, array: Any, op: str = "sum") -> Any:
+        """The sum or mean over all ranks, compressed by the tensor's codec."""
+        self._comm._check(library.goss_allreduce(self._handle, self._address(array), _op(op)))
+        return array
+
+    def iallreduce(self, array: Any, op: str = "sum") -> Request:
+        """`allreduce` that returns at once."""
+        request = Request(self._comm, array, self)
+        place = self._place(array)
+        request._export = place
+        status = library.goss_iallreduce(self._handle, place.address, _op(op), ctypes.byref(request._handle))
+        return self._comm._posted(request, status)
+
+    def broadcast(self, array: Any, root: int = 0) -> Any:
+        """The array of rank `root`, exact, on all ranks."""
+        self._comm._check(library.goss_broadcast(self._handle, self._address(array), root))
+        return array
+
+    def mix(self, array: Any) -> Any:
+        """One gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""
+        self._comm._check(library.goss_mix(self._handle, self._address(array)))
+        return array
+
+    def imix(self, array: Any) -> Request:
+        """`mix` that returns at once."""
+        request = Request(self._comm, array, self)
+        place = self._place(array)
+        request._export = place
+        status = library.goss_imix(self._handle, place.address, ctypes.byref(request._handle))
+        return self._comm._posted(request, status)
+
+    def flush_next_mix(self) -> None:
+        """The next mix is no step, but exchanges the whole model at once (docs/outer.md). On all ranks."""
+        self._comm._check(library.goss_mix_flush(self._handle))
+
+    def mix_is_due(self) -> bool:
+        """Whether the next mix needs the model or changes it, rather than only count a local step."""
+        due = ctypes.c_int()
+        self._comm._check(library.goss_mix_due(self._handle, ctypes.byref(due)))
+        return bool(due.value)
+
+    def push(self, array: Any) -> None:
+        """Sends shares of the model to the neighbours, and waits for nobody (asynchronous gossip)."""
+        self._comm._check(library.goss_push(self._handle, self._address(array)))
+
+    def pull(self, array: Any) -> int:
+        """Adds the shares that have arrived to the array. Returns their number."""
+        messages = ctypes.c_int()
+        self._comm._check(library.goss_pull(self._handle, self._address(array), ctypes.byref(messages)))
+        return messages.value
+
+    def weight(self) -> float:
+        """This rank's push-sum weight."""
+        weight = ctypes.c_double()
+        self._comm._check(library.goss_tensor_weight(self._handle, ctypes.byref(weight)))
+        return weight.value
+
+    def residual(self, out: Any) -> Any:
+        """Copies what error feedback has kept back into a float32 array."""
+        place = view(out)
+        expect_like(self.name, View(0, "float32", self.shape), place)
+        self._comm._check(library.goss_tensor_residual(self._handle, place.address))
+        return out
+
+    def set_residual(self, residual: Any) -> None:
+        """Replaces what error feedback has kept back by a float32 array."""
+        place = view(residual, written=False)
+        expect_like(self.name, View(0, "float32", self.shape), place)
+        self._comm._check(library.goss_tensor_set_residual(self._handle, place.address))
+
+    def save(self) -> bytes:
+        """What the codec remembers, for a checkpoint. Each rank has its own."""
+        size = ctypes.c_size_t()
+        self._comm._check(library.goss_tensor_save(self._handle, None, 0, ctypes.byref(size)))
+        state = ctypes.create_string_buffer(size.value)
+        self._comm._check(library.goss_tensor_save(self._handle, state, size.value, ctypes.byref(size)))
+        return state.raw[: size.value]
+
+    def load(self, state: bytes) -> None:
+        """Restores what `save` has returned for the same name, type, shape and codec."""
+        self._comm._check(library.goss_tensor_load(self._handle, bytes(state), len(state)))
+
+    def reset(self) -> None:
+        """Forgets what the codec remembers. On all ranks."""
+        self._comm._check(library.goss_tensor_reset(self._handle))
+
+    def set_priority(self, priority: int) -> None:
+        """Of the all-reduces under way, those of the largest priority send first, and of equal ones the tensor that was
+        registered first. 0 at the start; ranks may differ."""
+        self._comm._check(library.goss_tensor_set_priority(self._handle, priority))
+
+    def stats(self) -> Stats:
+        """Of this tensor's calls."""
+        return _stats(library.goss_tensor_stats, self._handle)
+
+    def close(self) -> None:
+        """Waits for the tensor's request, and ends the tensor on this rank."""
+        if self._handle:
+            self._comm._end_requests(self)
+            library.goss_tensor_destroy(self._handle)
+            self._handle = ctypes.c_void_p()
+
+    def _drop_residual(self) -> None:
+        zeros = (ctypes.c_float * self._form.elements)()
+        self._comm._check(library.goss_tensor_set_residual(self._handle, zeros))
+
+    def _address(self, array: Any) -> int:
+        if self._comm._in_step is not None:
+            return self._place(array).address
+        # NumPy's own arrays by themselves: a call takes microseconds.
+        description = getattr(array, "__array_interface__", None) if type(array).__name__ == "ndarray" else None
+        if (
+            description is not None
+            and description["typestr"] == self._typestr
+            and description["shape"] == self.shape
+            and description.get("strides") is None
+        ):
+            address, read_only = description["data"]
+            if not read_only:
+                return address
+        return self._place(array).address
+
+    def _place(self, array: Any) -> View:
+        place = view(array)
+        if place.dtype != self.dtype or place.shape != self.shape:
+            expect_like(self.name, self._form, place)
+        if self._comm._in_step is not None:
+            self._comm._in_step.append((array, place))
+        return place
+
+
+class ShardedTensor(Tensor):
+    """A tensor of which each rank owns some rows: see `Comm.sharded_tensor`. Gradients and weights are two tensors.
+
+    In all calls `data` has the rows of all ranks, and `shard` has this rank's rows, in `shard_shape`. The shard may be
+    this rank's own rows in `data`. `stride` is the number of elements from the start of one rank's rows in `data` to
+    the start of the next rank's rows. With stride 0 the rows follow each other.
+    """
+
+    def __init__(self, comm: Comm, name: str, form: View, rows: int) -> None:
+        super().__init__(comm, name, form._replace(export=None))
+        self.shard_shape = (rows, *form.shape[1:])
+
+    def reduce_scatter(self, data: Any, shard: Any, op: str = "sum", *, stride: int = 0) -> Any:
+        """Sets `shard` to this rank's rows of the sum or mean of `data`, and returns `shard`."""
+        whole, own = self._places(data, shard, stride, gathers=False)
+        self._comm._check(library.goss_reduce_scatter(self._handle, whole.address, stride, own.address, _op(op)))
+        return shard
+
+    def ireduce_scatter(self, data: Any, shard: Any, op: str = "sum", *, stride: int = 0) -> Request:
+        """`reduce_scatter` that returns at once."""
+        request = Request(self._comm, shard, self)
+        whole, own = self._places(data, shard, stride, gathers=False)
+        request._export = data, whole, own
+        handle = ctypes.byref(request._handle)
+        status = library.goss_ireduce_scatter(self._handle, whole.address, stride, own.address, _op(op), handle)
+        return self._comm._posted(request, status)
+
+    def allgather(self, shard: Any, data: Any, *, stride: int = 0) -> Any:
+        """Sets `data` to the shards of all ranks, with the same bits everywhere, and returns `data`."""
+        whole, own = self._places(data, shard, stride, gathers=True)
+        self._comm._check(library.goss_allgather(self._handle, own.address, whole.address, stride))
+        return data
+
+    def iallgather(self, shard: Any, data: Any, *, stride: int = 0) -> Request:
+        """`allgather` that returns at once."""
+        request = Request(self._comm, data, self)
+        whole, own = self._places(data, shard, stride, gathers=True)
+        request._export = shard, whole, own
+        handle = ctypes.byref(request._handle)
+        status = library.goss_iallgather(self._handle, own.address, whole.address, stride, handle)
+        return self._comm._posted(request, status)
+
+    def _places(self, data: Any, shard: Any, stride: int, *, gathers: bool) -> tuple[View, View]:
+        whole, own = view(data, written=gathers), view(shard, written=not gathers)
+        if own.dtype != self.dtype or own.elements != math.prod(self.shard_shape):
+            refuse(f"the shard of '{self.name}' is {self.shard_shape} {self.dtype}, the array {own.shape} {own.dtype}")
+        if own.shape != self.shard_shape:
+            expect_like(f"{self.name} (shard)", View(0, self.dtype, self.shard_shape), own)
+        if stride < 0:
+            refuse(f"stride is {stride}, and must not be negative")
+        if stride == 0 or whole.dtype != self.dtype:
+            expect_like(self.name, self._form, whole)
+        elif whole.elements < (needed := self._extent(stride)):
+            refuse(f"with stride {stride} '{self.name}' needs {needed} elements, and the array has {whole.elements}")
+        return whole, own
+
+    def _extent(self, stride: int) -> int:
+        """The number of elements up to the end of the last shard that is not empty."""
+        count = ctypes.c_size_t()
+        for rank in reversed(range(self._comm.size)):
+            self._comm._check(library.goss_tensor_shard(self._handle, rank, None, ctypes.byref(count)))
+            if count.value > 0:
+                return rank * stride + count.value
+        return 0
+
+
+@atexit.register
+def _close_all() -> None:
+    # A program that ends by an exception must not say farewell: the other ranks are to hear that it has failed.
+    if getattr(sys, "last_type", None) is None:
+        for comm in reversed(list(_open_communicators)):
+            comm._abandon_requests()
+            comm.close()

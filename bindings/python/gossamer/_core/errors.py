@@ -1,0 +1,83 @@
+"""Statuses of the C library as exceptions."""
+
+from __future__ import annotations
+
+import builtins
+import enum
+from collections.abc import Sequence
+from typing import Any, Callable, NoReturn
+
+from .library import library
+
+
+class Status(enum.IntEnum):
+    """goss_status"""
+
+    OK = 0
+    ARGUMENT = 1
+    MISMATCH = 2
+    MEMORY = 3
+    TIMEOUT = 4
+    PEER = 5
+    CORRUPT = 6
+    NUMERIC = 7
+    UNSUPPORTED = 8
+    SYSTEM = 9
+    INTERNAL = 10
+
+
+class Error(RuntimeError):
+    """A call has failed. `status` says how, the text what to do."""
+
+    def __init__(self, status: Status, text: str) -> None:
+        super().__init__(text)
+        self.status = status
+
+    def __reduce__(self) -> tuple[Any, ...]:  # exceptions travel between processes
+        return type(self), (self.status, str(self))
+
+
+class ArgumentError(Error, ValueError):
+    """A mistake of the caller's: nothing has changed."""
+
+
+class PeerError(Error):
+    """Another rank has failed. `ranks`: those known to have failed."""
+
+    def __init__(self, status: Status, text: str, ranks: Sequence[int] = ()) -> None:
+        super().__init__(status, text)
+        self.ranks = tuple(ranks)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.status, str(self), self.ranks)
+
+
+class TimeoutError(Error, builtins.TimeoutError):  # noqa: A001
+    """A rank has not answered within the communicator's timeout."""
+
+
+# A KeyboardInterrupt or SystemExit that has made a call fail, since it came while the library called Python.
+interruptions: list[BaseException] = []
+
+
+def refuse(text: str) -> NoReturn:
+    raise ArgumentError(Status.ARGUMENT, text)
+
+
+def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> None:
+    """Raises the exception for a status other than OK."""
+    if status == 0:
+        return
+    if interruptions:
+        raise interruptions.pop()
+    kind = Status(status)
+    words = library.goss_status_string(status).decode()
+    sentence = library.goss_last_error().decode(errors="replace")
+    text = f"{words}: {sentence}" if sentence else words
+    if kind is Status.PEER:
+        raise PeerError(kind, text, failed_ranks())
+    if kind is Status.TIMEOUT:
+        raise TimeoutError(kind, text)
+    if kind is Status.ARGUMENT:
+        raise ArgumentError(kind, text)
+    raise Error(kind, text)

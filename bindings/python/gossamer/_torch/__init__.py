@@ -1,0 +1,1 @@
+"""The parts of `gossamer.torch` and of the backend for torch.distributed."""

@@ -1,0 +1,91 @@
+"""The mean of a module's gradients, in a step of a group."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Optional
+
+import torch
+
+from .._checks.same import expect_all_or_none_weighted
+from .._core.arrays import View
+from .._core.communicator import Comm
+from .._core.errors import refuse
+from .._core.requests import Request
+from .._training.notes import Note, Notes, Tally
+from .._training.tensors import SMALL
+from .buckets import real_form
+from .vectors import real, vectors_of
+
+
+class Gradients:
+    """A large parameter is a tensor of its own. The small ones travel together, uncompressed."""
+
+    def __init__(self, comm: Comm, parameters: Mapping[str, torch.Tensor], weighted: bool) -> None:
+        expect_all_or_none_weighted(comm, weighted)
+        if weighted:  # A newcomer is compared with the members by its kept memory.
+            comm.keep("weighted=True", bytearray(1))
+        self._comm = comm
+        self._parameters = list(parameters.values())
+        large = {name: each for name, each in parameters.items() if each.numel() >= SMALL}
+        self._tensors = comm._register({name: (View(0, *real_form(each)), None) for name, each in large.items()})
+        self._large = list(zip(self._tensors.values(), large.values()))
+        small = [each for name, each in parameters.items() if name not in large]
+        self._vectors = vectors_of(comm, "parameters", small, "identity")
+        self._notes = Notes(comm, counts=len(parameters))
+
+    def average(self, note: Note, checksum: Optional[int], weight: Optional[float]) -> tuple[Tally, Optional[float]]:
+        """Ends the step, and returns the notes and the sum of the weights. As under DistributedDataParallel, a
+        parameter for which no rank has a gradient gets none, so that the optimiser leaves it alone; otherwise a rank
+        without a gradient counts as zero."""
+        if any(each.grad is not None and each.grad.is_sparse for each in self._parameters):
+            refuse("sparse gradients cannot be averaged: use Embedding(sparse=False), or take outer steps by every=")
+        are_used = [each.grad is not None and not note.idle and weight != 0 for each in self._parameters]
+        gradients = {
+            id(each): each.grad if is_used and each.grad is not None else torch.zeros_like(each)
+            for each, is_used in zip(self._parameters, are_used)
+        }
+        copies = [real(gradients[id(each)]).contiguous() for _, each in self._large]
+        for vector in self._vectors:
+            vector.read([gradients[id(each)] for each in vector.parameters])
+        request = self._start(copies, 0 if note.idle and weight is not None else weight)
+        self._notes.post(note, checksum, are_used)
+        self._comm.step_end()
+        tally = self._notes.collect()
+        total_weight = None if request is None else request.wait()
+        for (_, parameter), copy in zip(self._large, copies):
+            real(gradients[id(parameter)]).copy_(copy)
+        for vector in self._vectors:
+            vector.write([gradients[id(each)] for each in vector.parameters])
+        working = tally.notes.ranks - tally.notes.idle
+        for parameter, users in zip(self._parameters, tally.counts):
+            parameter.grad = gradients[id(parameter)] if users else None
+            if users and tally.notes.idle and weight is None:
+                real(gradients[id(parameter)]).mul_(tally.notes.ranks / working)
+        return tally, total_weight
+
+    def _start(self, copies: list[torch.Tensor], weight: Optional[float]) -> Optional[Request]:
+        """Returns the request of a weighted average. copies: the gradients of the large parameters."""
+        tensors = [*self._tensors.values(), *(vector.tensor for vector in self._vectors)]
+        arrays = [*copies, *(vector.values for vector in self._vectors)]
+        if weight is not None:
+            return self._comm.iaverage(tensors, arrays, weight)
+        for tensor, array in zip(tensors, arrays):
+            tensor.iallreduce(array, "mean")
+        return None
+
+    def forget(self) -> None:
+        for tensor in self._tensors.values():
+            tensor.reset()
+
+    def state_dict(self) -> dict[str, bytes]:
+        return {name: tensor.save() for name, tensor in self._tensors.items()}
+
+    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
+        if sorted(state) != sorted(self._tensors):
+            saved, mine = (", ".join(names) or "no large parameter" for names in (state, self._tensors))
+            refuse(f"the checkpoint has {saved}, and the module has {mine}")
+        for name, tensor in self._tensors.items():
+            tensor.load(state[name])
+            if not with_residuals:
+                tensor._drop_residual()

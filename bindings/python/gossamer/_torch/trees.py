@@ -1,0 +1,88 @@
+"""What `state_dict()` returns, taken apart into JSON and tensors. Nothing that another process sends is unpickled."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+import torch
+
+from .._checks.alike import has_plain_memory
+from .._checks.same import bytes_of
+
+_PLAIN = (bool, int, float, str, type(None))
+
+
+class Parts(NamedTuple):
+    #: A plain value, or a list whose first entry names the kind: "dict", "list", "tuple", "tensor", "array", "scalar",
+    #: or "own" for an object that stays each process's own.
+    skeleton: Any
+    tensors: dict[str, torch.Tensor]  #: by path, without gaps; the bytes of NumPy's arrays, too
+
+
+def take_apart(tree: Any) -> Parts:
+    tensors: dict[str, torch.Tensor] = {}
+    numpy = sys.modules.get("numpy")
+
+    def visit(node: Any, path: str) -> Any:
+        if numpy is not None and isinstance(node, (numpy.ndarray, numpy.generic)) and node.dtype.kind in "biuf":
+            if isinstance(node, numpy.generic):
+                return ["scalar", node.dtype.str, node.item()]
+            tensors[path] = torch.frombuffer(bytearray(node.tobytes() or b"\0"), dtype=torch.uint8)
+            return ["array", node.dtype.str, list(node.shape)]
+        if isinstance(node, _PLAIN):
+            return node
+        if isinstance(node, torch.Tensor) and has_plain_memory(node):
+            tensors[path] = node if _has_no_gaps(node) else node.contiguous()
+            return ["tensor"]
+        if isinstance(node, dict) and all(isinstance(key, _PLAIN) for key in node):
+            return ["dict", [[key, visit(each, _below(path, key))] for key, each in node.items()]]
+        if type(node) in (list, tuple):
+            return [type(node).__name__, [visit(each, _below(path, index)) for index, each in enumerate(node)]]
+        return ["own"]
+
+    return Parts(visit(tree, ""), tensors)
+
+
+def put_together(skeleton: Any, tensors: Mapping[str, torch.Tensor], own: Any, path: str = "") -> Any:
+    """own: this process's tree. It gives the classes of dicts, and the objects that do not travel."""
+    if not isinstance(skeleton, list):
+        return own if type(own) not in _PLAIN and isinstance(own, _PLAIN) and own == skeleton else skeleton
+    kind, *rest = skeleton
+    if kind == "tensor":
+        return tensors[path]
+    if kind in ("array", "scalar"):
+        import numpy
+
+        dtype = numpy.dtype(rest[0])
+        return dtype.type(rest[1]) if kind == "scalar" else numpy.ndarray(rest[1], dtype, bytes_of(tensors[path]))
+    if kind == "dict":
+        mine = own if isinstance(own, dict) else {}
+        made = mine.copy()
+        made.clear()
+        for key, each in rest[0]:
+            made[key] = put_together(each, tensors, mine.get(key), _below(path, key))
+        return made
+    if kind in ("list", "tuple"):
+        owns = dict(enumerate(own)) if isinstance(own, (list, tuple)) else {}
+        items = [put_together(each, tensors, owns.get(i), _below(path, i)) for i, each in enumerate(rest[0])]
+        return items if kind == "list" else tuple(items)
+    if not callable(own) and not isinstance(own, (torch.dtype, torch.device)):
+        warnings.warn(
+            f"gossamer: '{path}' stays this process's own: only tensors, arrays, numbers and strings travel, in dicts, "
+            "lists and tuples",
+            RuntimeWarning,
+            stacklevel=2,
+        )
+    return own
+
+
+def _below(path: str, key: Any) -> str:
+    return f"{path}.{key}" if path else str(key)
+
+
+def _has_no_gaps(tensor: torch.Tensor) -> bool:
+    by_strides = sorted(range(tensor.dim()), key=tensor.stride, reverse=True)
+    return tensor.is_contiguous() or tensor.permute(by_strides).is_contiguous()

@@ -1,0 +1,1 @@
+"""What the adapters for several frameworks share: tensors of a model, means of gradients, and outer steps."""

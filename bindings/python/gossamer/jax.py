@@ -19,9 +19,8 @@ import jax
 import jax.numpy as jnp
 import numpy
 
-from ._checks.checksums import checksums_of
-from ._checks.deadlocks import watch_own_calls
-from ._checks.roll_call import RollCall, first_disagreement
+from ._checks.call_order import RollCall, first_disagreement, watch_own_calls
+from ._checks.replicas import checksums_of
 from ._core.communicator import Comm
 from ._core.errors import refuse
 from ._training import jax_call as _jax_call

@@ -19,8 +19,7 @@ import torch.distributed as dist
 
 import gossamer_torch
 
-from ._checks.alike import find_drift, is_check_due
-from ._checks.same import expect_all_or_none_weighted
+from ._checks.replicas import expect_all_or_none_weighted, find_drift, is_check_due
 from ._core.arrays import View
 from ._core.closing import Closing
 from ._core.communicator import Comm, Stats, Tensor, as_weight

@@ -3,8 +3,7 @@
 import random
 import unittest
 
-from gossamer._checks.channels import Progress, Snapshot, Wait
-from gossamer._checks.deadlocks import deadlocked
+from gossamer._checks.call_order import Progress, Snapshot, Wait, deadlocked
 from tests.ranks import run_processes
 
 
@@ -72,15 +71,14 @@ class Proof(unittest.TestCase):
 TWO_COMMUNICATORS = """
 import array, threading, time
 import gossamer
-from gossamer._checks import channels as _channels
-from gossamer._checks import deadlocks as _deadlocks
+from gossamer._checks import call_order
 
-_deadlocks._ROUND_SECONDS, _deadlocks._SHORTEST_WAIT_SECONDS = 0.01, 0
+call_order._ROUND_SECONDS, call_order._SHORTEST_WAIT_SECONDS = 0.01, 0
 
 def two():
     comms = [gossamer.Comm("timeout=60") for _ in range(2)]
     for comm in comms:
-        _deadlocks.watch_own_calls(comm)
+        call_order.watch_own_calls(comm)
     return comms
 
 first, second = two()
@@ -93,7 +91,7 @@ with first, second:
 
     ones = array.array("d", [1])
     first.iallreduce(ones).wait() if rank == 1 else first.allreduce(ones)
-    assert len(set(second.allgather(str(sorted(each._ended for each in _channels._channels)).encode()))) == 1
+    assert len(set(second.allgather(str(sorted(each._ended for each in call_order._channels)).encode()))) == 1
     assert threading.active_count() == 2  # one watch for both communicators
 
     def work(comm, is_late):

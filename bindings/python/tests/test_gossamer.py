@@ -20,7 +20,7 @@ import numpy
 import torch
 
 import gossamer
-from gossamer._checks.same import gather_json
+from gossamer._checks.replicas import gather_json
 from gossamer._core import library as _library
 from gossamer._core.config import final_word, given, says, with_outer_defaults
 from tests.ranks import run_processes, run_threads

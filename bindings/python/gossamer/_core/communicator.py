@@ -146,7 +146,7 @@ class Comm(Closing):
         self._kept: dict[str, Any] = {}
         self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
-        # For _deadlocks.py: hooks for the calls without a tensor, and why all calls have been ended.
+        # For _checks/call_order.py: hooks for the calls without a tensor, and why all calls have been ended.
         self._blocking_call: Callable[[str], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
         self._count_posted_call: Callable[[], None] = lambda: None
         self._abort_reason: Optional[str] = None

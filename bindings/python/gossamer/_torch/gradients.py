@@ -7,7 +7,7 @@ from typing import Optional
 
 import torch
 
-from .._checks.same import expect_all_or_none_weighted
+from .._checks.replicas import expect_all_or_none_weighted, real
 from .._core.arrays import View
 from .._core.communicator import Comm
 from .._core.errors import refuse
@@ -15,7 +15,7 @@ from .._core.requests import Request
 from .._training.notes import Note, Notes, Tally
 from .._training.tensors import SMALL
 from .buckets import real_form
-from .vectors import real, vectors_of
+from .vectors import vectors_of
 
 
 class Gradients:

@@ -12,8 +12,7 @@ from typing import Any, NoReturn, Optional
 
 import torch
 
-from .._checks.alike import find_drift, is_check_due
-from .._checks.same import broadcast_state, expect_same_layout, gather_json
+from .._checks.replicas import broadcast_state, expect_same_layout, find_drift, gather_json, is_check_due
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats, Step, as_weight
 from .._core.config import says, with_defaults, with_outer_defaults

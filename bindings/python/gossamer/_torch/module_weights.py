@@ -9,11 +9,11 @@ from typing import Any, Callable, Optional
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from .._checks.alike import checksum_of, form_of, has_plain_memory, share_tensors
+from .._checks.replicas import checksum_of, form_of, has_plain_memory, real, share_tensors
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .._training.outer_steps import Weights
-from .vectors import Vector, real, trained_parameters, vectors_of
+from .vectors import Vector, trained_parameters, vectors_of
 
 
 class _LoadHook:

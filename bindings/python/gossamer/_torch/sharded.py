@@ -11,8 +11,8 @@ from typing import Any, NamedTuple, Optional
 import torch
 import torch.distributed as dist
 
-from .._checks.checksums import EVERY_STEPS, difference, torch_checksums
-from .._checks.roll_call import RollCall
+from .._checks.call_order import RollCall
+from .._checks.replicas import EVERY_STEPS, difference, torch_checksums
 from .._core.arrays import View
 from .._core.communicator import Comm, Tensor
 from .._core.config import with_defaults

@@ -10,8 +10,7 @@ from typing import Any, Optional
 
 import torch
 
-from .._checks.alike import checksum_of, has_plain_memory, share_tensors
-from .._checks.same import checksum, gather_json
+from .._checks.replicas import checksum, checksum_of, gather_json, has_plain_memory, share_tensors
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .trees import Parts, put_together, take_apart

@@ -9,8 +9,7 @@ from typing import Any, NamedTuple
 
 import torch
 
-from .._checks.alike import has_plain_memory
-from .._checks.same import bytes_of
+from .._checks.replicas import bytes_of, has_plain_memory
 
 _PLAIN = (bool, int, float, str, type(None))
 

@@ -7,6 +7,7 @@ from typing import Optional
 
 import torch
 
+from .._checks.replicas import real
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .buckets import real_form
@@ -20,11 +21,6 @@ def trained_parameters(module: torch.nn.Module, taker: str) -> dict[str, torch.T
     if not parameters:
         refuse("the module has no parameters that require gradients")
     return parameters
-
-
-def real(tensor: torch.Tensor) -> torch.Tensor:
-    """The same memory, with complex numbers as pairs."""
-    return torch.view_as_real(tensor.detach()) if tensor.is_complex() else tensor.detach()
 
 
 def _sides(parameter: torch.Tensor) -> tuple[int, int]:

@@ -12,7 +12,7 @@ import jax
 import numpy
 from jax.experimental import io_callback
 
-from .._checks import channels as _channels
+from .._checks.call_order import settlers
 from .._core.errors import refuse
 from . import xla as _xla
 from .means import Means
@@ -29,7 +29,7 @@ def end_steps() -> None:
         jax.effects_barrier()
 
 
-_channels.settlers.append(end_steps)
+settlers.append(end_steps)
 
 
 def expect_one_device(arrays: Sequence[Any]) -> None:

@@ -10,8 +10,8 @@ from typing import Any, Optional
 
 import numpy
 
-from .._checks.checksums import difference
-from .._checks.roll_call import RollCall
+from .._checks.call_order import RollCall
+from .._checks.replicas import difference
 from .._core.arrays import View
 from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, refuse

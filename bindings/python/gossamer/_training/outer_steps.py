@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional, Protocol
 
-from .._checks.same import expect_same_layout, gather_json
+from .._checks.replicas import expect_same_layout, gather_json
 from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, Status, refuse
 from .notes import Note, Notes, Tally

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Collection, Sequence
 from typing import Any, Callable, Optional
 
-from .._checks.channels import Channel, settle
+from .._checks.call_order import Channel, settle
 from .._core.communicator import Comm
 from .._core.errors import Error, Status, refuse
 from .._training.shard_pool import ShardPool

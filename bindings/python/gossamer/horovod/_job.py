@@ -12,8 +12,7 @@ import weakref
 from collections.abc import Iterable, Sequence
 from typing import Any, Callable, NamedTuple, Optional, Union
 
-from .._checks.deadlocks import watch
-from .._checks.roll_call import RollCall, answer_all
+from .._checks.call_order import RollCall, answer_all, watch
 from .._core.communicator import Comm
 from .._core.errors import Error, refuse
 from .._core.groups import Group

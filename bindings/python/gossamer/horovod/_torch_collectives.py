@@ -9,7 +9,7 @@ from typing import Any, Callable, Optional
 
 import torch
 
-from .._checks.same import bytes_of
+from .._checks.replicas import bytes_of
 from .._core.communicator import Comm, can_reduce, codec_for, even_rows
 from .._core.errors import Error, refuse
 from ._calls import Call

@@ -11,14 +11,13 @@ from typing import Any, NamedTuple
 
 import torch
 
-from .._checks.checksums import EVERY_STEPS, difference, torch_checksums
-from .._checks.roll_call import first_disagreement
+from .._checks.call_order import first_disagreement
+from .._checks.replicas import EVERY_STEPS, difference, real, torch_checksums
 from .._core.arrays import View
 from .._core.errors import refuse
 from .._core.requests import Request
 from .._torch.buckets import real_form
 from .._torch.small import reduce_together
-from .._torch.vectors import real
 from .._training.tensors import SMALL, Tensors
 from ._job import TIMEOUT, ProcessSet
 from ._torch_sparse import reduce_sparse, without_entries

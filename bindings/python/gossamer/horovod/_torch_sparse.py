@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import torch
 
-from .._checks.same import bytes_of
+from .._checks.replicas import bytes_of
 from .._core.communicator import Comm
 
 

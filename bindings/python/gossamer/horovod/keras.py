@@ -12,7 +12,7 @@ from typing import Any, NoReturn, Optional
 import keras
 import numpy
 
-from .._checks.roll_call import RollCall
+from .._checks.call_order import RollCall
 from .._core.communicator import Comm, can_reduce, codec_for
 from .._core.config import with_defaults
 from .._core.errors import refuse

@@ -12,9 +12,8 @@ from typing import Any, Callable, Optional
 import keras
 import numpy
 
-from .._checks.checksums import checksums_of, difference
-from .._checks.roll_call import answer_all
-from .._checks.same import gather_json
+from .._checks.call_order import answer_all
+from .._checks.replicas import checksums_of, difference, gather_json
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from ._optimizer import State, is_averaged, optimizers_of, states_of

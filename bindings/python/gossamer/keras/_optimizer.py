@@ -11,10 +11,8 @@ from typing import Any, Callable, NamedTuple, Optional, Union
 
 import keras
 
-from .._checks.channels import settle
-from .._checks.checksums import checksums_of
-from .._checks.deadlocks import watch_own_calls
-from .._checks.roll_call import RollCall
+from .._checks.call_order import RollCall, settle, watch_own_calls
+from .._checks.replicas import checksums_of
 from .._core.communicator import Comm
 from .._core.config import with_defaults
 from .._core.errors import refuse

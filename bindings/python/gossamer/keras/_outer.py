@@ -9,7 +9,7 @@ from typing import Any, Optional
 import keras
 import numpy
 
-from .._checks.same import checksum, gather_json
+from .._checks.replicas import checksum, gather_json
 from .._core.communicator import Comm
 from .._core.config import with_defaults, with_outer_defaults
 from .._core.errors import refuse

@@ -27,7 +27,7 @@ from ._core.config import with_defaults
 from ._core.errors import ArgumentError, Error, Status, refuse
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.finisher import Finisher
-from ._torch.members import Group as Group
+from ._torch.group import Group as Group
 from ._torch.outer import Outer as Outer
 from ._torch.sharded import ShardedState as ShardedState
 from ._training.tensors import SMALL, codecs_by_name, register

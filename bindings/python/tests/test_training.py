@@ -124,7 +124,7 @@ class LoadedWeights(Case):
                     if step.number == 2 and rank == 0:
                         model.load_state_dict(square(5).state_dict())
                     if step.number == 2 and rank == 2:
-                        group._exchanges.share_after = lambda _: os._exit(0)
+                        group._member._exchanges.share_after = lambda _: os._exit(0)
             return model.weight.detach()
 
         first, second, dead = Job(3, work).ranks

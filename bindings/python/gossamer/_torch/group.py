@@ -1,0 +1,139 @@
+"""A training of PyTorch whose ranks die, return and join."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NoReturn, Optional
+
+import torch
+
+from .._core.closing import Closing
+from .._core.communicator import Comm, Stats, Step, as_weight
+from .._core.config import says, with_defaults, with_outer_defaults
+from .._core.errors import refuse
+from .gradient_member import GradientMember
+from .member import Member
+from .module_weights import ModuleWeights
+from .outer_member import OuterMember
+
+
+class Group(Closing):
+    """Ranks that go on training when some of them die, and that let newcomers join.
+
+    Use it in place of DistributedDataParallel where machines come and go (docs/python.md, docs/members.md)::
+
+        with gossamer.torch.Group(model, optimizer, "codec=int8") as group:
+            for step in group.steps(10_000):
+                loss_of(model, batches[step.batch]).backward()
+                group.average()
+                optimizer.step()
+                optimizer.zero_grad()
+
+    The founders begin with the parameters, buffers, optimiser and kept objects of rank 0. A newcomer gets those of the
+    members. The members compare their parameters every 100 steps, and a member that has drifted raises an `Error`.
+
+    Args:
+        module: The model, without DistributedDataParallel around it.
+        optimizer: The module's optimiser.
+        config: Settings as text (docs/configuration.md). With `every=` the members take outer steps, as under `Outer`,
+            instead of averaging their gradients.
+        group: How the founders find each other, as for `gossamer.Comm`.
+        keep: Further objects that all members have alike, such as a scheduler of the learning rate. Each needs
+            `state_dict()` and `load_state_dict()`.
+        weighted: Whether the members give `average` a weight in each step. All members must pass the same value.
+
+    Attributes:
+        comm: The `gossamer.Comm` of the group.
+    """
+
+    def __init__(
+        self,
+        module: torch.nn.Module,
+        optimizer: torch.optim.Optimizer,
+        config: str = "",
+        group: Any = None,
+        *,
+        keep: Sequence[Any] = (),
+        weighted: bool = False,
+    ) -> None:
+        is_outer = says(config, "every")
+        if is_outer and weighted:
+            refuse("weighted=True is for gradients, and under every= the members take outer steps: leave one out")
+        self._is_weighted = weighted
+        weights = ModuleWeights(module, optimizer, "Group")
+        known = set(map(id, weights.parameters.values()))
+        if any(x.requires_grad and id(x) not in known for each in optimizer.param_groups for x in each["params"]):
+            refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
+        config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
+        self.comm = Comm(with_defaults(config, on_failure="shrink"), group)
+        self._member: Member = (
+            OuterMember(self.comm, weights, module, optimizer, keep)
+            if is_outer
+            else GradientMember(self.comm, weights, module, optimizer, keep, weighted)
+        )
+
+    @property
+    def rank(self) -> int:
+        """This process's rank, which changes with the members. It is -1 while the process is no member."""
+        return self.comm.rank
+
+    def steps(self, stop: int, start: Optional[int] = None) -> Iterator[Step]:
+        """Yields all steps of the training. After the last step all members have the same parameters and buffers.
+
+        Args:
+            stop: The number of steps in the whole training. A newcomer begins where the members are.
+            start: The number of the first step. The default is 0, or after `load_state_dict` the step that follows the
+                checkpoint.
+        """
+        return self._member.steps(stop, start)
+
+    def average(self, weight: Optional[float] = None) -> Optional[float]:
+        """Replaces the gradients by their mean over all living members. Call it once in each step, before the gradients
+        are clipped or used. A parameter for which no member has a gradient gets none. Does nothing under `every=`.
+
+        Args:
+            weight: Under `weighted=True`: this member's weight in this step, such as its number of samples. The
+                gradients of a member with weight 0 do not count, and may be NaN or missing.
+
+        Returns:
+            The sum of the weights of the members whose gradients are in the mean, or None without `weighted=True`.
+        """
+        if weight is not None and not self._is_weighted:
+            refuse(f"average() got the weight {weight}: make the Group with weighted=True on all members")
+        if weight is None and self._is_weighted:
+            refuse("the Group has weighted=True: give average() a weight in each step, and 0 if there are no samples")
+        return self._member.average(None if weight is None else as_weight(weight))
+
+    def flush(self) -> None:
+        """Gives all members the same parameters and buffers, as `Outer.flush` does. All members call it in the same
+        step, after the optimiser's step, or after they have left the loop by `break`."""
+        self._member.flush()
+
+    def reset(self) -> None:
+        """Says that the program has overwritten the parameters, as `Outer.reset` does. `load_state_dict` of the module
+        needs no such call."""
+        self._member.reset()
+
+    def state_dict(self) -> dict[str, bytes]:
+        """The numbers of the next step and batch, what the codecs remember, and under `every=` the common model with
+        its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser. One
+        member's checkpoint is enough."""
+        return self._member.state_dict()
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        """Restores what `state_dict` has returned, before `steps`. Any number of processes may load the same
+        checkpoint; only the rank that has saved it takes its residuals. Founders that have loaded an older checkpoint,
+        or none, get the newest one, with the module and the optimiser that belong to it."""
+        self._member.load_state_dict(state)
+
+    def stats(self) -> Stats:
+        """Bytes and times so far, on this rank."""
+        return self.comm.stats()
+
+    def close(self) -> None:
+        """Leaves the group. If the program has left its loop by `break` in a step after which an outer step is due,
+        that exchange is made first. Does not flush."""
+        self._member.close()
+
+    def __getstate__(self) -> NoReturn:
+        refuse("a Group has connections, which cannot be pickled: save its state_dict()")

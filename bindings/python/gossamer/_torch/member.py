@@ -1,0 +1,284 @@
+"""One process's part in a Group: what is the same whether the members average gradients or take outer steps."""
+
+from __future__ import annotations
+
+import abc
+import contextlib
+import dataclasses
+import json
+import operator
+import warnings
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Optional
+
+import torch
+
+from .._checks.replicas import broadcast_state, find_drift, gather_json
+from .._core.communicator import Comm, Step
+from .._core.errors import Error, PeerError, Status, refuse
+from .._training.notes import Note
+from .._training.outer_steps import OuterSteps
+from .._training.progress import KeptProgress, Progress
+from .._training.turns import Turns
+from .gradients import Gradients
+from .module_weights import ModuleWeights
+from .training_state import TrainingState
+
+_PROGRESS = "progress of the group"  # a key of state_dict(); the others are names of tensors
+
+
+class Member(abc.ABC):
+    """Founds or joins the group, counts steps and batches, and hands the state to newcomers. A subclass is a strategy
+    for keeping the members' models together. `Group` describes the public methods."""
+
+    _exchanges: OuterSteps | Gradients  # A subclass makes this field before it calls __init__.
+
+    def __init__(
+        self,
+        comm: Comm,
+        weights: ModuleWeights,
+        module: torch.nn.Module,
+        optimizer: torch.optim.Optimizer,
+        keep: Sequence[Any],
+    ) -> None:
+        self.comm = comm
+        self._weights = weights
+        self._optimizer = optimizer
+        self._parameter_groups = len(optimizer.param_groups)
+        self._turns = Turns.of(self.comm)
+        self._every = self._turns.every
+        self._state = TrainingState(self.comm, module, optimizer, keep)
+        self._share(0)
+        self._state.keep_memory()
+        self._progress = Progress()
+        self._kept_progress = KeptProgress(self.comm)
+        self._has_begun = False  # steps()
+        self._resumed: Optional[Mapping[str, bytes]] = None  # what load_state_dict() was given
+        self._resumed_checksum: Optional[int] = None  # of the weights that belong to those outer steps
+        self._is_uncounted = False  # the program has been given a step that is neither averaged nor counted yet
+        self._note = Note()  # what this process has to tell the members
+        self._open: Optional[Step] = None  # the library's step, while it is under way
+        self._length = 1  # the program's steps in that step of the library, unless a flush ends it
+
+    @property
+    def rank(self) -> int:
+        return self.comm.rank
+
+    def steps(self, stop: int, start: Optional[int]) -> Iterator[Step]:
+        if self._has_begun:
+            refuse("steps() is for the whole training, since a newcomer begins at any step: find epochs by step.number")
+        self._has_begun = True
+        stop = operator.index(stop)
+        self._found(stop, None if start is None else operator.index(start))
+        while True:
+            step = self._open or self._begin_step()
+            if self._progress.stop != stop:
+                self._leave()
+                refuse(f"the members train until step {self._progress.stop}, this process until {stop}")
+            if self._is_at_end():
+                return self._end_training()
+            yield from self._steps_within(step)
+
+    def state_dict(self) -> dict[str, bytes]:
+        return {**self._exchanges.state_dict(), _PROGRESS: json.dumps(self._saved_progress()).encode()}
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+        if self._has_begun:
+            refuse("load a Group's state before steps(). To return to earlier weights, load only the module's state")
+        if _PROGRESS not in state:
+            refuse(f"the checkpoint is not a Group's: it has {', '.join(state) or 'nothing'}")
+        self._expect_same_parameters()
+        self._restore(state)
+
+    def close(self) -> None:
+        self._leave()
+
+    # ---- What each strategy does in its own way ----------------------------------------------------------------------
+
+    @abc.abstractmethod
+    def average(self, weight: Optional[float]) -> Optional[float]: ...
+
+    @abc.abstractmethod
+    def flush(self) -> None: ...
+
+    @abc.abstractmethod
+    def reset(self) -> None: ...
+
+    @abc.abstractmethod
+    def _start(self, resumes: bool) -> None:
+        """Called when the founders agree on their state and progress. resumes: whether these are a checkpoint's."""
+
+    @abc.abstractmethod
+    def _steps_within(self, step: Step) -> Iterator[Step]:
+        """Yields the program's steps that belong to this step of the library, and ends the library's step."""
+
+    @abc.abstractmethod
+    def _has_just_loaded(self) -> bool:
+        """Whether the program has loaded weights since the last exchange, and `_catch_up` must hand them round."""
+
+    @abc.abstractmethod
+    def _share_midway(self, root: int, takes: bool = True) -> None:
+        """Like `_share`, but only for what all members have alike in the midst of a training."""
+
+    # ---- The beginning and the end -----------------------------------------------------------------------------------
+
+    def _found(self, stop: int, start: Optional[int]) -> None:
+        """The founders take over what the program has loaded since the Group was made. A newcomer does this alone."""
+        self._expect_same_parameters()
+        is_loaded = self._was_loaded_before_start()
+        saved_at = -1 if self._resumed is None else self._progress.steps
+        has_its_weights = self._resumed_checksum is None or self._resumed_checksum == self._weights.checksum()
+        everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
+        root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
+        newest, root_has_its_weights, _ = everybodys[root]
+        resumes, all_resume = newest >= 0, all(theirs == newest >= 0 and whole for theirs, whole, _ in everybodys)
+        if not root_has_its_weights:
+            warnings.warn(
+                "gossamer: the module has other weights than when the Group's state was saved, and the outer momentum "
+                "takes the difference for training. Load the module from the same checkpoint",
+                RuntimeWarning,
+                stacklevel=3,
+            )
+        if resumes and not all_resume:
+            state = broadcast_state(self.comm, self._resumed or {}, root)
+            if saved_at != newest:
+                self._restore(state)
+        if all_resume:
+            self._share_midway(root)
+        else:
+            self._share(root)
+        progress = self._progress
+        progress.stop = stop
+        if start is not None and not resumes:  # as if these ranks had made the steps before
+            progress.next_batch = -(-start // self._every) * self._every * self.comm.size
+        progress.steps = progress.steps if start is None else start
+        progress.first_batch = progress.next_batch
+        everybodys = gather_json(self.comm, dataclasses.astuple(progress))
+        self._progress = Progress(*everybodys[root])
+        self._note, self._resumed = Note(), None
+        self._start(resumes)
+
+    def _was_loaded_before_start(self) -> bool:
+        return self._weights.were_loaded() or bool(self._note.loaded)
+
+    def _saved_progress(self) -> dict[str, int]:
+        return {**dataclasses.asdict(self._progress), "is_uncounted": self._is_uncounted, "rank": self.rank}
+
+    def _restore(self, state: Mapping[str, bytes]) -> None:
+        progress = json.loads(state[_PROGRESS])
+        is_own, is_uncounted = progress.pop("rank") == self.rank, progress.pop("is_uncounted")
+        self._resumed_checksum = progress.pop("checksum", None)
+        saved = {name: each for name, each in state.items() if name != _PROGRESS}
+        self._exchanges.forget()  # the residuals of several states would add up
+        self._exchanges.load_state_dict(saved, with_residuals=is_own)
+        self._is_uncounted = is_uncounted
+        self._progress, self._resumed = Progress(**progress), state
+
+    def _is_at_end(self) -> bool:
+        return self._progress.steps >= self._progress.stop
+
+    def _end_training(self) -> None:
+        self._open = None
+        self.comm.step_end()
+        with self._between_steps() as is_member:
+            if is_member:
+                self._catch_up()
+                self._weights.share_buffers(self.comm)
+                self._expect_no_drift()
+
+    def _leave(self) -> None:
+        self._open = None
+        self._weights.close()
+        self.comm.close()
+
+    # ---- Steps -------------------------------------------------------------------------------------------------------
+
+    def _begin_step(self) -> Step:
+        """Of the library: all up to the next exchange. A process that is no member gets the members' state here."""
+        self._expect_same_parameters()
+        self._state.offer()
+        self._kept_progress.offer(self._progress)
+        step = self._open = self.comm.step_begin()
+        members = self._kept_progress.taken()
+        if members is not None:
+            self._progress, self._is_uncounted = members, False
+            self._note = Note(new=1, idle=not self._state.take())
+            self._adopt_weights()
+        self._length = self._turns.steps_until_due(max(self._progress.local_steps, 0))
+        if step.rank >= 0:
+            end = self._first_batch(step) + (step.size - step.rank) * self._length
+            self._progress.next_batch = max(self._progress.next_batch, end)
+        return step
+
+    def _first_batch(self, step: Step) -> int:
+        """Each of the library's batch numbers stands for `every` numbers, so members that have begun the step in
+        different views get different numbers. The members of one view take theirs without gaps."""
+        rank = max(step.rank, 0)
+        return self._progress.first_batch + (step.batch - rank) * self._every + rank * self._length
+
+    def _give(self, step: Step, index: int) -> Step:
+        """The program's step number `index` within a step of the library."""
+        self._is_uncounted = True
+        self._progress.steps += 1
+        batch = self._first_batch(step) + index
+        return step._replace(number=self._progress.steps - 1, batch=batch, rank=-1 if self._note.idle else step.rank)
+
+    def _count_batches_of_newcomers(self, heard: Note) -> None:
+        """A newcomer that is let in during a step has a batch beyond those of the step's members."""
+        self._progress.next_batch += (heard.ranks + heard.new) * self._every if heard.new else 0
+
+    # ---- Between steps -----------------------------------------------------------------------------------------------
+
+    @contextlib.contextmanager
+    def _between_steps(self) -> Iterator[bool]:
+        """Yields whether this process takes part. Collectives between steps fail when the members change. That is no
+        error: the next step goes on with the new members, whose notes ask again for what they still lack."""
+        with contextlib.suppress(PeerError):
+            yield self.rank >= 0
+
+    def _catch_up(self) -> None:
+        """Newcomers get what they still lack. After a load all members get the state of the one that loaded last."""
+        has_just_loaded = self._has_just_loaded()
+        self._note = self._note._replace(loaded=self._note.loaded | has_just_loaded)
+        everybodys = gather_json(self.comm, [not self._note.new, has_just_loaded, self._note.loaded])
+        root = everybodys.index(max(everybodys))
+        has_loaded = bool(everybodys[root][2])
+        if has_loaded or not all(is_old for is_old, *_ in everybodys):
+            self._share_midway(root, takes=has_loaded or bool(self._note.new))
+        self._note = Note()
+
+    def _share(self, root: int, *, takes: bool = True, trained: bool = True) -> None:
+        """trained: whether the trained weights and the optimiser's moments are shared too."""
+        self._weights.share(self.comm, root, trained=trained, takes=takes)
+        self._state.share(root, moments=trained, takes=takes)
+        self._weights.were_loaded()  # a kept object may have loaded the module
+
+    def _adopt_weights(self) -> None:
+        self._weights.were_loaded()
+
+    def _expect_no_drift(self) -> None:
+        """Only the members that differ from most others leave, so that a newcomer's mistake ends nobody else."""
+        found = find_drift(self.comm, self._weights.parameters)
+        cure = (
+            "Members must apply the same changes: put every scheduler into keep=, and decide by numbers that all "
+            "members have alike"
+        )
+        if self.rank in found:
+            sentence = found[self.rank]
+            self._leave()
+            raise Error(Status.MISMATCH, f"after step {self._progress.steps - 1} {sentence}. {cure}")
+        for sentence in found.values():
+            warnings.warn(f"gossamer: a member leaves, since {sentence}. {cure}", RuntimeWarning, stacklevel=2)
+
+    def _change(self) -> Optional[str]:
+        if len(self._optimizer.param_groups) != self._parameter_groups:
+            return "the optimiser has got another group of parameters"
+        return self._weights.change()
+
+    def _expect_same_parameters(self) -> None:
+        change = self._change()
+        if change is not None:
+            refuse(
+                f"{change} since the Group was made, and a newcomer could not know of parameters that are replaced, "
+                "cast, frozen or unfrozen: close the Group, make a new one, and go on by steps(stop, start=…)"
+            )

@@ -1,0 +1,169 @@
+"""A member of a Group that trains by itself between outer steps."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator, Sequence
+from typing import Any, Optional
+
+import torch
+
+from .._core.communicator import Comm, Step
+from .._core.errors import Error, Status
+from .._training.outer_steps import OuterSteps
+from .._training.progress import Progress
+from .member import Member
+from .module_weights import ModuleWeights
+
+
+class OuterMember(Member):
+    """One step of the library has all local steps of the program up to the next exchange."""
+
+    _exchanges: OuterSteps
+
+    def __init__(
+        self,
+        comm: Comm,
+        weights: ModuleWeights,
+        module: torch.nn.Module,
+        optimizer: torch.optim.Optimizer,
+        keep: Sequence[Any],
+    ) -> None:
+        if (mixing := comm.config_value("mixing")) != "mean":
+            weights.close()
+            comm.close()
+            raise Error(Status.UNSUPPORTED, f"a Group trains one model: take mixing=mean, not mixing={mixing}")
+        self._exchanges = OuterSteps(comm, weights)
+        super().__init__(comm, weights, module, optimizer, keep)
+
+    def average(self, weight: Optional[float]) -> None:
+        """Local steps use the member's own gradients."""
+
+    def flush(self) -> None:
+        if self._open and self._is_uncounted:
+            self._count_local_step(flushes=True)
+
+    def reset(self) -> None:
+        self._exchanges.reset()
+
+    def close(self) -> None:
+        try:
+            if self._open and self._is_uncounted and not self._change():
+                self._count_local_step()
+        finally:
+            self._leave()
+
+    # ---- The beginning and the end -----------------------------------------------------------------------------------
+
+    def _was_loaded_before_start(self) -> bool:
+        return super()._was_loaded_before_start() or self._exchanges.is_loaded
+
+    def _start(self, resumes: bool) -> None:
+        if resumes:
+            self._exchanges.remember()
+        else:
+            self._exchanges.begin_anew()
+            self._exchanges.exchange(flushes=True)
+
+    def _saved_progress(self) -> dict[str, int]:
+        return {**super()._saved_progress(), "checksum": self._weights.checksum()}
+
+    def _is_at_end(self) -> bool:
+        owes_exchange = self._is_uncounted or self._progress.local_steps == Progress.BEGINS_ANEW
+        return super()._is_at_end() and not owes_exchange
+
+    def _end_training(self) -> None:
+        super()._end_training()
+        if self.rank < 0:
+            warnings.warn(
+                "gossamer: the training has ended before this process became a member. Its buffers and the objects in "
+                "keep= are out of date, so save the model on a process whose group.rank is 0",
+                RuntimeWarning,
+                stacklevel=3,
+            )
+
+    # ---- Steps -------------------------------------------------------------------------------------------------------
+
+    def _steps_within(self, step: Step) -> Iterator[Step]:
+        if self._progress.local_steps == Progress.BEGINS_ANEW:
+            self._exchange(flushes=True)
+            return
+        if self._is_uncounted:  # as when the state was saved
+            self._count_local_step()
+        for index in range(self._length):
+            if self._open is not step:
+                return
+            given = self._give(step, index)
+            if step.rank >= 0:  # A follower catches up by leaving its steps out.
+                yield given
+            if self._open is step:  # otherwise the program has flushed
+                self._count_local_step()
+
+    def _count_local_step(self, flushes: bool = False) -> None:
+        """Counts here, not in the library: a newcomer has the progress before it has the states of the tensors."""
+        progress = self._progress
+        self._exchanges.notice_loads()
+        self._is_uncounted = False
+        progress.local_steps += 1
+        is_due = self._turns.is_due_after(progress.local_steps)
+        must_agree = flushes or progress.steps >= progress.stop
+        if is_due and must_agree and self._turns.are_in_fragments:  # the fragment's turn comes a step later
+            is_due = False
+            progress.local_steps -= 1
+        if is_due or must_agree:
+            self._exchange(flushes=not is_due, shares_buffers=flushes)
+
+    def _exchange(self, flushes: bool, shares_buffers: bool = False) -> None:
+        """Ends the library's step by an outer step or a flush."""
+        outer = self._exchanges
+        self._open = None
+        self._expect_same_parameters()
+        progress = self._progress
+        progress.local_steps = max(progress.local_steps, 0)
+        if not flushes:
+            outer.count_until_due()
+        heard = outer.exchange(flushes, self._note._replace(steps=progress.steps, local_steps=progress.local_steps))
+        if self.rank < 0:  # The members' programs may have flushed in a step that this process has left out.
+            progress.steps, progress.local_steps = heard.steps // heard.ranks, heard.local_steps // heard.ranks
+        self._progress.first_batch -= self.comm.size * (self._every - self._length)  # a short step leaves no gap
+        self._count_batches_of_newcomers(heard)
+        lacks_weights = self.rank >= 0 and 0 < heard.loaded < heard.ranks
+        with self._between_steps() as is_member:
+            if is_member:
+                outer.share_after(heard)
+                lacks_weights = False
+                if heard.new:
+                    self._catch_up()
+                if shares_buffers:
+                    self._weights.share_buffers(self.comm)
+        if lacks_weights:
+            warnings.warn(
+                "gossamer: the members have changed while loaded weights were handed round, so the training goes on "
+                "from a mean of loaded and other weights. Load the weights again",
+                RuntimeWarning,
+                stacklevel=2,
+            )
+        if heard.loaded:
+            outer.begin_anew()
+            self._progress.local_steps = Progress.BEGINS_ANEW
+            self._begin_step()
+            if self._progress.local_steps == Progress.BEGINS_ANEW:  # unless the members have gone on without this one
+                self._exchange(flushes=True)
+        try:
+            outer.expect_recovery()
+        except Error:
+            self._leave()
+            raise
+
+    # ---- Between steps -----------------------------------------------------------------------------------------------
+
+    def _has_just_loaded(self) -> bool:
+        return False  # Outer steps deal with loads themselves.
+
+    def _share_midway(self, root: int, takes: bool = True) -> None:
+        """Between two exchanges each member has trained weights and moments of its own."""
+        self._share(root, takes=takes, trained=False)
+
+    def _adopt_weights(self) -> None:
+        super()._adopt_weights()
+        self._exchanges.adopt()

@@ -3,6 +3,7 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+running_script=$(realpath -- "$0")  # Scripts change their folder.
 logs=$root/build/logs
 mkdir -p "$logs"
 # What takes long to make and is the same for all checkouts. Deleting the folder loses nothing but time.
@@ -36,7 +37,7 @@ quietly() {
 }
 
 # usage: prints the comment at the top of the script that calls it.
-usage() { sed -n '2,/^[^#]/{/^# shellcheck/d; s/^# //p}' "$root/scripts/${0##*/}"; }
+usage() { sed -n '2,/^[^#]/{/^# shellcheck/d; s/^# //p}' "$running_script"; }
 
 # require_tool TOOL: installs all packages that the scripts need if TOOL is missing.
 require_tool() { command -v "$1" >/dev/null || "$root/scripts/install_deps.sh"; }

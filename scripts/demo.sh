@@ -34,7 +34,7 @@ launch=(mpirun.openmpi -n 4)
 if [ -n "$rate" ]; then
   as_root=()
   [ "$(id -u)" = 0 ] || as_root=(sudo)
-  netlab=("${as_root[@]}" "$root/scripts/netlab.sh" -l demo -s 10.91.0)
+  netlab=("${as_root[@]}" "$root/scripts/labs/netlab.sh" -l demo -s 10.91.0)
   if ! "${netlab[@]}" up 4 "$rate"; then
     echo "No hosts with links of their own: see above. Without --links, all ranks run on this host."
     exit 1

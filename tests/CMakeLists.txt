@@ -184,7 +184,7 @@ if(NOT GOSSAMER_SANITIZE)
   set_property(TEST python.arrays APPEND PROPERTY ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
   add_test(NAME python.pytorch_own COMMAND ${PROJECT_SOURCE_DIR}/bindings/python/tests/pytorch_own_tests.sh
     ${CMAKE_CURRENT_BINARY_DIR}/python)
-  add_test(NAME python.wheel COMMAND ${PROJECT_SOURCE_DIR}/scripts/wheel.sh)
+  add_test(NAME python.wheel COMMAND ${PROJECT_SOURCE_DIR}/scripts/packaging/wheel.sh)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
   set_tests_properties(python.torch python.members python.training python.weights python.scripts python.pytorch_own
     python.wheel PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
@@ -592,7 +592,7 @@ if(NOT GOSSAMER_SANITIZE)
     PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
 endif()
 
-# Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/churn.sh.
+# Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/labs/churn.sh.
 if(NOT GOSSAMER_SANITIZE)
   add_executable(members_worker members/worker.cpp members/sudden_death.cpp)
   target_link_libraries(members_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
@@ -610,7 +610,7 @@ endif()
 
 include(net/openssl.cmake)
 
-# RDMA, on hosts that scripts/rdmalab.sh emulates. A test is a class of test_rdma.py, and has a lab of its own.
+# RDMA, on hosts that scripts/labs/rdmalab.sh emulates. A test is a class of test_rdma.py, and has a lab of its own.
 if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_executable(rdma_worker rdma/worker.cpp)
   target_link_libraries(rdma_worker PRIVATE gossamer gossamer_warnings)

@@ -1,4 +1,4 @@
-# For rattler-build. scripts/conda.sh builds, installs and tries the package.
+# For rattler-build. scripts/packaging/conda.sh builds, installs and tries the package.
 schema_version: 1
 
 context:

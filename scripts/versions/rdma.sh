@@ -32,7 +32,7 @@ for version in "${versions[@]}"; do
   # Only the programs in the lab get these libraries, among which are other versions of the system's.
   GOSSAMER_UCX_LIBRARIES=$libraries ctest --preset release -R "^rdma[.]($tests)\$" >"$log" 2>&1 ||
     { outcome="failed (${log#"$root"/})" code=1; tail -n 100 "$log" >&2; }
-  ! grep -q Skipped "$log" || { outcome="not run: see scripts/rdmalab.sh --help" code=1; }
+  ! grep -q Skipped "$log" || { outcome="not run: see scripts/labs/rdmalab.sh --help" code=1; }
   echo "| RDMA, the $version UCX | $outcome |"
 done
 exit $code

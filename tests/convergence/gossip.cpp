@@ -80,7 +80,7 @@ struct Arguments {
   std::string curves;  ///< file; empty: none
 };
 
-/// Writes accuracies against bytes sent, for scripts/gossip_plot.sh.
+/// Writes accuracies against bytes sent, for scripts/figures/gossip_plot.sh.
 void write_curves(const std::string& path, Trainings& trainings) {
   std::ofstream out(path);
   out << "mixing\ttopology\tcodec\tkilobytes\tmean\tworst\n";

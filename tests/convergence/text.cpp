@@ -67,7 +67,7 @@ std::vector<TextResult> run(const Arguments& arguments, const Text& text) {
   return results;
 }
 
-/// Writes the loss at the checkpoints of each training, mean of the seeds, for scripts/text_plot.sh.
+/// Writes the loss at the checkpoints of each training, mean of the seeds, for scripts/figures/text_plot.sh.
 void write_curves(const std::string& path, const std::vector<TextResult>& results) {
   std::ofstream out(path);
   out << "optimiser\texchange\tcodec\trate\tstep\tloss\n";

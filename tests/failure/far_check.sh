@@ -4,7 +4,7 @@
 set -euo pipefail
 laws=$1 failures=$2
 lab=far$$
-netlab() { "$(dirname "$0")/../../scripts/netlab.sh" -l "$lab" -s 10.79.0 "$@"; }
+netlab() { "$(dirname "$0")/../../scripts/labs/netlab.sh" -l "$lab" -s 10.79.0 "$@"; }
 
 # takes_at_least SECONDS: a connection that is refused takes one round trip.
 takes_at_least() {

@@ -1,5 +1,5 @@
-// Failures between far hosts (scripts/netlab.sh up 4 --rtt …), whose packets take long or are lost even when nothing
-// has failed.
+// Failures between far hosts (scripts/labs/netlab.sh up 4 --rtt …), whose packets take long or are lost even when
+// nothing has failed.
 #include "base/error.hpp"
 #include "tests/failure/hosts.hpp"
 #include "tests/support/paths.hpp"
@@ -11,7 +11,7 @@ constexpr int kVictim = 2;
 
 void link_of_victim(const std::string& options) {
   const std::string line =
-      sentence(test::source_path("scripts/netlab.sh"), " -l ", lab(), " set --host ", kVictim, " ", options);
+      sentence(test::source_path("scripts/labs/netlab.sh"), " -l ", lab(), " set --host ", kVictim, " ", options);
   if (std::system(line.c_str()) != 0) fail(Status::system, "'", line, "' failed");
 }
 

@@ -1,5 +1,5 @@
-// Failures between hosts, which are network namespaces (scripts/netlab.sh): a rank dies, a host loses its network, or
-// there is no route to it. Also, a ring crosses between hosts no more often than it must.
+// Failures between hosts, which are network namespaces (scripts/labs/netlab.sh): a rank dies, a host loses its network,
+// or there is no route to it. Also, a ring crosses between hosts no more often than it must.
 #include <fstream>
 #include <numeric>
 #include <set>

@@ -8,7 +8,7 @@
 #include "tests/failure/checks.hpp"
 #include "tests/support/paths.hpp"
 
-/// Ranks on the hosts of scripts/netlab.sh. tests/failure/netlab_failure.sh makes them, and has their name in
+/// Ranks on the hosts of scripts/labs/netlab.sh. tests/failure/netlab_failure.sh makes them, and has their name in
 /// GOSSAMER_LAB.
 namespace gossamer::failure {
 
@@ -33,7 +33,7 @@ inline void in_lab(const std::string& name, const std::string& command) {
 
 /// Starts a rank on a host. `words`: in front of the worker's command line.
 inline void start_on(Fleet& fleet, int rank, int host, const std::vector<std::string>& words = {}) {
-  std::vector<std::string> before = {test::source_path("scripts/netlab.sh"), "-l", lab(), "enter-pmi", "--"};
+  std::vector<std::string> before = {test::source_path("scripts/labs/netlab.sh"), "-l", lab(), "enter-pmi", "--"};
   before.insert(before.end(), words.begin(), words.end());
   fleet.start(rank, address_of(0), kPort, before, {"PMI_RANK=" + std::to_string(host)});
 }

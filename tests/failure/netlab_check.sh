@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# netlab_check.sh GOSSAMER: all-reduces between the hosts of scripts/netlab.sh, and a check that these hosts share
+# netlab_check.sh GOSSAMER: all-reduces between the hosts of scripts/labs/netlab.sh, and a check that these hosts share
 # nothing but a network. Exit code 77 if there are no network namespaces.
 # shellcheck disable=SC2016  # variables are expanded on the hosts
 set -euo pipefail
 gossamer=$1
-netlab() { "$(dirname "$0")/../../scripts/netlab.sh" -l "$lab" -s 10.78.0 "$@"; }
+netlab() { "$(dirname "$0")/../../scripts/labs/netlab.sh" -l "$lab" -s 10.78.0 "$@"; }
 lab=ctest$$
 
 netlab up 3 1gbit || exit $?

@@ -1,5 +1,5 @@
-// What libFuzzer calls: see scripts/fuzz.sh. PARSER in the environment names the parser. Without PARSER the program
-// prints all names.
+// What libFuzzer calls: see scripts/labs/fuzz.sh. PARSER in the environment names the parser. Without PARSER the
+// program prints all names.
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>

@@ -1,4 +1,4 @@
-// The parsers of what other processes send, on seeded mutations of honest inputs, and on what scripts/fuzz.sh has
+// The parsers of what other processes send, on seeded mutations of honest inputs, and on what scripts/labs/fuzz.sh has
 // found.
 #include "tests/fuzz/parsers.hpp"
 

@@ -1,4 +1,4 @@
-"""Processes of worker.cpp, on this host or on those of scripts/netlab.sh, and the laws of what they say."""
+"""Processes of worker.cpp, on this host or on those of scripts/labs/netlab.sh, and the laws of what they say."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-NETLAB = Path(__file__).resolve().parents[2] / "scripts/netlab.sh"
-WORKER = os.environ.get("MEMBERS_WORKER", str(NETLAB.parents[1] / "build/release/tests/members_worker"))
+NETLAB = Path(__file__).resolve().parents[2] / "scripts/labs/netlab.sh"
+WORKER = os.environ.get("MEMBERS_WORKER", str(NETLAB.parents[2] / "build/release/tests/members_worker"))
 HANG_SECONDS = 90
 
 

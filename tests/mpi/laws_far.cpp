@@ -1,5 +1,5 @@
 // The laws of calls between hosts that share a folder and a slow network. Ranks come from the environment, as
-// scripts/netlab.sh sets it.
+// scripts/labs/netlab.sh sets it.
 //
 //   laws_far FILE [SECONDS]   FILE is empty at first, and the same for all ranks; the checks are repeated for so long
 #include <fcntl.h>

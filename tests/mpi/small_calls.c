@@ -1,6 +1,6 @@
 /* Times small all-reduces and one training step beside the MPI that the program is compiled with. The rivals take
- * turns, and each figure is the median of the slowest rank's times. scripts/small_calls.sh compiles and starts the
- * program.
+ * turns, and each figure is the median of the slowest rank's times. scripts/figures/small_calls.sh compiles and starts
+ * the program.
  *
  *   small_calls [CONFIG] */
 #include <gossamer/gossamer_mpi.h>

@@ -1,4 +1,4 @@
-"""Ranks on the hosts of scripts/rdmalab.sh, and what their ports have sent."""
+"""Ranks on the hosts of scripts/labs/rdmalab.sh, and what their ports have sent."""
 
 import itertools
 import os

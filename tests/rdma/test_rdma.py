@@ -522,7 +522,7 @@ def boot(names):
         first.prepare(folder)
         size = ["-n", str(first.hosts), "-r", str(first.rails)]
         command = [sys.executable, "-B", os.path.abspath(__file__), *names]
-        return subprocess.call([ROOT / "scripts/rdmalab.sh", *size, "script", "--", *command], cwd=folder)
+        return subprocess.call([ROOT / "scripts/labs/rdmalab.sh", *size, "script", "--", *command], cwd=folder)
 
 
 if __name__ == "__main__":

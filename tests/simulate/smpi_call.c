@@ -1,6 +1,6 @@
 /* smpi_call SPEC CODEC BYTES allreduce|mix
  * Prints the seconds of one call over transport=mpi, until the last rank has returned. For SimGrid's smpirun, whose
- * MPI_Wtime is virtual: see scripts/check_simulator.sh. */
+ * MPI_Wtime is virtual: see scripts/labs/check_simulator.sh. */
 #include <gossamer/gossamer_mpi.h>
 #include <stdio.h>
 #include <stdlib.h>

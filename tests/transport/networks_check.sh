@@ -4,7 +4,7 @@
 set -euo pipefail
 gossamer=$1
 lab=ucx$$
-netlab() { "$(dirname "$0")/../../scripts/netlab.sh" -l "$lab" -s 10.76.0 "$@"; }
+netlab() { "$(dirname "$0")/../../scripts/labs/netlab.sh" -l "$lab" -s 10.76.0 "$@"; }
 on() { ip -n "gosslab-$lab-h$1" "${@:2}"; }
 # start HOST DEVICE: UCX uses a device once the kernel calls it running, which takes up to a second.
 start() {

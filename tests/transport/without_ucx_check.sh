@@ -46,7 +46,7 @@ WITHOUT=2 expect fails 'has no UCX' "${job[@]}" --transport ucx
 WITHOUT=2 UCX_TLS=tcp,sm expect fails 'another rank asks for UCX.* on rank 2 .*transport=tcp' "${job[@]}"
 
 echo "== two hosts"
-lab=("$here/../../scripts/netlab.sh" -l "noucx$$" -s 10.76.41)
+lab=("$here/../../scripts/labs/netlab.sh" -l "noucx$$" -s 10.76.41)
 "${lab[@]}" up 2 none || exit $?
 trap '"${lab[@]}" down; rm -rf "$work"' EXIT
 hosts=("${lab[@]}" run 2 -- env MASTER_ADDR=10.76.41.1)

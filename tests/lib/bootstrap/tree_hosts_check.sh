@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# tree_hosts_check.sh CROWD: 68 ranks on four hosts of scripts/netlab.sh meet in a tree. Exit code 77 if there are no
-# network namespaces.
+# tree_hosts_check.sh CROWD: 68 ranks on four hosts of scripts/labs/netlab.sh meet in a tree. Exit code 77 if there are
+# no network namespaces.
 set -euo pipefail
 crowd=$1
-netlab() { "$(dirname "$0")/../../../scripts/netlab.sh" -l "tree$$" -s 10.87.0 "$@"; }
+netlab() { "$(dirname "$0")/../../../scripts/labs/netlab.sh" -l "tree$$" -s 10.87.0 "$@"; }
 
 netlab up 4 none || { code=$?; echo "SKIPPED: nothing between hosts was tested"; exit $code; }
 log=$(mktemp)

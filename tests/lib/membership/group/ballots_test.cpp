@@ -1,4 +1,5 @@
-// The vote on a group's members. scripts/ballots.sh explores more schedules, and shows that they find broken rules.
+// The vote on a group's members. scripts/labs/ballots.sh explores more schedules, and shows that they find broken
+// rules.
 #include <doctest/doctest.h>
 
 #include "lib/membership/group/messages.hpp"

@@ -1,5 +1,5 @@
-// For scripts/ballots.sh. explore FIRST COUNT: runs the random schedules of so many seeds. Exit code 1 at the first
-// that breaks a law.
+// For scripts/labs/ballots.sh. explore FIRST COUNT: runs the random schedules of so many seeds. Exit code 1 at the
+// first that breaks a law.
 #include <iostream>
 
 #include "tests/lib/membership/group/schedule.hpp"

@@ -2,7 +2,7 @@
 # Emulates several hosts on one machine: network namespaces whose links have a rate, and a delay, jitter and loss if
 # wanted. Processes on two hosts share no memory, no process ids and no loopback device.
 #
-#   scripts/netlab.sh [-l LAB] [-s SUBNET] COMMAND
+#   scripts/labs/netlab.sh [-l LAB] [-s SUBNET] COMMAND
 #     up N [RATE [RACKS UPLINK]] [LINK…]
 #                          make N hosts SUBNET.1 … SUBNET.N; RATE as tc writes it (1gbit) or none [1gbit]; host i in
 #                          rack i mod RACKS, and one link of the rate UPLINK out of each rack
@@ -35,9 +35,9 @@ die() { echo "netlab: $1" >&2; exit "${2:-2}"; }
 usage() { sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//p}' "$0"; }
 misuse() { usage >&2; exit 2; }
 
-# shellcheck source=scripts/netlab/links.sh
+# shellcheck source=scripts/labs/netlab/links.sh
 source "$here/netlab/links.sh"
-# shellcheck source=scripts/netlab/network.sh
+# shellcheck source=scripts/labs/netlab/network.sh
 source "$here/netlab/network.sh"
 
 require_tools() {

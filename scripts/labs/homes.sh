@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/homes.sh [STEPS [STEP_SECONDS]]
+# scripts/labs/homes.sh [STEPS [STEP_SECONDS]]
 # Eight hosts with home connections train an attention model by encrypted outer steps in fragments, for so many steps
 # [1800] of so many seconds [0.5]: once while each host dies and returns, and once undisturbed. Writes the table and the
 # picture of docs/members.md, and the processes' output to build/logs/homes/. Needs root.
 # shellcheck source=scripts/environments.sh
-source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 [[ $# -le 2 && ${1:-1}${2:-1} =~ ^[0-9.]+$ ]] || { usage >&2; exit 2; }

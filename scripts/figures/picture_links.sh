@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# scripts/picture_links.sh
+# scripts/figures/picture_links.sh
 # Draws docs/img/loss_over_time.svg: the error of the demonstration's neural potential over seconds of training, with
 # links of 100 Mbit/s, with links of 1 Gbit/s, and on one host. The same seeds and steps everywhere. Takes four
 # minutes on two idle cores; other programs slow compression more than links.
 # Needs root or sudo, as demo.sh --links does.
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 [ $# -eq 0 ] || { usage; exit 2; }
 
 # Hot from the start, so that the held-out snapshots are as hard at the end as at the beginning.

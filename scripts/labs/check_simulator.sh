@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# scripts/check_simulator.sh hosts | simgrid
+# scripts/labs/check_simulator.sh hosts | simgrid
 # Compares `gossamer simulate` of the release build with other runs of the same calls, and writes the table into
 # docs/scale.md. Exit status 1 if a time differs by more than 10 %.
 #   hosts     with TCP between 4 to 32 emulated hosts, whose links are so slow that two cores suffice; needs root
 #   simgrid   with SimGrid's SMPI, which simulates 256 hosts under transport=mpi
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 built=$root/build/release
 gossamer=$built/tools/gossamer
-lab=("$root/scripts/netlab.sh" -l simulator -s 10.77.41)
+lab=("$root/scripts/labs/netlab.sh" -l simulator -s 10.77.41)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

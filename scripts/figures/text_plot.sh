@@ -4,7 +4,7 @@
 # optimiser's momentum. CONVERGENCE_TEXT is the program of the test convergence.text, by default that of the release
 # preset. Needs gnuplot (apt: gnuplot-nox). Takes two minutes.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 program=${1:-build/release/tests/convergence/convergence_text}
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

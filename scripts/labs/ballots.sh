@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/ballots.sh [SCHEDULES]
+# scripts/labs/ballots.sh [SCHEDULES]
 # Explores the vote on a group's members, lib/membership/group/ballots.cpp, with so many random schedules [1000000], a
 # thousand in a second. Then breaks its rules in a copy, for which the same schedules must find a fault. Rules for
 # which they find none have tests of their own in ballots_test.cpp.
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 schedules=${1:-1000000}

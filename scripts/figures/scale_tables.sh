@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# scripts/scale_tables.sh
+# scripts/figures/scale_tables.sh
 # Writes the simulated tables of docs/scale.md and draws docs/img/scale.svg, by `gossamer simulate` of the release build.
 # The results are the same on every machine. Takes seven minutes of a processor.
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 [ $# = 0 ] || { usage >&2; exit 2; }
 require_tool gnuplot
 work=$(mktemp -d)

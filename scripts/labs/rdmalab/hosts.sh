@@ -1,4 +1,4 @@
-# hosts.sh COMMAND…: in the guest of scripts/rdmalab.sh, makes the hosts and then runs `lab COMMAND…`.
+# hosts.sh COMMAND…: in the guest of scripts/labs/rdmalab.sh, makes the hosts and then runs `lab COMMAND…`.
 # shellcheck shell=bash
 set -euo pipefail
 export PATH=/run/lab:$PATH TMPDIR=/run/tmp

@@ -3,7 +3,7 @@
 # each host in that guest a Soft-RoCE device. The guest sees this machine's files, and can write to the current folder
 # only. The lab shows what is right or wrong, and nothing about speed. It needs no root.
 #
-#   scripts/rdmalab.sh [-n HOSTS] [-r RAILS] [-t SECONDS] COMMAND
+#   scripts/labs/rdmalab.sh [-n HOSTS] [-r RAILS] [-t SECONDS] COMMAND
 #     run -- CMD…          one rank per host: RANK, WORLD_SIZE, MASTER_ADDR, MASTER_PORT set; waits for all and
 #                          returns the exit code of the first that failed
 #     openmpi -- CMD…      the same under mpirun.openmpi, with pml ucx

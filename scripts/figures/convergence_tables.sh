@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/convergence_tables.sh [TABLE…]
+# scripts/figures/convergence_tables.sh [TABLE…]
 # Trains, and puts the results into docs/convergence/tables.md. Without names all tables, in an hour and a half on two
 # cores. With names: digits (half a minute), gossip (two minutes), text, surrogate (a quarter of an hour each),
 # surrogate_gossip (three quarters of an hour, as root).
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 page=$root/docs/convergence/tables.md
@@ -15,7 +15,7 @@ declare -A commands=(
   [gossip]="$release/tests/convergence/convergence_gossip --markdown"
   [text]="$release/tests/convergence/convergence_text --table --markdown"
   [surrogate]="tests/convergence/surrogate.sh --all --epochs 30 --markdown $surrogate mpirun.openmpi --oversubscribe -n 4"
-  [surrogate_gossip]="scripts/surrogate_gossip.sh"
+  [surrogate_gossip]="scripts/figures/surrogate_gossip.sh"
 )
 tables=("$@")
 [ $# -gt 0 ] || tables=(digits gossip text surrogate surrogate_gossip)

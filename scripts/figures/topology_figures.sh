@@ -3,7 +3,7 @@
 # Draws docs/img/topology_*.svg, and writes the table of topologies in docs/topologies.md. GOSSAMER is the gossamer
 # command, by default that of the release preset. Needs Graphviz (apt: graphviz). Takes seconds.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 gossamer=${1:-build/release/tools/gossamer}
 
 # draw NAME ARGUMENT…: draws the picture NAME by `gossamer topology ARGUMENT…`.

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/codec_table.sh
+# scripts/figures/codec_table.sh
 # Records gradients of a short training of the surrogate example, measures on them the codecs that the tables of
 # docs/codecs.md and docs/contributing/papers.md name, and puts the results into these tables. Takes about a minute on two cores
 # once built. The measured rates are wrong if other programs are running.
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in '') ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# scripts/wheel.sh [FOLDER]
+# scripts/packaging/wheel.sh [FOLDER]
 # Builds the source package and, from that, the Python wheel into FOLDER (default: build/wheels), installs the wheel into
 # a new virtual environment, and tries it there. The wheel contains the library, and the libraries that it needs with
 # their licences. It uses the system's UCX if there is one. It runs on systems as new as the one where it was built: its
 # name says from which glibc on.
 # shellcheck source=scripts/environments.sh
-source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 folder=$(realpath -m "${1:-$root/build/wheels}")

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# scripts/codec_speeds.sh hosts | threads | growth | ddp
+# scripts/figures/codec_speeds.sh hosts | threads | growth | ddp
 # Times the release build under the main codecs, in turn, and writes the table into docs/performance.md. Needs root.
 #   hosts    ResNet-50's gradients between emulated hosts, beside Open MPI
 #   threads  the same gradients on a single rank, with one thread and with two
 #   growth   one tensor of 100 MiB, and one of ten times that size; needs 16 GiB of memory
 #   ddp      training steps under DistributedDataParallel, beside PyTorch's own hooks
 # shellcheck source=scripts/environments.sh
-source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in hosts|threads|growth|ddp) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 for target in gossamer gossamer_command gossamer-perf-openmpi; do build release $target; done
 export LD_LIBRARY_PATH=$root/build/release PYTHONPATH=$root/bindings/python
 perf=("$root/build/release/tools/gossamer" perf --json)
 codecs=(identity int8 int4 topk:ratio=0.01 powersgd:rank=4)
-lab=(chrt -r 1 "$root/scripts/netlab.sh" -l speeds -s 10.77.42)
+lab=(chrt -r 1 "$root/scripts/labs/netlab.sh" -l speeds -s 10.77.42)
 work=$(mktemp -d)
 trap 'rm -rf "$work"; "${lab[@]}" down' EXIT
 
@@ -41,7 +41,8 @@ on_hosts() {
   local model=("${perf[@]}" --tensors resnet50) mpi floor times
   "${lab[@]}" up "$1" "$2"
   mpi=$("${lab[@]}" openmpi "$1" -- "${model[@]}" -n 3 -w 1 --against mpi | milliseconds rival_)
-  floor=$("${lab[@]}" run "$1" -- /usr/bin/python3 -B "$root/scripts/netlab/timings.py" memory | awk '{ print 1e3 * $1 }')
+  floor=$("${lab[@]}" run "$1" -- /usr/bin/python3 -B "$root/scripts/labs/netlab/timings.py" memory |
+    awk '{ print 1e3 * $1 }')
   times=$(cells "${lab[@]}" run "$1" -- "${model[@]}" -n 5 -w 2)
   echo "| $3 |$times $mpi | $floor |"
   "${lab[@]}" down
@@ -89,7 +90,7 @@ ddp_table() {
   python=$(with_torch torch==2.11.0)/bin/python
   for rate in 1gbit 10gbit; do
     "${lab[@]}" up 2 $rate
-    timeout 300 "${lab[@]}" run 2 -- "$python" -B "$root/scripts/netlab/ddp_steps.py" >"$work/$rate"
+    timeout 300 "${lab[@]}" run 2 -- "$python" -B "$root/scripts/labs/netlab/ddp_steps.py" >"$work/$rate"
     "${lab[@]}" down
   done
   printf '| ms for a step | 1 Gbit/s | 10 Gbit/s |\n|---|---:|---:|\n'

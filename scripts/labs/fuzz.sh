@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/fuzz.sh [SECONDS [PARSER…]]
+# scripts/labs/fuzz.sh [SECONDS [PARSER…]]
 # Fuzzes the parsers of what other processes send, tests/fuzz/parsers.cpp, by libFuzzer under the address and
 # undefined-behaviour sanitizers: each for so many seconds [60], without a network. Needs root. Logs, inputs and findings
 # are in build/fuzz/. Exit status 1 if there is a finding.
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 seconds=${1:-60}

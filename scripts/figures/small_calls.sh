@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Times small calls and goss_average beside Debian's Open MPI, and beside further MPIs (tests/mpi/small_calls.c).
 #
-#   scripts/small_calls.sh PREFIX HOSTS [MPI_PREFIX…]
+#   scripts/figures/small_calls.sh PREFIX HOSTS [MPI_PREFIX…]
 #     PREFIX      an installed Gossamer
 #     HOSTS       one: two ranks of one host; a rate, or none: four emulated hosts with links of that rate (needs root)
 #     MPI_PREFIX  an installed Open MPI or MPICH, such as an environment from conda-forge
 set -euo pipefail
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 if [ $# -lt 2 ]; then
   sed -n '2,/^set /s/^# \?//p' "$0" >&2
   exit 2
@@ -14,7 +14,7 @@ fi
 prefix=$(realpath "$1") hosts=$2
 shift 2
 work=$(mktemp -d)
-lab=("$root/scripts/netlab.sh" -l small -s 10.77.40)
+lab=("$root/scripts/labs/netlab.sh" -l small -s 10.77.40)
 trap 'rm -rf "$work"; [ "$hosts" = one ] || "${lab[@]}" down' EXIT
 [ "$hosts" = one ] || "${lab[@]}" up 4 "$hosts" >/dev/null
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 OMPI_CC=cc MPICH_CC=cc

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/conda.sh [mpich | openmpi]
+# scripts/packaging/conda.sh [mpich | openmpi]
 # Builds the conda package for that MPI (default: mpich) in build/conda, installs the package into a new environment,
 # and tries the command, the library and the libraries for unmodified programs there. Takes micromamba, and compiles for
 # minutes with conda-forge's compiler.
 # shellcheck source=scripts/environments.sh
-source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 mpi=${1:-mpich}
 case $mpi in mpich | openmpi) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac

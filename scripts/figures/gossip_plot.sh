@@ -4,7 +4,7 @@
 # gossip. CONVERGENCE_GOSSIP is the program of the test convergence.gossip, by default that of the release preset. Needs
 # gnuplot (apt: gnuplot-nox). Takes half a minute.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 program=${1:-build/release/tests/convergence/convergence_gossip}
 data=$(mktemp)
 trap 'rm -f "$data"' EXIT

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# scripts/package.sh
+# scripts/packaging/package.sh
 # Builds the Debian packages of the last commit in build/packages, checks them with lintian, and runs their tests on
 # what they hold, without installing it. The first time takes ten minutes, later ones are served by ccache.
 # shellcheck source=scripts/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in '') ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 folder=$root/build/packages

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# scripts/recipes.sh [lightning] [mace] [deepmd]
+# scripts/labs/recipes.sh [lightning] [mace] [deepmd]
 # Trains with the programs of examples/recipes on one host, and on four with links of 100 Mbit/s, with the same samples
 # in a step. Prints their errors and seconds, for docs/recipes.md. Installs them into ~/.cache/gossamer. Needs root.
 # shellcheck source=scripts/environments.sh
-source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- lightning mace deepmd
 for name in "$@"; do [[ $name =~ ^(lightning|mace|deepmd)$ ]] || { usage >&2; exit 2; }; done
 recipes=$root/examples/recipes
-lab=("$root/scripts/netlab.sh" -l 83 -s 10.83.0)
+lab=("$root/scripts/labs/netlab.sh" -l 83 -s 10.83.0)
 
 # environment REQUIREMENT…: sets $python. DeePMD-kit is built for this PyTorch.
 environment() { python=$(with_torch torch==2.11.0 "$@")/bin/python; }

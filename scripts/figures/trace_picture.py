@@ -1,6 +1,6 @@
 """Draws the files of trace=FILE, one per rank: when each rank computes, waits for the last one, and exchanges data.
 
-python3 scripts/trace_picture.py FILE.*.json --calls 60:63 > picture.svg
+python3 scripts/figures/trace_picture.py FILE.*.json --calls 60:63 > picture.svg
 """
 
 import argparse

@@ -5,7 +5,7 @@
 # docs/convergence/tables.md, and draws docs/img/surrogate_gossip.svg from the first seed (gnuplot; apt: gnuplot-nox).
 # Takes a quarter of an hour for each seed. PROGRAM is lammps_surrogate, by default that of the release preset.
 set -euo pipefail
-root=$(realpath "$(dirname "$0")/..")
+root=$(realpath "$(dirname "$0")/../..")
 
 seeds=(1 2 3)
 rate=100mbit
@@ -13,7 +13,7 @@ while getopts "s:r:h" option; do
   case $option in
     s) read -ra seeds <<< "$OPTARG" ;;
     r) rate=$OPTARG ;;
-    *) sed -n '2,6s/^# //p' "$root/scripts/surrogate_gossip.sh"; exit 2 ;;
+    *) sed -n '2,6s/^# //p' "$root/scripts/figures/surrogate_gossip.sh"; exit 2 ;;
   esac
 done
 shift $((OPTIND - 1))
@@ -22,7 +22,7 @@ cd "$root"
 for tool in "$program" gnuplot; do
   command -v "$tool" >/dev/null || { echo "surrogate_gossip: there is no $tool" >&2; exit 2; }
 done
-netlab=(scripts/netlab.sh -l surrogate -s 10.79.0)
+netlab=(scripts/labs/netlab.sh -l surrogate -s 10.79.0)
 
 # Each line: steps in an epoch; codecs, each of which makes a row of the table; configuration. The last two lines
 # exchange nothing.

@@ -17,7 +17,7 @@ class ShardCall {
                 static_cast<std::byte*>(const_cast<void*>(shard))} {
     slot_.tensor->expect_allowed(Refused::shard_call);
     if (op) op_ = op_of(*op);
-    refusal_ = error_of([this] { check_arrays(); });
+    if (const std::optional<Error> error = error_of([this] { check_arrays(); })) refusal_ = DataRefusal(*error);
     note_call(slot_, Use::all_reduce);
   }
 
@@ -36,8 +36,9 @@ class ShardCall {
     slot_.comm->team().expect_working();
     slot_.tensor->expect_allowed(Refused::stream);
     if (slot_.on_streams == 0) slot_.comm->tensors().expect_idle(slot_);
-    slot_.comm->stream_calls().put(slot_, op_ ? shard() : data(), op_ ? data() : shard(), stream,
-                                   [call = *this] { call.start(Communicator::Form::on_stream); });
+    slot_.comm->stream_calls().put(
+        slot_, op_ ? shard() : data(), op_ ? data() : shard(), stream,
+        [call = *this](const DataRefusal& refusal) { call.start(Communicator::Form::on_stream, refusal); });
   }
 
  private:
@@ -75,28 +76,27 @@ class ShardCall {
   }
 
   /// If the arrays cannot be used, the call is made all the same, with zeros, so that all ranks return the same status.
-  [[nodiscard]] ShardArrays in_host_memory(HostView::Order order) const {
-    Plan& plan = slot_.tensor->plan();
+  [[nodiscard]] ShardArrays in_host_memory(HostView::Order order, DataRefusal& refusal) const {
     HostView& of_data = op_ ? slot_.input : slot_.data;
     HostView& of_shard = op_ ? slot_.data : slot_.input;
-    if (refusal_) plan.refuse(*refusal_);
-    if (plan.refused() == Status::ok) {
+    if (refusal_) refusal = refusal_;
+    if (!refusal) {
       try {
         std::byte* const values = of_data.open(data(), order);
         return {values, of_data.allocation() ? 0 : arrays_.stride, of_shard.open(shard(), order)};
       } catch (const Error& error) {
-        plan.refuse(error);
+        refusal = DataRefusal(error);
       }
     }
     return {of_data.blank(shards().whole().bytes()), 0, of_shard.blank(shard_bytes())};
   }
 
-  void start(Communicator::Form form) const {
+  void start(Communicator::Form form, DataRefusal refusal = {}) const {
     slot_.comm->start(slot_, op_ ? "reduce-scatter" : "all-gather", form, [&] {
       Plan& plan = slot_.tensor->plan();
-      const ShardArrays arrays = in_host_memory(Communicator::order_of(form));
-      if (!op_) return plan.all_gather(arrays);
-      Task call = plan.reduce_scatter(arrays, *op_);
+      const ShardArrays arrays = in_host_memory(Communicator::order_of(form), refusal);
+      if (!op_) return plan.all_gather(arrays, refusal);
+      Task call = plan.reduce_scatter(arrays, *op_, refusal);
       if (!plan.team().config.spreads_nonfinite) return call;
       return slot_.spread_nonfinite({arrays.shard, shard_bytes()}, std::move(call));
     });
@@ -105,7 +105,7 @@ class ShardCall {
   TensorSlot& slot_;
   ShardArrays arrays_;
   std::optional<Op> op_;
-  std::optional<Error> refusal_;  // It says why the arrays cannot be used.
+  DataRefusal refusal_;  // It says why the arrays cannot be used.
 };
 
 }  // namespace

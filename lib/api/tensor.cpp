@@ -26,7 +26,7 @@ Exchange all_reduce_of(goss_tensor* tensor, void* data, goss_op op) {
   std::byte* values = data_of(slot, data);
   slot.tensor->expect_allowed(Refused::all_reduce);
   note_call(slot, Use::all_reduce);
-  return {slot, values, op_of(op)};
+  return {slot, {values, op_of(op)}};
 }
 
 /// Like Communicator::post(), but gives the slot of a call without a tensor back if the call cannot be started.
@@ -40,7 +40,7 @@ void post(const Exchange& exchange, Form form) {
 }
 
 void make(const Exchange& exchange) {
-  if (exchange.op && exchange.slot.comm->try_at_once(exchange)) return;  // A mix has no operation.
+  if (!exchange.is_mix && exchange.slot.comm->try_at_once(exchange)) return;
   post(exchange, Form::blocking);
   exchange.slot.comm->wait(exchange.slot);
 }
@@ -89,7 +89,10 @@ void warn_of_common_codec(goss_comm& comm, const Tensor& tensor, Form form) {
 Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Arrays& arrays, goss_op op, Form form) {
   Communicator& communicator = comm_between_steps(comm, "an all-reduce without a tensor");
   if (kind.count > 0) required(static_cast<std::byte*>(arrays.out), "out");
-  TensorSlot& slot = communicator.take_unregistered(kind);
+  Exchange exchange = communicator.take_unregistered(kind);
+  exchange.request.data = static_cast<std::byte*>(arrays.out);
+  exchange.request.op = op == GOSS_MEAN ? Op::mean : Op::sum;
+  TensorSlot& slot = exchange.slot;
   if (slot.calls == 0) {  // All calls of a slot are of one kind.
     slot.calls = 1;
     comm->idle_keys->note(Use::all_reduce);
@@ -100,16 +103,16 @@ Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Ar
     if (kind.count > 0) required(static_cast<const std::byte*>(arrays.in), "in");
     slot.data.copy(arrays.out, arrays.in, kind.count * size_of(kind.dtype));
   } catch (const Error& error) {
-    slot.tensor->plan().refuse(error);
+    exchange.request.refusal = DataRefusal(error);
   }
-  return {slot, static_cast<std::byte*>(arrays.out), op == GOSS_MEAN ? Op::mean : Op::sum};
+  return exchange;
 }
 
 Exchange mix_of(goss_tensor* tensor, void* data) {
   TensorSlot& slot = slot_of(tensor);
   std::byte* values = data_of(slot, data);
   note_call(slot, Use::mix);
-  return {slot, values, std::nullopt};
+  return {slot, {values}, true};
 }
 
 goss_tensor* tensor_of(goss_request* request) {
@@ -160,7 +163,11 @@ goss_status goss_allreduce_on(goss_tensor* tensor, void* data, goss_op op, void*
     slot.tensor->expect_allowed(Refused::stream);
     if (slot.on_streams == 0) slot.comm->tensors().expect_idle(slot);
     slot.comm->stream_calls().put(slot, {values, slot.tensor->shape().bytes()}, {}, stream,
-                                  [=] { post(all_reduce_of(tensor, data, op), Form::on_stream); });
+                                  [=](const DataRefusal& refusal) {
+                                    Exchange exchange = all_reduce_of(tensor, data, op);
+                                    exchange.request.refusal = refusal;
+                                    post(exchange, Form::on_stream);
+                                  });
   });
 }
 

@@ -126,7 +126,7 @@ void Communicator::load(TensorSlot& slot, Bytes state) {
   if (anew) tensors_.replace(slot, std::move(anew), "by the run that saved its state");
 }
 
-TensorSlot& Communicator::take_unregistered(const UnregisteredKind& kind) {
+Exchange Communicator::take_unregistered(const UnregisteredKind& kind) {
   constexpr std::size_t kKept = 8;  // So many free slots wait for a call that is like their last call.
   team_->expect_working();
   std::size_t others = 0;
@@ -141,8 +141,7 @@ TensorSlot& Communicator::take_unregistered(const UnregisteredKind& kind) {
   if (others > kKept) {
     for (std::unique_ptr<TensorSlot>& oldest : tensors_.remove_free(kKept)) dispose(std::move(oldest));
   }
-  slot->tensor->plan().begin_unregistered(registrar_->next_unregistered());
-  return *slot;
+  return {*slot, {.number = registrar_->next_unregistered()}};
 }
 
 // ---- Calls on tensors -----------------------------------------------------------------------------------------------
@@ -153,10 +152,9 @@ bool Communicator::try_at_once(const Exchange& exchange) {
   const Config& config = team_->config;
   const bool is_plain = steps_ == nullptr && !team_->trace && !config.spreads_nonfinite && config.late == 0;
   if (!plan.sums_at_once() || !is_plain || slot.tensor->role().bucket) return false;
-  if (!slot.data.stays_on_host(exchange.data, slot.tensor->shape().bytes())) return false;
-  return tensors_.try_short_call(slot, [&] {
-    return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.data, *exchange.op); });
-  });
+  if (!slot.data.stays_on_host(exchange.request.data, slot.tensor->shape().bytes())) return false;
+  return tensors_.try_short_call(
+      slot, [&] { return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.request); }); });
 }
 
 void Communicator::post(const Exchange& exchange, Form form) {
@@ -180,18 +178,18 @@ void Communicator::wait(TensorSlot& slot, ProgramStream* stream) {
 void Communicator::start(const Exchange& exchange, Form form) {
   TensorSlot& slot = exchange.slot;
   Tensor& tensor = *slot.tensor;
-  if (!exchange.op) {
+  if (exchange.is_mix) {
     tensors_.expect_idle(slot);
     tensor.prepare_gossip();
-    return start(slot, "gossip", form, [&] { return tensor.mix(slot.open(exchange.data)); });
+    return start(slot, "gossip", form, [&] { return tensor.mix(slot.open(exchange.request.data)); });
   }
   start(slot, "all-reduce", form, [&] {
-    const auto stays = [&](const DeviceAllocation& place) { return tensor.take_from_device(exchange.data, place); };
     tensor.wait_for_exchange();
-    std::byte* const values = slot.open(exchange.data, stays, order_of(form));
-    Task call = tensor.all_reduce(values, *exchange.op);
+    SumRequest request = exchange.request;
+    slot.open(request, order_of(form));
+    Task call = tensor.all_reduce(request);
     if (!team_->config.spreads_nonfinite) return call;
-    return slot.spread_nonfinite({values, tensor.shape().bytes()}, std::move(call));
+    return slot.spread_nonfinite({request.data, tensor.shape().bytes()}, std::move(call));
   });
 }
 

@@ -17,8 +17,8 @@ class Steps;
 /// An all-reduce or a mix that the program asks for.
 struct Exchange {
   TensorSlot& slot;
-  std::byte* data;
-  std::optional<Op> op;  ///< It is empty for a mix.
+  SumRequest request;  ///< A mix has only the data.
+  bool is_mix = false;
 };
 
 /// The samples of one rank, or of all ranks.
@@ -32,6 +32,7 @@ struct AverageList {
   struct Entry {
     TensorSlot* slot;
     std::byte* data;
+    SumTranscript* transcript = nullptr;  ///< See SumRequest.
   };
   std::vector<Entry> entries;  ///< Only Average::make_without_tensors() takes an empty list.
   Samples mine{};
@@ -101,9 +102,9 @@ class Communicator {
   void destroy_tensor(TensorSlot& slot);
   /// Restores a state that goss_tensor_save has written.
   void load(TensorSlot& slot, Bytes state);
-  /// Returns a slot for one all-reduce without a tensor. The slot is free again after collect() or
+  /// Returns the slot and the number of an all-reduce without a tensor. The slot is free again after collect() or
   /// TensorTable::release(). All ranks must call this function in the same order.
-  TensorSlot& take_unregistered(const UnregisteredKind& kind);
+  Exchange take_unregistered(const UnregisteredKind& kind);
 
   // ---- Calls on tensors ---------------------------------------------------------------------------------------------
 

@@ -20,7 +20,7 @@ void StreamCalls::stop() {
 }
 
 void StreamCalls::put(TensorSlot& slot, const ProgramArray& data, const ProgramArray& input, void* stream,
-                      std::function<void()> start) {
+                      std::function<void(const DataRefusal&)> start) {
   if (const std::lock_guard lock(mutex_); !thread_.joinable())
     thread_ = start_thread("for calls on streams", [this] { work(); });
   Queue& queue = queue_of(slot);
@@ -40,16 +40,16 @@ void StreamCalls::put(TensorSlot& slot, const ProgramArray& data, const ProgramA
   } catch (const Error& error) {
     call.reached.reset();
     call.hold.reset();
-    call.refusal = error;
+    call.refusal = DataRefusal(error);
   }
-  const std::optional<Error> refusal = call.refusal;
+  const DataRefusal refusal = call.refusal;
   ++slot.on_streams;
   std::unique_lock lock(mutex_);
   queue.calls.push_back(std::move(call));
   changed_.notify_all();
   if (!refusal) return;
   await_end(queue, lock);  // after which the program may use the tensor without a stream
-  throw Error(*refusal);
+  throw Error(refusal.error());
 }
 
 StreamCalls::Queue& StreamCalls::queue_of(TensorSlot& slot) {
@@ -156,10 +156,9 @@ bool StreamCalls::advance(TensorSlot& slot, Queue& queue) {
     try {
       if (call.reached && !call.reached->is_reached()) return false;
     } catch (const Error& error) {
-      call.refusal = error;  // the stream has failed, but the other ranks wait for the call
+      call.refusal = DataRefusal(error);  // the stream has failed, but the other ranks wait for the call
     }
-    if (call.refusal) slot.tensor->plan().refuse(*call.refusal);
-    call.start();
+    call.start(call.refusal);
     call.started = true;
   } catch (const Error& error) {
     end(slot, queue, error);

@@ -13,6 +13,7 @@
 #include "base/function_ref.hpp"
 #include "lib/device/default_stream.hpp"
 #include "lib/device/host_view.hpp"
+#include "lib/plan/sum_request.hpp"
 
 namespace gossamer {
 
@@ -34,7 +35,7 @@ class StreamCalls {
   /// or empty. `start` starts the call, as Communicator::start(); it may throw. If the call cannot be put on the
   /// stream, it is made at once with data that all ranks refuse, and this function throws when it has ended.
   void put(TensorSlot& slot, const ProgramArray& data, const ProgramArray& input, void* stream,
-           std::function<void()> start);
+           std::function<void(const DataRefusal&)> start);
   /// Blocks until the calls on a tensor have ended. Throws the first failure since the last time.
   void wait(TensorSlot& slot);
   /// Waits until all calls on all tensors have ended, and lets nobody put another one until `work` has ended: to be
@@ -49,9 +50,9 @@ class StreamCalls {
  private:
   struct Call {
     ProgramArray data;
-    std::function<void()> start;
+    std::function<void(const DataRefusal&)> start;
     std::unique_ptr<DeviceEvent> reached;     ///< by the stream; null if the call is not on it
-    std::optional<Error> refusal;             ///< why the call is not on the stream
+    DataRefusal refusal;                      ///< why the call is not on the stream
     std::unique_ptr<DefaultStreamHold> hold;  ///< null unless the stream is a blocking one
     bool started = false;
   };

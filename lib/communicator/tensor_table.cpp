@@ -27,15 +27,26 @@ TensorSlot::TensorSlot(Communicator& owner, std::unique_ptr<Tensor> own)
 
 TensorSlot::~TensorSlot() = default;
 
-std::byte* TensorSlot::open(std::byte* values, FunctionRef<bool(const DeviceAllocation&)> stays,
-                            HostView::Order order) {
-  const std::size_t bytes = tensor->shape().bytes();
+CallData TensorSlot::open(std::byte* values) {
   try {
-    if (tensor->plan().refused() == Status::ok) return data.open(values, bytes, stays, order);
+    return {data.open(values, tensor->shape().bytes())};
   } catch (const Error& error) {
-    tensor->plan().refuse(error);
+    return {data.blank(tensor->shape().bytes()), DataRefusal(error)};
   }
-  return data.blank(bytes);
+}
+
+void TensorSlot::open(SumRequest& request, HostView::Order order) {
+  const std::size_t bytes = tensor->shape().bytes();
+  const auto stays = [&](const DeviceAllocation& place) {
+    request.device = tensor->look_on_device(request.data, place);
+    return request.device.has_value();
+  };
+  try {
+    if (!request.refusal) request.data = data.open(request.data, bytes, stays, order);
+  } catch (const Error& error) {
+    request.refusal = DataRefusal(error);
+  }
+  if (request.refusal) request.data = data.blank(bytes);
 }
 
 void TensorSlot::close(Status status, ProgramStream* stream) {

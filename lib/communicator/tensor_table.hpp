@@ -25,8 +25,9 @@ struct TensorSlot {
   /// Returns memory with the values of a call that is about to start; see HostView::open(). If the values cannot be
   /// used, the call is made all the same, with zeros, so that the other ranks do not wait and all return the same
   /// status.
-  std::byte* open(std::byte* values, FunctionRef<bool(const DeviceAllocation&)> stays = {},
-                  HostView::Order order = HostView::Order::by_host);
+  CallData open(std::byte* values);
+  /// The same for an all-reduce, whose data may stay in device memory.
+  void open(SumRequest& request, HostView::Order order);
   /// Brings the result of a call that has ended with `status` to device memory; see HostView::write_back().
   void close(Status status, ProgramStream* stream);
   /// For nonfinite=spread: if the ranks refuse the call for NaN or Inf, all of `result` becomes NaN instead.

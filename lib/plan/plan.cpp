@@ -113,30 +113,40 @@ NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
 
 // ---- An all-reduce --------------------------------------------------------------------------------------------------
 
-Task Plan::all_reduce(std::byte* data, Op op) {
+Task Plan::all_reduce(const SumRequest& request) {
+  if (unregistered_) begin_unregistered(request.number);
   call_.begin("all-reduce", next_tag());
-  return counted(unregistered_ ? unregistered_->in_turn(call_, sum(data, op)) : reduce(data, op));
+  return counted(unregistered_ ? unregistered_->in_turn(call_, sum(request)) : reduce(request), request.refusal);
 }
 
-Task Plan::sum_bucket(std::string_view title, std::byte* data, CallHeader header, const AverageNote& note) {
+/// A call without a tensor is like the first call on a new tensor.
+void Plan::begin_unregistered(std::uint64_t number) {
+  if (state_.progress.calls > 0 && !sums_at_once()) state_.reset_codec();
+  state_.progress = {.calls = number};
+  unregistered_->set_number(number);
+}
+
+Task Plan::sum_bucket(std::string_view title, const SumRequest& request, CallHeader header, const AverageNote& note) {
+  begin_unregistered(request.number);
   call_.begin(title, next_tag());
   network_.headers().set_note(note);
-  return counted(unregistered_->in_turn(call_, sum_bucket_in_turn(data, header)));
+  return counted(unregistered_->in_turn(call_, sum_bucket_in_turn(request.data, header)), {});
 }
 
 /// Ranks with different lists go on afterwards, and the board must count that call alike on all of them. So a bucket
 /// begins a call on the board even if it is short enough to travel in the record.
 Task Plan::sum_bucket_in_turn(std::byte* data, CallHeader header) {
   if (board_ && board_->group().hosts > 1 && bytes_ <= UnregisteredCalls::shown_bytes(team_.size)) board_->begin_call();
-  co_await network_.all_reduce(data, header);
+  const SumRequest request{data};
+  co_await network_.all_reduce(request, header);
 }
 
-bool Plan::try_at_once(std::byte* data, Op op) {
-  if (refusal_ || flushes_ || has_loaded() || (unregistered_ && !unregistered_->is_next())) return false;
+bool Plan::try_at_once(const SumRequest& request) {
+  if (unregistered_) begin_unregistered(request.number);
+  if (request.refusal || has_loaded() || (unregistered_ && !unregistered_->is_next())) return false;
+  const double mean = is_mean(request.op) ? 1.0 / team_.size : 1.0;
   bool is_finite = true;
-  if (!at_once_->try_at_once(call_, header_of(op), {data, bytes_}, is_mean(op) ? 1.0 / team_.size : 1.0, is_finite)) {
-    return false;
-  }
+  if (!at_once_->try_at_once(call_, header_of(request), {request.data, bytes_}, mean, is_finite)) return false;
   unregistered_ ? unregistered_->skip_turn() : static_cast<void>(++collectives_);
   ++state_.progress.calls;
   totals_.add({1, bytes_, call_.traffic, call_.time});
@@ -144,39 +154,44 @@ bool Plan::try_at_once(std::byte* data, Op op) {
   return true;
 }
 
-Task Plan::reduce(std::byte* data, Op op) {
-  adapt_residual(op);
-  return state_.carried.empty() ? sum(data, op) : sum_with_carried(data, op);
+Task Plan::reduce(SumRequest request) {
+  // A loaded residual changes the state or the data before the sum.
+  if (request.snapshot != nullptr && (state_.is_edited || has_loaded())) request.snapshot = nullptr;
+  adapt_residual(request.op);
+  return state_.carried.empty() ? sum(request) : sum_with_carried(std::move(request));
 }
 
-Task Plan::sum_with_carried(std::byte* data, Op op) {
-  state_.carried.give(shape_, data);
+Task Plan::sum_with_carried(SumRequest request) {
+  state_.carried.give(shape_, request.data);
   try {
-    co_await sum(data, op);
+    co_await sum(request);
   } catch (...) {
-    state_.carried.take_back(data);
+    state_.carried.take_back(request.data);
     throw;
   }
   state_.carried.clear();
 }
 
-Task Plan::sum(std::byte* data, Op op) {
-  if (!local_) return network_.all_reduce(data, header_of(op));
-  if (local_->gpu() != nullptr && !has_device_data_) return local_->sum_host_data(data, header_of(op), state_);
-  return sum_by_levels(data, op);
+Task Plan::sum(const SumRequest& request) {
+  if (!local_) return network_.all_reduce(request, header_of(request));
+  if (local_->gpu() != nullptr && !request.device)
+    return local_->sum_host_data(request.data, header_of(request), state_);
+  return sum_by_levels(request);
 }
 
-Task Plan::sum_by_levels(std::byte* data, Op op) {
-  CallHeader header = header_of(op);
+Task Plan::sum_by_levels(SumRequest request) {
+  std::byte* const data = request.data;
+  CallHeader header = header_of(request);
   header.by_nccl = local_->gpu() != nullptr;
   co_await local_->prepare(data);
   co_await local_->headers().run(call_, header);
   state_.mark_told(local_->headers().any_resets_codec());
-  co_await local_->reduce_scatter(data, op);
+  co_await local_->reduce_scatter(data, request.op);
   const Tag tag = std::exchange(call_.tag, next_tag());
   std::exception_ptr error;
   try {
-    co_await sum_share(op);
+    const SumRequest share{.op = request.op, .flushes = request.flushes};
+    co_await sum_share(share);
   } catch (const Error& failure) {
     if (failure.status() != Status::numeric) throw;
     error = std::current_exception();  // Perhaps only this rank has the error, and the others of its host wait for it.
@@ -190,17 +205,20 @@ Task Plan::sum_by_levels(std::byte* data, Op op) {
   }
 }
 
-Task Plan::sum_share(Op op) {
-  std::optional<Error> error;
-  std::byte* const share = local_->open_share(error);
-  if (error) refuse(*error);
-  co_await network_.all_reduce(share, header_of(op));
+Task Plan::sum_share(SumRequest share) {
+  local_->open_share(share);
+  try {
+    co_await network_.all_reduce(share, header_of(share));
+  } catch (const DataError&) {
+    share.refusal.throw_if_any();
+    throw;
+  }
   local_->close_share();
 }
 
-Task Plan::compare_changes(bool is_finite) {
-  adapt_residual(Op::mean_of_changes);
-  CallHeader header = header_of(Op::mean_of_changes);
+Task Plan::compare_changes(const SumRequest& request, bool is_finite) {
+  adapt_residual(request.op);
+  CallHeader header = header_of(request);
   header.is_finite = is_finite;
   header.is_isotropic = true;
   if (local_) {
@@ -212,25 +230,22 @@ Task Plan::compare_changes(bool is_finite) {
   }
 }
 
-CallHeader Plan::header_of(Op op) const noexcept {
-  CallHeader header;
-  if (unregistered_) {
-    header = unregistered_header_;
-    header.op = op;
-  } else {
-    header.op = op;
-    header.flushes = flushes_;
+CallHeader Plan::header_of(const SumRequest& request) const noexcept {
+  CallHeader header = unregistered_header_;
+  if (!unregistered_) {
+    header.flushes = request.flushes;
     header.has_other_owner = state_.residual_owner.has_value();
     header.resets_codec = state_.resets_codec;
     header.argument = state_.residual_owner.value_or(static_cast<std::int32_t>(layout_ >> 1));
     header.step = static_cast<std::uint32_t>(state_.progress.calls);
   }
+  header.op = request.op;
   header.rank = team_.rank;
-  header.refusal = static_cast<std::uint8_t>(refused());
+  header.refusal = static_cast<std::uint8_t>(request.refusal.status());
   return header;
 }
 
-Task Plan::counted(Task body) {
+Task Plan::counted(Task body, DataRefusal refusal) {
   const Progress before = state_.progress;
   std::exception_ptr error;
   {
@@ -238,7 +253,7 @@ Task Plan::counted(Task body) {
     try {
       co_await body;
     } catch (const DataError&) {
-      error = refusal_ ? std::make_exception_ptr(*refusal_) : std::current_exception();
+      error = refusal ? std::make_exception_ptr(refusal.error()) : std::current_exception();
     } catch (const Error& failure) {
       error = std::current_exception();
       // A call counts for the state's progress if all ranks have made it, even if all have ended it with `numeric`.
@@ -247,28 +262,21 @@ Task Plan::counted(Task body) {
       error = std::current_exception();
     }
   }
-  forget_call();
   totals_.add({1, bytes_, call_.traffic, call_.time});
   if (error) std::rethrow_exception(error);
 }
 
-void Plan::forget_call() noexcept {
-  refusal_.reset();
-  flushes_ = has_device_data_ = false;
-  network_.end_call();
-}
-
 // ---- The two halves, for a sharded tensor ---------------------------------------------------------------------------
 
-Task Plan::reduce_scatter(const ShardArrays& arrays, Op op) {
+Task Plan::reduce_scatter(const ShardArrays& arrays, Op op, const DataRefusal& refusal) {
   call_.begin("reduce-scatter", next_tag());
   adapt_residual(op);
-  return counted(sharded_->reduce_scatter(arrays, header_of(op)));
+  return counted(sharded_->reduce_scatter(arrays, header_of({.op = op, .refusal = refusal})), refusal);
 }
 
-Task Plan::all_gather(const ShardArrays& arrays) {
+Task Plan::all_gather(const ShardArrays& arrays, const DataRefusal& refusal) {
   call_.begin("all-gather", next_tag());
-  return counted(sharded_->all_gather(arrays, header_of(Op::sum)));
+  return counted(sharded_->all_gather(arrays, header_of({.refusal = refusal})), refusal);
 }
 
 const Shards* Plan::shards() const noexcept {
@@ -277,16 +285,16 @@ const Shards* Plan::shards() const noexcept {
 
 // ---- A broadcast ----------------------------------------------------------------------------------------------------
 
-Task Plan::broadcast(std::byte* data, int root) {
+Task Plan::broadcast(const CallData& array, int root) {
   call_.begin("broadcast", next_tag());
-  return counted(broadcast_from(data, root));
+  return counted(broadcast_from(array.data, root, array.refusal.status()), array.refusal);
 }
 
 /// The state of a share counts only all-reduces. So with a local level a broadcast has no step.
-Task Plan::broadcast_from(std::byte* data, int root) {
+Task Plan::broadcast_from(std::byte* data, int root, Status refusal) {
   const CallHeader header{.rank = team_.rank,
                           .kind = CallHeader::Kind::broadcast,
-                          .refusal = static_cast<std::uint8_t>(refused()),
+                          .refusal = static_cast<std::uint8_t>(refusal),
                           .argument = root,
                           .step = local_ ? 0 : static_cast<std::uint32_t>(state_.progress.calls)};
   Task comparison = local_ ? local_->headers().run(call_, header) : network_.compare(header);
@@ -296,26 +304,20 @@ Task Plan::broadcast_from(std::byte* data, int root) {
 
 // ---- Between calls --------------------------------------------------------------------------------------------------
 
-void Plan::begin_unregistered(std::uint64_t number) {
-  if (state_.progress.calls > 0 && !sums_at_once()) state_.reset_codec();
-  state_.progress = {.calls = number};
-  unregistered_->set_number(number);
-}
-
 bool Plan::prepare_device(const DeviceAllocation& place) {
   if (sharded_) return false;
   return local_ ? local_->gpu() != nullptr : network_.prepare_device(place) && dense_calls() == 0;
 }
 
-bool Plan::take_from_device(const std::byte* data, const DeviceAllocation& place) {
-  if (!local_) return state_.carried.empty() && state_.residual_ranks == 0 && network_.take_from_device(data, place);
+std::optional<DeviceData> Plan::look_on_device(const std::byte* data, const DeviceAllocation& place) {
+  if (!local_)
+    return state_.carried.empty() && state_.residual_ranks == 0 ? network_.look_on_device(data, place) : std::nullopt;
   const DeviceAllocation* const gpu = local_->gpu();
   if (gpu != nullptr && !place.shares_context(*gpu)) {
     fail(Status::argument, "the data are in memory of device ", place.device, ", and NCCL sums on device ", gpu->device,
          ", which was the current one when the communicator was made");
   }
-  has_device_data_ = gpu != nullptr;
-  return has_device_data_;
+  return gpu != nullptr ? std::optional(DeviceData()) : std::nullopt;
 }
 
 void Plan::take_second_moments(std::span<const float> moments) {

@@ -4,7 +4,6 @@
 #include <optional>
 #include <string>
 
-#include "lib/engine/data_error.hpp"
 #include "lib/plan/levels/local_level.hpp"
 #include "lib/plan/levels/network_level.hpp"
 #include "lib/plan/sharded/shard_arrays.hpp"
@@ -62,49 +61,30 @@ class Plan {
 
   // ---- Whole calls. `data` has the plan's shape, and stays valid until the coroutine ends ---------------------------
 
-  Task all_reduce(std::byte* data, Op op);
+  Task all_reduce(const SumRequest& request);
   /// Makes a small all-reduce between the ranks of one host on the calling thread, which drives the engine. The data
   /// are in host memory. Returns false if that does not work now: all_reduce() must then follow with the same
-  /// arguments.
-  bool try_at_once(std::byte* data, Op op);
+  /// request.
+  bool try_at_once(const SumRequest& request);
   /// Whether try_at_once() can ever work.
   [[nodiscard]] bool sums_at_once() const noexcept { return at_once_ != nullptr; }
   /// For a plan of calls without a tensor: the all-reduce of an Average's bucket, with that call's header and note.
   /// Afterwards headers() has the headers and notes of all ranks, even if the call was refused. Errors call the
   /// call by its `title`, which must outlive the call.
-  Task sum_bucket(std::string_view title, std::byte* data, CallHeader header, const AverageNote& note);
-  Task broadcast(std::byte* data, int root);
+  Task sum_bucket(std::string_view title, const SumRequest& request, CallHeader header, const AverageNote& note);
+  Task broadcast(const CallData& array, int root);
   /// These two functions are only for a plan with shards().
-  Task reduce_scatter(const ShardArrays& arrays, Op op);
-  Task all_gather(const ShardArrays& arrays);
+  Task reduce_scatter(const ShardArrays& arrays, Op op, const DataRefusal& refusal);
+  Task all_gather(const ShardArrays& arrays, const DataRefusal& refusal);
 
   // ---- What comes before a call -------------------------------------------------------------------------------------
 
-  /// Says why the data of the next call cannot be used. The call must be made all the same, with other data, since the
-  /// other ranks wait for it. The call changes nothing, and fails on all ranks with the status of `error`.
-  void refuse(const Error& error) { refusal_.emplace(error.status(), error.what()); }
-  /// Says that the next all-reduce belongs to a flush.
-  void mark_flush() noexcept { flushes_ = true; }
-  /// Says that all ranks make the next all-reduce, with finite data and states of the same step, and that no rank
-  /// has_loaded(). The call then exchanges no headers, unless the sum needs the records. All ranks must say so.
-  void mark_agreed() noexcept {
-    if (!local_) network_.mark_agreed();
-  }
-  /// Forgets what the functions of this section have said, for a call that has ended or is not made.
-  void forget_call() noexcept;
-  /// For a plan of calls without a tensor. The next call has this number, and is like the first call on a new tensor.
-  void begin_unregistered(std::uint64_t number);
   /// Allocates what all-reduces of data at `place` need. Returns whether all of them can sum the data on the device.
   bool prepare_device(const DeviceAllocation& place);
-  /// Says that the data of the next all-reduce are in device memory. Returns whether that call can sum them there.
-  bool take_from_device(const std::byte* data, const DeviceAllocation& place);
+  /// Returns SumRequest::device for data at `place`. The result is empty if the call needs a copy in host memory.
+  std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
   /// Passes the second moments of the next all-reduce's gradient to the codec.
   void take_second_moments(std::span<const float> moments);
-  /// The following all-reduces write into `transcript` how their results come about, if they can. Null ends that.
-  void transcribe(SumTranscript* transcript) noexcept { state_.transcript = local_ ? nullptr : transcript; }
-  /// Lends a step's snapshot of the next all-reduce's data and state, which spares a speculative sum its own snapshot.
-  /// Null ends the loan. A carried residual changes the data before the sum.
-  void lend(const Snapshot* taken) noexcept { state_.lent = state_.is_edited || has_loaded() ? nullptr : taken; }
 
   // ---- The parts from which gossip and buckets make their own calls -------------------------------------------------
 
@@ -112,10 +92,11 @@ class Plan {
   /// Calls are numbered from the registration on, whatever states are loaded, so that all ranks give a call the same
   /// tag. A tag has 64 call numbers, and number 63 belongs to the registration.
   Tag next_tag() noexcept { return unregistered_ ? unregistered_->tag() : Tag::of_call(id_, collectives_++ % 63); }
-  /// Runs a call that has begun and adds it to the totals, however it ends.
-  Task counted(Task body);
+  /// Runs a call that has begun and adds it to the totals, however it ends. This rank's refusal replaces the
+  /// DataError that all ranks get.
+  Task counted(Task body, DataRefusal refusal);
   /// An all-reduce as a part of a call that has begun. If it fails, `data` stay as they were.
-  Task reduce(std::byte* data, Op op);
+  Task reduce(SumRequest request);
   /// Every sum begins with this function. A mean divides a residual by the present number of ranks, so a residual of
   /// another number of ranks is scaled. A sum takes the residual as it is.
   void adapt_residual(Op op) {
@@ -124,14 +105,7 @@ class Plan {
     if (is_mean(op)) state().scale_residual(factor);
   }
   /// Compares the headers of an IsotropicMean, as a part of a call that has begun.
-  Task compare_changes(bool is_finite);
-  [[nodiscard]] const std::optional<DataError>& refusal() const noexcept { return refusal_; }
-  /// The status of refusal(), or `ok`.
-  [[nodiscard]] Status refused() const noexcept { return refusal_ ? refusal_->status() : Status::ok; }
-  /// Throws refusal(), if there is one. That suits calls in which no other rank takes part.
-  void expect_usable() const {
-    if (refusal_) throw DataError(*refusal_);
-  }
+  Task compare_changes(const SumRequest& request, bool is_finite);
   /// The random streams of a gossip round.
   [[nodiscard]] const RandomStreams& random() const noexcept { return random_; }
   /// The exchange by which the plan's calls begin. Calls that compare their headers by other means need its extras.
@@ -198,13 +172,14 @@ class Plan {
   [[nodiscard]] std::unique_ptr<LocalLevel> choose_levels(PlanSpec& spec);
   [[nodiscard]] SumRanks network_ranks() const noexcept;
   [[nodiscard]] NetworkLevel::Setup network_setup(std::uint32_t dense_calls);
-  [[nodiscard]] CallHeader header_of(Op op) const noexcept;
-  Task sum(std::byte* data, Op op);
-  Task sum_with_carried(std::byte* data, Op op);
-  Task sum_by_levels(std::byte* data, Op op);
-  Task sum_share(Op op);
+  void begin_unregistered(std::uint64_t number);
+  [[nodiscard]] CallHeader header_of(const SumRequest& request) const noexcept;
+  Task sum(const SumRequest& request);
+  Task sum_with_carried(SumRequest request);
+  Task sum_by_levels(SumRequest request);
+  Task sum_share(SumRequest share);
   Task sum_bucket_in_turn(std::byte* data, CallHeader header);
-  Task broadcast_from(std::byte* data, int root);
+  Task broadcast_from(std::byte* data, int root, Status refusal);
 
   const Team& team_;
   Call call_;
@@ -229,10 +204,6 @@ class Plan {
 
   std::uint64_t collectives_ = 0;  // The plan has made so many collective calls.
   TensorTotals totals_;
-  // These fields belong to the call under way.
-  std::optional<DataError> refusal_;
-  bool flushes_ = false;
-  bool has_device_data_ = false;
 };
 
 /// The memory that the ranks of a host need for the calls on a tensor.

@@ -13,8 +13,6 @@
 
 namespace gossamer {
 
-struct SumTranscript;
-
 /// The calls that a tensor's state has seen. Ranks with different counts must not go on together. A call that a failure
 /// has cut short does not count; on ranks where the same call has succeeded, the state is one step ahead.
 struct Progress {
@@ -57,9 +55,7 @@ struct TensorState {
   Measured measured;
   Progress progress;
   CarriedResidual carried;
-  SumTranscript* transcript = nullptr;  ///< See Plan::transcribe().
-  const Snapshot* lent = nullptr;       ///< A step has this snapshot of the all-reduce under way, unless it is null.
-  bool is_edited = true;                ///< The state was made, loaded, set or reset after a step's last snapshot.
+  bool is_edited = true;  ///< The state was made, loaded, set or reset after a step's last snapshot.
 
   // The next all-reduce tells the other ranks what a loaded state means for them:
   std::optional<int> residual_owner;  ///< The rank in whose place this rank has loaded a residual.

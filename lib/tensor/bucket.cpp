@@ -85,38 +85,45 @@ MutableBytes Bucket::values_of(const Member& member) noexcept {
 }
 
 /// The vector hears only of the mixes that are due.
-Task Bucket::run(Request request) {
-  std::byte* const values = values_.data();
-  const MixStep* const step = std::get_if<MixStep>(&request);
-  if (step == nullptr) return vector_->all_reduce(values, std::get<Op>(request));
+Task Bucket::run() {
+  const MixStep* const step = std::get_if<MixStep>(&kind_);
+  if (step == nullptr) return vector_->all_reduce(request_);
   vector_->plan().progress().mixes = step->number;
   if (step->flushes) vector_->set_flush(true);
-  return vector_->mix(values);
+  return vector_->mix({request_.data, request_.refusal});
 }
 
-Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request request) {
+Task Bucket::exchange(Plan& plan, Member& member, SumRequest request, Kind kind) {
   Call& call = plan.call();
   Tensor& all = vector();
-  if (arrived_ == 0) request_ = request;
-  if (request != request_) {
+  if (arrived_ == 0) {
+    kind_ = kind;
+    request_ = {values_.data(), request.op};
+  }
+  if (kind != kind_) {
     fail(Status::argument, "'", member.name, "' is to be ",
-         std::holds_alternative<Op>(request) ? "all-reduced by another op" : "mixed, in another call",
+         std::holds_alternative<Op>(kind) ? "all-reduced by another op" : "mixed, in another call",
          " than the rest of its model");
   }
-  if (is_first(member)) all.plan().transcribe(plan.state().transcript);
+  if (is_first(member)) request_.transcript = request.transcript;
   const MutableBytes mine = values_of(member);
-  const MutableBytes bytes(data, member.shape.bytes());
+  const MutableBytes bytes(request.data, member.shape.bytes());
   convert_values(member.shape.dtype, bytes, all.shape().dtype, mine);
-  if (plan.refusal()) all.plan().refuse(*plan.refusal());
+  if (request.refusal) request_.refusal = request.refusal;
   if (++arrived_ < members_.size()) {
     call.at("waiting for the rest of the model, tensor", arrived_ - 1, members_.size());
     member.done.expect();
-    co_await member.done.raised(call);
+    try {
+      co_await member.done.raised(call);
+    } catch (...) {
+      request_.transcript = nullptr;  // The other members may yet start the vector's call, which outlives this call.
+      throw;
+    }
   } else {
     arrived_ = 0;
     error_ = nullptr;
     try {
-      co_await run(request);
+      co_await run();
     } catch (...) {
       error_ = std::current_exception();
     }
@@ -125,7 +132,7 @@ Task Bucket::exchange(Plan& plan, Member& member, std::byte* data, Request reque
     }
   }
   // A mix that fails may have applied some fragments, and leaves the other values as they were.
-  const bool in_fragments = std::holds_alternative<MixStep>(request) && team_.gossip.in_fragments();
+  const bool in_fragments = std::holds_alternative<MixStep>(kind) && team_.gossip.in_fragments();
   if (error_ && !in_fragments) std::rethrow_exception(error_);
   convert_values(all.shape().dtype, mine, member.shape.dtype, bytes);
   if (error_) std::rethrow_exception(error_);

@@ -32,7 +32,7 @@ class Bucket {
     Signal done;                       ///< This signal is raised when the vector has been exchanged.
   };
   /// All members must ask for the same: an all-reduce, or a call of goss_mix that is due.
-  using Request = std::variant<Op, MixStep>;
+  using Kind = std::variant<Op, MixStep>;
 
   Bucket(const Team& team, std::string name, std::string codec);
   ~Bucket();
@@ -58,11 +58,11 @@ class Bucket {
   [[nodiscard]] MutableBytes values_of(const Member& member) noexcept;
 
   /// One member's part in an exchange, within the call that has begun on the member's `plan`. That call gets the
-  /// member's share of the vector's traffic and time. The first member's plan gets the vector's transcript.
-  Task exchange(Plan& plan, Member& member, std::byte* data, Request request);
+  /// member's share of the vector's traffic and time. The first member's request gets the vector's transcript.
+  Task exchange(Plan& plan, Member& member, SumRequest request, Kind kind);
 
  private:
-  Task run(Request request);
+  Task run();
   void seal();
   [[nodiscard]] bool takes_outer_steps() const;
   void share_costs(Call& call, const Member& member) const;
@@ -77,7 +77,8 @@ class Bucket {
 
   // These fields belong to the call under way, and only the driving thread uses them.
   std::size_t arrived_ = 0;
-  Request request_;
+  Kind kind_;
+  SumRequest request_;  // The members that have arrived ask for this call on the vector.
   std::exception_ptr error_;
 };
 

@@ -81,22 +81,22 @@ CommonModel::Part Fragments::part_of(std::vector<float>& memory, const Fragment&
           fragment.range.offset};
 }
 
-Task Fragments::run(Call& call, std::byte* data, MixStep step) {
+Task Fragments::run(Call& call, const CallData& model, MixStep step) {
   const GossipChoice& choice = plan_.team().gossip;
-  co_await apply(call, data);
+  co_await apply(call, model);
   if (step.flushes) {
-    co_await exchange_now(call, data, fragments_, Step::flush);
+    co_await exchange_now(call, model, fragments_, Step::flush);
   } else if (choice.exchanges(step.number)) {
     const std::optional<std::uint64_t> due = choice.fragment_of(step.number);
     if (!due || !common_.is_known()) {
-      co_await exchange_now(call, data, fragments_, Step::outer);
+      co_await exchange_now(call, model, fragments_, Step::outer);
     } else if (choice.late == 0) {
-      co_await exchange_now(call, data, std::span(fragments_).subspan(*due, 1), Step::outer);
+      co_await exchange_now(call, model, std::span(fragments_).subspan(*due, 1), Step::outer);
     } else {
-      begin(call, data, fragments_[*due]);
+      begin(call, model, fragments_[*due]);
     }
   }
-  plan_.expect_usable();
+  model.refusal.throw_if_any();
 }
 
 // ---- An exchange ---------------------------------------------------------------------------------------------------
@@ -107,41 +107,30 @@ void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes 
   const CommonModel::Part values = part_of(values_, fragment);
   common_.is_known() ? common_.find_moves(type, model, values)
                      : convert_values(type, model, values.type, values.values);
-  Plan& part = *fragment.plan;
-  part.progress() = {.calls = plan_.progress().rounds++};
-  if (plan_.refusal()) part.refuse(*plan_.refusal());
-  journal_.watch(part);
+  fragment.plan->progress() = {.calls = plan_.progress().rounds++};
 }
 
-/// After prepare(), once the common model is known: replaces values_ by m.
-Task Fragments::average_changes(const Fragment& fragment, Step step) {
-  std::byte* const values = part_of(values_, fragment).values.data();
+/// After prepare(): replaces values_ by m. The first exchange is the uncompressed mean of the models.
+Task Fragments::average(const Fragment& fragment, Step step, const DataRefusal& refusal) {
   Plan& part = *fragment.plan;
-  if (!fragment.isotropic || step != Step::outer) return part.all_reduce(values, Op::mean_of_changes);
+  const Op uncompressed = part.exact() ? Op::mean : Op::mean_of_models;
+  const SumRequest request{.data = part_of(values_, fragment).values.data(),
+                           .op = common_.is_known() ? Op::mean_of_changes : uncompressed,
+                           .flushes = step == Step::flush,
+                           .refusal = refusal,
+                           .transcript = journal_.next_transcript()};
+  if (!fragment.isotropic || step != Step::outer || !common_.is_known()) return part.all_reduce(request);
   part.call().begin("all-reduce", part.next_tag());
-  return part.counted(fragment.isotropic->run(values));
+  return part.counted(fragment.isotropic->run(request), refusal);
 }
 
-/// After prepare(): moves the fragment of the common model. The first exchange is the uncompressed mean of the models.
-Task Fragments::exchange(const Fragment& fragment, Step step) {
-  const CommonModel::Part values = part_of(values_, fragment);
-  Plan& part = *fragment.plan;
-  if (step == Step::flush) part.mark_flush();
-  if (common_.is_known()) {
-    co_await average_changes(fragment, step);
-    journal_.move(step, values, part);
-  } else {
-    co_await part.all_reduce(values.values.data(), part.exact() ? Op::mean : Op::mean_of_models);
-    journal_.move(std::nullopt, values, part);
-  }
-}
-
-Task Fragments::exchange_now(Call& call, std::byte* data, std::span<const Fragment> fragments, Step step) {
+Task Fragments::exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, Step step) {
   for (const Fragment& fragment : fragments) {
-    prepare(call, fragment, plan_.shape().dtype, part_of(data, fragment));
-    co_await exchange(fragment, step);
+    prepare(call, fragment, plan_.shape().dtype, part_of(model.data, fragment));
+    co_await average(fragment, step, model.refusal);
+    journal_.move(common_.is_known() ? std::optional(step) : std::nullopt, part_of(values_, fragment), *fragment.plan);
     call.add(fragment.plan->call());
-    common_.get({plan_.shape().dtype, part_of(data, fragment), fragment.range.offset});
+    common_.get({plan_.shape().dtype, part_of(model.data, fragment), fragment.range.offset});
   }
   common_.mark_known();
 }
@@ -158,21 +147,21 @@ const Fragments::Fragment* Fragments::marked_by(float mark) const noexcept {
   return is_mark && !correction_.empty() ? &fragments_[static_cast<std::size_t>(mark) - 1] : nullptr;
 }
 
-void Fragments::begin(Call& call, std::byte* data, const Fragment& fragment) {
+void Fragments::begin(Call& call, const CallData& model, const Fragment& fragment) {
   const DType type = plan_.shape().dtype;
-  const Bytes model = part_of(data, fragment);
-  prepare(call, fragment, type, model);
-  if (!plan_.refusal()) convert_values(type, model, common_.precision(), part_of(correction_, fragment).values);
-  start(fragment);
+  const Bytes values = part_of(model.data, fragment);
+  prepare(call, fragment, type, values);
+  if (!model.refusal) convert_values(type, values, common_.precision(), part_of(correction_, fragment).values);
+  start(fragment, model.refusal);
 }
 
 /// The exchange has the number that it had at first, so that the same ranks get the same bits again.
-void Fragments::begin_again(Call& call, std::byte* data, const Fragment& fragment) {
+void Fragments::begin_again(Call& call, const CallData& model, const Fragment& fragment) {
   const bool has_sent_model = std::exchange(arrived_, 0.0F) == -mark_of(fragment);
   --plan_.progress().rounds;
-  if (!has_sent_model) return begin(call, data, fragment);
+  if (!has_sent_model) return begin(call, model, fragment);
   prepare(call, fragment, common_.precision(), part_of(correction_, fragment).values);
-  start(fragment);
+  start(fragment, model.refusal);
 }
 
 std::optional<std::uint64_t> Fragments::owed() const noexcept {
@@ -184,8 +173,8 @@ void Fragments::owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept 
   arrived_ = fragment && *fragment < fragments_.size() ? -(mark_of(fragments_[*fragment]) + 0.5F) : 0;
 }
 
-void Fragments::start(const Fragment& fragment) {
-  if (shrinks() && !plan_.refusal()) {  // A refused exchange fails on all ranks, and changes nothing.
+void Fragments::start(const Fragment& fragment, const DataRefusal& refusal) {
+  if (shrinks() && !refusal) {  // A refused exchange fails on all ranks, and changes nothing.
     before_owed_.clear();
     for (const std::span<float> each : state_of(fragment))
       before_owed_.insert(before_owed_.end(), each.begin(), each.end());
@@ -193,7 +182,7 @@ void Fragments::start(const Fragment& fragment) {
     arrived_ = -mark_of(fragment);
   }
   uncounted_ = &fragment.plan->call();
-  under_way_.emplace(exchange_late(fragment)).start();
+  under_way_.emplace(exchange_late(fragment, refusal)).start();
 }
 
 /// Moves the common model by m, and turns x' into the correction.
@@ -208,11 +197,11 @@ void Fragments::take_late(const Fragment& fragment) {
 }
 
 /// Outlives the call that starts it, so no job of the engine sees its failure.
-Task Fragments::exchange_late(const Fragment& fragment) {
+Task Fragments::exchange_late(const Fragment& fragment, DataRefusal refusal) {
   Engine& engine = *plan_.team().engine;
   engine.hold();
   try {
-    co_await average_changes(fragment, Step::outer);
+    co_await average(fragment, Step::outer, refusal);
     if (!shrinks()) take_late(fragment);
   } catch (const Error& error) {
     failure_ = std::current_exception();
@@ -233,9 +222,9 @@ void Fragments::wait() {
 }
 
 /// If there is anything to apply. What a failed exchange should have carried is still part of x − a.
-Task Fragments::apply(Call& call, std::byte* data) {
+Task Fragments::apply(Call& call, const CallData& model) {
   if (const Fragment* const loaded = marked_by(-arrived_); loaded != nullptr && owed_ == nullptr)
-    begin_again(call, data, *loaded);
+    begin_again(call, model, *loaded);
   co_await arrive(call, under_way_);
   if (uncounted_ != nullptr) call.add(*std::exchange(uncounted_, nullptr));
   const Fragment* const owed = std::exchange(owed_, nullptr);
@@ -243,14 +232,14 @@ Task Fragments::apply(Call& call, std::byte* data) {
   if (failure_) std::rethrow_exception(std::exchange(failure_, nullptr));
   const Stopwatch watch(call.time.decode);
   if (owed != nullptr) take_late(*owed);
-  if (plan_.refusal()) co_return;  // `data` is not the model: a later call applies the correction
+  if (model.refusal) co_return;  // The data are not the model, so a later call applies the correction.
   const Fragment* const arrived = marked_by(std::exchange(arrived_, 0.0F));
   if (arrived == nullptr) co_return;
   const Fragment& fragment = *arrived;
   const CommonModel::Part values = part_of(values_, fragment);
-  convert_values(plan_.shape().dtype, part_of(data, fragment), values.type, values.values);
+  convert_values(plan_.shape().dtype, part_of(model.data, fragment), values.type, values.values);
   kernels::add_scaled(values.type, values.values, part_of(correction_, fragment).values, 1);
-  convert_values(values.type, values.values, plan_.shape().dtype, part_of(data, fragment));
+  convert_values(values.type, values.values, plan_.shape().dtype, part_of(model.data, fragment));
 }
 
 // ---- State ---------------------------------------------------------------------------------------------------------

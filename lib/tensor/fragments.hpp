@@ -29,7 +29,7 @@ class Fragments final : public ModelExchange {
   static std::string name_of(const std::string& model, std::size_t fragment);
 
   /// Does what is due in the call of goss_mix that the tensor has just counted.
-  Task run(Call& call, std::byte* data, MixStep step) override;
+  Task run(Call& call, const CallData& model, MixStep step) override;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
   /// and not during a call. Due before state(), add_residual() and the destructor.
@@ -71,15 +71,14 @@ class Fragments final : public ModelExchange {
   /// As much of `memory`, which is values_ or correction_, as the fragment needs.
   [[nodiscard]] CommonModel::Part part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept;
   void prepare(Call& call, const Fragment& fragment, DType type, Bytes model);
-  Task average_changes(const Fragment& fragment, Step step);
-  Task exchange(const Fragment& fragment, Step step);
-  Task exchange_now(Call& call, std::byte* data, std::span<const Fragment> fragments, Step step);
-  void begin(Call& call, std::byte* data, const Fragment& fragment);
-  void begin_again(Call& call, std::byte* data, const Fragment& fragment);
-  void start(const Fragment& fragment);
-  Task exchange_late(const Fragment& fragment);
+  Task average(const Fragment& fragment, Step step, const DataRefusal& refusal);
+  Task exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, Step step);
+  void begin(Call& call, const CallData& model, const Fragment& fragment);
+  void begin_again(Call& call, const CallData& model, const Fragment& fragment);
+  void start(const Fragment& fragment, const DataRefusal& refusal);
+  Task exchange_late(const Fragment& fragment, DataRefusal refusal);
   void take_late(const Fragment& fragment);
-  Task apply(Call& call, std::byte* data);
+  Task apply(Call& call, const CallData& model);
   [[nodiscard]] float mark_of(const Fragment& fragment) const noexcept;
   [[nodiscard]] const Fragment* marked_by(float mark) const noexcept;
   [[nodiscard]] std::vector<std::span<float>> state_of(const Fragment& fragment) const;

@@ -79,21 +79,20 @@ std::uint32_t Gossip::state_fingerprint() const {
   return static_cast<std::uint32_t>(hash ^ hash >> 32);
 }
 
-Task Gossip::mix(Call& call, std::byte* data, MixStep step) {
+Task Gossip::mix(Call& call, const CallData& model, MixStep step) {
   if (fragments() == nullptr) {  // fragments have plans of their own, which number their calls themselves
     if (!std::exchange(rounds_.are_compared, true) && mixing_graph_of(plan_).topology.period() > 1) {
       call.tag = next_round_tag();
       co_await compare_rounds(call);
     }
     call.tag = mixer() != nullptr ? next_round_tag() : plan_.next_tag();
-    if (step.flushes) plan_.mark_flush();
   }
-  co_await exchange_->run(call, data, step);
+  co_await exchange_->run(call, model, step);
   if (!common_) co_return;
   const Stopwatch watch(call.time.reduce);
   const Shape& shape = plan_.shape();
   common_->follow(step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer,
-                  {shape.dtype, {data, shape.bytes()}});
+                  {shape.dtype, {model.data, shape.bytes()}});
 }
 
 /// Throws `mismatch` unless every rank that is a neighbour of this rank in some round is about to make the same round

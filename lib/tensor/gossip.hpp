@@ -18,9 +18,9 @@ class MoveJournal;
 class ModelExchange {
  public:
   virtual ~ModelExchange() = default;
-  /// One round: replaces the model `data`, in the tensor's own type, by the method's mix of this model and those of
+  /// One round: replaces the model, in the tensor's own type, by the method's mix of this model and those of
   /// other ranks. A flush differs only where the exchange takes outer steps itself.
-  virtual Task run(Call& call, std::byte* data, MixStep step) = 0;
+  virtual Task run(Call& call, const CallData& model, MixStep step) = 0;
   /// Null if rounds are all-reduces.
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
   /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
@@ -50,7 +50,7 @@ class Gossip {
   Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer);
 
   /// Makes the exchange of a call of goss_mix that is due. Then the outer optimiser, if there is one, makes its step.
-  Task mix(Call& call, std::byte* data, MixStep step);
+  Task mix(Call& call, const CallData& model, MixStep step);
 
   /// Null without fragments= and late=.
   [[nodiscard]] Fragments* fragments() const noexcept;

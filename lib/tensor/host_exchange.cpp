@@ -23,12 +23,12 @@ HostExchange::HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t
       before_(plan.host_mixing()->mixing_part() < 1 ? share_.size() : 0),
       records_(board_->group().ranks.size * sizeof(CallHeader)) {}
 
-Task HostExchange::run(Call& call, std::byte* data, MixStep /*step*/) {
+Task HostExchange::run(Call& call, const CallData& model, MixStep /*step*/) {
   std::optional<Culprit> culprit;
-  co_await sum_.prepare(call, data);
-  co_await agree(call, data, culprit);
+  co_await sum_.prepare(call, model.data);
+  co_await agree(call, model, culprit);
   if (!culprit) {
-    co_await sum_.reduce_scatter(call, data, share_.data(), true);
+    co_await sum_.reduce_scatter(call, model.data, share_.data(), true);
     if (plan_.exact()) call.traffic += sum_.traffic();
     if (!before_.empty()) before_ = share_;
   }
@@ -42,7 +42,7 @@ Task HostExchange::run(Call& call, std::byte* data, MixStep /*step*/) {
   }
   if (culprit) std::rethrow_exception(error);  // the other ranks of the host know of the culprit
   try {
-    co_await sum_.all_gather(call, share_.data(), data, error == nullptr);
+    co_await sum_.all_gather(call, share_.data(), model.data, error == nullptr);
   } catch (const Error&) {
     if (error) std::rethrow_exception(error);
     throw;
@@ -56,14 +56,14 @@ void HostExchange::take_part_of_mixed() noexcept {
   kernels::add_scaled(plan_.shape().dtype, share_, before_, 1 - mixing);
 }
 
-Task HostExchange::agree(Call& call, const std::byte* data, std::optional<Culprit>& culprit) {
+Task HostExchange::agree(Call& call, const CallData& model, std::optional<Culprit>& culprit) {
   const Team& team = plan_.team();
   const Shape& shape = plan_.shape();
   const CallHeader mine{
       .rank = team.rank,
       .kind = CallHeader::Kind::gossip,
-      .refusal = static_cast<std::uint8_t>(plan_.refused()),
-      .is_finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {data, shape.bytes()}),
+      .refusal = static_cast<std::uint8_t>(model.refusal.status()),
+      .is_finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {model.data, shape.bytes()}),
       .step = static_cast<std::uint32_t>(plan_.progress().rounds)};
   std::memcpy(records_.data() + board_->group().ranks.digit * sizeof mine, &mine, sizeof mine);
   co_await board_->gather(call, records_);

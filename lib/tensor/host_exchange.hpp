@@ -15,7 +15,7 @@ class HostExchange final : public ModelExchange {
   /// See NeighbourExchange.
   HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint);
 
-  Task run(Call& call, std::byte* data, MixStep step) override;
+  Task run(Call& call, const CallData& model, MixStep step) override;
   [[nodiscard]] Mixer* mixer() const noexcept override { return exchange_.mixer(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
@@ -23,7 +23,7 @@ class HostExchange final : public ModelExchange {
   using Culprit = NeighbourExchange::Culprit;
 
   /// Compares the calls of the host's ranks. Returns by `culprit` a rank whose model cannot be used, if there is one.
-  Task agree(Call& call, const std::byte* data, std::optional<Culprit>& culprit);
+  Task agree(Call& call, const CallData& model, std::optional<Culprit>& culprit);
   void take_part_of_mixed() noexcept;
 
   Plan& plan_;

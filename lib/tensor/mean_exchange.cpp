@@ -42,40 +42,42 @@ std::size_t MeanOfChanges::memory_bytes() const noexcept {
   return common_.memory_bytes() + changes_.size() + (isotropic_ ? isotropic_->memory_bytes() : 0);
 }
 
-Task MeanOfChanges::run(Call& call, std::byte* data, MixStep step) {
+Task MeanOfChanges::run(Call& call, const CallData& model, MixStep step) {
   const auto kind = step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer;
-  const MutableBytes model(data, changes_.size());
-  Task work = common_.is_known() ? move(call, model, Op::mean_of_changes, kind) : begin(call, model);
+  const MutableBytes values(model.data, changes_.size());
+  const SumRequest request{
+      .data = changes_.data(), .op = Op::mean_of_changes, .flushes = step.flushes, .refusal = model.refusal};
+  Task work = common_.is_known() ? move(call, values, request, kind) : begin(call, values, request);
   co_await work;
   const Stopwatch watch(call.time.decode);
-  common_.get({plan_.shape().dtype, model});
+  common_.get({plan_.shape().dtype, values});
 }
 
-Task MeanOfChanges::begin(Call& call, Bytes model) {
+Task MeanOfChanges::begin(Call& call, Bytes model, SumRequest request) {
   const DType type = plan_.shape().dtype;
-  const Op uncompressed = plan_.exact() ? Op::mean : Op::mean_of_models;
+  request.op = plan_.exact() ? Op::mean : Op::mean_of_models;
   std::ranges::copy(model, changes_.begin());
-  journal_.watch(plan_);
-  co_await plan_.reduce(changes_.data(), uncompressed);
+  request.transcript = journal_.next_transcript();
+  co_await plan_.reduce(request);
   journal_.move(std::nullopt, {type, changes_}, plan_);
   if (type != common_.precision()) {
     // A sum of 16-bit floats is rounded in every hop, so that even equal models have another mean. The mean of the
     // models' distances from that mean corrects it.
     call.tag = plan_.next_tag();
-    co_await move(call, model, uncompressed, CommonModel::Step::flush);
+    co_await move(call, model, request, CommonModel::Step::flush);
   }
   common_.mark_known();
 }
 
-Task MeanOfChanges::move(Call& call, Bytes model, Op op, CommonModel::Step step) {
+Task MeanOfChanges::move(Call& call, Bytes model, SumRequest request, CommonModel::Step step) {
   const CommonModel::Part changes{plan_.shape().dtype, changes_};
   {
     const Stopwatch watch(call.time.encode);
     common_.find_moves(changes.type, model, changes);
   }
   const bool flattens = isotropic_ && step == CommonModel::Step::outer;
-  journal_.watch(plan_);
-  Task mean = flattens ? isotropic_->run(changes_.data()) : plan_.reduce(changes_.data(), op);
+  request.transcript = journal_.next_transcript();
+  Task mean = flattens ? isotropic_->run(request) : plan_.reduce(request);
   co_await mean;
   const Stopwatch watch(call.time.reduce);
   journal_.move(step, changes, plan_);
@@ -105,21 +107,21 @@ GroupMean::Group& GroupMean::in_round(std::uint64_t round) {
   return found;
 }
 
-Task GroupMean::run(Call& call, std::byte* data, MixStep /*step*/) {
+Task GroupMean::run(Call& call, const CallData& model, MixStep /*step*/) {
   const Team& team = plan_.team();
   const Shape& shape = plan_.shape();
   const std::uint64_t round = plan_.progress().rounds++;
   Group& group = in_round(round);
-  const bool finite = !team.config.nonfinite_is_error || kernels::all_finite(shape.dtype, {data, shape.bytes()});
+  const bool finite = !team.config.nonfinite_is_error || kernels::all_finite(shape.dtype, {model.data, shape.bytes()});
   const CallHeader mine{.rank = team.rank,
                         .kind = CallHeader::Kind::gossip,
-                        .refusal = static_cast<std::uint8_t>(plan_.refused()),
+                        .refusal = static_cast<std::uint8_t>(model.refusal.status()),
                         .is_finite = finite,
                         .step = static_cast<std::uint32_t>(round)};
-  co_await group.headers.run(call, mine, {}, {data, group.sum->shown_bytes()});
+  co_await group.headers.run(call, mine, {}, {model.data, group.sum->shown_bytes()});
   group.sum->take_shown(group.headers.shown());
   const std::size_t ranks = group.ring.empty() ? 1 : group.ring.front().size;
-  co_await group.sum->run(call, data, 1.0 / static_cast<double>(ranks), {});
+  co_await group.sum->run(call, model.data, 1.0 / static_cast<double>(ranks), {});
 }
 
 std::size_t GroupMean::memory_bytes() const noexcept {

@@ -17,7 +17,9 @@ namespace gossamer {
 class MeanOfAllRanks final : public ModelExchange {
  public:
   explicit MeanOfAllRanks(Plan& plan) noexcept : plan_(plan) {}
-  Task run(Call& /*call*/, std::byte* data, MixStep /*step*/) override { return plan_.reduce(data, Op::mean); }
+  Task run(Call& /*call*/, const CallData& model, MixStep step) override {
+    return plan_.reduce({.data = model.data, .op = Op::mean, .flushes = step.flushes, .refusal = model.refusal});
+  }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 0; }
 
  private:
@@ -30,14 +32,14 @@ class MeanOfAllRanks final : public ModelExchange {
 class MeanOfChanges final : public ModelExchange {
  public:
   MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule);
-  Task run(Call& call, std::byte* data, MixStep step) override;
+  Task run(Call& call, const CallData& model, MixStep step) override;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   [[nodiscard]] std::vector<std::span<float>> state() override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:
-  Task begin(Call& call, Bytes model);
-  Task move(Call& call, Bytes model, Op op, CommonModel::Step step);
+  Task begin(Call& call, Bytes model, SumRequest request);
+  Task move(Call& call, Bytes model, SumRequest request, CommonModel::Step step);
 
   Plan& plan_;
   CommonModel common_;
@@ -51,7 +53,7 @@ class MeanOfChanges final : public ModelExchange {
 class GroupMean final : public ModelExchange {
  public:
   explicit GroupMean(Plan& plan);
-  Task run(Call& call, std::byte* data, MixStep step) override;
+  Task run(Call& call, const CallData& model, MixStep step) override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:

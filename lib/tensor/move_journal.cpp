@@ -26,9 +26,9 @@ struct MoveHead {
 
 }  // namespace
 
-void MoveJournal::watch(Plan& plan) {
+SumTranscript* MoveJournal::next_transcript() {
   transcript_ = {};
-  plan.transcribe(entries_ ? &transcript_ : nullptr);
+  return entries_ ? &transcript_ : nullptr;
 }
 
 void MoveJournal::move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan) {

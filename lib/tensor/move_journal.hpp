@@ -17,8 +17,8 @@ class MoveJournal {
 
   // ---- For the exchange, which may run while the program calls the other functions
   // ------------------------------------
-  /// Due before each all-reduce whose result goes to move().
-  void watch(Plan& plan);
+  /// Returns SumRequest::transcript for an all-reduce whose result goes to move().
+  SumTranscript* next_transcript();
   /// Moves the common model by the result of that all-reduce. Without a `step` the result replaces the model.
   void move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan);
 

@@ -41,10 +41,10 @@ const Neighbourhood& NeighbourExchange::neighbours(std::uint64_t round) {
   return *around_;
 }
 
-Task NeighbourExchange::run(Call& call, std::byte* data, MixStep /*step*/) {
+Task NeighbourExchange::run(Call& call, const CallData& model, MixStep /*step*/) {
   std::optional<Culprit> culprit;
-  if (plan_.refused() != Status::ok) culprit = {plan_.team().rank, plan_.refused()};
-  return run(call, data, culprit);
+  if (model.refusal) culprit = {plan_.team().rank, model.refusal.status()};
+  return run(call, model.data, culprit);
 }
 
 Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> culprit) {

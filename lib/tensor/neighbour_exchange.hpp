@@ -26,7 +26,7 @@ class NeighbourExchange final : public ModelExchange {
   /// common.
   NeighbourExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint, Values values);
 
-  Task run(Call& call, std::byte* data, MixStep step) override;
+  Task run(Call& call, const CallData& model, MixStep step) override;
   /// The same, for a share of what several ranks have. `culprit`: one of them whose model keeps `data` from being used.
   Task run(Call& call, std::byte* data, std::optional<Culprit> culprit);
   /// Whether a model may have NaN or Inf.

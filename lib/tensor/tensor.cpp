@@ -40,10 +40,10 @@ TensorFacts Tensor::facts() {
           .dense_calls = mixes_uncompressed ? 0 : plan_.dense_calls()};
 }
 
-Task Tensor::all_reduce(std::byte* data, Op op) {
-  if (!role_.bucket) return plan_.all_reduce(data, op);
+Task Tensor::all_reduce(const SumRequest& request) {
+  if (!role_.bucket) return plan_.all_reduce(request);
   plan_.call().begin("all-reduce", plan_.next_tag());
-  return plan_.counted(role_.bucket->exchange(plan_, *role_.member, data, op));
+  return plan_.counted(role_.bucket->exchange(plan_, *role_.member, request, request.op), request.refusal);
 }
 
 // ---- Gossip in rounds -----------------------------------------------------------------------------------------------
@@ -69,16 +69,17 @@ void Tensor::prepare_gossip() {
 }
 
 // The call has no tag yet, since only a mix that exchanges something takes a number.
-Task Tensor::mix(std::byte* data) {
+Task Tensor::mix(const CallData& model) {
   plan_.call().begin("gossip", Tag(), mixer() != nullptr ? Needs::neighbours : Needs::all_ranks);
-  return plan_.counted(mix_if_due(data));
+  return plan_.counted(mix_if_due(model), model.refusal);
 }
 
-Task Tensor::mix_if_due(std::byte* data) {
+Task Tensor::mix_if_due(CallData model) {
   const std::optional<MixStep> step = count_mix();
-  if (!step) co_return;
+  if (!step) co_return model.refusal.throw_if_any();  // Nothing is exchanged, so only this rank's call fails.
+  const SumRequest request{.data = model.data, .refusal = model.refusal};
   Task exchange =
-      gossip_ ? gossip_->mix(plan_.call(), data, *step) : role_.bucket->exchange(plan_, *role_.member, data, *step);
+      gossip_ ? gossip_->mix(plan_.call(), model, *step) : role_.bucket->exchange(plan_, *role_.member, request, *step);
   co_await exchange;
 }
 
@@ -91,9 +92,7 @@ std::optional<MixStep> Tensor::count_mix() {
   const bool is_due = mix_is_due();
   const MixStep step{plan_.progress().mixes, std::exchange(flushes_, false)};
   if (!step.flushes) ++plan_.progress().mixes;
-  if (is_due) return step;
-  plan_.expect_usable();  // Nothing is exchanged, so only this rank's call fails.
-  return std::nullopt;
+  return is_due ? std::optional(step) : std::nullopt;
 }
 
 Fragments* Tensor::fragments() const {
@@ -145,41 +144,39 @@ void Tensor::prepare_mailbox() {
 }
 
 // These calls have no numbers, since ranks push and pull as often as they like.
-Task Tensor::push(std::byte* data) {
+Task Tensor::push(const CallData& model) {
   plan_.call().begin("push", Tag(), Needs::neighbours);
-  return plan_.counted(push_model(data));
+  return plan_.counted(push_model(model), model.refusal);
 }
 
-Task Tensor::pull(std::byte* data, int& messages) {
+Task Tensor::pull(const CallData& model, int& messages) {
   plan_.call().begin("pull", Tag(), Needs::neighbours);
-  return plan_.counted(pull_models(data, messages));
+  return plan_.counted(pull_models(model, messages), model.refusal);
 }
 
 /// Every push and pull begins here. From the first such call on, messages are also received between calls.
-void Tensor::open_mailbox(Bytes model) {
+void Tensor::open_mailbox(const CallData& model) {
   if (!is_mailbox_open_) {
     mailbox_->open();
     is_mailbox_open_ = true;
     // No call is in flight when the program calls MPI_Finalize, and no other thread may be inside MPI then.
     if (!team().carrier) team().engine->hold();
   }
-  plan_.expect_usable();
+  model.refusal.throw_if_any();
   // In a pull, NaN in this model would spoil the neighbours' models that are mixed into it.
-  if (team().config.nonfinite_is_error && !kernels::all_finite(shape().dtype, model)) {
+  if (team().config.nonfinite_is_error && !kernels::all_finite(shape().dtype, {model.data, shape().bytes()})) {
     fail(Status::numeric, "the input of rank ", team().rank, " to '", name(), "' has NaN or Inf");
   }
 }
 
-Task Tensor::push_model(std::byte* data) {
-  const Bytes model(data, shape().bytes());
+Task Tensor::push_model(CallData model) {
   open_mailbox(model);
-  co_await mailbox_->push(plan_.call(), model);
+  co_await mailbox_->push(plan_.call(), Bytes(model.data, shape().bytes()));
 }
 
-Task Tensor::pull_models(std::byte* data, int& messages) {
-  const MutableBytes model(data, shape().bytes());
+Task Tensor::pull_models(CallData model, int& messages) {
   open_mailbox(model);
-  co_await mailbox_->pull(plan_.call(), model, messages);
+  co_await mailbox_->pull(plan_.call(), MutableBytes(model.data, shape().bytes()), messages);
 }
 
 Task Tensor::close_mailbox() {

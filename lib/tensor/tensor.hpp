@@ -43,10 +43,10 @@ class Tensor {
 
   // ---- All-reduces. In all calls `data` has the tensor's shape, and stays valid until the coroutine ends ------------
 
-  Task all_reduce(std::byte* data, Op op);
-  /// See Plan::take_from_device(). A bucket's vector is in host memory.
-  bool take_from_device(const std::byte* data, const DeviceAllocation& place) {
-    return !role_.bucket && plan_.take_from_device(data, place);
+  Task all_reduce(const SumRequest& request);
+  /// See Plan::look_on_device(). A bucket's vector is in host memory.
+  std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place) {
+    return role_.bucket ? std::nullopt : plan_.look_on_device(data, place);
   }
 
   // ---- Gossip in rounds ---------------------------------------------------------------------------------------------
@@ -55,12 +55,12 @@ class Tensor {
   void prepare_gossip();
   /// Throws if a rule would refuse goss_mix on a team whose hosts do not sum first, as after a change of members.
   void expect_mix_between_ranks();
-  Task mix(std::byte* data);
+  Task mix(const CallData& model);
   /// See goss_mix_flush() and goss_mix_due().
   void set_flush(bool flushes) noexcept { flushes_ = flushes; }
   [[nodiscard]] bool next_mix_flushes() const noexcept { return flushes_; }
   [[nodiscard]] bool mix_is_due() noexcept;
-  /// Counts a call of goss_mix. Returns nothing for a local step, which throws if its data are refused.
+  /// Counts a call of goss_mix. Returns nothing for a local step.
   std::optional<MixStep> count_mix();
   /// Blocks while an exchange is under way that an earlier mix has left behind. This function must be called before any
   /// call other than a mix, and before the state is read or changed.
@@ -86,8 +86,8 @@ class Tensor {
 
   /// Must be called before push() and pull(). Throws like prepare_gossip().
   void prepare_mailbox();
-  Task push(std::byte* data);
-  Task pull(std::byte* data, int& messages);
+  Task push(const CallData& model);
+  Task pull(const CallData& model, int& messages);
   /// Null before prepare_mailbox().
   [[nodiscard]] Asynchronous* mailbox() const noexcept { return mailbox_.get(); }
   /// Ends all that goes on between calls. Blocks. This function must be called while the team is connected.
@@ -104,10 +104,10 @@ class Tensor {
 
  private:
   [[nodiscard]] TensorFacts facts();
-  Task mix_if_due(std::byte* data);
-  void open_mailbox(Bytes model);
-  Task push_model(std::byte* data);
-  Task pull_models(std::byte* data, int& messages);
+  Task mix_if_due(CallData model);
+  void open_mailbox(const CallData& model);
+  Task push_model(CallData model);
+  Task pull_models(CallData model, int& messages);
   Task close_mailbox();
   [[nodiscard]] std::string describe_failed(int rank) const;
 

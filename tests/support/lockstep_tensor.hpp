@@ -41,7 +41,7 @@ class LockstepTensor {
       tensors.emplace_back(lockstep_.team(rank), PlanSpec{"w", shape, make_codec(codec, shape)}, Tensor::Role());
       homes_.push_back(std::make_unique<Call>(engine, ""));
     }
-    ops.resize(tensors.size(), Op::sum);
+    requests.resize(tensors.size());
     statuses.resize(tensors.size());
   }
 
@@ -70,7 +70,9 @@ class LockstepTensor {
   Task attempt(std::size_t rank) {
     statuses[rank] = Status::ok;
     try {
-      co_await tensors[rank].all_reduce(reinterpret_cast<std::byte*>(data[rank].data()), ops[rank]);
+      SumRequest request = std::exchange(requests[rank], {});
+      request.data = reinterpret_cast<std::byte*>(data[rank].data());
+      co_await tensors[rank].all_reduce(request);
     } catch (const Error& error) {
       statuses[rank] = error.status();
     }
@@ -84,7 +86,7 @@ class LockstepTensor {
  public:  // by rank
   std::deque<Tensor> tensors;
   std::vector<std::vector<float>> data;
-  std::vector<Op> ops;
+  std::vector<SumRequest> requests;  // The next call takes these, with the data.
   std::vector<Status> statuses;
 };
 

@@ -27,7 +27,9 @@ Task Average::start(const AverageList& list) {
     if (!list.entries.empty()) take_tensors(list);
     bucket_.lay_out(list_);
     describe_call();
-    carrier_ = &comm_.take_unregistered({bucket_.dtype(), bucket_.count(), "identity", Reduction::bucket});
+    const Exchange first = comm_.take_unregistered({bucket_.dtype(), bucket_.count(), "identity", Reduction::bucket});
+    carrier_ = &first.slot;
+    number_ = first.request.number;
   } catch (...) {
     end([this](TensorSlot& slot) { comm_.tensors().cancel_call(slot); });
     throw;
@@ -38,14 +40,14 @@ Task Average::start(const AverageList& list) {
 void Average::take_tensors(const AverageList& list) {
   TensorSlot* const leader = list.entries.front().slot;
   list_.reserve(list.entries.size());
-  for (const auto& [slot, data] : list.entries) {
+  for (const auto& [slot, data, transcript] : list.entries) {
     if (slot->leader == leader) {
       note_mistake(Mistake::listed_twice, *slot, Status::argument);
       continue;
     }
     if (slot != leader) comm_.tensors().begin_call(*slot, false);
     slot->leader = leader;
-    list_.emplace_back(*slot, data);
+    list_.emplace_back(*slot, data, transcript);
   }
   if (list.overlapping != nullptr) note_mistake(Mistake::overlapping_data, *list.overlapping, Status::argument);
 }
@@ -97,7 +99,6 @@ void Average::end(FunctionRef<void(TensorSlot&)> end_call) {
     comm_.tensors().end_call(*std::exchange(carrier_, nullptr));
   }
   for (const ListedTensor& each : list_) {
-    each.tensor().plan().forget_call();
     if (std::exchange(each.slot().leader, nullptr) != &each.slot()) end_call(each.slot());
   }
   list_.clear();
@@ -162,7 +163,8 @@ Task Average::sum_bucket(bool& is_finite) {
   }
   bucket_.pack(list_, !counts ? 0 : header_.of_sums ? 1 : note_.weight);
   try {
-    co_await plan().sum_bucket(title_, bucket_.values().data(), header_, note_);
+    const SumRequest request{.data = bucket_.values().data(), .number = number_};
+    co_await plan().sum_bucket(title_, request, header_, note_);
   } catch (const Error& error) {
     if (!is_about_data(error)) throw;
     is_finite = false;
@@ -230,8 +232,9 @@ Task Average::sum_each(bool skips_small) {
     Tensor& tensor = each.tensor();
     const bool is_sum = header_.of_sums || (tensor.exact() && !findings_.are_alike && !findings_.has_loaded);
     each.scale(is_sum ? share : factor);
-    if (!findings_.needs_headers) tensor.plan().mark_agreed();
-    sums_.push_back(tensor.all_reduce(each.values().data(), is_sum ? Op::sum : Op::mean));
+    SumRequest request = each.request(is_sum ? Op::sum : Op::mean);
+    request.is_agreed = !findings_.needs_headers;
+    sums_.push_back(tensor.all_reduce(request));
   }
   return sums_.empty() ? Task() : side_by_side(plan().call(), sums_);
 }
@@ -266,8 +269,9 @@ Task Average::refuse_nonfinite() {
                                               comm_.tensors().name_of(findings_.nonfinite_id), "' has NaN or Inf"));
   for (const ListedTensor& each : list_) {
     if (!each.tensor().role().bucket) continue;
-    each.tensor().plan().refuse(error);
-    sums_.push_back(each.tensor().all_reduce(each.values().data(), Op::mean));
+    SumRequest request = each.request(Op::mean);
+    request.refusal = DataRefusal(error);
+    sums_.push_back(each.tensor().all_reduce(request));
   }
   co_await side_by_side(plan().call(), sums_);
   throw Error(error);

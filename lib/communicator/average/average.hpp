@@ -82,6 +82,7 @@ class Average : public CoroutineHome {
   double* loss_ = nullptr;
   bool has_passed_total_ = false;  // This rank's weight is the total of an earlier call.
   TensorSlot* carrier_ = nullptr;  // This slot makes the all-reduce without a tensor.
+  std::uint64_t number_ = 0;       // See SumRequest.
   CallHeader header_;
   AverageNote note_;
   std::string reason_;  // This rank cannot use its data for this reason.

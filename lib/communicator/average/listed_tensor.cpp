@@ -20,9 +20,10 @@ void scale_on_host(DType dtype, MutableBytes values, double factor) noexcept {
 
 }  // namespace
 
-ListedTensor::ListedTensor(TensorSlot& slot, std::byte* data) noexcept
+ListedTensor::ListedTensor(TensorSlot& slot, std::byte* data, SumTranscript* transcript) noexcept
     : slot_(&slot),
       values_(data),
+      transcript_(transcript),
       count_(slot.tensor->shape().count()),
       is_small_(slot.tensor->exact() && values().size() <= kMostSmallBytes) {}
 
@@ -34,7 +35,8 @@ void ListedTensor::open() {
   if (values_ == nullptr && count_ > 0) fail(Status::argument, "data is NULL");
   tensor().wait_for_exchange();
   values_ = slot_->data.open(values_, values().size(), [this](const DeviceAllocation& place) {
-    if (!is_small_ && tensor().take_from_device(values_, place)) device_ = place;
+    if (!is_small_) found_ = tensor().look_on_device(values_, place);
+    if (found_) device_ = place;
     return device_.has_value();
   });
   if (!device_) return;
@@ -75,7 +77,8 @@ void ListedTensor::scale(double factor) {
   }
   view.stream().synchronise();
   // The plan has looked at the values before they were scaled, and must look again.
-  if (!tensor().take_from_device(values_, *device_)) {
+  found_ = tensor().look_on_device(values_, *device_);
+  if (!found_) {
     fail(Status::unsupported, "device ", device_->device, " has failed while '", tensor().name(), "' was averaged");
   }
 }

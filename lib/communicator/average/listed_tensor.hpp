@@ -7,7 +7,7 @@ namespace gossamer {
 /// A tensor in the list of an Average, with its data. The data may be in device memory.
 class ListedTensor {
  public:
-  ListedTensor(TensorSlot& slot, std::byte* data) noexcept;
+  ListedTensor(TensorSlot& slot, std::byte* data, SumTranscript* transcript) noexcept;
 
   /// Finds the memory on which the call works, and allocates all that scale() needs. Throws if the data cannot be used.
   /// Only the caller's thread may do that, since CUDA may wait for the program's streams.
@@ -24,6 +24,9 @@ class ListedTensor {
 
   /// The values are in host memory, unless the tensor's plan sums them on a device. Small tensors are in host memory.
   [[nodiscard]] MutableBytes values() const noexcept { return {values_, count_ * size_of(dtype())}; }
+  [[nodiscard]] SumRequest request(Op op) const noexcept {
+    return {.data = values_, .op = op, .device = found_, .transcript = transcript_};
+  }
   enum class Verdict {
     finite,   ///< Neither the values nor their weighted values can make the tensor's own plan refuse them.
     unknown,  ///< The tensor's own header must tell.
@@ -40,9 +43,11 @@ class ListedTensor {
 
   TensorSlot* slot_;
   std::byte* values_;
+  SumTranscript* transcript_;
   std::size_t count_;
   bool is_small_;
   std::optional<DeviceAllocation> device_;  // It is set if values_ are in device memory.
+  std::optional<DeviceData> found_;         // The plan has found this there.
 };
 
 }  // namespace gossamer

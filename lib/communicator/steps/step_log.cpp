@@ -105,8 +105,8 @@ void StepLog::expect_no_exchange(const TensorSlot& slot) {
 void StepLog::post(const Exchange& wanted, Communicator::Form form, Fate fate) {
   Tensor& tensor = *wanted.slot.tensor;
   expect_no_exchange(wanted.slot);
-  if (!wanted.op) tensor.prepare_gossip();
-  if (!wanted.op && !tensor.mix_is_due()) {
+  if (wanted.is_mix) tensor.prepare_gossip();
+  if (wanted.is_mix && !tensor.mix_is_due()) {
     tensor.count_mix();
     if (has_states_) calls_.push_back({wanted});
     return;
@@ -114,7 +114,7 @@ void StepLog::post(const Exchange& wanted, Communicator::Form form, Fate fate) {
   if (fate != Fate::followed) save_input(wanted);
   Posted& call = add_exchange(wanted, fate != Fate::followed);
   call.is_open = true;
-  if (fate == Fate::followed && !wanted.op) tensor.count_mix();
+  if (fate == Fate::followed && wanted.is_mix) tensor.count_mix();
   if (fate == Fate::made) start(call, form);
 }
 
@@ -123,16 +123,16 @@ void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) 
   const auto has_input = [&](const std::byte* data) { return fate != Fate::followed && data != nullptr; };
   // Backwards, since a tensor that is listed twice is posted with its first data.
   for (std::size_t i = list.entries.size(); i-- > 0;) {
-    const auto [slot, data] = list.entries[i];
+    const auto [slot, data, transcript] = list.entries[i];
     expect_no_exchange(*slot);
     if (fate == Fate::followed && data == nullptr && slot->tensor->shape().count() > 0) {
       fail(Status::argument, "the data of '", slot->tensor->name(), "' are NULL");
     }
-    if (has_input(data)) save_input({*slot, data, Op::mean});
+    if (has_input(data)) save_input({*slot, {data, Op::mean}});
   }
   const auto average = std::make_shared<PostedAverage>(PostedAverage{list});
-  for (const auto& [slot, data] : list.entries) {
-    if (exchange_on(*slot) == nullptr) add_exchange({*slot, data, Op::mean}, has_input(data)).average = average;
+  for (const auto& [slot, data, transcript] : list.entries) {
+    if (exchange_on(*slot) == nullptr) add_exchange({*slot, {data, Op::mean}}, has_input(data)).average = average;
   }
   Posted& first = *exchange_on(*list.entries.front().slot);
   first.is_open = true;
@@ -142,7 +142,7 @@ void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) 
 void StepLog::save_input(const Exchange& wanted) {
   save_states(*wanted.slot.comm);
   const MutableBytes input = copies_.at(&wanted.slot).snapshot.data();
-  wanted.slot.data.copy(input.data(), wanted.data, input.size());
+  wanted.slot.data.copy(input.data(), wanted.request.data, input.size());
 }
 
 StepLog::Posted& StepLog::add_exchange(const Exchange& wanted, bool has_input) {
@@ -163,16 +163,20 @@ void StepLog::start(Posted& call, Communicator::Form form) {
   TensorSlot& slot = call.wanted.slot;
   if (call.average && call.average->list.entries.front().slot != &slot) return;
   // An average may spread NaN over tensors whose sums have ended.
-  const bool transcribes =
-      transcribes_ && call.wanted.op && !(call.average && slot.comm->team().config.spreads_nonfinite);
-  for_tensors_of(call, [&](Posted& each) {
+  const bool transcribes = transcribes_ && !(call.average && slot.comm->team().config.spreads_nonfinite);
+  const auto transcript_in = [&](Posted& each) {
     each.transcript = {};
-    each.wanted.slot.tensor->plan().transcribe(transcribes ? &each.transcript : nullptr);
-  });
-  // Averages and mixes sum other values than their inputs.
-  if (call.wanted.op && !call.average) slot.tensor->plan().lend(&copies_.at(&slot).snapshot);
+    return transcribes ? &each.transcript : nullptr;
+  };
+  if (call.average) {
+    for (AverageList::Entry& entry : call.average->list.entries)
+      entry.transcript = transcript_in(*exchange_on(*entry.slot));
+  } else if (!call.wanted.is_mix) {  // Averages and mixes sum other values than their inputs.
+    call.wanted.request.transcript = transcript_in(call);
+    call.wanted.request.snapshot = &copies_.at(&slot).snapshot;
+  }
   const std::optional<Error> error = error_of([&] {
-    if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && !call.wanted.op)
+    if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && call.wanted.is_mix)
       journal->open();
     call.average ? slot.comm->start(call.average->list, form) : slot.comm->start(call.wanted, form);
   });
@@ -196,11 +200,7 @@ void StepLog::end(Posted& call, const std::optional<Error>& error) {
   // After a failure the call of another tensor may still be working on a bucket's vector.
   MoveJournal* const journal = call.wanted.slot.tensor->journal();
   if (journal != nullptr && (!error || error->status() == Status::numeric)) call.journal = journal->close();
-  call.wanted.slot.tensor->plan().lend(nullptr);
-  for_tensors_of(call, [&](Posted& each) {
-    each.wanted.slot.tensor->plan().transcribe(nullptr);
-    each.error = error;
-  });
+  for_tensors_of(call, [&](Posted& each) { each.error = error; });
 }
 
 void StepLog::collect(TensorSlot& slot, ProgramStream* stream) {
@@ -218,8 +218,6 @@ void StepLog::forget(const TensorSlot& slot) {
     for (Posted& other : calls_) {
       if (bucket && other.wanted.slot.tensor->role().bucket == bucket) finish(other, nullptr);
     }
-    // After a failure the bucket's remaining tensors may yet start the vector's call.
-    if (bucket && bucket->is_sealed()) slot.tensor->summed().plan().transcribe(nullptr);
     if (call->average)
       std::erase_if(call->average->list.entries, [&](const auto& entry) { return entry.slot == &slot; });
   }
@@ -292,7 +290,7 @@ void StepLog::restore() {
     }
     if (!call.has_input) continue;
     const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();
-    call.wanted.slot.data.copy(call.wanted.data, input.data(), input.size());
+    call.wanted.slot.data.copy(call.wanted.request.data, input.data(), input.size());
   }
 }
 
@@ -323,7 +321,7 @@ std::vector<StepLog::Posted*> StepLog::exchanges_by_name() {
 /// Returns host memory for the call's values: the program's own array, unless that is on a device.
 MutableBytes StepLog::room_for(const Exchange& call) {
   const std::size_t bytes = call.slot.tensor->shape().bytes();
-  if (call.slot.data.stays_on_host(call.data, bytes)) return {call.data, bytes};
+  if (call.slot.data.stays_on_host(call.request.data, bytes)) return {call.request.data, bytes};
   values_.resize(std::max(values_.size(), bytes));
   return MutableBytes(values_).first(bytes);
 }
@@ -352,7 +350,7 @@ StepLog::Results StepLog::results() {
       result.refusal = static_cast<std::uint8_t>(call->error->status());
       result.reason = call->error->what();
     }
-    if (!call->wanted.op) {
+    if (call->wanted.is_mix) {
       const Fragments* const parts = tensor.fragments();
       result.mix = {slot.tensor->plan().progress().mixes, call->journal,
                     parts != nullptr ? parts->owed() : std::nullopt};
@@ -361,7 +359,7 @@ StepLog::Results StepLog::results() {
     if (!call->journal.empty()) told.insert(&summed);
     if (call->error || (result.mix && told.contains(&summed))) continue;
     const MutableBytes values = room_for(call->wanted);
-    slot.data.copy(values.data(), call->wanted.data, values.size());
+    slot.data.copy(values.data(), call->wanted.request.data, values.size());
     if (std::optional<Blob> shorter = told.contains(&summed) ? Blob() : transcript_of(*call, values)) {
       told.insert(&summed);
       result = {tensor.name(), true, true, std::move(*shorter)};
@@ -397,7 +395,7 @@ void StepLog::take_results(Bytes results, std::span<const std::uint64_t> checksu
       continue;
     }
     const Bytes result = values_of(all[i], *slot.tensor, room_for(calls[i]->wanted));
-    slot.data.copy(calls[i]->wanted.data, result.data(), result.size());
+    slot.data.copy(calls[i]->wanted.request.data, result.data(), result.size());
     if (calls[i]->average) calls[i]->average->set_total(all[i].total);
     for (std::size_t rank = 0; rank < own.size() && all[i].is_transcript; ++rank)
       add_part(own[rank], result, rank, own.size());

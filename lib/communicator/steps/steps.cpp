@@ -254,7 +254,7 @@ Steps::Step Steps::begin() {
 
 void Steps::post(const Exchange& wanted, Communicator::Form form) {
   Tensor& tensor = *wanted.slot.tensor;
-  if (!wanted.op) {
+  if (wanted.is_mix) {
     const bool is_mean = config_.mixing.starts_with("mean");
     if (!is_mean && tensor.gossip() == nullptr) tensor.expect_mix_between_ranks();
     can_be_followed_ &= is_mean;

@@ -53,14 +53,18 @@ Task LocalLevel::reduce_scatter(std::byte* data, Op op) {
   return sum_->reduce_scatter(call_, data, values_, is_mean(op) && network_->exact());
 }
 
-std::byte* LocalLevel::open_share(std::optional<Error>& error) {
-  if (!on_gpu_) return values_;
-  const auto stays = [this](const DeviceAllocation& place) { return network_->take_from_device(values_, place); };
+void LocalLevel::open_share(SumRequest& share) {
+  share.data = values_;
+  if (!on_gpu_) return;
+  const auto stays = [&](const DeviceAllocation& place) {
+    share.device = network_->look_on_device(values_, place);
+    return share.device.has_value();
+  };
   try {
-    return view_.open(values_, share_shape().bytes(), stays, HostView::Order::by_stream);
+    share.data = view_.open(values_, share_shape().bytes(), stays, HostView::Order::by_stream);
   } catch (const Error& failure) {
-    error = failure;
-    return view_.blank(share_shape().bytes());
+    share.refusal = DataRefusal(failure);
+    share.data = view_.blank(share_shape().bytes());
   }
 }
 

@@ -33,9 +33,9 @@ class LocalLevel {
   Task prepare(const std::byte* data) { return sum_->prepare(call_, data); }
   /// The level divides by its ranks only for the mean of an exact sum.
   Task reduce_scatter(std::byte* data, Op op);
-  /// Returns the share in memory that the network level can work on. If there is no such memory, the function sets
-  /// `error` and returns zeros.
-  std::byte* open_share(std::optional<Error>& error);
+  /// Gives the request the share, in memory that the network level can work on. If there is no such memory, the request
+  /// gets zeros and a refusal.
+  void open_share(SumRequest& share);
   void close_share();
   /// If `finite` is false on some rank, all ranks of the host throw `numeric`.
   Task all_gather(std::byte* data, bool finite) { return sum_->all_gather(call_, values_, data, finite); }

@@ -3,7 +3,6 @@
 #include <cmath>
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/engine/data_error.hpp"
 #include "lib/plan/device/device_sum.hpp"
 #include "lib/plan/sums/piggyback_sum.hpp"
 
@@ -89,9 +88,10 @@ std::unique_ptr<Summation> NetworkLevel::choose_sum() {
 
 // ---- An all-reduce --------------------------------------------------------------------------------------------------
 
-Task NetworkLevel::all_reduce(std::byte* data, CallHeader header) {
-  if (device_data_finite_) {
-    header.is_finite = *device_data_finite_;
+Task NetworkLevel::all_reduce(SumRequest request, CallHeader header) {
+  std::byte* const data = request.data;
+  if (request.device) {
+    header.is_finite = request.device->is_finite;
   } else if (!exact()) {
     return_residual();
     // A linear codec passes over the whole tensor next, and gains more from the cache than from a batch.
@@ -101,24 +101,24 @@ Task NetworkLevel::all_reduce(std::byte* data, CallHeader header) {
     });
   }
   Summation& sum = next_sum(header.op);
-  if (!device_data_finite_) co_await sum.prepare(call_, data);
+  if (!request.device) co_await sum.prepare(call_, data);
   const double mean = is_mean(header.op) ? mean_ : 1.0;
-  if (is_agreed_ && !needs_records()) {
+  if (request.is_agreed && !needs_records()) {
     ++state_.progress.calls;
     call_.all_joined();
   } else if (call_.engine.schedule().is_far() && &sum == sum_.get() && can_speculate()) {
     bool summed = false;
-    co_await compare_while_summing(header, data, mean, summed);
+    co_await compare_while_summing(request, header, mean, summed);
     if (summed) co_return;
   } else {
     co_await compare(header, data);
   }
-  const StepContext step = sum_context();
-  if (device_data_finite_) {
-    co_await device_sum_->run(call_, data, static_cast<float>(mean), step);
+  const SumContext context = sum_context(request.transcript);
+  if (request.device) {
+    co_await device_sum_->run(call_, data, static_cast<float>(mean), context.step);
     co_return;
   }
-  co_await sum.run(call_, data, mean, step);
+  co_await sum.run(call_, data, mean, context);
   if (&sum != sum_.get() && ++state_.progress.dense >= setup_.dense_calls) uncompressed_.reset();
 }
 
@@ -152,8 +152,8 @@ Summation& NetworkLevel::next_sum(Op op) {
 }
 
 /// The codec does not count uncompressed calls, which would use up its warm-up.
-StepContext NetworkLevel::sum_context() const noexcept {
-  return setup_.random.at(state_.progress.calls - state_.progress.dense);
+SumContext NetworkLevel::sum_context(SumTranscript* transcript) const noexcept {
+  return {setup_.random.at(state_.progress.calls - state_.progress.dense), transcript};
 }
 
 // ---- Between far hosts, a call that is like the last call sums while the ranks compare their headers ----------------
@@ -172,20 +172,21 @@ bool NetworkLevel::speculates(const CallHeader& mine) const noexcept {
   const bool as_last_time =
       last_sum_ && last_sum_->op == mine.op && last_sum_->flushes == mine.flushes && last_sum_->step + 1 == mine.step;
   const bool has_news = !mine.is_finite || mine.refusal != 0 || mine.has_other_owner || mine.resets_codec;
-  return as_last_time && !has_news && !device_data_finite_;
+  return as_last_time && !has_news;
 }
 
 /// Sets `summed` if the sum has been made meanwhile. If the headers call a speculative sum off, all ranks make that sum
 /// to its end, so that none of its messages is left. Then they undo the sum.
-Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed) {
+Task NetworkLevel::compare_while_summing(const SumRequest& request, CallHeader mine, double mean, bool& summed) {
+  std::byte* const data = request.data;
   Schedule& schedule = call_.engine.schedule();
   const Bytes input(data, setup_.shape.bytes());
   const std::size_t bytes = input.size() + (state_.residual.size() + state_.codec().state().size()) * sizeof(float);
-  mine.is_speculative = speculates(mine) && schedule.may_copy(bytes);
-  Snapshot own = mine.is_speculative && state_.lent == nullptr ? state_.snapshot(input) : Snapshot();
+  mine.is_speculative = speculates(mine) && !request.device && schedule.may_copy(bytes);
+  Snapshot own = mine.is_speculative && request.snapshot == nullptr ? state_.snapshot(input) : Snapshot();
   last_sum_.reset();
   Task comparison = exchange_headers(mine, nullptr);
-  Task sum = mine.is_speculative ? sum_->run(call_, data, mean, sum_context()) : Task();
+  Task sum = mine.is_speculative ? sum_->run(call_, data, mean, sum_context(request.transcript)) : Task();
   if (mine.is_speculative) schedule.add_copy(bytes);
   comparison.start();
   sum.start();
@@ -203,7 +204,7 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
     call_.engine.tell_others_of_exception();
   }
   if (mine.is_speculative) schedule.remove_copy(bytes);
-  const Snapshot& before = state_.lent != nullptr ? *state_.lent : own;
+  const Snapshot& before = request.snapshot != nullptr ? *request.snapshot : own;
   const bool called_off = error || headers_.any_resets_codec();
   if (called_off && mine.is_speculative) co_await undo(sum, before, data);
   own = Snapshot();
@@ -214,7 +215,7 @@ Task NetworkLevel::compare_while_summing(CallHeader mine, std::byte* data, doubl
   last_sum_ = mine;
   summed = mine.is_speculative && !called_off;
   if (summed) co_await sum.joined();
-  if (called_off && !device_data_finite_) static_cast<void>(sum_->can_take(data));  // A sum uses up these findings.
+  if (called_off && !request.device) static_cast<void>(sum_->can_take(data));  // A sum uses up these findings.
 }
 
 /// Adds zeros to the sum that other ranks have begun.
@@ -222,7 +223,7 @@ Task NetworkLevel::join_with_zeros(double mean) {
   MessageVector<> zeros(setup_.shape.bytes(), call_.engine.memory());
   const Snapshot before = state_.snapshot({});
   static_cast<void>(sum_->can_take(zeros.data()));
-  Task sum = sum_->run(call_, zeros.data(), mean, sum_context());
+  Task sum = sum_->run(call_, zeros.data(), mean, sum_context(nullptr));
   sum.start();
   co_await undo(sum, before, zeros.data());
 }
@@ -258,15 +259,14 @@ bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
   return !device_sum_failed_;
 }
 
-bool NetworkLevel::take_from_device(const std::byte* data, const DeviceAllocation& place) {
-  device_data_finite_.reset();
-  if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return false;
+std::optional<DeviceData> NetworkLevel::look_on_device(const std::byte* data, const DeviceAllocation& place) {
+  if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return std::nullopt;
   try {
-    device_data_finite_ = device_sum_->can_take(data);
+    return DeviceData{device_sum_->can_take(data)};
   } catch (const Error&) {
     device_sum_failed_ = true;
+    return std::nullopt;
   }
-  return device_data_finite_.has_value();
 }
 
 void NetworkLevel::return_residual() {

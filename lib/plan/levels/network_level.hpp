@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "lib/plan/header_exchange.hpp"
+#include "lib/plan/sum_request.hpp"
 #include "lib/plan/sums/summation.hpp"
 #include "lib/plan/unregistered_calls.hpp"
 
@@ -44,21 +45,14 @@ class NetworkLevel {
   ~NetworkLevel();
 
   /// These two functions are parts of a call that has begun. Each counts a call in the state.
-  Task all_reduce(std::byte* data, CallHeader header);
+  Task all_reduce(SumRequest request, CallHeader header);
   Task compare(CallHeader header, const std::byte* data = nullptr);
-  /// See Plan::mark_agreed().
-  void mark_agreed() noexcept { is_agreed_ = true; }
-  /// To be called when a call has ended, however it has ended.
-  void end_call() noexcept {
-    device_data_finite_.reset();
-    is_agreed_ = false;
-  }
 
   /// Allocates what the level needs to sum data at `place` on the device. Returns whether compressed all-reduces can
   /// do that. Other all-reduces need a copy in host memory.
   bool prepare_device(const DeviceAllocation& place);
-  /// Says that the data of the next all-reduce are in device memory. Returns whether that call can sum them there.
-  bool take_from_device(const std::byte* data, const DeviceAllocation& place);
+  /// See Plan::look_on_device().
+  std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
   /// Moves the residual to the state, if the device has it.
   void return_residual();
   /// Copies the residual from wherever it is. Leaves `out` alone if there is no error feedback.
@@ -79,10 +73,10 @@ class NetworkLevel {
   Task exchange_headers(const CallHeader& header, const std::byte* data);
   void follow_headers(const CallHeader& mine);
   [[nodiscard]] Summation& next_sum(Op op);
-  [[nodiscard]] StepContext sum_context() const noexcept;
+  [[nodiscard]] SumContext sum_context(SumTranscript* transcript) const noexcept;
   [[nodiscard]] bool can_speculate() const noexcept;
   [[nodiscard]] bool speculates(const CallHeader& mine) const noexcept;
-  Task compare_while_summing(CallHeader mine, std::byte* data, double mean, bool& summed);
+  Task compare_while_summing(const SumRequest& request, CallHeader mine, double mean, bool& summed);
   Task join_with_zeros(double mean);
   Task undo(Task& sum, const Snapshot& before, std::byte* data);
 
@@ -96,8 +90,6 @@ class NetworkLevel {
   std::unique_ptr<Summation> uncompressed_;  // It exists only while all-reduces go uncompressed.
   std::unique_ptr<DeviceSum> device_sum_;    // It is null before the first data in device memory.
   bool device_sum_failed_ = false;           // Data are then copied to the host instead.
-  std::optional<bool> device_data_finite_;   // It is set only while the data of an all-reduce are in device memory.
-  bool is_agreed_ = false;                   // The ranks have compared the call under way by other means.
   std::optional<CallHeader> last_sum_;       // Between far hosts, all ranks have agreed on this call last.
 };
 

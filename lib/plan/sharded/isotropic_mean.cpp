@@ -65,15 +65,16 @@ IsotropicMean::IsotropicMean(Plan& plan)
   means_ = memory_.emplace(plan.codec_spec(), shards_.shapes_of(proxies_.owners()), proxies_.own.size()).make_streams();
 }
 
-Task IsotropicMean::run(std::byte* changes) {
+Task IsotropicMean::run(SumRequest request) {
+  std::byte* const changes = request.data;
   Call& call = plan_.call();
   call.engine.expect_all_ranks(call);  // After a death the memory must stay where it is.
   const DType type = plan_.shape().dtype;
   const MutableBytes given(changes, plan_.shape().bytes());
   std::byte* const values = staged_.empty() ? changes : reinterpret_cast<std::byte*>(staged_.data());
   stage_in(type, given.first(staged_.size() * size_of(type)), staged_);
-  co_await plan_.compare_changes(kernels::all_finite(type, given) &&
-                                 (!memory_ || kernels::max_abs(floats(values)) < kLargestChange));
+  co_await plan_.compare_changes(
+      request, kernels::all_finite(type, given) && (!memory_ || kernels::max_abs(floats(values)) < kLargestChange));
 
   const std::span<float> residual = take_residual(values);
   find_owners(values);
@@ -81,7 +82,10 @@ Task IsotropicMean::run(std::byte* changes) {
   const bool is_dense = memory_ && plan_.progress().calls <= codec_.dense_calls;
   if (is_dense) ++plan_.progress().dense;
   if (proxy_level_) co_await proxy_level_->prepare(arrays);
-  Task mean = memory_ && !is_dense && !proxies_.own.empty() ? compressed_mean(arrays, residual) : exact_mean(arrays);
+  // A rank that shares its host sees only some of the payloads.
+  SumTranscript* const transcript = proxy_level_ || plan_.share() ? nullptr : request.transcript;
+  Task mean = memory_ && !is_dense && !proxies_.own.empty() ? compressed_mean(arrays, residual, transcript)
+                                                            : exact_mean(arrays);
   co_await mean;
   if (proxy_level_) co_await proxy_level_->all_gather(arrays, values_);
 
@@ -120,7 +124,7 @@ Task IsotropicMean::exact_mean(ShardArrays arrays) {
   if (!is_alone) co_await owner_level_.all_gather(values_);
 }
 
-Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residual) {
+Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residual, SumTranscript* transcript) {
   const Team& team = plan_.team();
   const auto ranks = static_cast<float>(team.size);
   const StepContext context = random_.at(plan_.progress().calls);
@@ -135,8 +139,6 @@ Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residua
 
   flatten(arrays.shard);
   find_owners(arrays.data);
-  // A rank that shares its host sees only some of the payloads.
-  SumTranscript* const transcript = proxy_level_ ? nullptr : plan_.state().transcript;
   if (transcript != nullptr) transcript->begin(context, 1).sharded_dims = shards_.whole().dims;
   const OwnerLevel::Once once{means_, part_of(residual, team.rank), context, transcript};
   co_await owner_level_.all_gather(values_, once);

@@ -22,7 +22,7 @@ class IsotropicMean {
 
   /// Replaces `changes`, which have the plan's shape, as a part of a call that has begun on the plan. If a codec
   /// compresses, changes of 2¹⁰⁰ and more count as infinite, since their sums might be.
-  Task run(std::byte* changes);
+  Task run(SumRequest request);
 
   /// The memory of a codec that learns from call to call. That memory is of use only on this rank of this team.
   [[nodiscard]] std::vector<std::span<float>> state();
@@ -39,7 +39,7 @@ class IsotropicMean {
   [[nodiscard]] std::span<float> take_residual(std::byte* values);
   void find_owners(std::byte* values);
   Task exact_mean(ShardArrays arrays);
-  Task compressed_mean(ShardArrays arrays, std::span<float> residual);
+  Task compressed_mean(ShardArrays arrays, std::span<float> residual, SumTranscript* transcript);
   void flatten(std::byte* shard);
 
   Plan& plan_;

@@ -11,7 +11,7 @@ ExactReduction::ExactReduction(const Team& team, Reduction reduction, const Shap
                                                   {.message_bytes = team.config.message_bytes}));
 }
 
-Task ExactReduction::run(Call& call, std::byte* data, double /*mean*/, StepContext /*context*/) {
+Task ExactReduction::run(Call& call, std::byte* data, double /*mean*/, SumContext /*context*/) {
   if (all_reduce_) return all_reduce_->run(call, {.data = data});
   if (shown_.empty()) return {};
   std::copy_n(shown_.front(), bytes_, data);

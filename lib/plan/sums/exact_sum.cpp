@@ -9,7 +9,7 @@ ExactSum::ExactSum(const Team& team, const std::vector<RankDimension>& dimension
       all_reduce_(*team.engine,
                   {dimensions, *identity_->stepwise(), shape, {.message_bytes = team.config.message_bytes}}) {}
 
-Task ExactSum::run(Call& call, std::byte* data, double mean, StepContext /*context*/) {
+Task ExactSum::run(Call& call, std::byte* data, double mean, SumContext /*context*/) {
   // The sum of 16-bit floats may overflow: for a mean they are divided first.
   const bool divides_first = size_of(dtype_) == 2 && mean != 1;
   const InPlaceCodec& identity = *identity_->stepwise()->in_place();

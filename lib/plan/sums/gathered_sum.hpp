@@ -18,7 +18,7 @@ class GatheredSum final : public Summation {
 
   [[nodiscard]] std::size_t shown_bytes() const noexcept override { return bytes_; }
   void take_shown(std::span<const std::byte* const> values) override { values_.assign(values.begin(), values.end()); }
-  Task run(Call& call, std::byte* data, double mean, StepContext context) override;
+  Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool exact() const noexcept override { return true; }
   [[nodiscard]] bool on_host() const noexcept override { return true; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return values_.size() * bytes_; }

@@ -31,13 +31,13 @@ bool HostSum::can_take(const std::byte* data) {
   return kernels::all_finite(sum_.share().dtype, {data, bytes_});
 }
 
-Task HostSum::run(Call& call, std::byte* data, double mean, StepContext context) {
+Task HostSum::run(Call& call, std::byte* data, double mean, SumContext context) {
   if (board_->group().hosts == 1) return sum_.all_reduce(call, data, mean, ranks_.team.config.nonfinite_is_error);
   return sum_between_hosts(call, data, mean, context);
 }
 
-Task HostSum::sum_between_hosts(Call& call, std::byte* data, double mean, StepContext context) {
-  context.ranks = ranks_.size();  // Codecs scale and clip by the number of summands.
+Task HostSum::sum_between_hosts(Call& call, std::byte* data, double mean, SumContext context) {
+  context.step.ranks = ranks_.size();  // Codecs scale and clip by the number of summands.
   if (state_) state_->reset_codec();
   std::byte* const share = state_ ? share_.data() : data + sum_.offset() * size_of(sum_.share().dtype);
   co_await sum_.reduce_scatter(call, data, share, mean);

@@ -20,7 +20,7 @@ class HostSum final : public Summation {
 
   [[nodiscard]] bool can_take(const std::byte* data) override;
   Task prepare(Call& call, const std::byte* data) override { return sum_.prepare(call, data); }
-  Task run(Call& call, std::byte* data, double mean, StepContext context) override;
+  Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool exact() const noexcept override { return !state_; }
   [[nodiscard]] bool on_host() const noexcept override { return true; }
   [[nodiscard]] MemorySum* in_memory() noexcept override {
@@ -29,7 +29,7 @@ class HostSum final : public Summation {
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:
-  Task sum_between_hosts(Call& call, std::byte* data, double mean, StepContext context);
+  Task sum_between_hosts(Call& call, std::byte* data, double mean, SumContext context);
 
   std::shared_ptr<HostBoard> board_;
   SumRanks ranks_;  // These ranks have the same share on their hosts.

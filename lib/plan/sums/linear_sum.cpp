@@ -11,15 +11,15 @@ LinearSum::LinearSum(const SumRanks& ranks, const Shape& shape, TensorState& sta
   if (codec_.factors() != nullptr) products_.emplace(*codec_.factors());
 }
 
-Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
+Task LinearSum::sum_floats(Call& call, std::span<float> tensor, float mean, SumContext context) {
   vectors_.begin(call, tensor, products_ ? this : nullptr);
-  vectors_.transcribe(state_.transcript != nullptr ? &state_.transcript->begin(context, mean).vectors : nullptr);
+  vectors_.transcribe(context.transcript != nullptr ? &context.transcript->begin(context.step, mean).vectors : nullptr);
   if (products_) {
     products_->begin(tensor, state_.residual);
   } else {
     add_residual(tensor, state_.residual, 1);
   }
-  co_await codec_.run(vectors_, {reinterpret_cast<std::byte*>(tensor.data()), tensor.size()}, context);
+  co_await codec_.run(vectors_, {reinterpret_cast<std::byte*>(tensor.data()), tensor.size()}, context.step);
   if (vectors_.tensor_summed()) {
     std::ranges::fill(state_.residual, 0.0F);
     add_residual(tensor, {}, mean);

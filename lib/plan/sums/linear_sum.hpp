@@ -18,7 +18,7 @@ class LinearSum final : public LossySum, private TensorProducts {
   }
 
  private:
-  Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
+  Task sum_floats(Call& call, std::span<float> tensor, float mean, SumContext context) override;
   Task multiply(CoroutineHome& home, std::span<const float> factor, bool transposed) override;
   void read(std::size_t offset, std::span<float> out) const noexcept override { products_->read(offset, out); }
   void take_result(std::span<float> tensor, float mean);

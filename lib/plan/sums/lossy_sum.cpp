@@ -17,7 +17,7 @@ bool LossySum::can_take(const std::byte* data) {
   return kernels::all_finite(dtype_, {data, count * size_of(dtype_)});
 }
 
-Task LossySum::run(Call& call, std::byte* data, double mean, StepContext context) {
+Task LossySum::run(Call& call, std::byte* data, double mean, SumContext context) {
   if (dtype_ == DType::float32) {
     co_await sum_floats(call, {reinterpret_cast<float*>(data), shape_.count()}, static_cast<float>(mean), context);
     co_return;

@@ -15,13 +15,13 @@ class LossySum : public Summation {
   LossySum(const Shape& shape, TensorState& state);
 
   [[nodiscard]] bool can_take(const std::byte* data) final;
-  Task run(Call& call, std::byte* data, double mean, StepContext context) final;
+  Task run(Call& call, std::byte* data, double mean, SumContext context) final;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return staged_.size() * sizeof(float); }
 
  protected:
   /// A first look at a float32 tensor, for those who need one. Returns whether all values are known to be finite.
   virtual bool look(std::span<const float> /*tensor*/) { return false; }
-  virtual Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) = 0;
+  virtual Task sum_floats(Call& call, std::span<float> tensor, float mean, SumContext context) = 0;
 
   Shape shape_;  ///< the tensor's dims, with float32 as type
   TensorState& state_;

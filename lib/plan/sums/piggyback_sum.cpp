@@ -9,7 +9,7 @@ Task PiggybackSum::prepare(Call& /*call*/, const std::byte* data) {
   return {};
 }
 
-Task PiggybackSum::run(Call& call, std::byte* data, double mean, StepContext /*context*/) {
+Task PiggybackSum::run(Call& call, std::byte* data, double mean, SumContext /*context*/) {
   const MutableBytes values(data, bytes_);
   co_await piggyback_.finish(call, values, mean);
   if (nonfinite_is_error_ && !piggyback_.is_finite(values)) fail_for_sum(call.name());

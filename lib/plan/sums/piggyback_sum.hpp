@@ -16,7 +16,7 @@ class PiggybackSum final : public Summation {
         nonfinite_is_error_(team.config.nonfinite_is_error) {}
 
   Task prepare(Call& call, const std::byte* data) override;
-  Task run(Call& call, std::byte* data, double mean, StepContext context) override;
+  Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool exact() const noexcept override { return true; }
   [[nodiscard]] bool on_host() const noexcept override { return true; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return piggyback_.memory_bytes(); }

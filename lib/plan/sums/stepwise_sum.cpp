@@ -44,8 +44,8 @@ bool StepwiseSum::look(std::span<const float> tensor) {
 }
 
 /// For a mean, inputs are divided before the sum, so that payloads of few bits do not overflow.
-Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) {
-  context.input_scale = mean;
+Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, SumContext context) {
+  context.step.input_scale = mean;
   const Chunk chunk{reinterpret_cast<std::byte*>(tensor.data()), tensor.size()};
   const std::span<float> residual(state_.residual);
   const auto complete = [&](Chunk part) {
@@ -58,19 +58,19 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, St
   operands.input_scale = mean;
   operands.check_finite = true;
   operands.entries = chooses() ? &entries : nullptr;
-  if (state_.transcript != nullptr) operands.finished = &state_.transcript->begin(context, mean).chunks;
+  if (context.transcript != nullptr) operands.finished = &context.transcript->begin(context.step, mean).chunks;
   {
     const Stopwatch watch(call.time.encode);
-    state_.codec().stepwise()->condition(chunk, context);  // the first plan's codec has the momentum for all plans
+    state_.codec().stepwise()->condition(chunk, context.step);  // the first plan's codec has the momentum for all plans
     if (SendsLargest* const sender = largest_known_ ? codec().sends_largest() : nullptr) {
       add_residual(largest_.values(), {}, mean);
       sender->take_largest(largest_.indices(), largest_.values());
       operands.sent = largest_.indices();
     } else if (codec().surveys()) {
       complete(chunk);
-      codec().begin(chunk, context);
+      codec().begin(chunk, context.step);
     } else {
-      codec().begin(chunk, context);
+      codec().begin(chunk, context.step);
       operands.loader = complete;
     }
   }

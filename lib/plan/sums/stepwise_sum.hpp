@@ -27,7 +27,7 @@ class StepwiseSum final : public LossySum {
 
  private:
   bool look(std::span<const float> tensor) override;
-  Task sum_floats(Call& call, std::span<float> tensor, float mean, StepContext context) override;
+  Task sum_floats(Call& call, std::span<float> tensor, float mean, SumContext context) override;
   [[nodiscard]] Codec& codec() const noexcept { return *state_.plans[taken_].codec->stepwise(); }
   void note_density(const Entries& entries) noexcept;
 

@@ -12,6 +12,13 @@
 namespace gossamer {
 
 class MemorySum;
+struct SumTranscript;
+
+/// What a lossy sum needs to know of its call.
+struct SumContext {
+  StepContext step;
+  SumTranscript* transcript = nullptr;
+};
 
 /// Sums a tensor's values over one set of ranks. There is a subclass for each kind of codec. One call at a time.
 class Summation {
@@ -28,7 +35,7 @@ class Summation {
   virtual Task prepare(Call& /*call*/, const std::byte* /*data*/) { return {}; }
   /// Replaces `data`, in the tensor's own type, by the sum over the ranks times `mean`. All ranks have agreed on the
   /// call before.
-  virtual Task run(Call& call, std::byte* data, double mean, StepContext context) = 0;
+  virtual Task run(Call& call, std::byte* data, double mean, SumContext context) = 0;
 
   /// Whether values are sent uncompressed. Then a NaN or Inf shows in the sum; otherwise ranks look for it before the
   /// call.

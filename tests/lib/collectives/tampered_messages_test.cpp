@@ -149,7 +149,7 @@ void run_rank(ThreadGroup& group, int rank, const Scenario& scenario, std::atomi
       std::make_unique<Plan>(*team, PlanSpec{"t", scenario.shape, make_codec(scenario.codec, scenario.shape)});
   group.barrier();
   Job job;
-  engine.submit(job, tensor->home(), tensor->all_reduce(reinterpret_cast<std::byte*>(data.data()), Op::sum), true);
+  engine.submit(job, tensor->home(), tensor->all_reduce({reinterpret_cast<std::byte*>(data.data()), Op::sum}), true);
   engine.wait(job);
   job.task = Task();
   if (job.status != Status::ok) over = true;

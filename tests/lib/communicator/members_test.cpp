@@ -197,13 +197,16 @@ TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives th
     run_ranks(3, [&](int rank) {
       const CommHandle comm = make_comm(group, rank, "transport=inproc node=off");
       const TensorHandle handle = make_tensor(comm.get(), "w", {kRows, kColumns}, codec);
-      Tensor& tensor = *slot_of(handle.get()).tensor;
+      TensorSlot& slot = slot_of(handle.get());
+      const Tensor& tensor = *slot.tensor;
       SumTranscript transcript;
-      tensor.plan().transcribe(&transcript);
       std::vector<float> data;
       for (std::uint64_t call = 0; call < 3; ++call) {
         data = gradient_of(3 * call + static_cast<std::uint64_t>(rank));
-        ok(goss_allreduce(handle.get(), data.data(), GOSS_MEAN), "goss_allreduce");
+        const SumRequest request{
+            .data = reinterpret_cast<std::byte*>(data.data()), .op = Op::mean, .transcript = &transcript};
+        slot.comm->post(Exchange{slot, request}, Communicator::Form::blocking);
+        slot.comm->wait(slot);
       }
       const auto encoded = transcript.encode(tensor.codec_spec());
       expect(encoded.size() < 2.1 * kCount, "no short transcript");

@@ -62,10 +62,10 @@ TEST_CASE("a sum that has begun early and is called off changes nothing, under a
       twins.call(Status::numeric, [](LockstepTensor& each) { each.data[1][7] = std::nanf(""); });
       for (int i = 0; i < 2; ++i) twins.call(Status::ok);
       twins.call(Status::argument, [](LockstepTensor& each) {
-        each.tensors[2].plan().refuse({Status::argument, "no data"});
+        each.requests[2].refusal = DataRefusal({Status::argument, "no data"});
       });
       for (int i = 0; i < 2; ++i) twins.call(Status::ok);
-      twins.call(Status::mismatch, [](LockstepTensor& each) { each.ops[0] = Op::mean; });
+      twins.call(Status::mismatch, [](LockstepTensor& each) { each.requests[0].op = Op::mean; });
     });
   }
 }
@@ -84,12 +84,18 @@ TEST_CASE("a sum is undone from the snapshot of its step, unless the state has b
         std::ranges::copy(std::as_bytes(std::span(each.data[rank])), taken.data().begin());
         tensor.plan().state().is_edited = false;
         if (rank == 1) StatePart(tensor).forget_residual();
-        tensor.plan().lend(&taken);
+        each.requests[rank].snapshot = &taken;
       }
     };
     for (int i = 0; i < 3; ++i) twins.call(Status::ok);
     CHECK_NOTHROW(twins.call(Status::numeric, lend));
-    CHECK(twins.far.tensors[0].plan().state().lent != nullptr);
+    // A snapshot of other data shows that the sum takes the step's snapshot, and makes none of its own.
+    for (int i = 0; i < 2; ++i) twins.call(Status::ok);
+    lend(twins.far);
+    const std::vector<float> in_snapshot = twins.far.data[0];
+    twins.far.data[0][0] += 1;
+    twins.far.all_reduce();
+    CHECK(twins.far.data[0] == in_snapshot);
   }
 }
 

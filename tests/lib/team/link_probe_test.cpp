@@ -62,7 +62,7 @@ RankRun run_rank(ThreadGroup& group, int rank, const std::string& codec, const S
   const std::vector<float> input = normal_values(kSeed, rank, 0, shape.count());
   RankRun run{input, input, std::vector<float>(shape.count())};
   Job job;
-  engine.submit(job, tensor->home(), tensor->all_reduce(reinterpret_cast<std::byte*>(run.result.data()), Op::sum),
+  engine.submit(job, tensor->home(), tensor->all_reduce({reinterpret_cast<std::byte*>(run.result.data()), Op::sum}),
                 true);
   engine.wait(job);
   job.task = Task();

@@ -1,9 +1,7 @@
 #include "lib/plan/plan.hpp"
 
 #include <algorithm>
-#include <cmath>
 
-#include "compress/kernels/kernels.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/plan/sharded/sharded_levels.hpp"
 #include "lib/plan/sums/exact_sum.hpp"
@@ -67,6 +65,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       unregistered_(spec.unregistered),
       local_(choose_levels(spec)),
       state_(local_ ? local_->share_shape() : shape_, spec.codec, network_ranks().summed()),
+      residual_(state_, shape_, share(), local_ ? local_->gpu() : nullptr),
       network_(call_, state_, network_setup(spec.codec.dense_calls), std::move(spec.sum)) {
   if (local_) local_->stack_on(network_);
   MemorySum* const in_memory = local_ ? nullptr : network_.in_memory();
@@ -77,6 +76,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
   // Payloads of shards are never merged, so codecs encode as for a single rank.
   ShardedLevels::Setup setup{std::move(*spec.shards), board_, codec_, {team, name(), 1}};
   sharded_ = std::make_unique<ShardedLevels>(team, call_, state_, std::move(setup));
+  residual_.set_shards(*shards(), [this](int rank) { return sharded_->residual_of(rank); });
 }
 
 Plan::~Plan() = default;
@@ -326,70 +326,6 @@ void Plan::take_second_moments(std::span<const float> moments) {
   if (taker == nullptr)
     fail(Status::unsupported, "'", name(), "' has codec ", codec_, ", which takes no second moments");
   taker->second_moments(local_ ? moments.subspan(local_->share().offset, local_->share().count) : moments);
-}
-
-std::span<float> Plan::whole_residual() {
-  const std::span<float> kept = state().residual;
-  if (!local_ && !kept.empty()) {
-    state_.carried.add_into(kept, 0);
-    state_.carried.clear();
-    return kept;
-  }
-  const std::span<float> all = state_.carried.values(shape_.count());
-  if (!kept.empty()) kernels::add(all.subspan(local_->share().offset, kept.size()), kept);
-  std::ranges::fill(kept, 0.0F);
-  return all;
-}
-
-void Plan::divide_residual() {
-  if (!local_ || state_.residual.empty()) return;
-  const ElementRange share = local_->share();
-  state_.carried.add_into(state_.residual, share.offset);
-  state_.carried.forget(share);
-}
-
-double Plan::residual_norm() {
-  if (state_.carried.empty()) return network_.residual_norm();
-  std::vector<float> all(shape_.count());
-  copy_residual(all);
-  return std::sqrt(kernels::sum_of_squares(all));
-}
-
-void Plan::place_residual(Bytes floats, std::size_t first, bool adds) {
-  const auto floats_between = [&](std::uint64_t begin, std::uint64_t end) {
-    return floats.subspan((begin - first) * sizeof(float), (end - begin) * sizeof(float));
-  };
-  // `kept` is the residual of the elements from number `kept_first` on, and may be empty.
-  const auto place = [&](ElementRange part, std::span<float> kept, std::uint64_t kept_first) {
-    const ElementRange own = ElementRange{kept_first, kept.size()}.within(part);
-    if (own.count > 0) {
-      const std::span<float> out = kept.subspan(own.offset - kept_first, own.count);
-      if (adds) {
-        add_floats(floats_between(own.offset, own.end()), out);
-      } else {
-        kernels::copy(floats_between(own.offset, own.end()), std::as_writable_bytes(out).data());  // That keeps −0.
-      }
-    }
-    state_.carried.add(shape_.count(), part.offset, floats_between(part.offset, own.offset));
-    state_.carried.add(shape_.count(), own.end(), floats_between(own.end(), part.end()));
-  };
-  const ElementRange given{first, floats.size() / sizeof(float)};
-  if (!sharded_) place(given, state().residual, local_ ? local_->share().offset : 0);
-  for (int rank = 0; sharded_ && rank < team_.size; ++rank) {
-    const ElementRange shard = shards()->of(rank);
-    const ElementRange part = shard.within(given);
-    if (part.count > 0) place(part, sharded_->residual_of(rank), shard.offset);
-  }
-  if (!state_.carried.empty() && local_ && local_->gpu() != nullptr) state_.carried.reserve(bytes_, *local_->gpu());
-}
-
-void Plan::copy_residual(std::span<float> out) {
-  std::ranges::fill(out, 0.0F);
-  if (!sharded_) network_.copy_residual(local_ ? out.subspan(local_->share().offset, local_->share().count) : out);
-  for (int rank = 0; sharded_ && !state_.residual.empty() && rank < team_.size; ++rank) {
-    std::ranges::copy(sharded_->residual_of(rank), out.subspan(shards()->of(rank).offset).begin());
-  }
-  state_.carried.add_into(out, 0);
 }
 
 std::uint64_t Plan::placement() const noexcept {

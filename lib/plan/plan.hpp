@@ -8,6 +8,7 @@
 #include "lib/plan/levels/network_level.hpp"
 #include "lib/plan/sharded/shard_arrays.hpp"
 #include "lib/state/matrices.hpp"
+#include "lib/state/residual.hpp"
 #include "lib/state/shards.hpp"
 
 namespace gossamer {
@@ -127,16 +128,16 @@ class Plan {
   [[nodiscard]] std::optional<ElementRange> share() const noexcept {
     return local_ ? std::optional(local_->share()) : std::nullopt;
   }
-  /// Moves all of the residual into one array with a value for each element, and returns that array.
-  [[nodiscard]] std::span<float> whole_residual();
-  /// Moves that array's values to where a loaded state has them, so that a resumed run has the same bits.
-  void divide_residual();
-  /// Stores the residual of the elements from number `first` on, or adds it. The codec's own residual takes what it has
-  /// room for. The rest is carried into this rank's next contribution.
-  void place_residual(Bytes floats, std::size_t first, bool adds);
-  /// Writes a value for each element, including the carried residual.
-  void copy_residual(std::span<float> out);
-  [[nodiscard]] double residual_norm();
+  /// First moves the residual to host memory, if a device has it.
+  [[nodiscard]] Residual& residual() {
+    network_.return_residual();
+    return residual_;
+  }
+  /// A device keeps the residual, and host memory gets a copy.
+  [[nodiscard]] const Residual& residual_to_read() {
+    network_.mirror_residual();
+    return residual_;
+  }
 
   // ---- Facts --------------------------------------------------------------------------------------------------------
 
@@ -196,6 +197,7 @@ class Plan {
   std::optional<UnregisteredCalls> unregistered_;
   std::unique_ptr<LocalLevel> local_;  // It may be null.
   TensorState state_;
+  Residual residual_;
   NetworkLevel network_;
   std::unique_ptr<ShardedLevels> sharded_;  // It may be null. Otherwise network_ is empty, and makes no calls.
 

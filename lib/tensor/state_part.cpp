@@ -37,7 +37,7 @@ void StatePart::forget_carried() const {
 }
 
 void copy_residual(Tensor& tensor, std::span<float> out) {
-  if (!tensor.role().bucket) return tensor.plan().copy_residual(out);
+  if (!tensor.role().bucket) return tensor.plan().residual_to_read().copy_to(out);
   std::ranges::fill(out, 0.0F);
   if (!tensor.role().bucket->is_sealed()) return;
   const StatePart part(tensor);
@@ -46,7 +46,7 @@ void copy_residual(Tensor& tensor, std::span<float> out) {
 }
 
 double residual_norm(Tensor& tensor) {
-  if (!tensor.role().bucket) return tensor.plan().residual_norm();
+  if (!tensor.role().bucket) return tensor.plan().residual_to_read().norm();
   if (!tensor.role().bucket->is_sealed()) return 0;
   const StatePart part(tensor);
   if (part.state.carried.empty()) return std::sqrt(kernels::sum_of_squares(part.residual));

@@ -18,10 +18,10 @@ struct StatePart {
   void forget_residual() const;
   /// Like forget_residual(), for a caller that overwrites all of `residual` next.
   void forget_carried() const;
-  /// See Plan::place_residual(). The floats begin at the tensor's element `first`.
+  /// See Residual::place(). The floats begin at the tensor's element `first`.
   void place_residual(Bytes floats, std::size_t first, bool adds) const {
     state.is_edited = true;
-    summed.plan().place_residual(floats, elements.offset + first, adds);
+    summed.plan().residual().place(floats, elements.offset + first, adds);
   }
 
   Tensor& summed;  ///< The tensor itself, or its bucket's vector.

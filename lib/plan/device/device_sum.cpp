@@ -62,14 +62,14 @@ void DeviceSum::take_residual() {
   has_residual_ = true;
 }
 
-void DeviceSum::copy_residual(std::span<float> out) {
-  stream_.copy(out.data(), residual_->data(), count_ * sizeof(float));
+void DeviceSum::mirror_residual() {
+  if (!has_residual_) return;
+  stream_.copy(state_.residual.data(), residual_->data(), count_ * sizeof(float));
   stream_.synchronise();
 }
 
 void DeviceSum::return_residual() {
-  if (!has_residual_) return;
-  copy_residual(state_.residual);
+  mirror_residual();
   has_residual_ = false;
 }
 

@@ -27,9 +27,8 @@ class DeviceSum {
   [[nodiscard]] bool can_take(const std::byte* data);
   /// Replaces `data` by the sum over the ranks times `mean`.
   Task run(Call& call, std::byte* data, float mean, StepContext context);
-  /// Whether the residual is on the device, and not in host memory.
-  [[nodiscard]] bool has_residual() const noexcept { return has_residual_; }
-  void copy_residual(std::span<float> out);
+  /// Copies the residual to host memory if it is on the device, which keeps it.
+  void mirror_residual();
   /// Moves the residual to host memory if it is on the device.
   void return_residual();
 

@@ -1,8 +1,5 @@
 #include "lib/plan/levels/network_level.hpp"
 
-#include <cmath>
-
-#include "compress/kernels/kernels.hpp"
 #include "lib/plan/device/device_sum.hpp"
 #include "lib/plan/sums/piggyback_sum.hpp"
 
@@ -273,16 +270,8 @@ void NetworkLevel::return_residual() {
   if (device_sum_) device_sum_->return_residual();
 }
 
-void NetworkLevel::copy_residual(std::span<float> out) {
-  if (device_sum_ && device_sum_->has_residual()) return device_sum_->copy_residual(out);
-  std::ranges::copy(state_.residual, out.begin());
-}
-
-double NetworkLevel::residual_norm() {
-  if (!device_sum_ || !device_sum_->has_residual()) return std::sqrt(kernels::sum_of_squares(state_.residual));
-  std::vector<float> copy(state_.residual.size());
-  device_sum_->copy_residual(copy);
-  return std::sqrt(kernels::sum_of_squares(copy));
+void NetworkLevel::mirror_residual() {
+  if (device_sum_) device_sum_->mirror_residual();
 }
 
 std::size_t NetworkLevel::memory_bytes() const noexcept {

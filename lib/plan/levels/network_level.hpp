@@ -55,9 +55,8 @@ class NetworkLevel {
   std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
   /// Moves the residual to the state, if the device has it.
   void return_residual();
-  /// Copies the residual from wherever it is. Leaves `out` alone if there is no error feedback.
-  void copy_residual(std::span<float> out);
-  [[nodiscard]] double residual_norm();
+  /// Copies the residual to the state instead.
+  void mirror_residual();
 
   [[nodiscard]] bool exact() const noexcept { return sum_->exact(); }
   [[nodiscard]] std::uint32_t dense_calls() const noexcept { return setup_.dense_calls; }

@@ -89,7 +89,7 @@ Task IsotropicMean::run(SumRequest request) {
   co_await mean;
   if (proxy_level_) co_await proxy_level_->all_gather(arrays, values_);
 
-  if (!residual.empty()) plan_.divide_residual();
+  if (!residual.empty()) plan_.residual().divide();
   stage_out(type, staged_, given.first(staged_.size() * size_of(type)));
   if (!kernels::all_finite(type, given)) fail_for_sum(plan_.name());  // All ranks have the same bits.
 }
@@ -97,7 +97,7 @@ Task IsotropicMean::run(SumRequest request) {
 /// Adds the residual to the values. Returns the place for the next residual, which is empty without error feedback.
 std::span<float> IsotropicMean::take_residual(std::byte* values) {
   if (codec_.error_feedback) {
-    const std::span<float> residual = plan_.whole_residual();
+    const std::span<float> residual = plan_.residual().whole();
     kernels::add(floats(values), residual);
     std::ranges::fill(residual, 0.0F);
     return residual;

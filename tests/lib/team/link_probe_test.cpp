@@ -67,7 +67,7 @@ RankRun run_rank(ThreadGroup& group, int rank, const std::string& codec, const S
   engine.wait(job);
   job.task = Task();
   expect(job.status == Status::ok, job.sentence);
-  tensor->copy_residual(run.residual);
+  tensor->residual().copy_to(run.residual);
   group.barrier();
   return run;
 }

@@ -4,11 +4,11 @@
 #include <optional>
 
 #include "base/deadline.hpp"
+#include "base/sum_limits.hpp"
 
 namespace gossamer {
 
-/// From this round trip on, a connection is far: a lost packet costs much of its rate.
-constexpr double kFarSeconds = 0.005;
+using limits::kFarSeconds;
 
 /// The shortest round trip of late on a TCP connection, as the kernel has measured it; 0 if it does not say.
 Clock::duration round_trip_of(int fd) noexcept;

@@ -4,13 +4,13 @@
 #include <cmath>
 #include <utility>
 
+#include "base/sum_limits.hpp"
 #include "topology/prediction.hpp"
 #include "topology/shape.hpp"
 
 namespace gossamer {
 namespace {
 
-constexpr double kKiB = 1024;
 constexpr std::size_t kMostHops = 64;  // of a direct dimension; in a larger one each hop stands for several
 // Ranks that wait for their host's link fall out of step, which hides this part of their latencies in the simulator.
 constexpr double kHiddenByWaiting = 2.0 / 3;
@@ -18,31 +18,9 @@ constexpr double kHiddenByWaiting = 2.0 / 3;
 // hosts.
 constexpr double kOverlapOfStages = 0.6;
 
-// See HeaderExchange, GatheredSum and Piggyback.
-constexpr std::size_t kMostGathering = 64;
+// See CallHeader and HeaderSummary.
 constexpr double kRecordBytes = 16;
 constexpr double kSummaryBytes = 56;
-constexpr double kMostGatheredBytes = 32 * kKiB;
-constexpr double kMostMergedBytes = 512;
-constexpr std::size_t kPeersAtOnce = 7;
-constexpr double kBytesOfAStep = 3 * kKiB;
-
-// See Shortcuts and Schedule.
-constexpr double kFarRoundTrip = 4e-3;
-constexpr std::size_t kFarRadix = 8;
-constexpr std::size_t kMostDirect = 32;
-constexpr double kMostNearBytes = 64 * kKiB;
-constexpr double kMostFarBytes = 2048 * kKiB;
-constexpr double kCopiedBytesPerSecond = 100e6;
-
-// See choose_partition() and Pipeline.
-constexpr double kSlotShare = 0.245;
-constexpr double kMergeSlotBytes = 2048 * kKiB;
-constexpr double kShortestChunkBytes = 16 * kKiB;
-constexpr double kShortMessageBytes = 64 * kKiB;
-constexpr double kLongMessageBytes = 256 * kKiB;
-constexpr double kFarPipelines = 16;
-constexpr double kFirstBurst = 4;
 
 /// How much longer than with equal shares the messages between two digits are: the mean of reduce-scatter and
 /// all-gather, which overlap, each in another direction of a slow link.
@@ -101,9 +79,9 @@ double steps_along(std::span<const Stage> stages) noexcept {
 std::vector<Dimension> shortcut_dimensions(std::size_t ranks, bool is_far) {
   std::vector<Dimension> dimensions;
   for (const std::size_t prime : prime_factors(ranks)) {
-    if (!is_far || dimensions.empty() || dimensions.back().size * prime > kFarRadix) dimensions.emplace_back();
+    if (!is_far || dimensions.empty() || dimensions.back().size * prime > limits::kFarRadix) dimensions.emplace_back();
     dimensions.back().size *= prime;
-    dimensions.back().direct = dimensions.back().size <= kMostDirect;
+    dimensions.back().direct = dimensions.back().size <= limits::kMostDirect;
   }
   return dimensions;
 }
@@ -120,8 +98,8 @@ std::size_t chunk_at(std::size_t position, std::span<const Dimension> dimensions
 
 double header_steps(const Stage& stage, bool merges) noexcept {
   const auto size = static_cast<double>(stage.size);
-  if (!merges) return stage.direct ? std::ceil(peers_of(stage) / kPeersAtOnce) : std::floor(size / 2);
-  return stage.size <= kPeersAtOnce + 1 ? 1 : std::floor(std::log2(size)) + 2;
+  if (!merges) return stage.direct ? std::ceil(peers_of(stage) / limits::kPeersAtOnce) : std::floor(size / 2);
+  return stage.size <= limits::kPeersAtOnce + 1 ? 1 : std::floor(std::log2(size)) + 2;
 }
 
 /// Values above this length are halved in the first of these stages, and shorter values are exchanged whole.
@@ -133,7 +111,7 @@ double longest_whole(std::span<const Stage> stages) noexcept {
     ranks *= static_cast<double>(stage.size);
   }
   further += 2 / ranks;
-  return further > 0 ? kBytesOfAStep * static_cast<double>(stages.size()) / further : HUGE_VAL;
+  return further > 0 ? limits::kBytesOfAStep * static_cast<double>(stages.size()) / further : HUGE_VAL;
 }
 
 /// The time of one phase of one slab. Messages follow each other at the `pace`, and the answer to a message takes
@@ -141,7 +119,7 @@ double longest_whole(std::span<const Stage> stages) noexcept {
 double phase_seconds(double messages, double pace, double trip, bool goes_ahead) noexcept {
   if (!goes_ahead) return messages * (pace + trip);
   double seconds = messages * pace + trip;
-  for (double burst = kFirstBurst, sent = burst; sent < messages; sent += ++burst) {
+  for (double burst = limits::kFirstBurst, sent = burst; sent < messages; sent += ++burst) {
     seconds += std::max(0.0, trip - (burst - 1) * pace);
   }
   return seconds;
@@ -183,13 +161,13 @@ AllReducePrediction::AllReducePrediction(std::span<const Dimension> dimensions, 
                                          const Links& links, std::size_t sharing)
     : ranks_(static_cast<double>(order.size())),
       sharing_(static_cast<double>(sharing)),
-      merges_(order.size() * sharing > kMostGathering) {
+      merges_(order.size() * sharing > limits::kMostGatheringRanks) {
   bool shares_hosts = false;
   for (std::size_t position = 1; position < order.size(); ++position) {
     round_trip_ = std::max(round_trip_, 2 * links.between(order[position - 1], order[position]).latency_seconds);
     shares_hosts = shares_hosts || links.first_of_host(order[position]) != order[position];
   }
-  is_far_ = round_trip_ > kFarRoundTrip;
+  is_far_ = round_trip_ > limits::kFarSeconds;
   if (order.size() < 3 || (shares_hosts && !merges_)) return;
   const std::vector<Dimension> shortcuts = shortcut_dimensions(order.size(), is_far_);
   std::vector<int> owners(order.size());  // Shortcuts leave each chunk with its owner.
@@ -217,7 +195,8 @@ double AllReducePrediction::seconds(std::span<const Stage> stages, const Load& l
     if (further) return header_seconds(stages) + *further + load.work_seconds;
   }
   const double share = load.payload_bytes.value_or(load.bytes) / sharing_;
-  const bool is_small = is_far_ ? share <= kMostFarBytes : !load.payload_bytes && share <= kMostNearBytes;
+  const bool is_small =
+      is_far_ ? share <= limits::kMostFarBytes : !load.payload_bytes && share <= limits::kMostNearBytes;
   return after_header(stages, is_small && steps_along(shortest) < steps_along(stages) ? shortest : stages, load);
 }
 
@@ -227,9 +206,10 @@ double AllReducePrediction::seconds_without_shortcut(std::span<const Stage> stag
 
 /// The time that an uncompressed sum adds to the header, if the sum travels with the header.
 std::optional<double> AllReducePrediction::seconds_with_header(std::span<const Stage> route, double bytes) const {
-  const bool is_in_record = merges_ ? bytes <= kMostMergedBytes : bytes * ranks_ * sharing_ <= kMostGatheredBytes;
-  const auto suits = [](const Stage& stage) { return stage.size <= (stage.direct ? kPeersAtOnce : 2); };
-  const bool rides = bytes <= kMostNearBytes && sharing_ == 1 && (!is_far_ || shortcuts_.empty()) &&
+  const bool is_in_record =
+      merges_ ? bytes <= limits::kMostMergedBytes : bytes * ranks_ * sharing_ <= limits::kMostGatheredBytes;
+  const auto suits = [](const Stage& stage) { return stage.size <= (stage.direct ? limits::kPeersAtOnce : 2); };
+  const bool rides = bytes <= limits::kMostNearBytes && sharing_ == 1 && (!is_far_ || shortcuts_.empty()) &&
                      std::all_of(route.begin(), route.end(), suits);
   if (!is_in_record && !rides) return std::nullopt;
   double seconds = 2 * bytes * (1 - 1 / sharing_) / kAssumedWithinHost.bytes_per_second;
@@ -252,7 +232,7 @@ std::optional<double> AllReducePrediction::seconds_with_header(std::span<const S
       return std::max(over_links, busy - steps * (stage.longest_latency - kAssumedWithinHost.latency_seconds));
     };
     if (is_in_record && merges_) {
-      seconds += sending((stage.size <= kPeersAtOnce + 1 ? peers_of(stage) : steps) * (kSummaryBytes + bytes));
+      seconds += sending((stage.size <= limits::kPeersAtOnce + 1 ? peers_of(stage) : steps) * (kSummaryBytes + bytes));
     } else if (is_in_record) {
       seconds += sending(peers_of(stage) * ranks_ / joined * (kRecordBytes + bytes));
     } else if (bytes > longest_whole(route.subspan(i))) {
@@ -276,7 +256,7 @@ double AllReducePrediction::after_header(std::span<const Stage> stages, std::spa
   const double waves = std::floor(count / slabs.pipelines);
   sum += waves * wave_seconds(route, slabs, slabs.pipelines, false);
   sum += wave_seconds(route, slabs, count - waves * slabs.pipelines, true);
-  const bool speculates = is_far_ && sharing_ == 1 && load.bytes <= kCopiedBytesPerSecond * round_trip_;
+  const bool speculates = is_far_ && sharing_ == 1 && load.bytes <= limits::kCopiedBytesPerSecond * round_trip_;
   return speculates ? std::max(header_seconds(stages), sum) : header_seconds(stages) + sum;
 }
 
@@ -288,14 +268,16 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
   const double buffers = !load.payload_bytes ? (pairs ? 1 : 2) : (route.size() > 1 ? 5 : 4);
   const double chunks = ranks_ / static_cast<double>(route.front().size);  // of the longest message
   const double slots = buffers * chunks + (load.is_merged ? 2 + chunks : 0);
-  const double budget = std::max(kSlotShare * bytes, load.is_merged ? std::min(bytes, kMergeSlotBytes) : 0);
+  const double budget =
+      std::max(limits::kSlotShare * bytes, load.is_merged ? std::min<double>(bytes, limits::kMergeSlotBytes) : 0);
   const double room = budget / (load.slack * slots);
-  const double pipelines = !load.payload_bytes && room / 2 < kShortMessageBytes ? 1 : 2;
-  const double chunk = std::max(std::min(kLongMessageBytes, room / pipelines), kShortestChunkBytes * payload / bytes);
+  const double pipelines = !load.payload_bytes && room / 2 < limits::kShortMessageBytes ? 1 : 2;
+  const double chunk = std::max(std::min<double>(limits::kMessageBytes, room / pipelines),
+                                limits::kShortestChunk * sizeof(float) * payload / bytes);
   return {.payload_bytes = payload,
           .bytes = std::min(chunk * ranks_, payload),
           .slack = load.slack,
-          .pipelines = is_far_ ? kFarPipelines : pipelines,
+          .pipelines = is_far_ ? double{limits::kFarPipelines} : pipelines,
           .work_per_byte = load.work_seconds / (2 * payload * (1 - 1 / ranks_))};
 }
 
@@ -304,7 +286,7 @@ double AllReducePrediction::wave_seconds(std::span<const Stage> route, const Sla
                                          bool is_last) const {
   const double bytes = slabs.bytes * std::min(count, 1.0);
   const double buffer = slabs.slack * slabs.bytes / static_cast<double>(route.front().size);
-  const bool are_short = is_far_ || buffer <= kShortMessageBytes;
+  const bool are_short = is_far_ || buffer <= limits::kShortMessageBytes;
   double seconds = 0;
   double idle = 0;
   double within_hosts = 0;  // The links are busy for so long, in stages where no latency is left to hide.

@@ -68,7 +68,7 @@ class AllReducePrediction {
   double sharing_;
   bool merges_;                   // The ranks merge their headers, instead of gathering them.
   double round_trip_ = 0;         // between the farthest neighbours
-  bool is_far_ = false;           // See Schedule::kFar.
+  bool is_far_ = false;           // See limits::kFar.
   std::vector<Stage> shortcuts_;  // empty if there are none
 };
 

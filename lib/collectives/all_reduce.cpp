@@ -68,7 +68,8 @@ std::unique_ptr<Reducer> AllReduce::reducer_in(Slots& slots) const {
 
 Pipeline* AllReduce::next(std::size_t busy, Call& call, const Operands& operands) {
   if (busy < plan_.partition.pipelines) return pipelines_[busy].get();
-  if (busy == Tag::kMaxPipelines || plan_.on_device || !engine_.schedule().is_far()) return nullptr;
+  static_assert(limits::kFarPipelines <= Tag::kMaxPipelines);
+  if (busy == limits::kFarPipelines || plan_.on_device || !engine_.schedule().is_far()) return nullptr;
   if (busy < pipelines_.size()) return pipelines_[busy].get();
   try {
     auto slots = std::make_unique<Slots>(engine_.memory(), plan_.slot_bytes / plan_.partition.pipelines);

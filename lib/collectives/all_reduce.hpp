@@ -22,7 +22,7 @@ struct AllReduceOptions {
   int round = 0;           ///< differs between all-reduces of one call, to keep their messages apart
   bool gathered = false;   ///< every rank gets every rank's payload; no partial sums are sent
   std::size_t budget = 1;  ///< slots take at most a quarter of the tensor, divided by this number
-  std::size_t message_bytes = kMessageBytes;
+  std::size_t message_bytes = limits::kMessageBytes;
   bool on_device = false;  ///< The tensor is in device memory.
 };
 

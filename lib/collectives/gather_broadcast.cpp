@@ -4,6 +4,8 @@
 #include <array>
 #include <optional>
 
+#include "base/sum_limits.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -24,7 +26,7 @@ struct GatherHop {
   std::uint64_t sent_tag;
 };
 
-constexpr std::size_t kHopsAtOnce = 7;  // of a direct dimension; a ring has two, one each way
+constexpr std::size_t kHopsAtOnce = limits::kPeersAtOnce;  // of a direct dimension; a ring has two, one each way
 
 struct GatherHops {
   std::array<GatherHop, kHopsAtOnce> all;

@@ -3,15 +3,14 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/sum_limits.hpp"
+
 namespace gossamer {
 namespace {
 
 constexpr std::size_t kLongestChunk = 1 << 20;  // elements, with messages of kMessageBytes
-// Elements. Shorter chunks make more slabs, which cost more than their overlap saves.
-constexpr std::size_t kShortestChunk = 4096;
 constexpr std::size_t kPipelines = 2;           // one slab is transferred while the processor works on another
-constexpr std::size_t kFewPipelines = 1;        // if messages would be shorter than kShortChunk otherwise
-constexpr std::size_t kShortChunk = 64 * 1024;  // bytes
+constexpr std::size_t kFewPipelines = 1;        // if messages would be short otherwise
 
 std::size_t divide_up(std::size_t a, std::size_t b) noexcept {
   return (a + b - 1) / b;
@@ -37,8 +36,8 @@ double longest_share(const std::vector<double>& borders) noexcept {
 /// dense chunk, but is nearly empty. A quarter of a small tensor would then give dozens of messages of a few hundred
 /// bytes.
 double slot_budget(std::size_t tensor_bytes, ReducerKind kind) noexcept {
-  const std::size_t least = kind == ReducerKind::merge ? std::min(tensor_bytes, kMergeSlotBytes) : 0;
-  return std::max(static_cast<double>(tensor_bytes) * 0.245, static_cast<double>(least));
+  const std::size_t least = kind == ReducerKind::merge ? std::min(tensor_bytes, limits::kMergeSlotBytes) : 0;
+  return std::max(static_cast<double>(tensor_bytes) * limits::kSlotShare, static_cast<double>(least));
 }
 
 std::vector<double> borders_of(std::span<const double> shares) {
@@ -100,12 +99,13 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   };
   std::size_t pipelines = kPipelines;
   const bool in_place = needs.kind == ReducerKind::in_place;
-  if (in_place && static_cast<double>(affordable(pipelines)) * payload_bytes < kShortChunk) pipelines = kFewPipelines;
+  if (in_place && static_cast<double>(affordable(pipelines)) * payload_bytes < limits::kShortMessageBytes)
+    pipelines = kFewPipelines;
   const auto message_bytes = static_cast<double>(needs.message_bytes);
   const auto wanted = static_cast<std::size_t>(message_bytes / std::max(payload_bytes, 1e-3));
-  const auto longest = static_cast<std::size_t>(kLongestChunk * (message_bytes / kMessageBytes));
+  const auto longest = static_cast<std::size_t>(kLongestChunk * (message_bytes / limits::kMessageBytes));
   const std::size_t chunk = std::min({longest, wanted, affordable(pipelines)});
-  const std::size_t bounded = std::clamp(chunk, std::min(kShortestChunk / stretch, whole), whole);
+  const std::size_t bounded = std::clamp(chunk, std::min(limits::kShortestChunk / stretch, whole), whole);
   const std::size_t unit = unit_of(bounded, partition.grain);
   partition.chunk_count = bounded == whole ? whole : std::max<std::size_t>(1, bounded / unit) * unit;
   partition.pipelines = std::max<std::size_t>(1, std::min(pipelines, partition.slabs()));

@@ -4,17 +4,11 @@
 #include <span>
 #include <vector>
 
+#include "base/sum_limits.hpp"
 #include "compress/codec.hpp"
 #include "lib/collectives/reducer.hpp"
 
 namespace gossamer {
-
-/// Length of a message unless the user says otherwise: long enough to outweigh its fixed costs, short enough for the
-/// second-level cache.
-inline constexpr std::size_t kMessageBytes = 256 * 1024;
-
-/// The slots for merged payloads may take so many bytes, unless the tensor has fewer.
-inline constexpr std::size_t kMergeSlotBytes = 2 * 1024 * 1024;
 
 /// How a tensor is partitioned for an all-reduce. A *slab* is a contiguous range of the tensor that goes through
 /// reduce-scatter and all-gather on its own. It has one *chunk* for each rank, which that rank finishes. Up to
@@ -45,12 +39,12 @@ struct PipelineNeeds {
   std::size_t ranks = 1;
   std::size_t slots = 1;  ///< buffers, each as long as a chunk's payload
   ReducerKind kind = ReducerKind::in_place;
-  std::size_t message_bytes = kMessageBytes;  ///< about as long should messages be
-  std::span<const double> shares = {};        ///< see Dimension::shares
+  std::size_t message_bytes = limits::kMessageBytes;  ///< about as long should messages be
+  std::span<const double> shares = {};                ///< see Dimension::shares
 };
 
 /// Chooses chunks whose messages have the wanted length, if the tensor is long enough. All slots together take at most
-/// a quarter of the tensor, unless the tensor is too small for that to matter, or up to kMergeSlotBytes.
+/// a quarter of the tensor, unless the tensor is too small for that to matter, or up to limits::kMergeSlotBytes.
 Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds& needs);
 
 }  // namespace gossamer

@@ -3,14 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/sum_limits.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/collectives/call_header.hpp"
 
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kMostPiggybackPeers = 7;
-constexpr double kBytesOfAStep = 3072;    // So many further bytes cost about as much as a further message.
 constexpr std::size_t kUnevenBytes = 64;  // A part may be longer than the others by some elements.
 
 /// Doubling along these dimensions takes half the steps of halving and gathering, but sends more bytes.
@@ -23,7 +22,7 @@ std::size_t longest_for_doubling(std::span<const RankDimension> dimensions) noex
   }
   const double further = peers - 2 * (ranks - 1) / ranks;
   if (further <= 0) return SIZE_MAX / 2;
-  return static_cast<std::size_t>(kBytesOfAStep * static_cast<double>(dimensions.size()) / further);
+  return static_cast<std::size_t>(limits::kBytesOfAStep * static_cast<double>(dimensions.size()) / further);
 }
 
 /// Calls visit(number, outgoing, incoming) with the most bytes that a message along each dimension can have.
@@ -67,7 +66,7 @@ std::uint64_t piggyback_tag(const Call& call, Phase phase, const RankDimension& 
 
 bool Piggyback::suits(const std::vector<RankDimension>& dimensions) noexcept {
   return ranks_of(dimensions) > 1 && std::ranges::all_of(dimensions, [](const RankDimension& dimension) {
-           return dimension.size <= (dimension.direct ? kMostPiggybackPeers : 2);
+           return dimension.size <= (dimension.direct ? limits::kPeersAtOnce : 2);
          });
 }
 

@@ -2,10 +2,10 @@
 
 #include <cstring>
 
+#include "base/sum_limits.hpp"
+
 namespace gossamer {
 namespace {
-
-constexpr std::size_t kShortMessage = 64 * 1024;
 
 Bytes next_payload(ByteReader& frame) {
   return frame.take(frame.get<std::uint32_t>());
@@ -164,9 +164,9 @@ void Pipeline::send(int peer, std::uint64_t tag, Bytes message) {
 bool Pipeline::goes_ahead(std::size_t sent, std::size_t received) const noexcept {
   if (sent <= received) return true;
   // Long messages of many senders at once would be in each other's way, which costs more than a short delay.
-  if (plan_.message_bytes > kShortMessage && !call_->engine.schedule().is_far()) return false;
+  if (plan_.message_bytes > limits::kShortMessageBytes && !call_->engine.schedule().is_far()) return false;
   // With two receives and two sends under way, ranks never wait for each other in a circle.
-  return sent < received + 4 || !sends_[sent_ % 2].under_way();
+  return sent < received + limits::kFirstBurst || !sends_[sent_ % 2].under_way();
 }
 
 void Pipeline::abandon() noexcept {

@@ -5,15 +5,15 @@
 #include <bit>
 #include <optional>
 
+#include "base/sum_limits.hpp"
+
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kMostGatheringRanks = 64;
-constexpr std::size_t kMostMergingPeers = 7;
 constexpr std::uint32_t kMergePipeline = 1;  // A gather of the details may follow in the same call, as pipeline 0.
 
 bool merges_at_once(const RankDimension& dimension) noexcept {
-  return dimension.size <= (dimension.direct ? kMostMergingPeers + 1 : 2);
+  return dimension.size <= (dimension.direct ? limits::kPeersAtOnce + 1 : 2);
 }
 
 std::size_t most_incoming(const std::vector<RankDimension>& dimensions) noexcept {
@@ -25,7 +25,7 @@ std::size_t most_incoming(const std::vector<RankDimension>& dimensions) noexcept
 }  // namespace
 
 bool merges_records(std::size_t ranks) noexcept {
-  return ranks > kMostGatheringRanks;
+  return ranks > limits::kMostGatheringRanks;
 }
 
 std::vector<std::size_t> chords_of(const RankDimension& dimension) {
@@ -58,7 +58,7 @@ Task RecordMerge::run(Call& call, MergedRecord record) {
 }
 
 Task RecordMerge::with_all(Call& call, const RankDimension& dimension) {
-  std::array<std::size_t, kMostMergingPeers> digits{};
+  std::array<std::size_t, limits::kPeersAtOnce> digits{};
   for (std::size_t i = 0; i + 1 < dimension.size; ++i) digits[i] = i < dimension.digit ? i : i + 1;
   const Step step{{digits.data(), dimension.size - 1}, {digits.data(), dimension.size - 1}};
   co_await take(call, dimension, step);
@@ -102,8 +102,8 @@ Task RecordMerge::take(Call& call, const RankDimension& dimension, Step step) {
   const auto tag_of = [&](std::size_t sender) {
     return call.tag.at(Phase::agree, 0, kMergePipeline, dimension.index, static_cast<std::uint32_t>(sender));
   };
-  std::array<std::optional<Flight>, kMostMergingPeers> sends;
-  std::array<std::optional<Flight>, kMostMergingPeers> receives;
+  std::array<std::optional<Flight>, limits::kPeersAtOnce> sends;
+  std::array<std::optional<Flight>, limits::kPeersAtOnce> receives;
   for (std::size_t i = 0; i < step.from.size(); ++i) {
     const std::size_t digit = step.from[i];
     receives[i].emplace(call.engine).receive(dimension.peers[digit], tag_of(digit), {&incoming_[i * size], size});

@@ -3,22 +3,18 @@
 #include <algorithm>
 
 #include "base/sentence.hpp"
+#include "base/sum_limits.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "topology/shape.hpp"
 
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kFarRadix = 8;
-constexpr std::size_t kMostDirect = 32;  // a larger prime factor is a ring
-// Fixed sizes, not bandwidth times delay: the shape decides about the last bits of a sum, which a run is to repeat.
-constexpr std::size_t kMostFarBytes = std::size_t{2} << 20;
-
 /// Far sizes are products of adjacent near ones, so that near peers are among the far peers.
 std::vector<std::size_t> sizes_for(std::size_t members, bool far) {
   std::vector<std::size_t> sizes;
   for (const std::size_t factor : prime_factors(members)) {
-    if (far && !sizes.empty() && sizes.back() * factor <= kFarRadix) {
+    if (far && !sizes.empty() && sizes.back() * factor <= limits::kFarRadix) {
       sizes.back() *= factor;
     } else {
       sizes.push_back(factor);
@@ -37,7 +33,7 @@ std::vector<RankDimension> shortcuts_between(std::span<const int> members, int r
     const std::size_t digit = own / stride % size;
     std::vector<int> peers;
     for (std::size_t other = 0; other < size; ++other) peers.push_back(members[own + (other - digit) * stride]);
-    const Dimension dimension{.size = size, .stride = stride, .direct = size <= kMostDirect};
+    const Dimension dimension{.size = size, .stride = stride, .direct = size <= limits::kMostDirect};
     dimensions.push_back({dimension, digit, stride, static_cast<std::uint32_t>(dimensions.size()), std::move(peers)});
     dimensions.back().has_chords = !dimension.direct;
   }
@@ -82,7 +78,7 @@ const std::vector<RankDimension>& Shortcuts::for_records(const std::vector<RankD
 
 const std::vector<RankDimension>& Shortcuts::for_sum(const std::vector<RankDimension>& usual,
                                                      std::size_t bytes) const noexcept {
-  const bool is_small = bytes <= (far_ ? kMostFarBytes : kMostNearBytes);
+  const bool is_small = bytes <= (far_ ? limits::kMostFarBytes : limits::kMostNearBytes);
   const std::vector<RankDimension>& other = for_records(usual);
   return is_small && steps_of(other) < steps_of(usual) ? other : usual;
 }
@@ -93,7 +89,7 @@ const std::vector<RankDimension>& Shortcuts::for_sum(const std::vector<RankDimen
 }
 
 std::size_t Shortcuts::most_payload_bytes() const noexcept {
-  return far_ && !dimensions_.empty() ? kMostFarBytes : 0;
+  return far_ && !dimensions_.empty() ? limits::kMostFarBytes : 0;
 }
 
 std::string Shortcuts::describe() const {
@@ -101,7 +97,7 @@ std::string Shortcuts::describe() const {
   std::string text;
   for (const RankDimension& dimension : dimensions_) text += sentence(text.empty() ? "" : " ", dimension.describe());
   return sentence(text, ", for records and ", far_ ? "payloads" : "uncompressed tensors", " of up to ",
-                  (far_ ? kMostFarBytes : kMostNearBytes) / 1024, " KiB");
+                  (far_ ? limits::kMostFarBytes : limits::kMostNearBytes) / 1024, " KiB");
 }
 
 }  // namespace gossamer

@@ -14,9 +14,6 @@ namespace gossamer {
 /// the fewest messages. Between far hosts up to eight ranks exchange directly, in the fewest steps.
 class Shortcuts {
  public:
-  /// Between near hosts, uncompressed sums of so many bytes take shortcuts.
-  static constexpr std::size_t kMostNearBytes = std::size_t{64} << 10;
-
   /// None: all calls follow the topology.
   Shortcuts() = default;
   /// `members`: the ranks that exchange records by messages, in the order of their records (see own_record()), which

@@ -1,7 +1,6 @@
 #include "lib/communicator/registrar.hpp"
 
 #include "compress/common_codec.hpp"
-#include "lib/plan/sums/exact_reduction.hpp"
 #include "lib/plan/sums/host_sum.hpp"
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/proxies.hpp"
@@ -179,22 +178,7 @@ std::unique_ptr<Tensor> Registrar::make_unregistered(const UnregisteredKind& kin
   // The bucket of an average serves many lists, and each call brings its own title.
   PlanSpec spec{kind.reduction == Reduction::bucket ? "" : name, shape,
                 without_memory(make_codec(codec, shape, team_.config.min_compress)), unregistered_board_};
-  const bool is_lossy = !is_uncompressed(*spec.codec.codec);
-  const bool of_sums = compresses_sums(team_, codec);
-  if (is_lossy && of_sums) {
-    // The summation has the codec. A single host compresses nothing.
-    const std::string lossy = std::exchange(spec.codec, make_codec("identity", shape)).spec;
-    if (team_.host->group().hosts > 1) {
-      spec.codec.spec = lossy;
-      spec.sum = std::make_unique<HostSum>(team_, unregistered_board_, shape, lossy);
-    }
-  }
-  if (is_exact(kind.reduction)) {
-    spec.sum =
-        std::make_unique<ExactReduction>(team_, kind.reduction, shape, UnregisteredCalls::shown_bytes(team_.size));
-  }
-  const bool sums_on_board = team_.host && (!is_lossy || of_sums) && !is_exact(kind.reduction);
-  spec.unregistered.emplace(kind.reduction, team_.host ? &turns_ : nullptr, sums_on_board);
+  spec.unregistered.emplace(kind.reduction, team_.host ? &turns_ : nullptr);
   return std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role());
 }
 

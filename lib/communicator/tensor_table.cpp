@@ -214,6 +214,7 @@ double TensorTable::residual_norm() const {
 std::string TensorTable::describe() const {
   const std::lock_guard lock(mutex_);
   std::string text;
+  std::string algorithms;
   for (const auto& slot : slots_) {
     const Tensor& tensor = *slot->tensor;
     const bool in_use = is_in_use(*slot);
@@ -225,8 +226,9 @@ std::string TensorTable::describe() const {
                      gossamer::name_of(tensor.shape().dtype, slot->reduction), ", codec ", tensor.codec_spec(),
                      slot->chosen.empty() ? "" : " (chosen: " + slot->chosen + ")", ", ", slot->memory_bytes,
                      " bytes held", details.empty() ? "" : ", ", details, "\n");
+    algorithms += sentence("algorithm for '", tensor.name(), "': ", tensor.describe_algorithm(), "\n");
   }
-  return text;
+  return text + algorithms;
 }
 
 }  // namespace gossamer

@@ -108,7 +108,7 @@ class TensorTable {
   [[nodiscard]] TensorTotals totals() const;
   /// Leaves out the tensors that have a call under way.
   [[nodiscard]] double residual_norm() const;
-  /// A line for each tensor.
+  /// A line for each tensor, and then a line for each tensor's algorithm.
   [[nodiscard]] std::string describe() const;
 
  private:

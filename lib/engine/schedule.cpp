@@ -4,6 +4,7 @@
 #include <tuple>
 #include <utility>
 
+#include "base/sum_limits.hpp"
 #include "lib/engine/call.hpp"
 
 namespace gossamer {
@@ -24,12 +25,11 @@ constexpr auto kSilence = std::chrono::milliseconds(20);
 Schedule::Schedule(Clock::duration patience) noexcept : patience_(patience), limit_(kMostUnderWay) {}
 
 bool Schedule::is_far() const noexcept {
-  return round_trip_ > kFar;
+  return round_trip_ > limits::kFar;
 }
 
 bool Schedule::may_copy(std::size_t bytes) const noexcept {
-  constexpr double kBytesPerSecond = 100e6;  // of the round trip; a core copies into new memory 20 times as fast
-  return static_cast<double>(copied_ + bytes) <= kBytesPerSecond * Seconds(round_trip_).count();
+  return static_cast<double>(copied_ + bytes) <= limits::kCopiedBytesPerSecond * Seconds(round_trip_).count();
 }
 
 Schedule::Beginning Schedule::Part::begin(Messages messages, const Call& call, Flight& first) {

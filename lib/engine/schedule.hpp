@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <vector>
 
+#include "base/sum_limits.hpp"
 #include "lib/engine/flight.hpp"
 
 namespace gossamer {
@@ -22,8 +23,6 @@ namespace gossamer {
 class Schedule {
  public:
   class Beginning;
-  /// Hosts with a longer round trip are far from each other.
-  static constexpr auto kFar = std::chrono::milliseconds(4);
 
   /// A part's messages that wait for each other.
   struct Messages {

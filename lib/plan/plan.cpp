@@ -4,7 +4,6 @@
 
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/plan/sharded/sharded_levels.hpp"
-#include "lib/plan/sums/exact_sum.hpp"
 
 namespace gossamer {
 namespace {
@@ -27,7 +26,7 @@ HostBoard::Layout board_layout(const Team& team, const Shape& shape, const Codec
   const HostGroup& group = team.host->group();
   const bool sums =
       is_uncompressed(*codec.codec) || codec.dense_calls > 0 || compresses_sums(team, codec.spec) || team.host_mixing;
-  const std::size_t most_shown = std::max(GatheredSum::most_bytes(team.size), MemorySum::most_summed_by_all(group));
+  const std::size_t most_shown = std::max(most_record_bytes(team.size), MemorySum::most_summed_by_all(group));
   // A bucket takes the board of its first tensor, and fragments take the board of their model.
   const bool is_alone = team.config.granularity == Granularity::tensor && !team.gossip.in_fragments();
   const std::size_t longest = is_alone ? share_shape(shape, group.sharing, group.sharing - 1).bytes() : SIZE_MAX / 2;
@@ -63,10 +62,11 @@ Plan::Plan(const Team& team, PlanSpec spec)
       codec_(spec.codec.spec),
       random_(team, name(), team.size),
       unregistered_(spec.unregistered),
-      local_(choose_levels(spec)),
+      choice_(choose(spec)),
+      local_(make_local_level(spec)),
       state_(local_ ? local_->share_shape() : shape_, spec.codec, network_ranks().summed()),
       residual_(state_, shape_, share(), local_ ? local_->gpu() : nullptr),
-      network_(call_, state_, network_setup(spec.codec.dense_calls), std::move(spec.sum)) {
+      network_(call_, state_, network_setup(spec.codec.dense_calls)) {
   if (local_) local_->stack_on(network_);
   MemorySum* const in_memory = local_ ? nullptr : network_.in_memory();
   // Ranks that share cores must not spin for each other.
@@ -81,22 +81,34 @@ Plan::Plan(const Team& team, PlanSpec spec)
 
 Plan::~Plan() = default;
 
-/// Returns the local level, or null. Replaces `spec.codec` and codec_ by the codec of the network level.
-std::unique_ptr<LocalLevel> Plan::choose_levels(PlanSpec& spec) {
-  if (spec.shards) {
-    if (team_.size == 1 || (team_.host && team_.host->group().hosts == 1)) codec_ = "identity";
-    spec.codec = make_codec("identity", shape_);
-    spec.sum = std::make_unique<ExactSum>(team_, team_.dimensions, Shape{shape_.dtype, {0}});
+/// Sets codec_. A single host compresses no sums, and a codec may refuse the shape of a share.
+AlgorithmChoice Plan::choose(PlanSpec& spec) {
+  const bool may_split = !spec.shards && !is_between_ranks_;
+  const bool by_nccl = may_split && !unregistered_ && team_.sums_by_nccl();
+  const bool of_sums = may_split && !is_uncompressed(*spec.codec.codec) && compresses_sums(team_, codec_);
+  const bool has_one_host = by_nccl ? team_.dimensions.size() == 1 : team_.host && team_.host->group().hosts == 1;
+  if (spec.shards ? team_.size == 1 || has_one_host : (by_nccl || of_sums) && has_one_host) {
+    codec_ = "identity";
+  } else if (by_nccl || (of_sums && !unregistered_)) {
+    codec_ = codec_of_shares(codec_, shape_, by_nccl ? team_.dimensions.front().size : team_.host->group().sharing);
   }
-  if (spec.shards || is_between_ranks_ || unregistered_) return nullptr;
-  const bool by_nccl = team_.sums_by_nccl();
-  if (!by_nccl && (is_uncompressed(*spec.codec.codec) || !compresses_sums(team_, codec_))) return nullptr;
-  const bool has_one_host = by_nccl ? team_.dimensions.size() == 1 : team_.host->group().hosts == 1;
-  const std::size_t shares = by_nccl ? team_.dimensions.front().size : team_.host->group().sharing;
-  codec_ = has_one_host ? "identity" : codec_of_shares(codec_, shape_, shares);
-  // The network level's own exact sum uses shared memory, and needs only one comparison of headers.
-  auto level = by_nccl || codec_ != "identity" ? std::make_unique<LocalLevel>(team_, call_, board_, shape_) : nullptr;
-  spec.codec = make_codec(codec_, level ? level->share_shape() : shape_);
+  if (of_sums && codec_ == "identity") spec.codec = make_codec(codec_, shape_);
+  SumFacts facts = whole_setup().facts(*spec.codec.codec);
+  facts.is_sharded = spec.shards.has_value();
+  facts.by_nccl = by_nccl;
+  facts.compresses_sums = of_sums;
+  return choose_algorithm(facts);
+}
+
+/// Returns null if the algorithm has no local level. Replaces `spec.codec` by the codec that the state keeps.
+std::unique_ptr<LocalLevel> Plan::make_local_level(PlanSpec& spec) {
+  const Algorithm algorithm = choice_.algorithm;
+  if (algorithm == Algorithm::shards || algorithm == Algorithm::host_codec) spec.codec = make_codec("identity", shape_);
+  if (algorithm != Algorithm::nccl && algorithm != Algorithm::host_shares) return nullptr;
+  auto level = std::make_unique<LocalLevel>(team_, call_, board_, shape_);
+  spec.codec = make_codec(codec_, level->share_shape());
+  choice_below_ =
+      choose_algorithm(SumParts{level->ranks_below(), board_, level->share_shape()}.facts(spec.codec.codec.get()));
   return level;
 }
 
@@ -104,11 +116,21 @@ SumRanks Plan::network_ranks() const noexcept {
   return local_ ? local_->ranks_below() : SumRanks{team_, team_.dimensions};
 }
 
+NetworkLevel::Setup Plan::whole_setup() {
+  return {{team_, team_.dimensions}, shape_, board_, random_, unregistered_ ? &*unregistered_ : nullptr};
+}
+
 NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
   const SumRanks ranks = network_ranks();
-  if (!local_) return {ranks, shape_, board_, random_, dense_calls, unregistered_ ? &*unregistered_ : nullptr};
   // Released versions seed a share's streams with these words.
-  return {ranks, local_->share_shape(), board_, {team_, name() + ", summed over a group", ranks.size()}, dense_calls};
+  NetworkLevel::Setup setup =
+      !local_ ? whole_setup()
+              : NetworkLevel::Setup{
+                    ranks, local_->share_shape(), board_, {team_, name() + ", summed over a group", ranks.size()}};
+  setup.dense_calls = dense_calls;
+  setup.codec = codec_;
+  setup.algorithm = choice_below_.value_or(choice_).algorithm;
+  return setup;
 }
 
 // ---- An all-reduce --------------------------------------------------------------------------------------------------
@@ -341,6 +363,10 @@ std::uint64_t Plan::placement() const noexcept {
 std::size_t Plan::memory_bytes() const noexcept {
   return state_.residual.size() * sizeof(float) + network_.memory_bytes() + (local_ ? local_->memory_bytes() : 0) +
          (sharded_ ? sharded_->memory_bytes() : 0);
+}
+
+std::string Plan::describe_algorithm() const {
+  return choice_.describe() + (choice_below_ ? ", then " + choice_below_->describe() : "");
 }
 
 std::string Plan::describe() const {

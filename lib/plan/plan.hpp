@@ -39,8 +39,6 @@ struct PlanSpec {
   std::uint32_t layout = 0;            ///< The ranks compare this hash in each all-reduce.
   bool is_between_ranks = false;       ///< Each rank compresses and mixes its own values, even if it shares memory.
   std::optional<UnregisteredCalls> unregistered{};
-  /// The network level takes this summation instead of the codec's, unless it is null.
-  std::unique_ptr<Summation> sum{};
   std::optional<Shards> shards{};  ///< It is empty unless the tensor is sharded.
   Matrices matrices{};             ///< A vector consists of these matrices. If there are none, the shape decides.
 };
@@ -55,7 +53,7 @@ bool compresses_sums(const Team& team, std::string_view codec);
 /// see ShardedLevels.
 class Plan {
  public:
-  /// Chooses the levels. The team must outlive the plan's calls.
+  /// Chooses the algorithm. The team must outlive the plan's calls.
   Plan(const Team& team, PlanSpec spec);
   ~Plan();
   Plan(Plan&&) = delete;
@@ -167,11 +165,15 @@ class Plan {
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
   /// May be empty.
   [[nodiscard]] std::string describe() const;
+  /// The algorithm and its reason, for each level.
+  [[nodiscard]] std::string describe_algorithm() const;
   [[nodiscard]] CoroutineHome& home() noexcept { return call_; }
 
  private:
-  [[nodiscard]] std::unique_ptr<LocalLevel> choose_levels(PlanSpec& spec);
+  [[nodiscard]] AlgorithmChoice choose(PlanSpec& spec);
+  [[nodiscard]] std::unique_ptr<LocalLevel> make_local_level(PlanSpec& spec);
   [[nodiscard]] SumRanks network_ranks() const noexcept;
+  [[nodiscard]] NetworkLevel::Setup whole_setup();
   [[nodiscard]] NetworkLevel::Setup network_setup(std::uint32_t dense_calls);
   void begin_unregistered(std::uint64_t number);
   [[nodiscard]] CallHeader header_of(const SumRequest& request) const noexcept;
@@ -195,7 +197,9 @@ class Plan {
   std::string codec_;
   RandomStreams random_;
   std::optional<UnregisteredCalls> unregistered_;
-  std::unique_ptr<LocalLevel> local_;  // It may be null.
+  AlgorithmChoice choice_;
+  std::optional<AlgorithmChoice> choice_below_;  // The hosts sum the shares of a local level in this way.
+  std::unique_ptr<LocalLevel> local_;            // It may be null.
   TensorState state_;
   Residual residual_;
   NetworkLevel network_;

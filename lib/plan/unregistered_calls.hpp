@@ -5,7 +5,7 @@
 
 #include "lib/collectives/call_header.hpp"
 #include "lib/engine/turns.hpp"
-#include "lib/plan/sums/gathered_sum.hpp"
+#include "lib/plan/algorithm.hpp"
 
 namespace gossamer {
 
@@ -14,16 +14,12 @@ namespace gossamer {
 /// there.
 class UnregisteredCalls {
  public:
-  /// `turns` is null where ranks share no memory, and else must outlive this object. `sums_on_board` is false if the
-  /// calls need the board only for their headers.
-  UnregisteredCalls(Reduction reduction, Turns* turns, bool sums_on_board) noexcept
-      : reduction_(reduction), turns_(turns), sums_on_board_(sums_on_board) {}
+  /// `turns` is null where ranks share no memory, and else must outlive this object.
+  UnregisteredCalls(Reduction reduction, Turns* turns) noexcept : reduction_(reduction), turns_(turns) {}
 
   /// Every such call has room for so many bytes of data in its record, whatever its size. That is enough for losses and
   /// metrics.
-  static std::size_t shown_bytes(int ranks) noexcept {
-    return std::min<std::size_t>(GatheredSum::most_bytes(ranks), 256);
-  }
+  static std::size_t shown_bytes(int ranks) noexcept { return std::min<std::size_t>(most_record_bytes(ranks), 256); }
 
   /// To be called before each call, with its number among the team's calls without a tensor.
   void set_number(std::uint64_t number) noexcept { number_ = number; }
@@ -32,7 +28,6 @@ class UnregisteredCalls {
                         number_ % 63);
   }
   [[nodiscard]] Reduction reduction() const noexcept { return reduction_; }
-  [[nodiscard]] bool sums_on_board() const noexcept { return sums_on_board_; }
 
   /// Runs `sum` when the earlier calls need the board no more.
   Task in_turn(Call& call, Task sum) {
@@ -41,20 +36,16 @@ class UnregisteredCalls {
   /// For a call on the board that does not wait: whether it is the call's turn, and that the call has ended.
   [[nodiscard]] bool is_next() const noexcept { return turns_->now() == number_; }
   void skip_turn() { turns_->pass(); }
-  /// The ranks have compared their headers. Messages do the rest, unless the sum is formed on the board.
-  void on_compared() noexcept {
-    if (!sums_on_board_) pass_turn();
-  }
-
- private:
-  Task after_earlier_calls(Call& call, Task sum);
+  /// The call needs the board no more.
   void pass_turn() noexcept {
     if (std::exchange(has_turn_, false)) turns_->pass();
   }
 
+ private:
+  Task after_earlier_calls(Call& call, Task sum);
+
   Reduction reduction_;
   Turns* turns_;
-  bool sums_on_board_;
   bool has_turn_ = false;
   std::uint64_t number_ = 0;
 };

@@ -246,11 +246,11 @@ void Wiring::connect_detector(std::vector<int> spares) {
 /// late answer would make all hosts far. So ranks that disagree measure again, when the network is quiet.
 Clock::duration Wiring::longest_round_trip(const std::vector<Findings>& all) {
   const auto [nearest, farthest] = std::ranges::minmax_element(all, {}, &Findings::round_trip);
-  const bool all_agree = nearest->round_trip > Schedule::kFar || farthest->round_trip <= Schedule::kFar;
+  const bool all_agree = nearest->round_trip > limits::kFar || farthest->round_trip <= limits::kFar;
   if (all_agree || bootstrap_.is_of_view()) return farthest->round_trip;
   bootstrap_.allgather(Blob(1));  // Afterwards all longer messages have arrived.
   Blob mine;
-  append(mine, made_.detector->measure_round_trip(Schedule::kFar));
+  append(mine, made_.detector->measure_round_trip(limits::kFar));
   const Blob measured = bootstrap_.allgather(mine);
   Clock::duration longest{};
   for (ByteReader reader(measured); reader.remaining() > 0;) longest = std::max(longest, reader.get<Clock::duration>());
@@ -294,7 +294,7 @@ std::vector<int> Wiring::without_neighbours(std::vector<int> ranks) const {
 }
 
 void Wiring::make_shortcuts() {
-  const bool far = config_.shortcuts == "auto" ? made_.round_trip > Schedule::kFar : config_.shortcuts == "far";
+  const bool far = config_.shortcuts == "auto" ? made_.round_trip > limits::kFar : config_.shortcuts == "far";
   made_.shortcuts = Shortcuts(members_, bootstrap_.rank(), far, everybody_);
 }
 

@@ -120,7 +120,7 @@ class Prober {
       spent += trip_seconds_;
     }
     link.latency_seconds = shortest / 2;
-    Task rate = Seconds(shortest) > Schedule::kFar ? rate_of_stream(peer, link) : rate_of_trips(peer, link);
+    Task rate = Seconds(shortest) > limits::kFar ? rate_of_stream(peer, link) : rate_of_trips(peer, link);
     co_await rate;
     out_[0] = kLast;
     co_await round_trip(peer, kPingBytes);

@@ -218,6 +218,13 @@ std::string Tensor::describe() const {
   return text;
 }
 
+std::string Tensor::describe_algorithm() const {
+  if (!role_.bucket) return plan_.describe_algorithm();
+  const bool is_chosen = role_.bucket->is_sealed();
+  return "with other tensors, " +
+         (is_chosen ? role_.bucket->vector().describe_algorithm() : "chosen in the first call");
+}
+
 /// Says since which round gossip goes on without the rank, and how much of this rank's push-sum weight is lost with it.
 std::string Tensor::describe_failed(int rank) const {
   std::string text;

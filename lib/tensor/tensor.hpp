@@ -100,6 +100,8 @@ class Tensor {
   [[nodiscard]] double weight() const noexcept;
   /// May be empty.
   [[nodiscard]] std::string describe() const;
+  /// Any thread may call this function, also during a call.
+  [[nodiscard]] std::string describe_algorithm() const;
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
 
  private:

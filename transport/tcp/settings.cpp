@@ -23,7 +23,7 @@ constexpr std::array kKeys = {
         "TCP connections to each neighbour, 1 to 64; auto: 1, and for long transfers or after losses one for each 5 ms "
         "of the round trip, at most 16"},
     Key{"congestion", "auto",
-        "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 5 ms on, "
+        "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 4 ms on, "
         "if the system offers it, else the system's"},
     Key{"buffer_kib", "auto",
         "send and receive buffer of a connection, 64 to 1048576 KiB; auto: UCX_TCP_SNDBUF and UCX_TCP_RCVBUF if set, "
@@ -127,7 +127,8 @@ std::size_t Settings::connections_for(double round_trip_seconds, std::size_t pee
   if (connections > 0) return connections;
   constexpr std::size_t kMostForPeer = 16;
   constexpr std::size_t kMostForAll = 256;
-  const auto wanted = static_cast<std::size_t>(round_trip_seconds / kFarSeconds);
+  constexpr double kSecondsForEach = 0.005;
+  const auto wanted = static_cast<std::size_t>(round_trip_seconds / kSecondsForEach);
   return std::clamp<std::size_t>(wanted, 1, std::clamp<std::size_t>(kMostForAll / peers, 1, kMostForPeer));
 }
 
@@ -138,7 +139,7 @@ std::string Settings::text() const {
     if (bytes > 0) return sentence(bytes / 1024, " KiB");
     return sentence("up to ", parse_number<std::int64_t>(last_word_of(setting)).value_or(0) / 1024, " KiB");
   };
-  return sentence("congestion control ", usual, differs ? ", for round trips from 5 ms on bbr" : "", "; buffers of ",
+  return sentence("congestion control ", usual, differs ? ", for round trips from 4 ms on bbr" : "", "; buffers of ",
                   size(send_buffer_bytes, "tcp_wmem"), " for sending and ", size(receive_buffer_bytes, "tcp_rmem"),
                   " for receiving", cuts.empty() ? "" : " (" + cuts + ")");
 }

@@ -14,9 +14,10 @@ std::unique_ptr<GroupSum> make_group_sum(const Team& team, const std::shared_ptr
 
 std::unique_ptr<Summation> make_host_data_sum(const Team& team, const Shape& shape) {
   if (!team.sums_by_nccl()) return nullptr;
-  if (GatheredSum::suits(team, shape, GatheredSum::most_bytes(team.size)))
-    return std::make_unique<GatheredSum>(team, shape);
-  return make_exact_sum({team, team.dimensions}, nullptr, shape);
+  const SumParts parts{{team, team.dimensions}, nullptr, shape};
+  SumFacts facts = parts.facts();
+  facts.record_bytes = most_record_bytes(team.size);
+  return make_summation(choose_algorithm(facts).algorithm, parts);
 }
 
 }  // namespace

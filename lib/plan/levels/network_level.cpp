@@ -1,51 +1,45 @@
 #include "lib/plan/levels/network_level.hpp"
 
+#include "base/sum_limits.hpp"
+#include "lib/collectives/piggyback.hpp"
 #include "lib/plan/device/device_sum.hpp"
-#include "lib/plan/sums/piggyback_sum.hpp"
 
 namespace gossamer {
 namespace {
 
 std::size_t most_shown(const NetworkLevel::Setup& setup) noexcept {
   const int ranks = setup.ranks.team.size;
-  return setup.unregistered != nullptr ? UnregisteredCalls::shown_bytes(ranks) : GatheredSum::most_bytes(ranks);
+  return setup.unregistered != nullptr ? UnregisteredCalls::shown_bytes(ranks) : most_record_bytes(ranks);
 }
 
-/// The bucket of an average has no other way that is as quick, and no released bits to keep.
-constexpr std::size_t kLongestPiggybackBucket = std::size_t{256} << 10;
+Reduction reduction_of(const NetworkLevel::Setup& setup) noexcept {
+  return setup.unregistered != nullptr ? setup.unregistered->reduction() : Reduction::sum;
+}
 
-/// A sum that travels with the headers trades messages for copies. Messages in UCX's shared memory cost little.
-std::size_t longest_piggyback_sum(const Team& team) {
-  constexpr std::size_t kLongestInSharedMemory = std::size_t{24} << 10;
+/// The messages of the headers can sum so many bytes, which may be none.
+std::size_t most_piggyback_bytes(const NetworkLevel::Setup& setup) {
+  const Team& team = setup.ranks.team;
+  const bool is_far = team.shortcuts.most_payload_bytes() > 0;
+  if (setup.board != nullptr || !setup.ranks.are_all() || is_far) return 0;
+  if (!Piggyback::suits(team.shortcuts.for_records(team.dimensions))) return 0;
+  if (reduction_of(setup) == Reduction::bucket) return limits::kMostPiggybackBytesOfBucket;
   const std::string transport = Spec::parse(team.config.transport).name;
   const auto is_on_first_host = [&](const Place& place) { return place.host == team.places.front().host; };
   const bool is_shared =
       (transport == "auto" || transport == "ucx") && std::ranges::all_of(team.places, is_on_first_host);
-  return is_shared ? kLongestInSharedMemory : Shortcuts::kMostNearBytes;
-}
-
-/// Whether an uncompressed sum is short enough to travel with the headers, and too long for a record. Partial sums of
-/// 16 bits could overflow.
-bool rides(const NetworkLevel::Setup& setup, const TensorState& state) {
-  const Reduction reduction = setup.unregistered != nullptr ? setup.unregistered->reduction() : Reduction::sum;
-  const std::size_t longest =
-      reduction == Reduction::bucket ? kLongestPiggybackBucket : longest_piggyback_sum(setup.ranks.team);
-  const std::size_t bytes = setup.shape.bytes();
-  return !is_exact(reduction) && is_uncompressed(state.codec()) && size_of(setup.shape.dtype) > 2 &&
-         bytes > most_shown(setup) && bytes <= longest;
+  return is_shared ? limits::kMostPiggybackBytesOnOneHost : limits::kMostNearBytes;
 }
 
 /// Returns null if the headers travel alone. Any call without a tensor may meet a call whose sum rides.
-std::unique_ptr<Piggyback> make_piggyback(const NetworkLevel::Setup& setup, bool own_sum_rides) {
+std::unique_ptr<Piggyback> make_piggyback(const NetworkLevel::Setup& setup) {
+  const bool own_sum_rides = setup.algorithm == Algorithm::piggyback;
+  if (!own_sum_rides && (setup.unregistered == nullptr || most_piggyback_bytes(setup) == 0)) return nullptr;
   const Team& team = setup.ranks.team;
   const std::vector<RankDimension>& dimensions = team.shortcuts.for_records(team.dimensions);
-  const bool is_far = team.shortcuts.most_payload_bytes() > 0;
-  const bool is_possible = setup.board == nullptr && setup.ranks.are_all() && !is_far && Piggyback::suits(dimensions);
-  if (!is_possible || (setup.unregistered == nullptr && !own_sum_rides)) return nullptr;
   const std::size_t own = own_sum_rides ? setup.shape.bytes() : 0;
   const HeaderExchange::Extras longest{true, UnregisteredCalls::shown_bytes(team.size), true};
   const Piggyback::Sizes sizes{longest.record_bytes(merges_records(ranks_of(dimensions))), own,
-                               setup.unregistered ? kLongestPiggybackBucket : own};
+                               setup.unregistered ? limits::kMostPiggybackBytesOfBucket : own};
   return std::make_unique<Piggyback>(*team.engine, dimensions, sizes);
 }
 
@@ -57,14 +51,24 @@ RandomStreams::RandomStreams(const Team& team, std::string_view name, int ranks)
       own_(static_cast<std::uint32_t>(team.rank) + 1),
       ranks_(ranks) {}
 
+SumFacts NetworkLevel::Setup::facts(TensorCodec& of_sum) const {
+  SumFacts facts = SumParts{ranks, board, shape}.facts(&of_sum);
+  facts.is_combination = is_exact(reduction_of(*this));
+  facts.has_tensor = unregistered == nullptr;
+  if (ranks.are_all()) facts.record_bytes = most_shown(*this);
+  facts.piggyback_bytes = most_piggyback_bytes(*this);
+  return facts;
+}
+
 // A level above has divided exact values by its own ranks already. For a lossy codec that level hands on plain sums, so
 // that residuals always have the unit of the ranks' values.
-NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup, std::unique_ptr<Summation> sum)
+NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup)
     : call_(call),
       state_(state),
       setup_(std::move(setup)),
-      piggyback_(make_piggyback(setup_, !sum && rides(setup_, state))),
-      sum_(sum ? std::move(sum) : choose_sum()),
+      piggyback_(make_piggyback(setup_)),
+      sum_(make_summation(setup_.algorithm, {setup_.ranks, setup_.board, setup_.shape, &state, piggyback_.get(),
+                                             reduction_of(setup_), setup_.codec})),
       headers_(setup_.ranks.team, setup_.board,
                {.measures = sum_->chooses(),
                 .shown_bytes = setup_.unregistered != nullptr ? most_shown(setup_) : sum_->shown_bytes(),
@@ -77,10 +81,10 @@ NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup, std::uni
 
 NetworkLevel::~NetworkLevel() = default;
 
-std::unique_ptr<Summation> NetworkLevel::choose_sum() {
-  if (piggyback_ && rides(setup_, state_))
-    return std::make_unique<PiggybackSum>(setup_.ranks.team, *piggyback_, setup_.shape);
-  return make_summation(setup_.ranks, setup_.board, setup_.shape, state_, most_shown(setup_));
+/// Whether a call without a tensor needs the board for more than its headers.
+bool NetworkLevel::sums_on_board() const noexcept {
+  return setup_.unregistered != nullptr && setup_.board != nullptr && setup_.algorithm != Algorithm::combination &&
+         setup_.algorithm != Algorithm::linear && setup_.algorithm != Algorithm::stepwise;
 }
 
 // ---- An all-reduce --------------------------------------------------------------------------------------------------
@@ -123,7 +127,7 @@ Task NetworkLevel::compare(CallHeader header, const std::byte* data) {
   co_await exchange_headers(header, data);
   follow_headers(header);
   if (data != nullptr && sum_->shown_bytes() > 0) sum_->take_shown(headers_.shown());
-  if (setup_.unregistered != nullptr) setup_.unregistered->on_compared();
+  if (setup_.unregistered != nullptr && !sums_on_board()) setup_.unregistered->pass_turn();
 }
 
 Task NetworkLevel::exchange_headers(const CallHeader& header, const std::byte* data) {
@@ -144,7 +148,7 @@ void NetworkLevel::follow_headers(const CallHeader& mine) {
 
 Summation& NetworkLevel::next_sum(Op op) {
   if (state_.progress.dense >= setup_.dense_calls && op != Op::mean_of_models) return *sum_;
-  if (!uncompressed_) uncompressed_ = make_exact_sum(setup_.ranks, setup_.board, setup_.shape);
+  if (!uncompressed_) uncompressed_ = make_summation({setup_.ranks, setup_.board, setup_.shape});
   return *uncompressed_;
 }
 
@@ -242,8 +246,10 @@ Task NetworkLevel::undo(Task& sum, const Snapshot& before, std::byte* data) {
 // ---- Data in device memory ------------------------------------------------------------------------------------------
 
 bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
-  const bool on_host = sum_->on_host() || (setup_.unregistered != nullptr && setup_.unregistered->sums_on_board());
-  if (on_host || device_sum_failed_ || !DeviceSum::suits(setup_.shape, state_)) return false;
+  const Algorithm algorithm = setup_.algorithm;
+  const bool has_kernels =
+      algorithm == Algorithm::pipeline || algorithm == Algorithm::stepwise || algorithm == Algorithm::linear;
+  if (!has_kernels || sums_on_board() || device_sum_failed_ || !DeviceSum::suits(setup_.shape, state_)) return false;
   try {
     if (device_sum_ && !device_sum_->place().shares_context(place)) {
       return_residual();

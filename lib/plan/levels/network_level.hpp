@@ -37,11 +37,16 @@ class NetworkLevel {
     Shape shape;  ///< The shape of the tensor, or of this rank's share.
     std::shared_ptr<HostBoard> board;
     RandomStreams random;
-    std::uint32_t dense_calls = 0;              ///< So many all-reduces go uncompressed before a lossy codec begins.
     UnregisteredCalls* unregistered = nullptr;  ///< Null for a registered tensor.
+    std::uint32_t dense_calls = 0;              ///< So many all-reduces go uncompressed before a lossy codec begins.
+    std::string_view codec{};                   ///< See SumParts.
+    Algorithm algorithm = Algorithm::pipeline;
+
+    /// Adds what travels with the headers to SumParts::facts().
+    [[nodiscard]] SumFacts facts(TensorCodec& of_sum) const;
   };
-  /// `call` and `state` must outlive this object. `sum` is null for the summation that suits the state's codec.
-  NetworkLevel(Call& call, TensorState& state, Setup setup, std::unique_ptr<Summation> sum);
+  /// `call` and `state` must outlive this object.
+  NetworkLevel(Call& call, TensorState& state, Setup setup);
   ~NetworkLevel();
 
   /// These two functions are parts of a call that has begun. Each counts a call in the state.
@@ -67,7 +72,7 @@ class NetworkLevel {
   [[nodiscard]] CoroutineHome& home() noexcept { return call_; }
 
  private:
-  [[nodiscard]] std::unique_ptr<Summation> choose_sum();
+  [[nodiscard]] bool sums_on_board() const noexcept;
   [[nodiscard]] bool needs_records() const noexcept;
   Task exchange_headers(const CallHeader& header, const std::byte* data);
   void follow_headers(const CallHeader& mine);

@@ -9,18 +9,12 @@ namespace gossamer {
 /// comparison. Many ranks add the values while they merge the records.
 class GatheredSum final : public Summation {
  public:
-  /// The largest tensor that is small enough, in bytes.
-  static std::size_t most_bytes(int ranks) noexcept;
-  /// Whether a tensor is summed in this way if a record has room for `most_shown` bytes.
-  static bool suits(const Team& team, const Shape& shape, std::size_t most_shown) noexcept;
-
   GatheredSum(const Team& team, const Shape& shape);
 
   [[nodiscard]] std::size_t shown_bytes() const noexcept override { return bytes_; }
   void take_shown(std::span<const std::byte* const> values) override { values_.assign(values.begin(), values.end()); }
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool exact() const noexcept override { return true; }
-  [[nodiscard]] bool on_host() const noexcept override { return true; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return values_.size() * bytes_; }
 
  private:

@@ -23,8 +23,7 @@ HostSum::HostSum(const Team& team, std::shared_ptr<HostBoard> board, const Shape
     share_.resize(sum_.share().bytes());
   }
   if (ranks_.dimensions.empty()) return;
-  between_ = state_ ? make_summation(ranks_, nullptr, sum_.share(), *state_, 0)
-                    : make_exact_sum(ranks_, nullptr, sum_.share());
+  between_ = make_summation({ranks_, nullptr, sum_.share(), state_ ? &*state_ : nullptr});
 }
 
 bool HostSum::can_take(const std::byte* data) {

@@ -22,7 +22,6 @@ class HostSum final : public Summation {
   Task prepare(Call& call, const std::byte* data) override { return sum_.prepare(call, data); }
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool exact() const noexcept override { return !state_; }
-  [[nodiscard]] bool on_host() const noexcept override { return true; }
   [[nodiscard]] MemorySum* in_memory() noexcept override {
     return board_->group().hosts == 1 && exact() ? &sum_ : nullptr;
   }

@@ -1,28 +1,59 @@
 #include "lib/plan/sums/summation.hpp"
 
+#include "lib/plan/sums/exact_reduction.hpp"
 #include "lib/plan/sums/exact_sum.hpp"
 #include "lib/plan/sums/gathered_sum.hpp"
 #include "lib/plan/sums/host_sum.hpp"
 #include "lib/plan/sums/linear_sum.hpp"
+#include "lib/plan/sums/piggyback_sum.hpp"
 #include "lib/plan/sums/stepwise_sum.hpp"
+#include "lib/plan/unregistered_calls.hpp"
 
 namespace gossamer {
 
-std::unique_ptr<Summation> make_exact_sum(const SumRanks& ranks, const std::shared_ptr<HostBoard>& board,
-                                          const Shape& shape) {
-  if (board != nullptr && board->slot_bytes() > 0 && ranks.are_all())
-    return std::make_unique<HostSum>(ranks.team, board, shape);
-  return std::make_unique<ExactSum>(ranks.team, ranks.team.shortcuts.for_sum(ranks.dimensions, shape.bytes()), shape);
+SumFacts SumParts::facts(TensorCodec* of_sum) const noexcept {
+  SumFacts facts{.bytes = shape.bytes(),
+                 .element_bytes = size_of(shape.dtype),
+                 .ranks = ranks.team.size,
+                 .sends_messages = ranks.team.size > 1 && (board == nullptr || board->group().hosts > 1),
+                 .has_slots = board != nullptr && board->slot_bytes() > 0 && ranks.are_all()};
+  if (of_sum != nullptr && !is_uncompressed(*of_sum))
+    facts.codec = of_sum->linear() != nullptr ? SumFacts::Codec::linear : SumFacts::Codec::stepwise;
+  return facts;
 }
 
-std::unique_ptr<Summation> make_summation(const SumRanks& ranks, const std::shared_ptr<HostBoard>& board,
-                                          const Shape& shape, TensorState& state, std::size_t most_shown) {
-  if (state.codec().linear() != nullptr) return std::make_unique<LinearSum>(ranks, shape, state);
-  if (!is_uncompressed(state.codec())) return std::make_unique<StepwiseSum>(ranks, shape, state);
-  const bool sends_messages = ranks.team.size > 1 && (board == nullptr || board->group().hosts > 1);
-  if (sends_messages && ranks.are_all() && GatheredSum::suits(ranks.team, shape, most_shown))
-    return std::make_unique<GatheredSum>(ranks.team, shape);
-  return make_exact_sum(ranks, board, shape);
+std::unique_ptr<Summation> make_summation(Algorithm algorithm, const SumParts& parts) {
+  const Team& team = parts.ranks.team;
+  const Shape& shape = parts.shape;
+  switch (algorithm) {
+    case Algorithm::shards:  // The network level is empty.
+      return std::make_unique<ExactSum>(team, team.dimensions, Shape{shape.dtype, {0}});
+    case Algorithm::combination:
+      return std::make_unique<ExactReduction>(team, parts.reduction, shape, UnregisteredCalls::shown_bytes(team.size));
+    case Algorithm::host_codec:
+      return std::make_unique<HostSum>(team, parts.board, shape, parts.codec);
+    case Algorithm::linear:
+      return std::make_unique<LinearSum>(parts.ranks, shape, *parts.state);
+    case Algorithm::stepwise:
+      return std::make_unique<StepwiseSum>(parts.ranks, shape, *parts.state);
+    case Algorithm::gathered:
+      return std::make_unique<GatheredSum>(team, shape);
+    case Algorithm::piggyback:
+      return std::make_unique<PiggybackSum>(team, *parts.piggyback, shape);
+    case Algorithm::shared_memory:
+      return std::make_unique<HostSum>(team, parts.board, shape);
+    case Algorithm::pipeline:
+      return std::make_unique<ExactSum>(team, team.shortcuts.for_sum(parts.ranks.dimensions, shape.bytes()), shape);
+    case Algorithm::nccl:
+    case Algorithm::host_shares:
+      break;
+  }
+  fail(Status::internal, "a local level is no summation");
+}
+
+std::unique_ptr<Summation> make_summation(const SumParts& parts) {
+  return make_summation(
+      choose_algorithm(parts.facts(parts.state != nullptr ? &parts.state->codec() : nullptr)).algorithm, parts);
 }
 
 }  // namespace gossamer

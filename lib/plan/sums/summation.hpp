@@ -4,14 +4,17 @@
 #include <string>
 
 #include "compress/codec.hpp"
+#include "lib/collectives/call_header.hpp"
 #include "lib/engine/call.hpp"
 #include "lib/host/host_board.hpp"
+#include "lib/plan/algorithm.hpp"
 #include "lib/plan/sum_ranks.hpp"
 #include "lib/state/tensor_state.hpp"
 
 namespace gossamer {
 
 class MemorySum;
+class Piggyback;
 struct SumTranscript;
 
 /// What a lossy sum needs to know of its call.
@@ -42,8 +45,6 @@ class Summation {
   [[nodiscard]] virtual bool exact() const noexcept { return false; }
   /// Null unless all ranks are on one host, and sum exactly in shared memory.
   [[nodiscard]] virtual MemorySum* in_memory() noexcept { return nullptr; }
-  /// Whether it takes data in host memory only.
-  [[nodiscard]] virtual bool on_host() const noexcept { return false; }
   /// Whether there are several plans, of which each call takes the one that choose() has found.
   [[nodiscard]] virtual bool chooses() const noexcept { return false; }
   /// Chooses the plan of the next call. `all`: HeaderSummary::all_measured().
@@ -55,12 +56,22 @@ class Summation {
   [[nodiscard]] virtual std::string describe() const { return {}; }
 };
 
-/// The sum of uncompressed values, without shown_bytes(). `board` is null where ranks share no memory.
-std::unique_ptr<Summation> make_exact_sum(const SumRanks& ranks, const std::shared_ptr<HostBoard>& board,
-                                          const Shape& shape);
-/// The sum that suits the state's codec. `state` must outlive the sum. Up to `most_shown` uncompressed bytes travel
-/// with the call's header.
-std::unique_ptr<Summation> make_summation(const SumRanks& ranks, const std::shared_ptr<HostBoard>& board,
-                                          const Shape& shape, TensorState& state, std::size_t most_shown);
+/// What a summation is made from. What the pointers refer to outlives the summation.
+struct SumParts {
+  SumRanks ranks;
+  std::shared_ptr<HostBoard> board;  ///< It is null where ranks share no memory.
+  Shape shape;
+  TensorState* state = nullptr;  ///< Only `linear` and `stepwise` need a state.
+  Piggyback* piggyback = nullptr;
+  Reduction reduction = Reduction::sum;
+  std::string_view codec{};  ///< Only `host_codec` needs the spec.
+
+  /// The facts of a sum that takes no other level, and that does not travel with the headers.
+  [[nodiscard]] SumFacts facts(TensorCodec* of_sum = nullptr) const noexcept;
+};
+
+std::unique_ptr<Summation> make_summation(Algorithm algorithm, const SumParts& parts);
+/// The sum for parts.facts(), with the state's codec if there is a state.
+std::unique_ptr<Summation> make_summation(const SumParts& parts);
 
 }  // namespace gossamer

@@ -69,8 +69,9 @@ StateTransfer::Audiences StateTransfer::audiences() const {
 }
 
 /// When the members wait for some newcomers, the transfers to the others are about to become void.
-void StateTransfer::send(group::PeerThread& peer, group::TransferId transfer, group::Names to, const GroupStatus& now,
-                         Blob bytes, const Communicator& comm) {
+void StateTransfer::send(group::PeerThread& peer, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
+                         const Communicator& comm) {
+  auto& [transfer, to] = audience;
   const bool is_awaited = !now.admitted.empty();
   if (is_awaited) to = to & now.admitted;
   if (to.empty()) return;
@@ -104,7 +105,7 @@ void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, 
   for (const group::Name newcomer : now.invited) {
     if (receivers_.try_emplace(newcomer, Receiver{transfer}).second) added.insert(newcomer);
   }
-  if (!added.empty()) send(peer, transfer, added, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
+  if (!added.empty()) send(peer, {transfer, added}, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
 }
 
 /// A share begins with a hash of all results, by which the newcomer sees that members have written them alike. The
@@ -121,7 +122,7 @@ void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, co
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   share.insert(share.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size();
-  for (const auto& [transfer, to] : audiences()) send(peer, transfer, to, now, share, comm);
+  for (const auto& audience : audiences()) send(peer, audience, now, share, comm);
 }
 
 bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const {

@@ -67,7 +67,7 @@ class StateTransfer {
 
   [[nodiscard]] Audiences audiences() const;
   [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
-  void send(group::PeerThread& peer, group::TransferId transfer, group::Names to, const GroupStatus& now, Blob bytes,
+  void send(group::PeerThread& peer, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
             const Communicator& comm);
 
   std::map<group::Name, Receiver> receivers_;

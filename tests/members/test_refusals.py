@@ -117,7 +117,8 @@ class Group:
 
 
 def fleet_for(trial: Trial) -> Fleet:
-    return Fleet(f"{CONFIG} node={trial.node} patience={0.3 if trial.role == 'sleeper' else 600}")
+    """A ballot whose proposer leaves may rest for the patience."""
+    return Fleet(f"{CONFIG} node={trial.node} patience={0.3 if trial.role == 'sleeper' else 3}")
 
 
 def count_requests(trial: Trial) -> int:

@@ -46,6 +46,7 @@
       return
     end if
     do i = 1, size(tensors)
+      if (fits(arrays(i), tensors(i))) cycle
       words = misfit(arrays(i), tensors(i))
       if (words == "") cycle
       allocate (addresses(size(tensors)))
@@ -56,6 +57,17 @@
       status = refuse_entry(i, words)
       return
     end do
+  end function
+
+  ! The usual case of misfit, without the time that its texts take.
+  recursive logical function fits(array, tensor)
+    type(goss_array), intent(in) :: array
+    type(goss_tensor), intent(in) :: tensor
+    fits = array%exists .and. array%contiguous .and. array%count > 0
+    if (fits) fits = array%count == c_tensor_count(tensor)
+    if (fits) fits = array%dtype == c_tensor_dtype(tensor)
+    if (fits) fits = .not. is_freed(array%real_array_with_target_attribute, array%count * value_bytes(array%dtype))
+    if (fits) fits = c_tensor_check_shape(tensor, int(array%ndim, c_int), array%dims) == GOSS_OK
   end function
 
   ! Says why an array does not fit a tensor, or returns "". The library itself refuses a tensor that was never created,

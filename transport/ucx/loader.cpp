@@ -8,6 +8,7 @@
 #include <array>
 #include <cstdlib>
 #include <filesystem>
+#include <mutex>
 #include <string_view>
 #include <vector>
 
@@ -20,6 +21,8 @@ namespace {
 
 /// Each library needs those before it. Libraries of different versions crash with each other.
 constexpr std::array kUcxParts = {"libucm.so.0", "libucs.so.0", "libuct.so.0", "libucp.so.0"};
+
+std::mutex environ_mutex;  // GuestVariables holds this mutex, so that variables() never sees the other list.
 
 /// UCX reads these variables while it is loaded, and only then. Hooks on munmap() do not stack: UCX's hooks would
 /// replace those by which an MPI or libfabric empties its cache of registrations, and the program's own messages would
@@ -51,6 +54,7 @@ class GuestVariables {
   GuestVariables(GuestVariables&&) = delete;
 
  private:
+  std::lock_guard<std::mutex> lock_{environ_mutex};
   char** usual_ = environ;
   char** own_ = nullptr;
   std::vector<const char*> given_;  // own_ had these entries at first.
@@ -118,7 +122,7 @@ std::string mixture() {
 
 LoadedUcx load_ucx() {
   const CDefaults defaults;
-  const GuestVariables variables;
+  const GuestVariables guest;
   std::string folder = chosen_folder();
   void* handle = nullptr;
   // By their names alone the loader might find libucp in one folder, and the libraries that it needs in another.
@@ -132,10 +136,17 @@ LoadedUcx load_ucx() {
                             "); install UCX (Debian: libucx0), or add its folder to LD_LIBRARY_PATH")};
 }
 
-bool may_have_settings() {
+std::string variables() {
+  const std::lock_guard lock(environ_mutex);
+  std::string all;
   for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
-    if (std::string_view(*each).starts_with(kVariablePrefix)) return true;
+    if (std::string_view(*each).starts_with(kVariablePrefix)) all.append(*each).push_back('\0');
   }
+  return all;
+}
+
+bool may_have_settings() {
+  if (!variables().empty()) return true;
   const char* const home = std::getenv("HOME");
   const std::array<std::string, 6> folders = {
       "/etc/ucx", "/usr/etc/ucx", "/usr/local/etc/ucx", chosen_folder() + "/../etc/ucx", home == nullptr ? "." : home,

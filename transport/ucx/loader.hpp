@@ -14,6 +14,9 @@ struct LoadedUcx {
 /// To be called once.
 LoadedUcx load_ucx();
 
+/// The UCX_* variables of the program, each with a final NUL.
+std::string variables();
+
 /// Whether UCX might have other settings than its defaults, by a variable or a ucx.conf. Loads nothing.
 bool may_have_settings();
 

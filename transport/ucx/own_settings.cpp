@@ -1,7 +1,5 @@
 #include "transport/ucx/own_settings.hpp"
 
-#include <unistd.h>
-
 #include <cstdlib>
 #include <map>
 #include <mutex>
@@ -16,14 +14,11 @@ OwnSettings::OwnSettings() : text_("\n" + printed_settings()) {}
 OwnSettings OwnSettings::remembered() {
   if (!may_have_settings()) return OwnSettings("");
   log_to_stderr();
-  std::string variables;
-  for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
-    if (std::string_view(*each).starts_with(kVariablePrefix)) variables.append(*each).push_back('\0');
-  }
+  const std::string key = variables();
   static std::mutex mutex;
   static auto& answers = *new std::map<std::string, OwnSettings>;  // A team may be built while the program exits.
   const std::lock_guard lock(mutex);
-  return answers[variables];
+  return answers[key];
 }
 
 std::string_view OwnSettings::value(std::string_view name) const {

@@ -41,11 +41,11 @@ bool shrinks(std::string_view config) {
   return Config::value_of("on_failure", config) == "shrink";
 }
 
-Belonging job_of(std::string_view config) {
-  return Belonging::of_environment(Config::value_of("job", config), Config::value_of("port", config));
+JobIdentity job_of(std::string_view config) {
+  return JobIdentity::of_environment(Config::value_of("job", config), Config::value_of("port", config));
 }
 
-void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
+void add_steps(goss_comm& comm, std::string_view text, const JobIdentity& job,
                std::unique_ptr<group::Attendance> attendance, const MpiChoice& mpi = {}) {
   const Config config = mpi.configuration(text, -1);
   expect_allowed(Refused::communicator, {config});
@@ -53,7 +53,7 @@ void add_steps(goss_comm& comm, std::string_view text, const Belonging& job,
 }
 
 /// With all ranks of the bootstrap. `comm` has steps if the ranks have looked for a living group already.
-void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const Belonging& job,
+void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config, const JobIdentity& job,
                  const MpiChoice& mpi = {}) {
   expect_same_configuration(bootstrap, [&] { return mpi.configuration(config, bootstrap.rank()); });
   const bool has_looked = comm.steps != nullptr;
@@ -64,37 +64,37 @@ void found_group(goss_comm& comm, Bootstrap& bootstrap, std::string_view config,
   all_or_none(bootstrap, [&] {
     if (has_looked && comm.steps->group_number() == number) return;
     add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, has_looked, number), mpi);
-    if (!has_looked && bootstrap.rank() == 0) comm.steps->finder().expect_no_group(bootstrap.size());
+    if (!has_looked && bootstrap.rank() == 0) comm.steps->discovery().expect_no_group(bootstrap.size());
   });
-  bootstrap.alarm = std::make_shared<Alarm>();
-  bootstrap.port = comm.steps->port();
+  bootstrap.revocation = std::make_shared<Revocation>();
+  bootstrap.listener = comm.steps->listener();
   comm.communicator = make_communicator(bootstrap, config, mpi);
   comm.steps->found(bootstrap);
 }
 
 /// The other ranks of this process's run; null if a living group has been found instead. A process that is started
 /// again has the environment of a founder. So all ranks look for their group before they meet, and while they wait.
-std::unique_ptr<Bootstrap> meet_founders(group::Finder& finder, EnvBootstrapOptions options, int ranks) {
-  if (finder.finds_group() || (ranks == 1 && finder.finds_finished_group())) return nullptr;
-  options.is_called_off = [&finder] { return finder.has_found_group(); };
+std::unique_ptr<Bootstrap> meet_founders(group::Discovery& discovery, EnvBootstrapOptions options, int ranks) {
+  if (discovery.finds_group() || (ranks == 1 && discovery.finds_finished_group())) return nullptr;
+  options.is_called_off = [&discovery] { return discovery.has_found_group(); };
   try {
     return env_bootstrap(options);
   } catch (const Error& error) {
     if (error.status() != Status::timeout) throw;
-    if (finder.finds_group_at_last()) return nullptr;
-    fail(Status::timeout, error.what(), finder.remark());
+    if (discovery.finds_group_at_last()) return nullptr;
+    fail(Status::timeout, error.what(), discovery.remark());
   }
 }
 
 void join_or_found(goss_comm& comm, std::string_view config) {
   const EnvBootstrapOptions options = bootstrap_options(config);
   const bool is_rank = is_founder_by_environment();
-  Belonging job = job_of(config);
+  JobIdentity job = job_of(config);
   if (is_rank && !job.is_named) job.narrow_run(name_in_launcher_store(options));
   add_steps(comm, config, job, std::make_unique<group::Attendance>(job.family, is_rank));
-  group::Finder finder = comm.steps->finder();
-  if (!is_rank) finder.await_group();
-  const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(finder, options, job.ranks) : nullptr;
+  group::Discovery discovery = comm.steps->discovery();
+  if (!is_rank) discovery.await_group();
+  const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(discovery, options, job.ranks) : nullptr;
   if (!founders) return comm.steps->become_newcomer();
   found_group(comm, *founders, config, job);
   check_launcher(comm.communicator->team(), false);

@@ -101,8 +101,8 @@ void derive_ports(Rendezvous& rendezvous, std::string_view seed) {
 
 Rendezvous rendezvous_of(const Launcher& launcher, int size, const EnvBootstrapOptions& options) {
   Rendezvous rendezvous;
-  const Belonging job = Belonging::of_environment(options.job, options.port);
-  rendezvous.job = job.identity;
+  const JobIdentity job = JobIdentity::of_environment(options.job, options.port);
+  rendezvous.job = job.name;
   const bool is_here = need_no_address(launcher, size);
   rendezvous.address = is_here ? "127.0.0.1" : required_value("MASTER_ADDR", "rank 0's host", size);
   if (!options.port.empty()) {

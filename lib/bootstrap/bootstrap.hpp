@@ -11,8 +11,8 @@
 #include "base/log.hpp"
 #include "base/secret.hpp"
 #include "gossamer/gossamer.h"
-#include "lib/bootstrap/alarm.hpp"
 #include "lib/bootstrap/job.hpp"
+#include "lib/bootstrap/revocation.hpp"
 #include "net/socket.hpp"
 
 namespace gossamer {
@@ -20,7 +20,7 @@ namespace gossamer {
 class Carrier;
 
 namespace group {
-class Port;
+class NodeListener;
 }
 
 /// Lets ranks exchange small blobs while they make a communicator. Not used afterwards. For one thread at a time.
@@ -42,11 +42,11 @@ class Bootstrap {
   virtual void allow_timeouts(int /*count*/) noexcept {}
 
   /// Ends the communicator that is made by this bootstrap; null: nothing does.
-  std::shared_ptr<Alarm> alarm;
+  std::shared_ptr<Revocation> revocation;
   /// Carries the communicator's messages in place of the configured transport. Null on all ranks or on none.
   std::shared_ptr<Carrier> carrier;
-  /// Unless this is null, all connections by Gossamer's own TCP go by this port. Null on all ranks or on none.
-  std::shared_ptr<group::Port> port;
+  /// Unless this is null, all connections by Gossamer's own TCP go by this listener. Null on all ranks or on none.
+  std::shared_ptr<group::NodeListener> listener;
 };
 
 /// Exchanges blobs by the caller's function, which must stay callable as long as the Bootstrap lives.

@@ -56,7 +56,7 @@ std::uint64_t hash_of_name(std::string_view name) {
   return fnv1a(name.data(), name.size());
 }
 
-JobIdentity identity_of_launch(const std::string& launch, const char* variable) {
+JobName name_of_launch(const std::string& launch, const char* variable) {
   const std::uint32_t user = getuid();
   const std::uint64_t id = fnv1a(reinterpret_cast<const char*>(&user), sizeof user, hash_of_name(launch));
   if (variable == nullptr) return {id, sentence("a job of user ", user, " without a name (GOSSAMER_JOB is not set)")};
@@ -99,16 +99,16 @@ bool is_founder_by_environment() {
   return launcher != kLaunchers.end() && (launcher->is_by_hand() || variable_value(launcher->size) != "1");
 }
 
-Belonging Belonging::of_environment(const std::string& name, const std::string& port) {
+JobIdentity JobIdentity::of_environment(const std::string& name, const std::string& port) {
   const Launcher* const numbering = numbering_launcher();
   const Launcher& launcher = numbering != nullptr ? *numbering : kLaunchers.front();
   const char* const variable = naming_variable(launcher);
   const std::string_view step = variable == nullptr ? "" : variable_value(launcher.step);
   const std::string_view port_in_force = port.empty() ? variable_value("MASTER_PORT") : port;
-  Belonging job;
+  JobIdentity job;
   job.launch = sentence(variable_value(variable), step.empty() ? "" : ".", step);
-  job.identity = identity_of_launch(job.launch, variable);
-  job.run = job.identity.id;
+  job.name = name_of_launch(job.launch, variable);
+  job.run = job.name.id;
   job.narrow_run(sentence(numbering != nullptr ? rendezvous_host(launcher) : "", " ", port_in_force));
   job.family = hash_of_name(sentence(getuid(), " ", port_in_force, " ", widest_job_name()));
   job.ranks = numbering != nullptr ? parse_number<int>(variable_value(launcher.size)).value_or(0) : 0;
@@ -116,13 +116,13 @@ Belonging Belonging::of_environment(const std::string& name, const std::string& 
   job.is_named = !name.empty();
   if (job.is_named) {  // a name that the user chose holds for ranks under several user ids
     job.family = hash_of_name(name);
-    job.identity = {job.family, sentence("job ", name, " (GOSSAMER_JOB or job=)")};
+    job.name = {job.family, sentence("job ", name, " (GOSSAMER_JOB or job=)")};
   }
   return job;
 }
 
-void Belonging::narrow_run(std::string_view name) {
-  run = fnv1a(name.data(), name.size(), run);
+void JobIdentity::narrow_run(std::string_view part) {
+  run = fnv1a(part.data(), part.size(), run);
 }
 
 }  // namespace gossamer

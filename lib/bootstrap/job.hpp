@@ -30,20 +30,20 @@ std::string_view variable_value(const char* name);
 bool is_founder_by_environment();
 
 /// What the ranks at a rendezvous compare.
-struct JobIdentity {
+struct JobName {
   std::uint64_t id = 0;  ///< equal on all ranks of a job; another one in other jobs, as far as the launcher names them
   std::string words;     ///< "job 4711 of user 1000 (SLURM_JOB_ID)"
 };
 
 /// Where this process belongs. A *run* is a set of ranks that meet at one rendezvous. A *family* is wider: all
 /// processes that may come to be members of one group, such as the steps of a Slurm job.
-struct Belonging {
+struct JobIdentity {
   /// `name`, `port`: the keys job= and port=, which may be empty. Never throws for what the environment lacks.
-  static Belonging of_environment(const std::string& name, const std::string& port);
-  /// Makes `run` differ from that of processes which say another `name`.
-  void narrow_run(std::string_view name);
+  static JobIdentity of_environment(const std::string& name, const std::string& port);
+  /// Makes `run` differ from that of processes which say another `part`.
+  void narrow_run(std::string_view part);
 
-  JobIdentity identity;
+  JobName name;
   std::string launch;        ///< what the launcher calls the run; empty if it has no name for it
   std::uint64_t run = 0;     ///< of user, `launch`, and the host and port of the rendezvous
   std::uint64_t family = 0;  ///< of job=; without that key of user, port, and the launcher's widest name

@@ -15,7 +15,7 @@ namespace gossamer {
 struct Rendezvous {
   int rank = 0;
   int size = 2;  ///< at least 2
-  JobIdentity job;
+  JobName job;
   std::string address;  ///< of the root's host, or its name: MASTER_ADDR
   /// The root listens on the first that is free, and members look for it on all. At least one.
   std::vector<std::uint16_t> ports;

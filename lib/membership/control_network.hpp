@@ -11,7 +11,7 @@
 
 namespace gossamer {
 namespace group {
-class Port;
+class NodeListener;
 }
 
 /// Carries the control messages between two ranks of a team, and ends when the other rank is lost. Destroying the
@@ -62,8 +62,9 @@ class ControlNetwork {
 
 /// Each connection is a socket that the kernel watches, so the rank needs no thread. With a secret it is TLS.
 std::unique_ptr<ControlNetwork> control_by_sockets(int rank, std::string_view interface, const Secret& secret);
-/// The connections go by the lines of the port, which outlast them. `outer`: see Bootstrap::outer_address().
-std::unique_ptr<ControlNetwork> control_by_lines(std::shared_ptr<group::Port> port, std::string_view interface,
-                                                 const SocketAddress& outer);
+/// The connections go by the control links of the listener, which outlast them. `outer`: see
+/// Bootstrap::outer_address().
+std::unique_ptr<ControlNetwork> control_by_links(std::shared_ptr<group::NodeListener> listener,
+                                                 std::string_view interface, const SocketAddress& outer);
 
 }  // namespace gossamer

@@ -14,15 +14,20 @@
 namespace gossamer {
 namespace {
 
-constexpr std::uint64_t kAlarm = ~std::uint64_t{0};  // It stands in epoll's events in place of a neighbour's index.
+constexpr std::uint64_t kRevocation =
+    ~std::uint64_t{0};  // It stands in epoll's events in place of a neighbour's index.
 
 }  // namespace
 
-FailureDetector::FailureDetector(int rank, std::unique_ptr<ControlNetwork> network, std::shared_ptr<Alarm> alarm)
-    : rank_(rank), network_(std::move(network)), epoll_(epoll_create1(EPOLL_CLOEXEC)), alarm_(std::move(alarm)) {
+FailureDetector::FailureDetector(int rank, std::unique_ptr<ControlNetwork> network,
+                                 std::shared_ptr<Revocation> revocation)
+    : rank_(rank),
+      network_(std::move(network)),
+      epoll_(epoll_create1(EPOLL_CLOEXEC)),
+      revocation_(std::move(revocation)) {
   if (!epoll_.valid()) fail(Status::system, "cannot create an epoll descriptor: ", errno_text(errno));
-  epoll_event event{.events = EPOLLIN | EPOLLONESHOT, .data = {.u64 = kAlarm}};
-  if (alarm_ && epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, alarm_->descriptor(), &event) != 0) {
+  epoll_event event{.events = EPOLLIN | EPOLLONESHOT, .data = {.u64 = kRevocation}};
+  if (revocation_ && epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, revocation_->descriptor(), &event) != 0) {
     fail(Status::system, "cannot watch an event descriptor: ", errno_text(errno));
   }
 }
@@ -151,7 +156,7 @@ std::optional<Failure> FailureDetector::poll() {
   const int count = epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), 0);
   for (int i = 0; i < count; ++i) {
     const std::uint64_t index = events[static_cast<std::size_t>(i)].data.u64;
-    index == kAlarm ? take_alarm() : serve(neighbours_[index]);
+    index == kRevocation ? take_revocation() : serve(neighbours_[index]);
   }
   if (news_.empty()) return std::nullopt;
   Failure failure = std::move(news_.front());
@@ -159,8 +164,8 @@ std::optional<Failure> FailureDetector::poll() {
   return failure;
 }
 
-void FailureDetector::take_alarm() {
-  news_.push_back({-1, Status::peer, alarm_->reason()});
+void FailureDetector::take_revocation() {
+  news_.push_back({-1, Status::peer, revocation_->reason()});
 }
 
 void FailureDetector::serve(Neighbour& neighbour) {
@@ -311,7 +316,7 @@ Clock::duration FailureDetector::measure_round_trip(Clock::duration near) {
   return round_trip();
 }
 
-// ---- Farewell ------------------------------------------------------------------------------------------------------
+// ---- Leave ------------------------------------------------------------------------------------------------------
 
 void FailureDetector::farewell() {
   for (Neighbour& neighbour : neighbours_) {

@@ -15,7 +15,7 @@
 
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
-#include "lib/bootstrap/alarm.hpp"
+#include "lib/bootstrap/revocation.hpp"
 #include "lib/membership/control_network.hpp"
 #include "lib/membership/roll_call.hpp"
 
@@ -32,7 +32,8 @@ struct Failure {
 /// show that a rank is alive, and carry news of failures. When a process ends, by exit or kill −9, its neighbours
 /// notice at once, since its kernel closes the connections; when a host vanishes, within 10 seconds (`kVanishedSeconds`
 /// of unanswered keepalives). They do not notice a process that is merely stopped, for which its kernel answers.
-/// Under on_failure=continue and shrink the connections go by a group::Port, whose heartbeats decide who is lost.
+/// Under on_failure=continue and shrink the connections go by a group::NodeListener, whose heartbeats decide who is
+/// lost.
 ///
 /// News floods the graph: every rank passes on news that is new to it, so that all ranks of a connected graph learn of
 /// a failure after at most as many hops as its diameter. For one thread at a time. Only connect() and exchange()
@@ -43,7 +44,7 @@ class FailureDetector {
   static constexpr int kVanishedSeconds = 8;
 
   /// Once `alarm` is raised, poll() returns a failure. Throws `system`.
-  FailureDetector(int rank, std::unique_ptr<ControlNetwork> network, std::shared_ptr<Alarm> alarm = nullptr);
+  FailureDetector(int rank, std::unique_ptr<ControlNetwork> network, std::shared_ptr<Revocation> revocation = nullptr);
   /// Closes the connections. Without a farewell() before, the neighbours report this rank as dead.
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;
@@ -121,7 +122,7 @@ class FailureDetector {
                  std::span<const char> same_host, double timeout_seconds, std::span<const int> spares);
   void add_neighbour(Neighbour neighbour);
   [[nodiscard]] const Neighbour* find(int rank) const noexcept;
-  void take_alarm();
+  void take_revocation();
   void serve(Neighbour& neighbour);
   void read_frames(Neighbour& neighbour);
   void take_failure(const Failure& failure, const Neighbour& from);
@@ -136,7 +137,7 @@ class FailureDetector {
   int size_ = 0;
   std::unique_ptr<ControlNetwork> network_;  // It is null after connect().
   Fd epoll_;
-  std::shared_ptr<Alarm> alarm_;
+  std::shared_ptr<Revocation> revocation_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
   std::vector<Neighbour> spares_;      // not read until keep_spares()
   std::set<int> reported_;             // ranks of which there has been news

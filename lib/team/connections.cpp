@@ -10,7 +10,7 @@
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/engine/schedule.hpp"
-#include "lib/membership/group/port.hpp"
+#include "lib/membership/group/node_listener.hpp"
 #include "lib/team/greeting.hpp"
 #include "lib/team/network_endpoints.hpp"
 #include "lib/team/rdma_probe.hpp"
@@ -111,7 +111,7 @@ Connections Wiring::connect(Listener listener) {
                    .survives = config_.survives || config_.shrinks,
                    .timeout_seconds = config_.timeout_seconds,
                    .secret = config_.encrypt == Encrypt::off ? Secret() : config_.secret,
-                   .streams = bootstrap_.port ? bootstrap_.port->streams() : nullptr};
+                   .streams = bootstrap_.listener ? bootstrap_.listener->streams() : nullptr};
   if (bootstrap_.carrier) {
     connect_by_carrier(*bootstrap_.carrier);
     return std::move(made_);
@@ -429,9 +429,9 @@ Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
   const std::string device = config.interface.empty() ? bootstrap.device() : config.interface;
-  auto network = bootstrap.port ? control_by_lines(bootstrap.port, device, bootstrap.outer_address())
-                                : control_by_sockets(bootstrap.rank(), device, config.secret);
-  detector = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.alarm);
+  auto network = bootstrap.listener ? control_by_links(bootstrap.listener, device, bootstrap.outer_address())
+                                    : control_by_sockets(bootstrap.rank(), device, config.secret);
+  detector = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.revocation);
   card.control_address = detector->address();
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());

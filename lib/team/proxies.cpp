@@ -14,7 +14,7 @@ class TeamBootstrap final : public Bootstrap {
  public:
   explicit TeamBootstrap(TeamCall& call) noexcept : call_(call) {
     carrier = call.team().carrier;
-    port = call.team().port;
+    listener = call.team().listener;
   }
   [[nodiscard]] int rank() const noexcept override { return call_.team().rank; }
   [[nodiscard]] int size() const noexcept override { return call_.team().size; }

@@ -23,7 +23,7 @@ namespace gossamer {
 
 class Carrier;
 namespace group {
-class Port;
+class NodeListener;
 }
 
 /// One set of connected ranks. build_team() fills the fields, and afterwards the ranks never change: when members come
@@ -103,8 +103,8 @@ class Team {
   std::unique_ptr<Nccl> nccl;             ///< Null unless sums_by_nccl().
   std::unique_ptr<GpuGroup> gpus;
 
-  std::shared_ptr<Carrier> carrier;   ///< See Bootstrap::carrier.
-  std::shared_ptr<group::Port> port;  ///< See Bootstrap::port.
+  std::shared_ptr<Carrier> carrier;               ///< See Bootstrap::carrier.
+  std::shared_ptr<group::NodeListener> listener;  ///< See Bootstrap::listener.
   MessageMemory message_memory;
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().

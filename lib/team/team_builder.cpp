@@ -15,7 +15,7 @@
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/connections.hpp"
 #include "lib/team/link_probe.hpp"
-#include "lib/team/own_port.hpp"
+#include "lib/team/own_listener.hpp"
 #include "transport/carrier.hpp"
 #include "transport/tcp/settings.hpp"
 
@@ -133,7 +133,7 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener)
   compare_configurations(all);
   open_traces(all);
   for (const Introduction& each : all) listener.cards.push_back(each.card);
-  team_.port = bootstrap_.port;
+  team_.listener = bootstrap_.listener;
   team_.device = bootstrap_.device();
   team_.carrier = bootstrap_.carrier;
   const Links links = choose_topology();
@@ -447,7 +447,8 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     builder.emplace(bootstrap, *team, before);
     builder->introduce(mine, own_place(bootstrap, before));
     const bool has_network = !find_transport(Spec::parse(team->config.transport).name).same_process;
-    if (team->config.survives && has_network && !bootstrap.carrier) bootstrap.port = open_port_of_rank(team->config);
+    if (team->config.survives && has_network && !bootstrap.carrier)
+      bootstrap.listener = open_listener_of_rank(team->config);
     mine.card = listener.open(bootstrap, team->config);
     return mine.blob();
   };

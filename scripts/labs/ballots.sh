@@ -36,7 +36,7 @@ without() {
 
 explore "$ballots"
 missed=0
-without 'a quorum votes' 'send(Names(members_), Accept{view_, now_.proposal->ballot, next});' 'decide(next);'
+without 'a quorum votes' 'send(NodeIds(members_), Accept{view_, now_.proposal->ballot, next});' 'decide(next);'
 without 'half only with proof of death' 'return (absent - dead_).empty();' 'return true;'
 without 'who has voted counts after it has left' 'if (view <= view_.number) voters' 'voters'
 without 'an accepted view is taken over' 'latest != nullptr ? View(latest->accepted) : choose' 'choose'

@@ -7,7 +7,7 @@
 #include <future>
 #include <numeric>
 
-#include "lib/membership/group/peer.hpp"
+#include "lib/membership/group/local_node.hpp"
 #include "tests/fuzz/processes.hpp"
 #include "tests/support/processes.hpp"
 #include "transport/tcp/inbox.hpp"
@@ -41,16 +41,16 @@ void check_refusal(const Outcome& outcome, std::string_view what) {
 }
 
 /// Gives a newcomer the messages make(0), make(1), … until they have more than `bytes` bytes.
-void flood(Peer& peer, std::size_t bytes, const std::function<decltype(Envelope::content)(std::uint64_t)>& make) {
-  peer.lines().affiliate({kGroup, {}});
+void flood(LocalNode& node, std::size_t bytes, const std::function<decltype(Envelope::content)(std::uint64_t)>& make) {
+  node.links().affiliate({kGroup, {}});
   for (std::size_t sent = 0, i = 0; sent <= bytes; ++i) {
     const Blob message = pack(Envelope{kGroup, make(i)});
-    peer.receive(2, message);
+    node.receive(2, message);
     sent += message.size();
   }
 }
 
-Lines lines_of_newcomer() {
+ControlLinks links_of_newcomer() {
   return {fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
 }
 
@@ -68,67 +68,69 @@ TEST_CASE("transport tcp refuses early messages beyond half of the memory, be th
 TEST_CASE("a newcomer refuses a share beyond half of the memory at the share's first bytes") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
     const Identity self = fuzz::identity_of(1);
-    Line line(self, 2);
+    ControlLink link(self, 2);
     constexpr std::uint32_t kLongHead = 3;
-    FrameStream other = fuzz::connect_line(line, false);
-    other.send(kLongHead, bytes_in(std::array<std::uint64_t, 2>{Line::kFirstKind, cap / 2 + 1}));
+    FrameStream other = fuzz::connect_link(link, false);
+    other.send(kLongHead, bytes_in(std::array<std::uint64_t, 2>{ControlLink::kFirstKind, cap / 2 + 1}));
     std::vector<Frame> frames;
-    line.read(frames, Clock::now());
+    link.read(frames, Clock::now());
   });
   check_refusal(outcome, "a member's share");
 }
 
 TEST_CASE("a newcomer refuses shares of a state that exceed half of the memory together") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Lines lines = lines_of_newcomer();
-    Peer peer(lines);
-    flood(peer, cap, [&](std::uint32_t rank) { return Share{{1, 0}, 0, rank, kMostMembers, Blob(cap / 64), {}}; });
+    ControlLinks links = links_of_newcomer();
+    LocalNode node(links);
+    flood(node, cap, [&](std::uint32_t rank) {
+      return SnapshotChunk{{1, 0}, 0, rank, kMostMembers, Blob(cap / 64), {}};
+    });
   });
   check_refusal(outcome, "the members' shares");
 }
 
 TEST_CASE("a newcomer stops following when the sums of steps exceed half of the memory") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Lines lines = lines_of_newcomer();
-    Peer peer(lines);
-    flood(peer, cap, [](std::uint64_t step) { return Share{{1, 0}, step, 0, 2, Blob(kMiB), {}}; });
-    fuzz::promise(peer.is_out(), "the newcomer begins anew");
+    ControlLinks links = links_of_newcomer();
+    LocalNode node(links);
+    flood(node, cap, [](std::uint64_t step) { return SnapshotChunk{{1, 0}, step, 0, 2, Blob(kMiB), {}}; });
+    fuzz::promise(node.is_out(), "the newcomer begins anew");
   });
   CHECK(outcome.said == "done");
 }
 
 TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far ahead") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    Lines lines = lines_of_newcomer();
-    Peer peer(lines);
-    flood(peer, cap, [](std::uint64_t exchange) { return Gathered{2, exchange, Blob(kMiB)}; });
-    std::vector<Name> names(kMostLines);
-    std::iota(names.begin(), names.end(), 1);
-    const Names pending(names);
-    for (std::uint64_t step = 0; step < cap / (sizeof(Name) * kMostLines); ++step) {
-      peer.ballots().receive(2, Summed{2, step, pending, {}});
+    ControlLinks links = links_of_newcomer();
+    LocalNode node(links);
+    flood(node, cap, [](std::uint64_t exchange) { return Gathered{2, exchange, Blob(kMiB)}; });
+    std::vector<NodeId> ids(kMostLinks);
+    std::iota(ids.begin(), ids.end(), 1);
+    const NodeIds pending(ids);
+    for (std::uint64_t step = 0; step < cap / (sizeof(NodeId) * kMostLinks); ++step) {
+      node.ballots().receive(2, CommitVote{2, step, pending, {}});
     }
   });
   CHECK(outcome.said == "done");
 }
 
 TEST_CASE("a process makes a limited number of lines on the word of others") {
-  Lines lines = lines_of_newcomer();
-  Peer peer(lines);
+  ControlLinks links = links_of_newcomer();
+  LocalNode node(links);
   const Blob contact = fuzz::some_contact().blob();
-  flood(peer, 4 * kMostLines * contact.size(), [&](Name name) { return Referral{{2 + name, contact}}; });
-  CHECK(peer.lines().all().size() == kMostLines);
+  flood(node, 4 * kMostLinks * contact.size(), [&](NodeId id) { return Referral{{2 + id, contact}}; });
+  CHECK(node.links().all().size() == kMostLinks);
 }
 
 TEST_CASE("a line gives up a process that does not read") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
     const Identity self = fuzz::identity_of(1);
-    Line line(self, 2);
-    const FrameStream deaf = fuzz::connect_line(line, true);
+    ControlLink link(self, 2);
+    const FrameStream deaf = fuzz::connect_link(link, true);
     const Blob answer(kMiB);
     for (std::size_t sent = 0; sent <= cap; sent += answer.size()) {
-      line.send(Line::kFirstKind, answer);
-      line.judge(Seconds(60), Clock::now());
+      link.send(ControlLink::kFirstKind, answer);
+      link.judge(Seconds(60), Clock::now());
     }
   });
   CHECK(outcome.said == "done");

@@ -8,7 +8,7 @@
 #include "lib/bootstrap/rendezvous_acceptor.hpp"
 #include "lib/membership/control_messages.hpp"
 #include "lib/membership/group/control_inboxes.hpp"
-#include "lib/membership/group/peer.hpp"
+#include "lib/membership/group/local_node.hpp"
 #include "tests/fuzz/processes.hpp"
 #include "tests/fuzz/script.hpp"
 #include "transport/tcp/stream.hpp"
@@ -224,8 +224,8 @@ void read_hellos(Bytes input) {
   for (const Move& move : moves_in(input)) {
     Caller caller(incoming.port());
     caller.stream.send(move.kind, move.payload);
-    for (const ProvenConnection& connection : incoming.step(ready, [](Name, Purpose) { return true; })) {
-      promise(connection.name > self.name, "a caller has a name of its own");
+    for (const ProvenConnection& connection : incoming.step(ready, [](NodeId, Purpose) { return true; })) {
+      promise(connection.id > self.id, "a caller has an id of its own");
     }
   }
 }
@@ -238,7 +238,7 @@ Input a_hello() {
   const std::vector ready{listener.get()};
   IncomingHandshakes incoming(callee, std::move(listener));
   Caller asker(incoming.port());
-  incoming.step(ready, [](Name, Purpose) { return true; });
+  incoming.step(ready, [](NodeId, Purpose) { return true; });
   const Frame challenge = wire::await_frame(asker.stream, Deadline::in(60)).value();
   const Fd recorder = listen_on_loopback();
   OutgoingHandshake caller(self, 1, {Contact{0, local_port(recorder), {}, {}}.candidates(true).front()});
@@ -265,15 +265,15 @@ Input some_planes() {
   return byte_planes::encode(numbers);
 }
 
-void read_line(Bytes input) {
+void read_link(Bytes input) {
   const Identity self = identity_of(1);
-  Line line(self, 2);
-  FrameStream other = connect_line(line, false);
+  ControlLink link(self, 2);
+  FrameStream other = connect_link(link, false);
   std::vector<Frame> frames;
   tolerate_errors([&] {
     for (const Move& move : moves_in(input)) {
       other.send(move.kind, move.payload);
-      line.read(frames, Clock::now());
+      link.read(frames, Clock::now());
     }
   });
   std::size_t bytes = 0;
@@ -288,85 +288,87 @@ void read_line(Bytes input) {
 
 Input a_long_frame() {
   const Identity self = identity_of(2);
-  Line line(self, 1);
-  FrameStream other = connect_line(line, true);
-  line.send_long(Line::kFirstKind, std::make_shared<const Blob>(10));
-  line.write({});
-  ControlInboxes::send(line, 1, control_wire::farewell, {});
+  ControlLink link(self, 1);
+  FrameStream other = connect_link(link, true);
+  link.send_long(ControlLink::kFirstKind, std::make_shared<const Blob>(10));
+  link.write({});
+  ControlInboxes::send(link, 1, control_wire::farewell, {});
   Input script;
   while (const std::optional<Frame> frame = other.next()) add_move(script, 0, frame->kind, frame->payload);
   return script;
 }
 
-/// Lets the two ends of a line find each other.
-void connect_lines(Line& one, Line& other) {
-  one.take_call({0, some_contact(), connect_line(other, false), false, Purpose::way_back});
-  other.take_call({0, some_contact(), connect_line(one, false), false, Purpose::way_back});
+/// Lets the two ends of a control link find each other.
+void connect_links(ControlLink& one, ControlLink& other) {
+  one.take_call({0, some_contact(), connect_link(other, false), false, Purpose::way_back});
+  other.take_call({0, some_contact(), connect_link(one, false), false, Purpose::way_back});
   std::vector<Frame> frames;
-  for (Line* const line : {&one, &other, &one, &other}) {
-    line->read(frames, Clock::now());
-    line->judge(Seconds(60), Clock::now());
+  for (ControlLink* const link : {&one, &other, &one, &other}) {
+    link->read(frames, Clock::now());
+    link->judge(Seconds(60), Clock::now());
   }
   promise(one.reach() == Reach::alive, "two lines find each other");
 }
 
-enum EnvelopeMove : std::uint8_t { envelope_comes, is_founded, has_summed, is_lost, has_died, envelope_moves };
+enum EnvelopeMove : std::uint8_t { envelope_comes, is_founded, votes_to_commit, is_lost, has_died, envelope_moves };
 
 constexpr std::uint64_t kGroup = 1;
-constexpr Name kNewcomer = 4;
+constexpr NodeId kNewcomer = 4;
 
 /// The process has the name 1. It is a newcomer, unless its first move founds a group with the names 2 and 3.
 void read_envelopes(Bytes input) {
-  Lines lines(identity_of(1), listen_on_loopback(), "", 60);
-  Peer peer(lines);
+  ControlLinks links(identity_of(1), listen_on_loopback(), "", 60);
+  LocalNode node(links);
   const Identity newcomer = identity_of(kNewcomer);
-  Line way_to_peer(newcomer, 1);
-  connect_lines(peer.lines().to(kNewcomer), way_to_peer);
-  peer.lines().affiliate({kGroup, {}});
-  peer.describe_program("", 0);
-  peer.ballots().hold(0);
+  ControlLink way_to_node(newcomer, 1);
+  connect_links(node.links().to(kNewcomer), way_to_node);
+  node.links().affiliate({kGroup, {}});
+  node.describe_program("", 0);
+  node.ballots().hold(0);
   const std::vector<Move> moves = moves_in(input);
   if (!moves.empty() && moves.front().kind == is_founded) {
     const Blob contact = some_contact().blob();
-    peer.found({kGroup, {}}, {{{1, contact}, {2, contact}, {3, contact}}}, std::make_shared<Alarm>());
+    node.found({kGroup, {}}, {{{1, contact}, {2, contact}, {3, contact}}}, std::make_shared<Revocation>());
   }
   for (const Move& move : moves) {
-    const Name other = 2 + move.who % 3;
+    const NodeId other = 2 + move.who % 3;
     const int kind = move.kind % envelope_moves;
-    if (kind == envelope_comes) peer.receive(other, move.payload);
-    if (kind == has_summed && peer.is_member()) peer.ballots().say_summed(peer.ballots().invited());
-    if (kind == is_lost || kind == has_died) peer.ballots().notice(other, kind == is_lost ? Reach::lost : Reach::dead);
-    peer.settle();
-    const View& view = peer.ballots().view();
+    if (kind == envelope_comes) node.receive(other, move.payload);
+    if (kind == votes_to_commit && node.is_member()) node.ballots().vote_to_commit(node.ballots().invited());
+    if (kind == is_lost || kind == has_died) node.ballots().notice(other, kind == is_lost ? Reach::lost : Reach::dead);
+    node.settle();
+    const View& view = node.ballots().view();
     promise(view.members.size() <= kMostMembers, "a view keeps the limit");
-    promise(Names(view.members).size() == view.members.size(), "a member has one rank");
-    promise(peer.contacts().size() <= view.members.size() && peer.missing_line().size() < 4096, "words are short");
-    if (const std::optional<std::vector<Share>> shares = peer.share_inbox().take(peer.share_inbox().transfer().step)) {
-      for (const Share& share : *shares) promise(share.rank < shares->size(), "each share has a place");
+    promise(NodeIds(view.members).size() == view.members.size(), "a member has one rank");
+    promise(node.contacts().size() <= view.members.size() && node.missing_link().size() < 4096, "words are short");
+    if (const std::optional<std::vector<SnapshotChunk>> chunks =
+            node.chunk_inbox().take(node.chunk_inbox().transfer().step)) {
+      for (const SnapshotChunk& chunk : *chunks) promise(chunk.rank < chunks->size(), "each share has a place");
     }
   }
 }
 
 Input envelopes_of(bool is_founder) {
   Input script;
-  const auto add = [&](Name from, auto content) {
+  const auto add = [&](NodeId from, auto content) {
     add_move(script, static_cast<unsigned>(from - 2), envelope_comes, pack(Envelope{kGroup, std::move(content)}));
   };
   const Blob contact = some_contact().short_blob();
   const View second{.number = 2, .members = {1, 2, kNewcomer}, .step = is_founder ? 1U : 0U};
   if (is_founder) {
     add_move(script, 0, is_founded);
-    add(kNewcomer, JoinRequest{.program = fnv1a("", 0), .step = 1, .holds = true, .unreached = Names({2})});
-    add_move(script, 0, has_summed);
-    for (const Name member : {2, 3}) add(member, Message(Summed{1, 0, {}, {}}));
-    add(3, Farewell{1, {1, 0}, 1});
+    add(kNewcomer, JoinRequest{.program = fnv1a("", 0), .step = 1, .holds = true, .unreached = NodeIds({2})});
+    add_move(script, 0, votes_to_commit);
+    for (const NodeId member : {2, 3}) add(member, Message(CommitVote{1, 0, {}, {}}));
+    add(3, Leave{1, {1, 0}, 1});
     add_move(script, 1, has_died);
     add(2, Message(Promise{.view = 1, .ballot = {1, 1}, .accepted_in = {}, .accepted = {}, .dead = {}, .pending = {}}));
     add(2, Message(Accepted{1, {1, 1}}));
   } else {
     add(2, Roster{{{2, contact}, {3, contact}}});
     add(2, Referral{{kNewcomer, contact}});
-    for (const std::uint32_t rank : {0, 1}) add(2 + rank, Share{{1, 0}, 0, rank, 2, Blob(3), {{{"int8", Blob(2)}}}});
+    for (const std::uint32_t rank : {0, 1})
+      add(2 + rank, SnapshotChunk{{1, 0}, 0, rank, 2, Blob(3), {{{"int8", Blob(2)}}}});
     add(3, Refusal{"another\nprogram"});
     add(2, Message(Decided{second}));
   }
@@ -385,7 +387,7 @@ constexpr std::array kParsers = {
     Parser{"results", read_results, some_results},
     Parser{"hellos", read_hellos, a_hello},
     Parser{"planes", read_planes, some_planes},
-    Parser{"line", read_line, a_long_frame},
+    Parser{"line", read_link, a_long_frame},
     Parser{"member", read_envelopes, [] { return envelopes_of(true); }},
     Parser{"newcomer", read_envelopes, [] { return envelopes_of(false); }},
 };

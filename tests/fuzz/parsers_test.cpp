@@ -7,7 +7,7 @@
 #include <numeric>
 #include <random>
 
-#include "lib/membership/group/peer.hpp"
+#include "lib/membership/group/local_node.hpp"
 #include "tests/fuzz/processes.hpp"
 
 namespace gossamer::test::parsers_test {
@@ -19,13 +19,13 @@ constexpr std::uint64_t kGroup = 1;
 /// A process with the name 1, which holds the state of step 0.
 struct Newcomer {
   Newcomer() {
-    peer.lines().affiliate({kGroup, {}});
-    peer.ballots().hold(0);
+    node.links().affiliate({kGroup, {}});
+    node.ballots().hold(0);
   }
-  void hear(decltype(Envelope::content) content) { peer.receive(2, pack(Envelope{kGroup, std::move(content)})); }
+  void hear(decltype(Envelope::content) content) { node.receive(2, pack(Envelope{kGroup, std::move(content)})); }
 
-  Lines lines{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
-  Peer peer{lines};
+  ControlLinks links{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
+  LocalNode node{links};
 };
 
 TEST_CASE("every parser keeps its promises on an honest input, and on mutations of that input") {
@@ -47,12 +47,12 @@ TEST_CASE("every parser keeps its promises on an honest input, and on mutations 
 }
 
 TEST_CASE("nobody enters a view with a member twice, or with too many members") {
-  const auto enters = [](std::vector<Name> members) {
+  const auto enters = [](std::vector<NodeId> members) {
     Newcomer newcomer;
     newcomer.hear(Message(Decided{{.number = 2, .members = std::move(members)}}));
-    return newcomer.peer.is_member();
+    return newcomer.node.is_member();
   };
-  std::vector<Name> members(kMostMembers);
+  std::vector<NodeId> members(kMostMembers);
   std::iota(members.begin(), members.end(), 1);
   CHECK(enters(members));
   members.push_back(kMostMembers + 1);
@@ -64,23 +64,23 @@ TEST_CASE("a newcomer keeps nothing of a roster with a broken contact") {
   Newcomer newcomer;
   newcomer.hear(Roster{{{2, fuzz::some_contact().blob()}}});
   newcomer.hear(Roster{{{3, fuzz::some_contact().blob()}, {4, Blob(3)}}});
-  CHECK(newcomer.peer.known_members() == Names({2}));
+  CHECK(newcomer.node.known_members() == NodeIds({2}));
 }
 
 TEST_CASE("a roster that arrives after the view does not make a member its own peer") {
   Newcomer newcomer;
   newcomer.hear(Message(Decided{{.number = 2, .members = {1, 2}}}));
-  REQUIRE(newcomer.peer.is_member());
+  REQUIRE(newcomer.node.is_member());
   newcomer.hear(Roster{{{1, fuzz::some_contact().blob()}, {2, fuzz::some_contact().blob()}}});
-  CHECK(!newcomer.peer.known_members().contains(1));
+  CHECK(!newcomer.node.known_members().contains(1));
 }
 
 TEST_CASE("shares are complete only if all count the same number of members") {
   const auto are_complete = [](std::uint32_t rank, std::uint32_t ranks) {
     Newcomer newcomer;
-    newcomer.hear(Share{{1, 0}, 0, 0, 2, {}, {}});
-    newcomer.hear(Share{{1, 0}, 0, rank, ranks, {}, {}});
-    return newcomer.peer.share_inbox().take(0).has_value();
+    newcomer.hear(SnapshotChunk{{1, 0}, 0, 0, 2, {}, {}});
+    newcomer.hear(SnapshotChunk{{1, 0}, 0, rank, ranks, {}, {}});
+    return newcomer.node.chunk_inbox().take(0).has_value();
   };
   CHECK(are_complete(1, 2));
   CHECK(!are_complete(5, 6));

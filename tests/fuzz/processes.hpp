@@ -4,7 +4,7 @@
 
 #include "lib/bootstrap/rendezvous.hpp"
 #include "lib/bootstrap/rendezvous_wire.hpp"
-#include "lib/membership/group/line.hpp"
+#include "lib/membership/group/control_link.hpp"
 #include "net/connector.hpp"
 #include "net/contact.hpp"
 #include "tests/fuzz/script.hpp"
@@ -57,7 +57,7 @@ inline Rendezvous rendezvous_of(int rank, int size, std::uint16_t port) {
 }
 
 inline wire::Hello hello_of(int rank, int size) {
-  return {wire::kVersion, rank, JobIdentity().id, size, 1, static_cast<std::uint64_t>(rank), {}};
+  return {wire::kVersion, rank, JobName().id, size, 1, static_cast<std::uint64_t>(rank), {}};
 }
 
 /// Greets rank 0 of two ranks as rank 1, and waits for the welcome.
@@ -68,19 +68,19 @@ inline void take_second_seat(Caller& member) {
   wire::await_frame(member.stream, deadline);
 }
 
-inline group::Identity identity_of(group::Name name) {
+inline group::Identity identity_of(group::NodeId id) {
   group::Identity self;
-  self.name = name;
+  self.id = id;
   self.contact = some_contact();
   return self;
 }
 
-/// Gives the line a connection, and returns the other end.
-inline FrameStream connect_line(group::Line& line, bool is_outgoing) {
+/// Gives the control link a connection, and returns the other end.
+inline FrameStream connect_link(group::ControlLink& link, bool is_outgoing) {
   auto [near, far] = socket_pair();
-  line.take_call({0, some_contact(), FrameStream(std::move(near), 0), false,
-                  is_outgoing ? group::Purpose::way_back : group::Purpose::line});
-  return {std::move(far), group::Line::kLongestFrame};
+  link.take_call({0, some_contact(), FrameStream(std::move(near), 0), false,
+                  is_outgoing ? group::Purpose::way_back : group::Purpose::link});
+  return {std::move(far), group::ControlLink::kLongestFrame};
 }
 
 }  // namespace gossamer::test::fuzz

@@ -12,7 +12,7 @@
 #include <mutex>
 
 #include "base/number.hpp"
-#include "lib/membership/group/line.hpp"
+#include "lib/membership/group/control_link.hpp"
 #include "lib/membership/group/messages.hpp"
 
 namespace gossamer::test {
@@ -38,14 +38,14 @@ void before(std::string_view deed) {
 /// What the first frame in these bytes is for. The transport sends no frames.
 std::string_view deed_of(Bytes bytes) {
   constexpr std::array kContents = {"", "join", "refusal", "roster", "entry", "farewell", "share", "referral"};
-  constexpr std::array kBallots = {"summed", "prepare", "promise", "accept", "accepted", "decided", "gave up"};
+  constexpr std::array kBallots = {"commit", "prepare", "promise", "accept", "accepted", "decided", "gave up"};
   constexpr std::uint32_t kLongestOther = 1024;  // bytes of a frame that is no envelope and no piece of a share
   if (!std::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size()).starts_with("GSM1")) return "sum";
   try {
     ByteReader reader(bytes);
     const auto [magic, kind, length] = reader.get<std::array<std::uint32_t, 3>>();
     const Bytes payload = reader.take(length);
-    if (kind != group::Line::kFirstKind) return length > kLongestOther ? "share" : "other";
+    if (kind != group::ControlLink::kFirstKind) return length > kLongestOther ? "share" : "other";
     const auto envelope = group::unpack<group::Envelope>(payload);
     const auto* const message = std::get_if<group::Message>(&envelope.content);
     return message != nullptr ? kBallots.at(message->index()) : kContents.at(envelope.content.index());

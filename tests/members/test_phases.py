@@ -8,7 +8,7 @@ from fleet import Fleet
 CONFIG = "codec=int8 node=off"  # all goes by sockets
 WEIGHTS = 1 << 18  # for which newcomers follow
 
-SUM = ["sum:1", "sum:3", "sum:6", "summed:1", "summed:2"]
+SUM = ["sum:1", "sum:3", "sum:6", "commit:1", "commit:2"]
 PROPOSAL = ["prepare:1", "prepare:3", "accept:1", "accept:2", "accept:3", "decided:1", "decided:2", "decided:3"]
 VOTE = ["promise:1", "accepted:1"]
 ENTRY = ["entry:1", "entry:2", "entry:6"]
@@ -48,7 +48,7 @@ class Phases(unittest.TestCase):
                     self.others_go_on(fleet, [members[rank]])
 
     def test_of_the_newcomer_in_a_hand_over(self):
-        for plan in "dial:10", "join:1", "join:4", "join:7", "entry:1", "entry:5", "sum:1", "summed:2":
+        for plan in "dial:10", "join:1", "join:4", "join:7", "entry:1", "entry:5", "sum:1", "commit:2":
             with self.subTest(plan), Fleet(CONFIG, weights=WEIGHTS) as fleet:
                 fleet.found(3)
                 self.others_go_on(fleet, [fleet.start(die=plan)])

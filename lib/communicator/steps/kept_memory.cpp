@@ -31,7 +31,7 @@ std::string KeptMemory::describe() const {
   return text;
 }
 
-Blob KeptMemory::share(std::size_t rank, std::size_t ranks, Blocks which) {
+Blob KeptMemory::chunk(std::size_t rank, std::size_t ranks, Blocks which) {
   std::size_t size = 0;
   for (const auto& [name, block] : blocks_) size += part_of(block, rank, ranks, which).size();
   Blob copy(size);
@@ -43,11 +43,11 @@ Blob KeptMemory::share(std::size_t rank, std::size_t ranks, Blocks which) {
   return copy;
 }
 
-void KeptMemory::write(std::span<const group::Share> shares, Blocks which) {
-  for (const group::Share& share : shares) {
-    ByteReader reader(share.bytes);
+void KeptMemory::write(std::span<const group::SnapshotChunk> chunks, Blocks which) {
+  for (const group::SnapshotChunk& chunk : chunks) {
+    ByteReader reader(chunk.bytes);
     for (const auto& [name, block] : blocks_) {
-      const MutableBytes part = part_of(block, share.rank, shares.size(), which);
+      const MutableBytes part = part_of(block, chunk.rank, chunks.size(), which);
       copier_.copy(part.data(), reader.take(part.size()).data(), part.size());
     }
     reader.expect_end();

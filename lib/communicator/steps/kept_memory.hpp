@@ -24,9 +24,9 @@ class KeptMemory {
 
   /// A copy of one rank's part of each block. Blocks of one length are cut alike: where members differ, as in an
   /// optimiser's moments between outer steps, a newcomer has all that belongs to one weight from one member.
-  [[nodiscard]] Blob share(std::size_t rank, std::size_t ranks, Blocks which);
-  /// Writes the shares of all ranks. Throws `corrupt`.
-  void write(std::span<const group::Share> shares, Blocks which);
+  [[nodiscard]] Blob chunk(std::size_t rank, std::size_t ranks, Blocks which);
+  /// Writes the chunks of all ranks. Throws `corrupt`.
+  void write(std::span<const group::SnapshotChunk> chunks, Blocks which);
 
  private:
   std::map<std::string, MutableBytes> blocks_;

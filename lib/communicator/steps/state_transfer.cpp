@@ -20,41 +20,41 @@ bool is_mixed(const TensorSlot* slot) {
 }
 
 /// Adds the common model that this process has followed.
-void complete(group::HandedTensor& handed, Tensor& tensor) {
-  if (tensor.journal() == nullptr || tensor.journal()->checksum() != handed.followed) {
+void complete(group::TensorSnapshot& snapshot, Tensor& tensor) {
+  if (tensor.journal() == nullptr || tensor.journal()->checksum() != snapshot.followed) {
     fail(Status::corrupt, "the members have another common model of '", tensor.name(), "'");
   }
   Snapshot own;
   const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
-  handed.state = SavedState(handed.state, tensor.name()).for_newcomer(portable_part(state, tensor));
+  snapshot.state = SavedState(snapshot.state, tensor.name()).for_newcomer(portable_part(state, tensor));
 }
 
 /// Each tensor's state comes from one member.
-std::vector<group::HandedTensor> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm,
-                                             bool has_followed) {
+std::vector<group::TensorSnapshot> states_from(std::size_t rank, std::size_t ranks, const Communicator& comm,
+                                               bool has_followed) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
-  std::vector<group::HandedTensor> states;
+  std::vector<group::TensorSnapshot> states;
   Snapshot own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     Tensor& tensor = *slots[i]->tensor;
     const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
-    group::HandedTensor& handed = states.emplace_back(group::HandedTensor{tensor.plan().registered_codec(), {}});
-    if (has_followed && tensor.journal() != nullptr) handed.followed = tensor.journal()->checksum();
-    handed.state = state.for_newcomer(handed.followed ? Bytes() : portable_part(state, tensor));
+    group::TensorSnapshot& snapshot = states.emplace_back(group::TensorSnapshot{tensor.plan().registered_codec(), {}});
+    if (has_followed && tensor.journal() != nullptr) snapshot.followed = tensor.journal()->checksum();
+    snapshot.state = state.for_newcomer(snapshot.followed ? Bytes() : portable_part(state, tensor));
   }
   return states;
 }
 
 }  // namespace
 
-GroupStatus::GroupStatus(group::Peer& peer)
-    : view(peer.ballots().view()),
-      rank(view.rank_of(peer.name())),
-      step(peer.ballots().step()),
-      is_out(peer.is_out()),
-      is_changing(peer.ballots().is_changing()),
-      invited(peer.ballots().invited()),
-      admitted(peer.ballots().admitted()) {}
+GroupStatus::GroupStatus(group::LocalNode& node)
+    : view(node.ballots().view()),
+      rank(view.rank_of(node.id())),
+      step(node.ballots().step()),
+      is_out(node.is_out()),
+      is_changing(node.ballots().is_changing()),
+      invited(node.ballots().invited()),
+      admitted(node.ballots().admitted()) {}
 
 void StateTransfer::drop_uninvited(const GroupStatus& now) {
   std::erase_if(receivers_, [&](const auto& each) {
@@ -69,60 +69,60 @@ StateTransfer::Audiences StateTransfer::audiences() const {
 }
 
 /// When the members wait for some newcomers, the transfers to the others are about to become void.
-void StateTransfer::send(group::PeerThread& peer, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
+void StateTransfer::send(group::NodeThread& node, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
                          const Communicator& comm) {
   auto& [transfer, to] = audience;
   const bool is_awaited = !now.admitted.empty();
   if (is_awaited) to = to & now.admitted;
   if (to.empty()) return;
-  group::Share share{.transfer = transfer,
-                     .step = now.step,
-                     .rank = static_cast<std::uint32_t>(now.rank),
-                     .ranks = static_cast<std::uint32_t>(now.view.members.size()),
-                     .bytes = std::move(bytes),
-                     .tensors = {},
-                     .is_awaited = is_awaited};
-  const bool is_first = share.step == share.transfer.step;
+  group::SnapshotChunk chunk{.transfer = transfer,
+                             .step = now.step,
+                             .rank = static_cast<std::uint32_t>(now.rank),
+                             .ranks = static_cast<std::uint32_t>(now.view.members.size()),
+                             .bytes = std::move(bytes),
+                             .tensors = {},
+                             .is_awaited = is_awaited};
+  const bool is_first = chunk.step == chunk.transfer.step;
   const bool mixes = std::ranges::any_of(comm.tensors().registered(), is_mixed);
-  share.has_sequel = is_awaited && mixes && !is_first;
-  if (share.has_sequel) lacking_sequel_[transfer] = to;
+  chunk.has_followup = is_awaited && mixes && !is_first;
+  if (chunk.has_followup) lacking_followup_[transfer] = to;
   if (is_awaited || (is_first && mixes)) {
-    share.tensors = states_from(share.rank, share.ranks, comm, !is_first);
+    chunk.tensors = states_from(chunk.rank, chunk.ranks, comm, !is_first);
   }
-  peer.send_share(to, std::move(share));
+  node.send_chunk(to, std::move(chunk));
 }
 
-void StateTransfer::begin_step(group::PeerThread& peer, const GroupStatus& now, KeptMemory& kept,
+void StateTransfer::begin_step(group::NodeThread& node, const GroupStatus& now, KeptMemory& kept,
                                const Communicator& comm) {
   drop_uninvited(now);
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
-  for (const auto& [transfer, to] : std::exchange(lacking_sequel_, {})) {
-    peer.send_share(to, {transfer, now.step + 1, rank, ranks, kept.share(rank, ranks, KeptMemory::Blocks::small), {}});
+  for (const auto& [transfer, to] : std::exchange(lacking_followup_, {})) {
+    node.send_chunk(to, {transfer, now.step + 1, rank, ranks, kept.chunk(rank, ranks, KeptMemory::Blocks::small), {}});
   }
   const group::TransferId transfer{now.view.number, now.step};
-  group::Names added;
-  for (const group::Name newcomer : now.invited) {
+  group::NodeIds added;
+  for (const group::NodeId newcomer : now.invited) {
     if (receivers_.try_emplace(newcomer, Receiver{transfer}).second) added.insert(newcomer);
   }
-  if (!added.empty()) send(peer, {transfer, added}, now, kept.share(rank, ranks, KeptMemory::Blocks::all), comm);
+  if (!added.empty()) send(node, {transfer, added}, now, kept.chunk(rank, ranks, KeptMemory::Blocks::all), comm);
 }
 
-/// A share begins with a hash of all results, by which the newcomer sees that members have written them alike. The
+/// A chunk begins with a hash of all results, by which the newcomer sees that members have written them alike. The
 /// member's own checksum and its part of the results follow.
-void StateTransfer::end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
+void StateTransfer::end_step(group::NodeThread& node, const GroupStatus& now, const StepLog::Results& results,
                              const Communicator& comm) {
   drop_uninvited(now);
   if (!any()) return;
   const auto border = [&](int rank) {
     return results.bytes.size() * static_cast<std::size_t>(rank) / now.view.members.size();
   };
-  Blob share = group::pack(checksum_of(results.bytes));
-  append(share, results.checksum);
+  Blob chunk = group::pack(checksum_of(results.bytes));
+  append(chunk, results.checksum);
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
-  share.insert(share.end(), part.begin(), part.end());
+  chunk.insert(chunk.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size();
-  for (const auto& audience : audiences()) send(peer, audience, now, share, comm);
+  for (const auto& audience : audiences()) send(node, audience, now, chunk, comm);
 }
 
 bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const {
@@ -138,12 +138,12 @@ bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& reque
   return lag == 0 || step >= receiver.gained_at + kStepsToGain;
 }
 
-group::Names StateTransfer::ready(const group::Peer& peer, std::uint64_t step, Moment moment) {
-  group::Names ready;
+group::NodeIds StateTransfer::ready(const group::LocalNode& node, std::uint64_t step, Moment moment) {
+  group::NodeIds ready;
   bool any_behind = false;
   bool all_follow = true;
-  for (const auto& [newcomer, pending] : peer.pending_joins()) {
-    if (!peer.lines().data().reach(newcomer)) continue;
+  for (const auto& [newcomer, pending] : node.pending_joins()) {
+    if (!node.links().data().reach(newcomer)) continue;
     const auto receiver = receivers_.find(newcomer);
     const bool follows = moment.can_be_followed && pending.request.can_follow && state_bytes > kSmallState;
     all_follow &= follows;
@@ -158,14 +158,14 @@ group::Names StateTransfer::ready(const group::Peer& peer, std::uint64_t step, M
   has_awaited_exchange_ &= !ready.empty();
   if (moment.owes_exchange && all_follow && !ready.empty() && !std::exchange(has_awaited_exchange_, true)) return {};
   put_off_ = any_behind && all_follow && !ready.empty() ? put_off_ + 1 : 0;
-  return put_off_ > 0 && put_off_ <= kMostPutOff ? group::Names() : ready;
+  return put_off_ > 0 && put_off_ <= kMostPutOff ? group::NodeIds() : ready;
 }
 
-StateTransfer::JoinedResults StateTransfer::results_in(std::span<const group::Share> shares) {
+StateTransfer::JoinedResults StateTransfer::results_in(std::span<const group::SnapshotChunk> chunks) {
   JoinedResults all;
   std::vector<std::uint64_t> hashes;
-  for (const group::Share& share : shares) {
-    ByteReader reader(share.bytes);
+  for (const group::SnapshotChunk& chunk : chunks) {
+    ByteReader reader(chunk.bytes);
     hashes.push_back(reader.get<std::uint64_t>());
     all.checksums.push_back(reader.get<std::uint64_t>());
     append_bytes(all.bytes, reader.take(reader.remaining()));
@@ -176,15 +176,15 @@ StateTransfer::JoinedResults StateTransfer::results_in(std::span<const group::Sh
   return all;
 }
 
-std::vector<CarriedTensor> StateTransfer::tensors_in(std::span<group::Share> shares, const Communicator& comm) {
+std::vector<CarriedTensor> StateTransfer::tensors_in(std::span<group::SnapshotChunk> chunks, const Communicator& comm) {
   std::vector<CarriedTensor> carried;
   for (const TensorSlot* const slot : comm.tensors().registered()) {
-    std::optional<std::vector<group::HandedTensor>>& handed = shares[carried.size() % shares.size()].tensors;
-    const std::size_t place = carried.size() / shares.size();
+    std::optional<std::vector<group::TensorSnapshot>>& snapshot = chunks[carried.size() % chunks.size()].tensors;
+    const std::size_t place = carried.size() / chunks.size();
     const std::string& name = slot->tensor->name();
-    if (!handed || place >= handed->size()) fail(Status::corrupt, "no state of '", name, "' came");
-    if ((*handed)[place].followed) complete((*handed)[place], *slot->tensor);
-    carried.push_back({(*handed)[place].codec, SavedState((*handed)[place].state, name)});
+    if (!snapshot || place >= snapshot->size()) fail(Status::corrupt, "no state of '", name, "' came");
+    if ((*snapshot)[place].followed) complete((*snapshot)[place], *slot->tensor);
+    carried.push_back({(*snapshot)[place].codec, SavedState((*snapshot)[place].state, name)});
   }
   return carried;
 }

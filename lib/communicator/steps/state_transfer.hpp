@@ -5,30 +5,30 @@
 
 #include "lib/communicator/steps/kept_memory.hpp"
 #include "lib/communicator/steps/step_log.hpp"
-#include "lib/membership/group/peer_thread.hpp"
+#include "lib/membership/group/node_thread.hpp"
 
 namespace gossamer {
 
 /// What the group has agreed on, at one moment.
 struct GroupStatus {
-  explicit GroupStatus(group::Peer& peer);
+  explicit GroupStatus(group::LocalNode& node);
 
   group::View view;
   int rank;
   std::uint64_t step;
   bool is_out;
   bool is_changing;  ///< this step's sums are made in another view
-  group::Names invited;
-  group::Names admitted;
+  group::NodeIds invited;
+  group::NodeIds admitted;
 };
 
-/// A member's part in bringing newcomers up to date. Each member sends its share of the kept memory, and then of the
+/// A member's part in bringing newcomers up to date. Each member sends its chunk of the kept memory, and then of the
 /// results of every step, by which the newcomer follows the group. When it has caught up, or will not, the members wait
 /// for it, and add the states of their tensors.
 class StateTransfer {
  public:
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
-  void begin_step(group::PeerThread& peer, const GroupStatus& now, KeptMemory& kept, const Communicator& comm);
+  void begin_step(group::NodeThread& node, const GroupStatus& now, KeptMemory& kept, const Communicator& comm);
   /// Ends the transfers of earlier views, and those to newcomers that some member has lost.
   void drop_uninvited(const GroupStatus& now);
   [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
@@ -38,19 +38,19 @@ class StateTransfer {
   };
   /// When this member has all sums of a step: the newcomers for whom it would wait. A new view voids all transfers, so
   /// those who are ready wait some steps for the others.
-  [[nodiscard]] group::Names ready(const group::Peer& peer, std::uint64_t step, Moment moment);
+  [[nodiscard]] group::NodeIds ready(const group::LocalNode& node, std::uint64_t step, Moment moment);
   /// When the step has ended: sends its results to those who are still invited.
-  void end_step(group::PeerThread& peer, const GroupStatus& now, const StepLog::Results& results,
+  void end_step(group::NodeThread& node, const GroupStatus& now, const StepLog::Results& results,
                 const Communicator& comm);
 
   struct JoinedResults {
     Blob bytes;
     std::vector<std::uint64_t> checksums;  ///< by rank
   };
-  /// Joins the members' shares of a step's results. Throws `corrupt` if they do not belong together.
-  static JoinedResults results_in(std::span<const group::Share> shares);
-  /// Returns the codecs and states of all tensors. The states refer to the shares. Throws `corrupt`.
-  static std::vector<CarriedTensor> tensors_in(std::span<group::Share> shares, const Communicator& comm);
+  /// Joins the members' chunks of a step's results. Throws `corrupt` if they do not belong together.
+  static JoinedResults results_in(std::span<const group::SnapshotChunk> chunks);
+  /// Returns the codecs and states of all tensors. The states refer to the chunks. Throws `corrupt`.
+  static std::vector<CarriedTensor> tensors_in(std::span<group::SnapshotChunk> chunks, const Communicator& comm);
 
   /// The kept memory has this size.
   std::size_t state_bytes = 0;
@@ -62,16 +62,16 @@ class StateTransfer {
     std::uint64_t least_lag = std::numeric_limits<std::uint64_t>::max();
     std::uint64_t gained_at = 0;  // the step in which the lag has last shrunk
   };
-  /// The newcomers of one transfer get the same shares.
-  using Audiences = std::map<group::TransferId, group::Names>;
+  /// The newcomers of one transfer get the same chunks.
+  using Audiences = std::map<group::TransferId, group::NodeIds>;
 
   [[nodiscard]] Audiences audiences() const;
   [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
-  void send(group::PeerThread& peer, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
+  void send(group::NodeThread& node, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
             const Communicator& comm);
 
-  std::map<group::Name, Receiver> receivers_;
-  Audiences lacking_sequel_;
+  std::map<group::NodeId, Receiver> receivers_;
+  Audiences lacking_followup_;
   std::uint64_t put_off_ = 0;  // steps for which newcomers have been ready while others were not
   bool has_awaited_exchange_ = false;
 };

@@ -2,7 +2,7 @@
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
-#include "lib/team/own_port.hpp"
+#include "lib/team/own_listener.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
 #include "lib/tensor/fragments.hpp"
@@ -10,18 +10,18 @@
 
 namespace gossamer {
 
-using group::Peer;
+using group::LocalNode;
 
 namespace {
 
 /// The errors with which a step has ended in one view after the other.
-class Setbacks {
+class RetryPolicy {
  public:
-  explicit Setbacks(double timeout_seconds) noexcept : timeout_seconds_(timeout_seconds) {}
+  explicit RetryPolicy(double timeout_seconds) noexcept : timeout_seconds_(timeout_seconds) {}
 
   /// Whether this member should try another view. One whose own trouble lasts leaves, so that the others can go on. A
-  /// single error of the system may come of a peer that dies while the two connect. So may a refusal to share
-  /// memory with that peer, while this member `is_entering` a view.
+  /// single error of the system may come of a peer that dies while the two connect. So may a refusal to chunk
+  /// memory with that node, while this member `is_entering` a view.
   bool may_pass(const Error& error, bool is_entering) {
     constexpr int kMostOwn = 4;
     constexpr int kFewestInAll = 10;
@@ -85,29 +85,29 @@ void level_call_counts(Bootstrap& members, const Communicator& comm) {
 
 }  // namespace
 
-Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Belonging& job,
+Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const JobIdentity& job,
              std::unique_ptr<group::Attendance> attendance)
     : comm_(comm),
       config_(with_secret(config)),
       job_(job),
       attendance_(std::move(attendance)),
-      options_{.meeting = group::Meeting(config.meet, job.family, attendance_->number(), job.port),
+      options_{.seeds = group::Seeds(config.meet, job.family, attendance_->number(), job.port),
                .identity = identity_for(config_),
                .interface = config.interface,
                .patience_seconds = config.patience_seconds,
                .timeout_seconds = config.timeout_seconds,
                .idle_hook = config.idle_hook},
-      peer_(std::in_place, options_) {}
+      node_(std::in_place, options_) {}
 
 Steps::~Steps() {
   try {
-    const auto leave = [this](Peer& peer) {
-      if (peer.is_member()) attendance_->finish(peer.group());
-      if (has_begun_) peer.leave_in_order();
+    const auto leave = [this](LocalNode& node) {
+      if (node.is_member()) attendance_->finish(node.group());
+      if (has_begun_) node.leave_in_order();
     };
-    if (peer_) peer_->with(leave);
+    if (node_) node_->with(leave);
   } catch (const std::exception&) {
-    // The thread of the peer has failed, so the program has not finished.
+    // The thread of the node has failed, so the program has not finished.
   }
   step_log_.cancel();
 }
@@ -116,12 +116,12 @@ void Steps::found(Bootstrap& founders) {
   if (static_cast<std::size_t>(founders.size()) > group::kMostMembers) {
     fail(Status::argument, "on_failure=shrink is for at most ", group::kMostMembers, " ranks, not ", founders.size());
   }
-  peer_->found(founders, job_.run);
+  node_->found(founders, job_.run);
   may_have_siblings_ = founders.size() != job_.ranks;
   entered_ = 1;
   step_.rank = founders.rank();
   step_.size = founders.size();
-  if (step_.rank == 0) peer_->publish(Log(0, config_.log));
+  if (step_.rank == 0) node_->publish(Log(0, config_.log));
   if (step_.size == 1 && is_automatic(config_.codec)) {
     Log(0, config_.log)
         .warn(
@@ -163,25 +163,25 @@ void Steps::describe_program() {
     text += sentence(slot->codec.empty() ? "" : ", codec ", slot->codec, "\n");
   }
   state_transfer_.state_bytes = kept_.bytes();
-  peer_->with([&](Peer& peer) { peer.describe_program(text + kept_.describe(), kept_.bytes()); });
+  node_->with([&](LocalNode& node) { node.describe_program(text + kept_.describe(), kept_.bytes()); });
 }
 
 /// Founders cannot see a group that is cut off or stopped, or that is founded at the same moment. Neither group can
 /// know which of the two the user wants, so both go on.
 void Steps::warn_of_other_groups() {
-  for (const auto& [group, member] : peer_->look([](Peer& peer) { return peer.lines().scout().take_other_groups(); })) {
+  for (const auto& [group, member] :
+       node_->look([](LocalNode& node) { return node.links().prober().take_other_groups(); })) {
     const bool belongs_here =
-        member.affiliation.has_run(job_.run) ? !may_have_siblings_ : job_.is_named || options_.meeting.is_chosen();
+        member.affiliation.has_run(job_.run) ? !may_have_siblings_ : job_.is_named || options_.seeds.is_chosen();
     if (!belongs_here || attendance_->has_finished(group) || !other_groups_.insert(group).second) continue;
     Log(step_.rank, config_.log)
-        .warn("a second group of ", job_.identity.words, " lives at ", member.address.text(),
-              ", and trains a model of ",
+        .warn("a second group of ", job_.name.words, " lives at ", member.address.text(), ", and trains a model of ",
               "its own. End one of the groups, and start its processes again; separate runs need a job= each");
   }
 }
 
 void Steps::warn_of_stalls() {
-  for (const std::string& host : peer_->look([](Peer& peer) { return peer.lines().take_stalled_hosts(); })) {
+  for (const std::string& host : node_->look([](LocalNode& node) { return node.links().take_stalled_hosts(); })) {
     Log(step_.rank, config_.log)
         .warn("host ", printable(host),
               " has left the packets of a data connection unanswered, but not the heartbeats; ",
@@ -190,14 +190,14 @@ void Steps::warn_of_stalls() {
 }
 
 GroupStatus Steps::group_status() {
-  return peer_->look([](Peer& peer) { return GroupStatus(peer); });
+  return node_->look([](LocalNode& node) { return GroupStatus(node); });
 }
 
 /// The last team would keep the port open.
 void Steps::leave_group() noexcept {
-  if (!peer_) return;
-  const std::shared_ptr<group::Port> own = port();
-  peer_.reset();
+  if (!node_) return;
+  const std::shared_ptr<group::NodeListener> own = listener();
+  node_.reset();
   own->close();
 }
 
@@ -241,9 +241,9 @@ Steps::Step Steps::begin() {
       newcomer_.reset();
       const std::uint64_t batch = now.view.first_batch(now.step) + static_cast<std::uint64_t>(now.rank);
       step_ = {now.step, batch, now.rank, static_cast<int>(now.view.members.size())};
-      peer_->look([&](Peer& peer) { peer.reach({now.step, 0}); });
+      node_->look([&](LocalNode& node) { node.reach({now.step, 0}); });
       warn_of_other_groups();
-      state_transfer_.begin_step(*peer_, now, kept_, *comm_);
+      state_transfer_.begin_step(*node_, now, kept_, *comm_);
       if (state_transfer_.any()) step_log_.transcribe();
       return;
     }
@@ -272,12 +272,12 @@ void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
   if (newcomer_) return to_log(Fate::followed);
   Fate fate = Fate::deferred;
   try_or_leave([&] {
-    peer_->look([&](Peer& peer) {
-      if (peer.ballots().view().number == entered_ && !peer.ballots().is_changing()) fate = Fate::made;
+    node_->look([&](LocalNode& node) {
+      if (node.ballots().view().number == entered_ && !node.ballots().is_changing()) fate = Fate::made;
     });
   });
   to_log(fate);
-  try_or_leave([this] { peer_->look([this](Peer& peer) { peer.reach({step_.number, step_log_.exchanges()}); }); });
+  try_or_leave([this] { node_->look([this](LocalNode& node) { node.reach({step_.number, step_log_.exchanges()}); }); });
 }
 
 void Steps::end() {
@@ -301,7 +301,7 @@ bool Steps::end_unless_left_out() {
     // A process that was stopped may meet an error before it hears what has become of the group.
     constexpr double kNewsSeconds = 1;
     const bool may_be_out = error.status() == Status::timeout || error.status() == Status::peer;
-    if (!may_be_out || !peer_->wait(kNewsSeconds, [](Peer& peer) { return peer.ballots().is_out(); })) throw;
+    if (!may_be_out || !node_->wait(kNewsSeconds, [](LocalNode& node) { return node.ballots().is_out(); })) throw;
   }
   step_log_.restore();
   return false;
@@ -309,8 +309,8 @@ bool Steps::end_unless_left_out() {
 
 /// False if this process has been left out.
 bool Steps::end_as_member() {
-  peer_->look([this](Peer& peer) { peer.reach({step_.number, group::Position::kAtEnd}); });
-  Setbacks setbacks(config_.timeout_seconds);
+  node_->look([this](LocalNode& node) { node.reach({step_.number, group::StepProgress::kAtEnd}); });
+  RetryPolicy retries(config_.timeout_seconds);
   GroupStatus now = group_status();
   for (; now.step == step_.number; now = group_status()) {
     warn_of_stalls();
@@ -327,16 +327,16 @@ bool Steps::end_as_member() {
       if (error.status() == Status::memory && dynamic_cast<const OthersError*>(&error) == nullptr) throw;
       // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
       const bool has_suspects = now.step == now.view.step && !now.view.on_probation.empty();
-      if (!has_suspects && !setbacks.may_pass(error, entered_ != now.view.number)) throw;
-      setback_ = error.what();
+      if (!has_suspects && !retries.may_pass(error, entered_ != now.view.number)) throw;
+      last_error_ = error.what();
       Log(now.rank, config_.log).debug("view ", now.view.number, " makes no sums: ", error.what());
-      peer_->with([&](Peer& peer) {
-        if (peer.ballots().view().number == now.view.number) peer.ballots().give_up_view();
+      node_->with([&](LocalNode& node) {
+        if (node.ballots().view().number == now.view.number) node.ballots().give_up_view();
       });
     }
   }
   drops_ = 0;
-  state_transfer_.end_step(*peer_, now, results_, *comm_);
+  state_transfer_.end_step(*node_, now, results_, *comm_);
   // Not those of the newest view, which some members may know already and others not.
   step_.rank = comm_->team().rank;
   step_.size = comm_->team().size;
@@ -357,7 +357,7 @@ void Steps::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
   const int size = comm_->team().size;
   group::ViewEntry entry{.checksum = step_log_.checksum_of_call_counts(*comm_)};
-  const std::unique_ptr<Bootstrap> members = peer_->bootstrap(now.view.number, entry);
+  const std::unique_ptr<Bootstrap> members = node_->bootstrap(now.view.number, entry);
   const auto configuration = [&] {
     Config config = config_;
     if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
@@ -376,26 +376,26 @@ void Steps::enter(const GroupStatus& now) {
   if (now.rank != 0) return;
   if (const std::size_t dropped = now.view.dropped.size(); dropped > 0) {
     log.warn("step ", now.step, " goes on without ", dropped, dropped == 1 ? " newcomer" : " newcomers",
-             " with whom no sum could be made: ", setback_);
+             " with whom no sum could be made: ", last_error_);
   } else if (comm_->team().size < size) {
     log.warn("step ", now.step, " goes on with ", comm_->team().size, " of ", size, " members");
   }
-  peer_->publish(log);
+  node_->publish(log);
 }
 
 /// Says that this member has all sums, and waits until all have, or the view ends.
 void Steps::await_sums(const GroupStatus& now) {
   constexpr double kProgressSeconds = 0.05;
-  const auto is_over = [&](Peer& peer) {
-    const group::Ballots& ballots = peer.ballots();
+  const auto is_over = [&](LocalNode& node) {
+    const group::Ballots& ballots = node.ballots();
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_ending() ||
            ballots.is_out();
   };
   const StateTransfer::Moment moment{
       can_be_followed_ && !results_.is_inflated,
       state_transfer_.any() && std::ranges::any_of(comm_->tensors().registered(), owes_exchange)};
-  peer_->with([&](Peer& peer) {
-    if (!is_over(peer)) peer.ballots().say_summed(state_transfer_.ready(peer, now.step, moment));
+  node_->with([&](LocalNode& node) {
+    if (!is_over(node)) node.ballots().vote_to_commit(state_transfer_.ready(node, now.step, moment));
   });
   // A send over RDMA is done before its message has arrived, and only the sender's endpoint learns of a loss. So the
   // engine must go on, and tell the member that waits for such a message.
@@ -404,75 +404,75 @@ void Steps::await_sums(const GroupStatus& now) {
   do {
     comm_->team().engine->progress();
     waited += turn;
-  } while (!peer_->wait(turn, is_over) && waited < config_.timeout_seconds);
-  peer_->look([&](Peer& peer) {
-    if (is_over(peer)) return;
-    fail(Status::timeout, peer.name_of(*peer.ballots().unsummed().begin()), " lives, but has not ended step ", now.step,
-         " within ", config_.timeout_seconds, " s");
+  } while (!node_->wait(turn, is_over) && waited < config_.timeout_seconds);
+  node_->look([&](LocalNode& node) {
+    if (is_over(node)) return;
+    fail(Status::timeout, node.name_of(*node.ballots().missing_votes().begin()), " lives, but has not ended step ",
+         now.step, " within ", config_.timeout_seconds, " s");
   });
 }
 
 /// Waits for the vote, and before that for newcomers, as long as their programs say that they wait, too.
 void Steps::await_view(const GroupStatus& now) {
   constexpr double kTurnSeconds = 1;
-  const auto is_over = [&](Peer& peer) {
-    const group::Ballots& ballots = peer.ballots();
+  const auto is_over = [&](LocalNode& node) {
+    const group::Ballots& ballots = node.ballots();
     return ballots.step() > now.step || ballots.view().number != now.view.number || ballots.is_out();
   };
   const double turn = std::min(kTurnSeconds, config_.timeout_seconds);
-  for (double voting = 0; !peer_->wait(turn, is_over);) {
-    const bool votes = peer_->with([&](Peer& peer) {
-      peer.turn_away_silent(Seconds(config_.timeout_seconds / 2));
-      return peer.ballots().wants_change();
+  for (double voting = 0; !node_->wait(turn, is_over);) {
+    const bool votes = node_->with([&](LocalNode& node) {
+      node.turn_away_silent(Seconds(config_.timeout_seconds / 2));
+      return node.ballots().wants_change();
     });
     voting = votes ? voting + turn : 0;
     if (voting >= config_.timeout_seconds) {
-      const std::size_t left =
-          peer_->look([&](Peer& peer) { return (group::Names(now.view.members) - peer.ballots().lost()).size(); });
+      const std::size_t left = node_->look(
+          [&](LocalNode& node) { return (group::NodeIds(now.view.members) - node.ballots().lost()).size(); });
       fail(Status::peer, left, " of ", now.view.members.size(), " ranks are left after ", config_.timeout_seconds,
            " s; it takes more than half of them to go on",
            config_.needs_majority ? " (quorum=majority)" : ", or half if the others are known to be dead");
     }
     // The group may go on with processes that this one does not know.
-    if (votes) peer_->search_again(Log(now.rank, config_.log));
+    if (votes) node_->search_again(Log(now.rank, config_.log));
   }
 }
 
 // ---- Becoming a newcomer --------------------------------------------------------------------------------------------
 
 void Steps::become_newcomer() {
-  comm_ = std::make_unique<Communicator>(team_of_one(config_, port()));
-  newcomer_.emplace(*peer_, config_, kept_, *comm_, true);
+  comm_ = std::make_unique<Communicator>(team_of_one(config_, listener()));
+  newcomer_.emplace(*node_, config_, kept_, *comm_, true);
 }
 
 /// Each attempt of a newcomer that cannot work with the members holds them up. The first may have failed by chance.
 void Steps::count_drop() {
   constexpr int kMostDrops = 2;
-  if (!peer_->look([](Peer& peer) { return peer.ballots().is_dropped(); }) || ++drops_ < kMostDrops) return;
+  if (!node_->look([](LocalNode& node) { return node.ballots().is_dropped(); }) || ++drops_ < kMostDrops) return;
   fail(Status::system, "this process cannot join: the members have let it in ", drops_,
-       " times, and could make no sum with it", setback_.empty() ? " in time" : ": " + setback_);
+       " times, and could make no sum with it", last_error_.empty() ? " in time" : ": " + last_error_);
 }
 
-/// Makes this process a newcomer with a new name. It keeps the addresses of the processes that it knows.
+/// Makes this process a newcomer with a new id. It keeps the addresses of the processes that it knows.
 void Steps::begin_anew() {
   count_drop();
   if (!newcomer_)
     Log(comm_->team().rank, config_.log).warn("the others go on without this rank, which joins them anew");
-  const group::Roster known = peer_->look([](Peer& peer) {
-    peer.expect_group();
-    return peer.acquaintances();
+  const group::Roster known = node_->look([](LocalNode& node) {
+    node.expect_group();
+    return node.acquaintances();
   });
-  const group::Affiliation affiliation = peer_->look([](Peer& peer) { return peer.lines().self().affiliation; });
-  const bool has_overflowed = peer_->look([](Peer& peer) { return peer.share_inbox().has_overflowed(); });
+  const group::Affiliation affiliation = node_->look([](LocalNode& node) { return node.links().self().affiliation; });
+  const bool has_overflowed = node_->look([](LocalNode& node) { return node.chunk_inbox().has_overflowed(); });
   if (has_overflowed) Log(-1, config_.log).info("lacks the memory to follow the members, who will wait instead");
   const bool can_follow = !has_overflowed && (!newcomer_ || newcomer_->can_follow());
   leave_group();
-  newcomer_.emplace(peer_.emplace(options_), config_, kept_, *comm_, can_follow);
-  peer_->with([&](Peer& peer) {
-    peer.lines().affiliate(affiliation);
-    peer.introduce(known);
+  newcomer_.emplace(node_.emplace(options_), config_, kept_, *comm_, can_follow);
+  node_->with([&](LocalNode& node) {
+    node.links().affiliate(affiliation);
+    node.introduce(known);
   });
-  peer_->search_again(Log(-1, config_.log));
+  node_->search_again(Log(-1, config_.log));
   is_described_ = false;
   entered_ = 0;
   state_transfer_ = {};

@@ -6,7 +6,7 @@
 
 #include "lib/communicator/steps/newcomer.hpp"
 #include "lib/membership/group/attendance.hpp"
-#include "lib/membership/group/finder.hpp"
+#include "lib/membership/group/discovery.hpp"
 
 namespace gossamer {
 
@@ -25,23 +25,23 @@ class Steps {
 
   /// Begins to listen for other processes. `comm`: must outlive this object, which puts a newcomer's communicator
   /// there. `attendance`: not null.
-  Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Belonging& job,
+  Steps(std::unique_ptr<Communicator>& comm, const Config& config, const JobIdentity& job,
         std::unique_ptr<group::Attendance> attendance);
   ~Steps();
   Steps(Steps&&) = delete;
 
   /// The founders make their first team by this port.
-  [[nodiscard]] const std::shared_ptr<group::Port>& port() const noexcept { return peer_->port(); }
+  [[nodiscard]] const std::shared_ptr<group::NodeListener>& listener() const noexcept { return node_->listener(); }
   /// See Attendance.
   [[nodiscard]] std::size_t group_number() const noexcept { return attendance_->number(); }
   /// Looks for a group that is there. Refers to this object, and is of no use after one of the next two functions.
-  [[nodiscard]] group::Finder finder() { return {*peer_, options_, job_, *attendance_, Log(-1, config_.log)}; }
+  [[nodiscard]] group::Discovery discovery() { return {*node_, options_, job_, *attendance_, Log(-1, config_.log)}; }
 
   // ---- One of these two comes first --------------------------------------------------------------------------------
 
-  /// Founds a group of the ranks for which `founders` has made the communicator, with an alarm. Collective.
+  /// Founds a group of the ranks for which `founders` has made the communicator, with a revocation. Collective.
   void found(Bootstrap& founders);
-  /// Joins the group that finder() has found. This process has a team of its own until its first step ends.
+  /// Joins the group that discovery() has found. This process has a team of its own until its first step ends.
   void become_newcomer();
 
   // ---- The program's calls -----------------------------------------------------------------------------------------
@@ -86,10 +86,10 @@ class Steps {
 
   std::unique_ptr<Communicator>& comm_;
   Config config_;
-  Belonging job_;
+  JobIdentity job_;
   std::unique_ptr<group::Attendance> attendance_;  // null after failure_
-  group::PeerThread::Options options_;
-  std::optional<group::PeerThread> peer_;  // none after failure_
+  group::NodeThread::Options options_;
+  std::optional<group::NodeThread> node_;  // none after failure_
   std::optional<Error> failure_;
   KeptMemory kept_;
   StepLog step_log_;
@@ -99,14 +99,14 @@ class Steps {
   Step step_{0, 0, 0, 1};
   bool has_begun_ = false;
   bool in_step_ = false;
-  bool is_described_ = false;             // the program, to peer_
+  bool is_described_ = false;             // the program, to node_
   bool can_be_followed_ = true;           // No journal records gossip with neighbours.
   std::uint64_t entered_ = 0;             // the number of the view that comm_'s team serves
   std::optional<Newcomer> newcomer_;      // It is empty while this process is a member.
   bool may_have_siblings_ = false;        // groups of other ranks of the founders' run
   std::set<std::uint64_t> other_groups_;  // that a warning has named
   int drops_ = 0;                         // of this process as a newcomer, since it last ended a step as a member
-  std::string setback_;                   // why the last view made no sums
+  std::string last_error_;                // why the last view made no sums
   StepLog::Results results_;              // of this step, while newcomers follow
 };
 

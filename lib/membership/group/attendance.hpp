@@ -12,7 +12,7 @@ namespace gossamer::group {
 /// For any thread.
 class Attendance {
  public:
-  /// `family`: see Belonging. `is_of_process`: the environment gives this rank. `number`: nothing for the lowest free
+  /// `family`: see JobIdentity. `is_of_process`: the environment gives this rank. `number`: nothing for the lowest free
   /// one.
   Attendance(std::uint64_t family, bool is_of_process, std::optional<std::size_t> number = std::nullopt);
   ~Attendance();

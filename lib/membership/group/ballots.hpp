@@ -14,7 +14,7 @@ namespace gossamer::group {
 /// An attempt to decide on the next view. Higher ones take over from lower ones.
 struct Ballot {
   std::uint64_t round = 0;
-  Name proposer = 0;
+  NodeId proposer = 0;
 
   friend bool operator==(const Ballot&, const Ballot&) = default;
   friend bool operator<(const Ballot& one, const Ballot& other) noexcept {
@@ -23,11 +23,11 @@ struct Ballot {
 };
 
 /// The sender has all sums of a step.
-struct Summed {
+struct CommitVote {
   std::uint64_t view = 0;
   std::uint64_t step = 0;
-  Names pending;  ///< These newcomers have asked the sender to let them join.
-  Names ready;    ///< those for whom the sender would wait before the next step
+  NodeIds pending;  ///< These newcomers have asked the sender to let them join.
+  NodeIds ready;    ///< those for whom the sender would wait before the next step
 };
 /// Begins a ballot among the members of `view`.
 struct Prepare {
@@ -41,8 +41,8 @@ struct Promise {
   Ballot accepted_in;
   View accepted;            ///< in an earlier ballot; number 0: none
   std::uint64_t steps = 0;  ///< of which the sender has all sums
-  Names dead;
-  Names pending;
+  NodeIds dead;
+  NodeIds pending;
   bool gave_up = false;  ///< the sender's sums have failed before it knew of any other reason to end the view
 };
 struct Accept {
@@ -61,12 +61,12 @@ struct Decided {
 struct GaveUp {
   View view;
 };
-using Message = std::variant<Summed, Prepare, Promise, Accept, Accepted, Decided, GaveUp>;
+using Message = std::variant<CommitVote, Prepare, Promise, Accept, Accepted, Decided, GaveUp>;
 
-/// What a process knows of its line to another.
+/// What a process knows of its control link to another.
 enum class Reach {
   alive,
-  lost,  ///< messages may be missing, even if the line comes back
+  lost,  ///< messages may be missing, even if the control link comes back
   dead   ///< proven: the other will never vote again
 };
 
@@ -78,35 +78,35 @@ enum class Reach {
 class Ballots {
  public:
   struct Outgoing {
-    Name to;
+    NodeId to;
     Message message;
   };
 
-  explicit Ballots(Name self) : self_(self), random_(static_cast<std::uint32_t>(self)) {}
+  explicit Ballots(NodeId self) : self_(self), random_(static_cast<std::uint32_t>(self)) {}
 
   /// For a process that is no member yet: it has the group's state before this step, and can enter a view that begins
   /// there. Founders hold step 0.
   void hold(std::optional<std::uint64_t> step) noexcept { held_ = step; }
-  void receive(Name from, const Message& message);
+  void receive(NodeId from, const Message& message);
   /// A newcomer asks to join, and says which step it holds.
-  void add_pending(Name newcomer, std::optional<std::uint64_t> holds);
+  void add_pending(NodeId newcomer, std::optional<std::uint64_t> holds);
   /// Stops waiting for `newcomer`, until its next request.
-  void turn_away(Name newcomer);
-  void notice(Name other, Reach reach);
+  void turn_away(NodeId newcomer);
+  void notice(NodeId other, Reach reach);
   /// `other` has left for good, and has taken part in no vote of this view or a later one. See
   /// first_view_without_vote().
-  void excuse(Name other, std::uint64_t view);
+  void excuse(NodeId other, std::uint64_t view);
   /// The members cannot make sums in this view any more. If all of them still answer, those on probation are dropped.
   void give_up_view();
-  /// This member has all sums of step(). `ready`: see Summed. Without effect once the view is_ending().
-  void say_summed(const Names& ready);
+  /// This member has all sums of step(). `ready`: see CommitVote. Without effect once the view is_ending().
+  void vote_to_commit(const NodeIds& ready);
   /// Some member of view number `view` has finished `steps` steps, so that all have their sums.
   void learn_finished(std::uint64_t view, std::uint64_t steps);
   /// Another process works in view number `view`. If that has ended, the other is told: it may have missed the vote.
-  bool is_behind(Name other, std::uint64_t view);
+  bool is_behind(NodeId other, std::uint64_t view);
   /// Proposes a view if that is due. To be called after every other function, and at the time that it returns. Times
   /// have any unit. `elsewhere`: other processes, which may know of a newer view.
-  std::optional<double> tick(double now, double patience, const Names& elsewhere);
+  std::optional<double> tick(double now, double patience, const NodeIds& elsewhere);
   std::vector<Outgoing> take_outgoing() noexcept { return std::exchange(outgoing_, {}); }
 
   [[nodiscard]] const View& view() const noexcept { return view_; }
@@ -126,36 +126,36 @@ class Ballots {
     return view_.number + (now_.has_promised() ? 1 : 0);
   }
   /// These newcomers were pending with every member when the last step ended.
-  [[nodiscard]] const Names& invited() const noexcept { return now_.invited; }
+  [[nodiscard]] const NodeIds& invited() const noexcept { return now_.invited; }
   /// Those of them for whom all members wait: step() is made in the next view.
-  [[nodiscard]] const Names& admitted() const noexcept { return now_.admitted; }
-  [[nodiscard]] const Names& lost() const noexcept { return lost_; }
+  [[nodiscard]] const NodeIds& admitted() const noexcept { return now_.admitted; }
+  [[nodiscard]] const NodeIds& lost() const noexcept { return lost_; }
   /// The members that have not said that they have the sums of step().
-  [[nodiscard]] Names unsummed() const;
+  [[nodiscard]] NodeIds missing_votes() const;
 
  private:
   /// What members have said at the end of a step.
   struct Tally {
-    Names members;
-    Names pending;  // of all of them
-    Names ready;    // likewise
+    NodeIds members;
+    NodeIds pending;  // of all of them
+    NodeIds ready;    // likewise
   };
   /// This process's own ballot.
   struct Proposal {
     Ballot ballot;
-    std::map<Name, Promise> promises{};
+    std::map<NodeId, Promise> promises{};
     std::optional<View> next{};
-    Names votes{};
+    NodeIds votes{};
   };
   /// How a member treats the ballots of others.
   enum class Yield { no, once, has_yielded };
   /// All that ends with a view.
   struct OfView {
-    bool is_summed = false;  // step_
+    bool has_voted = false;  // step_
     bool is_revoked = false;
     bool gave_up = false;
-    Names invited;
-    Names admitted;
+    NodeIds invited;
+    NodeIds admitted;
     Ballot promised;
     Ballot accepted_in;
     View accepted;
@@ -167,48 +167,48 @@ class Ballots {
     [[nodiscard]] bool has_promised() const noexcept { return promised.round > 0; }
   };
 
-  void on(Name from, const Summed& summed);
-  void on(Name from, const Prepare& prepare);
-  void on(Name from, const Promise& promise);
-  void on(Name from, const Accept& accept);
-  void on(Name from, const Accepted& accepted);
-  void on(Name from, const Decided& decided);
-  void on(Name from, const GaveUp& gave_up);
-  void send(const Names& to, const Message& message);
-  void send(Name to, const Message& message) { send(Names({to}), message); }
+  void on(NodeId from, const CommitVote& vote);
+  void on(NodeId from, const Prepare& prepare);
+  void on(NodeId from, const Promise& promise);
+  void on(NodeId from, const Accept& accept);
+  void on(NodeId from, const Accepted& accepted);
+  void on(NodeId from, const Decided& decided);
+  void on(NodeId from, const GaveUp& gave_up);
+  void send(const NodeIds& to, const Message& message);
+  void send(NodeId to, const Message& message) { send(NodeIds({to}), message); }
 
-  void count_sums();
+  void count_commit_votes();
   void finish_step();
-  [[nodiscard]] bool holds(Name newcomer, std::uint64_t step) const;
+  [[nodiscard]] bool holds(NodeId newcomer, std::uint64_t step) const;
   [[nodiscard]] bool is_leaderless() const noexcept { return lost_.contains(now_.promised.proposer); }
-  void propose(const Names& elsewhere);
-  bool is_current(Name from, const View& theirs);
-  [[nodiscard]] bool is_quorum(const Names& some) const;
+  void propose(const NodeIds& elsewhere);
+  bool is_current(NodeId from, const View& theirs);
+  [[nodiscard]] bool is_quorum(const NodeIds& some) const;
   void count_promises();
-  [[nodiscard]] View choose(const Names& promised) const;
+  [[nodiscard]] View choose(const NodeIds& promised) const;
   void add_newcomers(View& next) const;
   void ask_for_votes(const View& next);
   void count_votes();
   void decide(const View& next);
   void enter(const View& next);
 
-  Name self_;
+  NodeId self_;
   std::minstd_rand random_;
   std::vector<Outgoing> outgoing_;
   View view_;
-  Names members_;  // of view_
+  NodeIds members_;  // of view_
   std::uint64_t step_ = 0;
   OfView now_;
   std::map<std::pair<std::uint64_t, std::uint64_t>, Tally> tallies_;  // by view and step, also later ones
   std::optional<std::uint64_t> held_;
   bool is_out_ = false;
   bool is_dropped_ = false;
-  Names lost_;
-  Names dead_;
-  std::map<Name, std::uint64_t> excused_;  // from which view on
-  Names pending_;
-  Names turned_away_;                    // since this member last said that it has summed
-  std::map<Name, std::uint64_t> holds_;  // as pending newcomers have said
+  NodeIds lost_;
+  NodeIds dead_;
+  std::map<NodeId, std::uint64_t> excused_;  // from which view on
+  NodeIds pending_;
+  NodeIds turned_away_;                    // since this member last said that it has summed
+  std::map<NodeId, std::uint64_t> holds_;  // as pending newcomers have said
 };
 
 }  // namespace gossamer::group

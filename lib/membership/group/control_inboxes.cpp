@@ -3,7 +3,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint32_t kControlFrame = Line::kFirstKind + 1;
+constexpr std::uint32_t kControlFrame = ControlLink::kFirstKind + 1;
 
 struct ControlHead {
   std::uint64_t session;
@@ -21,11 +21,11 @@ std::uint64_t ControlInboxes::open() {
   return sessions_.try_emplace(++opened_).first->first;
 }
 
-void ControlInboxes::send(Line& line, std::uint64_t session, std::uint32_t kind, Bytes payload) {
-  line.send(kControlFrame, blob_with(ControlHead{session, kind}, payload));
+void ControlInboxes::send(ControlLink& link, std::uint64_t session, std::uint32_t kind, Bytes payload) {
+  link.send(kControlFrame, blob_with(ControlHead{session, kind}, payload));
 }
 
-void ControlInboxes::take(Name from, const Frame& frame) {
+void ControlInboxes::take(NodeId from, const Frame& frame) {
   if (frame.kind != kControlFrame || frame.payload.size() < sizeof(ControlHead)) return;
   ByteReader reader(frame.payload);
   const auto head = reader.get<ControlHead>();
@@ -35,15 +35,15 @@ void ControlInboxes::take(Name from, const Frame& frame) {
   if (inbox.end) return;
   if (head.kind == kClosing) return end_inbox(inbox, 0);
   inbox.bytes = (inbox.frames.empty() ? 0 : inbox.bytes) + sizeof frame + frame.payload.size();
-  if (inbox.bytes > Line::kLongestFrame) return end_inbox(inbox, ENOBUFS);
+  if (inbox.bytes > ControlLink::kLongestFrame) return end_inbox(inbox, ENOBUFS);
   const Bytes payload = reader.take(reader.remaining());
   inbox.frames.push_back({static_cast<std::uint32_t>(head.kind), {payload.begin(), payload.end()}});
   if (inbox.event != nullptr) inbox.event->raise();
 }
 
-void ControlInboxes::notice(Name other, Reach reach, bool is_silent) noexcept {
+void ControlInboxes::notice(NodeId other, Reach reach, bool is_silent) noexcept {
   for (auto& [number, session] : sessions_) {
-    session.lines_changed.raise();
+    session.links_changed.raise();
     const auto inbox = session.inboxes.find(other);
     if (reach != Reach::alive && inbox != session.inboxes.end()) end_inbox(inbox->second, is_silent ? ETIMEDOUT : 0);
   }

@@ -3,13 +3,14 @@
 #include <deque>
 #include <map>
 
-#include "lib/membership/group/line.hpp"
+#include "lib/membership/group/control_link.hpp"
 #include "net/event.hpp"
 
 namespace gossamer::group {
 
-/// The control messages of teams travel on the lines, and wait here until a team reads them. Each team has a *session*,
-/// whose number the senders put before their messages. So no message of an earlier team reaches a later team.
+/// The control messages of teams travel on the control links, and wait here until a team reads them. Each team has a
+/// *session*, whose number the senders put before their messages. So no message of an earlier team reaches a later
+/// team.
 class ControlInboxes {
  public:
   /// A message of this kind says that the sender has closed its end.
@@ -23,8 +24,8 @@ class ControlInboxes {
     const Event* event = nullptr;  ///< It is raised for each change. It is null until the team reads this inbox.
   };
   struct Session {
-    Event lines_changed;
-    std::map<Name, Inbox> inboxes;
+    Event links_changed;
+    std::map<NodeId, Inbox> inboxes;
   };
 
   /// Returns the number of a new session.
@@ -32,12 +33,12 @@ class ControlInboxes {
   void close(std::uint64_t session) noexcept { sessions_.erase(session); }
   [[nodiscard]] Session& at(std::uint64_t session) { return sessions_.at(session); }
 
-  /// Sends a message to a session of the line's other end.
-  static void send(Line& line, std::uint64_t session, std::uint32_t kind, Bytes payload);
+  /// Sends a message to a session of the control link's other end.
+  static void send(ControlLink& link, std::uint64_t session, std::uint32_t kind, Bytes payload);
   /// Ignores the frames of other protocols, and those for sessions that have ended.
-  void take(Name from, const Frame& frame);
-  /// `is_silent`: see Line::is_silent().
-  void notice(Name other, Reach reach, bool is_silent) noexcept;
+  void take(NodeId from, const Frame& frame);
+  /// `is_silent`: see ControlLink::is_silent().
+  void notice(NodeId other, Reach reach, bool is_silent) noexcept;
   void end_all() noexcept;
 
  private:

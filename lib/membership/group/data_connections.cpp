@@ -4,51 +4,51 @@
 
 namespace gossamer::group {
 
-bool DataConnections::reach(Name other) const {
+bool DataConnections::reach(NodeId other) const {
   const auto link = links_.find(other);
   return link != links_.end() && link->second.dials.has_value();
 }
 
-std::string DataConnections::obstacle(Name other) const {
+std::string DataConnections::obstacle(NodeId other) const {
   const auto link = links_.find(other);
   return link == links_.end() || link->second.dials.has_value() ? "" : link->second.obstacle;
 }
 
 void DataConnections::take_call(ProvenConnection connection) {
-  Link& link = links_[connection.name];
+  Link& link = links_[connection.id];
   if (!link.dials.has_value()) {
     link.dials = false;
     link.calls.remove_if([](OutgoingHandshake& call) { return !call.has_said_hello(); });
   }
-  pool_->add(connection.name, std::move(connection.stream));
+  pool_->add(connection.id, std::move(connection.stream));
 }
 
-void DataConnections::notice(Name other, Reach reach) {
+void DataConnections::notice(NodeId other, Reach reach) {
   is_busy_ = true;
   if (reach == Reach::alive) return;
   links_.erase(other);
   pool_->drop(other);
 }
 
-void DataConnections::step(const std::map<Name, Line>& lines, const std::vector<int>& ready) {
+void DataConnections::step(const std::map<NodeId, ControlLink>& controls, const std::vector<int>& ready) {
   constexpr double kCheckSeconds = 2;  // No descriptor reports that the other side has closed an idle connection.
   const bool is_due = std::exchange(is_busy_, false) || next_check_.expired();
   if (!is_due && !std::ranges::binary_search(ready, pool_->demand().fd())) return;
   next_check_ = Deadline::in(kCheckSeconds);
   pool_->demand().clear();
-  for (const auto& [other, line] : lines) {
-    if (line.reach() == Reach::alive) is_busy_ |= dial(other, line, links_[other]);
+  for (const auto& [other, control] : controls) {
+    if (control.reach() == Reach::alive) is_busy_ |= dial(other, control, links_[other]);
   }
 }
 
 /// Says whether work is left.
-bool DataConnections::dial(Name other, const Line& line, Link& link) {
+bool DataConnections::dial(NodeId other, const ControlLink& control, Link& link) {
   constexpr double kNoRouteSeconds = 4;    // This is enough for both sides to try eight addresses.
   constexpr double kHeadStartSeconds = 1;  // The side that dials first may not reach a named device.
   const double waited = seconds_since(link.since);
-  if (link.dials.value_or(line.dials_first() || (line.has_data_device() && waited > kHeadStartSeconds))) {
+  if (link.dials.value_or(control.dials_first() || (control.has_data_device() && waited > kHeadStartSeconds))) {
     for (const std::size_t lacking = pool_->lacking(other); link.calls.size() < lacking;) {
-      link.calls.emplace_back(self_, other, line.data_addresses(), Purpose::data, line.contact()->token);
+      link.calls.emplace_back(self_, other, control.data_addresses(), Purpose::data, control.contact()->token);
     }
   }
   link.calls.remove_if([&](OutgoingHandshake& call) {
@@ -56,7 +56,7 @@ bool DataConnections::dial(Name other, const Line& line, Link& link) {
     if (connection) {
       link.dials = true;
       pool_->add(other, std::move(connection->stream));
-    } else if (!link.dials.has_value() && call.has_no_route() && !line.data_addresses().empty()) {
+    } else if (!link.dials.has_value() && call.has_no_route() && !control.data_addresses().empty()) {
       link.obstacle = call.report();
       if (waited > kNoRouteSeconds) pool_->note_no_route(other, link.obstacle);
     }

@@ -3,31 +3,31 @@
 #include <list>
 #include <map>
 
-#include "lib/membership/group/line.hpp"
+#include "lib/membership/group/control_link.hpp"
 #include "transport/tcp/stream_pool.hpp"
 
 namespace gossamer::group {
 
 /// Fills the pool from which the transport borrows its connections. Two processes make a data connection as soon as
-/// their line works, and further connections when an endpoint asks for them. No function blocks.
+/// their control link works, and further connections when an endpoint asks for them. No function blocks.
 class DataConnections {
  public:
   /// `self` must outlive this object.
   DataConnections(const Identity& self, std::uint16_t port)
-      : self_(self), pool_(std::make_shared<tcp::StreamPool>(self.name, port)) {}
+      : self_(self), pool_(std::make_shared<tcp::StreamPool>(self.id, port)) {}
 
   [[nodiscard]] const std::shared_ptr<tcp::StreamPool>& pool() const noexcept { return pool_; }
-  /// Whether a data connection has come about since the line to `other` was last lost.
-  [[nodiscard]] bool reach(Name other) const;
+  /// Whether a data connection has come about since the control link to `other` was last lost.
+  [[nodiscard]] bool reach(NodeId other) const;
   /// Says what the addresses of `other` have answered, if no connection comes about. It is empty otherwise.
-  [[nodiscard]] std::string obstacle(Name other) const;
+  [[nodiscard]] std::string obstacle(NodeId other) const;
 
   /// Takes a connection that the other process has dialled.
   void take_call(ProvenConnection connection);
-  /// The connections end with their line: after a cut TCP would wait for long before it sends again.
-  void notice(Name other, Reach reach);
-  /// Continues all handshakes, and begins those that are due. Line::write() describes `ready`.
-  void step(const std::map<Name, Line>& lines, const std::vector<int>& ready);
+  /// The connections end with their control link: after a cut TCP would wait for long before it sends again.
+  void notice(NodeId other, Reach reach);
+  /// Continues all handshakes, and begins those that are due. ControlLink::write() describes `ready`.
+  void step(const std::map<NodeId, ControlLink>& controls, const std::vector<int>& ready);
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const;
   /// While this is true, step() is due from time to time even if no descriptor is ready.
@@ -41,11 +41,11 @@ class DataConnections {
     std::string obstacle;
   };
 
-  bool dial(Name other, const Line& line, Link& link);
+  bool dial(NodeId other, const ControlLink& control, Link& link);
 
   const Identity& self_;
   std::shared_ptr<tcp::StreamPool> pool_;
-  std::map<Name, Link> links_;
+  std::map<NodeId, Link> links_;
   bool is_busy_ = false;
   Deadline next_check_ = Deadline::in(0);
 };

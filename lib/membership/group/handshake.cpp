@@ -22,7 +22,7 @@ struct ChallengeHead {
 };
 struct Challenge {
   ChallengeHead head;
-  Name name;
+  NodeId id;
   std::uint64_t has_secret;
   Affiliation affiliation;
 };
@@ -30,8 +30,8 @@ struct Hello {
   // The challenge travels in the clear. By these two fields a callee sees whether the caller has really meant that
   // callee.
   ChallengeHead head;
-  Name callee;
-  Name name;
+  NodeId callee;
+  NodeId id;
   std::uint64_t ends;  // This is hash_of_ends() as the caller sees them.
   Purpose purpose;
   std::uint64_t token;  // This is the token of the callee's contact, or 0.
@@ -87,7 +87,7 @@ std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& r
   acceptor_.accept(handshake, [this](Acceptor::Connection& caller) {
     const Affiliation shown = self_.is_member ? self_.affiliation : Affiliation();
     caller.stream.send(challenge,
-                       bytes_in(Challenge{{self_.job, kVersion}, self_.name, self_.secret.is_set() ? 1U : 0U, shown}));
+                       bytes_in(Challenge{{self_.job, kVersion}, self_.id, self_.secret.is_set() ? 1U : 0U, shown}));
   });
   return proven;
 }
@@ -106,16 +106,16 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
       return is_settled(caller, is_welcome, proven);
     }
     const auto said = content_of<Hello>(*frame, hello);
-    if (said.head != ChallengeHead{self_.job, kVersion} || said.callee != self_.name) return true;
-    if (said.name == 0 || said.name == self_.name || said.purpose > Purpose::data) return true;
+    if (said.head != ChallengeHead{self_.job, kVersion} || said.callee != self_.id) return true;
+    if (said.id == 0 || said.id == self_.id || said.purpose > Purpose::data) return true;
     if (needs_tls(self_, said.purpose) && !caller.stream.is_encrypted()) return true;
     const bool needs_token = self_.has_fixed_ranks || said.purpose == Purpose::data;
-    if ((needs_token && said.token != self_.contact.token) || !is_welcome(said.name, said.purpose)) return true;
+    if ((needs_token && said.token != self_.contact.token) || !is_welcome(said.id, said.purpose)) return true;
     const Contact data_contact = Contact::from_blob(said.data_contact);
     const Contact contact = Contact::from_blob(said.contact);
     const std::uint64_t ends = hash_of_ends(caller.stream);
     caller.stream.send(welcome, bytes_in(Welcome{ends, contact_for(self_, said.purpose), blob_of(self_.data_contact)}));
-    proven.push_back({said.name, contact, std::move(caller.stream), said.ends == ends, said.purpose, data_contact});
+    proven.push_back({said.id, contact, std::move(caller.stream), said.ends == ends, said.purpose, data_contact});
   } catch (const Error& error) {  // No process of a group sends such bytes, unless OpenSSL objects to its handshake.
     const bool is_refusal = error.status() == Status::mismatch && caller.stream.is_encrypted();
     if (is_refusal && !std::exchange(has_warned_, true)) self_.log.warn("turned away: ", error.what());
@@ -125,7 +125,7 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
 
 // ---- The side that calls -------------------------------------------------------------------------------------------
 
-OutgoingHandshake::OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses,
+OutgoingHandshake::OutgoingHandshake(const Identity& self, NodeId wanted, std::vector<SocketAddress> addresses,
                                      Purpose purpose, std::uint64_t token)
     : self_(self),
       wanted_(wanted),
@@ -163,7 +163,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
   }
   const auto asked = content_of<Challenge>(frame, challenge);
   if (wanted_ == 0) {
-    if (asked.name != 0) seen_ = {asked.name, address, asked.affiliation};
+    if (asked.id != 0) seen_ = {asked.id, address, asked.affiliation};
     if (self_.is_member && asked.affiliation.group == 0) {
       attempt.stream.send(card, bytes_in(self_.contact.port));
       attempt.stream.disconnect();  // A reset might destroy the card on its way.
@@ -171,7 +171,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
     return Progress::failed;
   }
   // A second hello would take the place of the first at the other side.
-  if (asked.name != wanted_ || has_said_hello()) return Progress::failed;
+  if (asked.id != wanted_ || has_said_hello()) return Progress::failed;
   if ((asked.has_secret != 0) != self_.secret.is_set()) {
     refusal_ = sentence("the process of this job at ", address.text(),
                         secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
@@ -183,7 +183,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
   }
   const Hello said{head,
                    wanted_,
-                   self_.name,
+                   self_.id,
                    hash_of_ends(attempt.stream),
                    purpose_,
                    token_,

@@ -20,7 +20,7 @@ namespace gossamer::group {
 /// An affiliation says which group of a job a process is in, or wants to join.
 struct Affiliation {
   std::uint64_t group = 0;  ///< The founders draw it at random; 0 stands for none.
-  /// Zeros follow the founders' values of Belonging::run, which differ if they write MASTER_ADDR in several ways.
+  /// Zeros follow the founders' values of JobIdentity::run, which differ if they write MASTER_ADDR in several ways.
   std::array<std::uint64_t, 8> runs{};
 
   [[nodiscard]] bool has_run(std::uint64_t run) const noexcept { return std::ranges::find(runs, run) != runs.end(); }
@@ -29,9 +29,10 @@ struct Affiliation {
 /// A process shows this of itself.
 struct Identity {
   std::uint64_t job = 0;
-  Name name = 0;
+  NodeId id = 0;
   Contact contact;
-  Contact data_contact;  ///< Data connections must use these addresses. Without any they go the way of the line.
+  Contact
+      data_contact;  ///< Data connections must use these addresses. Without any they go the way of the control link.
   Secret secret;
   bool encrypts_data = true;  ///< Under encrypt=off data connections do without the secret.
   /// The process is a rank of one communicator, as under on_failure=continue. Callers must know its contact's token.
@@ -40,7 +41,7 @@ struct Identity {
   bool is_member = false;
   bool trusts_closes = true;   ///< A close proves a death, except under quorum=majority.
   bool is_forking = false;     ///< The process is in fork(), during which its threads may stand still.
-  Names missed;                ///< These members are lost to this one.
+  NodeIds missed;              ///< These members are lost to this one.
   std::size_t kept_bytes = 0;  ///< The program keeps so much memory, which a newcomer must get.
   bool has_begun_steps = false;
   Log log{-1};
@@ -51,25 +52,25 @@ struct Identity {
 
 /// A process of this job describes itself so to any caller. It has proved nothing.
 struct Sighting {
-  Name name = 0;
+  NodeId id = 0;
   SocketAddress address;
   Affiliation affiliation;  ///< It is empty unless the process is a member.
 };
 
 /// What a connection is for.
 enum class Purpose : std::uint64_t {
-  line,      ///< The caller sends on this half of a Line.
+  link,      ///< The caller sends on this half of a ControlLink.
   way_back,  ///< The side that listens sends, since that side cannot connect to the caller.
   data,      ///< The connection goes to the transport.
 };
 
 /// Both sides of this connection have proved who they are. The name and the contact are those of the other side.
 struct ProvenConnection {
-  Name name;
+  NodeId id;
   Contact contact;
   FrameStream stream;
   bool is_direct = false;  ///< Both sides have seen the same addresses and ports.
-  Purpose purpose = Purpose::line;
+  Purpose purpose = Purpose::link;
   Contact data_contact{};
 };
 
@@ -80,9 +81,9 @@ class IncomingHandshakes {
   IncomingHandshakes(const Identity& self, Fd listener);
 
   [[nodiscard]] std::uint16_t port() const { return acceptor_.port(); }
-  using Welcomes = FunctionRef<bool(Name, Purpose)>;
-  /// Continues all handshakes, and returns those that have succeeded. Line::write() describes `ready`. A caller is
-  /// turned away unless it `is_welcome`.
+  using Welcomes = FunctionRef<bool(NodeId, Purpose)>;
+  /// Continues all handshakes, and returns those that have succeeded. ControlLink::write() describes `ready`. A caller
+  /// is turned away unless it `is_welcome`.
   std::vector<ProvenConnection> step(const std::vector<int>& ready, Welcomes is_welcome);
   /// Returns where the callers listen that have left a card instead of a hello since the last call.
   std::vector<SocketAddress> take_cards() noexcept { return std::exchange(cards_, {}); }
@@ -105,8 +106,8 @@ class OutgoingHandshake {
   /// `wanted` is the name of the process, or 0 only to see who of this job is there. A member that so sees a process
   /// outside all groups leaves a card, which says where the member listens. `self` must outlive this object.
   /// `token` is that of the other process's contact, if that is known.
-  OutgoingHandshake(const Identity& self, Name wanted, std::vector<SocketAddress> addresses,
-                    Purpose purpose = Purpose::line, std::uint64_t token = 0);
+  OutgoingHandshake(const Identity& self, NodeId wanted, std::vector<SocketAddress> addresses,
+                    Purpose purpose = Purpose::link, std::uint64_t token = 0);
   ~OutgoingHandshake();
   OutgoingHandshake(OutgoingHandshake&&) = delete;
 
@@ -136,7 +137,7 @@ class OutgoingHandshake {
   Progress take_welcome(const Connector::Attempt& attempt, const Frame& frame);
 
   const Identity& self_;
-  Name wanted_;
+  NodeId wanted_;
   Purpose purpose_;
   std::uint64_t token_;
   Connector connector_;

@@ -27,7 +27,7 @@ class Packer {
   void put(T number) { append(bytes_, number); }
   void put(const Blob& bytes) { put_all(bytes); }
   void put(const std::string& text) { put_all(std::as_bytes(std::span(text))); }
-  void put(const Names& names) { put(std::vector(names.begin(), names.end())); }
+  void put(const NodeIds& ids) { put(std::vector(ids.begin(), ids.end())); }
   template <typename T>
   void put(const std::vector<T>& values) {
     put(std::uint64_t{values.size()});
@@ -73,9 +73,9 @@ class Unpacker {
     bytes.assign(all.begin(), all.end());
   }
   void get(std::string& text) { text = chars_in(reader_.take(reader_.get<std::uint64_t>())); }
-  void get(Names& names) {
-    names = Names(next<std::vector<Name>>());
-    if (names.size() > 2 * kMostLines) fail(Status::corrupt, "a set of ", names.size(), " processes");
+  void get(NodeIds& ids) {
+    ids = NodeIds(next<std::vector<NodeId>>());
+    if (ids.size() > 2 * kMostLinks) fail(Status::corrupt, "a set of ", ids.size(), " processes");
   }
   template <typename T>
   void get(std::vector<T>& values) {

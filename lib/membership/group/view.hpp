@@ -9,65 +9,65 @@
 namespace gossamer::group {
 
 /// Of a process, at random. A process that returns to the group has a new one.
-using Name = std::uint64_t;
+using NodeId = std::uint64_t;
 
 constexpr std::size_t kMostMembers = 256;
-/// A process has lines to so many members, newcomers and processes that have just gone.
-constexpr std::size_t kMostLines = 4 * kMostMembers;
+/// A process has control links to so many members, newcomers and processes that have just gone.
+constexpr std::size_t kMostLinks = 4 * kMostMembers;
 
 /// A set of names, ascending.
-class Names {
+class NodeIds {
  public:
-  Names() = default;
-  explicit Names(std::vector<Name> names) : names_(std::move(names)) {
-    std::ranges::sort(names_);
-    names_.erase(std::unique(names_.begin(), names_.end()), names_.end());
+  NodeIds() = default;
+  explicit NodeIds(std::vector<NodeId> ids) : ids_(std::move(ids)) {
+    std::ranges::sort(ids_);
+    ids_.erase(std::unique(ids_.begin(), ids_.end()), ids_.end());
   }
 
-  [[nodiscard]] bool contains(Name name) const noexcept { return std::ranges::binary_search(names_, name); }
-  [[nodiscard]] bool empty() const noexcept { return names_.empty(); }
-  [[nodiscard]] std::size_t size() const noexcept { return names_.size(); }
-  [[nodiscard]] auto begin() const noexcept { return names_.begin(); }
-  [[nodiscard]] auto end() const noexcept { return names_.end(); }
+  [[nodiscard]] bool contains(NodeId id) const noexcept { return std::ranges::binary_search(ids_, id); }
+  [[nodiscard]] bool empty() const noexcept { return ids_.empty(); }
+  [[nodiscard]] std::size_t size() const noexcept { return ids_.size(); }
+  [[nodiscard]] auto begin() const noexcept { return ids_.begin(); }
+  [[nodiscard]] auto end() const noexcept { return ids_.end(); }
 
-  void insert(Name name) {
-    if (!contains(name)) names_.insert(std::ranges::lower_bound(names_, name), name);
+  void insert(NodeId id) {
+    if (!contains(id)) ids_.insert(std::ranges::lower_bound(ids_, id), id);
   }
-  void erase(Name name) { std::erase(names_, name); }
-  void clear() noexcept { names_.clear(); }
+  void erase(NodeId id) { std::erase(ids_, id); }
+  void clear() noexcept { ids_.clear(); }
 
-  bool operator==(const Names&) const = default;
-  friend Names operator&(Names some, const Names& others) {
-    std::erase_if(some.names_, [&](Name name) { return !others.contains(name); });
+  bool operator==(const NodeIds&) const = default;
+  friend NodeIds operator&(NodeIds some, const NodeIds& others) {
+    std::erase_if(some.ids_, [&](NodeId id) { return !others.contains(id); });
     return some;
   }
-  friend Names operator-(Names some, const Names& others) {
-    std::erase_if(some.names_, [&](Name name) { return others.contains(name); });
+  friend NodeIds operator-(NodeIds some, const NodeIds& others) {
+    std::erase_if(some.ids_, [&](NodeId id) { return others.contains(id); });
     return some;
   }
-  friend Names operator|(Names some, const Names& others) {
-    for (const Name name : others) some.insert(name);
+  friend NodeIds operator|(NodeIds some, const NodeIds& others) {
+    for (const NodeId id : others) some.insert(id);
     return some;
   }
 
  private:
-  std::vector<Name> names_;
+  std::vector<NodeId> ids_;
 };
 
 /// Who belongs to the group. Members change only by a new view, on which those of the last one vote.
 struct View {
-  std::uint64_t number = 0;   ///< from 1; 0: no view
-  std::vector<Name> members;  ///< in rank order
-  std::uint64_t step = 0;     ///< the first that these members make
-  std::uint64_t batch = 0;    ///< of rank 0 in that step
+  std::uint64_t number = 0;     ///< from 1; 0: no view
+  std::vector<NodeId> members;  ///< in rank order
+  std::uint64_t step = 0;       ///< the first that these members make
+  std::uint64_t batch = 0;      ///< of rank 0 in that step
   /// Newcomers that have ended no step as members before `step`. Never all members.
-  Names on_probation{};
+  NodeIds on_probation{};
   /// Those who were on probation in the last view, and are no members now because that view has made no sums.
-  Names dropped{};
+  NodeIds dropped{};
 
   /// −1 for a process that is no member.
-  [[nodiscard]] int rank_of(Name name) const noexcept {
-    const auto place = std::ranges::find(members, name);
+  [[nodiscard]] int rank_of(NodeId id) const noexcept {
+    const auto place = std::ranges::find(members, id);
     return place == members.end() ? -1 : static_cast<int>(place - members.begin());
   }
   /// The batch of rank 0 in a step from `step` on. The other ranks have the following ones.

@@ -26,10 +26,10 @@ class RandomSchedule {
   explicit RandomSchedule(std::uint64_t seed) : random_(seed), faults_(1 + seed / 5 % 5) {
     View first{.number = 1, .members = {}};
     for (std::size_t i = 0; i < 2 + seed % 5; ++i) first.members.push_back(add_process());
-    for (const Name name : first.members) {
-      act(name, [first](Process& founder) {
+    for (const NodeId id : first.members) {
+      act(id, [first](Process& founder) {
         founder.ballots.hold(0);
-        founder.ballots.receive(founder.name, Decided{first});
+        founder.ballots.receive(founder.id, Decided{first});
       });
     }
   }
@@ -60,24 +60,24 @@ class RandomSchedule {
 
   using Place = std::pair<std::uint64_t, std::uint64_t>;  // a view's number, and a step
   struct Process {
-    Name name;
-    Ballots ballots{name};
+    NodeId id;
+    Ballots ballots{id};
     std::vector<std::function<void()>> postponed{};  // while it is stopped
     Place place{};
     std::uint64_t model = 0;
     std::optional<std::uint64_t> sum{};  // the model after this step, once all gradients are here
-    std::map<Place, Names> gradients{};
-    std::map<Place, Names> parts{};  // of the state, for a newcomer
+    std::map<Place, NodeIds> gradients{};
+    std::map<Place, NodeIds> parts{};  // of the state, for a newcomer
     std::optional<std::uint64_t> holds{};
     std::optional<double> tick{};
-    Names dead{};  // as it has seen itself
+    NodeIds dead{};  // as it has seen itself
   };
   using Action = std::function<void(Process&)>;
 
   double uniform(double low, double high) { return std::uniform_real_distribution(low, high)(random_); }
   double exponential(double mean) { return std::exponential_distribution(1 / mean)(random_); }
-  Name any_of(const Names& names) { return *(names.begin() + static_cast<std::ptrdiff_t>(random_() % names.size())); }
-  Process& process(Name name) { return processes_[name - 1]; }
+  NodeId any_of(const NodeIds& ids) { return *(ids.begin() + static_cast<std::ptrdiff_t>(random_() % ids.size())); }
+  Process& process(NodeId id) { return processes_[id - 1]; }
 
   // ---- Time and messages -------------------------------------------------------------------------------------------
 
@@ -99,13 +99,13 @@ class RandomSchedule {
     now_ = std::max(now_, end);
   }
   /// Unless the process has ended; later if it is stopped.
-  void act(Name name, const Action& action) {
-    if (!alive_.contains(name)) return;
-    if (stopped_.contains(name)) return process(name).postponed.push_back([=, this] { act(name, action); });
-    action(process(name));
-    settle(process(name));
+  void act(NodeId id, const Action& action) {
+    if (!alive_.contains(id)) return;
+    if (stopped_.contains(id)) return process(id).postponed.push_back([=, this] { act(id, action); });
+    action(process(id));
+    settle(process(id));
   }
-  void post(Name from, Name to, Action arrival) {
+  void post(NodeId from, NodeId to, Action arrival) {
     const double delay = uniform(0, 1) < 0.9 ? exponential(1) : uniform(1, 2 * kPatience);
     after(delay, [this, from, to, arrival = std::move(arrival)] {
       if (!is_cut(from, to)) act(to, arrival);
@@ -114,37 +114,36 @@ class RandomSchedule {
 
   // ---- What the library does around its Ballots --------------------------------------------------------------------
 
-  Name add_process() {
-    alive_.insert(processes_.emplace_back(Process{processes_.size() + 1}).name);
+  NodeId add_process() {
+    alive_.insert(processes_.emplace_back(Process{processes_.size() + 1}).id);
     return processes_.size();
   }
   void add_newcomer(double delay) {
     passes(delay, [this] { ask_until_in(add_process()); });
   }
-  void ask_until_in(Name name) {
-    if (!alive_.contains(name) || process(name).place.first > 0) return;
-    act(name, [this](Process& newcomer) { ask_to_join(newcomer); });
-    after(kPatience, [=, this] { ask_until_in(name); });
+  void ask_until_in(NodeId id) {
+    if (!alive_.contains(id) || process(id).place.first > 0) return;
+    act(id, [this](Process& newcomer) { ask_to_join(newcomer); });
+    after(kPatience, [=, this] { ask_until_in(id); });
   }
   void ask_to_join(const Process& newcomer) {
-    for (const Name other : alive_ - Names({newcomer.name})) {
-      post(newcomer.name, other, [name = newcomer.name, holds = newcomer.holds](Process& member) {
-        member.ballots.add_pending(name, holds);
-      });
+    for (const NodeId other : alive_ - NodeIds({newcomer.id})) {
+      post(newcomer.id, other,
+           [id = newcomer.id, holds = newcomer.holds](Process& member) { member.ballots.add_pending(id, holds); });
     }
   }
 
   void settle(Process& one) {
     const std::optional<double> due = one.ballots.tick(now_, kPatience, alive_);
-    if (due && due != one.tick) after(*due - now_ + 1e-9, [this, name = one.name] { act(name, [](Process&) {}); });
+    if (due && due != one.tick) after(*due - now_ + 1e-9, [this, id = one.id] { act(id, [](Process&) {}); });
     one.tick = due;
     for (Ballots::Outgoing& each : one.ballots.take_outgoing()) {
-      post(one.name, each.to, [from = one.name, message = std::move(each.message)](Process& other) {
+      post(one.id, each.to, [from = one.id, message = std::move(each.message)](Process& other) {
         other.ballots.receive(from, message);
       });
     }
     if (one.ballots.is_out()) {
-      kill(one.name);
+      kill(one.id);
       return add_newcomer(uniform(1, kPatience));
     }
     const Place place(one.ballots.view().number, one.ballots.step());
@@ -164,50 +163,50 @@ class RandomSchedule {
     const View& view = one.ballots.view();
     if (views_.emplace(view.number, view).first->second != view) throw Broken("two views have one number");
     if (models_.emplace(place.second, one.model).first->second != one.model) throw Broken("members have other bits");
-    const std::uint64_t batch = view.first_batch(place.second) + static_cast<std::uint64_t>(view.rank_of(one.name));
-    if (!batches_.emplace(batch, one.name).second) throw Broken("a batch is given out twice");
-    for (const Name newcomer : one.ballots.admitted()) send_share(one, newcomer);
+    const std::uint64_t batch = view.first_batch(place.second) + static_cast<std::uint64_t>(view.rank_of(one.id));
+    if (!batches_.emplace(batch, one.id).second) throw Broken("a batch is given out twice");
+    for (const NodeId newcomer : one.ballots.admitted()) send_chunk(one, newcomer);
     if (!one.ballots.admitted().empty()) return;
     after(slowness_ * uniform(2, 6),
-          [this, name = one.name, place] { act(name, [this, place](Process& member) { contribute(member, place); }); });
+          [this, id = one.id, place] { act(id, [this, place](Process& member) { contribute(member, place); }); });
   }
 
-  void send_share(const Process& member, Name to) {
+  void send_chunk(const Process& member, NodeId to) {
     const std::size_t feeders = member.ballots.view().members.size();
-    post(member.name, to,
-         [this, from = member.name, place = member.place, model = member.model, feeders](Process& one) {
-           one.parts[place].insert(from);
-           if (one.place.first > 0 || one.parts[place].size() < feeders || place != one.parts.rbegin()->first) return;
-           one.model = model;
-           one.ballots.hold(one.holds = place.second);
-           ask_to_join(one);
-         });
+    post(member.id, to, [this, from = member.id, place = member.place, model = member.model, feeders](Process& one) {
+      one.parts[place].insert(from);
+      if (one.place.first > 0 || one.parts[place].size() < feeders || place != one.parts.rbegin()->first) return;
+      one.model = model;
+      one.ballots.hold(one.holds = place.second);
+      ask_to_join(one);
+    });
   }
 
   void contribute(Process& member, Place place) {
     if (member.place != place || member.ballots.is_ending()) return;
-    const auto add = [this, from = member.name, place](Process& other) {
+    const auto add = [this, from = member.id, place](Process& other) {
       if (other.ballots.is_behind(from, place.first)) return;
       other.gradients[place].insert(from);
       if (other.place != place || other.gradients[place].size() < other.ballots.view().members.size()) return;
       other.sum = (other.model * 31 + place.first) * 31 + place.second + 1;
-      other.ballots.say_summed(alive_);
+      other.ballots.vote_to_commit(alive_);
     };
-    for (const Name other : Names(member.ballots.view().members) - Names({member.name})) post(member.name, other, add);
+    for (const NodeId other : NodeIds(member.ballots.view().members) - NodeIds({member.id}))
+      post(member.id, other, add);
     add(member);
   }
 
   // ---- Faults ------------------------------------------------------------------------------------------------------
 
-  [[nodiscard]] bool is_cut(Name one, Name other) const {
+  [[nodiscard]] bool is_cut(NodeId one, NodeId other) const {
     const auto count = cuts_.find(std::minmax(one, other));
     return count != cuts_.end() && count->second > 0;
   }
-  [[nodiscard]] bool reaches(Name one, Name other) const {
+  [[nodiscard]] bool reaches(NodeId one, NodeId other) const {
     return alive_.contains(other) && !stopped_.contains(other) && !is_cut(one, other);
   }
-  /// `one` notices that its line to `other` has broken, and dials until it gets through or `other` is dead.
-  void lose(double delay, Name one, Name other, Reach reach = Reach::lost) {
+  /// `one` notices that its control link to `other` has broken, and dials until it gets through or `other` is dead.
+  void lose(double delay, NodeId one, NodeId other, Reach reach = Reach::lost) {
     after(delay, [=, this] {
       act(one, [=, this](Process& noticing) {
         noticing.ballots.notice(other, reach);
@@ -216,7 +215,7 @@ class RandomSchedule {
       });
     });
   }
-  void find(Name one, Name other) {
+  void find(NodeId one, NodeId other) {
     if (!alive_.contains(one) || !alive_.contains(other)) return;
     if (!reaches(one, other)) return after(kPatience, [=, this] { find(one, other); });
     act(one, [=, this](Process& noticing) {
@@ -224,26 +223,26 @@ class RandomSchedule {
     });
   }
 
-  void kill(Name victim) {
+  void kill(NodeId victim) {
     alive_.erase(victim);
-    for (const Name other : alive_) {
+    for (const NodeId other : alive_) {
       const bool sees = !is_cut(victim, other);
       lose(sees ? exponential(1) : uniform(0.3, 1) * kPatience, other, victim, sees ? Reach::dead : Reach::lost);
     }
   }
   /// Unlike the library, the process does not wait for the end of a vote. Its farewell may be lost.
-  void leave(Name leaver) {
+  void leave(NodeId leaver) {
     if (stopped_.contains(leaver)) return;
     const std::uint64_t view = process(leaver).ballots.first_view_without_vote();
-    for (const Name other : alive_ - Names({leaver})) {
+    for (const NodeId other : alive_ - NodeIds({leaver})) {
       post(leaver, other, [=](Process& member) { member.ballots.excuse(leaver, view); });
     }
     kill(leaver);
   }
-  void stop(Name victim, double duration) {
+  void stop(NodeId victim, double duration) {
     if (stopped_.contains(victim)) return;
     stopped_.insert(victim);
-    for (const Name other : alive_ - Names({victim})) {
+    for (const NodeId other : alive_ - NodeIds({victim})) {
       if (duration > kPatience) lose(kPatience + uniform(0, 1), other, victim);
     }
     passes(duration, [=, this] {
@@ -252,7 +251,7 @@ class RandomSchedule {
     });
   }
   /// Without a duration: for good.
-  void cut(Name one, Name other, std::optional<double> duration) {
+  void cut(NodeId one, NodeId other, std::optional<double> duration) {
     if (one == other) return;
     ++cuts_[std::minmax(one, other)];
     lose(uniform(0.3, 1) * kPatience, one, other);
@@ -260,19 +259,19 @@ class RandomSchedule {
     if (duration) passes(*duration, [=, this] { --cuts_[std::minmax(one, other)]; });
   }
   void split(double duration) {
-    Names side;
-    for (const Name name : alive_) {
-      if (uniform(0, 1) < 0.4) side.insert(name);
+    NodeIds side;
+    for (const NodeId id : alive_) {
+      if (uniform(0, 1) < 0.4) side.insert(id);
     }
-    for (const Name one : side) {
-      for (const Name other : alive_ - side) cut(one, other, duration);
+    for (const NodeId one : side) {
+      for (const NodeId other : alive_ - side) cut(one, other, duration);
     }
   }
 
   void fault() {
     if (alive_.empty()) return;
-    const Name victim = any_of(alive_);
-    const Name other = any_of(alive_);
+    const NodeId victim = any_of(alive_);
+    const NodeId other = any_of(alive_);
     const double kind = uniform(0, 1);
     const double duration = exponential(30);
     if (kind < 0.35) {
@@ -297,33 +296,33 @@ class RandomSchedule {
 
   [[nodiscard]] View newest() {
     View found;
-    for (const Name name : alive_) {
-      if (process(name).place.first > found.number) found = process(name).ballots.view();
+    for (const NodeId id : alive_) {
+      if (process(id).place.first > found.number) found = process(id).ballots.view();
     }
     return found;
   }
-  [[nodiscard]] bool reaches_all(Name one, const Names& others) const {
-    return std::ranges::all_of(others, [&](Name other) { return other == one || reaches(one, other); });
+  [[nodiscard]] bool reaches_all(NodeId one, const NodeIds& others) const {
+    return std::ranges::all_of(others, [&](NodeId other) { return other == one || reaches(one, other); });
   }
   /// The newest view has made a step, and nobody is outside who could be in.
   [[nodiscard]] bool is_at_work() {
     const View view = newest();
-    const Names members(view.members);
-    const auto works = [&](Name name) {
-      const Process& member = process(name);
-      return alive_.contains(name) && member.place.first == view.number && member.place.second > view.step &&
-             !member.ballots.wants_change() && reaches_all(name, members);
+    const NodeIds members(view.members);
+    const auto works = [&](NodeId id) {
+      const Process& member = process(id);
+      return alive_.contains(id) && member.place.first == view.number && member.place.second > view.step &&
+             !member.ballots.wants_change() && reaches_all(id, members);
     };
     return !members.empty() && std::ranges::all_of(members, works) &&
-           std::ranges::none_of(alive_ - members, [&](Name name) { return reaches_all(name, members); });
+           std::ranges::none_of(alive_ - members, [&](NodeId id) { return reaches_all(id, members); });
   }
   /// Whether a quorum of the newest view lives, of which all reach each other.
   [[nodiscard]] bool could_work() {
-    const Names members(newest().members);
-    const Names there = members & alive_;
+    const NodeIds members(newest().members);
+    const NodeIds there = members & alive_;
     for (unsigned choice = 1; choice < 1U << there.size(); ++choice) {
-      Names some;
-      Names dead;
+      NodeIds some;
+      NodeIds dead;
       for (unsigned i = 0; i < there.size(); ++i) {
         if ((choice >> i & 1) == 0) continue;
         some.insert(*(there.begin() + i));
@@ -331,7 +330,7 @@ class RandomSchedule {
       }
       const std::size_t twice = 2 * some.size();
       if (twice < members.size() || (twice == members.size() && !(members - some - dead).empty())) continue;
-      if (std::ranges::all_of(some, [&](Name name) { return reaches_all(name, some); })) return true;
+      if (std::ranges::all_of(some, [&](NodeId id) { return reaches_all(id, some); })) return true;
     }
     return false;
   }
@@ -343,13 +342,13 @@ class RandomSchedule {
   std::multimap<double, std::function<void()>> events_;
   int passing_ = 0;  // faults that have yet to end
   std::deque<Process> processes_;
-  Names alive_;
-  Names stopped_;
-  std::map<std::pair<Name, Name>, int> cuts_;
+  NodeIds alive_;
+  NodeIds stopped_;
+  std::map<std::pair<NodeId, NodeId>, int> cuts_;
   // What any process has had:
   std::map<std::uint64_t, View> views_;
   std::map<std::uint64_t, std::uint64_t> models_;  // by step
-  std::map<std::uint64_t, Name> batches_;
+  std::map<std::uint64_t, NodeId> batches_;
 };
 
 /// Runs the schedules of `count` seeds. Returns how many end at work; throws Broken with the seed.

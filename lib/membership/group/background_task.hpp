@@ -15,15 +15,15 @@
 namespace gossamer::group {
 
 /// Runs work that a silent name server or a shared disk may hold up for minutes, on a thread for which nobody has to
-/// wait. An errand may outlive this object, and so must own all that it uses.
+/// wait. A task may outlive this object, and so must own all that it uses.
 template <typename Result>
-class Errands {
+class BackgroundTask {
  public:
-  /// Begins `errand`, and waits so many seconds for it. If an earlier errand is still under way, `errand` is the next
-  /// to run, and the call does not wait. Returns or throws what the last errand to end has given, but only once.
-  std::optional<Result> run(std::function<Result()> errand, double seconds) {
+  /// Begins `task`, and waits so many seconds for it. If an earlier task is still under way, `task` is the next
+  /// to run, and the call does not wait. Returns or throws what the last task to end has given, but only once.
+  std::optional<Result> run(std::function<Result()> task, double seconds) {
     std::unique_lock lock(desk_->mutex);
-    desk_->next = std::packaged_task<Result()>(std::move(errand));
+    desk_->next = std::packaged_task<Result()>(std::move(task));
     if (!desk_->is_busy) {
       start_thread("for the meeting places", [desk = desk_] { work(desk); }).detach();
       desk_->is_busy = true;
@@ -39,7 +39,7 @@ class Errands {
     std::condition_variable idle;
     bool is_busy = false;
     std::packaged_task<Result()> next;
-    std::future<Result> last;  // It is that of the last errand to end.
+    std::future<Result> last;  // It is that of the last task to end.
   };
 
   static void work(const std::shared_ptr<Desk>& desk) noexcept {
@@ -48,11 +48,11 @@ class Errands {
     pthread_sigmask(SIG_BLOCK, &all, nullptr);  // signals are for the program's threads
     std::unique_lock lock(desk->mutex);
     while (desk->next.valid()) {
-      std::packaged_task<Result()> errand = std::exchange(desk->next, {});
+      std::packaged_task<Result()> task = std::exchange(desk->next, {});
       lock.unlock();
-      errand();
+      task();
       lock.lock();
-      desk->last = errand.get_future();
+      desk->last = task.get_future();
     }
     desk->is_busy = false;
     desk->idle.notify_all();

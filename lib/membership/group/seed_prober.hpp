@@ -10,17 +10,17 @@
 namespace gossamer::group {
 
 /// The addresses, with the port, of one place at which a process of the job may listen.
-using MeetingPlace = std::vector<SocketAddress>;
+using Seed = std::vector<SocketAddress>;
 
-/// Calls at the meeting places to see which members are there. It makes no lines, so that processes of other groups and
+/// Calls at the seeds to see which members are there. It makes no control links, so that processes of other groups and
 /// strangers stay strangers. No function blocks.
-class Scout {
+class SeedProber {
  public:
-  /// `self` must outlive the scout.
-  explicit Scout(const Identity& self) : self_(self) {}
+  /// `self` must outlive the prober.
+  explicit SeedProber(const Identity& self) : self_(self) {}
 
   /// `are_fixed`: processes will go on looking there, wherever the members are.
-  void set_places(std::vector<MeetingPlace> places, bool are_fixed);
+  void set_places(std::vector<Seed> places, bool are_fixed);
   /// Forgets what has been seen, and calls once at each place and at each address from a card.
   void search();
   /// A member has left a card with this address.
@@ -28,7 +28,7 @@ class Scout {
   /// For one of these members, before each step(). If none of them is at a fixed place, a process that starts there
   /// would not find the group. Then this one calls at the places again and again, and leaves its card. Otherwise it
   /// calls only now and then, to see groups that have been founded while this group could not be reached.
-  void keep_in_touch(const Names& members, Clock::time_point now);
+  void keep_in_touch(const NodeIds& members, Clock::time_point now);
   /// Goes on with all calls. Returns the members that have answered since the last time.
   std::vector<Sighting> step(Clock::time_point now);
   /// Appends the descriptors that step() waits for.
@@ -38,7 +38,7 @@ class Scout {
 
   [[nodiscard]] bool is_searching() const noexcept { return !calls_.empty(); }
   /// The members of any group that have answered since search().
-  [[nodiscard]] const std::map<Name, Sighting>& members() const noexcept { return members_; }
+  [[nodiscard]] const std::map<NodeId, Sighting>& members() const noexcept { return members_; }
   /// Whether a fixed place is more than a loopback address, so that members on other hosts may call there.
   [[nodiscard]] bool may_be_called() const;
   /// The members of other groups that have answered this member since the last call, one of each group.
@@ -51,23 +51,23 @@ class Scout {
 
  private:
   struct Call {
-    Call(const Identity& self, const MeetingPlace& place, bool card) : handshake(self, 0, place), is_of_card(card) {}
+    Call(const Identity& self, const Seed& place, bool card) : handshake(self, 0, place), is_of_card(card) {}
 
     OutgoingHandshake handshake;
     bool is_of_card;
     Clock::time_point since = Clock::now();
   };
 
-  void call(const MeetingPlace& place, bool is_of_card = false);
+  void call(const Seed& place, bool is_of_card = false);
 
   const Identity& self_;
-  std::vector<MeetingPlace> places_;
+  std::vector<Seed> places_;
   bool are_fixed_ = false;
   std::deque<SocketAddress> cards_;    // the last few
   std::map<std::string, Call> calls_;  // by the place's first address
-  std::map<Name, Sighting> members_;
+  std::map<NodeId, Sighting> members_;
   std::map<std::uint64_t, Sighting> others_;  // by group
-  std::map<std::string, Name> residents_;     // who has last answered at a place
+  std::map<std::string, NodeId> residents_;   // who has last answered at a place
   std::string refusal_;
   bool is_touching_ = false;  // in this turn, and at short intervals
   std::size_t touched_ = 0;   // places so far

@@ -1,4 +1,4 @@
-#include "lib/membership/group/port.hpp"
+#include "lib/membership/group/node_listener.hpp"
 
 #include <csignal>
 
@@ -8,40 +8,40 @@
 namespace gossamer::group {
 namespace {
 
-Identity with_new_name(Identity self) {
-  self.name = random_token() | 1;  // No name is 0.
+Identity with_new_id(Identity self) {
+  self.id = random_token() | 1;  // No name is 0.
   return self;
 }
 
 }  // namespace
 
-Port::Port(Identity self, Fd listener, std::string_view interface, double patience_seconds)
-    : lines_(std::in_place, with_new_name(std::move(self)), std::move(listener), interface, patience_seconds),
-      streams_(lines_->data().pool()),
+NodeListener::NodeListener(Identity self, Fd listener, std::string_view interface, double patience_seconds)
+    : links_(std::in_place, with_new_id(std::move(self)), std::move(listener), interface, patience_seconds),
+      streams_(links_->data().pool()),
       thread_(start_thread("for heartbeats", [this] { run(); })) {}
 
-void Port::close() noexcept {
+void NodeListener::close() noexcept {
   {
     const std::lock_guard lock(mutex_);
     if (std::exchange(is_closed_, true)) return;
-    lines_.reset();
+    links_.reset();
     inboxes_.end_all();
   }
   wake();
   thread_.join();
 }
 
-Lines& Port::lines() {
+ControlLinks& NodeListener::links() {
   if (failure_) std::rethrow_exception(failure_);
-  if (!lines_) fail(Status::peer, "this process has left the others");
-  return *lines_;
+  if (!links_) fail(Status::peer, "this process has left the others");
+  return *links_;
 }
 
-Line* Port::line_to(Name other) noexcept {
-  return lines_ && lines_->all().contains(other) ? &lines_->to(other) : nullptr;
+ControlLink* NodeListener::link_to(NodeId other) noexcept {
+  return links_ && links_->all().contains(other) ? &links_->to(other) : nullptr;
 }
 
-void Port::run() noexcept {
+void NodeListener::run() noexcept {
   sigset_t all;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, nullptr);  // Signals are for the program's threads.
@@ -51,29 +51,29 @@ void Port::run() noexcept {
   } catch (...) {
     if (!lock) lock.lock();  // No other thread may see what the exception has left half changed.
     failure_ = std::current_exception();
-    lines_.reset();  // The others need not wait for a process that will never answer.
+    links_.reset();  // The others need not wait for a process that will never answer.
     inboxes_.end_all();
     served_.notify_all();
   }
 }
 
-void Port::serve(std::unique_lock<std::mutex>& lock) {
-  while (lines_) {
-    std::vector<pollfd> ready = lines_->waits_for();
+void NodeListener::serve(std::unique_lock<std::mutex>& lock) {
+  while (links_) {
+    std::vector<pollfd> ready = links_->waits_for();
     ready.push_back({wake_.fd(), POLLIN, 0});
-    const Clock::time_point due = protocol_ ? std::min(lines_->due(), protocol_->due()) : lines_->due();
+    const Clock::time_point due = protocol_ ? std::min(links_->due(), protocol_->due()) : links_->due();
     lock.unlock();
     wait_for(ready, Seconds(due - Clock::now()).count());
     if (ready.back().revents != 0) wake_.clear();
     lock.lock();
-    if (!lines_) return;
-    const std::vector<Lines::Event> events = lines_->serve(ready);
+    if (!links_) return;
+    const std::vector<ControlLinks::Event> events = links_->serve(ready);
     for (const auto& [from, what] : events) {
       if (const Frame* const frame = std::get_if<Frame>(&what)) {
         inboxes_.take(from, *frame);
       } else {
-        const Line* const line = line_to(from);
-        inboxes_.notice(from, std::get<Reach>(what), line == nullptr || line->is_silent());
+        const ControlLink* const link = link_to(from);
+        inboxes_.notice(from, std::get<Reach>(what), link == nullptr || link->is_silent());
       }
     }
     if (protocol_) protocol_->take(events);
@@ -81,10 +81,10 @@ void Port::serve(std::unique_lock<std::mutex>& lock) {
   }
 }
 
-bool Port::wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook) {
+bool NodeListener::wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook) {
   constexpr double kSliceSeconds = 0.25;
   const auto has_answer = [&] {
-    lines();
+    links();
     return is_over();
   };
   std::unique_lock lock(mutex_);
@@ -94,10 +94,10 @@ bool Port::wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idl
   return has_answer();
 }
 
-void Port::announce_fork(bool is_forking) noexcept {
+void NodeListener::announce_fork(bool is_forking) noexcept {
   try {
     const std::lock_guard lock(mutex_);
-    lines().announce_fork(is_forking);
+    links().announce_fork(is_forking);
   } catch (const std::exception&) {
     // A long fork then counts as silence.
   }

@@ -5,26 +5,26 @@
 #include <variant>
 
 #include "lib/membership/group/data_connections.hpp"
-#include "lib/membership/group/patience.hpp"
-#include "lib/membership/group/scout.hpp"
+#include "lib/membership/group/seed_prober.hpp"
+#include "lib/membership/group/suspicion_timeout.hpp"
 
 namespace gossamer::group {
 
-/// A Line to every process of the group that this one knows, and the port at which others find it. For one thread at a
-/// time. No function blocks.
+/// A ControlLink to every process of the group that this one knows, and the port at which others find it. For one
+/// thread at a time. No function blocks.
 ///
 /// A member gets frequent heartbeats only from those whom it *watches*. In a small group these are all members. In a
 /// large group it watches the rank before it, and each member that any member has lost. While the rank before it is
 /// lost, it watches all. So whichever ranks fall silent, some member notices that at once and tells the others.
-class Lines {
+class ControlLinks {
  public:
   struct Event {
-    Name from;
+    NodeId from;
     std::variant<Frame, Reach> what;
   };
 
   /// `self` lacks only its contact. `interface`: see Contact::of_listener().
-  Lines(Identity self, Fd listener, std::string_view interface, double patience_seconds);
+  ControlLinks(Identity self, Fd listener, std::string_view interface, double patience_seconds);
 
   [[nodiscard]] const Identity& self() const noexcept { return self_; }
   /// Lets others try the addresses of this network device first.
@@ -33,14 +33,14 @@ class Lines {
   void add_outer_address(const SocketAddress& address);
   [[nodiscard]] const DataConnections& data() const noexcept { return data_; }
   /// Made if there is none.
-  Line& to(Name other);
-  /// Whether there is a line to `other`, or may be made on the word of another process.
-  [[nodiscard]] bool has_room_for(Name other) const noexcept {
-    return lines_.size() < kMostLines || lines_.contains(other);
+  ControlLink& to(NodeId other);
+  /// Whether there is a control link to `other`, or may be made on the word of another process.
+  [[nodiscard]] bool has_room_for(NodeId other) const noexcept {
+    return links_.size() < kMostLinks || links_.contains(other);
   }
-  [[nodiscard]] const std::map<Name, Line>& all() const noexcept { return lines_; }
+  [[nodiscard]] const std::map<NodeId, ControlLink>& all() const noexcept { return links_; }
   /// This process is now one of these members, in rank order. Lines to others end when they have been lost for a while.
-  void set_members(const std::vector<Name>& members);
+  void set_members(const std::vector<NodeId>& members);
   /// This process has left its group. Callers are no longer told of the group.
   void resign() noexcept { self_.is_member = false; }
   /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
@@ -48,11 +48,11 @@ class Lines {
     self_.has_begun_steps = true;
     self_.kept_bytes = kept_bytes;
   }
-  /// From now on members of this group that the scout sees get lines.
+  /// From now on members of this group that the prober sees get control links.
   void affiliate(const Affiliation& affiliation) noexcept { self_.affiliation = affiliation; }
   /// Tells all processes that a fork() begins or has ended.
   void announce_fork(bool is_forking);
-  [[nodiscard]] Scout& scout() noexcept { return scout_; }
+  [[nodiscard]] SeedProber& prober() noexcept { return prober_; }
 
   /// The descriptors to sleep on, until due() at most.
   [[nodiscard]] std::vector<pollfd> waits_for() const;
@@ -61,32 +61,34 @@ class Lines {
   std::vector<Event> serve(const std::vector<pollfd>& polled);
   /// In which all members can be expected to answer.
   [[nodiscard]] Seconds patience() const noexcept;
-  /// Returns the hosts whose lines this process has given up since the last call, because data connections stalled.
+  /// Returns the hosts whose control links this process has given up since the last call, because data connections
+  /// stalled.
   [[nodiscard]] std::set<std::string> take_stalled_hosts() noexcept { return std::exchange(stalled_hosts_, {}); }
 
  private:
   void beat(Clock::time_point now);
-  Names take_calls(const std::vector<int>& ready);
-  void serve_scout(Clock::time_point now);
+  NodeIds take_calls(const std::vector<int>& ready);
+  void serve_prober(Clock::time_point now);
   void give_up_stalled();
   void forget_lost(Clock::time_point now);
   void excuse_absence(Clock::time_point now);
-  void serve(Name other, Line& line, const std::vector<int>& ready, bool has_called, std::vector<Event>& events);
+  void serve(NodeId other, ControlLink& link, const std::vector<int>& ready, bool has_called,
+             std::vector<Event>& events);
   void judge(std::vector<Event>& events);
-  [[nodiscard]] Seconds patience_with(const Line& line) const noexcept;
+  [[nodiscard]] Seconds patience_with(const ControlLink& link) const noexcept;
 
   Identity self_;
   IncomingHandshakes handshakes_;
   DataConnections data_{self_, handshakes_.port()};
   std::string preferred_device_;
   SocketAddress outer_address_;
-  Patience patience_;
-  std::map<Name, Line> lines_;
+  SuspicionTimeout suspicion_;
+  std::map<NodeId, ControlLink> links_;
   std::set<std::string> stalled_hosts_;
-  Names members_;
-  bool is_first_ = false;  // of the members
-  Name predecessor_ = 0;   // the rank before this one, around the ring
-  Scout scout_{self_};
+  NodeIds members_;
+  bool is_first_ = false;   // of the members
+  NodeId predecessor_ = 0;  // the rank before this one, around the ring
+  SeedProber prober_{self_};
   Clock::time_point served_ = Clock::now();
   Clock::time_point next_beat_ = served_;
   Clock::time_point next_verdict_ = served_;  // The patience with some silent process ends then.

@@ -7,8 +7,8 @@
 
 namespace gossamer::group {
 
-/// A share in its envelope. Packing copies all bytes, so it must not hold up the port's thread.
-struct PackedShare {
+/// A chunk in its envelope. Packing copies all bytes, so it must not hold up the listener's thread.
+struct PackedChunk {
   TransferId transfer;
   std::uint64_t step;
   std::shared_ptr<const Blob> envelope;
@@ -16,17 +16,17 @@ struct PackedShare {
   [[nodiscard]] bool is_of_state() const noexcept { return step == transfer.step; }
 };
 
-/// A member's shares for one newcomer. Results wait until the newcomer has the whole state. Otherwise they would take
+/// A member's chunks for one newcomer. Results wait until the newcomer has the whole state. Otherwise they would take
 /// the newcomer's link from the members that are still sending their part of the state.
-class ShareOutbox {
+class ChunkOutbox {
  public:
-  /// A share of the state begins a transfer, and makes all earlier shares void. Results of other transfers are dropped.
-  void add(const PackedShare& share) {
-    if (share.is_of_state()) {
-      transfer_ = share.transfer;
+  /// A chunk of the state begins a transfer, and makes all earlier chunks void. Results of other transfers are dropped.
+  void add(const PackedChunk& chunk) {
+    if (chunk.is_of_state()) {
+      transfer_ = chunk.transfer;
       unsent_.clear();
     }
-    if (share.transfer == transfer_) unsent_.push_back(share);
+    if (chunk.transfer == transfer_) unsent_.push_back(chunk);
   }
   /// Returns the next envelope that is due after the newcomer's last request, or null.
   [[nodiscard]] std::shared_ptr<const Blob> take_due(const JoinRequest& request) noexcept {
@@ -38,7 +38,7 @@ class ShareOutbox {
 
  private:
   TransferId transfer_;
-  std::deque<PackedShare> unsent_;
+  std::deque<PackedChunk> unsent_;
 };
 
 }  // namespace gossamer::group

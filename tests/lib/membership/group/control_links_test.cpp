@@ -1,11 +1,11 @@
 // When the end of a connection proves a death.
-#include "lib/membership/group/lines.hpp"
+#include "lib/membership/group/control_links.hpp"
 
 #include <doctest/doctest.h>
 
 #include "tests/support/processes.hpp"
 
-namespace gossamer::group::lines_test {
+namespace gossamer::group::control_links_test {
 namespace {
 
 SocketAddress loopback_at(std::uint16_t port) {
@@ -39,23 +39,23 @@ class Relay {
   Fd far_;
 };
 
-void serve_once(Lines& lines) {
-  std::vector<pollfd> ready = lines.waits_for();
+void serve_once(ControlLinks& links) {
+  std::vector<pollfd> ready = links.waits_for();
   wait_for(ready, 0.001);
-  lines.serve(ready);
+  links.serve(ready);
 }
 
 /// What a process makes of it when the connection from another one is closed in order.
 Reach verdict_on_close(bool is_relayed, bool trusts_closes) {
-  const auto identity = [&](Name name) {
+  const auto identity = [&](NodeId id) {
     Identity self;
-    self.name = name;
+    self.id = id;
     self.trusts_closes = trusts_closes;
     return self;
   };
   constexpr double kPatience = 1000;
-  Lines judge(identity(1), listen_on(0), "", kPatience);
-  std::optional<Lines> other(std::in_place, identity(2), listen_on(0), "", kPatience);
+  ControlLinks judge(identity(1), listen_on(0), "", kPatience);
+  std::optional<ControlLinks> other(std::in_place, identity(2), listen_on(0), "", kPatience);
   std::optional<Relay> relay(std::in_place, judge.self().contact.port);
   other->to(1).prefer(loopback_at(is_relayed ? relay->port() : judge.self().contact.port));
   const Deadline deadline = Deadline::in(gossamer::test::kHangSeconds);
@@ -71,7 +71,8 @@ Reach verdict_on_close(bool is_relayed, bool trusts_closes) {
     REQUIRE(!deadline.expired());
     serve_once(judge);
   }
-  for (int turn = 0; turn < 10; ++turn) serve_once(judge);  // the line's two connections end one after the other
+  for (int turn = 0; turn < 10; ++turn)
+    serve_once(judge);  // the control link's two connections end one after the other
   return *judge.to(2).reach();
 }
 
@@ -82,4 +83,4 @@ TEST_CASE("a closed connection proves a death only without a proxy, and not unde
 }
 
 }  // namespace
-}  // namespace gossamer::group::lines_test
+}  // namespace gossamer::group::control_links_test

@@ -1,4 +1,4 @@
-#include "lib/membership/group/line.hpp"
+#include "lib/membership/group/control_link.hpp"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -15,7 +15,7 @@ namespace gossamer::group {
 namespace {
 
 /// A long frame travels as a LongHead, and then as pieces.
-enum LineFrame : std::uint32_t { sign_of_life = 1, piece = 2, long_head = 3, compressed_piece = 4 };
+enum LinkFrame : std::uint32_t { sign_of_life = 1, piece = 2, long_head = 3, compressed_piece = 4 };
 
 struct LongHead {
   std::uint64_t kind;
@@ -27,7 +27,7 @@ struct Life {
   bool is_member = false;
   bool is_forking = false;
   std::uint32_t pause_milliseconds = 0;  // which the receiver may make
-  Names missed;
+  NodeIds missed;
 };
 
 auto fields(Life& life) {
@@ -35,8 +35,8 @@ auto fields(Life& life) {
 }
 
 constexpr std::size_t kPieceBytes = 16 * 1024;
-constexpr std::size_t kPiecesAtOnce = 256;  // before other lines have their turn
-constexpr std::size_t kMostUnsent = 4 * Line::kLongestFrame;
+constexpr std::size_t kPiecesAtOnce = 256;  // before other control links have their turn
+constexpr std::size_t kMostUnsent = 4 * ControlLink::kLongestFrame;
 
 tcp_info info_of(const FrameStream& stream) noexcept {
   tcp_info info{};
@@ -45,8 +45,8 @@ tcp_info info_of(const FrameStream& stream) noexcept {
   return info;
 }
 
-bool set_congestion(const FrameStream& stream, std::string_view name) noexcept {
-  return setsockopt(stream.fd(), IPPROTO_TCP, TCP_CONGESTION, name.data(), static_cast<socklen_t>(name.size())) == 0;
+bool set_congestion(const FrameStream& stream, std::string_view id) noexcept {
+  return setsockopt(stream.fd(), IPPROTO_TCP, TCP_CONGESTION, id.data(), static_cast<socklen_t>(id.size())) == 0;
 }
 
 void tune(const FrameStream& stream) noexcept {
@@ -60,7 +60,7 @@ void tune(const FrameStream& stream) noexcept {
 
 // ---- Connections ---------------------------------------------------------------------------------------------------
 
-std::vector<SocketAddress>::iterator Line::find(const SocketAddress& address) noexcept {
+std::vector<SocketAddress>::iterator ControlLink::find(const SocketAddress& address) noexcept {
   const auto is_same = [&](const SocketAddress& each) {
     return each.port() == address.port() && each.has_ip_of(address);
   };
@@ -68,11 +68,11 @@ std::vector<SocketAddress>::iterator Line::find(const SocketAddress& address) no
 }
 
 /// A call that is under way knows only the earlier addresses.
-void Line::note_new_address() noexcept {
+void ControlLink::note_new_address() noexcept {
   if (handshake_ && !handshake_->has_said_hello()) handshake_.reset();
 }
 
-void Line::introduce(const Contact& contact) {
+void ControlLink::introduce(const Contact& contact) {
   constexpr std::size_t kMostAddresses = 32;
   if (contact_ && out_) return;
   if (!contact_) contact_ = contact;
@@ -83,7 +83,7 @@ void Line::introduce(const Contact& contact) {
   }
 }
 
-void Line::prefer(const SocketAddress& address) {
+void ControlLink::prefer(const SocketAddress& address) {
   if (address.length == 0) return;
   if (const auto known = find(address); known != addresses_.end()) {
     addresses_.erase(known);
@@ -93,7 +93,7 @@ void Line::prefer(const SocketAddress& address) {
   addresses_.insert(addresses_.begin(), address);
 }
 
-void Line::take_call(ProvenConnection connection) {
+void ControlLink::take_call(ProvenConnection connection) {
   if (has_died_) return;
   introduce(connection.contact);
   if (connection.purpose == Purpose::way_back) return take_outgoing(std::move(connection));
@@ -104,11 +104,11 @@ void Line::take_call(ProvenConnection connection) {
   take_incoming(std::move(connection));
 }
 
-bool Line::needs_way_back() noexcept {
+bool ControlLink::needs_way_back() noexcept {
   return !has_died_ && !out_ && !(handshake_ && handshake_->has_said_hello());
 }
 
-void Line::take_incoming(ProvenConnection connection) {
+void ControlLink::take_incoming(ProvenConnection connection) {
   way_back_.reset();
   has_gap_ |= in_.has_value();
   in_ = std::move(connection.stream);
@@ -120,12 +120,12 @@ void Line::take_incoming(ProvenConnection connection) {
   heard_ = Clock::now();
 }
 
-void Line::take_outgoing(ProvenConnection connection) {
+void ControlLink::take_outgoing(ProvenConnection connection) {
   handshake_.reset();
   introduce(connection.contact);
   contact_.value().add_outer_address(peer_address(connection.stream.socket()));
   data_contact_ = connection.data_contact;
-  has_dialled_ = connection.purpose == Purpose::line;
+  has_dialled_ = connection.purpose == Purpose::link;
   if (has_dialled_) prefer(peer_address(connection.stream.socket()));
   out_since_ = Clock::now();
   out_ = std::make_unique<Outgoing>(std::move(connection.stream));
@@ -138,7 +138,7 @@ void Line::take_outgoing(ProvenConnection connection) {
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
 }
 
-void Line::give_up() noexcept {
+void ControlLink::give_up() noexcept {
   handshake_.reset();
   way_back_.reset();
   long_out_.clear();
@@ -151,13 +151,13 @@ void Line::give_up() noexcept {
   has_gap_ = true;
 }
 
-void Line::dial() {
+void ControlLink::dial() {
   if (has_died_ || addresses_.empty()) return;
-  if (!handshake_) handshake_.emplace(self_, other_, addresses_, Purpose::line, token());
+  if (!handshake_) handshake_.emplace(self_, other_, addresses_, Purpose::link, token());
   if (std::optional<ProvenConnection> connection = handshake_->step()) take_outgoing(std::move(*connection));
 }
 
-void Line::dial_way_back() {
+void ControlLink::dial_way_back() {
   constexpr Seconds kHeadStart{0.25};  // of the other side, besides the round trips of its handshake
   constexpr int kRoundTrips = 4;
   if (hears_ || was_called_ || !has_dialled_) return way_back_.reset();
@@ -166,15 +166,15 @@ void Line::dial_way_back() {
   if (std::optional<ProvenConnection> connection = way_back_->step()) take_incoming(std::move(*connection));
 }
 
-bool Line::is_far() const noexcept {
+bool ControlLink::is_far() const noexcept {
   return round_trip_.count() >= kFarSeconds;
 }
 
-Clock::duration Line::shortest_round_trip() const noexcept {
+Clock::duration ControlLink::shortest_round_trip() const noexcept {
   return out_ ? round_trip_of(out_->stream.fd()) : Clock::duration();
 }
 
-std::vector<SocketAddress> Line::data_addresses() const {
+std::vector<SocketAddress> ControlLink::data_addresses() const {
   if (!data_contact_.addresses.empty()) return data_contact_.candidates(false);
   if (!out_ || !has_dialled_) return {};
   return {peer_address(out_->stream.socket())};
@@ -182,22 +182,22 @@ std::vector<SocketAddress> Line::data_addresses() const {
 
 // ---- Sending -------------------------------------------------------------------------------------------------------
 
-void Line::send(std::uint32_t kind, Bytes payload) {
+void ControlLink::send(std::uint32_t kind, Bytes payload) {
   if (out_ && out_->stream.unsent_bytes() > kMostUnsent) return give_up();  // The other side asks, but does not read.
   if (out_) return out_->stream.send(kind, payload);
   if (!reach_) waiting_.push_back({kind, {payload.begin(), payload.end()}});
 }
 
-void Line::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
+void ControlLink::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
   if (!out_ && reach_) return;
   long_out_.push_back({kind, std::move(payload)});
 }
 
-void Line::drop_waiting_long() noexcept {
+void ControlLink::drop_waiting_long() noexcept {
   std::erase_if(long_out_, [](const LongFrame& frame) { return frame.sent == 0; });
 }
 
-void Line::beat() {
+void ControlLink::beat() {
   beaten_.reset();
   if (!out_ || out_->stream.wants_write()) return;
   const auto pause = static_cast<std::uint32_t>(other_pause_.count());
@@ -205,18 +205,18 @@ void Line::beat() {
   beaten_ = Clock::now();
 }
 
-void Line::beat_if_due(Clock::time_point now) {
+void ControlLink::beat_if_due(Clock::time_point now) {
   if (!beaten_ || now - *beaten_ >= own_pause_) beat();
 }
 
-void Line::allow_pause(std::chrono::milliseconds pause, Clock::time_point now) {
+void ControlLink::allow_pause(std::chrono::milliseconds pause, Clock::time_point now) {
   if (pause == other_pause_) return;
   pause_cut_ = std::min(now, std::max(heard_ + other_pause_, pause_cut_));
   other_pause_ = pause;
   beat();
 }
 
-void Line::write(const std::vector<int>& ready) {
+void ControlLink::write(const std::vector<int>& ready) {
   if (!out_) return dial();
   dial_way_back();
   out_->stream.flush();
@@ -227,16 +227,17 @@ void Line::write(const std::vector<int>& ready) {
   if (recv(out_->stream.fd(), &byte, 1, MSG_DONTWAIT) >= 0 || (errno != EAGAIN && errno != EINTR)) give_up();
 }
 
-/// Beside the members' sums, BBR takes its first small share of the link for the link's rate. So a far line begins with
-/// Reno. The line changes to BBR for good when losses would slow Reno down, or queues would delay the heartbeats.
-void Line::choose_congestion() noexcept {
+/// Beside the members' sums, BBR takes its first small share of the link for the link's rate. So a far control link
+/// begins with Reno. The control link changes to BBR for good when losses would slow Reno down, or queues would delay
+/// the heartbeats.
+void ControlLink::choose_congestion() noexcept {
   if (!out_->has_reno) return;
   const std::optional<TcpCounts> counts = tcp_counts_of(out_->stream.fd());
   out_->has_reno = counts && counts->lost_packets <= 0 && !counts->meets_long_queues;
   if (!out_->has_reno) set_congestion(out_->stream, "bbr");
 }
 
-void Line::write_long() {
+void ControlLink::write_long() {
   if (!long_out_.empty()) choose_congestion();
   const std::size_t most = is_far() ? kPiecesAtOnce / 8 : kPiecesAtOnce;  // The compression takes time.
   for (std::size_t i = 0; i < most && !long_out_.empty() && !out_->stream.wants_write(); ++i) {
@@ -250,20 +251,20 @@ void Line::write_long() {
 }
 
 /// Links between near hosts may be faster than the compression.
-void Line::send_piece(Bytes bytes) {
+void ControlLink::send_piece(Bytes bytes) {
   if (!is_far()) return send(piece, bytes);
   const Blob shorter = byte_planes::encode(bytes);
   shorter.size() < bytes.size() ? send(compressed_piece, shorter) : send(piece, bytes);
 }
 
-bool Line::is_flushed() const noexcept {
+bool ControlLink::is_flushed() const noexcept {
   if (reach_ && reach_ != Reach::alive) return true;
   return out_ && !out_->stream.wants_write();
 }
 
 // ---- Receiving -----------------------------------------------------------------------------------------------------
 
-std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point now) {
+std::optional<Seconds> ControlLink::read(std::vector<Frame>& frames, Clock::time_point now) {
   if (!in_) return std::nullopt;
   const Seconds late = lateness(now);
   std::size_t count = 0;
@@ -295,7 +296,7 @@ std::optional<Seconds> Line::read(std::vector<Frame>& frames, Clock::time_point 
   return late;
 }
 
-void Line::take(Frame frame, std::vector<Frame>& frames) {
+void ControlLink::take(Frame frame, std::vector<Frame>& frames) {
   if (frame.kind == sign_of_life) {
     auto life = unpack<Life>(frame.payload);
     is_heard_ = life.hears;
@@ -314,13 +315,13 @@ void Line::take(Frame frame, std::vector<Frame>& frames) {
   }
 }
 
-void Line::begin_long(Bytes head) {
+void ControlLink::begin_long(Bytes head) {
   const auto [kind, bytes] = ByteReader(head).get<LongHead>();
   if (!self_.is_member) expect_spare_memory(bytes - std::min(bytes, self_.kept_bytes), "a member's share");
   long_in_ = {{static_cast<std::uint32_t>(kind), {}}, bytes};
 }
 
-void Line::take_piece(Bytes bytes, std::vector<Frame>& frames) {
+void ControlLink::take_piece(Bytes bytes, std::vector<Frame>& frames) {
   if (bytes.size() > long_in_.lacking) fail(Status::corrupt, "a piece beyond the end of its frame");
   Blob& payload = long_in_.frame.payload;
   if (!self_.is_member) {
@@ -336,12 +337,12 @@ void Line::take_piece(Bytes bytes, std::vector<Frame>& frames) {
 
 // ---- Whether the other process is there ----------------------------------------------------------------------------
 
-Seconds Line::lateness(Clock::time_point now) const noexcept {
+Seconds ControlLink::lateness(Clock::time_point now) const noexcept {
   constexpr std::chrono::milliseconds kLongestFork{10'000};  // A fork takes 10 to 20 ms for each GB of small pages.
   return now - std::max(heard_ + (says_forking_ ? kLongestFork : other_pause_), pause_cut_);
 }
 
-void Line::excuse(Clock::duration absence) noexcept {
+void ControlLink::excuse(Clock::duration absence) noexcept {
   pause_cut_ = std::min(pause_cut_ + absence, Clock::now());
   heard_ = std::min(heard_ + absence, Clock::now());
   begun_ += absence;
@@ -349,17 +350,17 @@ void Line::excuse(Clock::duration absence) noexcept {
 
 /// Whether the system has sent the same packet in vain several times. It would wait twice as long each time, also after
 /// the way is open again.
-bool Line::is_stalled() const noexcept {
+bool ControlLink::is_stalled() const noexcept {
   return out_ && info_of(out_->stream).tcpi_retransmits >= 2;
 }
 
 /// The kernel of a stopped process goes on acknowledging heartbeats, or the probes of its full buffer.
-bool Line::is_only_stopped(Seconds patience) const noexcept {
+bool ControlLink::is_only_stopped(Seconds patience) const noexcept {
   if (!out_) return false;
   return unanswered_for(out_->stream.fd()).value_or(Clock::duration()) <= patience;
 }
 
-std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
+std::vector<Reach> ControlLink::judge(Seconds patience, Clock::time_point now) {
   constexpr Seconds kFirstConnections{3};
   constexpr Seconds kFirstCall{1};
   constexpr Seconds kLastFrames{1};
@@ -372,7 +373,7 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   const bool hears = in_ && (lateness(now) <= patience || (self_.is_lenient() && is_only_stopped(patience)));
   if (std::exchange(hears_, hears) != hears) beat();
   if ((!hears_ || !is_heard_) && reach_ && is_stalled()) give_up();
-  // The end of one connection may overtake a farewell on the other.
+  // The end of one connection may overtake a Leave on the other.
   if (self_.is_lenient() && reach_ == Reach::alive && !out_ && hears_ && now - out_since_ < kLastFrames) return {};
   const bool is_up = out_ && hears_ && is_heard_;
   // A process that cannot be called may yet call, and offer a way back.
@@ -387,7 +388,7 @@ std::vector<Reach> Line::judge(Seconds patience, Clock::time_point now) {
   return changes;
 }
 
-void Line::add_to(std::vector<pollfd>& ready) const {
+void ControlLink::add_to(std::vector<pollfd>& ready) const {
   if (handshake_) handshake_->add_to(ready);
   if (way_back_) way_back_->add_to(ready);
   if (in_) ready.push_back({in_->fd(), POLLIN, 0});
@@ -396,14 +397,14 @@ void Line::add_to(std::vector<pollfd>& ready) const {
   ready.push_back({out_->stream.fd(), static_cast<short>(has_more ? POLLIN | POLLOUT : POLLIN), 0});
 }
 
-Clock::time_point Line::due(Clock::time_point now) const noexcept {
+Clock::time_point ControlLink::due(Clock::time_point now) const noexcept {
   constexpr std::chrono::milliseconds kTurnOfDialling{50};
   if (in_ && in_->has_frame()) return now;  // Frames have come with the welcome of a way back.
   const bool dials = out_ ? has_dialled_ && !hears_ && !was_called_ : !has_died_ && !addresses_.empty();
   return dials ? now + kTurnOfDialling : Clock::time_point::max();
 }
 
-bool Line::is_due(const std::vector<int>& ready) const noexcept {
+bool ControlLink::is_due(const std::vector<int>& ready) const noexcept {
   return !out_ || due({}) != Clock::time_point::max() || std::ranges::binary_search(ready, out_->stream.fd()) ||
          (in_ && std::ranges::binary_search(ready, in_->fd()));
 }

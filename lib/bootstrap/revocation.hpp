@@ -10,21 +10,21 @@ namespace gossamer {
 
 /// Ends a communicator from outside, also one that is still being made: its FailureDetector then reports a failure.
 /// Any thread may use it.
-class Alarm {
+class Revocation {
  public:
   /// The first reason counts.
-  void raise(const std::string& reason) {
+  void revoke(const std::string& reason) {
     const std::lock_guard lock(mutex_);
     if (!reason_.empty()) return;
     reason_ = reason;
     event_.raise();
   }
-  /// Empty before raise().
+  /// Empty before revoke().
   [[nodiscard]] std::string reason() const {
     const std::lock_guard lock(mutex_);
     return reason_;
   }
-  /// Readable from raise() on.
+  /// Readable from revoke() on.
   [[nodiscard]] int descriptor() const noexcept { return event_.fd(); }
 
  private:

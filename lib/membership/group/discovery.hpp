@@ -7,7 +7,7 @@
 
 #include "lib/bootstrap/job.hpp"
 #include "lib/membership/group/attendance.hpp"
-#include "lib/membership/group/peer_thread.hpp"
+#include "lib/membership/group/node_thread.hpp"
 
 namespace gossamer::group {
 
@@ -18,21 +18,21 @@ namespace gossamer::group {
 /// - A group that the program has finished with comes last. A single rank waits for the end of such a group.
 /// - A process that could join several groups joins none.
 ///
-/// Functions block. Those that find a group leave the peer affiliated with it, and with a line to a member. All throw
-/// `mismatch` for several groups, and for a group whose secret this process lacks.
-class Finder {
+/// Functions block. Those that find a group leave the node affiliated with it, and with a control link to a member. All
+/// throw `mismatch` for several groups, and for a group whose secret this process lacks.
+class Discovery {
  public:
-  /// All arguments but `log` must outlive the finder.
-  Finder(PeerThread& peer, const PeerThread::Options& options, const Belonging& job, const Attendance& attendance,
-         Log log)
-      : peer_(peer), options_(options), job_(job), attendance_(attendance), log_(log) {}
+  /// All arguments but `log` must outlive the discovery.
+  Discovery(NodeThread& node, const NodeThread::Options& options, const JobIdentity& job, const Attendance& attendance,
+            Log log)
+      : node_(node), options_(options), job_(job), attendance_(attendance), log_(log) {}
 
   /// For a process that cannot found a group. Throws `timeout`.
   void await_group();
 
   // ---- For a rank, in this order -----------------------------------------------------------------------------------
 
-  /// Before the rendezvous. Throws `timeout` if a group is there to which no line comes about.
+  /// Before the rendezvous. Throws `timeout` if a group is there to which no control link comes about.
   bool finds_group();
   /// Again and again during the rendezvous. Blocks only if a member has been seen.
   bool has_found_group();
@@ -51,9 +51,9 @@ class Finder {
 
  private:
   using Members = std::vector<Sighting>;  // of one group
-  /// Of a group to this process's lines. `one_way`: a member has taken the call, and not called back.
+  /// Of a group to this process's control links. `one_way`: a member has taken the call, and not called back.
   enum class Answer { none, refusal, one_way, member };
-  enum class Outcome { found, no_group, no_line };
+  enum class Outcome { found, no_group, no_link };
 
   void survey();
   [[nodiscard]] std::map<std::uint64_t, Members> groups_seen() const;
@@ -64,9 +64,9 @@ class Finder {
   bool look();
   [[noreturn]] void give_up() const;
 
-  PeerThread& peer_;
-  const PeerThread::Options& options_;
-  const Belonging& job_;
+  NodeThread& node_;
+  const NodeThread::Options& options_;
+  const JobIdentity& job_;
   const Attendance& attendance_;
   Log log_;
   bool is_rank_ = true;
@@ -74,7 +74,7 @@ class Finder {
   bool has_found_ = false;
   std::set<std::uint64_t> refusing_;  // groups
   std::string refusal_;
-  std::string unreached_;  // the address of a member to which no line has come about
+  std::string unreached_;  // the address of a member to which no control link has come about
   std::string remark_;
   Clock::time_point begun_ = Clock::now();
   Seconds next_search_{1};  // after begun_

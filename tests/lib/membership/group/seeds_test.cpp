@@ -1,5 +1,5 @@
 // What users write to say where a group meets, and who may join it.
-#include "lib/membership/group/meeting.hpp"
+#include "lib/membership/group/seeds.hpp"
 
 #include <doctest/doctest.h>
 #include <sys/stat.h>
@@ -12,11 +12,11 @@
 #include "base/token.hpp"
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/config/config.hpp"
-#include "lib/membership/group/errands.hpp"
+#include "lib/membership/group/background_task.hpp"
 #include "net/tls.hpp"
 #include "tests/support/library_cases.hpp"
 
-namespace gossamer::group::meeting_test {
+namespace gossamer::group::seeds_test {
 namespace {
 
 using doctest::Contains;
@@ -36,7 +36,7 @@ using Places = std::set<std::string>;
 
 Places places_of(const std::string& meet) {
   Places all;
-  for (const auto& place : Meeting(meet, 1).places()) all.insert(place.front().text());
+  for (const auto& place : Seeds(meet, 1).places()) all.insert(place.front().text());
   return all;
 }
 
@@ -86,20 +86,20 @@ TEST_CASE("members write all their addresses, through a symbolic link") {
   std::filesystem::create_symlink(file.path, link.path);
   int unknown = 0;
   const Contact member{0, 20001, "node1", {resolve("127.0.0.2", 0, unknown)[0], resolve("fd00::2", 0, unknown)[0]}};
-  Meeting(link.path, 1).publish({&member, 1});
+  Seeds(link.path, 1).publish({&member, 1});
   CHECK(std::filesystem::is_symlink(link.path));
   CHECK(places_of(file.path) == Places{"127.0.0.2:20001", "[fd00::2]:20001"});
 }
 
 TEST_CASE("members leave the port of the rendezvous to rank 0") {
   const std::uint16_t port = local_port(listen_on(0));
-  const Meeting meeting(sentence("127.0.0.1:", port), 1, 0, port);
-  CHECK(local_port(meeting.listen()) != port);
-  for (const auto& place : meeting.places()) CHECK(place.front().text() != sentence("127.0.0.1:", port));
+  const Seeds seeds(sentence("127.0.0.1:", port), 1, 0, port);
+  CHECK(local_port(seeds.listen()) != port);
+  for (const auto& place : seeds.places()) CHECK(place.front().text() != sentence("127.0.0.1:", port));
 }
 
 TEST_CASE("an errand that is held up holds up nobody, and only the last of those that wait for it runs") {
-  Errands<int> errands;
+  BackgroundTask<int> errands;
   std::promise<void> way;
   CHECK_FALSE(errands.run([open = way.get_future().share()] { return open.wait(), 1; }, 0));
   const auto runs = std::make_shared<std::atomic<int>>(0);
@@ -115,7 +115,7 @@ TEST_CASE("members rewrite a file of their own, and only read a list that the us
     const File file(text);
     for (const int port : {20001, 20002}) {
       const Contact member{0, static_cast<std::uint16_t>(port), "node1", {}};
-      Meeting(file.path, 1, number).publish({&member, 1});
+      Seeds(file.path, 1, number).publish({&member, 1});
     }
     CHECK(std::filesystem::remove(file.path + ".2") == (number == 1));
     return std::string(std::istreambuf_iterator<char>(std::ifstream(file.path).rdbuf()), {});
@@ -133,15 +133,15 @@ TEST_CASE("members rewrite a file of their own, and only read a list that the us
 
 TEST_CASE("members listen on the port that the user's list names") {
   const std::uint16_t port = local_port(listen_on(0));
-  CHECK(local_port(Meeting(File(sentence("127.0.0.1:", port, "\n")).path, 1).listen()) == port);
+  CHECK(local_port(Seeds(File(sentence("127.0.0.1:", port, "\n")).path, 1).listen()) == port);
 }
 
 TEST_CASE("what is no list of hosts is refused at once, and named") {
   for (const char* meet : {"node[1-", "node[4-1]", "node[]", "node:0", "node:70000", "node:http", ":80", "a]b["}) {
-    CHECK_THROWS_WITH(Meeting(meet, 1), Contains(sentence("has '", meet, "'").c_str()));
+    CHECK_THROWS_WITH(Seeds(meet, 1), Contains(sentence("has '", meet, "'").c_str()));
   }
-  CHECK_THROWS_WITH(Meeting("a[0-4000000000]b[0-4000000000]", 1), Contains("more than 4096 hosts"));
-  CHECK_THROWS_WITH(Meeting("/no/such/folder/file", 1), Contains("a folder that does not exist"));
+  CHECK_THROWS_WITH(Seeds("a[0-4000000000]b[0-4000000000]", 1), Contains("more than 4096 hosts"));
+  CHECK_THROWS_WITH(Seeds("/no/such/folder/file", 1), Contains("a folder that does not exist"));
 }
 
 TEST_CASE("the key is HMAC-SHA-256 of the secret, however its file was saved") {
@@ -191,4 +191,4 @@ TEST_CASE("a secret that others can read or guess is refused") {
 }
 
 }  // namespace
-}  // namespace gossamer::group::meeting_test
+}  // namespace gossamer::group::seeds_test

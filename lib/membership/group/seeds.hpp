@@ -11,16 +11,16 @@
 namespace gossamer::group {
 
 /// Where a process looks for its group, and listens for others that do: the key meet=, and the environment.
-class Meeting {
+class Seeds {
  public:
   /// The members on a host take the first free one of so many ports, and newcomers try all.
   static constexpr int kPorts = 8;
   static constexpr std::size_t kMostHosts = 4096;
 
   /// `meet`: "node1,node[02-04]:29600,[::1]", or the path of a file with such lines, which has a slash. Empty: Slurm's
-  /// nodes and MASTER_ADDR. `family`: see Belonging. `number`: see Attendance; each has ports and a file of its own.
+  /// nodes and MASTER_ADDR. `family`: see JobIdentity. `number`: see Attendance; each has ports and a file of its own.
   /// `rendezvous_port`: members leave this port to rank 0. Throws `argument`.
-  Meeting(const std::string& meet, std::uint64_t family, std::size_t number = 0, int rendezvous_port = 0);
+  Seeds(const std::string& meet, std::uint64_t family, std::size_t number = 0, int rendezvous_port = 0);
 
   /// The same for all processes of a group, whenever and by whom they are started.
   [[nodiscard]] std::uint64_t job() const noexcept { return job_; }

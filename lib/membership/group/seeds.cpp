@@ -1,4 +1,4 @@
-#include "lib/membership/group/meeting.hpp"
+#include "lib/membership/group/seeds.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -91,7 +91,7 @@ bool expand(const std::string& name, std::vector<std::string>& names) {
     const auto first = parse_number<std::uint32_t>(from);
     const auto last = from == range ? first : parse_number<std::uint32_t>(range.substr(from.size() + 1));
     if (!first || !last || *last < *first) return false;
-    for (std::uint64_t number = *first; number <= *last && names.size() <= Meeting::kMostHosts; ++number) {
+    for (std::uint64_t number = *first; number <= *last && names.size() <= Seeds::kMostHosts; ++number) {
       std::string digits = std::to_string(number);
       digits.insert(0, from.size() - std::min(from.size(), digits.size()), '0');
       if (!expand(name.substr(0, open) + digits + name.substr(close + 1), names)) return false;
@@ -102,7 +102,7 @@ bool expand(const std::string& name, std::vector<std::string>& names) {
 
 }  // namespace
 
-Meeting::Meeting(const std::string& meet, std::uint64_t family, std::size_t number, int rendezvous_port)
+Seeds::Seeds(const std::string& meet, std::uint64_t family, std::size_t number, int rendezvous_port)
     : job_(family + number),
       words_("meet=" + meet),
       is_chosen_(!meet.empty()),
@@ -125,7 +125,7 @@ Meeting::Meeting(const std::string& meet, std::uint64_t family, std::size_t numb
 }
 
 /// Empty if the file does not exist yet.
-std::string Meeting::text_of_file() const {
+std::string Seeds::text_of_file() const {
   constexpr std::size_t kLongestFile = 1 << 20;
   std::error_code error;
   if (std::filesystem::exists(file_, error)) return read_short_text(file_, kLongestFile, words_);
@@ -135,7 +135,7 @@ std::string Meeting::text_of_file() const {
   return {};
 }
 
-std::vector<Meeting::Host> Meeting::hosts() const {
+std::vector<Seeds::Host> Seeds::hosts() const {
   constexpr std::size_t kLongestName = 1000;
   std::vector<Host> all;
   for (std::string item : items_of(file_.empty() ? list_ : text_of_file())) {
@@ -162,7 +162,7 @@ std::vector<Meeting::Host> Meeting::hosts() const {
   return all;
 }
 
-Fd Meeting::listen() const {
+Fd Seeds::listen() const {
   for (int port = port_; port < port_ + kPorts && port <= UINT16_MAX; ++port) {
     if (port == rendezvous_port_) continue;
     if (Fd listener = listen_on(static_cast<std::uint16_t>(port)); listener.valid()) return listener;
@@ -172,7 +172,7 @@ Fd Meeting::listen() const {
   return listener;
 }
 
-std::vector<std::vector<SocketAddress>> Meeting::places() const {
+std::vector<std::vector<SocketAddress>> Seeds::places() const {
   constexpr std::size_t kHostsAtOnce = 32;
   constexpr std::size_t kFewestOfName = 2;
   std::vector<Host> some = hosts();
@@ -195,7 +195,7 @@ std::vector<std::vector<SocketAddress>> Meeting::places() const {
   return places;
 }
 
-void Meeting::publish(std::span<const Contact> members) const {
+void Seeds::publish(std::span<const Contact> members) const {
   if (is_fixed_ || !is_written_by_members(text_of_file())) return;
   std::error_code unknown;
   const std::string target = std::filesystem::weakly_canonical(file_, unknown);  // A symbolic link stays one.

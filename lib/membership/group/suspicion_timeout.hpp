@@ -8,9 +8,9 @@
 namespace gossamer::group {
 
 /// How long a member may be silent: the key patience=, or longer where silences have ended well of late.
-class Patience {
+class SuspicionTimeout {
  public:
-  explicit Patience(double least_seconds) noexcept : least_(least_seconds) {}
+  explicit SuspicionTimeout(double least_seconds) noexcept : least_(least_seconds) {}
 
   /// Between two signs of life.
   [[nodiscard]] Seconds interval() const noexcept { return least_ / 5; }
@@ -19,7 +19,7 @@ class Patience {
     constexpr double kRoundTrips = 4;  // in which a lost packet has been sent again, and answered
     return std::max(least_, kRoundTrips * round_trip);
   }
-  /// On a line with this round trip.
+  /// On a control link with this round trip.
   [[nodiscard]] Seconds at(Clock::time_point now, Seconds round_trip) const noexcept {
     return std::max(least(round_trip), kMargin * longest(now));
   }

@@ -7,43 +7,44 @@
 
 #include "base/idle_hook.hpp"
 #include "lib/membership/group/control_inboxes.hpp"
-#include "lib/membership/group/lines.hpp"
+#include "lib/membership/group/control_links.hpp"
 
 namespace gossamer::group {
 
 /// The one listening port of a process that outlives others, under on_failure=continue and shrink. The port has the
 /// Lines that find failures, the pool of data connections, and a thread that serves both whatever the program does.
 /// Any thread may call the member functions.
-class Port {
+class NodeListener {
  public:
-  /// What runs on the lines besides the teams' control messages. The port calls these functions with its mutex held.
+  /// What runs on the control links besides the teams' control messages. The port calls these functions with its mutex
+  /// held.
   struct Protocol {
-    std::function<void(const std::vector<Lines::Event>&)> take;
+    std::function<void(const std::vector<ControlLinks::Event>&)> take;
     std::function<Clock::time_point()> due;  ///< By then take() must be called, even without events.
   };
 
-  /// Draws a new name. See Lines for the arguments. Throws `system`.
-  Port(Identity self, Fd listener, std::string_view interface, double patience_seconds);
-  ~Port() { close(); }
-  Port(Port&&) = delete;
+  /// Draws a new id. See ControlLinks for the arguments. Throws `system`.
+  NodeListener(Identity self, Fd listener, std::string_view interface, double patience_seconds);
+  ~NodeListener() { close(); }
+  NodeListener(NodeListener&&) = delete;
 
-  /// Ends the thread, the lines and the listening. The others then take this process for dead.
+  /// Ends the thread, the control links and the listening. The others then take this process for dead.
   void close() noexcept;
   [[nodiscard]] const std::shared_ptr<tcp::StreamPool>& streams() const noexcept { return streams_; }
   /// Lets the thread look at what has changed.
   void wake() const noexcept { wake_.raise(); }
   /// Blocks until `is_over`, which is called with the mutex held, or for so many seconds in which the process is not
-  /// suspended. Returns the last answer. Throws like lines().
+  /// suspended. Returns the last answer. Throws like control links().
   bool wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook = {});
 
   // ---- The following functions need this mutex
   // -----------------------------------------------------------------------
   [[nodiscard]] std::mutex& mutex() noexcept { return mutex_; }
   /// Throws what has ended the thread, or `peer` after close().
-  Lines& lines();
-  [[nodiscard]] bool has_lines() const noexcept { return lines_.has_value(); }
-  /// Null if there is no such line.
-  [[nodiscard]] Line* line_to(Name other) noexcept;
+  ControlLinks& links();
+  [[nodiscard]] bool has_links() const noexcept { return links_.has_value(); }
+  /// Null if there is no such control link.
+  [[nodiscard]] ControlLink* link_to(NodeId other) noexcept;
   [[nodiscard]] ControlInboxes& inboxes() noexcept { return inboxes_; }
   void set_protocol(std::optional<Protocol> protocol) noexcept { protocol_ = std::move(protocol); }
 
@@ -55,7 +56,7 @@ class Port {
   Event wake_;
   std::mutex mutex_;  // This mutex guards the fields up to failure_.
   std::condition_variable served_;
-  std::optional<Lines> lines_;  // It is empty after close(), and after a failure of the thread.
+  std::optional<ControlLinks> links_;  // It is empty after close(), and after a failure of the thread.
   bool is_closed_ = false;
   ControlInboxes inboxes_;
   std::optional<Protocol> protocol_;

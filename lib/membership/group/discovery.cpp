@@ -1,4 +1,4 @@
-#include "lib/membership/group/finder.hpp"
+#include "lib/membership/group/discovery.hpp"
 
 namespace gossamer::group {
 namespace {
@@ -12,41 +12,41 @@ constexpr double kLongestLookUpSeconds = 3600;
 // ---- One look ------------------------------------------------------------------------------------------------------
 
 /// Waits until each place has answered. Once a member has, the places that swallow packets get little more time.
-void Finder::survey() {
+void Discovery::survey() {
   constexpr double kOthersSeconds = 0.3;
-  peer_.search(kLongestLookUpSeconds);
-  const auto is_over = [](Peer& peer) { return !peer.lines().scout().is_searching(); };
-  const auto has_wanted = [this](Peer& peer) {
-    return std::ranges::any_of(peer.lines().scout().members(),
+  node_.search(kLongestLookUpSeconds);
+  const auto is_over = [](LocalNode& node) { return !node.links().prober().is_searching(); };
+  const auto has_wanted = [this](LocalNode& node) {
+    return std::ranges::any_of(node.links().prober().members(),
                                [this](const auto& each) { return is_wanted(each.second); });
   };
-  peer_.wait(options_.timeout_seconds, [&](Peer& peer) { return is_over(peer) || has_wanted(peer); });
-  peer_.wait(kOthersSeconds, is_over);
-  const std::string refusal = peer_.look([](Peer& peer) { return peer.lines().scout().refusal(); });
+  node_.wait(options_.timeout_seconds, [&](LocalNode& node) { return is_over(node) || has_wanted(node); });
+  node_.wait(kOthersSeconds, is_over);
+  const std::string refusal = node_.look([](LocalNode& node) { return node.links().prober().refusal(); });
   if (!refusal.empty()) refusal_ = refusal;
 }
 
-std::map<std::uint64_t, Finder::Members> Finder::groups_seen() const {
-  return peer_.look([](Peer& peer) {
+std::map<std::uint64_t, Discovery::Members> Discovery::groups_seen() const {
+  return node_.look([](LocalNode& node) {
     std::map<std::uint64_t, Members> groups;
-    for (const auto& [name, member] : peer.lines().scout().members()) {
+    for (const auto& [id, member] : node.links().prober().members()) {
       groups[member.affiliation.group].push_back(member);
     }
     return groups;
   });
 }
 
-bool Finder::is_wanted(const Sighting& member) {
+bool Discovery::is_wanted(const Sighting& member) {
   const Affiliation& theirs = member.affiliation;
   if (refusing_.contains(theirs.group) || (attendance_.has_finished(theirs.group) && !is_last_look_)) return false;
-  if (!is_rank_ || job_.is_named || options_.meeting.is_chosen() || theirs.has_run(job_.run)) return true;
+  if (!is_rank_ || job_.is_named || options_.seeds.is_chosen() || theirs.has_run(job_.run)) return true;
   remark_ = sentence("; the group at ", member.address.text(),
                      " is of another run: to join it, start this process as its founders were started, or with meet=");
   return false;
 }
 
 /// The wanted groups that have been seen. For a rank, those of its own run exclude all others.
-std::vector<Finder::Members> Finder::candidates() {
+std::vector<Discovery::Members> Discovery::candidates() {
   std::vector<Members> groups;
   for (auto& [group, members] : groups_seen()) {
     if (is_wanted(members.front())) groups.push_back(std::move(members));
@@ -56,29 +56,29 @@ std::vector<Finder::Members> Finder::candidates() {
   return groups;
 }
 
-/// What a process says at its port is believed only when a line to it works: then it has proved the secret.
-Finder::Answer Finder::approach(const Members& members) {
-  peer_.with([&](Peer& peer) {
-    for (const Sighting& each : members) peer.lines().to(each.name).prefer(each.address);
+/// What a process says at its port is believed only when a control link to it works: then it has proved the secret.
+Discovery::Answer Discovery::approach(const Members& members) {
+  node_.with([&](LocalNode& node) {
+    for (const Sighting& each : members) node.links().to(each.id).prefer(each.address);
   });
   Answer answer = Answer::none;
-  peer_.wait(options_.timeout_seconds, [&](Peer& peer) {
+  node_.wait(options_.timeout_seconds, [&](LocalNode& node) {
     bool is_settled = true;
     for (const Sighting& each : members) {
-      const Line& line = peer.lines().to(each.name);
-      if (line.can_send()) answer = std::max(answer, line.leads_to_member() ? Answer::member : Answer::one_way);
-      if (answer == Answer::none && !line.refusal().empty()) {
+      const ControlLink& link = node.links().to(each.id);
+      if (link.can_send()) answer = std::max(answer, link.leads_to_member() ? Answer::member : Answer::one_way);
+      if (answer == Answer::none && !link.refusal().empty()) {
         answer = Answer::refusal;
-        refusal_ = line.refusal();
+        refusal_ = link.refusal();
       }
-      is_settled &= line.reach().has_value();
+      is_settled &= link.reach().has_value();
     }
     return answer == Answer::member || is_settled;
   });
   return answer;
 }
 
-Finder::Outcome Finder::choose() {
+Discovery::Outcome Discovery::choose() {
   Members reached;  // one of each group
   unreached_.clear();
   for (const Members& members : candidates()) {
@@ -91,7 +91,7 @@ Finder::Outcome Finder::choose() {
     }
     if (answer == Answer::one_way) unreached_ = members.front().address.text();
   }
-  if (!unreached_.empty()) return Outcome::no_line;
+  if (!unreached_.empty()) return Outcome::no_link;
   if (reached.empty()) return Outcome::no_group;
   if (reached.size() > 1) {
     fail(Status::mismatch, "this process could join the group at ", reached[0].address.text(), " as well as that at ",
@@ -101,31 +101,32 @@ Finder::Outcome Finder::choose() {
     log_.warn("this rank joins the group at ", reached.front().address.text(), ", which another run has founded, and ",
               "takes its model; separate runs need a job= each");
   }
-  peer_.with([&](Peer& peer) { peer.lines().affiliate(reached.front().affiliation); });
+  node_.with([&](LocalNode& node) { node.links().affiliate(reached.front().affiliation); });
   has_found_ = true;
   return Outcome::found;
 }
 
-/// A member that answers, but to which no line comes about, may just be ending. As long as it answers, its group lives.
-bool Finder::look() {
+/// A member that answers, but to which no control link comes about, may just be ending. As long as it answers, its
+/// group lives.
+bool Discovery::look() {
   const Deadline deadline = Deadline::in(options_.timeout_seconds);
   for (;; std::this_thread::sleep_for(kBetweenSurveys)) {
     survey();
     const Outcome outcome = choose();
-    if (outcome != Outcome::no_line) return outcome == Outcome::found;
+    if (outcome != Outcome::no_link) return outcome == Outcome::found;
     if (deadline.expired()) give_up();
   }
 }
 
-void Finder::give_up() const {
-  const std::uint16_t port = peer_.look([](Peer& peer) { return peer.lines().self().contact.port; });
+void Discovery::give_up() const {
+  const std::uint16_t port = node_.look([](LocalNode& node) { return node.links().self().contact.port; });
   fail(Status::timeout, "a member answers at ", unreached_, ", but has not called back within ",
        options_.timeout_seconds, " s, neither at port ", port, " of this host nor by a connection of this process");
 }
 
 // ---- Newcomers and ranks -------------------------------------------------------------------------------------------
 
-void Finder::await_group() {
+void Discovery::await_group() {
   is_rank_ = false;
   const Deadline deadline = Deadline::in(options_.timeout_seconds);
   for (; !look(); std::this_thread::sleep_for(kBetweenSurveys)) {
@@ -135,41 +136,41 @@ void Finder::await_group() {
       continue;
     }
     fail(Status::timeout, "no member of this job has answered within ", options_.timeout_seconds, " s at ",
-         options_.meeting.words(), ". Newcomers need the founders' job=, or their MASTER_PORT and port=; to found a ",
+         options_.seeds.words(), ". Newcomers need the founders' job=, or their MASTER_PORT and port=; to found a ",
          "group, start ranks with RANK and WORLD_SIZE");
   }
 }
 
-bool Finder::finds_group() {
+bool Discovery::finds_group() {
   if (look()) return true;
-  // A group that has no member at the meeting places calls there. It gets the time for two calls.
-  const Seconds left = 2.5 * Scout::kTouchInterval - Seconds(Clock::now() - begun_);
-  if (peer_.look([](Peer& peer) { return peer.lines().scout().may_be_called(); })) {
+  // A group that has no member at the seeds calls there. It gets the time for two calls.
+  const Seconds left = 2.5 * SeedProber::kTouchInterval - Seconds(Clock::now() - begun_);
+  if (node_.look([](LocalNode& node) { return node.links().prober().may_be_called(); })) {
     std::this_thread::sleep_for(left);
     const Outcome outcome = choose();
-    if (outcome == Outcome::found || (outcome == Outcome::no_line && look())) return true;
+    if (outcome == Outcome::found || (outcome == Outcome::no_link && look())) return true;
   }
   if (!refusal_.empty()) log_.warn(refusal_, ". This rank goes on to found a group without that process");
   return false;
 }
 
-bool Finder::has_found_group() {
+bool Discovery::has_found_group() {
   if (has_found_ || choose() == Outcome::found) return true;
   if (Clock::now() - begun_ > next_search_) {
     next_search_ *= 2;
-    peer_.with([](Peer& peer) { peer.lines().scout().search(); });
+    node_.with([](LocalNode& node) { node.links().prober().search(); });
   }
   return false;
 }
 
-bool Finder::finds_group_at_last() {
+bool Discovery::finds_group_at_last() {
   is_last_look_ = true;
   if (has_found_ || look()) return true;
   if (!refusal_.empty()) fail(Status::mismatch, "the other ranks have not come, and ", refusal_);
   return false;
 }
 
-bool Finder::finds_finished_group() {
+bool Discovery::finds_finished_group() {
   const auto is_finished = [this](const auto& group) { return attendance_.has_finished(group.first); };
   const Deadline deadline = Deadline::in(options_.timeout_seconds);
   if (std::ranges::none_of(groups_seen(), is_finished)) return false;
@@ -186,13 +187,13 @@ bool Finder::finds_finished_group() {
   return look();
 }
 
-void Finder::expect_no_group(int founders) {
+void Discovery::expect_no_group(int founders) {
   if (!job_.is_named) return;
   survey();
   for (const auto& [group, members] : groups_seen()) {
     const bool may_be_sibling = founders != job_.ranks && members.front().affiliation.has_run(job_.run);
     if (may_be_sibling || attendance_.has_finished(group) || approach(members) < Answer::one_way) continue;
-    fail(Status::mismatch, "a group of ", job_.identity.words, " lives at ", members.front().address.text(),
+    fail(Status::mismatch, "a group of ", job_.name.words, " lives at ", members.front().address.text(),
          ": join it by goss_comm_create_env, or give this run another job=");
   }
 }

@@ -1,4 +1,4 @@
-#include "lib/team/own_port.hpp"
+#include "lib/team/own_listener.hpp"
 
 #include "lib/membership/failure_detector.hpp"
 #include "transport/rdma.hpp"
@@ -35,10 +35,10 @@ group::Identity identity_for(const Config& config) {
   return self;
 }
 
-std::shared_ptr<group::Port> open_port_of_rank(const Config& config) {
+std::shared_ptr<group::NodeListener> open_listener_of_rank(const Config& config) {
   const PortRange ports = may_take_tcp(config) ? tcp_settings_of(config).ports : PortRange();
-  return std::make_shared<group::Port>(identity_for(config), tcp::listen_on_one_of(ports), config.interface,
-                                       FailureDetector::kVanishedSeconds);
+  return std::make_shared<group::NodeListener>(identity_for(config), tcp::listen_on_one_of(ports), config.interface,
+                                               FailureDetector::kVanishedSeconds);
 }
 
 }  // namespace gossamer

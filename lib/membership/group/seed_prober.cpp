@@ -1,24 +1,24 @@
-#include "lib/membership/group/scout.hpp"
+#include "lib/membership/group/seed_prober.hpp"
 
 namespace gossamer::group {
 
-void Scout::set_places(std::vector<MeetingPlace> places, bool are_fixed) {
+void SeedProber::set_places(std::vector<Seed> places, bool are_fixed) {
   places_ = std::move(places);
   are_fixed_ = are_fixed;
 }
 
-void Scout::call(const MeetingPlace& place, bool is_of_card) {
+void SeedProber::call(const Seed& place, bool is_of_card) {
   if (!place.empty()) calls_.try_emplace(place.front().text(), self_, place, is_of_card);
 }
 
-void Scout::search() {
+void SeedProber::search() {
   members_.clear();
   refusal_.clear();
-  for (const MeetingPlace& place : places_) call(place);
+  for (const Seed& place : places_) call(place);
   for (const SocketAddress& address : cards_) call({address}, true);
 }
 
-void Scout::follow_card(const SocketAddress& address) {
+void SeedProber::follow_card(const SocketAddress& address) {
   constexpr std::size_t kMostCards = 8;
   if (self_.is_member || calls_.size() > places_.size() + kMostCards) return;
   std::erase_if(cards_, [&](const SocketAddress& each) { return each.text() == address.text(); });
@@ -27,7 +27,7 @@ void Scout::follow_card(const SocketAddress& address) {
   call({address}, true);
 }
 
-void Scout::keep_in_touch(const Names& members, Clock::time_point now) {
+void SeedProber::keep_in_touch(const NodeIds& members, Clock::time_point now) {
   constexpr std::size_t kPlacesAtOnce = 32;
   constexpr std::chrono::milliseconds kLookoutInterval{3000};
   const auto is_member = [&](const auto& resident) { return members.contains(resident.second); };
@@ -41,7 +41,7 @@ void Scout::keep_in_touch(const Names& members, Clock::time_point now) {
   }
 }
 
-std::vector<Sighting> Scout::step(Clock::time_point now) {
+std::vector<Sighting> SeedProber::step(Clock::time_point now) {
   constexpr Seconds kLongestCall{2};  // at a place that swallows packets
   std::vector<Sighting> found;
   for (auto each = calls_.begin(); each != calls_.end();) {
@@ -49,15 +49,15 @@ std::vector<Sighting> Scout::step(Clock::time_point now) {
     call.handshake.step();
     if (!call.handshake.refusal().empty()) refusal_ = call.handshake.refusal();
     const std::optional<Sighting>& seen = call.handshake.seen();
-    if (seen && !call.is_of_card) residents_[address] = seen->name;
-    if (seen && seen->affiliation.group != 0 && seen->name != self_.name) found.push_back(*seen);
+    if (seen && !call.is_of_card) residents_[address] = seen->id;
+    if (seen && seen->affiliation.group != 0 && seen->id != self_.id) found.push_back(*seen);
     const bool is_over = seen || call.handshake.has_failed() || now - call.since > kLongestCall;
     each = is_over ? calls_.erase(each) : std::next(each);
   }
   for (const Sighting& member : found) {
     constexpr std::size_t kMostOthers = 8;
     if (!self_.is_member) {
-      members_.insert_or_assign(member.name, member);
+      members_.insert_or_assign(member.id, member);
     } else if (member.affiliation.group != self_.affiliation.group && others_.size() < kMostOthers) {
       others_.insert_or_assign(member.affiliation.group, member);
     }
@@ -67,17 +67,17 @@ std::vector<Sighting> Scout::step(Clock::time_point now) {
   return found;
 }
 
-void Scout::add_to(std::vector<pollfd>& ready) const {
+void SeedProber::add_to(std::vector<pollfd>& ready) const {
   for (const auto& [address, call] : calls_) call.handshake.add_to(ready);
 }
 
-bool Scout::may_be_called() const {
+bool SeedProber::may_be_called() const {
   const auto is_for_others = [](const SocketAddress& address) {
     const std::string text = address.text();
     return !text.starts_with("127.0.0.1:") && !text.starts_with("[::1]:");  // a host's own name may be 127.0.1.1
   };
-  return are_fixed_ && std::ranges::any_of(
-                           places_, [&](const MeetingPlace& each) { return std::ranges::any_of(each, is_for_others); });
+  return are_fixed_ &&
+         std::ranges::any_of(places_, [&](const Seed& each) { return std::ranges::any_of(each, is_for_others); });
 }
 
 }  // namespace gossamer::group

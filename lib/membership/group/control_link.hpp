@@ -17,17 +17,17 @@ namespace gossamer::group {
 /// back*. When a process ends, its kernel resets connections on which bytes are unread, as a firewall might, and closes
 /// the others in order. So the end of the incoming connection proves a death, if it comes from the other process's
 /// kernel: a proxy closes in order whenever it likes. No function blocks.
-class Line {
+class ControlLink {
  public:
   /// Kinds of frames from this one on are the caller's.
   static constexpr std::uint32_t kFirstKind = 16;
   static constexpr std::size_t kLongestFrame = std::size_t{4} << 20;
 
-  /// `self` must outlive the line.
-  Line(const Identity& self, Name other) : self_(self), other_(other) {}
-  /// Unless the line has been given up, the other side takes this process for dead.
-  ~Line() = default;
-  Line(Line&&) = delete;
+  /// `self` must outlive the control link.
+  ControlLink(const Identity& self, NodeId other) : self_(self), other_(other) {}
+  /// Unless the control link has been given up, the other side takes this process for dead.
+  ~ControlLink() = default;
+  ControlLink(ControlLink&&) = delete;
 
   /// Says where the other process listens. While this process cannot send, a further contact adds addresses to dial.
   void introduce(const Contact& contact);
@@ -40,9 +40,9 @@ class Line {
   /// Ends the outgoing connection in a way that proves nothing.
   void give_up() noexcept;
 
-  /// Frames wait while the first connection is being made, and are dropped while a lost line has none.
+  /// Frames wait while the first connection is being made, and are dropped while a lost control link has none.
   void send(std::uint32_t kind, Bytes payload);
-  /// A frame of any length that ShareInbox allows, which other frames overtake. Members take none.
+  /// A frame of any length that ChunkInbox allows, which other frames overtake. Members take none.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
   /// Drops the long frames of which nothing has been sent yet.
   void drop_waiting_long() noexcept;
@@ -70,31 +70,31 @@ class Line {
   /// The part of the silence that no allowed pause and no fork() explains. It may be negative.
   [[nodiscard]] Seconds lateness(Clock::time_point now) const noexcept;
   /// The members that the other side has lost, as it last said.
-  [[nodiscard]] const Names& missed() const noexcept { return missed_; }
+  [[nodiscard]] const NodeIds& missed() const noexcept { return missed_; }
   /// The contact includes the address at which this process has seen the other through NAT.
   [[nodiscard]] const std::optional<Contact>& contact() const noexcept { return contact_; }
-  /// Whether any of the descriptors is this line's, or the line is being dialled.
+  /// Whether any of the descriptors is this control link's, or the control link is being dialled.
   [[nodiscard]] bool is_due(const std::vector<int>& ready) const noexcept;
   /// When read() and write() are due, even if no descriptor is ready.
   [[nodiscard]] Clock::time_point due(Clock::time_point now) const noexcept;
-  /// Whether the line works, and the other process says that it is a member.
+  /// Whether the control link works, and the other process says that it is a member.
   [[nodiscard]] bool leads_to_member() const noexcept { return reach_ == Reach::alive && says_member_; }
   /// See OutgoingHandshake::refusal().
   [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
   /// The attempts to call the other process; null unless they are under way.
   [[nodiscard]] OutgoingHandshake* call() noexcept { return handshake_ ? &*handshake_ : nullptr; }
-  /// Of the two ends of a working line, exactly one dials first. That end has called the other with success.
-  [[nodiscard]] bool dials_first() const noexcept { return has_dialled_ && (!was_called_ || self_.name < other_); }
+  /// Of the two ends of a working control link, exactly one dials first. That end has called the other with success.
+  [[nodiscard]] bool dials_first() const noexcept { return has_dialled_ && (!was_called_ || self_.id < other_); }
   /// Where this process can dial data connections; empty if nowhere.
   [[nodiscard]] std::vector<SocketAddress> data_addresses() const;
-  /// Whether either process has named a device for data, so that the line proves little about their way.
+  /// Whether either process has named a device for data, so that the control link proves little about their way.
   [[nodiscard]] bool has_data_device() const noexcept {
     return !data_contact_.addresses.empty() || !self_.data_contact.addresses.empty();
   }
   /// Whether heartbeats are missing on a connection that has not ended.
   [[nodiscard]] bool is_silent() const noexcept { return in_ && !(hears_ && is_heard_); }
   [[nodiscard]] bool can_send() const noexcept { return out_ != nullptr; }
-  /// Whether the system has all that was to be sent, or the line is lost.
+  /// Whether the system has all that was to be sent, or the control link is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
   /// Bytes of long frames that have come so far.
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_bytes_; }
@@ -143,7 +143,7 @@ class Line {
   [[nodiscard]] std::uint64_t token() const noexcept { return contact_ ? contact_->token : 0; }
 
   const Identity& self_;
-  Name other_;
+  NodeId other_;
   std::optional<Contact> contact_;
   Contact data_contact_;
   std::vector<SocketAddress> addresses_;  // that which has worked first
@@ -172,7 +172,7 @@ class Line {
   bool is_heard_ = false;  // as the other says
   bool says_member_ = false;
   bool says_forking_ = false;
-  Names missed_;
+  NodeIds missed_;
   std::chrono::milliseconds other_pause_{0};  // which this process allows
   std::chrono::milliseconds own_pause_{0};    // which the other allows
   Clock::time_point pause_cut_{};             // A pause that was allowed before has lasted until then.

@@ -1,0 +1,102 @@
+#pragma once
+
+#include <memory>
+#include <mutex>
+
+#include "base/function_ref.hpp"
+#include "lib/bootstrap/bootstrap.hpp"
+#include "lib/membership/group/background_task.hpp"
+#include "lib/membership/group/local_node.hpp"
+#include "lib/membership/group/node_listener.hpp"
+#include "lib/membership/group/seeds.hpp"
+
+namespace gossamer::group {
+
+/// The state of the exchanges by which a member enters a view.
+struct ViewEntry {
+  std::uint64_t checksum = 0;     ///< The members compare this number on the way, which takes no round trip.
+  bool checksums_differ = false;  ///< After the first exchange all members have the same answer.
+};
+
+/// A LocalNode with a new id, and the NodeListener whose thread lets it give signs of life and vote whatever the
+/// program does. The functions search(), search_again(), found() and publish() are for one other thread at a time.
+class NodeThread {
+ public:
+  struct Options {
+    Seeds seeds;
+    Identity identity;  ///< It lacks the job and the name.
+    std::string interface;
+    double patience_seconds;
+    double timeout_seconds;
+    IdleHook idle_hook{};
+  };
+
+  /// `options` must outlive this object. Throws `system`.
+  explicit NodeThread(const Options& options);
+  /// Says farewell, and waits two seconds at most until that is sent. After LocalNode::leave_in_order() it first waits
+  /// for the end of a vote, also for two seconds at most. The port stays open while a team uses it.
+  ~NodeThread();
+  NodeThread(NodeThread&&) = delete;
+
+  [[nodiscard]] const std::shared_ptr<NodeListener>& listener() const noexcept { return listener_; }
+  [[nodiscard]] const Seeds& seeds() const noexcept { return options_.seeds; }
+
+  /// Returns work(node), for which the thread pauses. For work that changes nothing that the thread waits for.
+  template <typename Work>
+  auto look(Work&& work) {
+    const std::lock_guard lock(listener_->mutex());
+    listener_->links();  // It throws if the thread has failed.
+    return work(node_);
+  }
+  /// The same for any work, which the node then settles.
+  template <typename Work>
+  auto with(Work&& work) {
+    return look([&](LocalNode& node) {
+      listener_->wake();
+      if constexpr (std::is_void_v<decltype(work(node))>) {
+        work(node);
+        node.settle();
+      } else {
+        auto result = work(node);
+        node.settle();
+        return result;
+      }
+    });
+  }
+  /// Blocks until `is_over(node)`, or for so many seconds, in which the process is not suspended. Returns the last
+  /// answer.
+  bool wait(double seconds, FunctionRef<bool(LocalNode&)> is_over);
+
+  /// Begins to look for members at the places of the meeting. Waits so many seconds for the name service and the disk,
+  /// and then makes do with the places that it knows.
+  void search(double seconds);
+  /// The same for a process that knows its group. It waits for a moment only, and a failure of the meeting is a
+  /// warning.
+  void search_again(const Log& log);
+  /// Enters the first view, with the ranks and the revocation of `founders`. `run`: see JobIdentity. Collective and
+  /// blocking.
+  void found(Bootstrap& founders, std::uint64_t run);
+  /// Says in the meeting's file, if there is one, where the members are. Waits for the disk for a moment
+  /// only. A failure is a warning, perhaps of a later call.
+  void publish(const Log& log);
+  /// Sends a chunk behind the steps.
+  void send_chunk(const NodeIds& newcomers, SnapshotChunk chunk);
+  /// Between the members of the present view, which has this number. Its exchanges throw `peer` once the view ends, and
+  /// so does a communicator that is made by it. `entry` must outlive the bootstrap.
+  [[nodiscard]] std::unique_ptr<Bootstrap> bootstrap(std::uint64_t view, ViewEntry& entry);
+
+ private:
+  static constexpr double kMomentSeconds = 0.1;
+
+  void learn_places(double seconds);
+
+  const Options& options_;
+  bool knows_places_ = false;
+  bool has_warned_ = false;  // of a failure of the meeting
+  BackgroundTask<std::vector<Seed>> looking_up_;
+  BackgroundTask<bool> publishing_;
+  std::shared_ptr<NodeListener> listener_;
+  LocalNode node_;  // The listener's mutex guards the node.
+};
+
+}  // namespace gossamer::group

@@ -63,13 +63,6 @@ struct GaveUp {
 };
 using Message = std::variant<CommitVote, Prepare, Promise, Accept, Accepted, Decided, GaveUp>;
 
-/// What a process knows of its control link to another.
-enum class Reach {
-  alive,
-  lost,  ///< messages may be missing, even if the control link comes back
-  dead   ///< proven: the other will never vote again
-};
-
 /// One process's part in the group's two agreements: that a step has ended, and who makes the next ones. A view is
 /// decided by single-decree Paxos (Lamport, "Paxos made simple", 2001) among the members of the last view.
 ///

@@ -83,12 +83,12 @@ class LinkConnection final : public ControlConnection {
   [[nodiscard]] std::string device() const override {
     const std::lock_guard lock(listener_.mutex());
     const ControlLink* const link = listener_.link_to(other_.id);
-    return link == nullptr ? "" : link->device();
+    return link == nullptr ? "" : link->connections().device();
   }
   [[nodiscard]] Clock::duration round_trip() const noexcept override {
     const std::lock_guard lock(listener_.mutex());
     const ControlLink* const link = listener_.link_to(other_.id);
-    return link == nullptr ? Clock::duration() : link->shortest_round_trip();
+    return link == nullptr ? Clock::duration() : link->connections().shortest_round_trip();
   }
 
  private:
@@ -152,7 +152,7 @@ class LinkNetwork final : public ControlNetwork {
     const auto other = std::ranges::find(awaited_, rank, &Awaited::rank);
     const std::lock_guard lock(listener_.mutex());
     ControlLink* const link = other == awaited_.end() ? nullptr : listener_.link_to(other->address.id);
-    return link == nullptr || link->call() == nullptr ? "" : link->call()->report();
+    return link == nullptr || link->connections().call() == nullptr ? "" : link->connections().call()->report();
   }
 
  private:
@@ -168,11 +168,12 @@ class LinkNetwork final : public ControlNetwork {
     const std::lock_guard lock(listener_.mutex());
     std::map<NodeId, ControlInboxes::Inbox>& inboxes = session_->state().inboxes;
     ControlLink& link = listener_.links().to(other.address.id);
-    link.introduce(other.contact);
+    link.connections().introduce(other.contact);
     if (link.reach() == Reach::alive) inboxes.try_emplace(other.address.id);
     if (link.reach() == Reach::dead) inboxes[other.address.id].end = 0;
     if (inboxes.contains(other.address.id)) return "";
-    if (link.call() != nullptr && link.call()->has_no_route() && other.patience.expired()) return link.call()->report();
+    if (link.connections().call() != nullptr && link.connections().call()->has_no_route() && other.patience.expired())
+      return link.connections().call()->report();
     return std::nullopt;
   }
 

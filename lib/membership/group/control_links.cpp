@@ -60,7 +60,7 @@ void ControlLinks::beat(Clock::time_point now) {
   for (const auto& [other, link] : links_) {
     if (!self_.has_begun_steps || !members_.contains(other)) continue;
     if (link.reach() != Reach::alive) watched.insert(other);
-    if (link.reach() == Reach::alive) watched = std::move(watched) | link.missed();
+    if (link.reach() == Reach::alive) watched = std::move(watched) | link.liveness().last_heartbeat().missed;
     if (link.reach() == Reach::lost) missed.insert(other);  // Each member sees a death for itself.
   }
   const bool watches_all = !is_sparse || to(predecessor_).reach() != Reach::alive;
@@ -78,7 +78,7 @@ void ControlLinks::serve_prober(Clock::time_point now) {
   for (const SocketAddress& address : handshakes_.take_cards()) prober_.follow_card(address);
   if (is_first_ && self_.is_member) prober_.keep_in_touch(members_, now);
   for (const Sighting& member : prober_.step(now)) {
-    if (member.affiliation.group == self_.affiliation.group) to(member.id).prefer(member.address);
+    if (member.affiliation.group == self_.affiliation.group) to(member.id).connections().prefer(member.address);
   }
 }
 
@@ -101,7 +101,7 @@ Clock::time_point ControlLinks::due() const noexcept {
 Seconds ControlLinks::patience() const noexcept {
   Seconds longest{0};
   for (const auto& [other, link] : links_) {
-    if (members_.contains(other)) longest = std::max(longest, link.round_trip());
+    if (members_.contains(other)) longest = std::max(longest, link.connections().round_trip());
   }
   return suspicion_.at(served_, longest);
 }
@@ -173,7 +173,7 @@ void ControlLinks::forget_lost(Clock::time_point now) {
   for (auto each = links_.begin(); each != links_.end();) {
     auto& [other, link] = *each;
     const bool is_lost = link.reach() && link.reach() != Reach::alive;
-    const bool is_forgotten = is_lost && !members_.contains(other) && link.silence(now) > kUntilForgotten;
+    const bool is_forgotten = is_lost && !members_.contains(other) && now - link.liveness().heard() > kUntilForgotten;
     if (is_forgotten) {
       link.give_up();
       data_.notice(other, Reach::lost);
@@ -183,17 +183,18 @@ void ControlLinks::forget_lost(Clock::time_point now) {
 }
 
 Seconds ControlLinks::patience_with(const ControlLink& link) const noexcept {
-  if (self_.is_lenient()) return std::max(suspicion_.least(link.round_trip()), kWithoutGroup);
+  if (self_.is_lenient()) return std::max(suspicion_.least(link.connections().round_trip()), kWithoutGroup);
   const bool is_strict = self_.is_member && link.of_member && self_.has_begun_steps;
-  return std::max(suspicion_.at(served_, link.round_trip()), is_strict ? Seconds(0) : kWithNewcomers);
+  return std::max(suspicion_.at(served_, link.connections().round_trip()), is_strict ? Seconds(0) : kWithNewcomers);
 }
 
 void ControlLinks::serve(NodeId other, ControlLink& link, const std::vector<int>& ready, bool has_called,
                          std::vector<Event>& events) {
-  if (!has_called && !link.is_due(ready) && link.lateness(served_) <= kNearly * patience_with(link)) return;
+  if (!has_called && !link.is_due(ready) && link.liveness().lateness(served_) <= kNearly * patience_with(link)) return;
   std::vector<Frame> frames;
   const std::optional<Seconds> silence = link.read(frames, served_);
-  if (silence && self_.is_member && link.of_member) suspicion_.observe(*silence, served_, link.round_trip());
+  if (silence && self_.is_member && link.of_member)
+    suspicion_.observe(*silence, served_, link.connections().round_trip());
   for (Frame& frame : frames) events.push_back({other, std::move(frame)});
   link.write(ready);
 }
@@ -203,8 +204,9 @@ void ControlLinks::serve(NodeId other, ControlLink& link, const std::vector<int>
 void ControlLinks::judge(std::vector<Event>& events) {
   NodeIds missed;
   for (const auto& [other, link] : links_) {
-    if (link.missed().empty() || link.reach() != Reach::alive || !members_.contains(other)) continue;
-    missed = std::move(missed) | link.missed();
+    if (link.liveness().last_heartbeat().missed.empty() || link.reach() != Reach::alive || !members_.contains(other))
+      continue;
+    missed = std::move(missed) | link.liveness().last_heartbeat().missed;
   }
   Seconds least_left = suspicion_.interval();
   for (auto& [other, link] : links_) {
@@ -215,7 +217,7 @@ void ControlLinks::judge(std::vector<Event>& events) {
       events.push_back({other, reach});
       if (reach == Reach::lost && members_.contains(other)) next_beat_ = served_;
     }
-    if (const Seconds left = patience - link.lateness(served_); left > Seconds(0))
+    if (const Seconds left = patience - link.liveness().lateness(served_); left > Seconds(0))
       least_left = std::min(least_left, left);
   }
   next_verdict_ = served_ + std::chrono::ceil<Clock::duration>(least_left);

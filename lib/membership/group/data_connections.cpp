@@ -46,9 +46,11 @@ bool DataConnections::dial(NodeId other, const ControlLink& control, Link& link)
   constexpr double kNoRouteSeconds = 4;    // This is enough for both sides to try eight addresses.
   constexpr double kHeadStartSeconds = 1;  // The side that dials first may not reach a named device.
   const double waited = seconds_since(link.since);
-  if (link.dials.value_or(control.dials_first() || (control.has_data_device() && waited > kHeadStartSeconds))) {
+  if (link.dials.value_or(control.connections().dials_first() ||
+                          (control.connections().has_data_device() && waited > kHeadStartSeconds))) {
     for (const std::size_t lacking = pool_->lacking(other); link.calls.size() < lacking;) {
-      link.calls.emplace_back(self_, other, control.data_addresses(), Purpose::data, control.contact()->token);
+      link.calls.emplace_back(self_, other, control.connections().data_addresses(), Purpose::data,
+                              control.contact()->token);
     }
   }
   link.calls.remove_if([&](OutgoingHandshake& call) {
@@ -56,7 +58,7 @@ bool DataConnections::dial(NodeId other, const ControlLink& control, Link& link)
     if (connection) {
       link.dials = true;
       pool_->add(other, std::move(connection->stream));
-    } else if (!link.dials.has_value() && call.has_no_route() && !control.data_addresses().empty()) {
+    } else if (!link.dials.has_value() && call.has_no_route() && !control.connections().data_addresses().empty()) {
       link.obstacle = call.report();
       if (waited > kNoRouteSeconds) pool_->note_no_route(other, link.obstacle);
     }

@@ -59,17 +59,18 @@ std::vector<Discovery::Members> Discovery::candidates() {
 /// What a process says at its port is believed only when a control link to it works: then it has proved the secret.
 Discovery::Answer Discovery::approach(const Members& members) {
   node_.with([&](LocalNode& node) {
-    for (const Sighting& each : members) node.links().to(each.id).prefer(each.address);
+    for (const Sighting& each : members) node.links().to(each.id).connections().prefer(each.address);
   });
   Answer answer = Answer::none;
   node_.wait(options_.timeout_seconds, [&](LocalNode& node) {
     bool is_settled = true;
     for (const Sighting& each : members) {
       const ControlLink& link = node.links().to(each.id);
-      if (link.can_send()) answer = std::max(answer, link.leads_to_member() ? Answer::member : Answer::one_way);
-      if (answer == Answer::none && !link.refusal().empty()) {
+      const bool is_member = link.reach() == Reach::alive && link.liveness().last_heartbeat().is_member;
+      if (link.can_send()) answer = std::max(answer, is_member ? Answer::member : Answer::one_way);
+      if (answer == Answer::none && !link.connections().refusal().empty()) {
         answer = Answer::refusal;
-        refusal_ = link.refusal();
+        refusal_ = link.connections().refusal();
       }
       is_settled &= link.reach().has_value();
     }

@@ -158,7 +158,7 @@ void LocalNode::on(NodeId /*from*/, const Roster& roster) {
 void LocalNode::introduce(const Roster& others) {
   for (const Address& other : others.members) {
     if (other.id == id() || !links_.has_room_for(other.id)) continue;
-    links_.to(other.id).introduce(Contact::from_blob(other.contact));
+    links_.to(other.id).connections().introduce(Contact::from_blob(other.contact));
   }
 }
 

@@ -19,7 +19,7 @@ class ViewBootstrap final : public Bootstrap {
     revocation = node.revocation();
     listener = thread.listener();
     for (const NodeId member : view_.members) {
-      if (device_.empty() && member != node.id()) device_ = node.links().to(member).device();
+      if (device_.empty() && member != node.id()) device_ = node.links().to(member).connections().device();
     }
   }
   [[nodiscard]] int rank() const noexcept override { return rank_; }

@@ -54,6 +54,13 @@ class NodeIds {
   std::vector<NodeId> ids_;
 };
 
+/// What a process knows of its control link to another.
+enum class Reach {
+  alive,
+  lost,  ///< messages may be missing, even if the control link comes back
+  dead   ///< proven: the other will never vote again
+};
+
 /// Who belongs to the group. Members change only by a new view, on which those of the last one vote.
 struct View {
   std::uint64_t number = 0;     ///< from 1; 0: no view

@@ -57,7 +57,7 @@ Reach verdict_on_close(bool is_relayed, bool trusts_closes) {
   ControlLinks judge(identity(1), listen_on(0), "", kPatience);
   std::optional<ControlLinks> other(std::in_place, identity(2), listen_on(0), "", kPatience);
   std::optional<Relay> relay(std::in_place, judge.self().contact.port);
-  other->to(1).prefer(loopback_at(is_relayed ? relay->port() : judge.self().contact.port));
+  other->to(1).connections().prefer(loopback_at(is_relayed ? relay->port() : judge.self().contact.port));
   const Deadline deadline = Deadline::in(gossamer::test::kHangSeconds);
   while (judge.to(2).reach() != Reach::alive) {
     REQUIRE(!deadline.expired());

@@ -95,7 +95,7 @@ void join_or_found(goss_comm& comm, std::string_view config) {
   group::Discovery discovery = comm.steps->discovery();
   if (!is_rank) discovery.await_group();
   const std::unique_ptr<Bootstrap> founders = is_rank ? meet_founders(discovery, options, job.ranks) : nullptr;
-  if (!founders) return comm.steps->become_newcomer();
+  if (!founders) return comm.steps->join();
   found_group(comm, *founders, config, job);
   check_launcher(comm.communicator->team(), false);
 }

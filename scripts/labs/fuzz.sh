@@ -24,7 +24,7 @@ compile=(clang++-22 -std=c++20 -O1 -g1 -I . -I include -D_GLIBCXX_ASSERTIONS "-f
   -fno-sanitize-recover=all)
 unit members lib/membership/control_messages.cpp transport/tcp/{inbox,outbox,stream,stream_pool}.cpp \
   lib/membership/group/{ballots,chunk_inbox,connection_pair,control_{inboxes,link,links},data_connections}.cpp \
-  lib/membership/group/{handshake,liveness,local_node,long_frames,seed_prober}.cpp &
+  lib/membership/group/{handshake,liveness,local_node,long_frames,{member,newcomer}_half,seed_prober}.cpp &
 members=$!
 mapfile -t sources < <(find net -name '*.cpp' ! -name round_trip.cpp ! -name spare_memory.cpp | sort)
 unit others base/{blob,byte_planes,bytes,error,log,sentence,token}.cpp "${sources[@]}" lib/bootstrap/rendezvous*.cpp

@@ -41,7 +41,7 @@ void check_refusal(const Outcome& outcome, std::string_view what) {
 }
 
 /// Gives a newcomer the messages make(0), make(1), … until they have more than `bytes` bytes.
-void flood(LocalNode& node, std::size_t bytes, const std::function<decltype(Envelope::content)(std::uint64_t)>& make) {
+void flood(LocalNode& node, std::size_t bytes, const std::function<Envelope::Content(std::uint64_t)>& make) {
   node.links().affiliate({kGroup, {}});
   for (std::size_t sent = 0, i = 0; sent <= bytes; ++i) {
     const Blob message = pack(Envelope{kGroup, make(i)});
@@ -108,7 +108,7 @@ TEST_CASE("a process forgets parts of exchanges and sums of steps that lie far a
     std::iota(ids.begin(), ids.end(), 1);
     const NodeIds pending(ids);
     for (std::uint64_t step = 0; step < cap / (sizeof(NodeId) * kMostLinks); ++step) {
-      node.ballots().receive(2, CommitVote{2, step, pending, {}});
+      node.receive(2, pack(Envelope{kGroup, Message(CommitVote{2, step, pending, {}})}));
     }
   });
   CHECK(outcome.said == "done");

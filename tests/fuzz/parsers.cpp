@@ -324,25 +324,26 @@ void read_envelopes(Bytes input) {
   connect_links(node.links().to(kNewcomer), way_to_node);
   node.links().affiliate({kGroup, {}});
   node.describe_program("", 0);
-  node.ballots().hold(0);
+  node.newcomer().ask_to_join({.step = 0, .holds = true});
   const std::vector<Move> moves = moves_in(input);
   if (!moves.empty() && moves.front().kind == is_founded) {
     const Blob contact = some_contact().blob();
-    node.found({kGroup, {}}, {{{1, contact}, {2, contact}, {3, contact}}}, std::make_shared<Revocation>());
+    node.member().found({kGroup, {}}, {{{1, contact}, {2, contact}, {3, contact}}}, std::make_shared<Revocation>());
   }
   for (const Move& move : moves) {
     const NodeId other = 2 + move.who % 3;
     const int kind = move.kind % envelope_moves;
     if (kind == envelope_comes) node.receive(other, move.payload);
-    if (kind == votes_to_commit && node.is_member()) node.ballots().vote_to_commit(node.ballots().invited());
-    if (kind == is_lost || kind == has_died) node.ballots().notice(other, kind == is_lost ? Reach::lost : Reach::dead);
+    if (kind == votes_to_commit && node.is_member()) node.member().vote_to_commit(node.member().status().invited);
+    if (kind == is_lost || kind == has_died) node.serve({{other, kind == is_lost ? Reach::lost : Reach::dead}});
     node.settle();
-    const View& view = node.ballots().view();
+    const View view = node.member().status().view;
     promise(view.members.size() <= kMostMembers, "a view keeps the limit");
     promise(NodeIds(view.members).size() == view.members.size(), "a member has one rank");
-    promise(node.contacts().size() <= view.members.size() && node.missing_link().size() < 4096, "words are short");
+    promise(node.member().contacts().size() <= view.members.size() && node.newcomer().missing_link().size() < 4096,
+            "words are short");
     if (const std::optional<std::vector<SnapshotChunk>> chunks =
-            node.chunk_inbox().take(node.chunk_inbox().transfer().step)) {
+            node.newcomer().inbox().take(node.newcomer().inbox().transfer().step)) {
       for (const SnapshotChunk& chunk : *chunks) promise(chunk.rank < chunks->size(), "each share has a place");
     }
   }

@@ -20,9 +20,9 @@ constexpr std::uint64_t kGroup = 1;
 struct Newcomer {
   Newcomer() {
     node.links().affiliate({kGroup, {}});
-    node.ballots().hold(0);
+    node.newcomer().ask_to_join({.step = 0, .holds = true});
   }
-  void hear(decltype(Envelope::content) content) { node.receive(2, pack(Envelope{kGroup, std::move(content)})); }
+  void hear(Envelope::Content content) { node.receive(2, pack(Envelope{kGroup, std::move(content)})); }
 
   ControlLinks links{fuzz::identity_of(1), fuzz::listen_on_loopback(), "", 60};
   LocalNode node{links};
@@ -64,7 +64,7 @@ TEST_CASE("a newcomer keeps nothing of a roster with a broken contact") {
   Newcomer newcomer;
   newcomer.hear(Roster{{{2, fuzz::some_contact().blob()}}});
   newcomer.hear(Roster{{{3, fuzz::some_contact().blob()}, {4, Blob(3)}}});
-  CHECK(newcomer.node.known_members() == NodeIds({2}));
+  CHECK(newcomer.node.newcomer().known_members() == NodeIds({2}));
 }
 
 TEST_CASE("a roster that arrives after the view does not make a member its own peer") {
@@ -72,7 +72,7 @@ TEST_CASE("a roster that arrives after the view does not make a member its own p
   newcomer.hear(Message(Decided{{.number = 2, .members = {1, 2}}}));
   REQUIRE(newcomer.node.is_member());
   newcomer.hear(Roster{{{1, fuzz::some_contact().blob()}, {2, fuzz::some_contact().blob()}}});
-  CHECK(!newcomer.node.known_members().contains(1));
+  CHECK(!newcomer.node.newcomer().known_members().contains(1));
 }
 
 TEST_CASE("shares are complete only if all count the same number of members") {
@@ -80,7 +80,7 @@ TEST_CASE("shares are complete only if all count the same number of members") {
     Newcomer newcomer;
     newcomer.hear(SnapshotChunk{{1, 0}, 0, 0, 2, {}, {}});
     newcomer.hear(SnapshotChunk{{1, 0}, 0, rank, ranks, {}, {}});
-    return newcomer.node.chunk_inbox().take(0).has_value();
+    return newcomer.node.newcomer().inbox().take(0).has_value();
   };
   CHECK(are_complete(1, 2));
   CHECK(!are_complete(5, 6));

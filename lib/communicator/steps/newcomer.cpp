@@ -1,5 +1,6 @@
 #include "lib/communicator/steps/newcomer.hpp"
 
+#include <cassert>
 #include <cstring>
 
 #include "lib/team/team_builder.hpp"
@@ -20,14 +21,6 @@ std::uint64_t checksum_of_common_models(const Communicator& comm) {
   return sum;
 }
 
-bool reaches_all_members(LocalNode& node) {
-  const auto is_reached = [&](group::NodeId member) {
-    const auto link = node.links().all().find(member);
-    return link != node.links().all().end() && link->second.reach() == group::Reach::alive;
-  };
-  return !node.known_members().empty() && std::ranges::all_of(node.known_members(), is_reached);
-}
-
 }  // namespace
 
 std::unique_ptr<Team> team_of_one(Config config, std::shared_ptr<group::NodeListener> listener) {
@@ -42,7 +35,7 @@ std::unique_ptr<Team> team_of_one(Config config, std::shared_ptr<group::NodeList
 }
 
 bool Newcomer::has_reset_tensors() const {
-  return common_models_ && common_models_ != checksum_of_common_models(comm_);
+  return common_models_ && common_models_ != checksum_of_common_models(*training_.comm);
 }
 
 /// `seconds` have passed since the last call. A connection may fail for a while because a member is dying, or a link is
@@ -52,9 +45,9 @@ void Newcomer::mind_obstacle(const std::string& obstacle, double seconds) {
   constexpr std::string_view kCure = "; interface= must name a network that all members share";
   const double before = blocked_seconds_;
   const double now = blocked_seconds_ = obstacle.empty() ? 0 : before + seconds;
-  if (now > config_.timeout_seconds) fail(Status::system, "this process cannot join: ", obstacle, kCure);
+  if (now > training_.config.timeout_seconds) fail(Status::system, "this process cannot join: ", obstacle, kCure);
   if (before <= kWarningSeconds && now > kWarningSeconds) {
-    Log(-1, config_.log).warn("this process cannot join yet: ", obstacle, kCure);
+    Log(-1, training_.config.log).warn("this process cannot join yet: ", obstacle, kCure);
   }
 }
 
@@ -68,49 +61,54 @@ void Newcomer::await_members(FunctionRef<bool(LocalNode&)> is_over) {
   Clock::time_point searched = Clock::now();
   std::uint64_t bytes = 0;
   do {
-    mind_obstacle(node_.look([](LocalNode& node) { return node.obstacle(); }), kRequestSeconds);
-    const bool all_answer = node_.with([&](LocalNode& node) {
-      if (!node.refusal().empty()) fail(Status::mismatch, "this process cannot join: ", node.refusal());
+    mind_obstacle(node_->look([](LocalNode& node) { return node.newcomer().obstacle(); }), kRequestSeconds);
+    const bool all_answer = node_->with([&](LocalNode& node) {
+      node.newcomer().ask_to_join(request_);
       node.expect_group();
-      node.ask_to_join(request_);
-      if (const std::uint64_t now = node.bytes_taken_in(); std::exchange(bytes, now) != now) waited = 0;
-      return reaches_all_members(node);
+      if (const std::uint64_t now = node.newcomer().bytes_taken_in(); std::exchange(bytes, now) != now) waited = 0;
+      return node.newcomer().reaches_all_members();
     });
-    const double most = config_.timeout_seconds * (all_answer ? kWhileAllAnswer : 1);
+    const double most = training_.config.timeout_seconds * (all_answer ? kWhileAllAnswer : 1);
     waited += kRequestSeconds;
     if (waited > most) {
-      const std::string missing = node_.look([](LocalNode& node) { return node.missing_link(); });
+      const std::string missing = node_->look([](LocalNode& node) { return node.newcomer().missing_link(); });
       fail(Status::timeout, "this process has not been let in within ", most, " s: ",
            all_answer ? "the members end no step, or are as many as can be"
-                      : "it must reach every member, and looks for them at " + node_.seeds().words(),
+                      : "it must reach every member, and looks for them at " + node_->seeds().words(),
            missing.empty() ? "" : "; ", missing);
     }
     if (!all_answer && seconds_since(searched) > kSearchSeconds) {
-      node_.search_again(Log(-1, config_.log));
+      node_->search_again(Log(-1, training_.config.log));
       searched = Clock::now();
     }
-  } while (!node_.wait(kRequestSeconds, is_over));
+  } while (!node_->wait(kRequestSeconds, is_over));
 }
 
-/// Takes the chunks of a state that is newer than this process's, which then holds none until it has written them.
-bool Newcomer::take_state(LocalNode& node, std::vector<group::SnapshotChunk>& chunks) {
-  const group::TransferId transfer = node.chunk_inbox().transfer();
-  if (transfer == transfer_) return false;
-  std::optional<std::vector<group::SnapshotChunk>> all = node.chunk_inbox().take(transfer.step);
+/// Whether this process has the state before a step that the members make without waiting for it.
+bool Newcomer::follows(LocalNode& node) const {
+  return request_.step && !is_awaited_ && node.newcomer().inbox().transfer() == transfer_ && !node.is_member() &&
+         !node.is_out();
+}
+
+/// Takes the chunks of a snapshot that is newer than this process's, which then holds none until it has written them.
+bool Newcomer::take_snapshot(LocalNode& node, Chunks& chunks) const {
+  group::ChunkInbox& inbox = node.newcomer().inbox();
+  if (inbox.transfer() == transfer_) return false;
+  std::optional<Chunks> all = inbox.take(inbox.transfer().step);
   if (!all) return false;
   chunks = std::move(*all);
-  node.ballots().hold(std::nullopt);
+  node.newcomer().withdraw_state();
   return true;
 }
 
 /// A newcomer has registered its tensors alone, and may have chosen other codecs than the members have.
 void Newcomer::restore_tensors(std::span<const CarriedTensor> carried) {
-  const std::vector<TensorSlot*> slots = comm_.tensors().registered();
+  const std::vector<TensorSlot*> slots = training_.comm->tensors().registered();
   const auto codec_of = [](const TensorSlot* slot) { return slot->tensor->plan().registered_codec(); };
   if (std::ranges::equal(carried, slots, {}, &CarriedTensor::codec, codec_of)) {
     for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*slots[i]->tensor).restore(carried[i].state);
   } else {
-    comm_.change_team(team_of_one(config_, node_.listener()), carried);
+    training_.comm->change_team(team_of_one(training_.config, node_->listener()), carried);
   }
   for (const TensorSlot* const slot : slots) {
     Fragments* const parts = slot->tensor->fragments();
@@ -119,64 +117,76 @@ void Newcomer::restore_tensors(std::span<const CarriedTensor> carried) {
 }
 
 /// Notes that the chunks have brought this process to the beginning of their step.
-void Newcomer::arrive(std::span<group::SnapshotChunk> chunks) {
+void Newcomer::arrive(Chunks& chunks) {
   transfer_ = chunks.front().transfer;
   request_.step = chunks.front().step;
   request_.holds = false;
   is_awaited_ = chunks.front().is_awaited;
   lacks_followup_ = chunks.front().has_followup;
   members_ = static_cast<int>(chunks.size());
-  if (chunks.front().tensors) restore_tensors(StateTransfer::tensors_in(chunks, comm_));
+  if (chunks.front().tensors) restore_tensors(StateTransfer::tensors_in(chunks, *training_.comm));
 }
 
-/// Returns the chunks that lead to `step`, or nothing if the transfer has become void.
-std::optional<std::vector<group::SnapshotChunk>> Newcomer::await_chunks(std::uint64_t step) {
-  std::optional<std::vector<group::SnapshotChunk>> chunks;
+/// Returns the chunks that lead to the next step, or nothing if the transfer has become void.
+std::optional<Newcomer::Chunks> Newcomer::await_next_chunks() {
+  assert(request_.step && !request_.holds);
+  std::optional<Chunks> chunks;
   await_members([&](LocalNode& node) {
-    if (node.chunk_inbox().transfer() != transfer_ || node.is_out()) return true;
-    chunks = node.chunk_inbox().take(step);
+    if (node.newcomer().inbox().transfer() != transfer_ || node.is_out()) return true;
+    chunks = node.newcomer().inbox().take(*request_.step + 1);
     return chunks.has_value();
   });
   if (!chunks) request_.step.reset();
   return chunks;
 }
 
-void Newcomer::await_followup() {
-  if (const auto chunks = await_chunks(*request_.step + 1)) kept_.write(*chunks, KeptMemory::Blocks::small);
-}
-
-std::optional<std::uint64_t> Newcomer::begin_step() {
-  if (std::exchange(lacks_followup_, false)) await_followup();
+Newcomer::Outcome Newcomer::join() {
+  if (std::exchange(lacks_followup_, false)) {
+    if (const auto chunks = await_next_chunks()) training_.kept.write(*chunks, KeptMemory::Blocks::small);
+  }
   for (;;) {
     request_.holds = is_awaited_;
-    std::vector<group::SnapshotChunk> chunks;
-    bool is_decided = false;
+    Chunks chunks;
+    std::optional<Outcome> outcome;
     await_members([&](LocalNode& node) {
-      is_decided = node.is_member() || node.is_out();
-      const bool follows = request_.step && !is_awaited_ && node.chunk_inbox().transfer() == transfer_;
-      return is_decided || follows || take_state(node, chunks);
+      if (node.is_out()) outcome = Outcome::left_out;
+      if (node.is_member()) outcome = Outcome::let_in;
+      if (follows(node)) outcome = Outcome::can_follow;
+      return outcome || take_snapshot(node, chunks);
     });
-    if (is_decided) return std::nullopt;
-    if (chunks.empty()) return request_.step;
-    kept_.write(chunks, KeptMemory::Blocks::all);
+    if (outcome) return *outcome;
+    training_.kept.write(chunks, KeptMemory::Blocks::all);
     arrive(chunks);
-    Log(-1, config_.log).info("has the ", kept_.bytes(), " bytes of the state before step ", chunks.front().step);
+    Log(-1, training_.config.log)
+        .info("has the ", training_.kept.bytes(), " bytes of the state before step ", chunks.front().step);
   }
 }
 
-/// Without results the step is void: the next one begins with a new state.
-bool Newcomer::end_step(StepLog& log) {
-  std::optional<std::vector<group::SnapshotChunk>> chunks = await_chunks(*request_.step + 1);
+/// The request tells the members how far this process has come.
+std::optional<std::uint64_t> Newcomer::begin_step() {
+  bool goes_on = false;
+  if (is_awaited_) return std::nullopt;
+  await_members([&](LocalNode& node) {
+    goes_on = follows(node);
+    return true;
+  });
+  return goes_on ? request_.step : std::nullopt;
+}
+
+/// Without results the step is void: the next one begins with a new snapshot.
+bool Newcomer::end_step() {
+  std::optional<Chunks> chunks = await_next_chunks();
   common_models_.reset();
+  training_.exchanged_between_steps.clear();
   if (!chunks) return true;
   try {
     const auto [results, checksums] = StateTransfer::results_in(*chunks);
-    log.take_results(results, checksums);
+    training_.log.take_results(results, checksums);
     arrive(*chunks);
-    common_models_ = checksum_of_common_models(comm_);
+    common_models_ = checksum_of_common_models(*training_.comm);
   } catch (const Error& error) {
     if (error.status() != Status::corrupt) throw;
-    Log(-1, config_.log).info("cannot follow the members, who will wait instead: ", error.what());
+    Log(-1, training_.config.log).info("cannot follow the members, who will wait instead: ", error.what());
     request_.can_follow = false;
     return false;
   }

@@ -4,6 +4,9 @@
 #include "lib/tensor/move_journal.hpp"
 
 namespace gossamer {
+
+using group::GroupStatus;
+
 namespace {
 
 constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer gets it
@@ -46,15 +49,6 @@ std::vector<group::TensorSnapshot> states_from(std::size_t rank, std::size_t ran
 }
 
 }  // namespace
-
-GroupStatus::GroupStatus(group::LocalNode& node)
-    : view(node.ballots().view()),
-      rank(view.rank_of(node.id())),
-      step(node.ballots().step()),
-      is_out(node.is_out()),
-      is_changing(node.ballots().is_changing()),
-      invited(node.ballots().invited()),
-      admitted(node.ballots().admitted()) {}
 
 void StateTransfer::drop_uninvited(const GroupStatus& now) {
   std::erase_if(receivers_, [&](const auto& each) {
@@ -125,10 +119,11 @@ void StateTransfer::end_step(group::NodeThread& node, const GroupStatus& now, co
   for (const auto& audience : audiences()) send(node, audience, now, chunk, comm);
 }
 
-bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const {
+bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, const Moment& moment) {
+  const std::uint64_t step = moment.step;
   if (!request.step || *request.step < receiver.transfer.step) {
     // The state is still on its way. The results behind it must not pile up without end.
-    return receiver.result_bytes > 2 * state_bytes && step >= receiver.transfer.step + kStepsToGain;
+    return receiver.result_bytes > 2 * moment.state_bytes && step >= receiver.transfer.step + kStepsToGain;
   }
   const std::uint64_t lag = step - std::min(step, *request.step);
   if (lag < receiver.least_lag) {
@@ -138,16 +133,15 @@ bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& reque
   return lag == 0 || step >= receiver.gained_at + kStepsToGain;
 }
 
-group::NodeIds StateTransfer::ready(const group::LocalNode& node, std::uint64_t step, Moment moment) {
+group::NodeIds StateTransfer::ready(const std::map<group::NodeId, group::JoinRequest>& requests, const Moment& moment) {
   group::NodeIds ready;
   bool any_behind = false;
   bool all_follow = true;
-  for (const auto& [newcomer, pending] : node.pending_joins()) {
-    if (!node.links().data().reach(newcomer)) continue;
+  for (const auto& [newcomer, request] : requests) {
     const auto receiver = receivers_.find(newcomer);
-    const bool follows = moment.can_be_followed && pending.request.can_follow && state_bytes > kSmallState;
+    const bool follows = moment.can_be_followed && request.can_follow && moment.state_bytes > kSmallState;
     all_follow &= follows;
-    if (!follows || (receiver != receivers_.end() && is_ready(receiver->second, pending.request, step))) {
+    if (!follows || (receiver != receivers_.end() && is_ready(receiver->second, request, moment))) {
       ready.insert(newcomer);
     } else {
       any_behind |= receiver != receivers_.end();

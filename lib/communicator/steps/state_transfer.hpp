@@ -9,38 +9,27 @@
 
 namespace gossamer {
 
-/// What the group has agreed on, at one moment.
-struct GroupStatus {
-  explicit GroupStatus(group::LocalNode& node);
-
-  group::View view;
-  int rank;
-  std::uint64_t step;
-  bool is_out;
-  bool is_changing;  ///< this step's sums are made in another view
-  group::NodeIds invited;
-  group::NodeIds admitted;
-};
-
 /// A member's part in bringing newcomers up to date. Each member sends its chunk of the kept memory, and then of the
 /// results of every step, by which the newcomer follows the group. When it has caught up, or will not, the members wait
 /// for it, and add the states of their tensors.
 class StateTransfer {
  public:
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
-  void begin_step(group::NodeThread& node, const GroupStatus& now, KeptMemory& kept, const Communicator& comm);
+  void begin_step(group::NodeThread& node, const group::GroupStatus& now, KeptMemory& kept, const Communicator& comm);
   /// Ends the transfers of earlier views, and those to newcomers that some member has lost.
-  void drop_uninvited(const GroupStatus& now);
+  void drop_uninvited(const group::GroupStatus& now);
   [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
   struct Moment {
-    bool can_be_followed;  ///< The step's calls allow that.
-    bool owes_exchange;    ///< A late exchange is under way.
+    std::uint64_t step;
+    std::size_t state_bytes;  ///< The kept memory has this size.
+    bool can_be_followed;     ///< The step's calls allow that.
+    bool owes_exchange;       ///< A late exchange is under way.
   };
   /// When this member has all sums of a step: the newcomers for whom it would wait. A new view voids all transfers, so
   /// those who are ready wait some steps for the others.
-  [[nodiscard]] group::NodeIds ready(const group::LocalNode& node, std::uint64_t step, Moment moment);
+  [[nodiscard]] group::NodeIds ready(const std::map<group::NodeId, group::JoinRequest>& requests, const Moment& moment);
   /// When the step has ended: sends its results to those who are still invited.
-  void end_step(group::NodeThread& node, const GroupStatus& now, const StepLog::Results& results,
+  void end_step(group::NodeThread& node, const group::GroupStatus& now, const StepLog::Results& results,
                 const Communicator& comm);
 
   struct JoinedResults {
@@ -51,9 +40,6 @@ class StateTransfer {
   static JoinedResults results_in(std::span<const group::SnapshotChunk> chunks);
   /// Returns the codecs and states of all tensors. The states refer to the chunks. Throws `corrupt`.
   static std::vector<CarriedTensor> tensors_in(std::span<group::SnapshotChunk> chunks, const Communicator& comm);
-
-  /// The kept memory has this size.
-  std::size_t state_bytes = 0;
 
  private:
   struct Receiver {
@@ -66,8 +52,8 @@ class StateTransfer {
   using Audiences = std::map<group::TransferId, group::NodeIds>;
 
   [[nodiscard]] Audiences audiences() const;
-  [[nodiscard]] bool is_ready(Receiver& receiver, const group::JoinRequest& request, std::uint64_t step) const;
-  void send(group::NodeThread& node, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
+  [[nodiscard]] static bool is_ready(Receiver& receiver, const group::JoinRequest& request, const Moment& moment);
+  void send(group::NodeThread& node, Audiences::value_type audience, const group::GroupStatus& now, Blob bytes,
             const Communicator& comm);
 
   std::map<group::NodeId, Receiver> receivers_;

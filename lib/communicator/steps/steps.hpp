@@ -1,18 +1,16 @@
 #pragma once
 
-#include <memory>
-#include <optional>
-#include <set>
+#include <variant>
 
+#include "lib/communicator/steps/member.hpp"
 #include "lib/communicator/steps/newcomer.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/discovery.hpp"
 
 namespace gossamer {
 
-/// The steps of a program under on_failure=shrink. A Team serves one view of the group. When the members
-/// change, the end of the step builds a new team, plans the tensors anew, and repeats the step's calls. For one thread
-/// at a time. Functions throw Error.
+/// The steps of a program under on_failure=shrink. This class is the state machine that docs/contributing/membership.md
+/// draws. Newcomer and Member do the work of the states. For one thread at a time. Functions throw Error.
 class Steps {
  public:
   /// A goss_step.
@@ -30,19 +28,18 @@ class Steps {
   ~Steps();
   Steps(Steps&&) = delete;
 
-  /// The founders make their first team by this port.
-  [[nodiscard]] const std::shared_ptr<group::NodeListener>& listener() const noexcept { return node_->listener(); }
+  // ---- While the process searches. One of the last two functions ends that state ------------------------------------
+
+  /// The founders make their first team by this listener.
+  [[nodiscard]] const std::shared_ptr<group::NodeListener>& listener() const { return node()->listener(); }
   /// See Attendance.
   [[nodiscard]] std::size_t group_number() const noexcept { return attendance_->number(); }
-  /// Looks for a group that is there. Refers to this object, and is of no use after one of the next two functions.
-  [[nodiscard]] group::Discovery discovery() { return {*node_, options_, job_, *attendance_, Log(-1, config_.log)}; }
-
-  // ---- One of these two comes first --------------------------------------------------------------------------------
-
+  /// Looks for a group that is there. The result refers to this object.
+  [[nodiscard]] group::Discovery discovery() { return {*node(), options_, job_, *attendance_, log_of(-1)}; }
   /// Founds a group of the ranks for which `founders` has made the communicator, with a revocation. Collective.
   void found(Bootstrap& founders);
   /// Joins the group that discovery() has found. This process has a team of its own until its first step ends.
-  void become_newcomer();
+  void join();
 
   // ---- The program's calls -----------------------------------------------------------------------------------------
 
@@ -54,7 +51,7 @@ class Steps {
   /// These three functions are for use within a step. See StepLog.
   void post(const Exchange& wanted, Communicator::Form form);
   void post(const AverageList& list, Communicator::Form form);
-  void collect(TensorSlot& slot, ProgramStream* stream) { step_log_.collect(slot, stream); }
+  void collect(TensorSlot& slot, ProgramStream* stream) { training_.log.collect(slot, stream); }
   /// An exchange between steps may be cut short, or a newcomer may make it alone. So if the members change before the
   /// next step has ended, a codec whose memory they must have alike begins anew.
   void note_exchange_between_steps(const TensorSlot& slot);
@@ -66,48 +63,54 @@ class Steps {
   [[nodiscard]] int size() const noexcept { return step_.size; }
 
  private:
+  /// The process is in no group yet.
+  struct Searching {
+    std::unique_ptr<group::NodeThread> node;
+  };
+  /// The process waits for the members' snapshot, or for their vote.
+  struct Joining : Newcomer {};
+  /// The process has the snapshot, and applies the members' results. Its own data do not count.
+  struct Following : Newcomer {};
+  /// The process has no node, so the others take it for dead.
+  struct Left {
+    Error cause;
+  };
+
+  void become_joining(Newcomer newcomer) noexcept { state_.emplace<Joining>(Joining{std::move(newcomer)}); }
+  void become_following(Newcomer newcomer) noexcept { state_.emplace<Following>(Following{std::move(newcomer)}); }
+  void become_member(std::unique_ptr<group::NodeThread> node, std::uint64_t entered) noexcept;
+  void become_left(const Error& cause) noexcept;
+  void rejoin();
+  void count_drop();
   void try_or_leave(FunctionRef<void()> work) noexcept;
   void or_leave(FunctionRef<void()> work);
-  void leave_group() noexcept;
+
+  std::optional<Step> advance(Joining& joining);
+  std::optional<Step> advance(Following& following);
+  std::optional<Step> advance(Member& member);
+  bool end_step(Member& member);
   void post(FunctionRef<void(StepLog::Fate)> to_log);
-  [[nodiscard]] GroupStatus group_status();
   void describe_program();
-  void warn_of_other_groups();
-  void warn_of_stalls();
-  bool end_unless_left_out();
-  bool end_as_member();
-  void make_sums(const GroupStatus& now);
-  void enter(const GroupStatus& now);
-  void await_sums(const GroupStatus& now);
-  void await_view(const GroupStatus& now);
+  void warn_of_other_groups(int rank);
+  /// It is null in the state Left.
+  [[nodiscard]] group::NodeThread* node() const noexcept;
+  [[nodiscard]] Log log_of(int rank) const { return Log(rank, training_.config.log); }
 
-  void begin_anew();
-  void count_drop();
-
-  std::unique_ptr<Communicator>& comm_;
-  Config config_;
+  Training training_;
   JobIdentity job_;
-  std::unique_ptr<group::Attendance> attendance_;  // null after failure_
+  std::unique_ptr<group::Attendance> attendance_;  // It is null once the process has left for good.
   group::NodeThread::Options options_;
-  std::optional<group::NodeThread> node_;  // none after failure_
-  std::optional<Error> failure_;
-  KeptMemory kept_;
-  StepLog step_log_;
-  StateTransfer state_transfer_;
-  std::set<const TensorSlot*> exchanged_between_steps_;
+  // Within a step the state is Following, Member or Left. Each state but Left owns the process's only node.
+  std::variant<Searching, Joining, Following, Member, Left> state_;
 
-  Step step_{0, 0, 0, 1};
+  Step step_{0, 0, 0, 1};  // The program sees these numbers.
   bool has_begun_ = false;
   bool in_step_ = false;
-  bool is_described_ = false;             // the program, to node_
-  bool can_be_followed_ = true;           // No journal records gossip with neighbours.
-  std::uint64_t entered_ = 0;             // the number of the view that comm_'s team serves
-  std::optional<Newcomer> newcomer_;      // It is empty while this process is a member.
-  bool may_have_siblings_ = false;        // groups of other ranks of the founders' run
-  std::set<std::uint64_t> other_groups_;  // that a warning has named
-  int drops_ = 0;                         // of this process as a newcomer, since it last ended a step as a member
-  std::string last_error_;                // why the last view made no sums
-  StepLog::Results results_;              // of this step, while newcomers follow
+  bool is_described_ = false;             // The node knows the present program.
+  bool may_have_siblings_ = false;        // Other ranks of the founders' run may have groups of their own.
+  std::set<std::uint64_t> other_groups_;  // A warning has named these groups.
+  int drops_ = 0;                         // The members have dropped this process so often since its last commit.
+  std::string drop_cause_;
 };
 
 }  // namespace gossamer

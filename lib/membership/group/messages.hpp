@@ -87,8 +87,10 @@ struct SnapshotChunk {
 };
 
 struct Envelope {
+  using Content = std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Leave, SnapshotChunk, Referral>;
+
   std::uint64_t group = 0;  ///< see Affiliation
-  std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Leave, SnapshotChunk, Referral> content;
+  Content content;
 };
 
 // clang-format off

@@ -12,11 +12,11 @@ class ViewBootstrap final : public Bootstrap {
  public:
   ViewBootstrap(NodeThread& thread, LocalNode& node, double timeout_seconds, ViewEntry& entry)
       : thread_(thread),
-        view_(node.ballots().view()),
+        view_(node.member().status().view),
         rank_(view_.rank_of(node.id())),
         seconds_(timeout_seconds),
         entry_(entry) {
-    revocation = node.revocation();
+    revocation = node.member().revocation();
     listener = thread.listener();
     for (const NodeId member : view_.members) {
       if (device_.empty() && member != node.id()) device_ = node.links().to(member).connections().device();
@@ -33,11 +33,12 @@ class ViewBootstrap final : public Bootstrap {
     const Gathered part{view_.number, exchanges_++, blob_with(entry_.checksum, mine)};
     thread_.with([&](LocalNode& node) {
       expect_view();
-      node.contribute(part);
+      node.member().contribute(part);
     });
     const auto is_complete = [&](LocalNode& node) {
       expect_view();
-      return std::ranges::all_of(view_.members, [&](NodeId member) { return node.gathered(member, part) != nullptr; });
+      return std::ranges::all_of(view_.members,
+                                 [&](NodeId member) { return node.member().gathered(member, part) != nullptr; });
     };
     thread_.wait(seconds, is_complete);
     return thread_.look([&](LocalNode& node) { return joined(node, part, seconds); });
@@ -51,12 +52,12 @@ class ViewBootstrap final : public Bootstrap {
     expect_view();
     Blob all;
     for (const NodeId member : view_.members) {
-      const Blob* const part = node.gathered(member, mine);
+      const Blob* const part = node.member().gathered(member, mine);
       if (part == nullptr) {
-        fail(Status::timeout, node.name_of(member), " lives, but has not called goss_step_end within ", waited_seconds,
-             " s");
+        fail(Status::timeout, node.member().name_of(member), " lives, but has not called goss_step_end within ",
+             waited_seconds, " s");
       }
-      if (part->size() != mine.bytes.size()) fail(Status::corrupt, node.name_of(member), " is out of step");
+      if (part->size() != mine.bytes.size()) fail(Status::corrupt, node.member().name_of(member), " is out of step");
       ByteReader reader(*part);
       entry_.checksums_differ |= reader.get<std::uint64_t>() != entry_.checksum;
       append_bytes(all, reader.take(reader.remaining()));
@@ -108,7 +109,7 @@ NodeThread::NodeThread(const Options& options)
 NodeThread::~NodeThread() {
   constexpr double kLeaveSeconds = 2;
   try {
-    wait(kLeaveSeconds, [](LocalNode& node) { return !node.is_leaving() || node.has_left(); });
+    wait(kLeaveSeconds, [](LocalNode& node) { return !node.is_about_to_leave(); });
     with([](LocalNode& node) { node.leave(); });
     wait(kLeaveSeconds, [](LocalNode& node) {
       const auto is_told = [&](const auto& each) { return each.second.is_flushed() || !each.second.of_member; };
@@ -127,21 +128,21 @@ bool NodeThread::wait(double seconds, FunctionRef<bool(LocalNode&)> is_over) {
       seconds, [&] { return is_over(node_); }, options_.idle_hook);
 }
 
-void NodeThread::learn_places(double seconds) {
+void NodeThread::learn_seeds(double seconds) {
   auto places = looking_up_.run([seeds = options_.seeds] { return seeds.places(); }, seconds);
   if (!places) return;
   look([&](LocalNode& node) { node.links().prober().set_places(std::move(*places), options_.seeds.is_fixed()); });
-  knows_places_ = true;
+  knows_seeds_ = true;
 }
 
 void NodeThread::search(double seconds) {
-  learn_places(seconds);
+  learn_seeds(seconds);
   with([](LocalNode& node) { node.links().prober().search(); });
 }
 
 void NodeThread::search_again(const Log& log) {
   try {
-    learn_places(kMomentSeconds);
+    learn_seeds(kMomentSeconds);
   } catch (const Error& error) {
     if (!std::exchange(has_warned_, true))
       log.warn("looks for the group only where it has been before: ", error.what());
@@ -151,7 +152,7 @@ void NodeThread::search_again(const Log& log) {
 
 void NodeThread::found(Bootstrap& founders, std::uint64_t run) {
   const std::vector<Blob> all = gather_blobs(founders, [&] {
-    if (!knows_places_) learn_places(options_.timeout_seconds / 2);  // The other founders wait meanwhile.
+    if (!knows_seeds_) learn_seeds(options_.timeout_seconds / 2);  // The other founders wait meanwhile.
     return look([&](LocalNode& node) { return pack(Founder{{node.id(), node.links().self().contact.blob()}, run}); });
   });
   // Nobody goes on before all know the group: what a founder says in it would be lost on the others.
@@ -165,13 +166,14 @@ void NodeThread::found(Bootstrap& founders, std::uint64_t run) {
       if (runs < affiliation.runs.size() && !affiliation.has_run(founder.run)) affiliation.runs[runs++] = founder.run;
     }
     affiliation.group = roster.members.front().id;
-    with([&](LocalNode& node) { node.found(affiliation, roster, founders.revocation); });
+    with([&](LocalNode& node) { node.member().found(affiliation, roster, founders.revocation); });
   });
 }
 
 void NodeThread::publish(const Log& log) {
   try {
-    const auto write = [seeds = options_.seeds, members = look([](LocalNode& node) { return node.contacts(); })] {
+    const auto write = [seeds = options_.seeds,
+                        members = look([](LocalNode& node) { return node.member().contacts(); })] {
       seeds.publish(members);
       return true;
     };
@@ -185,12 +187,12 @@ void NodeThread::send_chunk(const NodeIds& newcomers, SnapshotChunk chunk) {
   const std::uint64_t group = look([](LocalNode& node) { return node.group(); });
   PackedChunk packed{chunk.transfer, chunk.step, nullptr};
   packed.envelope = std::make_shared<const Blob>(pack(Envelope{group, std::move(chunk)}));  // while the thread goes on
-  with([&](LocalNode& node) { node.send_chunk(newcomers, packed); });
+  with([&](LocalNode& node) { node.member().send_chunk(newcomers, packed); });
 }
 
 std::unique_ptr<Bootstrap> NodeThread::bootstrap(std::uint64_t view, ViewEntry& entry) {
   return look([&](LocalNode& node) {
-    if (node.ballots().view().number != view) fail(Status::peer, "the members have changed");
+    if (node.member().status().view.number != view) fail(Status::peer, "the members have changed");
     return std::make_unique<ViewBootstrap>(*this, node, options_.timeout_seconds, entry);
   });
 }

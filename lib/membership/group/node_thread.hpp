@@ -24,7 +24,7 @@ class NodeThread {
  public:
   struct Options {
     Seeds seeds;
-    Identity identity;  ///< It lacks the job and the name.
+    Identity identity;  ///< It lacks the job and the id.
     std::string interface;
     double patience_seconds;
     double timeout_seconds;
@@ -33,8 +33,8 @@ class NodeThread {
 
   /// `options` must outlive this object. Throws `system`.
   explicit NodeThread(const Options& options);
-  /// Says farewell, and waits two seconds at most until that is sent. After LocalNode::leave_in_order() it first waits
-  /// for the end of a vote, also for two seconds at most. The port stays open while a team uses it.
+  /// Sends a Leave, and waits two seconds at most until that is sent. After LocalNode::leave_in_order() it first waits
+  /// for the end of a vote, also for two seconds at most. The listener stays open while a team uses it.
   ~NodeThread();
   NodeThread(NodeThread&&) = delete;
 
@@ -67,16 +67,16 @@ class NodeThread {
   /// answer.
   bool wait(double seconds, FunctionRef<bool(LocalNode&)> is_over);
 
-  /// Begins to look for members at the places of the meeting. Waits so many seconds for the name service and the disk,
-  /// and then makes do with the places that it knows.
+  /// Begins to look for members at the seeds. Waits so many seconds for the name service and the disk,
+  /// and then makes do with the seeds that it knows.
   void search(double seconds);
-  /// The same for a process that knows its group. It waits for a moment only, and a failure of the meeting is a
+  /// The same for a process that knows its group. It waits for a moment only, and a failure to find the seeds is a
   /// warning.
   void search_again(const Log& log);
   /// Enters the first view, with the ranks and the revocation of `founders`. `run`: see JobIdentity. Collective and
   /// blocking.
   void found(Bootstrap& founders, std::uint64_t run);
-  /// Says in the meeting's file, if there is one, where the members are. Waits for the disk for a moment
+  /// Says in the file of the seeds, if there is one, where the members are. Waits for the disk for a moment
   /// only. A failure is a warning, perhaps of a later call.
   void publish(const Log& log);
   /// Sends a chunk behind the steps.
@@ -88,11 +88,11 @@ class NodeThread {
  private:
   static constexpr double kMomentSeconds = 0.1;
 
-  void learn_places(double seconds);
+  void learn_seeds(double seconds);
 
   const Options& options_;
-  bool knows_places_ = false;
-  bool has_warned_ = false;  // of a failure of the meeting
+  bool knows_seeds_ = false;
+  bool has_warned_ = false;  // of a failure to find the seeds
   BackgroundTask<std::vector<Seed>> looking_up_;
   BackgroundTask<bool> publishing_;
   std::shared_ptr<NodeListener> listener_;

@@ -21,27 +21,6 @@ namespace {
 constexpr double kPatience = 0.1;
 constexpr auto kStartingTime = std::chrono::microseconds(100);  // A turn starts jobs for so long.
 
-// After so many turns without work the driving thread begins to yield its core, and then to sleep. Spinning is ruinous
-// where ranks share cores, so it is short; a yield costs a third of a microsecond when no other thread wants the core.
-// A network is slower than waking up, and polling it takes time from the kernel's work on the packets: where all
-// neighbours are on other hosts, the thread sleeps early, and at once where they are far.
-constexpr unsigned kSpinTurns = 16;
-constexpr unsigned kSpinTurnsOnSharedCore = 1;
-constexpr unsigned kYieldTurns = 4000;
-constexpr unsigned kRemoteYieldTurns = 64;
-// A rank to which the core is yielded gives it back within microseconds. A program that computes keeps it for a time
-// slice of some milliseconds, in which hundreds of small messages could have come: beside such a program the thread
-// spins longer. Two ranks on one core that both spin longer return to the short spin, since kSpinBesideOthers is less
-// than kLongestYieldToARank.
-constexpr auto kSpinBesideOthers = std::chrono::microseconds(200);
-constexpr auto kShortestYieldToARank = std::chrono::microseconds(2);
-constexpr auto kLongestYieldToARank = std::chrono::milliseconds(1);
-constexpr auto kLongYield = std::chrono::milliseconds(10);
-// Ranks that share a core also keep it for time slices, but each of them works about as long. A thread that loses a
-// slice in so many waits in a row, and works for less than a quarter of that time, has other programs beside it.
-constexpr unsigned kMostLostSlices = 4;
-constexpr auto kShortestCrowd = std::chrono::milliseconds(20);
-constexpr auto kLongestCrowd = std::chrono::seconds(1);
 constexpr int kSleepMilliseconds = 5;
 constexpr int kSleepMillisecondsBeforeHook = 1;
 constexpr auto kSleepBetweenPolls = std::chrono::microseconds(20);  // It applies while a handler must poll.
@@ -320,67 +299,31 @@ bool Engine::call_handlers() {
 
 template <typename Predicate>
 void Engine::drive(Predicate&& finished) {
-  Idleness idleness;
+  backoff_.reset();
   unsigned busy_turns = 0;
   while (!finished()) {
     if (turn()) {
-      idleness = {};
+      backoff_.reset();
       if (++busy_turns % 16 == 0) check_peers(Clock::now());
     } else {
-      idle(idleness);
+      idle();
     }
   }
   if (!options_.progress_thread) finish_batch();
 }
 
-void Engine::idle(Idleness& idleness) {
+void Engine::idle() {
   // A simulated rank that spins keeps all other ranks from running.
-  if ((!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr) {
-    const Clock::time_point now = Clock::now();
-    if (idleness.turns++ == 0) idleness.since = now;
-    check_peers(now);
-    if (ready_first_ == nullptr) sleep(now - idleness.since);
-    return;
-  }
-  const unsigned spins = options_.has_core && !yields_to_a_rank_ ? kSpinTurns : kSpinTurnsOnSharedCore;
-  if (++idleness.turns < spins) return;
+  const bool sleeps_at_once = (!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr;
+  if (backoff_.spins(sleeps_at_once)) return;
   const Clock::time_point now = Clock::now();
   check_peers(now);
-  if (idleness.turns == spins) {
-    idleness.since = now;
-    worked_ += now - last_idle_;
-  }
-  last_idle_ = now;
-  // The progress thread never spins longer: the program that computes on its core may be this rank's own.
-  if (callers_ > 0 && now - idleness.since < longer_spin_) return;
-  if (std::exchange(idleness.yielded_long, false)) note_crowd(now);
-  const unsigned yields = options_.shares_host ? kYieldTurns : kRemoteYieldTurns;
-  if (now < crowded_until_ || idleness.turns > yields) return sleep(now - idleness.since);
-  call_idle_hook(now - idleness.since);
+  const Backoff::Action action = backoff_.choose(now, sleeps_at_once, callers_ > 0);
+  if (action == Backoff::Action::spin || ready_first_ != nullptr) return;
+  if (action == Backoff::Action::sleep) return sleep(backoff_.waited(now));
+  call_idle_hook(backoff_.waited(now));
   sched_yield();
-  const Clock::duration away = Clock::now() - now;
-  last_idle_ += away;
-  yields_to_a_rank_ = away > kShortestYieldToARank && away <= kLongestYieldToARank;
-  idleness.yielded_long = away > kLongYield;
-  if (away > kLongestYieldToARank && !std::exchange(idleness.lost_slice, true)) {
-    lost_slices_ = 4 * std::exchange(worked_, {}) < away ? lost_slices_ + 1 : 0;
-    if (lost_slices_ >= kMostLostSlices) note_crowd(last_idle_);
-  }
-  if (away > kLongestYieldToARank && options_.shares_host && options_.has_core) {
-    longer_spin_ = kSpinBesideOthers;
-  } else if (away > kShortestYieldToARank) {
-    longer_spin_ = {};
-  }
-}
-
-/// Programs that compute are on these cores. The scheduler then serves a thread that yields later than one that sleeps
-/// (Linux 6.18, 8 busy processes on 2 cores: 4000 yields took 26 s, waking up from epoll 10 ms). But perhaps it was a
-/// rank that had something else to do once: so the thread sleeps for a short time first, and each time for twice as
-/// long.
-void Engine::note_crowd(Clock::time_point now) noexcept {
-  if (now > crowded_until_ + kLongestCrowd) crowded_for_ = {};
-  crowded_for_ = std::clamp<Clock::duration>(2 * crowded_for_, kShortestCrowd, kLongestCrowd);
-  crowded_until_ = now + crowded_for_;
+  backoff_.note_yield(Clock::now() - now);
 }
 
 /// The progress thread calls no hook: the program may be ending its MPI meanwhile.

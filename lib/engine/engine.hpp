@@ -16,6 +16,7 @@
 #include "base/function_ref.hpp"
 #include "base/idle_hook.hpp"
 #include "base/task.hpp"
+#include "lib/engine/backoff.hpp"
 #include "lib/engine/flight.hpp"
 #include "lib/engine/message_memory.hpp"
 #include "lib/engine/schedule.hpp"
@@ -171,14 +172,6 @@ class Engine {
 
   class Driving;
 
-  /// This says how long the driving thread has had nothing to do.
-  struct Idleness {
-    unsigned turns = 0;
-    Clock::time_point since{};  // The short spin ended then.
-    bool yielded_long = false;  // The turn before had a long yield.
-    bool lost_slice = false;    // Some yield of this wait has taken a time slice.
-  };
-
   Task run_job(CoroutineHome& home, Job& job, Task body);  // `home` keeps the coroutine's frame.
   void end_with(Job& job, const Error& error) noexcept;
   bool start_submitted();
@@ -194,10 +187,9 @@ class Engine {
   bool turn();
   bool advance();
   void finish_batch();
-  void idle(Idleness& idleness);
+  void idle();
   bool move_messages();
   bool call_handlers();
-  void note_crowd(Clock::time_point now) noexcept;
   bool call_idle_hook(Clock::duration waited) const noexcept;
   void sleep(Clock::duration waited);
   template <typename Work>
@@ -262,13 +254,7 @@ class Engine {
   Clock::time_point last_check_{};  // check_peers() last did its work then.
   std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.
   Timeouts timeouts_;
-  Clock::duration longer_spin_{};      // The thread spins for so long before it yields its core.
-  bool yields_to_a_rank_ = false;      // The last yield has shown a rank on this core, as of another container.
-  Clock::time_point crowded_until_{};  // Until then yielding takes too long, and the thread sleeps instead.
-  Clock::duration crowded_for_{};      // This time from a long yield to crowded_until_ doubles each time.
-  Clock::time_point last_idle_{};      // The thread had nothing to do at this time.
-  Clock::duration worked_{};           // The thread has worked for so long since it last lost a time slice.
-  unsigned lost_slices_ = 0;           // So many time slices in a row were much longer than the work before them.
+  Backoff backoff_{options_.shares_host, options_.has_core};
 
   Fd epoll_;
   std::jthread progress_;

@@ -71,7 +71,8 @@ def clang_options(unit: Unit) -> list[str]:
     headers, which it ignores after another -include."""
     words = shlex.split(unit.command)
     options = [word for word in words[1 : words.index("-o")] if not word.startswith("-fvect-cost-model")]
-    return ["-include", "/dev/null", *options, "-Wno-error", "-Wno-unknown-warning-option", "-idirafter", gcc_headers()]
+    warnings = ["-Wno-error", "-Wno-unknown-warning-option", "-Wthread-safety"]
+    return ["-include", "/dev/null", *options, *warnings, "-idirafter", gcc_headers()]
 
 
 def findings(unit: Unit, verdicts: Path) -> list[str]:

@@ -1,6 +1,7 @@
 #include "lib/communicator/tensor_table.hpp"
 
 #include <algorithm>
+#include <cassert>
 #include <cmath>
 
 #include "lib/communicator/average/average.hpp"
@@ -68,19 +69,19 @@ Task TensorSlot::spread_nonfinite(MutableBytes result, Task call) {
 
 TensorSlot& TensorTable::add(std::unique_ptr<TensorSlot> slot) {
   slot->memory_bytes = slot->tensor->memory_bytes();
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return *slots_.emplace_back(std::move(slot));
 }
 
 std::unique_ptr<TensorSlot> TensorTable::remove(TensorSlot& slot) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return extract(slot);
 }
 
-/// The caller has locked mutex_.
 std::unique_ptr<TensorSlot> TensorTable::extract(TensorSlot& slot) {
   past_.add(slot.tensor->plan().totals());
   const auto place = std::ranges::find(slots_, &slot, &std::unique_ptr<TensorSlot>::get);
+  assert(place != slots_.end());
   std::unique_ptr<TensorSlot> owned = std::move(*place);
   slots_.erase(place);
   return owned;
@@ -90,14 +91,14 @@ std::unique_ptr<Tensor> TensorTable::replace(TensorSlot& slot, std::unique_ptr<T
                                              std::string_view reason) {
   tensor->plan().totals() = slot.tensor->plan().totals();
   tensor->plan().call().urgency.priority = slot.tensor->plan().call().urgency.priority;
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   slot.memory_bytes = tensor->memory_bytes();
   if (!slot.chosen.empty() && !reason.empty()) slot.chosen = reason;
   return std::exchange(slot.tensor, std::move(tensor));
 }
 
 std::vector<TensorSlot*> TensorTable::registered() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   std::vector<TensorSlot*> slots;
   for (const auto& slot : slots_) {
     if (slot->is_registered) slots.push_back(slot.get());
@@ -106,7 +107,7 @@ std::vector<TensorSlot*> TensorTable::registered() const {
 }
 
 std::string TensorTable::name_of(std::uint32_t id) const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   for (const auto& slot : slots_) {
     if (slot->is_registered && slot->tensor->plan().id() == id) return slot->tensor->name();
   }
@@ -114,7 +115,7 @@ std::string TensorTable::name_of(std::uint32_t id) const {
 }
 
 TensorSlot* TensorTable::take_free(const UnregisteredKind& kind, std::size_t& others) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   const auto place = std::find_if(free_.rbegin(), free_.rend(), [&](const TensorSlot* slot) {
     const Shape& shape = slot->tensor->shape();
     return kind.count == shape.dims.front() && kind.dtype == shape.dtype && kind.reduction == slot->reduction &&
@@ -123,17 +124,18 @@ TensorSlot* TensorTable::take_free(const UnregisteredKind& kind, std::size_t& ot
   others = free_.size() - (place == free_.rend() ? 0 : 1);
   if (place == free_.rend()) return nullptr;
   TensorSlot* const slot = *place;
+  assert(!slot->is_registered && !slot->busy);
   free_.erase(std::next(place).base());
   return slot;
 }
 
 void TensorTable::release(TensorSlot& slot) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   free_.push_back(&slot);
 }
 
 TensorTable::Slots TensorTable::remove_free(std::size_t kept) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   Slots removed;
   for (; free_.size() > kept; free_.erase(free_.begin())) removed.push_back(extract(*free_.front()));
   return removed;
@@ -142,23 +144,22 @@ TensorTable::Slots TensorTable::remove_free(std::size_t kept) {
 // ---- Calls ----------------------------------------------------------------------------------------------------------
 
 void TensorTable::begin_call(TensorSlot& slot, bool is_on_stream) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   if (!is_on_stream) expect_not_in_use(slot);
   slot.busy = true;
 }
 
 void TensorTable::cancel_call(TensorSlot& slot) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   slot.busy = false;
 }
 
 void TensorTable::end_call(TensorSlot& slot) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   slot.memory_bytes = slot.tensor->memory_bytes() + slot.data.memory_bytes() + slot.input.memory_bytes();
   count_call(slot);
 }
 
-/// The caller has locked mutex_.
 void TensorTable::count_call(TensorSlot& slot) {
   slot.totals = slot.tensor->plan().totals();
   slot.busy = false;
@@ -166,7 +167,7 @@ void TensorTable::count_call(TensorSlot& slot) {
 }
 
 bool TensorTable::try_short_call(TensorSlot& slot, FunctionRef<bool()> call) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   try {
     if (is_in_use(slot) || !call()) return false;
   } catch (...) {
@@ -178,31 +179,31 @@ bool TensorTable::try_short_call(TensorSlot& slot, FunctionRef<bool()> call) {
 }
 
 void TensorTable::expect_idle(const TensorSlot& slot) const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   expect_not_in_use(slot);
 }
 
 void TensorTable::expect_no_calls() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   for (const auto& slot : slots_) expect_not_in_use(*slot);
 }
 
 // ---- Reports --------------------------------------------------------------------------------------------------------
 
 void TensorTable::add_traffic(const Traffic& traffic) {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   past_.traffic += traffic;
 }
 
 TensorTotals TensorTable::totals() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   TensorTotals sum = past_;
   for (const auto& slot : slots_) sum.add(slot->totals);  // A call may be changing the tensor's own totals.
   return sum;
 }
 
 double TensorTable::residual_norm() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   double squares = 0;
   for (const auto& slot : slots_) {
     const double norm = is_in_use(*slot) ? 0 : gossamer::residual_norm(*slot->tensor);
@@ -212,7 +213,7 @@ double TensorTable::residual_norm() const {
 }
 
 std::string TensorTable::describe() const {
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   std::string text;
   std::string algorithms;
   for (const auto& slot : slots_) {

@@ -2,10 +2,10 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "base/mutex.hpp"
 #include "lib/communicator/registrar.hpp"
 #include "lib/device/host_view.hpp"
 #include "lib/tensor/tensor.hpp"
@@ -112,13 +112,15 @@ class TensorTable {
   [[nodiscard]] std::string describe() const;
 
  private:
-  std::unique_ptr<TensorSlot> extract(TensorSlot& slot);
-  void count_call(TensorSlot& slot);
+  std::unique_ptr<TensorSlot> extract(TensorSlot& slot) GOSSAMER_REQUIRES(mutex_);
+  void count_call(TensorSlot& slot) GOSSAMER_REQUIRES(mutex_);
 
-  mutable std::mutex mutex_;
-  Slots slots_;
-  std::vector<TensorSlot*> free_;  // These slots have neither a registration nor a call. The first is free for longest.
-  TensorTotals past_;              // These are the totals of removed slots, and of calls that have no tensor.
+  mutable Mutex mutex_;
+  Slots slots_ GOSSAMER_GUARDED_BY(mutex_);
+  // These slots of slots_ have neither a registration nor a call. The first is free for longest.
+  std::vector<TensorSlot*> free_ GOSSAMER_GUARDED_BY(mutex_);
+  // These are the totals of removed slots, and of calls that have no tensor.
+  TensorTotals past_ GOSSAMER_GUARDED_BY(mutex_);
 };
 
 }  // namespace gossamer

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cerrno>
 #include <cstring>
 #include <utility>
@@ -73,7 +74,7 @@ Engine::Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detec
 Engine::~Engine() {
   if (progress_.joinable()) {
     {
-      std::lock_guard lock(mutex_);
+      const Lock lock(mutex_);
       stopping_ = true;
     }
     work_available_.notify_all();
@@ -143,7 +144,7 @@ void Engine::submit(Job& job, CoroutineHome& home, Task body, bool wait_follows)
   bool wake_driver = false;
   bool wake_progress = false;
   {
-    std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     job.next = submitted_.load(std::memory_order_relaxed);
     submitted_.store(&job, std::memory_order_release);
     active_jobs_.fetch_add(1);
@@ -183,7 +184,7 @@ bool Engine::take_submitted() {
   if (submitted_.load(std::memory_order_acquire) == nullptr) return false;
   Job* newest = nullptr;
   {
-    std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     newest = submitted_.load(std::memory_order_relaxed);
     submitted_.store(nullptr, std::memory_order_relaxed);
   }
@@ -201,13 +202,14 @@ bool Engine::publish_finished() {
   if (has_failed_.load(std::memory_order_relaxed)) halt_endpoint();
   for (Job* job = std::exchange(finished_, nullptr); job != nullptr;) {
     Job* next = job->next;
+    assert(active_jobs_ > 0 && !job->done);
     active_jobs_.fetch_sub(1);
     job->tell();
     job->done.store(true, std::memory_order_release);  // From here on its owner may destroy the job.
     job = next;
   }
   if (callers_ > 0) {
-    std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     driver_left_.notify_all();
   }
   return true;
@@ -362,16 +364,15 @@ void Engine::sleep(Clock::duration waited) {
 
 // ---- Who drives ----------------------------------------------------------------------------------------------------
 
-/// The calling thread has the role of the driving thread while this object lives. The lock is held before and after
-/// that time, and is free meanwhile.
+/// The calling thread has the role of the driving thread while this object lives. The mutex is held at both ends of
+/// that time.
 class Engine::Driving {
  public:
-  Driving(Engine& engine, std::unique_lock<std::mutex>& lock) : engine_(engine), lock_(lock) {
+  explicit Driving(Engine& engine) GOSSAMER_REQUIRES(engine.mutex_) : engine_(engine) {
+    assert(!engine_.is_driven_);
     engine_.is_driven_ = true;
-    lock_.unlock();
   }
   ~Driving() {
-    lock_.lock();
     engine_.is_driven_ = false;
     engine_.driver_left_.notify_all();
   }
@@ -379,14 +380,14 @@ class Engine::Driving {
 
  private:
   Engine& engine_;
-  std::unique_lock<std::mutex>& lock_;
 };
 
 /// An exception ends the communicator, and does not reach the caller: the engine still refers to the callers' jobs, and
 /// the progress thread has no caller. Further turns then end all jobs.
 template <typename Work>
-void Engine::as_driver(std::unique_lock<std::mutex>& lock, const Work& work) {
-  const Driving driving(*this, lock);
+void Engine::as_driver(const Work& work) {
+  const Driving driving(*this);
+  const Unlock unlock(mutex_);
   try {
     work();
   } catch (...) {
@@ -398,20 +399,21 @@ void Engine::as_driver(std::unique_lock<std::mutex>& lock, const Work& work) {
 
 void Engine::wait(Job& job) {
   if (job.done.load(std::memory_order_acquire)) return;
-  std::unique_lock lock(mutex_);
-  ++callers_;
-  while (!job.done.load(std::memory_order_acquire)) {
-    if (is_driven_) {
-      options_.sleeper->wake();  // The progress thread stops driving when a caller can.
-      options_.idle_hook.wait(driver_left_, lock);
-      continue;
+  bool has_more = false;
+  {
+    Lock lock(mutex_);
+    ++callers_;
+    while (!job.done.load(std::memory_order_acquire)) {
+      if (is_driven_) {
+        options_.sleeper->wake();  // The progress thread stops driving when a caller can.
+        options_.idle_hook.wait(driver_left_, lock);
+        continue;
+      }
+      as_driver([&] { drive([&job] { return job.done.load(std::memory_order_acquire); }); });
     }
-    as_driver(lock, [&] { drive([&job] { return job.done.load(std::memory_order_acquire); }); });
+    has_more = --callers_ == 0 && active_jobs_.load() > 0;
   }
-  --callers_;
-  const bool more = callers_ == 0 && active_jobs_.load() > 0;
-  lock.unlock();
-  if (more) work_available_.notify_one();
+  if (has_more) work_available_.notify_one();
 }
 
 std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
@@ -433,9 +435,9 @@ std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
 
 template <typename Work>
 void Engine::drive_unless_driven(const Work& work) {
-  std::unique_lock lock(mutex_);
+  const Lock lock(mutex_);
   if (is_driven_) return;
-  as_driver(lock, work);
+  as_driver(work);
   work_available_.notify_one();  // Jobs may have been submitted meanwhile.
 }
 
@@ -453,7 +455,7 @@ void Engine::poll_failures() {
 
 void Engine::hold() {
   active_jobs_.fetch_add(1);
-  const std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   if (callers_ == 0 && !is_driven_) work_available_.notify_one();
 }
 
@@ -481,22 +483,23 @@ void Engine::abort(const Error& own) noexcept {
 }
 
 void Engine::drive_alone(FunctionRef<void()> work) {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   ++callers_;
   if (is_driven_) options_.sleeper->wake();
-  driver_left_.wait(lock, [this] { return !is_driven_; });
-  as_driver(lock, work);
+  while (is_driven_) driver_left_.wait(lock);
+  as_driver(work);
   --callers_;
   work_available_.notify_one();  // Jobs may have been submitted meanwhile.
 }
 
 void Engine::progress_loop() {
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   while (!stopping_) {
-    work_available_.wait(lock,
-                         [this] { return stopping_ || (active_jobs_.load() > 0 && !is_driven_ && callers_ == 0); });
-    if (stopping_) return;
-    as_driver(lock, [this] { drive([this] { return active_jobs_.load() == 0 || callers_ > 0 || stopping_; }); });
+    if (active_jobs_.load() > 0 && !is_driven_ && callers_ == 0) {
+      as_driver([this] { drive([this] { return active_jobs_.load() == 0 || callers_ > 0 || stopping_; }); });
+    } else {
+      work_available_.wait(lock);
+    }
   }
 }
 
@@ -529,7 +532,7 @@ void Engine::read_detector() {
   while (const std::optional<Failure> failure = detector_->poll()) {
     const bool is_death = failure->status == Status::peer && is_other_rank(failure->rank);
     if (has_failed_.load(std::memory_order_relaxed) && is_death) {
-      std::lock_guard lock(mutex_);
+      const Lock lock(mutex_);
       failed_ranks_.push_back(failure->rank);
     }
     on_failure(*failure);
@@ -550,7 +553,7 @@ void Engine::on_failure(const Failure& failure) {
 void Engine::mark_failed(const Failure& failure) {
   if (failed(failure.rank)) return;
   {
-    std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     failures_.push_back(failure);
     failed_ranks_.push_back(failure.rank);
   }
@@ -565,7 +568,8 @@ void Engine::mark_failed(const Failure& failure) {
 /// All waits end, or the function throws before it has changed anything.
 void Engine::fail_all(const Failure& failure) {
   {
-    std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
+    assert(fatal_failure_.has_value() == has_failed_);
     if (fatal_failure_) return;
     Failure copy = failure;
     if (failure.status == Status::peer && failure.rank >= 0) failed_ranks_.insert(failed_ranks_.begin(), failure.rank);
@@ -590,17 +594,17 @@ void Engine::fail_here(Status status, std::string_view why) noexcept {
 
 std::optional<Failure> Engine::fatal_failure() const {
   if (!has_failed_.load()) return std::nullopt;
-  std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return fatal_failure_;
 }
 
 std::vector<Failure> Engine::failures() const {
-  std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return failures_;
 }
 
 std::vector<int> Engine::failed_ranks() const {
-  std::lock_guard lock(mutex_);
+  const Lock lock(mutex_);
   return failed_ranks_;
 }
 

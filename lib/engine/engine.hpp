@@ -4,7 +4,6 @@
 #include <condition_variable>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
@@ -15,6 +14,7 @@
 #include "base/fd.hpp"
 #include "base/function_ref.hpp"
 #include "base/idle_hook.hpp"
+#include "base/mutex.hpp"
 #include "base/task.hpp"
 #include "lib/engine/backoff.hpp"
 #include "lib/engine/flight.hpp"
@@ -98,7 +98,7 @@ class Engine {
   /// false. Other threads wait meanwhile, so the work must take only microseconds.
   template <typename Work>
   bool try_while_idle(const Work& work) {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     return !is_driven_ && active_jobs_.load(std::memory_order_relaxed) == 0 && !fatal_failure_ && failures_.empty() &&
            work();
   }
@@ -193,7 +193,7 @@ class Engine {
   bool call_idle_hook(Clock::duration waited) const noexcept;
   void sleep(Clock::duration waited);
   template <typename Work>
-  void as_driver(std::unique_lock<std::mutex>& lock, const Work& work);
+  void as_driver(const Work& work) GOSSAMER_REQUIRES(mutex_);
   template <typename Work>
   void drive_unless_driven(const Work& work);
   void progress_loop();
@@ -221,16 +221,18 @@ class Engine {
   FailureDetector* detector_;
   Options options_;
 
-  mutable std::mutex mutex_;                // It guards the members up to failed_ranks_.
-  std::condition_variable driver_left_;     // Callers wait here for their job, or to drive.
-  std::condition_variable work_available_;  // The progress thread waits here.
-  bool is_driven_ = false;
-  std::atomic<int> callers_{0};  // So many threads are in wait() and drive_alone(). Reading needs no lock.
+  mutable Mutex mutex_;
+  std::condition_variable driver_left_;                               // Callers wait here for their job, or to drive.
+  std::condition_variable work_available_;                            // The progress thread waits here.
+  bool is_driven_ GOSSAMER_GUARDED_BY(mutex_) = false;                // Exactly one thread drives while it is true.
+  std::optional<Failure> fatal_failure_ GOSSAMER_GUARDED_BY(mutex_);  // Once it is set, it never changes.
+  std::vector<int> failed_ranks_ GOSSAMER_GUARDED_BY(mutex_);
+
+  // Writing these members needs the mutex. The driving thread reads them without it.
+  std::atomic<int> callers_{0};  // So many threads are in wait() and drive_alone().
   std::atomic<bool> stopping_{false};
-  std::atomic<Job*> submitted_{nullptr};  // The newest job is the first. A test for null needs no lock.
-  std::optional<Failure> fatal_failure_;
-  std::vector<Failure> failures_;  // Only the driving thread writes them, so it may read them without the lock.
-  std::vector<int> failed_ranks_;
+  std::atomic<Job*> submitted_{nullptr};  // The newest job is the first.
+  std::vector<Failure> failures_;         // Only the driving thread writes them. No rank comes twice.
 
   std::atomic<std::uint32_t> numbers_{0};
   std::atomic<int> active_jobs_{0};      // Each hold() counts as a job until its release().

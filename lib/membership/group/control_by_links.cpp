@@ -17,12 +17,12 @@ struct SessionAddress {
 class OpenSession {
  public:
   explicit OpenSession(std::shared_ptr<NodeListener> listener) : listener_(std::move(listener)) {
-    const std::lock_guard lock(listener_->mutex());
+    const Lock lock(listener_->mutex());
     number_ = listener_->inboxes().open();
     state_ = &listener_->inboxes().at(number_);
   }
   ~OpenSession() {
-    const std::lock_guard lock(listener_->mutex());
+    const Lock lock(listener_->mutex());
     listener_->inboxes().close(number_);
   }
   OpenSession(OpenSession&&) = delete;
@@ -41,7 +41,7 @@ class LinkConnection final : public ControlConnection {
  public:
   LinkConnection(std::shared_ptr<OpenSession> session, const SessionAddress& other)
       : session_(std::move(session)), listener_(session_->listener()), other_(other) {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     inbox_ = &session_->state().inboxes.at(other.id);
     inbox_->event = &event_;
   }
@@ -53,12 +53,12 @@ class LinkConnection final : public ControlConnection {
   [[nodiscard]] bool wants_write() const noexcept override { return false; }
 
   void send(std::uint32_t kind, Bytes payload) override {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     post(kind, payload);
   }
 
   std::optional<Frame> next() override {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     if (inbox_->frames.empty()) {
       event_.clear();
       end_ = inbox_->end;
@@ -71,7 +71,7 @@ class LinkConnection final : public ControlConnection {
   [[nodiscard]] std::optional<int> end() const noexcept override { return end_; }
 
   void disconnect() noexcept override {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     if (std::exchange(inbox_->event, nullptr) == nullptr || std::exchange(inbox_->end, 0) == 0) return;
     try {
       post(ControlInboxes::kClosing, {});
@@ -81,18 +81,18 @@ class LinkConnection final : public ControlConnection {
   }
 
   [[nodiscard]] std::string device() const override {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     const ControlLink* const link = listener_.link_to(other_.id);
     return link == nullptr ? "" : link->connections().device();
   }
   [[nodiscard]] Clock::duration round_trip() const noexcept override {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     const ControlLink* const link = listener_.link_to(other_.id);
     return link == nullptr ? Clock::duration() : link->connections().shortest_round_trip();
   }
 
  private:
-  void post(std::uint32_t kind, Bytes payload) {
+  void post(std::uint32_t kind, Bytes payload) GOSSAMER_REQUIRES(listener_.mutex()) {
     ControlLink* const link = listener_.link_to(other_.id);
     if (link == nullptr) return;
     ControlInboxes::send(*link, other_.session, kind, payload);
@@ -111,7 +111,7 @@ class LinkNetwork final : public ControlNetwork {
  public:
   LinkNetwork(std::shared_ptr<NodeListener> listener, std::string_view interface, const SocketAddress& outer)
       : session_(std::make_shared<OpenSession>(std::move(listener))), listener_(session_->listener()) {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     listener_.links().prefer_device(interface);
     listener_.links().add_outer_address(outer);
     address_ = listener_.links().self().contact.short_blob();
@@ -150,7 +150,7 @@ class LinkNetwork final : public ControlNetwork {
 
   [[nodiscard]] std::string report(int rank) const override {
     const auto other = std::ranges::find(awaited_, rank, &Awaited::rank);
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     ControlLink* const link = other == awaited_.end() ? nullptr : listener_.link_to(other->address.id);
     return link == nullptr || link->connections().call() == nullptr ? "" : link->connections().call()->report();
   }
@@ -165,7 +165,7 @@ class LinkNetwork final : public ControlNetwork {
 
   /// Returns nothing while the control link is being made, and otherwise Outcome::no_route.
   std::optional<std::string> result_of(const Awaited& other) {
-    const std::lock_guard lock(listener_.mutex());
+    const Lock lock(listener_.mutex());
     std::map<NodeId, ControlInboxes::Inbox>& inboxes = session_->state().inboxes;
     ControlLink& link = listener_.links().to(other.address.id);
     link.connections().introduce(other.contact);

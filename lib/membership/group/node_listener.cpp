@@ -1,5 +1,6 @@
 #include "lib/membership/group/node_listener.hpp"
 
+#include <cassert>
 #include <csignal>
 
 #include "base/start_thread.hpp"
@@ -22,7 +23,7 @@ NodeListener::NodeListener(Identity self, Fd listener, std::string_view interfac
 
 void NodeListener::close() noexcept {
   {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     if (std::exchange(is_closed_, true)) return;
     links_.reset();
     inboxes_.end_all();
@@ -32,6 +33,7 @@ void NodeListener::close() noexcept {
 }
 
 ControlLinks& NodeListener::links() {
+  assert(links_.has_value() == (!is_closed_ && !failure_));
   if (failure_) std::rethrow_exception(failure_);
   if (!links_) fail(Status::peer, "this process has left the others");
   return *links_;
@@ -45,11 +47,10 @@ void NodeListener::run() noexcept {
   sigset_t all;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, nullptr);  // Signals are for the program's threads.
-  std::unique_lock lock(mutex_);
+  const Lock lock(mutex_);
   try {
-    serve(lock);
+    serve();
   } catch (...) {
-    if (!lock) lock.lock();  // No other thread may see what the exception has left half changed.
     failure_ = std::current_exception();
     links_.reset();  // The others need not wait for a process that will never answer.
     inboxes_.end_all();
@@ -57,15 +58,16 @@ void NodeListener::run() noexcept {
   }
 }
 
-void NodeListener::serve(std::unique_lock<std::mutex>& lock) {
+void NodeListener::serve() {
   while (links_) {
     std::vector<pollfd> ready = links_->waits_for();
     ready.push_back({wake_.fd(), POLLIN, 0});
     const Clock::time_point due = protocol_ ? std::min(links_->due(), protocol_->due()) : links_->due();
-    lock.unlock();
-    wait_for(ready, Seconds(due - Clock::now()).count());
-    if (ready.back().revents != 0) wake_.clear();
-    lock.lock();
+    {
+      const Unlock unlock(mutex_);
+      wait_for(ready, Seconds(due - Clock::now()).count());
+      if (ready.back().revents != 0) wake_.clear();
+    }
     if (!links_) return;
     const std::vector<ControlLinks::Event> events = links_->serve(ready);
     for (const auto& [from, what] : events) {
@@ -84,10 +86,11 @@ void NodeListener::serve(std::unique_lock<std::mutex>& lock) {
 bool NodeListener::wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook) {
   constexpr double kSliceSeconds = 0.25;
   const auto has_answer = [&] {
+    mutex_.assume_held();
     links();
     return is_over();
   };
-  std::unique_lock lock(mutex_);
+  Lock lock(mutex_);
   for (double left = seconds; left > 0; left -= kSliceSeconds) {
     if (idle_hook.wait_for(served_, lock, Seconds(std::min(left, kSliceSeconds)), has_answer)) return true;
   }
@@ -96,7 +99,7 @@ bool NodeListener::wait(double seconds, FunctionRef<bool()> is_over, const IdleH
 
 void NodeListener::announce_fork(bool is_forking) noexcept {
   try {
-    const std::lock_guard lock(mutex_);
+    const Lock lock(mutex_);
     links().announce_fork(is_forking);
   } catch (const std::exception&) {
     // A long fork then counts as silence.

@@ -93,7 +93,7 @@ std::shared_ptr<NodeListener> open_listener(const NodeThread::Options& options) 
 }
 
 ControlLinks& links_of(NodeListener& listener) {
-  const std::lock_guard lock(listener.mutex());
+  const Lock lock(listener.mutex());
   return listener.links();
 }
 
@@ -101,9 +101,16 @@ ControlLinks& links_of(NodeListener& listener) {
 
 NodeThread::NodeThread(const Options& options)
     : options_(options), listener_(open_listener(options)), node_(links_of(*listener_)) {
-  const std::lock_guard lock(listener_->mutex());
-  listener_->set_protocol(
-      NodeListener::Protocol{[this](const auto& events) { node_.serve(events); }, [this] { return node_.due(); }});
+  const Lock lock(listener_->mutex());
+  const auto take = [this](const std::vector<ControlLinks::Event>& events) {
+    listener_->mutex().assume_held();
+    node_.serve(events);
+  };
+  const auto due = [this] {
+    listener_->mutex().assume_held();
+    return node_.due();
+  };
+  listener_->set_protocol(NodeListener::Protocol{take, due});
 }
 
 NodeThread::~NodeThread() {
@@ -118,14 +125,17 @@ NodeThread::~NodeThread() {
   } catch (const std::exception&) {
     // The others then take this process for dead.
   }
-  const std::lock_guard lock(listener_->mutex());
+  const Lock lock(listener_->mutex());
   listener_->set_protocol(std::nullopt);
   if (listener_->has_links()) listener_->links().resign();
 }
 
 bool NodeThread::wait(double seconds, FunctionRef<bool(LocalNode&)> is_over) {
-  return listener_->wait(
-      seconds, [&] { return is_over(node_); }, options_.idle_hook);
+  const auto has_answer = [&] {
+    listener_->mutex().assume_held();
+    return is_over(node_);
+  };
+  return listener_->wait(seconds, has_answer, options_.idle_hook);
 }
 
 void NodeThread::learn_seeds(double seconds) {

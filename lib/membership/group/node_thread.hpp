@@ -1,7 +1,6 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 
 #include "base/function_ref.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
@@ -44,7 +43,7 @@ class NodeThread {
   /// Returns work(node), for which the thread pauses. For work that changes nothing that the thread waits for.
   template <typename Work>
   auto look(Work&& work) {
-    const std::lock_guard lock(listener_->mutex());
+    const Lock lock(listener_->mutex());
     listener_->links();  // It throws if the thread has failed.
     return work(node_);
   }
@@ -96,7 +95,7 @@ class NodeThread {
   BackgroundTask<std::vector<Seed>> looking_up_;
   BackgroundTask<bool> publishing_;
   std::shared_ptr<NodeListener> listener_;
-  LocalNode node_;  // The listener's mutex guards the node.
+  LocalNode node_ GOSSAMER_GUARDED_BY(listener_->mutex());
 };
 
 }  // namespace gossamer::group

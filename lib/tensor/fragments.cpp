@@ -137,14 +137,9 @@ Task Fragments::exchange_now(Call& call, const CallData& model, std::span<const 
 
 // ---- Late results --------------------------------------------------------------------------------------------------
 
-float Fragments::mark_of(const Fragment& fragment) const noexcept {
-  return static_cast<float>(&fragment - fragments_.data() + 1);
-}
-
-/// Null for a number that is no fragment's mark, and without late=.
-const Fragments::Fragment* Fragments::marked_by(float mark) const noexcept {
-  const bool is_mark = mark >= 1 && mark < static_cast<float>(fragments_.size() + 1);
-  return is_mark && !correction_.empty() ? &fragments_[static_cast<std::size_t>(mark) - 1] : nullptr;
+const Fragments::Fragment* Fragments::late_fragment() const noexcept {
+  const std::optional<std::size_t> number = late_.fragment(fragments_.size());
+  return number && !correction_.empty() ? &fragments_[*number] : nullptr;
 }
 
 void Fragments::begin(Call& call, const CallData& model, const Fragment& fragment) {
@@ -157,7 +152,7 @@ void Fragments::begin(Call& call, const CallData& model, const Fragment& fragmen
 
 /// The exchange has the number that it had at first, so that the same ranks get the same bits again.
 void Fragments::begin_again(Call& call, const CallData& model, const Fragment& fragment) {
-  const bool has_sent_model = std::exchange(arrived_, 0.0F) == -mark_of(fragment);
+  const bool has_sent_model = std::exchange(late_, {}).stage() == Stage::owed;
   --plan_.progress().rounds;
   if (!has_sent_model) return begin(call, model, fragment);
   prepare(call, fragment, common_.precision(), part_of(correction_, fragment).values);
@@ -165,12 +160,12 @@ void Fragments::begin_again(Call& call, const CallData& model, const Fragment& f
 }
 
 std::optional<std::uint64_t> Fragments::owed() const noexcept {
-  const Fragment* const fragment = marked_by(-arrived_);
-  return fragment == nullptr ? std::nullopt : std::optional(static_cast<std::uint64_t>(fragment - fragments_.data()));
+  const Fragment* const fragment = late_fragment();
+  return fragment == nullptr || late_.stage() == Stage::arrived ? std::nullopt : std::optional(number_of(*fragment));
 }
 
 void Fragments::owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept {
-  arrived_ = fragment && *fragment < fragments_.size() ? -(mark_of(fragments_[*fragment]) + 0.5F) : 0;
+  late_ = fragment && *fragment < fragments_.size() ? LateResult(Stage::owed_by_newcomer, *fragment) : LateResult();
 }
 
 void Fragments::start(const Fragment& fragment, const DataRefusal& refusal) {
@@ -179,7 +174,7 @@ void Fragments::start(const Fragment& fragment, const DataRefusal& refusal) {
     for (const std::span<float> each : state_of(fragment))
       before_owed_.insert(before_owed_.end(), each.begin(), each.end());
     owed_ = &fragment;
-    arrived_ = -mark_of(fragment);
+    late_ = {Stage::owed, number_of(fragment)};
   }
   uncounted_ = &fragment.plan->call();
   under_way_.emplace(exchange_late(fragment, refusal)).start();
@@ -193,7 +188,7 @@ void Fragments::take_late(const Fragment& fragment) {
   common_.get(values);
   kernels::add_scaled(values.type, values.values, correction.values, -1);
   kernels::copy(values.values, correction.values.data());
-  arrived_ = mark_of(fragment);
+  late_ = {Stage::arrived, number_of(fragment)};
 }
 
 /// Outlives the call that starts it, so no job of the engine sees its failure.
@@ -223,18 +218,17 @@ void Fragments::wait() {
 
 /// If there is anything to apply. What a failed exchange should have carried is still part of x − a.
 Task Fragments::apply(Call& call, const CallData& model) {
-  if (const Fragment* const loaded = marked_by(-arrived_); loaded != nullptr && owed_ == nullptr)
-    begin_again(call, model, *loaded);
+  if (owed() && owed_ == nullptr) begin_again(call, model, *late_fragment());
   co_await arrive(call, under_way_);
   if (uncounted_ != nullptr) call.add(*std::exchange(uncounted_, nullptr));
-  const Fragment* const owed = std::exchange(owed_, nullptr);
-  if (owed != nullptr) arrived_ = 0;
+  const Fragment* const begun = std::exchange(owed_, nullptr);
+  if (begun != nullptr) late_ = {};
   if (failure_) std::rethrow_exception(std::exchange(failure_, nullptr));
   const Stopwatch watch(call.time.decode);
-  if (owed != nullptr) take_late(*owed);
+  if (begun != nullptr) take_late(*begun);
   if (model.refusal) co_return;  // The data are not the model, so a later call applies the correction.
-  const Fragment* const arrived = marked_by(std::exchange(arrived_, 0.0F));
-  if (arrived == nullptr) co_return;
+  const Fragment* const arrived = late_fragment();
+  if (std::exchange(late_, {}).stage() != Stage::arrived || arrived == nullptr) co_return;
   const Fragment& fragment = *arrived;
   const CommonModel::Part values = part_of(values_, fragment);
   convert_values(plan_.shape().dtype, part_of(model.data, fragment), values.type, values.values);
@@ -263,7 +257,7 @@ std::vector<std::span<float>> Fragments::state_without(const Fragment* owed) {
       std::ranges::copy(state_of(fragment), std::back_inserter(all));
     }
   }
-  all.insert(all.end(), {correction_, std::span(&arrived_, 1), common_.state()});
+  all.insert(all.end(), {correction_, late_.state(), common_.state()});
   return all;
 }
 

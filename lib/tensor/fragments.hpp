@@ -6,6 +6,7 @@
 
 #include "lib/plan/sharded/isotropic_mean.hpp"
 #include "lib/tensor/gossip.hpp"
+#include "lib/tensor/late_result.hpp"
 #include "lib/tensor/move_journal.hpp"
 
 namespace gossamer {
@@ -62,6 +63,7 @@ class Fragments final : public ModelExchange {
     std::unique_ptr<IsotropicMean> isotropic{};  ///< It exists under outer=iso, if the fragment has matrices.
   };
   using Step = CommonModel::Step;
+  using Stage = LateResult::Stage;
 
   [[nodiscard]] bool shrinks() const noexcept { return plan_.team().config.shrinks; }
   [[nodiscard]] const std::string& codec_of_model() const noexcept;
@@ -79,8 +81,11 @@ class Fragments final : public ModelExchange {
   Task exchange_late(const Fragment& fragment, DataRefusal refusal);
   void take_late(const Fragment& fragment);
   Task apply(Call& call, const CallData& model);
-  [[nodiscard]] float mark_of(const Fragment& fragment) const noexcept;
-  [[nodiscard]] const Fragment* marked_by(float mark) const noexcept;
+  [[nodiscard]] std::size_t number_of(const Fragment& fragment) const noexcept {
+    return static_cast<std::size_t>(&fragment - fragments_.data());
+  }
+  /// The fragment of late_. It is null without late=.
+  [[nodiscard]] const Fragment* late_fragment() const noexcept;
   [[nodiscard]] std::vector<std::span<float>> state_of(const Fragment& fragment) const;
   [[nodiscard]] std::vector<std::span<float>> state_without(const Fragment* owed);
 
@@ -92,9 +97,7 @@ class Fragments final : public ModelExchange {
   // Both hold numbers of the common model's precision, for the longest fragment.
   std::vector<float> values_;      // x − a, then m
   std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=
-  // It is the mark of the fragment to which correction_ is yet to be applied, minus the mark of the fragment whose
-  // exchange is owed, or 0. A fragment's mark is 1 + its number. It is a half more if this rank has no x'.
-  float arrived_ = 0;
+  LateResult late_;
   const Fragment* owed_ = nullptr;  // It is null unless this object has begun the owed exchange.
   std::vector<float> before_owed_;  // It has the state of that fragment from before the exchange.
   std::optional<Task> under_way_;

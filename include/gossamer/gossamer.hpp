@@ -15,7 +15,6 @@
 #include <gossamer/gossamer.h>
 
 #include <cstddef>
-#include <exception>
 #include <iterator>
 #include <memory>
 #include <stdexcept>
@@ -136,12 +135,18 @@ class Item;
 
 /// A call in flight. The call's data must outlive the request, so declare the data first.
 ///
-/// Destroying a request, or assigning to it, waits for the call and drops the call's error. Only wait() and test()
-/// report errors. A request that an exception destroys waits as goss_abandon does.
+/// Assigning to a request waits for the call. Destroying a request waits as goss_abandon does. Both drop the call's
+/// error. Only wait() and test() report errors.
 class [[nodiscard]] Request {
  public:
   /// Makes a request that has ended.
   Request() = default;
+  Request(Request&&) noexcept = default;
+  Request& operator=(Request&& other) noexcept {
+    if (call_ && this != &other) (void)goss_wait(&call_->handle);
+    call_ = std::move(other.call_);
+    return *this;
+  }
 
   /// goss_wait. Returns at once if the request has ended before.
   void wait() {
@@ -173,13 +178,12 @@ class [[nodiscard]] Request {
     Call() = default;
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
-    ~Call() { (void)(std::uncaught_exceptions() > exceptions ? goss_abandon(&handle) : goss_wait(&handle)); }
+    ~Call() { (void)goss_abandon(&handle); }
 
     std::vector<std::shared_ptr<void>> kept_alive;
     goss_request* handle = nullptr;
     bool is_average = false;
     double weight = 0;
-    int exceptions = std::uncaught_exceptions();
   };
 
   explicit Request(std::vector<std::shared_ptr<void>> kept_alive) : call_(std::make_unique<Call>()) {

@@ -429,7 +429,11 @@ std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
     return std::ranges::none_of(handlers_, &ProgressHandler::must_poll);  // Such a handler waits for a GPU.
   };
   const auto is_done = [&] { return job.done.load(std::memory_order_acquire); };
-  if (!is_done()) drive_alone([&] { drive([&] { return is_done() || (is_stuck() && !turn() && is_stuck()); }); });
+  if (is_done()) return std::nullopt;
+  drive_alone([&] {
+    drive([&] { return is_done() || (is_stuck() && !turn() && is_stuck()); });
+    timeouts_.count_from(Clock::now());
+  });
   return is_done() ? std::nullopt : silent;
 }
 

@@ -90,7 +90,8 @@ class Engine {
   /// Blocks until the job is done, and drives meanwhile unless another thread does.
   void wait(Job& job);
   /// Like wait(), but returns early if the job only waits for further calls of this rank, or if no awaited rank has
-  /// answered for `seconds`. Returns one of those silent ranks. Waits until no other thread drives.
+  /// answered for `seconds`. Returns one of those silent ranks. The timeout then begins anew. Waits until no other
+  /// thread drives.
   std::optional<int> wait_while_answered(Job& job, double seconds);
   /// Submits `body` as a job, waits for it and throws its failure.
   void run(CoroutineHome& home, Task body);

@@ -22,7 +22,8 @@ class Timeouts {
 
   /// Notes that a call has waited for bytes from or to `peer`, and that they have come or gone.
   void on_answer(int peer, const Call& call);
-  /// The time before this point does not count, since no thread drove the engine.
+  /// The time before this point does not count, for example since no thread drove the engine.
+  void count_from(Clock::time_point now) noexcept { counted_from_ = now; }
   [[nodiscard]] Clock::time_point counted_from() const noexcept { return counted_from_; }
 
   // The engine calls these four every few milliseconds, in this order.

@@ -119,6 +119,7 @@ class Team {
 
   [[nodiscard]] std::vector<int> ranks_cut_off() const;
 
+  mutable std::atomic<bool> has_warned_at_start_{false};
   mutable std::atomic<bool> has_stalled_at_start_{false};
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.
   mutable std::uint64_t team_calls_ = 0;

@@ -158,6 +158,19 @@ static void order_of_waits(void) {
   }
 }
 
+/* The same for a rank that is so late that the other ranks warn. */
+static void late_rank(void) {
+  Model model = model_with("transport==mpi node==off timeout==100000");
+  goss_request* request = NULL;
+  if (rank == 1) sleep(11);
+  OK(goss_iallreduce(model.tensor, model.values, GOSS_SUM, &request));
+  if (rank == 1) OK(goss_wait(&request));
+  MPI_Barrier(MPI_COMM_WORLD);
+  OK(goss_wait(&request));
+  TRUE(model.values[0] == (float)size);
+  destroy(&model);
+}
+
 /* One rank starts a sum before a barrier of MPI, and the other ranks after it. */
 static void order_of_starts(void) {
   Model model = model_with("transport==mpi node==off timeout==4");
@@ -271,6 +284,7 @@ int main(int argc, char** argv) {
                 {"halo_in_step", halo_in_step},
                 {"other_thread", other_thread},
                 {"order_of_waits", order_of_waits},
+                {"late_rank", late_rank},
                 {"order_of_starts", order_of_starts},
                 {"abandon", abandon},
                 {"departure", departure},

@@ -11,7 +11,7 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   foreach(level single funneled serialized multiple)
     add_mpi_test(guest.${level} ${flavour} 2 ${program} ${level} halo other_thread order_of_waits callbacks)
   endforeach()
-  add_mpi_test(guest.ends ${flavour} 2 ${program} single halo_in_step order_of_starts abandon departure reasons)
+  add_mpi_test(guest.ends ${flavour} 2 ${program} single halo_in_step late_rank order_of_starts abandon departure reasons)
   add_mpi_test(guest.gossip ${flavour} 3 ${program} multiple gossip_at_finalize)
 
   if(TARGET MPI::MPI_C)

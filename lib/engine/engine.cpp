@@ -416,11 +416,12 @@ void Engine::wait(Job& job) {
   if (has_more) work_available_.notify_one();
 }
 
-std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
+std::optional<int> Engine::wait_while_answered(Job& job, double seconds, bool awaits_own_calls) {
   const Clock::time_point start = Clock::now();
   std::optional<int> silent;
   const auto is_stuck = [&] {
     silent.reset();
+    if (awaits_own_calls && seconds_since(start) < seconds) return false;
     for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
       if (!is_other_rank(wait->transfer_.peer)) continue;
       if (seconds_since(std::max(start, wait->since_)) < seconds) return false;
@@ -430,10 +431,11 @@ std::optional<int> Engine::wait_while_answered(Job& job, double seconds) {
   };
   const auto is_done = [&] { return job.done.load(std::memory_order_acquire); };
   if (is_done()) return std::nullopt;
-  drive_alone([&] {
+  const auto work = [&] {
     drive([&] { return is_done() || (is_stuck() && !turn() && is_stuck()); });
-    timeouts_.count_from(Clock::now());
-  });
+    if (silent && !is_done()) timeouts_.count_from(Clock::now());
+  };
+  drive_alone(work, &job);
   return is_done() ? std::nullopt : silent;
 }
 
@@ -486,12 +488,13 @@ void Engine::abort(const Error& own) noexcept {
   });
 }
 
-void Engine::drive_alone(FunctionRef<void()> work) {
+/// Leaves the work out if another thread ends the job `unless` meanwhile.
+void Engine::drive_alone(FunctionRef<void()> work, const Job* unless) {
   Lock lock(mutex_);
   ++callers_;
   if (is_driven_) options_.sleeper->wake();
-  while (is_driven_) driver_left_.wait(lock);
-  as_driver(work);
+  while (is_driven_ && (unless == nullptr || !unless->done)) options_.idle_hook.wait(driver_left_, lock);
+  if (!is_driven_) as_driver(work);
   --callers_;
   work_available_.notify_one();  // Jobs may have been submitted meanwhile.
 }

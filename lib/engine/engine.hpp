@@ -89,10 +89,10 @@ class Engine {
   void submit(Job& job, CoroutineHome& home, Task body, bool wait_follows);
   /// Blocks until the job is done, and drives meanwhile unless another thread does.
   void wait(Job& job);
-  /// Like wait(), but returns early if the job only waits for further calls of this rank, or if no awaited rank has
-  /// answered for `seconds`. Returns one of those silent ranks. The timeout then begins anew. Waits until no other
-  /// thread drives.
-  std::optional<int> wait_while_answered(Job& job, double seconds);
+  /// Like wait(), but returns early if no awaited rank has answered for `seconds` while this thread drives. It then
+  /// returns one of those ranks, and the timeout begins anew. A job that only waits for further calls of this rank gets
+  /// that time only if it `awaits_own_calls`.
+  std::optional<int> wait_while_answered(Job& job, double seconds, bool awaits_own_calls = false);
   /// Submits `body` as a job, waits for it and throws its failure.
   void run(CoroutineHome& home, Task body);
   /// Runs `work` as the driving thread and returns its result, if the engine works and has no job. Otherwise returns
@@ -198,7 +198,7 @@ class Engine {
   template <typename Work>
   void drive_unless_driven(const Work& work);
   void progress_loop();
-  void drive_alone(FunctionRef<void()> work);
+  void drive_alone(FunctionRef<void()> work, const Job* unless = nullptr);
 
   void check_peers(Clock::time_point now);
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;

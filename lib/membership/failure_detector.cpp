@@ -316,7 +316,7 @@ Clock::duration FailureDetector::measure_round_trip(Clock::duration near) {
   return round_trip();
 }
 
-// ---- Leave ------------------------------------------------------------------------------------------------------
+// ---- Farewell ------------------------------------------------------------------------------------------------------
 
 void FailureDetector::farewell() {
   for (Neighbour& neighbour : neighbours_) {

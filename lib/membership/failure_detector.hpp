@@ -43,7 +43,7 @@ class FailureDetector {
   static constexpr std::size_t kLongestSentence = 500;
   static constexpr int kVanishedSeconds = 8;
 
-  /// Once `alarm` is raised, poll() returns a failure. Throws `system`.
+  /// After `revocation->revoke()`, poll() returns a failure. Throws `system`.
   FailureDetector(int rank, std::unique_ptr<ControlNetwork> network, std::shared_ptr<Revocation> revocation = nullptr);
   /// Closes the connections. Without a farewell() before, the neighbours report this rank as dead.
   ~FailureDetector() = default;

@@ -41,39 +41,36 @@ void Team::disconnect() noexcept {
   endpoint.reset();
 }
 
-/// The silent rank may be late, and gets as much time as in a blocking call. Or it starts this call only after a
-/// message that this rank's program sends next. Such a program must not stall in every call.
+/// The silent rank may be late. Or it starts this call only after this rank's next call: then it must not reach its own
+/// timeout first, and the program must not stall in every call.
 void Team::finish_at_start(Job& job) const {
   constexpr double kQuietSeconds = 10;
   if (has_stalled_at_start_) return;
-  const double quiet = std::min(config.timeout_seconds / 2, kQuietSeconds);
+  const double longest = 0.75 * config.timeout_seconds;
+  const double quiet = std::min(longest / 2, kQuietSeconds);
   const std::optional<int> late = engine->wait_while_answered(job, quiet);
   if (!late) return;
   if (!has_warned_at_start_.exchange(true)) {
-    log.warn("rank ", *late, " has not joined a non-blocking call within ", quiet, " s. The call waits for that rank, ",
-             config.timeout_seconds,
-             " s at most, since messages go by MPI, which allows no progress thread. If that rank ",
-             "first needs this rank's next call, write progress=polling, or ask MPI for MPI_THREAD_MULTIPLE");
+    log.warn("rank ", *late, " has not joined a non-blocking call within ", quiet, " s. The call waits up to ", longest,
+             " s, since messages go by MPI, which allows no progress thread. If that rank first needs this rank's ",
+             "next call, write progress=polling, or ask MPI for MPI_THREAD_MULTIPLE");
   }
-  if (!engine->wait_while_answered(job, config.timeout_seconds - quiet)) return;
+  if (!engine->wait_while_answered(job, longest - quiet)) return;
   has_stalled_at_start_ = true;
-  log.warn(
-      "from now on non-blocking calls return at once, and move only inside goss_ functions. So all ranks must wait ",
-      "for a call before a blocking MPI call, or all after it");
+  log.warn("from now on non-blocking calls return at once, and move only inside goss_ functions. So all ranks must ",
+           "wait for a call before a blocking MPI call, or all after it");
 }
 
-void Team::abandon(Job& job) const {
-  const auto is_done = [&] { return job.done.load(); };
-  if (!engine->wait_while_answered(job, kPartingSeconds) && !is_done()) {
-    engine->linger(kPartingSeconds, is_done);  // The call waits for further calls, which another thread may make.
-    engine->wait_while_answered(job, kPartingSeconds);
-  }
-  if (is_done()) return;
-  const std::string why = sentence(
-      "rank ", rank, " has abandoned a call that no rank has answered for ", kPartingSeconds,
-      " s, for example by an exception. If the other ranks are only late, wait for the request before it is destroyed");
+void Team::abandon(Job& job) const noexcept try {
+  engine->wait_while_answered(job, kPartingSeconds, true);
+  if (job.done) return;
+  const std::string why =
+      sentence("rank ", rank, " has abandoned a call that no rank has answered for ", kPartingSeconds,
+               " s. If the other ranks are only late, wait for the request before it is destroyed");
   log.warn(why);  // A destructor drops the call's error.
   engine->abort({rank, Status::peer, why});
+} catch (...) {
+  engine->abort(current_error());
 }
 
 void Team::expect_working() const {

@@ -48,7 +48,7 @@ class Team {
   /// rank that waits for this job. So the caller of a non-blocking call does the job at once.
   void finish_at_start(Job& job) const;
   /// Waits for the job while other ranks answer, and otherwise ends the team.
-  void abandon(Job& job) const;
+  void abandon(Job& job) const noexcept;
 
   [[nodiscard]] bool sums_by_nccl() const noexcept {
     return !dimensions.empty() && dimensions.front().summed_by == SummedBy::nccl;

@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import signal
 import tempfile
 import time
@@ -179,6 +180,21 @@ class Newcomers(unittest.TestCase):
                 self.assertTrue(followed)
                 for ended in followed:
                     self.assertEqual(ended[4:], fleet.results()[ended.step][0][4:])
+
+    def test_a_follower_gets_one_state_in_each_view(self):
+        """A view takes fewer newcomers than it has members, so some of the followers must wait for a later view."""
+        with Fleet("mixing=mean every=6 outer=nesterov log=info", weights=LARGE, mode="mix", sleep=0.02) as fleet:
+            (member,) = fleet.found(1)
+            member.send(signal.SIGSTOP)
+            newcomers = [fleet.start() for _ in range(6)]
+            fleet.until(lambda: all(each.listens for each in newcomers), "the newcomers do not start")
+            member.send(signal.SIGCONT)
+            fleet.works([member, *newcomers])
+        first_steps = [int(step) for step in re.findall(r"members from step (\d+) on", member.said)]
+        for each in newcomers:
+            steps = map(int, re.findall(r"state before step (\d+)", each.said))
+            views = [sum(first < step for first in first_steps) for step in steps]
+            self.assertEqual(len(set(views)), len(views), each.said)
 
     def test_a_newcomer_follows_outer_steps_with_the_bits_of_the_members(self):
         """The state is complete if the newcomer has the members' bits as a member, too, which Fleet checks."""

@@ -21,8 +21,8 @@ class RetryPolicy {
   explicit RetryPolicy(double timeout_seconds) noexcept : timeout_seconds_(timeout_seconds) {}
 
   /// Whether this member should try another view. One whose own trouble lasts leaves, so that the others can go on. A
-  /// single error of the system may come of a peer that dies while the two connect. So may a refusal to chunk
-  /// memory with that node, while this member `is_entering` a view.
+  /// single error of the system may come of a peer that dies while the two connect. So may a refusal to share
+  /// memory with that peer, while this member `is_entering` a view.
   bool may_pass(const Error& error, bool is_entering) {
     constexpr int kMostOwn = 4;
     constexpr int kFewestInAll = 10;
@@ -143,7 +143,6 @@ bool Member::commit_step() {
       node_->with([&](LocalNode& node) { node.member().give_up_view(now.view.number); });
     }
   }
-  assert(now.step == step_ + 1);
   transfer_.end_step(*node_, now, results_, *training_.comm);
   if (entered_ == now.view.number) training_.exchanged_between_steps.clear();
   return true;

@@ -39,7 +39,7 @@ class Member {
   std::unique_ptr<group::NodeThread> node_;
   Training& training_;
   std::uint64_t entered_;   // The team serves the view with this number, which is at most that of the group's view.
-  std::uint64_t step_ = 0;  // Within a step the group is at this step, or has committed it.
+  std::uint64_t step_ = 0;  // The program is in this step.
   StateTransfer transfer_;
   StepLog::Results results_;  // They are those of this step, while newcomers follow.
   std::string last_error_;

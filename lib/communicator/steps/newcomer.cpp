@@ -122,7 +122,7 @@ void Newcomer::arrive(Chunks& chunks) {
   request_.step = chunks.front().step;
   request_.holds = false;
   is_awaited_ = chunks.front().is_awaited;
-  lacks_followup_ = chunks.front().has_followup;
+  lacks_followup_ = is_awaited_ && chunks.front().has_followup;
   members_ = static_cast<int>(chunks.size());
   if (chunks.front().tensors) restore_tensors(StateTransfer::tensors_in(chunks, *training_.comm));
 }
@@ -141,6 +141,7 @@ std::optional<Newcomer::Chunks> Newcomer::await_next_chunks() {
 }
 
 Newcomer::Outcome Newcomer::join() {
+  common_models_.reset();  // A snapshot replaces them.
   if (std::exchange(lacks_followup_, false)) {
     if (const auto chunks = await_next_chunks()) training_.kept.write(*chunks, KeptMemory::Blocks::small);
   }

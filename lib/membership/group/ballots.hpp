@@ -144,7 +144,7 @@ class Ballots {
   enum class Yield { no, once, has_yielded };
   /// All that ends with a view.
   struct OfView {
-    bool has_voted = false;  // step_
+    bool has_voted = false;  // to commit step_
     bool is_revoked = false;
     bool gave_up = false;
     NodeIds invited;
@@ -200,7 +200,7 @@ class Ballots {
   NodeIds dead_;
   std::map<NodeId, std::uint64_t> excused_;  // from which view on
   NodeIds pending_;
-  NodeIds turned_away_;                    // since this member last said that it has summed
+  NodeIds turned_away_;                    // since this member's last CommitVote
   std::map<NodeId, std::uint64_t> holds_;  // as pending newcomers have said
 };
 

@@ -39,7 +39,8 @@ class ControlLinks {
     return links_.size() < kMostLinks || links_.contains(other);
   }
   [[nodiscard]] const std::map<NodeId, ControlLink>& all() const noexcept { return links_; }
-  /// This process is now one of these members, in rank order. Lines to others end when they have been lost for a while.
+  /// This process is now one of these members, in rank order. Control links to others end when they have been lost for
+  /// a while.
   void set_members(const std::vector<NodeId>& members);
   /// This process has left its group. Callers are no longer told of the group.
   void resign() noexcept { self_.is_member = false; }

@@ -4,14 +4,14 @@ namespace gossamer::group {
 namespace {
 
 constexpr Seconds kBetweenSurveys{0.25};
-// Without its places a rank would found a second group. So it waits for as long as any name service takes.
+// Without its seeds a rank would found a second group. So it waits for as long as any name service takes.
 constexpr double kLongestLookUpSeconds = 3600;
 
 }  // namespace
 
 // ---- One look ------------------------------------------------------------------------------------------------------
 
-/// Waits until each place has answered. Once a member has, the places that swallow packets get little more time.
+/// Waits until each seed has answered. Once a member has, the seeds that swallow packets get little more time.
 void Discovery::survey() {
   constexpr double kOthersSeconds = 0.3;
   node_.search(kLongestLookUpSeconds);

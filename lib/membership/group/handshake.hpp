@@ -64,7 +64,7 @@ enum class Purpose : std::uint64_t {
   data,      ///< The connection goes to the transport.
 };
 
-/// Both sides of this connection have proved who they are. The name and the contact are those of the other side.
+/// Both sides of this connection have proved who they are. The id and the contact are those of the other side.
 struct ProvenConnection {
   NodeId id;
   Contact contact;
@@ -103,7 +103,7 @@ class IncomingHandshakes {
 /// This is the side of the handshake that calls. It tries all addresses of one process, again and again.
 class OutgoingHandshake {
  public:
-  /// `wanted` is the name of the process, or 0 only to see who of this job is there. A member that so sees a process
+  /// `wanted` is the id of the process, or 0 only to see who of this job is there. A member that so sees a process
   /// outside all groups leaves a card, which says where the member listens. `self` must outlive this object.
   /// `token` is that of the other process's contact, if that is known.
   OutgoingHandshake(const Identity& self, NodeId wanted, std::vector<SocketAddress> addresses,

@@ -10,7 +10,7 @@ namespace gossamer::group {
 namespace {
 
 Identity with_new_id(Identity self) {
-  self.id = random_token() | 1;  // No name is 0.
+  self.id = random_token() | 1;  // No id is 0.
   return self;
 }
 

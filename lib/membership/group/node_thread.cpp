@@ -1,7 +1,5 @@
 #include "lib/membership/group/node_thread.hpp"
 
-#include <csignal>
-
 #include "lib/bootstrap/all_or_none.hpp"
 #include "net/open_files.hpp"
 
@@ -139,9 +137,9 @@ bool NodeThread::wait(double seconds, FunctionRef<bool(LocalNode&)> is_over) {
 }
 
 void NodeThread::learn_seeds(double seconds) {
-  auto places = looking_up_.run([seeds = options_.seeds] { return seeds.places(); }, seconds);
-  if (!places) return;
-  look([&](LocalNode& node) { node.links().prober().set_places(std::move(*places), options_.seeds.is_fixed()); });
+  auto found = looking_up_.run([seeds = options_.seeds] { return seeds.addresses(); }, seconds);
+  if (!found) return;
+  look([&](LocalNode& node) { node.links().prober().set_seeds(std::move(*found), options_.seeds.is_fixed()); });
   knows_seeds_ = true;
 }
 

@@ -2,25 +2,25 @@
 
 namespace gossamer::group {
 
-void SeedProber::set_places(std::vector<Seed> places, bool are_fixed) {
-  places_ = std::move(places);
+void SeedProber::set_seeds(std::vector<Seed> seeds, bool are_fixed) {
+  seeds_ = std::move(seeds);
   are_fixed_ = are_fixed;
 }
 
-void SeedProber::call(const Seed& place, bool is_of_card) {
-  if (!place.empty()) calls_.try_emplace(place.front().text(), self_, place, is_of_card);
+void SeedProber::call(const Seed& seed, bool is_of_card) {
+  if (!seed.empty()) calls_.try_emplace(seed.front().text(), self_, seed, is_of_card);
 }
 
 void SeedProber::search() {
   members_.clear();
   refusal_.clear();
-  for (const Seed& place : places_) call(place);
+  for (const Seed& seed : seeds_) call(seed);
   for (const SocketAddress& address : cards_) call({address}, true);
 }
 
 void SeedProber::follow_card(const SocketAddress& address) {
   constexpr std::size_t kMostCards = 8;
-  if (self_.is_member || calls_.size() > places_.size() + kMostCards) return;
+  if (self_.is_member || calls_.size() > seeds_.size() + kMostCards) return;
   std::erase_if(cards_, [&](const SocketAddress& each) { return each.text() == address.text(); });
   if (cards_.size() == kMostCards) cards_.pop_front();
   cards_.push_back(address);
@@ -28,21 +28,21 @@ void SeedProber::follow_card(const SocketAddress& address) {
 }
 
 void SeedProber::keep_in_touch(const NodeIds& members, Clock::time_point now) {
-  constexpr std::size_t kPlacesAtOnce = 32;
+  constexpr std::size_t kSeedsAtOnce = 32;
   constexpr std::chrono::milliseconds kLookoutInterval{3000};
   const auto is_member = [&](const auto& resident) { return members.contains(resident.second); };
-  if (places_.empty()) return;
+  if (seeds_.empty()) return;
   is_touching_ = are_fixed_ && std::ranges::none_of(residents_, is_member);
   if (now >= last_touch_ + (is_touching_ ? kTouchInterval : kLookoutInterval)) {
-    for (std::size_t i = 0; i < std::min(kPlacesAtOnce, places_.size()); ++i) {
-      call(places_[touched_++ % places_.size()]);
+    for (std::size_t i = 0; i < std::min(kSeedsAtOnce, seeds_.size()); ++i) {
+      call(seeds_[touched_++ % seeds_.size()]);
     }
     last_touch_ = now;
   }
 }
 
 std::vector<Sighting> SeedProber::step(Clock::time_point now) {
-  constexpr Seconds kLongestCall{2};  // at a place that swallows packets
+  constexpr Seconds kLongestCall{2};  // at a seed that swallows packets
   std::vector<Sighting> found;
   for (auto each = calls_.begin(); each != calls_.end();) {
     auto& [address, call] = *each;
@@ -77,7 +77,7 @@ bool SeedProber::may_be_called() const {
     return !text.starts_with("127.0.0.1:") && !text.starts_with("[::1]:");  // a host's own name may be 127.0.1.1
   };
   return are_fixed_ &&
-         std::ranges::any_of(places_, [&](const Seed& each) { return std::ranges::any_of(each, is_for_others); });
+         std::ranges::any_of(seeds_, [&](const Seed& each) { return std::ranges::any_of(each, is_for_others); });
 }
 
 }  // namespace gossamer::group

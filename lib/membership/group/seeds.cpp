@@ -172,12 +172,12 @@ Fd Seeds::listen() const {
   return listener;
 }
 
-std::vector<std::vector<SocketAddress>> Seeds::places() const {
+std::vector<std::vector<SocketAddress>> Seeds::addresses() const {
   constexpr std::size_t kHostsAtOnce = 32;
   constexpr std::size_t kFewestOfName = 2;
   std::vector<Host> some = hosts();
   keep_some(some, kHostsAtOnce);
-  std::vector<std::vector<SocketAddress>> places;
+  std::vector<std::vector<SocketAddress>> seeds;
   for (const Host& host : some) {
     int unknown = 0;  // a host that is down may have no name
     std::vector<std::vector<SocketAddress>> of_name = by_host(resolve(host.name, 0, unknown));
@@ -188,11 +188,11 @@ std::vector<std::vector<SocketAddress>> Seeds::places() const {
     for (int port = first; port < first + ports && port <= UINT16_MAX; ++port) {
       if (port == rendezvous_port_) continue;
       for (const std::vector<SocketAddress>& addresses : of_name) {
-        places.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
+        seeds.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
       }
     }
   }
-  return places;
+  return seeds;
 }
 
 void Seeds::publish(std::span<const Contact> members) const {

@@ -28,7 +28,7 @@ class Seeds {
   [[nodiscard]] Fd listen() const;
   /// The addresses of each place where a member may listen; of very many hosts some, at random. Reads the file, and may
   /// block in the name service.
-  [[nodiscard]] std::vector<std::vector<SocketAddress>> places() const;
+  [[nodiscard]] std::vector<std::vector<SocketAddress>> addresses() const;
   /// Whether the user has listed the places. Else they are in a file that members rewrite.
   [[nodiscard]] bool is_fixed() const noexcept { return is_fixed_; }
   /// Whether meet= is set.

@@ -15,7 +15,7 @@ constexpr std::size_t kMostMembers = 256;
 /// A process has control links to so many members, newcomers and processes that have just gone.
 constexpr std::size_t kMostLinks = 4 * kMostMembers;
 
-/// A set of names, ascending.
+/// A set of ids, ascending.
 class NodeIds {
  public:
   NodeIds() = default;

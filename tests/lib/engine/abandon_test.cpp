@@ -42,6 +42,25 @@ TEST_CASE("a request that goes out of scope ends with its call, or else ends the
   leave_with_a_request(false);
 }
 
+TEST_CASE("a request's destructor returns with its call, while another thread waits for a later call") {
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    goss::Comm comm(group.bootstrap(rank), "transport=tcp timeout=100000");
+    goss::Tensor first = comm.tensor("first", GOSS_FLOAT32, {3});
+    goss::Tensor middle = comm.tensor("middle", GOSS_FLOAT32, {3});
+    goss::Tensor last = comm.tensor("last", GOSS_FLOAT32, {3});
+    std::vector<float> values(3, 1);
+    std::vector<float> others(3, 1);
+    std::jthread waiter;
+    if (rank == 0) waiter = std::jthread([&] { last.allreduce(others, GOSS_SUM); });
+    std::this_thread::sleep_for(std::chrono::milliseconds(rank == 0 ? 100 : 200));  // The waiter is likely to drive.
+    static_cast<void>(first.iallreduce(values, GOSS_SUM));
+    middle.allreduce(values, GOSS_SUM);
+    if (rank == 1) last.allreduce(others, GOSS_SUM);
+    expect(values[0] == 4, "rank ", rank, " has ", values[0]);
+  });
+}
+
 TEST_CASE("assigning to a request waits for a rank that is later than a destructor allows") {
   ThreadGroup group(2);
   run_ranks(2, [&](int rank) {

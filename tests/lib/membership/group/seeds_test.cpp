@@ -36,7 +36,7 @@ using Places = std::set<std::string>;
 
 Places places_of(const std::string& meet) {
   Places all;
-  for (const auto& place : Seeds(meet, 1).places()) all.insert(place.front().text());
+  for (const auto& place : Seeds(meet, 1).addresses()) all.insert(place.front().text());
   return all;
 }
 
@@ -95,7 +95,7 @@ TEST_CASE("members leave the port of the rendezvous to rank 0") {
   const std::uint16_t port = local_port(listen_on(0));
   const Seeds seeds(sentence("127.0.0.1:", port), 1, 0, port);
   CHECK(local_port(seeds.listen()) != port);
-  for (const auto& place : seeds.places()) CHECK(place.front().text() != sentence("127.0.0.1:", port));
+  for (const auto& place : seeds.addresses()) CHECK(place.front().text() != sentence("127.0.0.1:", port));
 }
 
 TEST_CASE("an errand that is held up holds up nobody, and only the last of those that wait for it runs") {

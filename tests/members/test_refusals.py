@@ -89,9 +89,9 @@ class Group:
 
     def lose_and_regain(self) -> None:
         if self.trial.role == "sleeper":
-            self.subject.send(signal.SIGSTOP)
+            self.subject.popen.send_signal(signal.SIGSTOP)  # The subject may have left and ended already.
             self.go_on(absent=self.subject)
-            self.subject.send(signal.SIGCONT)
+            self.subject.popen.send_signal(signal.SIGCONT)
         else:
             rank = MEMBERS - 1 if self.members[-1] is not self.subject else MEMBERS - 2
             self.members[rank].kill()

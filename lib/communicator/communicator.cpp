@@ -111,7 +111,7 @@ void Communicator::destroy_tensor(TensorSlot& slot) {
   slot.tensor->end_gossip();
   registrar_->free_name(slot.tensor->name());
   // Failed calls of other tensors must end first, since they abort the work of NCCL for which freeing would wait.
-  if (team_->engine->fatal_failure()) team_->engine->progress();
+  if (team_->engine->has_failed()) team_->engine->progress();
   dispose(tensors_.remove(slot));
 }
 

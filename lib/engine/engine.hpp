@@ -121,6 +121,8 @@ class Engine {
 
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> fatal_failure() const;
+  /// Whether there is a fatal_failure(), whose copy might need memory.
+  [[nodiscard]] bool has_failed() const noexcept { return has_failed_.load(); }
   /// The failures of ranks without which the communicator goes on, in the order in which this rank learnt of them.
   [[nodiscard]] std::vector<Failure> failures() const;
   /// Whether there are failures().

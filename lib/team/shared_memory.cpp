@@ -61,7 +61,7 @@ std::byte* allocate_shared(const Team& team, std::size_t bytes) {
 }
 
 void free_shared(const Team& team, const std::byte* memory) {
-  team.arrays.remove(memory, team.engine->fatal_failure().has_value());
+  team.arrays.remove(memory, team.engine->has_failed());
 }
 
 }  // namespace gossamer

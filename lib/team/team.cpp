@@ -33,9 +33,9 @@ void Team::disconnect() noexcept {
     }
     // Neighbours may still need messages of this rank. So this rank stays until they have said farewell, too.
     const double seconds = std::min(config.timeout_seconds, kPartingSeconds);
-    if (!engine->fatal_failure()) engine->linger(seconds, [this] { return failure_detector->all_said_farewell(); });
+    if (!engine->has_failed()) engine->linger(seconds, [this] { return failure_detector->all_said_farewell(); });
   }
-  if (nccl && engine && engine->fatal_failure()) nccl->abort();  // NCCL would wait for the rank that has failed.
+  if (nccl && engine && engine->has_failed()) nccl->abort();  // NCCL would wait for the rank that has failed.
   engine.reset();
   endpoint_with_proxies.reset();
   endpoint.reset();

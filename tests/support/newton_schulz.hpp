@@ -8,6 +8,25 @@
 
 namespace gossamer::test {
 
+/// Shortens lines of `q` until no line's share of |q| exceeds twice its share of |given|. line_of(k) is the row or the
+/// column of element k.
+template <typename LineOf>
+void limit_plainly(std::vector<double>& q, std::span<const double> given, LineOf line_of) {
+  const auto squares_of = [&](std::span<const double> values) {
+    std::vector<double> squares(line_of(values.size() - 1) + 1);
+    for (std::size_t k = 0; k < values.size(); ++k) squares[line_of(k)] += values[k] * values[k];
+    return squares;
+  };
+  const std::vector<double> allowed = squares_of(given);
+  const std::vector<double> before = squares_of(q);
+  std::vector<double> after = before;
+  for (int pass = 0; pass < 200; ++pass) {
+    const double scale = 4 * std::reduce(after.begin(), after.end()) / std::reduce(allowed.begin(), allowed.end());
+    for (std::size_t i = 0; i < after.size(); ++i) after[i] = std::min(after[i], scale * allowed[i]);
+  }
+  for (std::size_t k = 0; k < q.size(); ++k) q[k] *= q[k] == 0 ? 0 : std::sqrt(after[line_of(k)] / before[line_of(k)]);
+}
+
 /// Flattens the spectrum of a row-major matrix by the formulas of docs/outer.md, in float64 and without any tricks.
 inline void flatten_plainly(std::span<double> matrix, std::size_t columns) {
   using Rows = std::vector<std::vector<double>>;
@@ -41,13 +60,13 @@ inline void flatten_plainly(std::span<double> matrix, std::size_t columns) {
     }
     q = times(factor, q);
   }
-  double overlap = 0;
-  double squares = 0;
-  for (std::size_t k = 0; k < matrix.size(); ++k) {
-    overlap += matrix[k] * at(k);
-    squares += at(k) * at(k);
-  }
-  for (std::size_t k = 0; k < matrix.size(); ++k) matrix[k] = at(k) * overlap / squares;
+  std::vector<double> flat(matrix.size());
+  for (std::size_t k = 0; k < matrix.size(); ++k) flat[k] = matrix[k] == 0 ? 0 : at(k);
+  limit_plainly(flat, matrix, [&](std::size_t k) { return k / columns; });
+  limit_plainly(flat, matrix, [&](std::size_t k) { return k % columns; });
+  const double overlap = std::inner_product(flat.begin(), flat.end(), matrix.begin(), 0.0);
+  const double squares = std::inner_product(flat.begin(), flat.end(), flat.begin(), 0.0);
+  for (std::size_t k = 0; k < matrix.size(); ++k) matrix[k] = flat[k] * overlap / squares;
 }
 
 /// |found − wanted| / |wanted|

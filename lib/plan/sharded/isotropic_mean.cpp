@@ -85,7 +85,7 @@ Task IsotropicMean::run(SumRequest request) {
   // A rank that shares its host sees only some of the payloads.
   SumTranscript* const transcript = proxy_level_ || plan_.share() ? nullptr : request.transcript;
   Task mean = memory_ && !is_dense && !proxies_.own.empty() ? compressed_mean(arrays, residual, transcript)
-                                                            : exact_mean(arrays);
+                                                            : exact_mean(arrays, residual);
   co_await mean;
   if (proxy_level_) co_await proxy_level_->all_gather(arrays, values_);
 
@@ -94,12 +94,16 @@ Task IsotropicMean::run(SumRequest request) {
   if (!kernels::all_finite(type, given)) fail_for_sum(plan_.name());  // All ranks have the same bits.
 }
 
-/// Adds the residual to the values. Returns the place for the next residual, which is empty without error feedback.
+/// Adds the residual of the other ranks' shards to the values. Returns the place of the residual, which is empty
+/// without error feedback.
 std::span<float> IsotropicMean::take_residual(std::byte* values) {
   if (codec_.error_feedback) {
     const std::span<float> residual = plan_.residual().whole();
-    kernels::add(floats(values), residual);
-    std::ranges::fill(residual, 0.0F);
+    const ElementRange own = shards_.of(plan_.team().rank);
+    for (const ElementRange other : {ElementRange{0, own.offset}, {own.end(), residual.size() - own.end()}}) {
+      kernels::add(floats(values).subspan(other.offset, other.count), residual.subspan(other.offset, other.count));
+      std::ranges::fill(residual.subspan(other.offset, other.count), 0.0F);
+    }
     return residual;
   }
   CarriedResidual& carried = plan_.state().carried;
@@ -113,13 +117,13 @@ void IsotropicMean::find_owners(std::byte* values) {
                          [&](int owner) { return values + shards_.of(owner).offset * size_of(shards_.dtype()); });
 }
 
-Task IsotropicMean::exact_mean(ShardArrays arrays) {
+Task IsotropicMean::exact_mean(ShardArrays arrays, std::span<float> residual) {
   const double scale = 1.0 / plan_.team().size;
   const bool is_alone = proxies_.own.empty();
   bool finite = true;  // The result shows this to all ranks.
   if (proxy_level_) co_await proxy_level_->reduce_scatter(arrays, scale, values_, finite);
   if (!is_alone) co_await owner_level_.reduce_scatter(values_, proxy_level_ ? 1 : scale, arrays.shard, finite);
-  flatten(arrays.shard);
+  flatten(arrays.shard, residual);
   find_owners(arrays.data);
   if (!is_alone) co_await owner_level_.all_gather(values_);
 }
@@ -137,7 +141,7 @@ Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residua
   const OwnerLevel::Compression compression{memory_->gradients(), residuals_, context};
   co_await owner_level_.reduce_scatter(values_, 1 / ranks, arrays.shard, compression, finite);
 
-  flatten(arrays.shard);
+  flatten(arrays.shard, residual);
   find_owners(arrays.data);
   if (transcript != nullptr) transcript->begin(context, 1).sharded_dims = shards_.whole().dims;
   const OwnerLevel::Once once{means_, part_of(residual, team.rank), context, transcript};
@@ -146,9 +150,13 @@ Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residua
 }
 
 // All blocks come before the first message. Owners that flattened between messages would wait for each other in turns.
-void IsotropicMean::flatten(std::byte* shard) {
+void IsotropicMean::flatten(std::byte* shard, std::span<float> residual) {
   const Stopwatch watch(plan_.call().time.reduce);
   share_work(blocks_.size(), [&](std::size_t i) { flatten_block(shards_.dtype(), shard, blocks_[i]); });
+  // An owner encodes only results, so its residual is flat already. Flattening would blow that rounding up.
+  const std::span<float> own = part_of(residual, plan_.team().rank);
+  kernels::add_scaled(DType::float32, {shard, own.size_bytes()}, std::as_bytes(own), 1.0 / plan_.team().size);
+  std::ranges::fill(own, 0.0F);
 }
 
 // Under on_failure=shrink each new team has other shards, and the codecs begin anew.

@@ -14,7 +14,8 @@ namespace gossamer {
 /// block. An all-gather then gives all ranks the same bits, whatever their processors are.
 ///
 /// The ranks of a host sum exactly. Between hosts a value is encoded twice: on its way to the owner, and on its way
-/// back. What the codec drops stays in the plan's residual, and goes into the next mean or flush.
+/// back. What the codec drops stays in the plan's residual, and goes into the next mean or flush. What the codec
+/// drops on the way back joins the next mean after the flattening.
 class IsotropicMean {
  public:
   /// The plan must have matrices, and must outlive this object. Its team must reach all proxies.
@@ -38,9 +39,9 @@ class IsotropicMean {
   }
   [[nodiscard]] std::span<float> take_residual(std::byte* values);
   void find_owners(std::byte* values);
-  Task exact_mean(ShardArrays arrays);
+  Task exact_mean(ShardArrays arrays, std::span<float> residual);
   Task compressed_mean(ShardArrays arrays, std::span<float> residual, SumTranscript* transcript);
-  void flatten(std::byte* shard);
+  void flatten(std::byte* shard, std::span<float> residual);
 
   Plan& plan_;
   CodecChoice codec_;

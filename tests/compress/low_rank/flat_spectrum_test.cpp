@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 #include <hwy/targets.h>
 
+#include <bit>
 #include <limits>
 #include <random>
 
@@ -59,12 +60,57 @@ TEST_CASE("a flattened matrix is that of the formulas, for any sides and ranks, 
 
 TEST_CASE("singular values from 1 to 100 end within a factor of two") {
   constexpr std::size_t kSide = 16;
+  // The singular vectors are the rows of a Hadamard matrix, so all rows and columns are equally long.
+  const auto outer_product = [](std::size_t k, std::size_t element) {
+    return std::popcount(k & (element / kSide ^ element % kSide)) % 2 == 0 ? 1.0F / kSide : -1.0F / kSide;
+  };
   std::vector<float> matrix(kSide * kSide);
-  for (std::size_t i = 0; i < kSide; ++i) matrix[i * kSide + i] = std::pow(100.0F, static_cast<float>(i) / (kSide - 1));
+  for (std::size_t k = 0; k < kSide; ++k) {
+    const float value = std::pow(100.0F, static_cast<float>(k) / (kSide - 1));
+    for (std::size_t i = 0; i < matrix.size(); ++i) matrix[i] += value * outer_product(k, i);
+  }
   flatten_spectrum(matrix, kSide);
-  std::erase(matrix, 0.0F);
-  REQUIRE(matrix.size() == kSide);
-  CHECK(std::ranges::max(matrix) < 2 * std::ranges::min(matrix));
+  std::vector<float> values(kSide);
+  for (std::size_t k = 0; k < kSide; ++k) {
+    for (std::size_t i = 0; i < matrix.size(); ++i) values[k] += matrix[i] * outer_product(k, i);
+  }
+  CHECK(std::ranges::max(values) < 2 * std::ranges::min(values));
+}
+
+TEST_CASE("zeros stay zero, as those of masked weights") {
+  for (const std::size_t rows : {20U, 300U}) {
+    std::vector<float> matrix = matrix_of(rows, 40, 30);
+    for (std::size_t i = 0; i < matrix.size(); ++i) matrix[i] = i % 40 > i / 40 % 40 ? 0 : matrix[i];
+    const std::vector<float> found = flattened(matrix, 40);
+    CHECK(std::ranges::equal(found, matrix, [](float after, float before) { return before != 0 || after == 0; }));
+    CHECK(relative_error(found, by_formulas(matrix, 40)) < kTolerance);
+  }
+}
+
+TEST_CASE("rows or columns that hardly move grow at most twofold, and leave the others their move") {
+  constexpr std::size_t kColumns = 96;
+  for (const std::size_t rows : {64U, 300U}) {
+    for (const bool by_rows : {true, false}) {
+      INFO(rows, " rows, by rows: ", by_rows);
+      const auto line_of = [&](std::size_t i) { return by_rows ? i / kColumns : i % kColumns; };
+      const auto lengths_of = [&](const std::vector<float>& values) {
+        std::vector<float> lengths(by_rows ? rows : kColumns);
+        for (std::size_t i = 0; i < values.size(); ++i)
+          lengths[line_of(i)] = std::hypot(lengths[line_of(i)], values[i]);
+        return lengths;
+      };
+      std::mt19937_64 random(rows);
+      std::normal_distribution<float> normal;
+      std::vector<float> matrix(rows * kColumns);
+      for (std::size_t i = 0; i < matrix.size(); ++i) matrix[i] = normal(random) * (line_of(i) < 2 ? 1 : 0.005F);
+      const std::vector<float> found = flattened(matrix, kColumns);
+      const std::vector<float> before = lengths_of(matrix);
+      const std::vector<float> after = lengths_of(found);
+      CHECK(std::ranges::equal(after, before, [](float is, float was) { return is < 2.01F * was; }));
+      CHECK(std::hypot(after[0], after[1]) > 0.9F * std::hypot(before[0], before[1]));
+      CHECK(relative_error(found, by_formulas(matrix, kColumns)) < kTolerance);
+    }
+  }
 }
 
 TEST_CASE("rows of zeros stay zero, as those of an embedding that no sample has used") {

@@ -336,6 +336,29 @@ TEST_CASE("what a codec drops of the elements outside of matrices is in the resi
   }
 }
 
+TEST_CASE("what a codec drops of a flattened matrix arrives later, and is not flattened again") {
+  const Sides model(3, {32, 32});
+  // Four bits hold these changes exactly, so only the way back from the owners loses anything.
+  Floats change(count_in(model));
+  std::mt19937_64 random(1);
+  for (std::size_t i = 0; i < change.size(); ++i) change[i] = i % 16 == 0 ? 7 : static_cast<float>(random() % 15) - 7;
+  Oracle oracle{model, 1, 0};
+  oracle.step({change.begin(), change.end()});
+  for (const std::string config : {"node=off", "node=2", "node=off every=1 late=1"}) {
+    const Floats found =
+        on_ranks(4, config + " codec=int4 outer=iso:rate=1,momentum=0", [&](goss_comm* comm, int rank) {
+          Trainee own(make_packed(comm, model), change.size(), rank);
+          own.flush();
+          own.set(change);
+          for (int call = 0; call < 8; ++call) ok(own.mix(), "goss_mix");
+          own.flush();
+          return own.values();
+        });
+    INFO(config);
+    CHECK(relative_error(found, oracle.common) < 1e-4);
+  }
+}
+
 TEST_CASE("NaN or a huge change on one rank fails on all ranks, and changes nothing") {
   for (const std::string config : {"node=off", "node=off codec=int4", "node=2 codec=int4"}) {
     const Floats found = on_ranks(3, config, [&](goss_comm* comm, int rank) {

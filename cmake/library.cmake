@@ -42,7 +42,7 @@ endmacro()
 
 # Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours'.
 gossamer_part(gossamer_singles)
-gossamer_take("/(sums|matrix_kernels|small_eigen|spectrum|round_trip)[.]cpp$")
+gossamer_take("/(sums|gains|common_model|matrix_kernels|small_eigen|spectrum|round_trip)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
   gossamer_take("/nccl[.]cpp$")  # GCC 16.2 crashes on this source within its unit
@@ -50,7 +50,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GRE
 endif()
 gossamer_compile_quickly(gossamer_singles)
 # Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
-set_property(SOURCE compress/kernels/sums.cpp PROPERTY COMPILE_OPTIONS -ffp-contract=off)
+set_property(SOURCE compress/kernels/sums.cpp lib/gossip/gains.cpp lib/tensor/common_model.cpp
+  PROPERTY COMPILE_OPTIONS -ffp-contract=off)
 set_property(SOURCE compress/low_rank/small_eigen.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
 # GCC 12 warns wrongly about the work space of Eigen's solver.
 set_property(SOURCE compress/low_rank/small_eigen.cpp APPEND PROPERTY COMPILE_OPTIONS

@@ -251,7 +251,9 @@ void print_outer(const AdviseOptions& options, const Advice& advice) {
                      "\n  bytes: ", general(advice.outer_exchange.bytes * 1e-6, 3), " MB in ", every, " steps, 1/",
                      fixed(every * dense.bytes / advice.outer_exchange.bytes, 0), " of uncompressed gradients",
                      "\n  time: ", general(dense.seconds, 3), " s once, for the first exchange, which is uncompressed",
-                     "\n  loss: models learn less from a step; docs/outer.md has how much, by the share of the bytes");
+                     "\n  loss: models learn less from a step; docs/outer.md has how much, by the share of the bytes",
+                     "\n  limit: many ranks with unlike data end with a larger error. Take a smaller every=, or codec=",
+                     advice.best.codec, " for gradients");
   } else {
     text += ": outer steps would gain little";
   }

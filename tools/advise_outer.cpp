@@ -25,7 +25,8 @@ OuterAdvice OuterAdvice::of(double step_seconds, double exchange_seconds, double
 }
 
 std::string OuterAdvice::configuration() const {
-  return sentence("mixing=mean outer=iso codec=", kCodec, " every=", every, " fragments=", fragments, " late=", late);
+  return sentence("mixing=mean outer=adaptive codec=", kCodec, " every=", every, " fragments=", fragments,
+                  " late=", late);
 }
 
 }  // namespace gossamer::tools

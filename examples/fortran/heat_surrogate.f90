@@ -26,7 +26,7 @@ program heat_surrogate
   if (command_argument_count() > 0) call get_command_argument(1, codec)
   config = "min_compress=100 codec=" // trim(codec) ! The second layer has less than 100 values, and travels exactly.
   outer = codec == "--outer"
-  if (outer) config = "min_compress=0 mixing=mean every=30 outer=iso"
+  if (outer) config = "min_compress=0 mixing=mean every=30 outer=adaptive"
   call goss_or_stop(goss_comm_create(MPI_COMM_WORLD, config, comm))
   rank = goss_comm_rank(comm)
   if (outer) call goss_or_stop(goss_tensor_create_all(comm, &

@@ -173,7 +173,7 @@ void add_outer_steps(Settings& s) {
   if (s.outer.find("codec=") != std::string::npos)
     throw UsageError("--outer: name the codec in --codecs, as outer+CODEC");
   std::istringstream words("mixing=mean " + s.outer + " " + s.config +
-                           " every=30 outer=iso granularity=model min_compress=0");
+                           " every=30 outer=adaptive granularity=model min_compress=0");
   std::set<std::string> named;
   for (std::string word; words >> word;) {
     if (named.insert(word.substr(0, word.find('='))).second) s.training.outer.append(" ").append(word);
@@ -223,7 +223,7 @@ std::string Settings::fingerprint(int ranks) const {
   // Earlier checkpoints name the outer optimiser that was then the default, and the library goes on with that one.
   std::istringstream words(training.outer);
   for (std::string word; words >> word;)
-    text << ' ' << (word == "outer=iso" ? "outer=nesterov:rate=1,momentum=0.75" : word);
+    text << ' ' << (word == "outer=adaptive" || word == "outer=iso" ? "outer=nesterov:rate=1,momentum=0.75" : word);
   if (training.dense_outer) text << " dense-outer";
   return text.str();
 }

@@ -27,7 +27,7 @@ bool is_same_call(const CallHeader& a, const CallHeader& b) noexcept {
 
 std::string_view values_of(const CallHeader& header) noexcept {
   if (header.op == Op::mean_of_models) return " of models, the first";
-  if (header.is_isotropic) return " of models' changes under outer=iso";
+  if (header.is_isotropic) return " of models' changes under outer=iso or outer=adaptive";
   if (header.op == Op::mean_of_changes) return " of models' changes";
   return header.by_nccl ? " of device memory" : "";
 }

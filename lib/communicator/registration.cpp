@@ -20,7 +20,7 @@ struct TensorDescription {
   static TensorDescription of(const Registration& wanted) {
     const std::vector<std::size_t>& dims = wanted.shape.dims;
     const std::string& spec = wanted.choice.spec;
-    const Matrices matrices = wanted.matrices.empty() ? Matrices::of(wanted.shape) : wanted.matrices;
+    const Matrices matrices = Matrices::of(wanted.shape, wanted.matrices);
     TensorDescription record{
         .dtype = static_cast<std::int32_t>(wanted.shape.dtype),
         .count = wanted.shape.count(),

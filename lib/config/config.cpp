@@ -38,7 +38,7 @@ constexpr std::array kKeys = {
         "pushes by which a rank may be ahead of those whose messages it receives: goss_pull waits for them; an integer "
         "from 0, or none"},
     Key{"outer", "none",
-        "optimiser whose steps are exchanges: none, iso, nesterov, slowmo, bmuf, e.g. slowmo:beta=0.5"},
+        "optimiser whose steps are exchanges: none, adaptive, iso, nesterov, slowmo, bmuf, e.g. slowmo:beta=0.5"},
     Key{"transport", "auto", "auto, ucx, tcp or mpi for processes, inproc for ranks that are threads of one process"},
     Key{"timeout", "30", "seconds without an answer from a peer after which a call fails; above 0, to 1000000"},
     Key{"on_failure", "fail",
@@ -242,7 +242,8 @@ Config Config::parse(std::string_view text) {
   if (options.text("staleness") != "none")
     config.staleness = static_cast<std::uint64_t>(options.integer("staleness", 0, INT64_MAX));
   config.outer = options.text("outer");
-  config.is_isotropic = Spec::parse(config.outer).name == "iso";
+  const std::string outer = Spec::parse(config.outer).name;
+  config.is_isotropic = outer == "iso" || outer == "adaptive";
   config.transport = options.text("transport");
   config.timeout_seconds = options.real_above("timeout", 0, 1e6);
   read_failures(options, config);

@@ -41,7 +41,7 @@ struct Config {
   std::string codec;
   std::string mixing;
   std::string outer;
-  bool is_isotropic = false;  ///< `outer` is iso.
+  bool is_isotropic = false;  ///< `outer` is iso or adaptive.
   std::uint64_t every = 1;
   std::uint64_t every_from = 0;
   std::uint64_t fragments = 1;

@@ -80,7 +80,7 @@ constexpr std::array kKeyRules = {
             "need goss_mix, or in Python Outer"},
     KeyRule{{"outer"},
             [](const KeyFacts& facts) { return !facts.config.is_isotropic || facts.has(Use::shapes); },
-            "only its momentum works, since all tensors are vectors. Register matrices with their dims, or a model's "
+            "nothing is flattened, since all tensors are vectors. Register matrices with their dims, or a model's "
             "vector by goss_tensor_create_packed"},
     KeyRule{{"mixing"},
             [](const KeyFacts& facts) { return facts.has(facts.is_pairwise() ? Use::push : Use::mix); },

@@ -91,10 +91,10 @@ constexpr std::array kRules = {
     Rule{Refused::communicator, "fragments=, late=", "mixing= other than mean",
          [](const Combination& given) { return given.config.gossip().in_fragments() && !method_is<MeanOfAll>(given); },
          "configuration: fragments= and late= are for mixing=mean, not for mixing={mixing}"},
-    Rule{
-        Refused::communicator, "outer=iso", "mixing= other than mean",
-        [](const Combination& given) { return given.config.gossip().is_isotropic && !method_is<MeanOfAll>(given); },
-        "configuration: outer=iso is for mixing=mean, not for mixing={mixing}. Between neighbours take outer=nesterov"},
+    Rule{Refused::communicator, "outer=adaptive, iso", "mixing= other than mean",
+         [](const Combination& given) { return given.config.gossip().is_isotropic && !method_is<MeanOfAll>(given); },
+         "configuration: outer={outer} is for mixing=mean, not for mixing={mixing}. Between neighbours take "
+         "outer=nesterov"},
     Rule{Refused::communicator, "on_failure=continue, shrink", "transport=mpi",
          [](const Combination& given) {
            return (given.config.survives || given.config.shrinks) && Spec::parse(given.config.transport).name == "mpi";
@@ -213,6 +213,7 @@ std::string value_of(std::string_view word, const Combination& given) {
   if (word == "codec") return given.tensor.codec;
   if (word == "dense_calls") return std::to_string(given.tensor.dense_calls);
   if (word == "mixing") return config.mixing;
+  if (word == "outer") return Spec::parse(config.outer).name;
   if (word == "method") return std::string(method_of(given).name);
   if (word == "step_size") return std::string(method_of(given).keys.front().name);
   if (word == "staleness") return std::to_string(config.staleness.value_or(0));

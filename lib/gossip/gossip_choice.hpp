@@ -24,7 +24,7 @@ struct GossipChoice {
   std::optional<std::uint64_t> staleness;
   std::uint64_t fragments = 1;  ///< parts of a model that are exchanged in turn, each once in `every` calls
   std::uint64_t late = 0;       ///< calls after which the result of an exchange is applied; every / fragments at most
-  bool is_isotropic = false;    ///< `outer` is iso
+  bool is_isotropic = false;    ///< `outer` is iso or adaptive
 
   /// Whether exchanges are those of Fragments.
   [[nodiscard]] bool in_fragments() const noexcept { return fragments > 1 || late > 0; }
@@ -38,6 +38,8 @@ struct GossipChoice {
   }
   /// Whether an exchange begins in that call.
   [[nodiscard]] bool exchanges(std::uint64_t call) const noexcept { return call < every_from || fragment_of(call); }
+  /// The steps that the ranks take between two exchanges of the same weights, around that call.
+  [[nodiscard]] std::uint64_t period_at(std::uint64_t call) const noexcept { return call < every_from ? 1 : every; }
   /// Whether that call applies the result of an earlier one's exchange.
   [[nodiscard]] bool applies(std::uint64_t call) const noexcept {
     return late > 0 && call >= late && fragment_of(call - late);

@@ -26,6 +26,10 @@ constexpr std::array kIsoKeys = {
     Key{"rate", "1.2", "rate of the outer step, in (0, 100]"},
     Key{"momentum", "0.65", "momentum of the outer steps, 0 to 0.9999"},
 };
+constexpr std::array kAdaptiveKeys = {
+    Key{"rate", "1.2", "rate of the outer step at a gain of 1, in (0, 100]"},
+    Key{"momentum", "0.65", "largest momentum of the outer steps, 0 to 0.9999"},
+};
 
 double momentum(const Options& options, std::string_view key) {
   return options.real(key, 0, 0.9999);
@@ -60,12 +64,19 @@ OuterRule iso(const Options& options, int ranks) {
   return rule;
 }
 
+OuterRule adaptive(const Options& options, int ranks) {
+  OuterRule rule = iso(options, ranks);
+  rule.is_adaptive = true;
+  return rule;
+}
+
 constexpr std::array kOuters = {
     OuterEntry{"none", "the exchange's result is the model", {}, none},
     OuterEntry{"slowmo", "slow momentum over exchanges (SlowMo)", kSlowMoKeys, slowmo},
     OuterEntry{"bmuf", "block momentum, by the number of ranks (BMUF)", kBmufKeys, bmuf},
     OuterEntry{"nesterov", "Nesterov's momentum over exchanges (DiLoCo)", kNesterovKeys, nesterov},
     OuterEntry{"iso", "Nesterov's momentum after each matrix has got a flat spectrum (IsoLoCo)", kIsoKeys, iso},
+    OuterEntry{"adaptive", "iso with a step that finds its own size for each array", kAdaptiveKeys, adaptive},
 };
 
 }  // namespace

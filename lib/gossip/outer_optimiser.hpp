@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -18,6 +19,7 @@ struct OuterRule {
   double beta = 0;
   bool nesterov = false;
   bool is_isotropic = false;  ///< The matrices of m get flat spectra first; see IsotropicMean.
+  bool is_adaptive = false;   ///< Each array has an alpha and a beta of its own in each step; see Gains.
 };
 
 /// One line of the registry of `outer=`.
@@ -28,9 +30,9 @@ struct OuterEntry {
   OuterRule (*rule)(const Options& options, int ranks);
 };
 
-/// The bindings and examples of released versions took this optimiser where they now take iso. Under outer=iso a state
-/// that was saved with this optimiser goes on with it.
-inline constexpr std::string_view kFormerOuter = "nesterov:rate=1,momentum=0.75";
+/// The bindings and examples have taken these optimisers by default, one after the other. Under outer=iso and
+/// outer=adaptive a state that was saved with one of them goes on with it.
+inline constexpr std::array<std::string_view, 3> kDefaultOuters = {"nesterov:rate=1,momentum=0.75", "iso", "adaptive"};
 
 std::span<const OuterEntry> outer_optimisers() noexcept;
 

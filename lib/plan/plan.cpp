@@ -53,7 +53,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       call_(*team.engine, std::move(spec.name)),
       id_(Tag::id_of(name())),
       shape_(std::move(spec.shape)),
-      matrices_(spec.matrices.empty() ? Matrices::of(shape_) : std::move(spec.matrices)),
+      matrices_(Matrices::of(shape_, std::move(spec.matrices))),
       bytes_(shape_.bytes()),
       board_(std::move(spec.board)),
       layout_(spec.layout),

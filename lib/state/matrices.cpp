@@ -32,13 +32,19 @@ Matrices Matrices::of(const Shape& shape) {
   return matrices;
 }
 
+Matrices Matrices::of(const Shape& shape, Matrices packed) {
+  return packed.arrays_.empty() ? of(shape) : std::move(packed);
+}
+
 void Matrices::append(std::size_t rows, std::size_t columns) {
   if (std::min(rows, columns) >= kShortestSide) all_.push_back({count_, rows, columns});
+  if (rows * columns > 0) arrays_.push_back({count_, rows * columns});
   count_ += rows * columns;
 }
 
 void Matrices::append(const Matrices& other) {
   for (const Matrix& each : other.all_) all_.push_back({count_ + each.offset, each.rows, each.columns});
+  for (const ElementRange& each : other.arrays_) arrays_.push_back({count_ + each.offset, each.count});
   count_ += other.count_;
 }
 
@@ -48,6 +54,7 @@ Shape Matrices::shape(DType dtype) const {
 }
 
 std::uint64_t Matrices::hash(std::uint64_t start) const noexcept {
+  start = fnv1a(reinterpret_cast<const char*>(arrays_.data()), arrays_.size() * sizeof(ElementRange), start);
   return fnv1a(reinterpret_cast<const char*>(all_.data()), all_.size() * sizeof(Matrix), start);
 }
 
@@ -80,6 +87,7 @@ std::vector<ElementRange> Matrices::cut(std::size_t parts) const {
 Matrices Matrices::within(ElementRange part) const {
   Matrices inside;
   inside.count_ = part.count;
+  for (const ElementRange& each : arrays_in(part)) inside.arrays_.push_back({each.offset - part.offset, each.count});
   for (const Matrix& each : all_) {
     const ElementRange piece = part.within({each.offset, each.count()});
     if (piece.count > 0) inside.all_.push_back({piece.offset - part.offset, piece.count / each.columns, each.columns});
@@ -97,6 +105,14 @@ std::vector<Matrices::Matrix> Matrices::blocks() const {
     }
   }
   return blocks;
+}
+
+std::vector<ElementRange> Matrices::arrays_in(ElementRange part) const {
+  std::vector<ElementRange> pieces;
+  for (const ElementRange& each : arrays_) {
+    if (const ElementRange piece = part.within(each); piece.count > 0) pieces.push_back(piece);
+  }
+  return pieces;
 }
 
 }  // namespace gossamer

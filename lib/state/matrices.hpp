@@ -7,8 +7,8 @@
 
 namespace gossamer {
 
-/// Says where an array has the matrices that outer=iso flattens. Both sides of such a matrix have at least 8 elements.
-/// Saved states of fragments depend on the cuts that this class makes.
+/// Says which arrays are packed into an array, and which of those are the matrices that outer steps flatten. Both sides
+/// of such a matrix have at least 8 elements. Saved states of fragments depend on the cuts that this class makes.
 class Matrices {
  public:
   struct Matrix {
@@ -22,10 +22,13 @@ class Matrices {
 
   /// The rows are the first dimension that is longer than 1, and the columns are all later dimensions.
   static Matrices of(const Shape& shape);
+  /// Returns `packed`, unless nothing has been appended to it.
+  static Matrices of(const Shape& shape, Matrices packed);
   /// These two functions lengthen the array.
   void append(std::size_t rows, std::size_t columns);
   void append(const Matrices& other);
 
+  /// Whether there is no matrix.
   [[nodiscard]] bool empty() const noexcept { return all_.empty(); }
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   /// The shape has two dimensions if the array is a single matrix, and otherwise one.
@@ -39,11 +42,14 @@ class Matrices {
   [[nodiscard]] Matrices within(ElementRange part) const;
   /// The matrices in their order, with large ones cut into blocks of rows. That bounds the work for each element.
   [[nodiscard]] std::vector<Matrix> blocks() const;
+  /// What each packed array has of `part`, whether the array is a matrix or not. No range is empty.
+  [[nodiscard]] std::vector<ElementRange> arrays_in(ElementRange part) const;
 
  private:
   [[nodiscard]] std::size_t border_near(std::size_t wanted, std::size_t tolerance) const noexcept;
 
   std::vector<Matrix> all_;
+  std::vector<ElementRange> arrays_;
   std::size_t count_ = 0;  // The array has so many elements, including those between the matrices.
 };
 

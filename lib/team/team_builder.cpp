@@ -269,7 +269,8 @@ void TeamBuilder::connect(Listener listener) {
     connections = connect_ranks(bootstrap_, config_, team_.places, peers, std::move(listener));
   } catch (const Error& error) {
     if (neighbours.size() <= team_.topology->neighbours(team_.rank).size() || !config_.is_isotropic) throw;
-    fail(error.status(), error.what(), ". outer=iso connects all hosts with each other; if only the topology's ",
+    fail(error.status(), error.what(), ". outer=", config_.outer,
+         " connects all hosts with each other; if only the topology's ",
          "neighbours can reach each other, take outer=nesterov");
   }
   if (connections.without_shortcut == team_.rank) {

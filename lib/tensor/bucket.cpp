@@ -59,7 +59,7 @@ void Bucket::seal() {
   std::uint64_t identity = fnv1a(codec_.data(), codec_.size());
   Matrices matrices;
   for (Member& member : members_) {
-    matrices.append(member.matrices.empty() ? Matrices::of(member.shape) : member.matrices);
+    matrices.append(Matrices::of(member.shape, member.matrices));
     member.offset = count;
     count += member.shape.count();
     identity = fnv1a(member.name.data(), member.name.size() + 1, identity);

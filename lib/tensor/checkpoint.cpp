@@ -50,8 +50,12 @@ std::uint64_t outer_in_floats_of(const Tensor& tensor) noexcept {
 
 /// The outer optimiser with which a tensor goes on from a saved state.
 std::string_view outer_after(const SavedState::Origin& from, const GossipChoice& choice) noexcept {
-  const std::uint64_t former = outer_of(choice, kFormerOuter);
-  return choice.is_isotropic && (from.outer == former || from.outer == ~former) ? kFormerOuter : choice.outer;
+  for (const std::string_view outer : kDefaultOuters) {
+    const std::uint64_t hash = outer_of(choice, outer);
+    const bool is_other = choice.is_isotropic && !choice.outer.starts_with(outer);
+    if (is_other && (from.outer == hash || from.outer == ~hash)) return outer;
+  }
+  return choice.outer;
 }
 
 /// The same, and whether their memory holds doubles. Earlier versions kept floats for tensors of every type, and for a

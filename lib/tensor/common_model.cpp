@@ -2,7 +2,9 @@
 
 #include <array>
 #include <cstring>
+#include <numeric>
 
+#include "base/error.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/tensor/convert.hpp"
 
@@ -43,6 +45,26 @@ void apply_rule(OuterRule rule, Bytes moves, MutableBytes common, MutableBytes m
   }
 }
 
+/// The order of the additions is fixed, so that all processors get the same bits.
+template <typename Real>
+double inner_product_of(Bytes left, Bytes right) noexcept {
+  const auto product = [&](std::size_t i) {
+    return static_cast<double>(number_at<Real>(left, i)) * static_cast<double>(number_at<Real>(right, i));
+  };
+  std::array<double, 8> sums{};
+  const std::size_t count = left.size() / sizeof(Real);
+  std::size_t i = 0;
+  for (; i + sums.size() <= count; i += sums.size()) {
+    for (std::size_t lane = 0; lane < sums.size(); ++lane) sums[lane] += product(i + lane);
+  }
+  for (; i < count; ++i) sums.front() += product(i);
+  return std::accumulate(sums.begin(), sums.end(), 0.0);
+}
+
+double inner_product(DType precision, Bytes left, Bytes right) noexcept {
+  return precision == DType::float64 ? inner_product_of<double>(left, right) : inner_product_of<float>(left, right);
+}
+
 /// Calls work(block, room) for each block of `part`. `room` has space for the same elements in the type `precision`.
 template <typename Work>
 void by_blocks(const CommonModel::Part& part, DType precision, Work&& work) noexcept {
@@ -57,13 +79,25 @@ void by_blocks(const CommonModel::Part& part, DType precision, Work&& work) noex
   }
 }
 
+/// Calls work(block) for each block of `part`, with the block's values in the type `precision`.
+template <typename Work>
+void read_blocks(const CommonModel::Part& part, DType precision, Work&& work) noexcept {
+  by_blocks(part, precision, [&](const CommonModel::Part& block, const CommonModel::Part& room) {
+    if (block.type != precision) convert_values(block.type, block.values, room.type, room.values);
+    work(block.type == precision ? block : room);
+  });
+}
+
 }  // namespace
 
-CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rule)
-    : type_(shape.dtype),
-      count_(shape.count()),
-      rule_(rule),
-      memory_((rule ? 2 : 1) * count_ * size_of(precision()) / sizeof(float) + 1) {}
+CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rule, std::vector<Gains::Arrays> fragments)
+    : type_(shape.dtype), count_(shape.count()), rule_(rule) {
+  const bool adapts = rule && rule->is_adaptive;
+  const std::size_t of_model = (rule ? 2 : 1) * count_ * size_of(precision()) / sizeof(float);
+  const std::size_t of_gains = adapts ? Gains::floats_for(fragments) : 0;
+  memory_.resize(of_model + of_gains + 1);
+  if (adapts) gains_.emplace(std::move(fragments), std::span(memory_).subspan(of_model, of_gains));
+}
 
 MutableBytes CommonModel::kept(std::size_t first, std::size_t count) noexcept {
   const std::size_t each = size_of(precision());
@@ -100,16 +134,50 @@ void CommonModel::find_moves(DType type, Bytes model, const Part& moves) const n
 }
 
 void CommonModel::take(Step step, const Part& moves) noexcept {
-  if (moves.type != precision()) {
-    return by_blocks(moves, precision(), [&](const Part& block, const Part& room) {
-      convert_values(block.type, block.values, room.type, room.values);
-      take(step, room);
+  if (step == Step::outer && rule_) return apply(*rule_, moves);
+  read_blocks(moves, precision(), [&](const Part& block) {
+    kernels::add_scaled(block.type, kept(block.first, block.count()), block.values, 1);
+  });
+}
+
+void CommonModel::apply(const OuterRule& rule, const Part& moves) noexcept {
+  const auto apply_to = precision() == DType::float64 ? apply_rule<double> : apply_rule<float>;
+  read_blocks(moves, precision(), [&](const Part& block) {
+    apply_to(rule, block.values, kept(block.first, block.count()), kept(count_ + block.first, block.count()));
+  });
+}
+
+const Gains::Arrays& CommonModel::arrays_of(ElementRange fragment) const {
+  if (!gains_) fail(Status::corrupt, "a move is of another outer optimiser than the common model");
+  return gains_->arrays(gains_->fragment_of(fragment));
+}
+
+void CommonModel::find_squares(const Part& moves, std::span<double> squares) const {
+  std::ranges::transform(arrays_of(moves.elements()), squares.begin(), [&](const ElementRange& array) {
+    double sum = 0;
+    read_blocks(moves.only(array), precision(),
+                [&](const Part& block) { sum += inner_product(block.type, block.values, block.values); });
+    return sum;
+  });
+}
+
+bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
+  const Gains::Arrays& arrays = arrays_of(moves.elements());
+  if (own.squares.size() != arrays.size()) fail(Status::corrupt, "a move has other arrays than the common model");
+  const std::size_t fragment = gains_->fragment_of(moves.elements());
+  const bool diverges = gains_->brake_if_diverging(fragment, own);
+  std::vector<Gains::Products> products(arrays.size());
+  for (std::size_t i = 0; i < arrays.size(); ++i) {
+    read_blocks(moves.only(arrays[i]), precision(), [&](const Part& block) {
+      const Bytes momenta = kept(count_ + block.first, block.count());
+      products[i].m_m += inner_product(block.type, block.values, block.values);
+      products[i].m_u -= inner_product(block.type, block.values, momenta);  // The memory has −u.
+      products[i].u_u += inner_product(block.type, momenta, momenta);
     });
   }
-  const MutableBytes common = kept(moves.first, moves.count());
-  if (step == Step::flush || !rule_) return kernels::add_scaled(moves.type, common, moves.values, 1);
-  const auto apply = moves.type == DType::float64 ? apply_rule<double> : apply_rule<float>;
-  apply(*rule_, moves.values, common, kept(count_ + moves.first, moves.count()));
+  const std::vector<OuterRule> rules = gains_->adapt(*rule_, fragment, own, products);
+  for (std::size_t i = 0; i < arrays.size(); ++i) apply(rules[i], moves.only(arrays[i]));
+  return diverges;
 }
 
 void CommonModel::follow(Step step, const Part& model) noexcept {

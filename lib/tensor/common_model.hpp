@@ -6,7 +6,7 @@
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
-#include "lib/gossip/outer_optimiser.hpp"
+#include "lib/gossip/gains.hpp"
 
 namespace gossamer {
 
@@ -30,9 +30,16 @@ class CommonModel {
     std::size_t first = 0;  ///< the number of the first element in the model
 
     [[nodiscard]] std::size_t count() const noexcept { return values.size() / size_of(type); }
+    [[nodiscard]] ElementRange elements() const noexcept { return {first, count()}; }
+    /// `some` lie within elements().
+    [[nodiscard]] Part only(ElementRange some) const noexcept {
+      return {type, values.subspan((some.offset - first) * size_of(type), some.count * size_of(type)), some.offset};
+    }
   };
 
-  CommonModel(const Shape& shape, const std::optional<OuterRule>& rule);
+  /// Only an adaptive rule needs the arrays of the `fragments`. A model that is exchanged whole is one fragment.
+  CommonModel(const Shape& shape, const std::optional<OuterRule>& rule, std::vector<Gains::Arrays> fragments = {});
+  CommonModel(CommonModel&&) = delete;
 
   /// The type in which a and u are kept for a tensor of type `type`.
   static DType precision_for(DType type) noexcept { return type == DType::float64 ? type : DType::float32; }
@@ -52,16 +59,24 @@ class CommonModel {
   /// Writes how far `model` is from a, as the tensor's type holds a. `model` has the elements of `moves`.
   /// Its `type` is the tensor's, or that of `moves`.
   void find_moves(DType type, Bytes model, const Part& moves) const noexcept;
-  /// Moves a by `moves`.
+  /// Moves a by `moves`, unless that is an outer step of an adaptive rule.
   void take(Step step, const Part& moves) noexcept;
   /// For gossip that mixes whole models: takes the way to `model` as the move, and replaces `model` by the new a.
   void follow(Step step, const Part& model) noexcept;
+
+  // The next functions are for an adaptive rule. They take whole fragments, and otherwise throw `corrupt`.
+  [[nodiscard]] const Gains::Arrays& arrays_of(ElementRange fragment) const;
+  /// Writes the squared length of each array of `moves`.
+  void find_squares(const Part& moves, std::span<double> squares) const;
+  /// Takes the outer step by `moves`. Returns true if the training diverges.
+  bool take_adaptive(const Part& moves, const OwnMoves& own);
 
   /// The memory that is saved with the tensor.
   [[nodiscard]] std::span<float> state() noexcept { return memory_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size() * sizeof(float); }
 
  private:
+  void apply(const OuterRule& rule, const Part& moves) noexcept;
   /// Of `count` numbers in memory_, from number `first` on.
   [[nodiscard]] MutableBytes kept(std::size_t first, std::size_t count) noexcept;
   [[nodiscard]] Bytes kept(std::size_t first, std::size_t count) const noexcept;
@@ -69,7 +84,9 @@ class CommonModel {
   DType type_;         // the tensor's
   std::size_t count_;  // elements of the model
   std::optional<OuterRule> rule_;
-  std::vector<float> memory_;  // a and, with a rule, u, both in precision(); then 1 if a is known, else 0
+  // It has a and, with a rule, u, both in precision(); then the memory of the gains; then 1 if a is known, else 0.
+  std::vector<float> memory_;
+  std::optional<Gains> gains_;  // It exists under an adaptive rule.
 };
 
 }  // namespace gossamer

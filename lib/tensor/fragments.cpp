@@ -15,13 +15,34 @@ Task arrive(CoroutineHome& /*home*/, std::optional<Task>& under_way) {
   under_way.reset();
 }
 
+bool is_cut_between_blocks(const Plan& plan, const OuterRule& rule) noexcept {
+  return rule.is_isotropic && !plan.matrices().empty();
+}
+
+std::vector<Gains::Arrays> arrays_of_fragments(const Plan& plan, const OuterRule& rule) {
+  const std::size_t count = plan.team().gossip.fragments;
+  const Shape shape{CommonModel::precision_for(plan.shape().dtype), plan.shape().dims};
+  const std::vector<ElementRange> between_blocks = plan.matrices().cut(count);
+  std::vector<Gains::Arrays> arrays(count);
+  for (std::size_t i = 0; i < count; ++i) {
+    const ElementRange range = is_cut_between_blocks(plan, rule) ? between_blocks[i] : share_range(shape, count, i);
+    arrays[i] = plan.matrices().arrays_in(range);
+  }
+  return arrays;
+}
+
 }  // namespace
 
 // The states of fragments have a momentum under outer=none, too.
-Fragments::Fragments(Plan& plan, const OuterRule& rule) : plan_(plan), common_(plan.shape(), rule) {
-  rule.is_isotropic && !plan.matrices().empty() ? cut_between_blocks() : cut_evenly();
+Fragments::Fragments(Plan& plan, const OuterRule& rule)
+    : plan_(plan), common_(plan.shape(), rule, arrays_of_fragments(plan, rule)) {
+  is_cut_between_blocks(plan, rule) ? cut_between_blocks() : cut_evenly();
   std::size_t longest = 0;
-  for (const Fragment& fragment : fragments_) {
+  for (Fragment& fragment : fragments_) {
+    if (rule.is_adaptive && fragment.range.count > 0) {
+      fragment.own_moves = std::make_unique<OwnMovesSum>(*fragment.plan, common_, fragment.range);
+      memory_bytes_ += fragment.own_moves->memory_bytes();
+    }
     longest = std::max<std::size_t>(longest, fragment.range.count);
     memory_bytes_ += fragment.plan->memory_bytes() + (fragment.isotropic ? fragment.isotropic->memory_bytes() : 0);
   }
@@ -85,13 +106,13 @@ Task Fragments::run(Call& call, const CallData& model, MixStep step) {
   const GossipChoice& choice = plan_.team().gossip;
   co_await apply(call, model);
   if (step.flushes) {
-    co_await exchange_now(call, model, fragments_, Step::flush);
+    co_await exchange_now(call, model, fragments_, step);
   } else if (choice.exchanges(step.number)) {
     const std::optional<std::uint64_t> due = choice.fragment_of(step.number);
     if (!due || !common_.is_known()) {
-      co_await exchange_now(call, model, fragments_, Step::outer);
+      co_await exchange_now(call, model, fragments_, step);
     } else if (choice.late == 0) {
-      co_await exchange_now(call, model, std::span(fragments_).subspan(*due, 1), Step::outer);
+      co_await exchange_now(call, model, std::span(fragments_).subspan(*due, 1), step);
     } else {
       begin(call, model, fragments_[*due]);
     }
@@ -110,8 +131,9 @@ void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes 
   fragment.plan->progress() = {.calls = plan_.progress().rounds++};
 }
 
-/// After prepare(): replaces values_ by m. The first exchange is the uncompressed mean of the models.
-Task Fragments::average(const Fragment& fragment, Step step, const DataRefusal& refusal) {
+/// After prepare(): replaces values_ by m. The first exchange is the uncompressed mean of the models. `period` is
+/// the number of steps since the fragment's last exchange.
+Task Fragments::average(const Fragment& fragment, Step step, std::uint64_t period, const DataRefusal& refusal) {
   Plan& part = *fragment.plan;
   const Op uncompressed = part.exact() ? Op::mean : Op::mean_of_models;
   const SumRequest request{.data = part_of(values_, fragment).values.data(),
@@ -119,16 +141,27 @@ Task Fragments::average(const Fragment& fragment, Step step, const DataRefusal& 
                            .flushes = step == Step::flush,
                            .refusal = refusal,
                            .transcript = journal_.next_transcript()};
-  if (!fragment.isotropic || step != Step::outer || !common_.is_known()) return part.all_reduce(request);
-  part.call().begin("all-reduce", part.next_tag());
-  return part.counted(fragment.isotropic->run(request), refusal);
+  if (step != Step::outer || !common_.is_known()) return part.all_reduce(request);
+  if (fragment.isotropic) part.call().begin("all-reduce", part.next_tag());
+  Task mean = fragment.isotropic ? part.counted(fragment.isotropic->run(request), refusal) : part.all_reduce(request);
+  if (!fragment.own_moves) return mean;
+  return fragment.own_moves->run_after(std::move(mean), part_of(values_, fragment), period);
 }
 
-Task Fragments::exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, Step step) {
+/// After average(): moves the common model by m.
+void Fragments::take_result(const Fragment& fragment, Step step) {
+  const CommonModel::Part result = part_of(values_, fragment);
+  if (!common_.is_known()) return journal_.move(std::nullopt, result, *fragment.plan);
+  const bool adapts = fragment.own_moves && step == Step::outer;
+  journal_.move(step, result, *fragment.plan, adapts ? &fragment.own_moves->result() : nullptr);
+}
+
+Task Fragments::exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, MixStep mix) {
+  const Step step = mix.flushes ? Step::flush : Step::outer;
   for (const Fragment& fragment : fragments) {
     prepare(call, fragment, plan_.shape().dtype, part_of(model.data, fragment));
-    co_await average(fragment, step, model.refusal);
-    journal_.move(common_.is_known() ? std::optional(step) : std::nullopt, part_of(values_, fragment), *fragment.plan);
+    co_await average(fragment, step, plan_.team().gossip.period_at(mix.number), model.refusal);
+    take_result(fragment, step);
     call.add(fragment.plan->call());
     common_.get({plan_.shape().dtype, part_of(model.data, fragment), fragment.range.offset});
   }
@@ -189,7 +222,7 @@ void Fragments::start(const Fragment& fragment, const DataRefusal& refusal) {
 void Fragments::take_late(const Fragment& fragment) {
   const CommonModel::Part values = part_of(values_, fragment);
   const CommonModel::Part correction = part_of(correction_, fragment);
-  journal_.move(Step::outer, values, *fragment.plan);
+  take_result(fragment, Step::outer);
   common_.get(values);
   kernels::add_scaled(values.type, values.values, correction.values, -1);
   kernels::copy(values.values, correction.values.data());
@@ -201,7 +234,7 @@ Task Fragments::exchange_late(const Fragment& fragment, DataRefusal refusal) {
   Engine& engine = *plan_.team().engine;
   engine.hold();
   try {
-    co_await average(fragment, Step::outer, refusal);
+    co_await average(fragment, Step::outer, plan_.team().gossip.every, refusal);
     if (!shrinks()) take_late(fragment);
   } catch (const Error& error) {
     failure_ = std::current_exception();

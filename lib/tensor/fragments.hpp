@@ -7,6 +7,7 @@
 #include "lib/plan/sharded/isotropic_mean.hpp"
 #include "lib/tensor/gossip.hpp"
 #include "lib/tensor/move_journal.hpp"
+#include "lib/tensor/own_moves_sum.hpp"
 
 namespace gossamer {
 
@@ -59,7 +60,8 @@ class Fragments final : public ModelExchange {
   struct Fragment {
     ElementRange range;
     std::unique_ptr<Plan> plan;
-    std::unique_ptr<IsotropicMean> isotropic{};  ///< It exists under outer=iso, if the fragment has matrices.
+    std::unique_ptr<IsotropicMean> isotropic{};  ///< It exists if the rule flattens, and the fragment has matrices.
+    std::unique_ptr<OwnMovesSum> own_moves{};    ///< It exists if the rule is adaptive, and the fragment has elements.
   };
   using Step = CommonModel::Step;
 
@@ -71,8 +73,9 @@ class Fragments final : public ModelExchange {
   /// As much of `memory`, which is values_ or correction_, as the fragment needs.
   [[nodiscard]] CommonModel::Part part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept;
   void prepare(Call& call, const Fragment& fragment, DType type, Bytes model);
-  Task average(const Fragment& fragment, Step step, const DataRefusal& refusal);
-  Task exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, Step step);
+  Task average(const Fragment& fragment, Step step, std::uint64_t period, const DataRefusal& refusal);
+  void take_result(const Fragment& fragment, Step step);
+  Task exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, MixStep mix);
   void begin(Call& call, const CallData& model, const Fragment& fragment);
   void begin_again(Call& call, const CallData& model, const Fragment& fragment);
   void start(const Fragment& fragment, const DataRefusal& refusal);

@@ -28,8 +28,12 @@ std::unique_ptr<Summation> make_sum(Plan& plan, const std::vector<RankDimension>
 }  // namespace
 
 MeanOfChanges::MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule)
-    : plan_(plan), common_(plan.shape(), rule), changes_(plan.shape().bytes()) {
+    : plan_(plan),
+      common_(plan.shape(), rule, {plan.matrices().arrays_in({0, plan.shape().count()})}),
+      changes_(plan.shape().bytes()) {
   if (rule && rule->is_isotropic && !plan.matrices().empty()) isotropic_.emplace(plan);
+  if (rule && rule->is_adaptive && !changes_.empty())
+    own_moves_.emplace(plan, common_, ElementRange{0, common_.count()});
 }
 
 std::vector<std::span<float>> MeanOfChanges::state() {
@@ -39,15 +43,15 @@ std::vector<std::span<float>> MeanOfChanges::state() {
 }
 
 std::size_t MeanOfChanges::memory_bytes() const noexcept {
-  return common_.memory_bytes() + changes_.size() + (isotropic_ ? isotropic_->memory_bytes() : 0);
+  return common_.memory_bytes() + changes_.size() + (isotropic_ ? isotropic_->memory_bytes() : 0) +
+         (own_moves_ ? own_moves_->memory_bytes() : 0);
 }
 
 Task MeanOfChanges::run(Call& call, const CallData& model, MixStep step) {
-  const auto kind = step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer;
   const MutableBytes values(model.data, changes_.size());
   const SumRequest request{
       .data = changes_.data(), .op = Op::mean_of_changes, .flushes = step.flushes, .refusal = model.refusal};
-  Task work = common_.is_known() ? move(call, values, request, kind) : begin(call, values, request);
+  Task work = common_.is_known() ? move(call, values, request, step) : begin(call, values, request);
   co_await work;
   const Stopwatch watch(call.time.decode);
   common_.get({plan_.shape().dtype, values});
@@ -64,23 +68,25 @@ Task MeanOfChanges::begin(Call& call, Bytes model, SumRequest request) {
     // A sum of 16-bit floats is rounded in every hop, so that even equal models have another mean. The mean of the
     // models' distances from that mean corrects it.
     call.tag = plan_.next_tag();
-    co_await move(call, model, request, CommonModel::Step::flush);
+    co_await move(call, model, request, MixStep{.flushes = true});
   }
   common_.mark_known();
 }
 
-Task MeanOfChanges::move(Call& call, Bytes model, SumRequest request, CommonModel::Step step) {
+Task MeanOfChanges::move(Call& call, Bytes model, SumRequest request, MixStep step) {
   const CommonModel::Part changes{plan_.shape().dtype, changes_};
   {
     const Stopwatch watch(call.time.encode);
     common_.find_moves(changes.type, model, changes);
   }
-  const bool flattens = isotropic_ && step == CommonModel::Step::outer;
+  const bool adapts = own_moves_ && !step.flushes;
   request.transcript = journal_.next_transcript();
-  Task mean = flattens ? isotropic_->run(request) : plan_.reduce(request);
+  Task mean = isotropic_ && !step.flushes ? isotropic_->run(request) : plan_.reduce(request);
+  if (adapts) mean = own_moves_->run_after(std::move(mean), changes, plan_.team().gossip.period_at(step.number));
   co_await mean;
   const Stopwatch watch(call.time.reduce);
-  journal_.move(step, changes, plan_);
+  journal_.move(step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer, changes, plan_,
+                adapts ? &own_moves_->result() : nullptr);
 }
 
 GroupMean::Group::Group(Plan& plan, std::size_t size)

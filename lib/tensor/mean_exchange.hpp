@@ -8,6 +8,7 @@
 #include "lib/tensor/common_model.hpp"
 #include "lib/tensor/gossip.hpp"
 #include "lib/tensor/move_journal.hpp"
+#include "lib/tensor/own_moves_sum.hpp"
 
 /// Gossip rounds that are all-reduces.
 namespace gossamer {
@@ -39,13 +40,14 @@ class MeanOfChanges final : public ModelExchange {
 
  private:
   Task begin(Call& call, Bytes model, SumRequest request);
-  Task move(Call& call, Bytes model, SumRequest request, CommonModel::Step step);
+  Task move(Call& call, Bytes model, SumRequest request, MixStep step);
 
   Plan& plan_;
   CommonModel common_;
   MoveJournal journal_{common_};
   std::vector<std::byte> changes_;          // the caller's model stays as it is if the call fails
-  std::optional<IsotropicMean> isotropic_;  // It exists under outer=iso, if the tensor has matrices.
+  std::optional<IsotropicMean> isotropic_;  // It exists if the rule flattens, and the tensor has matrices.
+  std::optional<OwnMovesSum> own_moves_;    // It exists if the rule is adaptive, and the tensor has elements.
 };
 
 /// The uncompressed mean over this rank's group in the round's graph. Only the members of a group must be in the same

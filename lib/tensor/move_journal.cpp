@@ -13,7 +13,7 @@ struct JournalHead {
   std::uint64_t checksum;
 };
 
-/// The dimensions and then the bytes follow this head.
+/// The dimensions, the bytes and the squares of OwnMoves follow this head.
 struct MoveHead {
   std::uint8_t replaces;
   std::uint8_t is_outer_step;
@@ -22,7 +22,17 @@ struct MoveHead {
   std::uint32_t dimensions;
   std::uint64_t first;
   std::uint64_t bytes;
+  std::uint64_t ranks = 0;  // The last three fields are those of OwnMoves. They are 0 unless the step is adaptive.
+  std::uint64_t steps = 0;
+  std::uint64_t squares = 0;
 };
+
+void warn_of_divergence(const Plan& plan) {
+  if (plan.team().rank != 0) return;
+  plan.team().log.warn("the training of '", plan.name(), "' diverges: the ranks move ever further between exchanges. ",
+                       "The outer steps are smaller from now on. If this warning returns, lower the learning rate or ",
+                       "the momentum of the ranks' own optimiser");
+}
 
 }  // namespace
 
@@ -31,21 +41,31 @@ SumTranscript* MoveJournal::next_transcript() {
   return entries_ ? &transcript_ : nullptr;
 }
 
-void MoveJournal::move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan) {
-  step ? common_.take(*step, result) : common_.set(result);
+void MoveJournal::move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan,
+                       const OwnMoves* own) {
+  if (own == nullptr) {
+    step ? common_.take(*step, result) : common_.set(result);
+  } else if (common_.take_adaptive(result, *own)) {
+    warn_of_divergence(plan);
+  }
   if (!entries_) return;
   const Shape& shape = plan.shape();
   const std::vector<std::byte> encoded = transcript_.encode(plan.codec_spec());
   const bool replays = !transcript_.is_empty() && SumTranscript::gives(encoded, shape, result.values);
   const Bytes bytes = replays ? Bytes(encoded) : result.values;
+  const OwnMoves told = own != nullptr ? *own : OwnMoves();
   const MoveHead head{!step,
                       step == CommonModel::Step::outer,
                       replays,
                       result.type == common_.precision(),
                       static_cast<std::uint32_t>(shape.dims.size()),
                       result.first,
-                      bytes.size()};
-  for (const Bytes part : {Bytes(std::as_bytes(std::span(&head, 1))), std::as_bytes(std::span(shape.dims)), bytes}) {
+                      bytes.size(),
+                      told.ranks,
+                      told.steps,
+                      told.squares.size()};
+  for (const Bytes part : {Bytes(std::as_bytes(std::span(&head, 1))), std::as_bytes(std::span(shape.dims)), bytes,
+                           std::as_bytes(std::span(told.squares))}) {
     entries_->insert(entries_->end(), part.begin(), part.end());
   }
 }
@@ -91,6 +111,9 @@ void MoveJournal::replay_move(ByteReader& reader) {
   }
   const CommonModel::Part result{shape.dtype, values, head.first};
   if (head.replaces != 0) return common_.set(result);
+  OwnMoves own{head.ranks, head.steps};
+  while (own.squares.size() < head.squares) own.squares.push_back(reader.get<double>());
+  if (head.squares > 0) return static_cast<void>(common_.take_adaptive(result, own));
   common_.take(head.is_outer_step != 0 ? CommonModel::Step::outer : CommonModel::Step::flush, result);
 }
 

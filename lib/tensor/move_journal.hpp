@@ -19,8 +19,10 @@ class MoveJournal {
   // ------------------------------------
   /// Returns SumRequest::transcript for an all-reduce whose result goes to move().
   SumTranscript* next_transcript();
-  /// Moves the common model by the result of that all-reduce. Without a `step` the result replaces the model.
-  void move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan);
+  /// Moves the common model by the result of that all-reduce. Without a `step` the result replaces the model. `own` is
+  /// null unless the step is an outer step of an adaptive rule. Rank 0 warns if that step finds the training diverging.
+  void move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan,
+            const OwnMoves* own = nullptr);
 
   // ---- Between calls
   // --------------------------------------------------------------------------------------------------

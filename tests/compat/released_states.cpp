@@ -128,7 +128,10 @@ std::vector<ReleasedCase> cases_to_release() {
            {"identity", "mixing=mean outer=slowmo:beta=0.7 every=2"},
            {"identity", "mixing=mean outer=bmuf"},
            {"int4", "mixing=mean outer=nesterov every=2 fragments=2 late=1"},
-           {"identity", "mixing=mean outer=nesterov"}}) {
+           {"identity", "mixing=mean outer=nesterov"},
+           {"identity", "mixing=mean outer=iso"},
+           {"identity", "mixing=mean outer=adaptive"},
+           {"identity", "mixing=mean outer=adaptive every=2 fragments=2 late=1"}}) {
     cases.push_back({.call = "mix", .codec = codec, .config = config});
   }
   for (const std::string config : {"outer=nesterov", "outer=nesterov every=2 fragments=2 late=1", "granularity=model",

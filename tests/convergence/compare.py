@@ -50,6 +50,7 @@ ALONE = Method("", is_tuned=True, title="no exchange")
 
 # The potential's loss is the noisiest, and its trainings are the shortest.
 OF_OUTER_STEPS = Recipe(1800, {"potential": 0.004, "LSTM": 0.03, "attention": 0.002}, (0.9,), {"potential": 3})
+ADAPTIVE = Method("int4", "every=30 outer=adaptive")
 ISO = [Method("int4", "every=30 outer=iso"), Method("efsign:block=1024", "every=30 outer=iso:rate=2.3,momentum=0.3")]
 NESTEROV = Method("int4", "every=30 outer=nesterov:rate=1,momentum=0.75")
 RIVAL = Method("identity", "every=30 outer=iso", is_dense=True, title="dense Adam with `every=30 outer=iso`")
@@ -136,7 +137,7 @@ def compare_gradients(trainings: Trainings) -> None:
 
 def compare_outer_steps(trainings: Trainings) -> None:
     models = [Comparison(model, OF_OUTER_STEPS, trainings) for model in MODELS]
-    rows = verdict(models, [ISO[0], NESTEROV, ISO[1], RIVAL])
+    rows = verdict(models, [ADAPTIVE, ISO[0], NESTEROV, ISO[1], RIVAL])
     rows.append(["loss of dense Adam, which is 0 %", "1", *(f"{each.loss(DENSE):#.4g}" for each in models)])
     rows.append(["loss without exchange, which is 100 %", "", *(f"{each.loss(ALONE):#.4g}" for each in models)])
     rows.append(["learning rate", "", *(f"{each.tuned(DENSE).rate:g}" for each in models)])
@@ -146,6 +147,7 @@ def compare_outer_steps(trainings: Trainings) -> None:
 
 def draw(models: list[Comparison]) -> None:
     curves = {
+        'points pointtype 9 linecolor "#d62728" title "outer=adaptive"': [ADAPTIVE],
         'linespoints pointtype 7 pointsize 0.7 linewidth 2.5 linecolor "#1f77b4" title "outer=iso"': ISO,
         'points pointtype 5 pointsize 0.7 linecolor "#e07a1f" title "outer=nesterov"': [NESTEROV],
         'points pointtype 13 linecolor "#2ca02c" title "dense Adam with outer=iso"': [RIVAL],

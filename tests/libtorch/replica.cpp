@@ -452,7 +452,7 @@ int main(int argc, char** argv) {
   trains_a_torchscript_module();
   starts_groups_only_on_threads_that_may_call();
   resumes_with_the_same_bits(argv[1], "codec=topk:ratio=0.1", false);
-  resumes_with_the_same_bits(argv[1], "mixing=mean outer=iso every=2 codec=int4", true);
+  resumes_with_the_same_bits(argv[1], "mixing=mean outer=adaptive every=2 codec=int4", true);
 
   // This replica outlives MPI and its module.
   auto model = std::make_unique<Plain>(std::vector{torch::ones({2})});

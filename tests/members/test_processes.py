@@ -33,6 +33,7 @@ class Deaths(unittest.TestCase):
             ("codec=topk:ratio=0.05 granularity=model", "parts", 0),
             ("codec=int4 node=2 mixing=mean every=3 outer=nesterov", "mix", 0),
             ("codec=int4 node=2 mixing=mean every=6 fragments=2 late=3 outer=iso", "mix", 3),
+            ("codec=int4 node=2 mixing=mean every=6 fragments=2 late=3 outer=adaptive", "mix", 3),
             ("codec=int8 node=off mixing=choco outer=slowmo", "mix", 10**9),
         ]
         for config, mode, flush in cases:
@@ -187,12 +188,12 @@ class Newcomers(unittest.TestCase):
             ("codec=int8 outer=nesterov", 0),
             ("codec=int4 outer=iso", 0),
             ("codec=powersgd outer=iso", 2),
-            ("codec=int4 outer=iso node=2", 0),
+            ("codec=int4 outer=adaptive node=2", 0),
             ("codec=topk:ratio=0.05 outer=slowmo fragments=3", 2),
             ("codec=int4 outer=iso fragments=2 late=1", 5),
             ("codec=int8 outer=nesterov fragments=2 late=3", 5),
             ("codec=int8 outer=nesterov granularity=model", 0),
-            ("codec=int4 outer=iso fragments=2 late=1 granularity=model", 5),
+            ("codec=int4 outer=adaptive fragments=2 late=1 granularity=model", 5),
             ("codec=identity outer=none granularity=bundle", 0),
             ("codec=identity outer=nesterov granularity=bundle", 0),
         ]:

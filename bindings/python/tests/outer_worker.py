@@ -1,4 +1,4 @@
-"""Outer steps of a module, against the formulas by PyTorch's own all-reduce and SGD. Prints what holds, as JSON."""
+"""Outer steps of a module, against the formulas by PyTorch's own all-reduce. Prints what holds, as JSON."""
 
 import copy
 import json
@@ -55,7 +55,23 @@ def flattened(matrix):
     flat = singular / singular.norm()
     for _ in range(5):
         flat = 3.4445 * flat - 4.775 * flat**3 + 2.0315 * flat**5
-    return (left * flat * (singular @ flat) / (flat @ flat) @ right).float()
+    result = left * flat @ right
+    for dim in 1, 0:
+        shares = 2 * matrix.double().norm(dim=dim, keepdim=True) / matrix.double().norm()
+        for _ in range(200):
+            result *= (shares * result.norm() / result.norm(dim=dim, keepdim=True)).clamp(max=1)
+    return (result * (result * matrix).sum() / result.square().sum()).float()
+
+
+def mean_of(own: torch.Tensor) -> torch.Tensor:
+    mean = own / dist.get_world_size()
+    dist.all_reduce(mean)
+    return mean
+
+
+def bound_of(own_squares: float, move: torch.Tensor) -> float:
+    disagreement = max(own_squares / float(move.square().sum()) - 1, 0)
+    return 1 + disagreement * min(disagreement, 3 / 15)
 
 
 def follows_the_formulas():
@@ -63,18 +79,26 @@ def follows_the_formulas():
     with gossamer.torch.Outer(model, "every=3") as outer:
         by_hand = copy.deepcopy(model)
         train(model, outer, range(9))
-    common = values(by_hand)
-    nesterov = torch.optim.SGD([common], lr=1.2, momentum=0.65, nesterov=True)
+    common = [each.detach().clone() for each in by_hand.parameters()]
+    momenta, gains = [torch.zeros_like(each) for each in common], [1.0] * len(common)
     for step in range(9):
         local_step(by_hand, step)
-        if step % 3 == 2:
-            common.grad = (common - values(by_hand)) / dist.get_world_size()
-            dist.all_reduce(common.grad)
-            matrix = common.grad[:2000].view(50, 40)  # The second layer has a single row.
-            matrix.copy_(flattened(matrix))
-            nesterov.step()
-            torch.nn.utils.vector_to_parameters(common.clone(), by_hand.parameters())
-    return same_on_all_ranks(model) and torch.allclose(values(model), common, atol=1e-5)
+        if step % 3 != 2:
+            continue
+        owns = [each.data - before for each, before in zip(by_hand.parameters(), common)]
+        squares = [float(mean_of(each.square().sum())) for each in owns]
+        moves = [mean_of(each) for each in owns]
+        moves[0] = flattened(moves[0])  # The second layer has a single row.
+        least_bound = min(bound_of(sum(squares), torch.cat([each.flatten() for each in moves])), 1.2 / 0.35)
+        for i, (parameter, move) in enumerate(zip(by_hand.parameters(), moves)):
+            bound = max(bound_of(squares[i], move), least_bound)
+            beta = min(0.65, 1 - 1 / bound)
+            cosine = float((move * momenta[i]).sum() / (move.norm() * momenta[i].norm())) if step > 2 else 0
+            gains[i] = min(0.93 * gains[i] * (4 + cosine) / (4 - cosine) + 0.07, bound * (1 - beta) / 1.2)
+            momenta[i] = beta * momenta[i] + move
+            common[i] += 1.2 * gains[i] * (move + beta * momenta[i])
+            parameter.data.copy_(common[i])
+    return same_on_all_ranks(model) and torch.allclose(values(model), values(by_hand), atol=1e-5)
 
 
 def resumes_in_the_middle_of_an_exchange():
@@ -90,9 +114,9 @@ def resumes_in_the_middle_of_an_exchange():
     return same_on_all_ranks(first) and torch.equal(values(first), values(second))
 
 
-def goes_on_with_the_former_default():
+def goes_on_with(outer: str) -> bool:
     first, second = module(odd=True), module(odd=True)
-    former = gossamer.torch.Outer(first, "every=3 codec=int4 outer=nesterov:rate=1,momentum=0.75")
+    former = gossamer.torch.Outer(first, f"every=3 codec=int4 outer={outer}")
     with former, gossamer.torch.Outer(second, "every=3 codec=int4") as present:
         train(first, former, range(7))
         second.load_state_dict(first.state_dict())
@@ -100,6 +124,10 @@ def goes_on_with_the_former_default():
         train(first, former, range(7, 13))
         train(second, present, range(7, 13))
     return torch.equal(values(first), values(second))
+
+
+def goes_on_with_the_former_default():
+    return all([goes_on_with("nesterov:rate=1,momentum=0.75"), goes_on_with("iso")])
 
 
 def refuses_ddp():

@@ -167,7 +167,7 @@ class Configurations(unittest.TestCase):
 
     def test_only_the_mean_of_all_ranks_gets_the_isotropic_outer_step(self) -> None:
         for config in "", "mixing=mean", '"mixing=mean"', "mixing='mean'", "mixing==mean", "job='a mixing=choco'":
-            self.assertIn("outer=iso", with_outer_defaults(config))
+            self.assertIn("outer=adaptive", with_outer_defaults(config))
         for config in "mixing=average", '"mixing=average"', "mixing==average", "mixing='choco:gamma=0.5'":
             self.assertIn("outer=nesterov", with_outer_defaults(config))
 

@@ -240,7 +240,7 @@ class Comm(Closing):
         return tensor
 
     def _packed_tensor(self, name: str, sides: Sequence[tuple[int, int]], dtype: str, codec: Optional[str]) -> Tensor:
-        """Registers a vector that consists of arrays with these rows and columns, which outer=iso needs to know."""
+        """Registers a vector that consists of arrays with these rows and columns, which outer steps need to know."""
         form = View(0, dtype, (sum(rows * columns for rows, columns in sides),))
         tensor = Tensor(self, name, form)
         numbers = (ctypes.c_size_t * (2 * len(sides)))(*(side for pair in sides for side in pair))

@@ -52,6 +52,6 @@ def with_defaults(config: str, **defaults: str) -> str:
 
 
 def with_outer_defaults(config: str) -> str:
-    """The configuration of outer steps. outer=iso needs the mean of all ranks, so gossip has another default."""
+    """The configuration of outer steps. outer=adaptive needs the mean of all ranks, so gossip has another default."""
     is_mean = given(config, "mixing") in (None, "mean")
-    return with_defaults(config, mixing="mean", outer="iso" if is_mean else "nesterov:rate=1,momentum=0.75")
+    return with_defaults(config, mixing="mean", outer="adaptive" if is_mean else "nesterov:rate=1,momentum=0.75")

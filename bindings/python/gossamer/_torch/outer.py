@@ -34,7 +34,7 @@ class Outer(Closing):
     Args:
         module: The model, without DistributedDataParallel around it.
         config: Settings as text (docs/configuration.md). Unless the text names these keys, it gets
-            `mixing=mean outer=iso`. Under another `mixing=` it gets `outer=nesterov:rate=1,momentum=0.75`.
+            `mixing=mean outer=adaptive`. Under another `mixing=` it gets `outer=nesterov:rate=1,momentum=0.75`.
         group: How the ranks find each other, as for `gossamer.Comm`.
         optimizer: The module's optimiser. It is needed only to heal a rank whose moments have become NaN.
 

@@ -1,0 +1,115 @@
+#include "lib/gossip/gains.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "base/error.hpp"
+
+namespace gossamer {
+namespace {
+
+constexpr double kLeastGain = 0.25;
+constexpr double kMostGainOfOneRank = 4;
+// Noise alone gives cosines near 0, whose small bias would carry a gain far away. So gains return to a usual value.
+constexpr double kPull = 0.07;
+constexpr double kRanksOfUnitGain = 4;
+constexpr double kMostDisagreement = 1e12;
+// Within few steps the ranks' own momentum makes successive moves agree, whether or not the outer step helps.
+constexpr double kStepsForUnitSlope = 15;
+constexpr double kMostSlope = 2;
+// Under a linear warm-up a length is at most three times the mean of the earlier lengths.
+constexpr double kJump = 4;
+constexpr double kBrake = 0.25;
+
+double sum_of(const std::vector<double>& values) noexcept {
+  return std::accumulate(values.begin(), values.end(), 0.0);
+}
+
+double cosine_of(const Gains::Products& of) noexcept {
+  const double cosine = of.m_u / (std::sqrt(of.m_m) * std::sqrt(of.u_u));
+  return std::isfinite(cosine) ? std::clamp(cosine, -1.0, 1.0) : 0;
+}
+
+/// Returns by how much a move that repeats may be amplified. The arguments are the squared lengths of the ranks' own
+/// moves and of their mean.
+double bound_of(double own_squares, double m_m, std::uint64_t steps, double trust) noexcept {
+  // This is 0 if all ranks have made the move m, and n − 1 if n ranks have made orthogonal moves.
+  const double disagreement = own_squares > m_m ? std::min(own_squares / m_m - 1, kMostDisagreement) : 0;
+  // A slope above 1 would unsettle ranks that nearly agree, and whose own momentum overshoots.
+  const double slope = std::min({static_cast<double>(steps) / kStepsForUnitSlope, kMostSlope, disagreement});
+  return 1 + trust * slope * disagreement;
+}
+
+double next_gain(double gain, double cosine, std::uint64_t ranks) noexcept {
+  const double usual = std::max(std::sqrt(static_cast<double>(ranks) / kRanksOfUnitGain), 1.0);
+  // The fraction is near exp(cosine / 2), whose last bit would depend on the system's library.
+  const double next = (1 - kPull) * gain * (4 + cosine) / (4 - cosine) + kPull * usual;
+  return std::clamp(next, kLeastGain, kMostGainOfOneRank * std::sqrt(static_cast<double>(ranks)));
+}
+
+}  // namespace
+
+std::size_t Gains::floats_for(const std::vector<Arrays>& fragments) noexcept {
+  std::size_t floats = 0;
+  for (const Arrays& arrays : fragments) floats += SavedValue<History>::kFloats + arrays.size();
+  return floats;
+}
+
+Gains::Gains(std::vector<Arrays> fragments, std::span<float> memory) {
+  for (Arrays& arrays : fragments) {
+    SavedValue<History> history(memory.first(SavedValue<History>::kFloats));
+    const std::span<float> gains = memory.subspan(SavedValue<History>::kFloats, arrays.size());
+    history.set({});
+    std::ranges::fill(gains, 1.0F);
+    memory = memory.subspan(SavedValue<History>::kFloats + gains.size());
+    fragments_.push_back({std::move(arrays), history, gains});
+  }
+}
+
+std::size_t Gains::fragment_of(ElementRange elements) const {
+  const auto found = std::ranges::find_if(fragments_, [&](const Fragment& each) {
+    return !each.arrays.empty() && each.arrays.front().offset == elements.offset &&
+           each.arrays.back().end() == elements.end();
+  });
+  if (found == fragments_.end()) fail(Status::corrupt, "a move is of no fragment of the common model");
+  return static_cast<std::size_t>(found - fragments_.begin());
+}
+
+// A single jump may come from the learning rate. A jump that far exceeds the last jump is growth without end.
+bool Gains::brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexcept {
+  const double length = std::sqrt(sum_of(own.squares));
+  if (length == 0) return false;
+  History history = fragments_[fragment].history.get();
+  const bool jumps = length * history.exchanges > kJump * history.sum && length > kJump * history.last_jump;
+  const bool diverges = jumps && history.last_jump > 0;
+  if (jumps) history.last_jump = length;
+  if (diverges) history.trust *= kBrake;
+  history.exchanges += 1;
+  history.sum += length;
+  fragments_[fragment].history.set(history);
+  return diverges;
+}
+
+std::vector<OuterRule> Gains::adapt(const OuterRule& rule, std::size_t fragment, const OwnMoves& own,
+                                    std::span<const Products> products) {
+  const double trust = fragments_[fragment].history.get().trust;
+  double m_m = 0;
+  for (const Products& each : products) m_m += each.m_m;
+  // Ranks may agree on an array that has far to go, such as a bias. That array keeps the step of outer=iso while the
+  // ranks disagree on the others.
+  const double of_fragment =
+      std::min(bound_of(sum_of(own.squares), m_m, own.steps, trust), rule.alpha / (1 - rule.beta));
+  std::vector<OuterRule> rules(products.size(), rule);
+  for (std::size_t i = 0; i < rules.size(); ++i) {
+    const double bound = std::max(bound_of(own.squares[i], products[i].m_m, own.steps, trust), of_fragment);
+    rules[i].beta = std::min(rule.beta, 1 - 1 / bound);
+    float& gain = fragments_[fragment].gains[i];
+    const double wanted = next_gain(static_cast<double>(gain), cosine_of(products[i]), own.ranks);
+    gain = static_cast<float>(std::min(wanted, bound * (1 - rules[i].beta) / rule.alpha));
+    rules[i].alpha *= static_cast<double>(gain);
+  }
+  return rules;
+}
+
+}  // namespace gossamer

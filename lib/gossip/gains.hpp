@@ -1,0 +1,65 @@
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "lib/gossip/outer_optimiser.hpp"
+#include "lib/gossip/saved_value.hpp"
+#include "lib/state/element_range.hpp"
+
+namespace gossamer {
+
+/// What outer=adaptive must know of an exchange, besides the result. All ranks have the same bits.
+struct OwnMoves {
+  std::uint64_t ranks = 0;
+  std::uint64_t steps = 0;        ///< Each rank has taken so many steps of its own.
+  std::vector<double> squares{};  ///< For each array of the fragment: the mean over the ranks of |x − a|².
+};
+
+/// The sizes of the steps of outer=adaptive; docs/outer.md has the formulas. Each array of the model has a *gain*,
+/// which grows while the ranks go on in the direction of the momentum, and shrinks when they turn back. The ranks'
+/// disagreement bounds the gain and the momentum: where all ranks move alike, their mean needs no help.
+///
+/// The arithmetic is exactly rounded and has a fixed order, so all processors get the same bits.
+class Gains {
+ public:
+  /// The arrays of a part of the model that is exchanged by itself, in their order. No array is empty.
+  using Arrays = std::vector<ElementRange>;
+  /// The inner products of an array's result m and its momentum u.
+  struct Products {
+    double m_m = 0;
+    double m_u = 0;
+    double u_u = 0;
+  };
+
+  static std::size_t floats_for(const std::vector<Arrays>& fragments) noexcept;
+  /// `memory` has floats_for() floats, and must outlive this object. The constructor initialises it.
+  Gains(std::vector<Arrays> fragments, std::span<float> memory);
+
+  /// The number of the fragment with these elements. Throws `corrupt` if there is none.
+  [[nodiscard]] std::size_t fragment_of(ElementRange elements) const;
+  [[nodiscard]] const Arrays& arrays(std::size_t fragment) const noexcept { return fragments_[fragment].arrays; }
+  /// Begins a fragment's step. Returns true if the training diverges: this step and all later steps are then smaller.
+  bool brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexcept;
+  /// Adapts the gains of the fragment's arrays. Returns `rule` for each array, with the factors for that array's step.
+  std::vector<OuterRule> adapt(const OuterRule& rule, std::size_t fragment, const OwnMoves& own,
+                               std::span<const Products> products);
+
+ private:
+  /// The lengths of a fragment's own moves in earlier exchanges.
+  struct History {
+    double exchanges = 0;
+    double sum = 0;
+    double last_jump = 0;  ///< The last length that far exceeded the mean before it.
+    double trust = 1;      ///< Each brake lowers this factor of the bound.
+  };
+  struct Fragment {
+    Arrays arrays;
+    SavedValue<History> history;
+    std::span<float> gains;
+  };
+
+  std::vector<Fragment> fragments_;
+};
+
+}  // namespace gossamer

@@ -280,7 +280,7 @@ GOSS_API goss_status goss_tensor_create_all(goss_comm* comm, int count, const go
                                             goss_tensor** tensors);
 
 /* Like goss_tensor_create with one dimension, for a vector into which `count` arrays are packed one after the other.
- * Array i has sides[2 * i] rows of sides[2 * i + 1] elements. Only outer=iso looks at the arrays (docs/outer.md). */
+ * Array i has sides[2 * i] rows of sides[2 * i + 1] elements. Only outer steps look at the arrays (docs/outer.md). */
 GOSS_API goss_status goss_tensor_create_packed(goss_comm* comm, const char* name, goss_dtype dtype, int count,
                                                const size_t* sides, const char* codec, goss_tensor** tensor);
 

@@ -50,7 +50,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GRE
 endif()
 gossamer_compile_quickly(gossamer_singles)
 # Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
-set_property(SOURCE compress/kernels/sums.cpp lib/gossip/gains.cpp lib/tensor/common_model.cpp
+set_property(SOURCE compress/kernels/sums.cpp lib/tensor/gains.cpp lib/tensor/common_model.cpp
   PROPERTY COMPILE_OPTIONS -ffp-contract=off)
 set_property(SOURCE compress/low_rank/small_eigen.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
 # GCC 12 warns wrongly about the work space of Eigen's solver.

@@ -6,7 +6,7 @@
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
-#include "lib/gossip/gains.hpp"
+#include "lib/tensor/gains.hpp"
 
 namespace gossamer {
 

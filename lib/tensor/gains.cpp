@@ -1,4 +1,4 @@
-#include "lib/gossip/gains.hpp"
+#include "lib/tensor/gains.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -15,7 +15,7 @@ program fortran_average
   type(layer), target :: layers(4)
   real(c_double), allocatable, target :: kernel(:, :, :, :)
   real(c_float), target :: loss
-  integer :: rank
+  integer :: rank, each
 
   call accept(goss_comm_create_env("timeout=20", comm))
   rank = goss_comm_rank(comm)
@@ -34,6 +34,10 @@ program fortran_average
   call reductions()
   call expect(all(lbound(kernel) == [0, -1, 1, 1]), "the bounds of an array have changed")
   call accept(goss_barrier(comm))
+  do each = 1, size(tensors)
+    call goss_tensor_destroy(tensors(each))
+  end do
+  call goss_comm_destroy(comm) ! A rank that just ends counts as dead for those that are still in the barrier.
 contains
   function list()
     type(goss_array) :: list(4)

@@ -173,6 +173,8 @@ bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
       products[i].m_m += inner_product(block.type, block.values, block.values);
       products[i].m_u -= inner_product(block.type, block.values, momenta);  // The memory has −u.
       products[i].u_u += inner_product(block.type, momenta, momenta);
+      const Bytes common = kept(block.first, block.count());
+      products[i].a_a += inner_product(block.type, common, common);
     });
   }
   const std::vector<OuterRule> rules = gains_->adapt(*rule_, fragment, own, products);

@@ -14,6 +14,9 @@ constexpr double kMostGainOfOneRank = 4;
 // Noise alone gives cosines near 0, whose small bias would carry a gain far away. So gains return to a usual value.
 constexpr double kPull = 0.07;
 constexpr double kRanksOfUnitGain = 4;
+// The ranks' own momentum outlasts an exchange, and gives about this cosine. More ranks average their noise away, and
+// so stand the larger gain that follows.
+constexpr double kIdleCosineOfFewRanks = 0.05;
 constexpr double kMostDisagreement = 1e12;
 // Within few steps the ranks' own momentum makes successive moves agree, whether or not the outer step helps.
 constexpr double kStepsForUnitSlope = 15;
@@ -41,10 +44,18 @@ double bound_of(double own_squares, double m_m, std::uint64_t steps, double trus
   return 1 + trust * slope * disagreement;
 }
 
+/// Returns the largest gain that the length of the weights allows. Under a high learning rate the ranks' moves are as
+/// long as the weights, and the cosine tells of the harm only when it is done.
+double gain_for_length(const Gains::Products& of) noexcept {
+  const double gain = std::sqrt(std::sqrt(of.a_a / of.m_m)) / 2;
+  return std::isnan(gain) ? HUGE_VAL : gain;
+}
+
 double next_gain(double gain, double cosine, std::uint64_t ranks) noexcept {
-  const double usual = std::max(std::sqrt(static_cast<double>(ranks) / kRanksOfUnitGain), 1.0);
-  // The fraction is near exp(cosine / 2), whose last bit would depend on the system's library.
-  const double next = (1 - kPull) * gain * (4 + cosine) / (4 - cosine) + kPull * usual;
+  const double crowd = std::max(static_cast<double>(ranks) / kRanksOfUnitGain, 1.0);
+  const double excess = cosine - kIdleCosineOfFewRanks / crowd;
+  // The fraction is near exp(excess / 2), whose last bit would depend on the system's library.
+  const double next = (1 - kPull) * gain * (4 + excess) / (4 - excess) + kPull * std::sqrt(crowd);
   return std::clamp(next, kLeastGain, kMostGainOfOneRank * std::sqrt(static_cast<double>(ranks)));
 }
 
@@ -106,7 +117,9 @@ std::vector<OuterRule> Gains::adapt(const OuterRule& rule, std::size_t fragment,
     rules[i].beta = std::min(rule.beta, 1 - 1 / bound);
     float& gain = fragments_[fragment].gains[i];
     const double wanted = next_gain(static_cast<double>(gain), cosine_of(products[i]), own.ranks);
-    gain = static_cast<float>(std::min(wanted, bound * (1 - rules[i].beta) / rule.alpha));
+    const double of_plain_mean = (1 - rules[i].beta) / rule.alpha;  // A move that repeats is not amplified by it.
+    const double allowed = std::clamp(gain_for_length(products[i]), of_plain_mean, bound * of_plain_mean);
+    gain = static_cast<float>(std::min(wanted, allowed));
     rules[i].alpha *= static_cast<double>(gain);
   }
   return rules;

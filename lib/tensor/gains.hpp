@@ -12,24 +12,26 @@ namespace gossamer {
 /// What outer=adaptive must know of an exchange, besides the result. All ranks have the same bits.
 struct OwnMoves {
   std::uint64_t ranks = 0;
-  std::uint64_t steps = 0;        ///< Each rank has taken so many steps of its own.
+  std::uint64_t steps = 0;        ///< The ranks have taken so many steps, on average.
   std::vector<double> squares{};  ///< For each array of the fragment: the mean over the ranks of |x − a|².
 };
 
 /// The sizes of the steps of outer=adaptive; docs/outer.md has the formulas. Each array of the model has a *gain*,
 /// which grows while the ranks go on in the direction of the momentum, and shrinks when they turn back. The ranks'
-/// disagreement bounds the gain and the momentum: where all ranks move alike, their mean needs no help.
+/// disagreement bounds the gain and the momentum: where all ranks move alike, their mean needs no help. The
+/// array's own length bounds the gain, too: a step that is as long as the weights wrecks what they have learnt.
 ///
 /// The arithmetic is exactly rounded and has a fixed order, so all processors get the same bits.
 class Gains {
  public:
   /// The arrays of a part of the model that is exchanged by itself, in their order. No array is empty.
   using Arrays = std::vector<ElementRange>;
-  /// The inner products of an array's result m and its momentum u.
+  /// The inner products of an array's result m, its momentum u and its part a of the common model.
   struct Products {
     double m_m = 0;
     double m_u = 0;
     double u_u = 0;
+    double a_a = 0;
   };
 
   static std::size_t floats_for(const std::vector<Arrays>& fragments) noexcept;

@@ -94,7 +94,9 @@ def follows_the_formulas():
             bound = max(bound_of(squares[i], move), least_bound)
             beta = min(0.65, 1 - 1 / bound)
             cosine = float((move * momenta[i]).sum() / (move.norm() * momenta[i].norm())) if step > 2 else 0
+            cosine -= 0.05
             gains[i] = min(0.93 * gains[i] * (4 + cosine) / (4 - cosine) + 0.07, bound * (1 - beta) / 1.2)
+            gains[i] = min(gains[i], max(float(common[i].norm() / move.norm()) ** 0.5 / 2, (1 - beta) / 1.2))
             momenta[i] = beta * momenta[i] + move
             common[i] += 1.2 * gains[i] * (move + beta * momenta[i])
             parameter.data.copy_(common[i])

@@ -96,6 +96,7 @@ module gossamer
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
+  public :: goss_mix_due, goss_mix_steps
   public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_or_stop
   public :: goss_comm_describe, goss_comm_stats, goss_tensor_stats
 
@@ -155,6 +156,16 @@ module gossamer
     integer(c_int) function goss_mix_flush(tensor) bind(c, name="goss_mix_flush")
       import
       type(goss_tensor), value :: tensor
+    end function
+    integer(c_int) function goss_mix_steps(tensor, steps) bind(c, name="goss_mix_steps")
+      import
+      type(goss_tensor), value :: tensor
+      integer(c_int64_t), intent(out) :: steps
+    end function
+    integer(c_int) function goss_mix_due(tensor, due) bind(c, name="goss_mix_due")
+      import
+      type(goss_tensor), value :: tensor
+      integer(c_int), intent(out) :: due
     end function
     integer(c_int) function c_tensor_save(tensor, buffer, capacity, bytes) bind(c, name="goss_tensor_save")
       import

@@ -239,6 +239,13 @@ class Tensor {
     return due != 0;
   }
 
+  /// goss_mix_steps.
+  [[nodiscard]] std::uint64_t mix_steps() const {
+    std::uint64_t steps = 0;
+    check(goss_mix_steps(get(), &steps));
+    return steps;
+  }
+
   /// goss_tensor_save.
   [[nodiscard]] std::vector<std::byte> save() const {
     std::size_t bytes = 0;

@@ -195,7 +195,14 @@ goss_status goss_mix_flush(goss_tensor* tensor) {
 }
 
 goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
-  return guard([&] { required(due, "due") = idle_tensor(tensor).mix_is_due() ? 1 : 0; });
+  return guard([&] {
+    TensorSlot& slot = slot_of(tensor);
+    required(due, "due") = slot.comm->mix_is_due(slot) ? 1 : 0;
+  });
+}
+
+goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps) {
+  return guard([&] { required(steps, "steps") = idle_tensor(tensor).plan().progress().mixes; });
 }
 
 goss_status goss_broadcast(goss_tensor* tensor, void* data, int root) {

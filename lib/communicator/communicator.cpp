@@ -157,11 +157,40 @@ bool Communicator::try_at_once(const Exchange& exchange) {
       slot, [&] { return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.request); }); });
 }
 
+/// Returns the share of its steps that this rank has made, if period= ends the local steps with the slot's next mix.
+std::optional<double> Communicator::read_period_clock(TensorSlot& slot) {
+  const Config& config = team_->config;
+  if (!config.period_seconds) return std::nullopt;
+  const std::uint64_t call = slot.tensor->plan().progress().mixes;
+  const bool catches_up = is_in_step() && steps_->rank() < 0;
+  const double seconds_per_step = catches_up ? 0 : *config.period_seconds / static_cast<double>(config.every);
+  return period_clock_.read(slot.period, Clock::now(), seconds_per_step, team_->gossip.next_due(call) - call);
+}
+
+bool Communicator::mix_is_due(TensorSlot& slot) {
+  tensors_.expect_idle(slot);
+  return read_period_clock(slot) || slot.tensor->mix_is_due();
+}
+
+Exchange Communicator::by_period_clock(Exchange mix) {
+  Tensor& tensor = *mix.slot.tensor;
+  tensors_.expect_idle(mix.slot);
+  const std::optional<double> share_made = read_period_clock(mix.slot);
+  period_clock_.count(mix.slot.period);
+  if (!tensor.next_mix_flushes()) mix.share_made = share_made;
+  if (mix.share_made) tensor.skip_to_due(*mix.share_made);
+  mix.slot.ends_period = tensor.mix_is_due();
+  return mix;
+}
+
 void Communicator::post(const Exchange& exchange, Form form) {
-  if (steps_ == nullptr) return start(exchange, form);
-  if (steps_->in_step()) return steps_->post(exchange, form);
-  steps_->note_exchange_between_steps(exchange.slot);
-  start(exchange, form);
+  const auto hand_over = [&](const Exchange& call) {
+    if (steps_ == nullptr) return start(call, form);
+    if (steps_->in_step()) return steps_->post(call, form);
+    steps_->note_exchange_between_steps(call.slot);
+    start(call, form);
+  };
+  exchange.is_mix && team_->config.period_seconds ? hand_over(by_period_clock(exchange)) : hand_over(exchange);
 }
 
 void Communicator::post(const AverageList& list, Form form) {
@@ -181,6 +210,7 @@ void Communicator::start(const Exchange& exchange, Form form) {
   if (exchange.is_mix) {
     tensors_.expect_idle(slot);
     tensor.prepare_gossip();
+    if (exchange.share_made) tensor.skip_to_due(*exchange.share_made);  // A new team has the count from before.
     return start(slot, "gossip", form, [&] { return tensor.mix(slot.open(exchange.request.data)); });
   }
   start(slot, "all-reduce", form, [&] {
@@ -208,6 +238,7 @@ void Communicator::collect(TensorSlot& slot, ProgramStream* stream) {
   team_->engine->wait(slot.job);
   slot.job.task = Task();
   team_->log_survived_failures();
+  if (std::exchange(slot.ends_period, false)) period_clock_.restart(Clock::now());
   std::optional<Error> error;
   const Status status = slot.job.status;
   if (status != Status::ok) error.emplace(status, slot.job.sentence);

@@ -19,6 +19,7 @@ struct Exchange {
   TensorSlot& slot;
   SumRequest request;  ///< A mix has only the data.
   bool is_mix = false;
+  std::optional<double> share_made{};  ///< Under period=, post() sets it if the time is over; see MixStep.
 };
 
 /// The samples of one rank, or of all ranks.
@@ -75,6 +76,7 @@ class Communicator {
   [[nodiscard]] const TensorTable& tensors() const noexcept { return tensors_; }
   [[nodiscard]] StreamCalls& stream_calls() noexcept { return stream_calls_; }
   [[nodiscard]] PassedTotals& passed_totals() noexcept { return passed_totals_; }
+  [[nodiscard]] PeriodClock& period_clock() noexcept { return period_clock_; }
   /// Whether this process is a child, forked from the process that has made the communicator.
   [[nodiscard]] bool is_of_parent() const noexcept { return team_->fork_guard.in_child(); }
 
@@ -117,6 +119,8 @@ class Communicator {
   void post(const Exchange& exchange, Form form);
   void post(const AverageList& list, Form form);
   void wait(TensorSlot& slot, ProgramStream* stream = nullptr);
+  /// See goss_mix_due().
+  [[nodiscard]] bool mix_is_due(TensorSlot& slot);
   /// Makes a blocking all-reduce without a job, if Plan::try_at_once() can. Otherwise returns false, and the caller
   /// must post() the same exchange.
   bool try_at_once(const Exchange& exchange);
@@ -148,6 +152,8 @@ class Communicator {
  private:
   std::vector<TensorSlot*> add_tensors(TeamCall& call, std::span<Registration> wanted);
   void dispose(std::unique_ptr<TensorSlot> slot);
+  std::optional<double> read_period_clock(TensorSlot& slot);
+  Exchange by_period_clock(Exchange mix);
 
   // Members are destroyed in reverse order, and the tensors refer to the team.
   std::unique_ptr<Team> team_;
@@ -155,6 +161,7 @@ class Communicator {
   TensorTable tensors_;
   Steps* steps_ = nullptr;
   PassedTotals passed_totals_;
+  PeriodClock period_clock_;
   StreamCalls stream_calls_{*this};
 };
 

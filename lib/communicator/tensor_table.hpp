@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/mutex.hpp"
+#include "lib/communicator/period_clock.hpp"
 #include "lib/communicator/registrar.hpp"
 #include "lib/device/host_view.hpp"
 #include "lib/tensor/tensor.hpp"
@@ -48,6 +49,7 @@ struct TensorSlot {
   std::unique_ptr<Average> average;  ///< It is null until the tensor is the first of an average's list.
   std::optional<ArrayPlace> array;   ///< It is empty unless the tensor is one of goss_allreduce_arrays.
   bool has_warned_of_shape = false;
+  PeriodClock::Reader period;
 
   // The next fields belong to the call under way.
   HostView data;   ///< The call writes its result here.
@@ -56,6 +58,7 @@ struct TensorSlot {
   TensorSlot* leader = nullptr;  ///< In an average, this first slot of the list has the job. Otherwise it is null.
   const char* operation = "";
   Clock::time_point started;
+  bool ends_period = false;         ///< The call is a mix that is due, under period=.
   std::atomic<int> on_streams = 0;  ///< StreamCalls has not ended so many calls yet.
 
   // The table's mutex guards the next fields.

@@ -29,6 +29,9 @@ constexpr std::array kKeys = {
     Key{"mixing", "average", "what goss_mix does with the neighbours' models, e.g. choco:gamma=auto"},
     Key{"every", "1", "calls of goss_mix for one exchange, an integer from 1; in the others nothing is sent"},
     Key{"every_from", "0", "calls of goss_mix that all exchange before every= counts (post-local); an integer from 0"},
+    Key{"period", "none",
+        "seconds that a rank has for every= steps; a slower rank leaves out the rest, so that no rank waits longer. "
+        "Above 0, to 1000000, or none"},
     Key{"fragments", "1",
         "under mixing=mean: parts of a model that are exchanged in turn, each once in every= calls; 1 to 64"},
     Key{"late", "0",
@@ -174,6 +177,10 @@ void read_node(const Options& options, Config& config) {
 void read_local_steps(const Options& options, Config& config) {
   config.every = static_cast<std::uint64_t>(options.integer("every", 1, INT64_MAX));
   config.every_from = static_cast<std::uint64_t>(options.integer("every_from", 0, INT64_MAX));
+  if (options.text("period") != "none") config.period_seconds = options.real_above("period", 0, 1e6);
+  if (config.period_seconds && config.every == 1) {
+    options.refuse("period", "none while every=1: set every= to the steps that the fastest rank makes in that time");
+  }
   config.fragments = static_cast<std::uint64_t>(options.integer("fragments", 1, 64));
   config.late = static_cast<std::uint64_t>(options.integer("late", 0, INT64_MAX));
   if (config.fragments > config.every) options.refuse("fragments", sentence("1 to every=", config.every));
@@ -297,7 +304,7 @@ std::string Config::common() const {
       shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
       shrinks && needs_majority ? " quorum=majority" : "",
       gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "",
-      kEncryptWords[static_cast<std::size_t>(encrypt)]);
+      period_seconds ? sentence(" period=", *period_seconds) : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }
 
 }  // namespace gossamer

@@ -44,6 +44,7 @@ struct Config {
   bool is_isotropic = false;  ///< `outer` is iso or adaptive.
   std::uint64_t every = 1;
   std::uint64_t every_from = 0;
+  std::optional<double> period_seconds;  ///< nothing: each rank makes all of its local steps
   std::uint64_t fragments = 1;
   std::uint64_t late = 0;
   std::optional<std::uint64_t> staleness;  ///< nothing: goss_pull does not wait

@@ -37,7 +37,7 @@ struct KeyFacts {
 enum class KeyVariables { count, are_excused };
 
 struct KeyRule {
-  std::array<std::string_view, 5> keys;
+  std::array<std::string_view, 6> keys;
   bool (*have_effect)(const KeyFacts& facts);
   std::string_view why_not;
   KeyVariables variables = KeyVariables::count;
@@ -68,13 +68,13 @@ constexpr std::array kKeyRules = {
     KeyRule{{"caches"},
             [](const KeyFacts& facts) { return facts.config.node != Node::off; },
             "under node=off ranks do not sum in shared memory"},
-    KeyRule{{"every", "every_from", "outer"},
+    KeyRule{{"every", "every_from", "period", "outer"},
             [](const KeyFacts& facts) { return !facts.is_pairwise(); },
             "mixing=pairwise exchanges in every goss_push, and takes no outer steps"},
     KeyRule{{"every_from"},
             [](const KeyFacts& facts) { return facts.config.every > 1 || facts.config.late > 0; },
             "all calls exchange anyway, since every= is not set"},
-    KeyRule{{"every", "every_from", "outer", "fragments", "late"},
+    KeyRule{{"every", "every_from", "period", "outer", "fragments", "late"},
             [](const KeyFacts& facts) { return facts.has(Use::mix); },
             "the program has not called goss_mix, and all-reduces and goss_push exchange in every call. Local steps "
             "need goss_mix, or in Python Outer"},

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string_view>
@@ -10,6 +11,7 @@ namespace gossamer {
 struct MixStep {
   std::uint64_t number = 0;  ///< The number of earlier calls, without flushes.
   bool flushes = false;
+  double share_made = 1;  ///< Under period= the rank may have made only this share of the steps before the call.
 
   bool operator==(const MixStep&) const = default;
 };
@@ -38,11 +40,23 @@ struct GossipChoice {
   }
   /// Whether an exchange begins in that call.
   [[nodiscard]] bool exchanges(std::uint64_t call) const noexcept { return call < every_from || fragment_of(call); }
-  /// The steps that the ranks take between two exchanges of the same weights, around that call.
-  [[nodiscard]] std::uint64_t period_at(std::uint64_t call) const noexcept { return call < every_from ? 1 : every; }
+  /// The steps that this rank takes between two exchanges of the same weights, around a call.
+  [[nodiscard]] double own_steps(MixStep call) const noexcept {
+    return call.number < every_from ? 1 : call.share_made * static_cast<double>(every);
+  }
   /// Whether that call applies the result of an earlier one's exchange.
   [[nodiscard]] bool applies(std::uint64_t call) const noexcept {
     return late > 0 && call >= late && fragment_of(call - late);
+  }
+  /// The first call from `call` on that begins an exchange, or applies a result.
+  [[nodiscard]] std::uint64_t next_due(std::uint64_t call) const noexcept {
+    if (call < every_from) return call;
+    const auto next_begin = [this](std::uint64_t first) {
+      const std::uint64_t gap = every / fragments;
+      const std::uint64_t left = every - 1 - (first - every_from) % every;
+      return first + left - std::min(left / gap, fragments - 1) * gap;
+    };
+    return std::min(next_begin(call), next_begin(std::max(call, every_from + late) - late) + late);
   }
 };
 

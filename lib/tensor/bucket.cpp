@@ -89,7 +89,7 @@ Task Bucket::run() {
   const MixStep* const step = std::get_if<MixStep>(&kind_);
   if (step == nullptr) return vector_->all_reduce(request_);
   vector_->plan().progress().mixes = step->number;
-  if (step->flushes) vector_->set_flush(true);
+  step->flushes ? vector_->set_flush(true) : vector_->skip_to_due(step->share_made);
   return vector_->mix({request_.data, request_.refusal});
 }
 

@@ -377,15 +377,15 @@ std::vector<std::span<float>> Checkpoint::gossip_memory_for(const SavedState& sa
   const bool same = mixed_.gossip()->state_fingerprint() == header.gossip && all.saved_floats() == header.gossip_count;
   const bool own = from.ranks == 0 || from.rank == team_.rank || !mixed_.gossip()->has_own_state();
   if (same && own) return all.spans;
-  if (same && team_.config.shrinks && !has_mixer) {
-    // One member's checkpoint is enough. The gossip stays, since it numbers its calls as that member's does.
+  if (const Fragments* const parts = own_fragments(); same && parts != nullptr && !parts->has_codec_memory()) {
+    // One rank's checkpoint is enough. The gossip stays, since it numbers its calls as that rank's does.
     for (const std::span<float> each : all.spans) std::ranges::fill(each, 0.0F);
     return portable_memory();
   }
   if (same || (from.ranks == team_.size && from.placement == mixed_.plan().placement())) {
     if (!own) {
       fail(Status::mismatch, "the saved state of '", mixed_.name(), "' is that of rank ", from.rank, ", which has ",
-           has_mixer ? "other neighbours for gossip" : "other residuals", ": load on rank ", team_.rank,
+           has_mixer ? "other neighbours for gossip" : "other memory of the codec", ": load on rank ", team_.rank,
            " the state that it has saved itself");
     }
     const GossipChoice& choice = team_.gossip;

@@ -104,6 +104,7 @@ CommonModel::Part Fragments::part_of(std::vector<float>& memory, const Fragment&
 
 Task Fragments::run(Call& call, const CallData& model, MixStep step) {
   const GossipChoice& choice = plan_.team().gossip;
+  share_made_ = step.share_made;
   co_await apply(call, model);
   if (step.flushes) {
     co_await exchange_now(call, model, fragments_, step);
@@ -131,9 +132,9 @@ void Fragments::prepare(Call& call, const Fragment& fragment, DType type, Bytes 
   fragment.plan->progress() = {.calls = plan_.progress().rounds++};
 }
 
-/// After prepare(): replaces values_ by m. The first exchange is the uncompressed mean of the models. `period` is
-/// the number of steps since the fragment's last exchange.
-Task Fragments::average(const Fragment& fragment, Step step, std::uint64_t period, const DataRefusal& refusal) {
+/// After prepare(): replaces values_ by m. The first exchange is the uncompressed mean of the models. `own_steps`
+/// is the number of steps since the fragment's last exchange.
+Task Fragments::average(const Fragment& fragment, Step step, double own_steps, const DataRefusal& refusal) {
   Plan& part = *fragment.plan;
   const Op uncompressed = part.exact() ? Op::mean : Op::mean_of_models;
   const SumRequest request{.data = part_of(values_, fragment).values.data(),
@@ -145,7 +146,7 @@ Task Fragments::average(const Fragment& fragment, Step step, std::uint64_t perio
   if (fragment.isotropic) part.call().begin("all-reduce", part.next_tag());
   Task mean = fragment.isotropic ? part.counted(fragment.isotropic->run(request), refusal) : part.all_reduce(request);
   if (!fragment.own_moves) return mean;
-  return fragment.own_moves->run_after(std::move(mean), part_of(values_, fragment), period);
+  return fragment.own_moves->run_after(std::move(mean), part_of(values_, fragment), own_steps);
 }
 
 /// After average(): moves the common model by m.
@@ -160,7 +161,7 @@ Task Fragments::exchange_now(Call& call, const CallData& model, std::span<const 
   const Step step = mix.flushes ? Step::flush : Step::outer;
   for (const Fragment& fragment : fragments) {
     prepare(call, fragment, plan_.shape().dtype, part_of(model.data, fragment));
-    co_await average(fragment, step, plan_.team().gossip.period_at(mix.number), model.refusal);
+    co_await average(fragment, step, plan_.team().gossip.own_steps(mix), model.refusal);
     take_result(fragment, step);
     call.add(fragment.plan->call());
     common_.get({plan_.shape().dtype, part_of(model.data, fragment), fragment.range.offset});
@@ -210,7 +211,8 @@ void Fragments::start(const Fragment& fragment, const DataRefusal& refusal) {
     late_ = {Stage::owed, number_of(fragment)};
   }
   uncounted_ = &fragment.plan->call();
-  under_way_.emplace(exchange_late(fragment, refusal)).start();
+  const double own_steps = share_made_ * static_cast<double>(plan_.team().gossip.every);
+  under_way_.emplace(exchange_late(fragment, refusal, own_steps)).start();
 }
 
 /// Moves the common model by m, and turns x' into the correction.
@@ -225,11 +227,11 @@ void Fragments::take_late(const Fragment& fragment) {
 }
 
 /// Outlives the call that starts it, so no job of the engine sees its failure.
-Task Fragments::exchange_late(const Fragment& fragment, DataRefusal refusal) {
+Task Fragments::exchange_late(const Fragment& fragment, DataRefusal refusal, double own_steps) {
   Engine& engine = *plan_.team().engine;
   engine.hold();
   try {
-    co_await average(fragment, Step::outer, plan_.team().gossip.every, refusal);
+    co_await average(fragment, Step::outer, own_steps, refusal);
     if (!shrinks()) take_late(fragment);
   } catch (const Error& error) {
     failure_ = std::current_exception();
@@ -296,6 +298,12 @@ std::vector<std::span<float>> Fragments::state_without(const Fragment* owed) {
 
 std::vector<std::span<float>> Fragments::state() {
   return state_without(nullptr);
+}
+
+bool Fragments::has_codec_memory() const {
+  return !shrinks() && std::ranges::any_of(fragments_, [](const Fragment& each) {
+    return !each.plan->state().codec().state().empty() || (each.isotropic && !each.isotropic->state().empty());
+  });
 }
 
 void Fragments::add_residual(std::span<float> out, std::size_t first) const {

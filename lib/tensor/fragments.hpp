@@ -42,6 +42,8 @@ class Fragments final : public ModelExchange {
   [[nodiscard]] std::vector<std::span<float>> state() override;
   /// Like state(), but without the traces of an owed exchange. Needs no wait() under on_failure=shrink.
   [[nodiscard]] std::vector<std::span<float>> state_to_save() { return state_without(owed_); }
+  /// Whether state() has more of this rank's own than residuals and what was measured.
+  [[nodiscard]] bool has_codec_memory() const;
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return memory_bytes_; }
@@ -75,13 +77,13 @@ class Fragments final : public ModelExchange {
   /// As much of `memory`, which is values_ or correction_, as the fragment needs.
   [[nodiscard]] CommonModel::Part part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept;
   void prepare(Call& call, const Fragment& fragment, DType type, Bytes model);
-  Task average(const Fragment& fragment, Step step, std::uint64_t period, const DataRefusal& refusal);
+  Task average(const Fragment& fragment, Step step, double own_steps, const DataRefusal& refusal);
   void take_result(const Fragment& fragment, Step step);
   Task exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, MixStep mix);
   void begin(Call& call, const CallData& model, const Fragment& fragment);
   void begin_again(Call& call, const CallData& model, const Fragment& fragment);
   void start(const Fragment& fragment, const DataRefusal& refusal);
-  Task exchange_late(const Fragment& fragment, DataRefusal refusal);
+  Task exchange_late(const Fragment& fragment, DataRefusal refusal, double own_steps);
   void take_late(const Fragment& fragment);
   Task apply(Call& call, const CallData& model);
   [[nodiscard]] std::size_t number_of(const Fragment& fragment) const noexcept {
@@ -101,6 +103,7 @@ class Fragments final : public ModelExchange {
   std::vector<float> values_;      // x − a, then m
   std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=
   LateResult late_;
+  double share_made_ = 1;           // See MixStep.
   const Fragment* owed_ = nullptr;  // It is null unless this object has begun the owed exchange.
   std::vector<float> before_owed_;  // It has the state of that fragment from before the exchange.
   std::optional<Task> under_way_;

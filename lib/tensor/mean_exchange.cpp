@@ -82,7 +82,7 @@ Task MeanOfChanges::move(Call& call, Bytes model, SumRequest request, MixStep st
   const bool adapts = own_moves_ && !step.flushes;
   request.transcript = journal_.next_transcript();
   Task mean = isotropic_ && !step.flushes ? isotropic_->run(request) : plan_.reduce(request);
-  if (adapts) mean = own_moves_->run_after(std::move(mean), changes, plan_.team().gossip.period_at(step.number));
+  if (adapts) mean = own_moves_->run_after(std::move(mean), changes, plan_.team().gossip.own_steps(step));
   co_await mean;
   const Stopwatch watch(call.time.reduce);
   journal_.move(step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer, changes, plan_,

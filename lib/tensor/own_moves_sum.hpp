@@ -14,8 +14,8 @@ class OwnMovesSum {
   OwnMovesSum(Plan& plan, const CommonModel& common, ElementRange elements);
 
   /// Runs `mean`, which has not begun and replaces this rank's `moves`. The sum then follows as a part of the plan's
-  /// call. The ranks have taken `steps` steps since the last exchange.
-  Task run_after(Task mean, CommonModel::Part moves, std::uint64_t steps);
+  /// call. This rank has taken `steps` steps since the last exchange.
+  Task run_after(Task mean, CommonModel::Part moves, double steps);
   /// Valid after run_after() has ended.
   [[nodiscard]] const OwnMoves& result() const noexcept { return result_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return sum_.memory_bytes(); }
@@ -25,6 +25,7 @@ class OwnMovesSum {
   Plan& plan_;
   const CommonModel& common_;
   OwnMoves result_;
+  std::vector<double> numbers_;  // These are the squares, and under period= then the steps.
   ExactSum sum_;
 };
 

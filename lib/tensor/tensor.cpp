@@ -88,9 +88,14 @@ bool Tensor::mix_is_due() noexcept {
   return flushes_ || team().gossip.exchanges(number) || team().gossip.applies(number);
 }
 
+void Tensor::skip_to_due(double share_made) noexcept {
+  plan_.progress().mixes = team().gossip.next_due(plan_.progress().mixes);
+  share_made_ = share_made;
+}
+
 std::optional<MixStep> Tensor::count_mix() {
   const bool is_due = mix_is_due();
-  const MixStep step{plan_.progress().mixes, std::exchange(flushes_, false)};
+  const MixStep step{plan_.progress().mixes, std::exchange(flushes_, false), std::exchange(share_made_, 1)};
   if (!step.flushes) ++plan_.progress().mixes;
   return is_due ? std::optional(step) : std::nullopt;
 }

@@ -60,6 +60,8 @@ class Tensor {
   void set_flush(bool flushes) noexcept { flushes_ = flushes; }
   [[nodiscard]] bool next_mix_flushes() const noexcept { return flushes_; }
   [[nodiscard]] bool mix_is_due() noexcept;
+  /// Under period=: leaves out the local steps before the next call that is due. See MixStep for `share_made`.
+  void skip_to_due(double share_made) noexcept;
   /// Counts a call of goss_mix. Returns nothing for a local step.
   std::optional<MixStep> count_mix();
   /// Blocks while an exchange is under way that an earlier mix has left behind. This function must be called before any
@@ -117,7 +119,8 @@ class Tensor {
   Plan plan_;
   Verdicts verdicts_;
   LoadedStates loaded_;
-  bool flushes_ = false;  // The next mix is a flush.
+  bool flushes_ = false;   // The next mix is a flush.
+  double share_made_ = 1;  // of the next mix
   GossipRounds rounds_;
   std::string_view outer_ = team().gossip.outer;
   std::unique_ptr<Gossip> gossip_;

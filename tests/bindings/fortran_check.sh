@@ -72,7 +72,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   optimising=("$compiler" -O2 -I"$work/$compiler" "$work/$compiler/gossamer.o")
   compile "$compiler" "${optimising[@]}" -DNO_MPI -cpp "$calls"
   try "$compiler, no MPI" "$compiler/program"
-  for test in types memory average steps lists kept shapes; do
+  for test in types memory average steps lists kept shapes period; do
     compile "$compiler-$test" "${optimising[@]}" "$sources/tests/bindings/fortran_$test.f90"
   done
   try "$compiler, types" "$compiler-types/program"
@@ -82,6 +82,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   if "$compiler-lists/program" stop >out 2>&1; then echo "$compiler: no stop without status="; exit 1; fi
   grep -q "gossamer: array 1 of the list is a section with holes" out || { cat out; exit 1; }
   try "$compiler, kept lists" "$compiler-kept/program"
+  try "$compiler, period" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-period/program"
   try "$compiler, shapes" "$compiler-shapes/program"
   diff <(sed -n 's/^warning wanted: //p' out | sort) \
     <(sed -nE "s/.*warn: [^']*'([a-z_]+)'.*/\1/p; s/.*warn: an array has .* but its (shard).*/\1/p" out | sort)

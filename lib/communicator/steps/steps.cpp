@@ -158,6 +158,7 @@ Steps::Step Steps::begin() {
         step = advance(std::get<Member>(state_));
       }
     }
+    if (step_.rank < 0) training_.comm->period_clock().restart(Clock::now());
     step_ = *step;
   });
   in_step_ = true;
@@ -235,6 +236,7 @@ void Steps::end() {
     rejoin();
     training_.exchanged_between_steps.clear();
   });
+  if (training_.log.exchanges() > 0) training_.comm->period_clock().restart(Clock::now());
   if (const std::optional<Error> error = training_.log.common_error()) throw Error(*error);
 }
 

@@ -42,11 +42,13 @@ double dot(const Doubles& left, const Doubles& right) {
   return std::inner_product(left.begin(), left.end(), right.begin(), 0.0);
 }
 
-/// The formulas of docs/outer.md, for a model that begins with zeros.
+/// The formulas of docs/outer.md, for a model whose weights all begin with the value `start`.
 class Oracle {
  public:
-  explicit Oracle(Sides model, std::size_t fragments = 1) : model_(std::move(model)), fragments_(fragments) {
-    for (const auto& [rows, columns] : model_) arrays_.push_back({Doubles(rows * columns), Doubles(rows * columns)});
+  explicit Oracle(Sides model, std::size_t fragments = 1, double start = 0)
+      : model_(std::move(model)), fragments_(fragments) {
+    for (const auto& [rows, columns] : model_)
+      arrays_.push_back({Doubles(rows * columns, start), Doubles(rows * columns)});
   }
 
   /// The fragments have equally many arrays.
@@ -78,9 +80,11 @@ class Oracle {
 
     void step(double bound, int ranks) {
       const double beta = std::min(0.65, 1 - 1 / bound);
-      const double cosine = dot(u, u) > 0 ? dot(m, u) / std::sqrt(dot(m, m) * dot(u, u)) : 0;
+      double cosine = dot(u, u) > 0 ? dot(m, u) / std::sqrt(dot(m, m) * dot(u, u)) : 0;
+      cosine -= std::min(0.05, 0.2 / ranks);
       gain = 0.93 * gain * (4 + cosine) / (4 - cosine) + 0.07 * std::max(1.0, std::sqrt(ranks) / 2);
       gain = std::min(std::clamp(gain, 0.25, 4 * std::sqrt(ranks)), bound * (1 - beta) / 1.2);
+      gain = std::min(gain, std::max(std::pow(dot(common, common) / dot(m, m), 0.25) / 2, (1 - beta) / 1.2));
       for (std::size_t i = 0; i < m.size(); ++i) {
         u[i] = beta * u[i] + m[i];
         common[i] += 1.2 * gain * (m[i] + beta * u[i]);
@@ -145,6 +149,24 @@ TEST_CASE("outer=adaptive follows its formulas, by messages and in shared memory
   }
 }
 
+TEST_CASE("long weights allow larger gains than weights that begin at 0") {
+  constexpr float kStart = 4;
+  const Sides model = small_model();
+  Floats moves = on_ranks(8, "node=off outer=adaptive every=30", [&](goss_comm* comm, int rank) {
+    Trainee own(make_packed(comm, model), count_in(model), rank);
+    own.set(Floats(count_in(model), kStart));
+    own.flush();
+    train(own, model, rank, {0, kPeriods}, 30);
+    return own.values();
+  });
+  kernels::add(moves, Floats(moves.size(), -kStart));
+  Doubles wanted = Oracle(model, 1, kStart).train(8, {0, kPeriods}, 30).common();
+  for (double& each : wanted) each -= static_cast<double>(kStart);
+  CHECK(relative_error(moves, wanted) < 1e-4);
+  const Doubles from_zero = Oracle(model).train(8, {0, kPeriods}, 30).common();
+  CHECK(dot(wanted, wanted) > 2 * dot(from_zero, from_zero));
+}
+
 TEST_CASE("outer=adaptive follows its formulas for every type, and for a model as one vector") {
   const Doubles wanted = Oracle(small_model()).train(3, {0, kPeriods}, 10).common();
   for (const auto& [dtype, tolerance] : {std::pair(GOSS_FLOAT64, 1e-4), {GOSS_FLOAT16, 0.01}, {GOSS_BFLOAT16, 0.05}})
@@ -176,6 +198,19 @@ TEST_CASE("the first calls of every_from= count as periods of one step") {
       return own.values();
     });
     CHECK(relative_error(found, Oracle(model).train(4, {0, 3}, 1).train(4, {3, 5}, 30).common()) < 1e-4);
+  }
+}
+
+TEST_CASE("under period= the bound goes by the steps that the ranks have really made") {
+  const Sides model = small_model();
+  for (const std::string config : {"node=off", "node=2 codec=int8 granularity=model"}) {
+    const Floats found = on_ranks(4, config + " outer=adaptive every=30 period=1e-12", [&](goss_comm* comm, int rank) {
+      Trainee own(make_packed(comm, model), count_in(model), rank);
+      own.flush();
+      train(own, model, rank, {0, kPeriods}, 1);
+      return own.values();
+    });
+    CHECK(relative_error(found, Oracle(model).train(4, {0, kPeriods}, 1).common()) < 0.03);
   }
 }
 
@@ -256,6 +291,7 @@ TEST_CASE("moves that double in each exchange get a warning, and in the end no m
   const Floats amplifications =
       on_ranks(kRanks, "log=warn node=off outer=adaptive every=15", [&](goss_comm* comm, int rank) {
         Trainee own(make_packed(comm, model), count_in(model), rank);
+        own.set(Floats(count_in(model), 1000));
         own.flush();
         Floats found;
         for (int period = 0; period < 30; ++period) {

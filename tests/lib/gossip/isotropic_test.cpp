@@ -304,10 +304,11 @@ TEST_CASE("a state of the former default that is refused changes nothing") {
       return own.values();
     });
   };
-  run("nesterov:rate=1,momentum=0.75", [&](goss_tensor* tensor, std::size_t rank) { states[rank] = save(tensor); });
+  const std::string former = "nesterov:rate=1,momentum=0.75 late=1";
+  run(former, [&](goss_tensor* tensor, std::size_t rank) { states[rank] = save(tensor); });
   const Floats found = run("iso", [&](goss_tensor* tensor, std::size_t rank) {
-    const std::vector<std::byte>& theirs = states[(rank + 1) % 3];
-    fails(goss_tensor_load(tensor, theirs.data(), theirs.size()), GOSS_ERR_MISMATCH, {"other residuals"}, "a load");
+    const std::vector<std::byte>& own = states[rank];
+    fails(goss_tensor_load(tensor, own.data(), own.size()), GOSS_ERR_MISMATCH, {"other fragments"}, "a load");
   });
   CHECK(same_bits(found, run("iso", [](goss_tensor*, std::size_t) {})));
 }

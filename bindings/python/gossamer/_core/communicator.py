@@ -566,6 +566,12 @@ class Tensor(Closing):
         self._comm._check(library.goss_mix_due(self._handle, ctypes.byref(due)))
         return bool(due.value)
 
+    def mix_steps(self) -> int:
+        """The steps that mixes have counted. Under `period=` these include the steps that this rank has left out."""
+        steps = ctypes.c_uint64()
+        self._comm._check(library.goss_mix_steps(self._handle, ctypes.byref(steps)))
+        return steps.value
+
     def push(self, array: Any) -> None:
         """Sends shares of the model to the neighbours, and waits for nobody (asynchronous gossip)."""
         self._comm._check(library.goss_push(self._handle, self._address(array)))

@@ -74,6 +74,7 @@ goss_status goss_mix(goss_tensor* tensor, void* data);
 goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request);
 goss_status goss_mix_flush(goss_tensor* tensor);
 goss_status goss_mix_due(const goss_tensor* tensor, int* due);
+goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
 goss_status goss_push(goss_tensor* tensor, void* data);
 goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);

@@ -27,9 +27,9 @@ contents = {
     "Start": ["docs/start", "docs/install", "docs/cluster"],
     "Tutorials": ["docs/tutorials/simulation", "docs/tutorials/slow_network"],
     "Use": [
-        "docs/python", "docs/shards", "docs/sharded", "docs/keras", "docs/horovod", "docs/recipes",
-        "The Python package <bindings/python/README>", "docs/c_api", "docs/average", "docs/cpp", "docs/fortran",
-        "docs/mpi_programs", "docs/gpu",
+        "docs/python", "docs/outer_scripts", "docs/shards", "docs/sharded", "docs/keras", "docs/horovod",
+        "docs/recipes", "The Python package <bindings/python/README>", "docs/c_api", "docs/average", "docs/cpp",
+        "docs/fortran", "docs/mpi_programs", "docs/gpu",
     ],
     "Choose": [
         "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/members", "docs/transports",

@@ -51,7 +51,7 @@ for name in $(labelled rdma); do
   rdma+=("newest ${name#rdma.}")
 done
 in_turn "scripts/versions/rdma.sh @" "${rdma[@]}"
-in_turn "scripts/versions/@" torch.sh\ quick "frameworks.sh quick "{sharded,keras-tensorflow} \
+in_turn "scripts/versions/@" torch.sh\ quick "frameworks.sh quick "{sharded,keras-tensorflow,trainers} \
   ucx.sh\ {quick,1.14.1.post2,1.15.0.post2} torch.sh\ 2.0.1 "frameworks.sh quick "{horovod,jax} \
   ucx.sh\ {1.16.0.post2,1.17.0.post1,1.18.1} torch.sh\ 2.9.1 "frameworks.sh quick "{keras-jax,oldest} \
   libtorch.sh\ 2.8.0 ucx.sh\ {1.19.0,1.20.0,1.20.1} torch.sh\ newest "frameworks.sh quick "{keras-torch,pages} \

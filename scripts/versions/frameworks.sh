@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
 # scripts/versions/frameworks.sh [quick] [PART…]
-# Tests sharded models, Keras, JAX and Horovod's calls, and the examples of their pages, with the versions that
+# Tests sharded models, trainers, Keras, JAX and Horovod's calls, and the examples of their pages, with the versions that
 # docs/install.md names, which it installs into ~/.cache/gossamer. quick: Keras under PyTorch compiles nothing. The parts
-# are sharded, horovod, oldest (both with the oldest PyTorch), jax, keras-tensorflow, keras-jax, keras-torch and pages;
-# the default is all. Prints a row of a Markdown table for each test. Exit status 1 if one has failed.
+# are sharded, horovod, oldest (both with the oldest PyTorch), trainers, jax, keras-tensorflow, keras-jax, keras-torch and
+# pages; the default is all. Prints a row of a Markdown table for each test. Exit status 1 if one has failed.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 frameworks=(keras==3.16.0 tensorflow-cpu==2.22.0 jax==0.10.2)
+trainers=(transformers==5.27.1 accelerate==1.16.0 peft==0.22.0 lightning==2.6.6)
 oldest=torch==2.8.0
-all=(sharded horovod oldest jax keras-tensorflow keras-jax keras-torch pages)
+all=(sharded horovod oldest trainers jax keras-tensorflow keras-jax keras-torch pages)
 if [ "${1:-}" = quick ]; then shift; else export GOSSAMER_FULL=1; fi
 [ $# -gt 0 ] || set -- "${all[@]}"
 for part in "$@"; do
@@ -37,11 +38,16 @@ export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so
 failed=0
 for part in "$@"; do
   case $part in
-    sharded) row "FSDP, PyTorch ${torch#*==}" on_ranks "$environment" 4 sharded ;;
+    sharded)
+      row "FSDP, PyTorch ${torch#*==}" on_ranks "$environment" 4 sharded
+      row "Islands, PyTorch ${torch#*==}" on_ranks "$environment" 4 islands
+      ;;
+    trainers) row "Transformers and Lightning" on_ranks "$(with_torch "$torch" "${trainers[@]}")" 2 trainers ;;
     horovod) row "Horovod's calls, PyTorch ${torch#*==}" on_ranks "$environment" 3 horovod_torch ;;
     oldest)
       old=$(with_torch $oldest)
       row "FSDP, PyTorch ${oldest#*==}" on_ranks "$old" 4 sharded
+      row "Islands, PyTorch ${oldest#*==}" on_ranks "$old" 4 islands
       row "Horovod's calls, PyTorch ${oldest#*==}" on_ranks "$old" 3 horovod_torch
       ;;
     jax)

@@ -9,7 +9,7 @@ import docstrings
 import markup
 from python_sources import Definition, Function, Package
 
-MODULES = ["gossamer", "gossamer.torch", "gossamer.keras", "gossamer.jax"]
+MODULES = ["gossamer", *(f"gossamer.{each}" for each in ("torch", "transformers", "lightning", "keras", "jax"))]
 STAND_INS = ["gossamer.horovod.torch", "gossamer.horovod.keras"]  # Horovod's own manual explains their names.
 LONGEST_SIGNATURE = 80  # A longer line would not fit the site's column.
 

@@ -10,6 +10,7 @@ import unittest
 import torch
 
 import gossamer.torch
+from gossamer._checks.replicas import bytes_of
 from tests.forks import Arrival, Fork, Job
 
 STEPS = 14
@@ -18,10 +19,64 @@ WAYS = ["State", "Outer", "Group", "Group with outer steps"]
 #: Each with its error, relative to the way that the largest parameter has come.
 DTYPES = {torch.float64: 1e-11, torch.float32: 1e-4, torch.bfloat16: 0.04, torch.float16: 0.005}
 CODECS = {"identity": 0, "topk:ratio=1": 1e-5, "int8": 0.02}
+
+
+class Two(list):
+    """One optimiser for the large matrix, and another for all else."""
+
+    def __init__(self, parameters):
+        first, *others = parameters
+        super().__init__([OPTIMISERS["momentum"]([first]), OPTIMISERS["SGD"](others)])
+
+    def zero_grad(self, **options):
+        for each in self:
+            each.zero_grad(**options)
+
+    def step(self):
+        for each in self:
+            each.step()
+
+    def state_dict(self):
+        return [each.state_dict() for each in self]
+
+    def load_state_dict(self, states):
+        for each, state in zip(self, states):
+            each.load_state_dict(state)
+
+    state = property(lambda self: self[0].state)
+
+
+class Masters(torch.optim.SGD):
+    """Steps float32 copies of the parameters, and then overwrites the parameters."""
+
+    def __init__(self, parameters):
+        self.halves = list(parameters)
+        super().__init__([each.detach().float() for each in self.halves], lr=0.1, weight_decay=0.3)
+
+    def zero_grad(self, **_):
+        for half in self.halves:
+            half.grad = None
+
+    def step(self):
+        pairs = list(zip(self.halves, self.param_groups[0]["params"]))
+        for half, master in pairs:
+            master.grad = None if half.grad is None else half.grad.float()
+        super().step()
+        for half, master in pairs:
+            if half.grad is not None:
+                half.data.copy_(master)
+
+    def follow(self):
+        for half, master in zip(self.halves, self.param_groups[0]["params"]):
+            master.copy_(half.detach())
+
+
 OPTIMISERS = {
     "SGD": lambda parameters: torch.optim.SGD(parameters, lr=0.1, weight_decay=0.3),
     "momentum": lambda parameters: torch.optim.SGD(parameters, lr=0.1, momentum=0.5, weight_decay=0.3),
     "AdamW": lambda parameters: torch.optim.AdamW(parameters, lr=0.1, eps=0.1, weight_decay=0.3),
+    "two": Two,
+    "masters": Masters,
 }
 CHANGES = ["load", "load on one rank", "NaN", "unfreeze"]
 ENDINGS = ["last step", "early stop", "restart", "restart from one rank", "newcomer"]
@@ -41,6 +96,9 @@ class Script:
     changes: dict  #: by the step after whose optimiser's step they are made
     ending: str
     ends_at: int
+    toggles: bool  #: freezes a layer after each step of the optimiser
+    has_teacher: bool  #: a frozen moving average
+    has_local: bool
 
     @classmethod
     def of(cls, seed):
@@ -49,10 +107,10 @@ class Script:
         way, ending = WAYS[seed % 4], ENDINGS[seed % 5]
         if ending == "newcomer" and not way.startswith("Group"):
             ending = "last step"
-        if ending == "restart from one rank" and not way.startswith("Group"):
+        if ending == "restart from one rank" and way == "State":
             ending = "restart"
         dtype = draw.choice(list(DTYPES))
-        optimisers = list(OPTIMISERS)[: 2 if dtype == torch.float16 else 3]  # float16 is too narrow for Adam
+        optimisers = ["SGD", "momentum", "two", *["AdamW"] * (dtype != torch.float16)]  # float16 is too narrow for Adam
         if (way, ending) == ("Group with outer steps", "newcomer"):
             optimisers = ["SGD"]  # the newcomer would get a part of each member's moments
         if way == "State" and dtype == torch.bfloat16 and torch.__version__ < "2":
@@ -61,8 +119,15 @@ class Script:
         if way != "Outer" and draw.random() < 0.5:  # refusals should not be the most scripts
             changes = {step: each for step, each in changes.items() if each != "unfreeze"}
         flags = draw.random() < 0.5, draw.random() < 0.5
+        is_outer = way in ("Outer", "Group with outer steps")
+        if is_outer and dtype in (torch.bfloat16, torch.float16) and draw.random() < 0.7:
+            optimisers = ["masters"]
+            changes = {step: each for step, each in changes.items() if each == "unfreeze"}  # Masters would undo others.
         settings = draw.choice(list(CODECS)), draw.choice(optimisers), draw.choice([1, 3, 4])
-        return cls(seed, way, draw.choice([2, 3]), dtype, *settings, *flags, changes, ending, draw.randrange(10, 13))
+        toggles, has_teacher, has_local = (draw.random() < 0.5 for _ in range(3))
+        layers = toggles and way != "State", has_teacher and is_outer and ending != "newcomer", has_local and is_outer
+        end = changes, ending, draw.randrange(10, 13)
+        return cls(seed, way, draw.choice([2, 3]), dtype, *settings, *flags, *end, *layers)
 
     @property
     def takes_outer_steps(self):
@@ -95,6 +160,8 @@ class Network(torch.nn.Module):
         self.rare = torch.nn.Parameter(torch.randn(4))
         if script.has_unused:
             self.unused = torch.nn.Parameter(torch.randn(4))
+        self.teacher = torch.nn.Parameter(torch.zeros(64), requires_grad=False)
+        self.own = torch.nn.Parameter(torch.randn(4), requires_grad=script.has_local)
         self.register_buffer("offset", torch.randn(64, 1))
         self.register_buffer("running", torch.zeros(()))
         self.to(script.dtype)
@@ -104,20 +171,23 @@ class Network(torch.nn.Module):
         target = torch.randn(64, 64, generator=torch.Generator().manual_seed(batch), dtype=torch.float64)
         self.running.copy_(0.5 * self.running.double() + self.weight.detach().double().mean())
         loss = (self.weight.double() + self.frozen.double() / 8 + self.offset.double() - target).square().sum() / 2
+        loss = loss + (self.own.double() - target[1, :4]).square().sum()
         for layer in self.first, self.second:
             loss = loss + (layer.weight.double() + layer.bias.double()[:, None] - target[:5, :3]).square().sum() / 8
         return loss + (self.rare.double() - target[0, :4]).square().sum() if batch % 3 == 0 else loss
 
 
 def checkpoint_of(script):
-    """What a script loads: all but the frozen parameter and the buffers, which leave the oracle simple."""
-    trained = Network(script, 99).state_dict()
-    return {name: each for name, each in trained.items() if name not in ("frozen", "offset", "running")}
+    """What a script loads: all but the frozen and local parameters and the buffers, which leave the oracle simple."""
+    left_out = "frozen", "offset", "running", "teacher", "own"
+    return {name: each for name, each in Network(script, 99).state_dict().items() if name not in left_out}
 
 
 def change(script, number, model, is_last_rank):
     """What the script does after the optimiser's step. Returns whether it has loaded weights."""
     what = script.changes.get(number)
+    if script.has_teacher:
+        model.teacher.copy_(model.teacher.double().lerp(model.weight.detach()[0].double(), 0.5))
     if what == "unfreeze":
         model.frozen.requires_grad_(True)
     if what == "NaN" and is_last_rank and script.takes_outer_steps:
@@ -139,19 +209,22 @@ def run(rank, script, saved, arrival):
     """One process of one job. Returns its batches by step, its model, and its checkpoint if a job is to follow."""
     model = network = Network(script, rank)
     optimizer = OPTIMISERS[script.optimiser](model.parameters())
+    local = ["own"] * script.has_local
     if script.way == "State":
         torch.distributed.init_process_group("gloo")
         network = torch.nn.parallel.DistributedDataParallel(model, find_unused_parameters=True)
         together = gossamer.torch.State(model, script.config)
         network.register_comm_hook(together, gossamer.torch.hook)
     elif script.way == "Outer":
-        together = gossamer.torch.Outer(model, script.config, optimizer=optimizer)
+        together = gossamer.torch.Outer(model, script.config, optimizer=optimizer, local=local)
     else:
-        together = gossamer.torch.Group(model, optimizer, script.config + " patience=60")
+        together = gossamer.torch.Group(model, optimizer, script.config + " patience=60", local=local)
     if saved:
         model.frozen.requires_grad_("unfreeze" in script.changes.values())
         for each, state in zip((model, optimizer, together), saved[rank if script.ending == "restart" else 0]):
             each.load_state_dict(state)
+        if script.optimiser == "masters":
+            optimizer.follow()
     if script.way.startswith("Group"):
         steps = together.steps(10**9 if arrival else STEPS)
     else:
@@ -163,6 +236,7 @@ def run(rank, script, saved, arrival):
             batches[step.number] = step.batch if step.rank >= 0 else None
         is_last_rank = rank == script.size - 1
         optimizer.zero_grad(set_to_none=True)
+        model.first.requires_grad_(True)
         spoils = has_nan_gradients(script, step.number) and is_last_rank
         (network(step.batch) * (float("nan") if spoils else 1)).backward()
         if script.way.startswith("Group"):
@@ -170,6 +244,7 @@ def run(rank, script, saved, arrival):
         if script.takes_outer_steps or bool(model.weight.grad.float().isfinite().all()):
             optimizer.step()
         change(script, step.number, model, is_last_rank)
+        model.first.requires_grad_(not script.toggles)
         if script.way == "Outer":
             together.step()
         if arrival and step.number >= script.ends_at and arrival.is_last(step, rank == script.size):
@@ -190,7 +265,7 @@ def run(rank, script, saved, arrival):
 
 
 def trained_of(model):
-    return {name: each for name, each in model.named_parameters() if each.requires_grad}
+    return {name: each for name, each in model.named_parameters() if each.requires_grad and name != "own"}
 
 
 def values_of(model):
@@ -256,8 +331,10 @@ class OuterOracle:
         self.hand_out()
 
     def hand_out(self):
-        for model in self.models:
+        for model, optimizer in zip(self.models, self.optimizers):
             assign(model, self.common)
+            if self.script.optimiser == "masters":
+                optimizer.follow()
         self.rounded = values_of(self.models[0])
         self.healthy = [self.rounded] * len(self.models)
 
@@ -280,6 +357,14 @@ class OuterOracle:
         if self.local_steps % self.script.every == 0:
             self.exchange(MOMENTUM)
 
+    def set_teachers(self, values):
+        for model in self.models:
+            model.teacher.copy_(values)
+
+    def flush(self):
+        self.exchange()
+        self.set_teachers(sum(each.teacher.double() for each in self.models) / len(self.models))
+
     def exchange(self, beta=None):
         """Without `beta`: a flush."""
         values = [values_of(model) for model in self.models]
@@ -287,10 +372,12 @@ class OuterOracle:
         for process, own in enumerate(values):
             if not all(bool(each.isfinite().all()) for each in own.values()):
                 values[process] = values[0] if is_unfrozen else self.healthy[process]
+                self.models[process].teacher.copy_(self.models[0].teacher)
                 moments = [each for state in self.optimizers[process].state.values() for each in state.values()]
                 if not all(each is None or bool(each.float().isfinite().all()) for each in moments):
                     self.optimizers[process].state.clear()
         if self.loaders or is_unfrozen:
+            self.set_teachers(self.models[min(self.loaders, default=0)].teacher)
             are_some = 0 < len(self.loaders) < len(values)
             return self.begin_anew(values[min(self.loaders)] if are_some else mean_of(values))
         for name, mean in mean_of(values).items():
@@ -306,12 +393,14 @@ def with_outer_steps(script, plan):
     oracle = OuterOracle(script)
     for number, batches in enumerate(plan):
         oracle.step(number, batches)
+        if number == script.ends_at and (script.way, script.ending) == ("Group with outer steps", "restart"):
+            oracle.set_teachers(oracle.models[0].teacher)  # Founders begin with the frozen parameters of rank 0.
         if number == script.ends_at and script.ending == "restart from one rank":
-            oracle.exchange()
+            oracle.flush()
             for optimizer in oracle.optimizers[1:]:
                 optimizer.load_state_dict(copy.deepcopy(oracle.optimizers[0].state_dict()))
-    oracle.exchange()
-    return values_of(oracle.models[0])
+    oracle.flush()
+    return values_of(oracle.models[0]) | {name: getattr(oracle.models[0], name).detach() for name in ("teacher", "own")}
 
 
 def errors_of(script, plan, model):
@@ -345,8 +434,9 @@ class Scripts(unittest.TestCase):
             jobs.append(Job(script.size, run, script, [checkpoint for *_, checkpoint in jobs[0]], None).results())
         self.expect_no_errors(jobs[-1])
         models = [model for _, model, _ in jobs[-1]]
-        for model in models:
-            self.assertEqual([name for name, each in model.items() if not torch.equal(each, models[0][name])], [])
+        for model in models[1:]:
+            differing = [name for name, each in model.items() if bytes_of(each) != bytes_of(models[0][name])]
+            self.assertEqual(differing, ["own"] * script.has_local)
         plan = self.plan_of(jobs)
         if not arrival:
             self.assertEqual(len(plan), script.ends_at + 1 if script.ending == "early stop" else STEPS)

@@ -164,12 +164,12 @@ class LoadedWeights(Case):
         def work(rank):
             model = square()
             with Outer(model, "every=4") as outer:
-                pickled = pickle.dumps(model)
+                pickled, before = pickle.dumps(model), outer.state_dict()
                 for other in copy.deepcopy(model), pickle.loads(pickled):
                     other.load_state_dict({"weight": noise(1)})
-                return b"gossamer" in pickled, list(outer.state_dict())
+                return b"gossamer" in pickled, outer.state_dict() == before
 
-        self.assertEqual(self.results(Job(1, work)), [(False, ["parameters of float32"])])
+        self.assertEqual(self.results(Job(1, work)), [(False, True)])
 
 
 class ChangedLayers(Case):
@@ -204,10 +204,10 @@ class ChangedLayers(Case):
 
     def test_a_checkpoint_of_other_trained_layers_is_refused(self):
         def work(rank):
-            model = torch.nn.Sequential(square(), square())
+            model = torch.nn.Sequential(square(), square().requires_grad_(False))
             with Outer(model) as outer:
                 state = outer.state_dict()
-                model[1].requires_grad_(False)
+                model[1].requires_grad_(True)
                 outer.load_state_dict(state)
 
         self.expect_error(Job(1, work).results()[0], "freeze and unfreeze the same layers")

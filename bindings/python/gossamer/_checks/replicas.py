@@ -82,7 +82,7 @@ def bytes_of(tensor: Any) -> bytearray:
     """Of a tensor of PyTorch's, of any type and on any device."""
     import torch
 
-    values = tensor.detach().reshape(-1).cpu().contiguous()
+    values = local(tensor).reshape(-1).cpu().contiguous()
     copy = bytearray(values.numel() * values.element_size())
     if copy:
         torch.frombuffer(copy, dtype=values.dtype).copy_(values)
@@ -146,10 +146,29 @@ def _differ(one: float, other: float, allowed: float) -> bool:
 
 
 def real(tensor: torch.Tensor) -> torch.Tensor:
-    """The same memory, with complex numbers as pairs."""
+    """The same memory, with complex numbers as pairs. Of a sharded tensor it is this rank's shard."""
     import torch
 
-    return torch.view_as_real(tensor.detach()) if tensor.is_complex() else tensor.detach()
+    values = local(tensor)
+    return torch.view_as_real(values) if values.is_complex() else values
+
+
+def is_sharded(tensor: torch.Tensor) -> bool:
+    return hasattr(tensor, "to_local")
+
+
+def local(tensor: Any) -> torch.Tensor:
+    """The memory that this rank has of the tensor."""
+    return tensor.detach().to_local() if is_sharded(tensor) else tensor.detach()
+
+
+def fingerprint(tensor: torch.Tensor) -> tuple[int, int]:
+    """Tells whether values have changed. Unlike a checksum it is computed on the tensor's own device."""
+    import torch
+
+    values = real(tensor).reshape(-1)
+    bits = values.view({1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}[values.element_size()])
+    return int(bits.sum()), int((bits * bits).sum())
 
 
 def is_check_due(step: int) -> bool:
@@ -160,8 +179,12 @@ def is_check_due(step: int) -> bool:
 def has_plain_memory(tensor: torch.Tensor) -> bool:
     import torch
 
-    is_special = tensor.is_meta or tensor.is_quantized or hasattr(tensor, "to_local")
-    return tensor.layout == torch.strided and not is_special
+    return tensor.layout == torch.strided and not (tensor.is_meta or tensor.is_quantized or is_sharded(tensor))
+
+
+def has_values(tensor: torch.Tensor) -> bool:
+    """Whether the tensor, or this rank's shard of it, has plain memory."""
+    return has_plain_memory(local(tensor) if is_sharded(tensor) else tensor)
 
 
 def form_of(tensor: torch.Tensor) -> str:
@@ -202,6 +225,28 @@ def share_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor], root: int, ta
     return any(lacks(comm.rank, name) for name in wanted)
 
 
+def average_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor]) -> bool:
+    """Collective. Finite floats that differ between the ranks get their mean. Other tensors stay as they are. Returns
+    whether any tensor has changed."""
+    import torch
+
+    if comm.size == 1:
+        return False
+    floats = {name: real(each) for name, each in tensors.items() if each.is_floating_point() or each.is_complex()}
+    everybodys = gather_json(comm, {name: [form_of(each), fingerprint(each)] for name, each in floats.items()})
+    has_changed = False
+    for name in everybodys[0]:
+        forms, fingerprints = zip(*(each.get(name, [None, None]) for each in everybodys))
+        if len(set(forms)) > 1 or all(each == fingerprints[0] for each in fingerprints):
+            continue
+        values = floats[name]
+        mean = values.to("cpu", torch.float64 if values.element_size() == 8 else torch.float32).contiguous()
+        if all(gather_json(comm, bool(mean.isfinite().all()))):
+            values.copy_(comm.allreduce(mean, "mean", codec="identity"))
+            has_changed = True
+    return has_changed
+
+
 def find_drift(comm: Comm, parameters: Optional[Mapping[str, torch.Tensor]]) -> dict[int, str]:
     """Collective. For each rank whose parameters are not those of most ranks, a sentence that names the first of them.
     A rank that passes None is not compared."""
@@ -234,7 +279,7 @@ def _sums_of(parameter: torch.Tensor) -> list[float]:
 
 
 def _size(tensor: torch.Tensor) -> int:
-    return tensor.numel() * tensor.element_size()
+    return local(tensor).numel() * tensor.element_size()
 
 
 def _in_portions(sizes: Mapping[str, int]) -> Iterator[list[str]]:
@@ -254,4 +299,4 @@ def _fill(tensor: torch.Tensor, values: bytearray) -> None:
     import torch
 
     with torch.inference_mode(tensor.is_inference()):  # a cache may have been made in a validation
-        tensor.detach().copy_(torch.frombuffer(values, dtype=tensor.dtype).view(tensor.shape))
+        local(tensor).copy_(torch.frombuffer(values, dtype=tensor.dtype).view(local(tensor).shape))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ctypes
 from typing import Callable, Optional
 
-from .errors import ArgumentError, check
+from .errors import ArgumentError, check, refuse
 from .library import library
 
 _VALUE_BYTES = 1 << 17  # Linux allows no longer environment variable.
@@ -49,6 +49,15 @@ def final_word(key: str, value: str) -> str:
 def with_defaults(config: str, **defaults: str) -> str:
     """The configuration, with these values for the keys that it does not name."""
     return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
+
+
+def has_period(config: str) -> bool:
+    return given(config, "period") not in (None, "none")
+
+
+def expect_no_period(config: str, what: str) -> None:
+    if has_period(config):
+        refuse(f"period= lets ranks leave out steps, but under {what} all ranks make the same steps: leave period= out")
 
 
 def with_outer_defaults(config: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import os
 import sys
 from collections.abc import Iterator
 from typing import Any, Callable, Optional, Tuple, Union
@@ -16,6 +17,22 @@ from .library import AllGather, Bootstrap
 #: ranks, in their order. None: the ranks meet by the process group that torch.distributed has of all ranks, if the
 #: program has made it, otherwise by the environment that torchrun, mpirun or srun sets.
 Group = Union[None, Any, Tuple[int, int, Callable[[bytes], "list[bytes]"]]]
+
+_MEETING = "bootstrap", "port", "job"  # These keys say how the ranks meet.
+#: The group of a process that has no other ranks.
+ALONE = 0, 1, lambda blob: [blob]
+#: Launchers give a process its rank in these environment variables.
+RANK_VARIABLES = "RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID"
+
+
+def or_alone(group: Group, config: str, *, may_join: bool = False) -> Group:
+    """ALONE in place of None if nothing tells of other ranks, as under a plain `python train.py`.
+
+    may_join: whether a process without a rank would look for a living group.
+    """
+    variables = [*RANK_VARIABLES, "WORLD_SIZE", *(["MASTER_ADDR", "SLURM_JOB_ID"] if may_join else [])]
+    is_told = any(each in os.environ for each in variables) or any(says(config, key) for key in (*_MEETING, "meet"))
+    return ALONE if group is None and not is_told and of_all_ranks(config) is None else group
 
 
 def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
@@ -43,7 +60,7 @@ def of_all_ranks(config: str) -> Any:
     dist = sys.modules.get("torch.distributed")
     if dist is None or not dist.is_available() or not dist.is_initialized():
         return None
-    return None if any(says(config, key) for key in ("bootstrap", "port", "job")) else dist.group.WORLD
+    return None if any(says(config, key) for key in _MEETING) else dist.group.WORLD
 
 
 def with_timeout(config: str, group: Any) -> str:

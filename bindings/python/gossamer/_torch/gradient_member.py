@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
-import torch
-
 from .._checks.replicas import expect_same_layout, is_check_due
 from .._core.communicator import Comm, Step
 from .._core.errors import refuse
@@ -14,6 +12,7 @@ from .._training.notes import Note
 from .gradients import Gradients
 from .member import Member
 from .module_weights import ModuleWeights
+from .rewrites import Rewrites
 
 
 class GradientMember(Member):
@@ -22,18 +21,12 @@ class GradientMember(Member):
     _exchanges: Gradients
 
     def __init__(
-        self,
-        comm: Comm,
-        weights: ModuleWeights,
-        module: torch.nn.Module,
-        optimizer: torch.optim.Optimizer,
-        keep: Sequence[Any],
-        weighted: bool,
+        self, comm: Comm, weights: ModuleWeights, rewrites: Rewrites, keep: Sequence[Any], weighted: bool
     ) -> None:
         expect_same_layout(comm, weights.layout())
         self._exchanges = Gradients(comm, weights.parameters, weighted)
         weights.watch_loads()
-        super().__init__(comm, weights, module, optimizer, keep)
+        super().__init__(comm, weights, rewrites, keep)
         self._heard = Note()  # what the members have said in the last average(), until it has been answered
         self._has_drifted = False
 
@@ -58,7 +51,7 @@ class GradientMember(Member):
             with self._between_steps() as is_member:
                 if is_member:
                     self._catch_up()
-                    self._weights.share_buffers(self.comm)
+                    self._finish_flush()
 
     def reset(self) -> None:
         self._note = self._note._replace(loaded=1)

@@ -6,15 +6,22 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NoReturn, Optional
 
 import torch
+from torch.nn.parallel import DistributedDataParallel
 
+from .._checks.replicas import is_sharded
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats, Step, as_weight
 from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
+from .._core.groups import or_alone
 from .gradient_member import GradientMember
+from .islands import unwrapped
 from .member import Member
 from .module_weights import ModuleWeights
+from .optimisers import OneOrSeveral, Optimisers
 from .outer_member import OuterMember
+from .rewrites import Rewrites
+from .selection import expect_known
 
 
 class Group(Closing):
@@ -34,13 +41,15 @@ class Group(Closing):
 
     Args:
         module: The model, without DistributedDataParallel around it.
-        optimizer: The module's optimiser.
+        optimizer: The module's optimiser, or a list of its optimisers.
         config: Settings as text (docs/configuration.md). With `every=` the members take outer steps, as under `Outer`,
             instead of averaging their gradients.
-        group: How the founders find each other, as for `gossamer.Comm`.
+        group: How the founders find each other, as for `gossamer.Comm`. A process that has neither a launcher nor a
+            meeting place is a single founder.
         keep: Further objects that all members have alike, such as a scheduler of the learning rate. Each needs
             `state_dict()` and `load_state_dict()`.
         weighted: Whether the members give `average` a weight in each step. All members must pass the same value.
+        local: The names of parameters, buffers and layers that stay each member's own, as for `Outer`.
 
     Attributes:
         comm: The `gossamer.Comm` of the group.
@@ -49,27 +58,34 @@ class Group(Closing):
     def __init__(
         self,
         module: torch.nn.Module,
-        optimizer: torch.optim.Optimizer,
+        optimizer: OneOrSeveral,
         config: str = "",
         group: Any = None,
         *,
         keep: Sequence[Any] = (),
         weighted: bool = False,
+        local: Sequence[str] = (),
     ) -> None:
         is_outer = says(config, "every")
         if is_outer and weighted:
             refuse("weighted=True is for gradients, and under every= the members take outer steps: leave one out")
         self._is_weighted = weighted
-        weights = ModuleWeights(module, optimizer, "Group")
-        known = set(map(id, weights.parameters.values()))
-        if any(x.requires_grad and id(x) not in known for each in optimizer.param_groups for x in each["params"]):
+        module = unwrapped(module)
+        if isinstance(module, DistributedDataParallel):
+            refuse("DistributedDataParallel exchanges gradients in every step: give Group the module without it")
+        if any(map(is_sharded, module.parameters())):
+            refuse("a Group cannot hand a model that FSDP2 has sharded to newcomers: take Outer, or do not shard it")
+        expect_known(module, local)
+        weights = ModuleWeights(module, Optimisers(optimizer), "Group", local)
+        rewrites = Rewrites(module, weights.optimisers)
+        if rewrites.strangers():
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
-        self.comm = Comm(with_defaults(config, on_failure="shrink"), group)
+        self.comm = Comm(with_defaults(config, on_failure="shrink"), or_alone(group, config, may_join=True))
         self._member: Member = (
-            OuterMember(self.comm, weights, module, optimizer, keep)
+            OuterMember(self.comm, weights, rewrites, keep)
             if is_outer
-            else GradientMember(self.comm, weights, module, optimizer, keep, weighted)
+            else GradientMember(self.comm, weights, rewrites, keep, weighted)
         )
 
     @property
@@ -79,6 +95,7 @@ class Group(Closing):
 
     def steps(self, stop: int, start: Optional[int] = None) -> Iterator[Step]:
         """Yields all steps of the training. After the last step all members have the same parameters and buffers.
+        Under `period=` a slow member leaves out the last steps before each exchange.
 
         Args:
             stop: The number of steps in the whole training. A newcomer begins where the members are.

@@ -11,8 +11,6 @@ import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
-import torch
-
 from .._checks.replicas import broadcast_state, find_drift, gather_json
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, PeerError, Status, refuse
@@ -22,6 +20,7 @@ from .._training.progress import KeptProgress, Progress
 from .._training.turns import Turns
 from .gradients import Gradients
 from .module_weights import ModuleWeights
+from .rewrites import Rewrites
 from .training_state import TrainingState
 
 _PROGRESS = "progress of the group"  # a key of state_dict(); the others are names of tensors
@@ -33,21 +32,14 @@ class Member(abc.ABC):
 
     _exchanges: OuterSteps | Gradients  # A subclass makes this field before it calls __init__.
 
-    def __init__(
-        self,
-        comm: Comm,
-        weights: ModuleWeights,
-        module: torch.nn.Module,
-        optimizer: torch.optim.Optimizer,
-        keep: Sequence[Any],
-    ) -> None:
+    def __init__(self, comm: Comm, weights: ModuleWeights, rewrites: Rewrites, keep: Sequence[Any]) -> None:
         self.comm = comm
         self._weights = weights
-        self._optimizer = optimizer
-        self._parameter_groups = len(optimizer.param_groups)
+        self._rewrites = rewrites
+        self._parameter_groups = self._count_parameter_groups()
         self._turns = Turns.of(self.comm)
         self._every = self._turns.every
-        self._state = TrainingState(self.comm, module, optimizer, keep)
+        self._state = TrainingState(self.comm, weights, weights.optimisers.named, keep)
         self._share(0)
         self._state.keep_memory()
         self._progress = Progress()
@@ -183,7 +175,7 @@ class Member(abc.ABC):
         with self._between_steps() as is_member:
             if is_member:
                 self._catch_up()
-                self._weights.share_buffers(self.comm)
+                self._finish_flush()
                 self._expect_no_drift()
 
     def _leave(self) -> None:
@@ -249,9 +241,13 @@ class Member(abc.ABC):
 
     def _share(self, root: int, *, takes: bool = True, trained: bool = True) -> None:
         """trained: whether the trained weights and the optimiser's moments are shared too."""
-        self._weights.share(self.comm, root, trained=trained, takes=takes)
+        with self._rewrites.writing():
+            self._weights.share(self.comm, root, trained=trained, takes=takes)
         self._state.share(root, moments=trained, takes=takes)
         self._weights.were_loaded()  # a kept object may have loaded the module
+
+    def _finish_flush(self) -> None:
+        self._weights.finish_flush(self.comm)
 
     def _adopt_weights(self) -> None:
         self._weights.were_loaded()
@@ -271,14 +267,18 @@ class Member(abc.ABC):
             warnings.warn(f"gossamer: a member leaves, since {sentence}. {cure}", RuntimeWarning, stacklevel=2)
 
     def _change(self) -> Optional[str]:
-        if len(self._optimizer.param_groups) != self._parameter_groups:
+        if self._count_parameter_groups() != self._parameter_groups:
             return "the optimiser has got another group of parameters"
-        return self._weights.change()
+        return self._weights.selection.change()
+
+    def _count_parameter_groups(self) -> int:
+        return sum(len(each.param_groups) for each in self._weights.optimisers.named)
 
     def _expect_same_parameters(self) -> None:
         change = self._change()
         if change is not None:
             refuse(
                 f"{change} since the Group was made, and a newcomer could not know of parameters that are replaced, "
-                "cast, frozen or unfrozen: close the Group, make a new one, and go on by steps(stop, start=…)"
+                "cast or unfrozen: close the Group, make a new one, and go on by steps(stop, start=…). Layers that "
+                "take turns must all require gradients when the Group is made"
             )

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Mapping, Sequence
 from typing import Any, Callable, Optional
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from .._checks.replicas import checksum_of, form_of, has_plain_memory, real, share_tensors
+from .._checks.replicas import average_tensors, checksum_of, form_of, gather_json, has_values, real, share_tensors
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .._training.outer_steps import Weights
-from .vectors import Vector, trained_parameters, vectors_of
+from .limits import Limits
+from .optimisers import Optimisers, living
+from .selection import Selection, Tensors
+from .vectors import Vector, vectors_of
 
 
 class _LoadHook:
@@ -35,30 +37,43 @@ class _LoadHook:
 
 
 class ModuleWeights(Weights):
-    """taker: the class that trains the module, for errors."""
+    """taker: the class that trains the module. Only under "Outer" may the exchanged parameters become others.
+    local: names of what stays each rank's own. shard: see `Island`."""
 
-    def __init__(self, module: torch.nn.Module, optimizer: Optional[torch.optim.Optimizer], taker: str) -> None:
-        self._module = module
-        self._optimizer = optimizer
+    def __init__(
+        self, module: torch.nn.Module, optimisers: Optimisers, taker: str, local: Sequence[str] = (), shard: str = ""
+    ) -> None:
+        self.module = module
+        self.optimisers = optimisers
+        self.selection = Selection(module, optimisers, local)
+        self.shard = shard
+        self.shares = 0  #: how often other weights than the exchanged parameters may have been written
         self._taker = taker
-        self._take_stock()
+        self._limits = Limits()
         self._copies: dict[int, torch.Tensor] = {}  # parts of the vectors, by the parameter's id
+        self._rests: dict[str, int] = {}  # for how many steps each exchanged parameter has been frozen and unchanged
+        self._resting: set[str] = set()
         self._loads: dict[int, tuple[int, Optional[int]]] = {}  # checksums before the first load and after the last
         self._hooks: list[Any] = []
 
+    @property
+    def parameters(self) -> Tensors:
+        """The exchanged parameters, as they were when last registered."""
+        return self.selection.parameters
+
     def layout(self) -> dict[str, str]:
-        return {name: form_of(each) for name, each in trained_parameters(self._module, self._taker).items()}
+        return {name: f"{form_of(each)} {self.shard}".strip() for name, each in self.selection.wanted().items()}
 
     def register(self, comm: Comm) -> Sequence[Vector]:
-        self._take_stock()
-        vectors = vectors_of(comm, "parameters", list(self.parameters.values()))
+        self.selection.take_stock()
+        vectors = vectors_of(comm, f"parameters {self.shard}".strip(), list(self.parameters.values()))
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
         self.watch_loads()
         return vectors
 
     def watch_loads(self) -> None:
         self.close()
-        for module in self._module.modules():
+        for module in self.module.modules():
             if next(module.parameters(recurse=False), None) is not None:
                 self._hooks.append(module._register_load_state_dict_pre_hook(_LoadHook(module, self._see_load)))
 
@@ -66,20 +81,33 @@ class ModuleWeights(Weights):
         while self._hooks:
             self._hooks.pop().remove()
 
-    def have_changed(self) -> bool:
-        return self.change() is not None
+    def look(self, steps: int, period: int) -> bool:
+        self.selection.look_for_steps()
+        if steps:
+            self._limits.see(self.parameters)
+        frozen = {name: each for name, each in self.parameters.items() if not each.requires_grad}
+        self._rests = {name: self._rests.get(name, 0) + steps for name in frozen if not self._has_moved(frozen[name])}
+        self._resting = {name for name, rest in self._rests.items() if rest >= period and self._taker == "Outer"}
+        return 0 < len(self._resting) < len(self.parameters)
 
-    def change(self) -> Optional[str]:
-        """The first change since the parameters were registered, in words."""
-        now = {name: each for name, each in self._module.named_parameters() if each.requires_grad}
-        for name in {**self.parameters, **now}:
-            if name not in now or name not in self.parameters:
-                return f"'{name}' was {'added or unfrozen' if name in now else 'removed or frozen'}"
-            if now[name] is not self.parameters[name]:
-                return f"'{name}' was replaced"
-            if (now[name].dtype, now[name].shape) != self._forms[name]:
-                return f"'{name}' was cast or resized to {form_of(now[name])}"
-        return None
+    def agree(self, comm: Comm) -> None:
+        wanted = self.selection.wanted()
+        active = [name for name in wanted if name not in self._resting] or list(wanted)
+        frozen = gather_json(comm, [name for name in active if not wanted[name].requires_grad])
+        self.selection.keep_only([*active, *(name for theirs in frozen for name in theirs)])
+
+    def names(self) -> list[str]:
+        return list(self.selection.wanted())
+
+    def resume(self, names: Optional[Sequence[str]]) -> None:
+        trained = [name for name, each in self.module.named_parameters() if each.requires_grad]
+        if self._taker == "Outer":
+            self.selection.keep_only(trained if names is None else names)
+        self._rests = {}
+        self._limits.forget()
+
+    def have_changed(self) -> bool:
+        return self.selection.change() is not None
 
     def were_loaded(self) -> bool:
         """Not if the program has put the weights back, as after a validation with averaged weights."""
@@ -87,64 +115,58 @@ class ModuleWeights(Weights):
         return any(before != after for before, after in loads.values())
 
     def are_finite(self) -> bool:
-        return all(bool(real(each).isfinite().all()) for each in self._module.parameters() if each.requires_grad)
+        return all(bool(real(each).isfinite().all()) for each in self.selection.wanted().values())
 
     def checksum(self) -> int:
         return checksum_of(self.parameters.values())
 
-    def untrained(self) -> dict[str, torch.Tensor]:
-        """The buffers, and the parameters that are frozen or have come since the others were registered."""
-        others = [(name, each) for name, each in self._module.named_parameters() if not self._is_averaged(each)]
-        return self._shared_among([*others, *self._module.named_buffers()])
+    def buffers(self) -> Tensors:
+        return self.selection.shared(each for each in self.module.named_buffers() if has_values(each[1]))
 
     def share(self, comm: Comm, root: int, *, trained: bool, takes: bool = True) -> None:
-        tensors = self.untrained()
-        if trained:
-            tensors.update((name, each) for name, each in self._module.named_parameters() if each.requires_grad)
-        share_tensors(comm, tensors, root, takes)
+        selection = self.selection
+        wanted = {name: each for name, each in selection.wanted().items() if trained or selection.is_new(each)}
+        share_tensors(comm, {**selection.frozen(), **self.buffers(), **wanted}, root, takes)
+        selection.overlook()
+        self._limits.forget()
+        self.shares += 1
 
-    def share_buffers(self, comm: Comm) -> None:
-        share_tensors(comm, self._shared_among(list(self._module.named_buffers())), 0)
+    def finish_flush(self, comm: Comm) -> None:
+        self._limits.restore(comm, self.parameters)
+        if average_tensors(comm, self.selection.frozen()):
+            self.selection.overlook()
+        integers = {name: each for name, each in self.selection.frozen().items() if not real(each).is_floating_point()}
+        share_tensors(comm, {**self.buffers(), **integers}, 0)
+        self.shares += 1
 
     def clear_moments(self) -> None:
-        """The optimiser begins anew for all parameters, since some keep their whole state under the first one."""
-        if self._optimizer is None:
-            return
-        values = [each for state in self._optimizer.state.values() for each in state.values()]
-        if not all(bool(each.isfinite().all()) for each in values if isinstance(each, torch.Tensor)):
-            self._optimizer.state.clear()
+        self.optimisers.find_owners(self.parameters.values())
+        self.optimisers.clear_moments()
 
     def expect_no_averaging(self) -> None:
-        # A module does not know its wrapper. The search is slow, and made only after the ranks were found alike.
         mine = set(map(id, self.parameters.values()))
-        for each in gc.get_objects():
-            if issubclass(type(each), DistributedDataParallel) and not mine.isdisjoint(map(id, each.parameters())):
+        for each in living(DistributedDataParallel):
+            has_all_ranks = each.process_group.size() == torch.distributed.get_world_size()
+            if has_all_ranks and each.require_backward_grad_sync and mine & set(map(id, each.parameters())):
                 refuse(
                     "the module is inside a DistributedDataParallel, which averages the gradients in every step: train "
                     f"it under {self._taker} without that wrapper, or register PyTorch's noop_hook on the wrapper"
                 )
 
-    def _take_stock(self) -> None:
-        self.parameters = trained_parameters(self._module, self._taker)  #: as they were when last registered
-        self._forms = {name: (each.dtype, each.shape) for name, each in self.parameters.items()}
-        self._all = {id(each): (each, each.shape) for each in self._module.parameters()}  # the frozen ones, too
-
-    def _is_averaged(self, parameter: torch.Tensor) -> bool:
-        """Whether ranks differ in the parameter only by their local steps, so that the mean makes sense."""
-        known = self._all.get(id(parameter))
-        return parameter.requires_grad and known is not None and known[1] == parameter.shape
-
-    def _shared_among(self, tensors: Sequence[tuple[str, torch.Tensor]]) -> dict[str, torch.Tensor]:
-        own = getattr(self._module, "_ddp_params_and_buffers_to_ignore", ())
-        return {name: each for name, each in tensors if name not in own and has_plain_memory(each)}
+    def _has_moved(self, parameter: torch.Tensor) -> bool:
+        """Since the last exchange."""
+        copy, values = self._copies[id(parameter)], real(parameter).cpu()
+        return (copy.dtype, copy.shape) != (values.dtype, values.shape) or not torch.equal(copy, values)
 
     def _see_load(self, parameter: torch.Tensor, values: torch.Tensor) -> None:
-        if not (has_plain_memory(parameter) and has_plain_memory(values)):
+        if not (has_values(parameter) and has_values(values)):
             return
+        self.selection.overlook(parameter)
+        self._limits.forget()
         values = values.detach().to(parameter.dtype)
         before = self._loads[id(parameter)][0] if id(parameter) in self._loads else checksum_of([parameter])
         # torch.distributed.checkpoint first writes into the parameters, and then loads them into themselves.
-        is_written = values.data_ptr() == parameter.data_ptr()
+        is_written = real(values).data_ptr() == real(parameter).data_ptr() and real(values).numel() > 0
         self._loads[id(parameter)] = before, None if is_written else checksum_of([values])
         copy = self._copies.get(id(parameter))
         if copy is not None and copy.shape == real(values).shape:

@@ -2,18 +2,57 @@
 
 from __future__ import annotations
 
+import contextlib
 import warnings
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NoReturn, Optional
 
 import torch
 
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
-from .._core.config import with_outer_defaults
+from .._core.config import expect_no_period, final_word, with_outer_defaults
 from .._core.errors import refuse
+from .._core.groups import or_alone
 from .._training.outer_steps import OuterSteps
+from .._training.turns import Turns
+from .islands import Island
 from .module_weights import ModuleWeights
+from .optimisers import OneOrSeveral, Optimisers
+from .rewrites import Rewrites
+from .selection import expect_known
+from .training_state import TrainingState
+
+
+class _ReplicasSteps:
+    """Takes the place of OuterSteps on a rank that gets the results from the first of its replicas."""
+
+    def __init__(self, comm: Comm, weights: ModuleWeights) -> None:
+        self._turns = Turns.of(comm)
+        self._weights = weights
+        self.steps = self.steps_since_anew = 0
+
+    def is_due(self) -> bool:
+        return self._turns.is_due_after(self.steps_since_anew + 1)
+
+    def step(self) -> None:
+        if self.is_due():
+            self.flush()
+        self.steps += 1
+        self.steps_since_anew += 1
+
+    def flush(self) -> None:
+        if not self._weights.are_finite():
+            self._weights.clear_moments()
+
+    def start(self) -> None: ...
+
+    def reset(self) -> None: ...
+
+    def state_dict(self) -> dict[str, bytes]:
+        return {}
+
+    def load_state_dict(self, state: Mapping[str, bytes]) -> None: ...
 
 
 class Outer(Closing):
@@ -32,11 +71,17 @@ class Outer(Closing):
     weights, and freeze, unfreeze, replace or cast layers, at any time: the next exchange then begins anew.
 
     Args:
-        module: The model, without DistributedDataParallel around it.
+        module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island, but not all ranks.
         config: Settings as text (docs/configuration.md). Unless the text names these keys, it gets
             `mixing=mean outer=adaptive`. Under another `mixing=` it gets `outer=nesterov:rate=1,momentum=0.75`.
-        group: How the ranks find each other, as for `gossamer.Comm`.
-        optimizer: The module's optimiser. It is needed only to heal a rank whose moments have become NaN.
+        group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
+        optimizer: The module's optimiser, or a list of its optimisers. Their master weights get the results of the
+            exchanges, and their moments are cleared after a NaN. Without the argument `Outer` searches the process for
+            the optimisers when it needs them.
+        local: The names of parameters, buffers and layers that stay each rank's own. The names in the module's
+            `_ddp_params_and_buffers_to_ignore` count, too.
+        keep: Further objects that a flush makes alike, such as a moving average of the weights. Each needs
+            `state_dict()` and `load_state_dict()`.
 
     Attributes:
         comm: The `gossamer.Comm` that carries the exchanges. It may carry other calls, too.
@@ -48,48 +93,81 @@ class Outer(Closing):
         config: str = "every=30 codec=int4",
         group: Any = None,
         *,
-        optimizer: Optional[torch.optim.Optimizer] = None,
+        optimizer: Optional[OneOrSeveral] = None,
+        local: Sequence[str] = (),
+        keep: Sequence[Any] = (),
     ) -> None:
-        self._weights = ModuleWeights(module, optimizer, "Outer")
-        known = set(map(id, module.parameters()))
-        groups = optimizer.param_groups if optimizer else []
-        if any(each.requires_grad and id(each) not in known for group in groups for each in group["params"]):
+        self._island = island = Island(module, local)
+        expect_known(island.module, local)
+        if island.is_parallel:
+            expect_no_period(config, "DistributedDataParallel and FSDP2")
+            if keep:
+                refuse("keep= is not for islands: make the moving average a frozen layer of the module")
+        optimisers = Optimisers(optimizer)
+        self._weights = ModuleWeights(island.module, optimisers, "Outer", local, island.shard)
+        self._rewrites = Rewrites(island.module, optimisers)
+        if self._rewrites.strangers():
             warnings.warn(
                 "gossamer: the optimiser trains parameters that the module has not, so each rank trains them alone. If "
                 "all ranks are to share these parameters, make them parameters of the module",
                 RuntimeWarning,
                 stacklevel=2,
             )
-        self.comm = Comm(with_outer_defaults(config), group)
-        self._steps = OuterSteps(self.comm, self._weights)
-        self._steps.start()
+        quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
+        self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
+        self._kept = TrainingState(self.comm, self._weights, (), keep) if keep else None
+        self._steps = (OuterSteps if island.exchanges else _ReplicasSteps)(self.comm, self._weights)
+        with self._exchanging():
+            self._steps.start()
+            if self._kept is not None:
+                self._kept.share(0, moments=False)
+                self._weights.were_loaded()  # A kept object may have loaded the module.
+
+    @property
+    def steps(self) -> int:
+        """The steps of the training so far. Under `period=` the number includes the steps that this rank has left out,
+        and all ranks reach each multiple of `every`."""
+        return self._steps.steps
 
     def step(self) -> None:
-        """Counts a step of the optimiser, and makes an exchange if one is due. All ranks call it equally often.
+        """Counts a step of the optimiser, and makes an exchange if one is due. All ranks call it equally often, or
+        under `period=` until `steps` is the same multiple of `every`.
 
         A rank whose weights have NaN or Inf warns, drops its steps since the last exchange, and gets the common model.
         If that happens in ten exchanges in a row, the rank raises an `Error` with the status NUMERIC.
         """
-        self._steps.step()
+        self._rewrites.check()
+        with self._exchanging() if self._steps.is_due() else contextlib.nullcontext():
+            self._steps.step()
 
     def flush(self) -> None:
         """Gives all ranks the same model: the mean of their parameters, as far as the codec carries it, and the buffers
-        of rank 0. All ranks call it in the same step, before the model is evaluated and after the last step."""
-        self._steps.flush()
+        of rank 0. Frozen parameters and kept objects that differ get their mean. All ranks call it in the same step,
+        before the model is evaluated or saved, and after the last step."""
+        with self._exchanging():
+            self._steps.flush()
+            if self._kept is not None:
+                self._kept.average_kept()
 
     def reset(self) -> None:
         """Says that the program has overwritten the parameters, so that the next exchange begins anew from them,
         without momentum. `load_state_dict` of the module needs no such call. If only some ranks call it, all ranks get
         the parameters of the first of those."""
+        self._island.reshard()
         self._steps.reset()
 
     def state_dict(self) -> dict[str, bytes]:
-        """The common model, its momentum and this rank's residuals. Each rank saves its own, with its own module."""
+        """The common model, its momentum and this rank's residuals. Save it with the module. After a flush the state
+        of one rank is enough, or under FSDP2 the states of one island."""
+        self._island.reshard()
         return self._steps.state_dict()
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:
-        """Restores what `state_dict` has returned. Load the module after this object is made, too, in any order."""
+        """Restores what `state_dict` has returned. Load the module after this object is made, too, in any order.
+        All ranks load a state. Any number of ranks may load the same state."""
+        self._island.reshard()
         self._steps.load_state_dict(state)
+        self._hand_round([])
 
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
@@ -99,6 +177,22 @@ class Outer(Closing):
         """Ends the connections, after the last step. Does not flush."""
         self._weights.close()
         self.comm.close()
+
+    @contextlib.contextmanager
+    def _exchanging(self) -> Iterator[None]:
+        self._island.reshard()
+        shares = self._weights.shares
+        with self._rewrites.writing():
+            yield
+            self._hand_round(list(self._weights.parameters) if self._weights.shares == shares else None)
+
+    def _hand_round(self, names: Optional[list[str]]) -> None:
+        """Gives the other replicas the count of the steps, and these parameters. None stands for the whole module."""
+        steps = self._steps
+        names, *counts = self._island.hand_round((names, steps.steps, steps.steps_since_anew))
+        self._island.hand_weights_round(names)
+        if isinstance(steps, _ReplicasSteps):
+            steps.steps, steps.steps_since_anew = counts
 
     def __getstate__(self) -> NoReturn:
         refuse("an Outer has connections, which cannot be pickled: save its state_dict()")

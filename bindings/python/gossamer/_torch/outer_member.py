@@ -6,14 +6,13 @@ import warnings
 from collections.abc import Iterator, Sequence
 from typing import Any, Optional
 
-import torch
-
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, Status
 from .._training.outer_steps import OuterSteps
 from .._training.progress import Progress
 from .member import Member
 from .module_weights import ModuleWeights
+from .rewrites import Rewrites
 
 
 class OuterMember(Member):
@@ -21,20 +20,14 @@ class OuterMember(Member):
 
     _exchanges: OuterSteps
 
-    def __init__(
-        self,
-        comm: Comm,
-        weights: ModuleWeights,
-        module: torch.nn.Module,
-        optimizer: torch.optim.Optimizer,
-        keep: Sequence[Any],
-    ) -> None:
+    def __init__(self, comm: Comm, weights: ModuleWeights, rewrites: Rewrites, keep: Sequence[Any]) -> None:
         if (mixing := comm.config_value("mixing")) != "mean":
             weights.close()
             comm.close()
             raise Error(Status.UNSUPPORTED, f"a Group trains one model: take mixing=mean, not mixing={mixing}")
         self._exchanges = OuterSteps(comm, weights)
-        super().__init__(comm, weights, module, optimizer, keep)
+        self._has_period = comm.config_value("period") != "none"
+        super().__init__(comm, weights, rewrites, keep)
 
     def average(self, weight: Optional[float]) -> None:
         """Local steps use the member's own gradients."""
@@ -84,6 +77,10 @@ class OuterMember(Member):
 
     # ---- Steps -------------------------------------------------------------------------------------------------------
 
+    def _begin_step(self) -> Step:
+        with self._rewrites.writing():
+            return super()._begin_step()
+
     def _steps_within(self, step: Step) -> Iterator[Step]:
         if self._progress.local_steps == Progress.BEGINS_ANEW:
             self._exchange(flushes=True)
@@ -103,7 +100,10 @@ class OuterMember(Member):
         """Counts here, not in the library: a newcomer has the progress before it has the states of the tensors."""
         progress = self._progress
         self._exchanges.notice_loads()
+        self._rewrites.check()
         self._is_uncounted = False
+        if self._has_period and not flushes and self._open is not None and self._open.rank >= 0:
+            self._follow_clock()
         progress.local_steps += 1
         is_due = self._turns.is_due_after(progress.local_steps)
         must_agree = flushes or progress.steps >= progress.stop
@@ -113,8 +113,22 @@ class OuterMember(Member):
         if is_due or must_agree:
             self._exchange(flushes=not is_due, shares_buffers=flushes)
 
+    def _follow_clock(self) -> None:
+        """Leaves out the steps before the next exchange if the period is over."""
+        progress = self._progress
+        left = min(self._turns.steps_until_due(progress.local_steps) - 1, progress.stop - progress.steps)
+        if self._exchanges.is_due():
+            progress.steps += left
+            progress.local_steps += left
+        elif left > 0:
+            self._exchanges.count()
+
     def _exchange(self, flushes: bool, shares_buffers: bool = False) -> None:
         """Ends the library's step by an outer step or a flush."""
+        with self._rewrites.writing():
+            self._exchange_and_answer(flushes, shares_buffers)
+
+    def _exchange_and_answer(self, flushes: bool, shares_buffers: bool) -> None:
         outer = self._exchanges
         self._open = None
         self._expect_same_parameters()
@@ -135,7 +149,7 @@ class OuterMember(Member):
                 if heard.new:
                     self._catch_up()
                 if shares_buffers:
-                    self._weights.share_buffers(self.comm)
+                    self._finish_flush()
         if lacks_weights:
             warnings.warn(
                 "gossamer: the members have changed while loaded weights were handed round, so the training goes on "
@@ -163,6 +177,11 @@ class OuterMember(Member):
     def _share_midway(self, root: int, takes: bool = True) -> None:
         """Between two exchanges each member has trained weights and moments of its own."""
         self._share(root, takes=takes, trained=False)
+
+    def _finish_flush(self) -> None:
+        with self._rewrites.writing():
+            super()._finish_flush()
+        self._state.average_kept()
 
     def _adopt_weights(self) -> None:
         super()._adopt_weights()

@@ -10,9 +10,11 @@ from typing import Any, Optional
 
 import torch
 
-from .._checks.replicas import checksum, checksum_of, gather_json, has_plain_memory, share_tensors
+from .._checks.replicas import average_tensors, checksum, checksum_of, gather_json, has_plain_memory, share_tensors
 from .._core.communicator import Comm
 from .._core.errors import refuse
+from .module_weights import ModuleWeights
+from .optimisers import parameters_of
 from .trees import Parts, put_together, take_apart
 
 _MOMENTS = "optimizer.state"
@@ -35,20 +37,24 @@ class TrainingState:
     """
 
     def __init__(
-        self, comm: Comm, module: torch.nn.Module, optimizer: torch.optim.Optimizer, others: Sequence[Any]
+        self, comm: Comm, weights: ModuleWeights, optimisers: Sequence[torch.optim.Optimizer], others: Sequence[Any]
     ) -> None:
         for other in others:
             if not (hasattr(other, "state_dict") and hasattr(other, "load_state_dict")):
                 refuse(f"keep= has a {type(other).__name__}, which lacks state_dict() or load_state_dict()")
         self._comm = comm
-        self._module = module
-        self._optimizer = optimizer
+        self._weights = weights
+        self._optimisers = optimisers
         self._others = list(others)
-        self._parameters = [each for group in optimizer.param_groups for each in group["params"]]
-        self._lasting = set(module.state_dict())  # without buffers that are only caches
+        named = dict(weights.module.named_parameters())
+        local = set(map(id, named.values())) - set(map(id, weights.selection.shared(named.items()).values()))
+        owned = [(optimiser, each) for optimiser in optimisers for each in parameters_of(optimiser)]
+        #: The moments of these parameters belong to the state, by the parameter's number in all optimisers.
+        self._owned = {index: pair for index, pair in enumerate(owned) if id(pair[1]) not in local}
+        self._lasting = set(weights.module.state_dict())  # without buffers that are only caches
         self._frozen_checksum = 0
         self._kept: dict[str, torch.Tensor] = {}
-        self._text = bytearray((1 << 16) + 512 * len(self._parameters))
+        self._text = bytearray((1 << 16) + 512 * len(owned))
 
     def keep_memory(self) -> None:
         """Once, when the founders have the same state."""
@@ -91,8 +97,7 @@ class TrainingState:
     def share(self, root: int, *, moments: bool, takes: bool = True) -> None:
         """Collective. Ranks that pass `takes` get the kept objects and the optimiser's settings of rank `root`, and
         with `moments` the rest of its optimiser. Call it after the module has been shared."""
-        frozen = [each for each in self._module.parameters() if not each.requires_grad and has_plain_memory(each)]
-        self._frozen_checksum = checksum_of(frozen)
+        self._frozen_checksum = checksum_of(self._weights.selection.frozen().values()) if self._optimisers else 0
         if self._comm.size == 1:
             return
         own = self._tree()
@@ -109,11 +114,25 @@ class TrainingState:
         if takes and (has_got or is_new or skeleton != mine.skeleton):
             self._load(put_together(skeleton, tensors, own))
 
+    def average_kept(self) -> None:
+        """Collective. Between outer steps the kept objects may follow each rank's own weights. Their floats get the
+        mean, and all else gets the values of rank 0."""
+        if not self._others:
+            return
+        own = {"keep": self._tree()["keep"]}
+        skeleton, tensors = take_apart(own)
+        if average_tensors(self._comm, tensors):
+            self._load_kept(put_together(skeleton, tensors, own)["keep"])
+        self.share(0, moments=False)
+        self._weights.were_loaded()  # A kept object may have loaded the module.
+
+    def _groups(self) -> list[dict[str, Any]]:
+        return [group for optimiser in self._optimisers for group in optimiser.param_groups]
+
     def _tree(self) -> dict[str, Any]:
-        state, groups = self._optimizer.state, self._optimizer.param_groups
         return {
-            _MOMENTS: {index: state[each] for index, each in enumerate(self._parameters) if state.get(each)},
-            _GROUPS: [{key: each for key, each in group.items() if key != "params"} for group in groups],
+            _MOMENTS: {i: owner.state[each] for i, (owner, each) in self._owned.items() if owner.state.get(each)},
+            _GROUPS: [{key: each for key, each in group.items() if key != "params"} for group in self._groups()],
             "keep": [other.state_dict() for other in self._others],
         }
 
@@ -121,19 +140,22 @@ class TrainingState:
         if len(tree["keep"]) != len(self._others):
             refuse(f"the members have {len(tree['keep'])} objects in keep=, this process has {len(self._others)}")
         if _MOMENTS in tree:
-            for index, parameter in enumerate(self._parameters):
-                self._optimizer.state.pop(parameter, None)
+            for index, (owner, parameter) in self._owned.items():
+                owner.state.pop(parameter, None)
                 if index in tree[_MOMENTS]:
-                    self._optimizer.state[parameter] = tree[_MOMENTS][index]
-        for group, settings in zip(self._optimizer.param_groups, tree[_GROUPS]):
+                    owner.state[parameter] = tree[_MOMENTS][index]
+        for group, settings in zip(self._groups(), tree[_GROUPS]):
             group.update(settings)
-        for other, state in zip(self._others, tree["keep"]):
+        self._load_kept(tree["keep"])
+
+    def _load_kept(self, states: Sequence[Any]) -> None:
+        for other, state in zip(self._others, states):
             other.load_state_dict(state)
 
     def _module_tensors(self) -> dict[str, torch.Tensor]:
-        trained = [(name, each) for name, each in self._module.named_parameters() if each.requires_grad]
-        buffers = [(name, each) for name, each in self._module.named_buffers() if name in self._lasting]
-        return {f"module.{name}": each for name, each in [*trained, *buffers] if has_plain_memory(each)}
+        buffers = {name: each for name, each in self._weights.buffers().items() if name in self._lasting}
+        tensors = {**self._weights.parameters, **buffers}
+        return {f"module.{name}": each for name, each in tensors.items() if has_plain_memory(each)}
 
     def _keep(self, name: str, tensor: torch.Tensor) -> None:
         array = self._comm._kept.get(name)
@@ -150,21 +172,28 @@ class TrainingState:
 
     def _zeros(self, form: Sequence[Any]) -> torch.Tensor:
         dtype, shape, strides, is_on_host = form
-        device = "cpu" if is_on_host else self._parameters[0].device
+        device = "cpu" if is_on_host else next(self._weights.module.parameters()).device
         return torch.empty_strided(shape, strides, dtype=getattr(torch, dtype), device=device).zero_()
 
     def _first_moments(self) -> dict[int, Any]:
-        """An optimiser makes its moments in its first step, and a newcomer needs their memory before. So a copy of the
-        optimiser takes a step. If it cannot, as without a closure, the moments are left to `share`."""
-        if all(self._optimizer.state.get(each) or not each.requires_grad for each in self._parameters):
-            return {}
-        try:
-            frozen = {id(each): each.detach() for each in self._parameters if not each.requires_grad}  # not copied
-            trial = copy.deepcopy(self._optimizer, frozen)
-            parameters = [each for group in trial.param_groups for each in group["params"]]
-            for parameter in parameters:
-                parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
-            type(trial).step(trial)
-        except Exception:
-            return {}
-        return {index: trial.state[each] for index, each in enumerate(parameters) if trial.state.get(each)}
+        """An optimiser makes its moments in its first step, and a newcomer needs their memory before."""
+        tried = {id(optimiser): _moments_on_trial(optimiser) for optimiser in self._optimisers}
+        owned = self._owned.items()
+        return {index: tried[id(owner)][id(each)] for index, (owner, each) in owned if id(each) in tried[id(owner)]}
+
+
+def _moments_on_trial(optimiser: torch.optim.Optimizer) -> dict[int, Any]:
+    """A copy of the optimiser takes a step. Returns its moments by the id of the parameter. If the copy cannot take a
+    step, as without a closure, the moments are left to `TrainingState.share`."""
+    parameters = parameters_of(optimiser)
+    if all(optimiser.state.get(each) or not each.requires_grad for each in parameters):
+        return {}
+    try:
+        frozen = {id(each): each.detach() for each in parameters if not each.requires_grad}  # not copied
+        trial = copy.deepcopy(optimiser, frozen)
+        for parameter in parameters_of(trial):
+            parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
+        type(trial).step(trial)
+    except Exception:
+        return {}
+    return {id(own): trial.state[each] for own, each in zip(parameters, parameters_of(trial)) if trial.state.get(each)}

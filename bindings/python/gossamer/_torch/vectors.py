@@ -7,26 +7,27 @@ from typing import Optional
 
 import torch
 
-from .._checks.replicas import real
+from .._checks.replicas import local, real
 from .._core.communicator import Comm
-from .._core.errors import refuse
+from .._training.turns import Turns
 from .buckets import real_form
 
-
-def trained_parameters(module: torch.nn.Module, taker: str) -> dict[str, torch.Tensor]:
-    """Those that require gradients, by name. taker: the class that wants them, for errors."""
-    if isinstance(module, torch.nn.parallel.DistributedDataParallel):
-        refuse(f"DistributedDataParallel exchanges gradients in every step: give {taker} the module without it")
-    parameters: dict[str, torch.Tensor] = {name: each for name, each in module.named_parameters() if each.requires_grad}
-    if not parameters:
-        refuse("the module has no parameters that require gradients")
-    return parameters
+_LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
 
 
-def _sides(parameter: torch.Tensor) -> tuple[int, int]:
-    """The parameter as a matrix: its first dimension that is longer than 1, by all later dimensions."""
-    rows = next((side for side in parameter.shape if side > 1), 1)
-    return rows, real(parameter).numel() // rows
+def sides_of(parameter: torch.Tensor, splits_stacks: bool = True) -> list[tuple[int, int]]:
+    """The parameter as matrices. A stack of experts has a matrix for each expert. Any other parameter is one matrix:
+    its first dimension that is longer than 1, by all later dimensions."""
+    shape, count = local(parameter).shape, real(parameter).numel()
+    if splits_stacks and count and len(shape) == 3 and min(shape[1:]) >= _LEAST_SIDE_IN_STACK:
+        return [(shape[1], count // shape[0] // shape[1])] * shape[0]
+    rows = next((side for side in shape if side > 1), 1)
+    return [(rows, count // rows)]
+
+
+def _splits_stacks(comm: Comm) -> bool:
+    """outer=iso keeps its meaning. Saved states of fragments depend on the ends of the matrices."""
+    return comm.config_value("outer").startswith("adaptive") and not Turns.of(comm).are_in_fragments
 
 
 class Vector:
@@ -37,7 +38,9 @@ class Vector:
         dtype = real_form(parameters[0])[0]
         count = sum(real(each).numel() for each in parameters)
         self.values = torch.zeros(count, dtype=getattr(torch, dtype), device="cpu")
-        self.tensor = comm._packed_tensor(f"{name} of {dtype}", [_sides(each) for each in parameters], dtype, codec)
+        splits_stacks = _splits_stacks(comm)
+        sides = [pair for each in parameters for pair in sides_of(each, splits_stacks)]
+        self.tensor = comm._packed_tensor(f"{name} of {dtype}", sides, dtype, codec)
 
     def read(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
         """From the parameters, or from tensors like them."""

@@ -19,6 +19,7 @@ class Note(NamedTuple):
     flushes: int = 0
     loaded: int = 0  #: the program has loaded weights
     changed: int = 0  #: the program trains other parameters than before
+    resting: int = 0  #: some exchanged parameters have been frozen for a whole period
     sick: int = 0  #: the weights were not finite
     new: int = 0  #: a newcomer that has yet to compare its state with the members'
     idle: int = 0  #: a newcomer that lacks a part of that state, and so contributes nothing

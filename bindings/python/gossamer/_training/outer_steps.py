@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import abc
+import json
 import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional, Protocol
@@ -12,7 +13,8 @@ from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, Status, refuse
 from .notes import Note, Notes, Tally
 
-_BEGINS_ANEW = "begins anew"  # a key of states that were saved between a change of the weights and the next exchange
+_ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
+_BEGINS_ANEW = "begins anew"  # States without _ABOUT have this key between a change of weights and the next exchange.
 _MOST_SICK_EXCHANGES = 10  # in a row; a rank that is not healed by then never will be
 _MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
 _SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
@@ -34,6 +36,8 @@ class Vector(Protocol):
 
 class Weights(abc.ABC):
     """What outer steps need of a framework's model."""
+
+    shard = ""  #: names the part of the model that this rank has, unless the rank has all of the model
 
     @abc.abstractmethod
     def layout(self) -> dict[str, str]:
@@ -64,12 +68,29 @@ class Weights(abc.ABC):
         all the others, too."""
 
     @abc.abstractmethod
-    def share_buffers(self, comm: Comm) -> None:
-        """Collective. All ranks get rank 0's values of what changes in training without being trained."""
+    def finish_flush(self, comm: Comm) -> None:
+        """Collective. All ranks get the same values of what changes in training without being trained."""
 
     @abc.abstractmethod
     def clear_moments(self) -> None:
         """Removes NaN and Inf from the optimiser, if it is known."""
+
+    # ---- For frameworks whose programs freeze trained weights for a while --------------------------------------------
+
+    def look(self, steps: int, period: int) -> bool:
+        """Before an exchange, after `steps` steps of training. Returns whether some of the registered weights have been
+        frozen for `period` steps. If all ranks find such weights, the trained weights change."""
+        return False
+
+    def agree(self, comm: Comm) -> None:  # noqa: B027
+        """Collective, after a change. Weights that any rank has trained count as trained on all ranks."""
+
+    def names(self) -> Optional[list[str]]:
+        """Of the trained weights, for a saved state."""
+        return None
+
+    def resume(self, names: Optional[Sequence[str]]) -> None:  # noqa: B027
+        """Before a state is loaded. The names are None if the state has none."""
 
     def expect_no_averaging(self) -> None:  # noqa: B027 (most frameworks refuse it earlier)
         """Refuses a model whose gradients the framework averages. Called only if all ranks have made the same steps."""
@@ -91,7 +112,10 @@ class OuterSteps:
         self._is_in_fragments = self._is_late or comm.config_value("fragments") != "1"
         # Gossip with neighbours waits for no other ranks, and may outlive them.
         self._notes = Notes(comm) if comm.config_value("mixing") == "mean" else None
+        self._every = int(comm.config_value("every"))
         self._vectors: Sequence[Vector] = ()
+        self._steps_before = 0  # the library's count last began anew
+        self._last_look = 0  # after so many steps
         self._is_loaded = False
         self._resumes = False  # until the next step: weights that are loaded belong to the state that was
         self._is_sick = False  # until the other ranks have heard of it
@@ -109,18 +133,31 @@ class OuterSteps:
         self.begin_anew()
         self.exchange(flushes=True)
 
+    @property
+    def steps(self) -> int:
+        """All steps of the training, with those that period= has left out."""
+        return self._steps_before + self.steps_since_anew
+
+    @property
+    def steps_since_anew(self) -> int:
+        return self._vectors[0].tensor.mix_steps()
+
+    def is_due(self) -> bool:
+        """Whether the next step needs the weights, or changes them."""
+        return self._vectors[0].tensor.mix_is_due()
+
     def step(self) -> None:
         """Counts a local step, and makes the exchange that is due."""
         self.notice_loads()
-        if self._vectors[0].tensor.mix_is_due():
+        if self.is_due():
             self._exchange_until_settled(flushes=False)
         else:
-            self._count()
+            self.count()
 
     def flush(self) -> None:
         self._exchange_until_settled(flushes=True)
         if self._notes is not None:
-            self._weights.share_buffers(self._comm)
+            self._weights.finish_flush(self._comm)
 
     def _exchange_until_settled(self, flushes: bool) -> None:
         notes = self.exchange(flushes)
@@ -136,12 +173,14 @@ class OuterSteps:
         """Returns the sum of the ranks' notes. If any rank has `loaded` or `changed`, the weights are as they were, and
         `share_after`, `begin_anew` and a flush are due. note: given in a step of a group, which this call ends."""
         self.notice_loads()
+        steps = 0 if self._is_loaded else max(self.steps + (not flushes) - self._last_look, 0)
+        is_resting = self._weights.look(steps, self._every)
         has_changed = self._weights.have_changed()
         self._check_health()
         if not has_changed:
             self._read(is_of_use=not (self._sick_exchanges or (note and note.idle)))
         mine = (note or Note())._replace(
-            flushes=flushes, loaded=self._is_loaded, changed=has_changed, sick=self._is_sick
+            flushes=flushes, loaded=self._is_loaded, changed=has_changed, resting=is_resting, sick=self._is_sick
         )
         try:
             tally = self._mix(mine, ends_step=note is not None)
@@ -151,6 +190,9 @@ class OuterSteps:
             if error.status == Status.MISMATCH:
                 raise Error(error.status, f"{error}. {_SAME_CALLS}") from None
             raise
+        self._last_look = self.steps
+        if tally.notes.resting and tally.notes.resting == tally.notes.ranks:
+            tally = tally._replace(notes=tally.notes._replace(changed=tally.notes.ranks))
         if not (mine.loaded or mine.changed or tally.notes.loaded or tally.notes.changed):
             self._write()
         elif not has_changed:
@@ -163,6 +205,7 @@ class OuterSteps:
         if not (notes.loaded or notes.changed or notes.sick):
             return
         if notes.changed:
+            self._weights.agree(self._comm)
             expect_same_layout(self._comm, self._weights.layout())
         everybodys = gather_json(self._comm, [self._is_loaded, self._is_sick])
         loaders = [rank for rank, (is_loaded, _) in enumerate(everybodys) if is_loaded]
@@ -175,6 +218,7 @@ class OuterSteps:
 
     def begin_anew(self) -> None:
         """On all ranks, before a flush."""
+        self._steps_before = self.steps
         if self._weights.have_changed():
             self._register()
         self.forget()
@@ -187,14 +231,19 @@ class OuterSteps:
             raise Error(
                 Status.NUMERIC,
                 f"the weights of rank {self._comm.rank} had NaN or Inf before {self._sick_exchanges} exchanges in a "
-                "row. Lower the learning rate, and check this rank's data. An Outer of PyTorch also needs optimizer=, "
-                "to clear moments that are NaN",
+                "row. Lower the learning rate, and check this rank's data. Give an Outer of PyTorch all optimisers in "
+                "optimizer=, so that it can clear moments that are NaN",
             )
 
     def count_until_due(self) -> None:
         """For a caller that counts the local steps itself."""
-        while not self._vectors[0].tensor.mix_is_due():
-            self._count()
+        while not self.is_due():
+            self.count()
+
+    def count(self) -> None:
+        """A local step that is not due."""
+        for vector in self._vectors:
+            vector.tensor.mix(vector.values)
 
     # ---- State -----------------------------------------------------------------------------------------------------
 
@@ -242,18 +291,24 @@ class OuterSteps:
         self.remember()
 
     def state_dict(self) -> dict[str, bytes]:
-        if self._weights.have_changed():
-            return {_BEGINS_ANEW: b""}
-        state = {vector.tensor.name: vector.tensor.save() for vector in self._vectors}
-        return {**state, _BEGINS_ANEW: b""} if self.is_loaded else state
+        """The keys are always the same, as torch.distributed.checkpoint needs them."""
+        has_changed = self._weights.have_changed()
+        state = {each.tensor.name: b"" if has_changed else each.tensor.save() for each in self._vectors}
+        about = {"begins_anew": has_changed or self.is_loaded, "steps": self.steps, "names": self._weights.names()}
+        return {**state, self._about_key(): json.dumps({**about, "rank": self._comm.rank}).encode()}
 
     def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
+        about = json.loads(state.get(self._about_key(), "{}"))
+        self._weights.resume(about.get("names"))
         if self._weights.have_changed():
             self._register()
         tensors = {vector.tensor.name: vector.tensor for vector in self._vectors}
-        saved = [name for name in state if name != _BEGINS_ANEW]
-        if sorted(saved) != sorted(tensors) and list(state) != [_BEGINS_ANEW]:
+        saved = [name for name in state if state[name] and name != self._about_key()]
+        begins_anew = about.get("begins_anew", _BEGINS_ANEW in state)
+        if sorted(saved) != sorted(tensors) and (saved or not begins_anew):
             refuse(f"the checkpoint has {', '.join(saved) or 'nothing'}, and the model has {', '.join(tensors)}")
+        # Several ranks may load the same state, whose residuals must count once.
+        with_residuals &= about.get("rank", self._comm.rank) % self._comm.size == self._comm.rank
         for name in saved:
             try:
                 tensors[name].load(state[name])
@@ -264,9 +319,14 @@ class OuterSteps:
             if not (with_residuals or self._is_in_fragments):  # fragments take no other rank's residuals
                 tensors[name]._drop_residual()
         self.adopt()
-        self._is_loaded = _BEGINS_ANEW in state
+        self._is_loaded = begins_anew
+        self._steps_before = about.get("steps", self.steps_since_anew) - self.steps_since_anew
+        self._last_look = self.steps
         self._resumes = True
         self._comparisons = 0
+
+    def _about_key(self) -> str:
+        return f"{_ABOUT} {self._weights.shard}".strip()
 
     def _register(self) -> None:
         expect_same_layout(self._comm, self._weights.layout())
@@ -275,10 +335,6 @@ class OuterSteps:
         self._vectors = self._weights.register(self._comm)
 
     # ---- Inside an exchange ----------------------------------------------------------------------------------------
-
-    def _count(self) -> None:
-        for vector in self._vectors:
-            vector.tensor.mix(vector.values)
 
     def _check_health(self) -> None:
         if self._weights.are_finite():

@@ -15,7 +15,7 @@ from typing import Any, Callable, NamedTuple, Optional, Union
 from .._checks.call_order import RollCall, answer_all, watch
 from .._core.communicator import Comm
 from .._core.errors import Error, refuse
-from .._core.groups import Group
+from .._core.groups import RANK_VARIABLES, Group
 from ._calls import Call, Calls
 from ._compression import Compression
 
@@ -31,7 +31,6 @@ Average, Sum, Min, Max, Product = "mean", "sum", "min", "max", "product"
 HorovodInternalError = Error
 
 TIMEOUT = "timeout=600"  # ranks validate and save in their own time
-_RANK_VARIABLES = ("RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID")
 _MANY_CONNECTIONS = 4  # from which on a collection of garbage is worth its time
 
 
@@ -167,7 +166,7 @@ def init(comm: Any = None, process_sets: Union[Sequence[ProcessSet], str, None] 
 
 def _has_launcher() -> bool:
     dist = sys.modules.get("torch.distributed")
-    if any(name in os.environ for name in _RANK_VARIABLES) or (dist and dist.is_available() and dist.is_initialized()):
+    if any(name in os.environ for name in RANK_VARIABLES) or (dist and dist.is_available() and dist.is_initialized()):
         return True
     if "HOROVOD_RANK" in os.environ:
         refuse("horovodrun does not tell the ranks where to meet: start the script by torchrun, mpirun or srun")

@@ -11,9 +11,9 @@ import numpy
 
 from .._checks.replicas import checksum, gather_json
 from .._core.communicator import Comm
-from .._core.config import with_defaults, with_outer_defaults
+from .._core.config import expect_no_period, with_defaults, with_outer_defaults
 from .._core.errors import refuse
-from .._core.groups import Group
+from .._core.groups import Group, or_alone
 from .._training.outer_steps import OuterSteps, Weights
 from .._training.tensors import Tensors
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
@@ -117,7 +117,7 @@ class _ModelWeights(Weights):
         averaged = set() if trained else set(map(id, self.trained())) & set(map(id, self._known))
         self._share(comm, [each for each in self._callback.model.weights if id(each) not in averaged], root, takes)
 
-    def share_buffers(self, comm: Comm) -> None:
+    def finish_flush(self, comm: Comm) -> None:
         self._share(comm, self._callback.model.non_trainable_weights, 0, takes=True)
 
     def clear_moments(self) -> None:
@@ -172,7 +172,9 @@ class Outer(keras.callbacks.Callback):
 
     def __init__(self, config: str = "every=30 codec=int4", group: Group = None) -> None:
         super().__init__()
-        self.state = _OuterState(Comm(with_outer_defaults(with_defaults(config, timeout=DEFAULTS["timeout"])), group))
+        expect_no_period(config, "fit")
+        config = with_outer_defaults(with_defaults(config, timeout=DEFAULTS["timeout"]))
+        self.state = _OuterState(Comm(config, or_alone(group, config)))
         self._weights: Optional[_ModelWeights] = None
 
     def on_train_begin(self, logs: Any = None) -> None:

@@ -1,0 +1,56 @@
+"""Limits at which a program clamps its weights."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Optional
+
+import torch
+
+from .._checks.replicas import gather_json, real
+from .._core.communicator import Comm
+
+_NO_LIMITS = [-math.inf, math.inf]
+_LEAST_AT_LIMIT = 3  # weights of one parameter; training by itself gives no two weights the same value
+
+
+def _limits_of(parameter: torch.Tensor) -> list[float]:
+    """The lowest and the highest value. A side on which no weights pile up is infinite."""
+    values = real(parameter)
+    if values.numel() <= _LEAST_AT_LIMIT:
+        return _NO_LIMITS
+    ends = torch.stack([values.min(), values.max()])
+    at_low, at_high = ((values == end).sum() >= _LEAST_AT_LIMIT for end in ends)
+    is_limit = torch.stack([at_low, at_high]) & (ends[0] < ends[1])
+    return torch.where(is_limit, ends, ends.new_tensor(_NO_LIMITS)).tolist()
+
+
+def _common(limits: list[list[float]]) -> list[float]:
+    return [side[0] if len(set(side)) == 1 else none for side, none in zip(zip(*limits), _NO_LIMITS)]
+
+
+class Limits:
+    """The momentum of an outer step carries weights past a limit, and so does a codec's rounding. The program's next
+    step clamps those weights again. But no step follows the last flush, so a flush restores each limit at which the
+    weights of all ranks had piled up before the last two exchanges."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, list[float]] = {}
+        self._seen: Optional[dict[str, list[float]]] = None  # These limits have not moved between two exchanges.
+
+    def see(self, parameters: Mapping[str, torch.Tensor]) -> None:
+        """After a step of the program, and before the exchange."""
+        before, self._last = self._last, {name: _limits_of(each) for name, each in parameters.items()}
+        limits = {name: _common([each, before[name]]) for name, each in self._last.items() if name in before}
+        self._seen = {name: each for name, each in limits.items() if each != _NO_LIMITS} if before else None
+
+    def forget(self) -> None:
+        self._last, self._seen = {}, None
+
+    def restore(self, comm: Comm, parameters: Mapping[str, torch.Tensor]) -> None:
+        """Collective."""
+        everybodys = [each for each in gather_json(comm, self._seen) if each is not None]
+        for name, parameter in parameters.items():
+            if everybodys and all(name in each for each in everybodys):
+                real(parameter).clamp_(*_common([each[name] for each in everybodys]))

@@ -1,0 +1,70 @@
+"""The optimisers that train a module."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Union
+
+import torch
+
+from .._checks.replicas import real
+from .._core.errors import refuse
+
+OneOrSeveral = Union[torch.optim.Optimizer, Sequence[torch.optim.Optimizer]]
+
+
+def living(kind: type) -> list[Any]:
+    """All objects of this class. A parameter does not know its optimiser or its wrapper. The search is slow."""
+    return [each for each in gc.get_objects() if issubclass(type(each), kind)]
+
+
+def parameters_of(optimiser: torch.optim.Optimizer) -> list[torch.Tensor]:
+    return [each for group in optimiser.param_groups for each in group["params"]]
+
+
+class Optimisers:
+    """Those that the program has named, and those that a search has found since."""
+
+    def __init__(self, named: OneOrSeveral | None) -> None:
+        self.named: list[Any] = [] if named is None else list(named) if isinstance(named, (list, tuple)) else [named]
+        for each in self.named:
+            if not hasattr(each, "param_groups"):
+                refuse(f"optimizer is a {type(each).__name__}: pass an optimiser, or a list of optimisers")
+        self._known = list(self.named)
+
+    def __iter__(self) -> Iterator[torch.optim.Optimizer]:
+        return iter(self._known)
+
+    def parameters(self) -> list[torch.Tensor]:
+        return [each for optimiser in self for each in parameters_of(optimiser)]
+
+    def others(self) -> list[torch.optim.Optimizer]:
+        """Searches the process for optimisers that are not known yet."""
+        known = {id(each.param_groups) for each in self}  # A wrapper has the groups of the optimiser inside it.
+        found = {id(each.param_groups): each for each in living(torch.optim.Optimizer) if hasattr(each, "param_groups")}
+        return [each for groups, each in found.items() if groups not in known]
+
+    def add(self, optimisers: Iterable[torch.optim.Optimizer]) -> None:
+        self._known.extend(optimisers)
+
+    def find_owners(self, parameters: Iterable[torch.Tensor]) -> None:
+        """Searches only if no known optimiser owns one of these parameters."""
+        unowned = set(map(id, parameters)) - set(map(id, self.parameters()))
+        if unowned:
+            self.add(each for each in self.others() if not unowned.isdisjoint(map(id, parameters_of(each))))
+
+    def with_steps(self) -> set[int]:
+        """The ids of the parameters that have had a step. An optimiser without a state may have stepped any."""
+        stepped: set[int] = set()
+        for optimiser in self:
+            with_state = [id(each) for each, state in optimiser.state.items() if state]
+            stepped.update(with_state or map(id, parameters_of(optimiser)))
+        return stepped
+
+    def clear_moments(self) -> None:
+        """An optimiser begins anew for all parameters, since some keep their whole state under the first one."""
+        for optimiser in self:
+            values = [each for state in optimiser.state.values() for each in state.values()]
+            if not all(bool(real(each).isfinite().all()) for each in values if isinstance(each, torch.Tensor)):
+                optimiser.state.clear()

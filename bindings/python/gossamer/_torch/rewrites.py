@@ -1,0 +1,128 @@
+"""Makes the weights that an exchange writes last, although an optimiser has master weights."""
+
+from __future__ import annotations
+
+import contextlib
+import warnings
+from collections.abc import Iterator
+from typing import NamedTuple, Optional
+
+import torch
+
+from .._checks.replicas import fingerprint, has_values, real
+from .._core.errors import refuse
+from .optimisers import Optimisers, parameters_of
+
+_SAMPLED = 1024  # elements of one parameter
+_MOST_UNDONE = 3  # exchanges in a row
+
+
+def _is_narrow(tensor: torch.Tensor) -> bool:
+    return tensor.dtype in (torch.float16, torch.bfloat16)
+
+
+def _is_wide(value: object) -> bool:
+    return isinstance(value, torch.Tensor) and value.dtype in (torch.float32, torch.float64)
+
+
+def _sample_of(parameter: torch.Tensor) -> torch.Tensor:
+    values = real(parameter).reshape(-1)
+    return values[:: max(len(values) // _SAMPLED, 1)].to("cpu", copy=True).double()
+
+
+class _Written(NamedTuple):
+    parameter: torch.Tensor
+    before: torch.Tensor  # samples
+    after: torch.Tensor
+
+
+class Rewrites:
+    """An optimiser may keep a float32 *master* of each 16-bit parameter, and copy the master into the module in each
+    step. A master is known by its values: rounded, they are the parameter's. Other ways in which a program undoes the
+    exchanges show in a sample of the weights, one step later."""
+
+    def __init__(self, module: torch.nn.Module, optimisers: Optimisers) -> None:
+        self._module = module
+        self._optimisers = optimisers
+        self._written: Optional[_Written] = None
+        self._undone = 0  # exchanges in a row
+        self._has_searched = False
+        own = set(map(id, module.parameters()))
+        for optimiser in optimisers:
+            theirs = parameters_of(optimiser)
+            has_masters = self._halves() and own.isdisjoint(map(id, theirs)) and any(map(_is_wide, theirs))
+            if has_masters and not self._masters_in(optimiser) and not self._has_owners():
+                refuse(self._complaint(optimiser))
+
+    def strangers(self) -> list[torch.Tensor]:
+        """What the optimisers train besides the module's parameters and their masters."""
+        known = set(map(id, [*self._module.parameters(), *(master for _, master in self._masters())]))
+        return [each for each in self._optimisers.parameters() if each.requires_grad and id(each) not in known]
+
+    @contextlib.contextmanager
+    def writing(self) -> Iterator[None]:
+        """Around all that may write into the module."""
+        masters = self._masters()
+        trained = [each for each in self._module.parameters() if each.requires_grad]
+        sampled = max(trained, key=torch.numel, default=None)
+        before = None if sampled is None else _sample_of(sampled)
+        try:
+            yield
+        finally:
+            for parameter, master in masters:
+                new, old = real(parameter), real(master)
+                old.copy_(torch.where(old.to(new) == new, old, new.to(old)))  # Unchanged weights keep their precision.
+        if sampled is not None and before is not None and not torch.equal(after := _sample_of(sampled), before):
+            self._written = _Written(sampled, before, after)
+
+    def check(self) -> None:
+        """After each step of the optimiser."""
+        written, self._written = self._written, None
+        if written is None or (now := _sample_of(written.parameter)).shape != written.before.shape:
+            return
+        is_undone = bool((now - written.before).norm() < (written.after - written.before).norm() / 4)
+        self._undone = self._undone + 1 if is_undone and self._undone <= _MOST_UNDONE else self._undone * is_undone
+        if is_undone and not self._has_searched:
+            self._has_searched = True
+            self._optimisers.add(each for each in self._optimisers.others() if self._masters_in(each))
+        if self._undone == _MOST_UNDONE:
+            warnings.warn(f"gossamer: {self._complaint(next(iter(self._optimisers), None))}", RuntimeWarning, 3)
+
+    def _halves(self) -> list[torch.Tensor]:
+        return [each for each in self._module.parameters() if _is_narrow(each) and has_values(each)]
+
+    def _has_owners(self) -> bool:
+        return not set(map(id, self._optimisers.parameters())).isdisjoint(map(id, self._module.parameters()))
+
+    def _masters(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
+        return [pair for optimiser in self._optimisers for pair in self._masters_in(optimiser)]
+
+    def _masters_in(self, optimiser: torch.optim.Optimizer) -> list[tuple[torch.Tensor, torch.Tensor]]:
+        """Pairs of a parameter and its master. A master is among the optimiser's parameters, or in its state."""
+        halves = self._halves()
+        pairs = [
+            (half, kept)
+            for half in halves
+            for name, kept in optimiser.state.get(half, {}).items()
+            if _is_wide(kept) and kept.shape == half.shape and not name.startswith(("exp_avg", "momentum"))
+            if fingerprint(real(kept).to(half.dtype)) == fingerprint(half)
+        ]
+        own = set(map(id, self._module.parameters()))
+        foreign = [each for each in parameters_of(optimiser) if id(each) not in own and _is_wide(each)]
+        unpaired: dict[object, list[torch.Tensor]] = {}
+        for half in halves if foreign else ():
+            unpaired.setdefault((half.shape, half.dtype, fingerprint(half)), []).append(half)
+        kinds = {each.dtype for each in halves}
+        for master in foreign:
+            keys = [(master.shape, kind, fingerprint(real(master).to(kind))) for kind in kinds]
+            if alike := next((unpaired[key] for key in keys if unpaired.get(key)), None):
+                pairs.append((alike.pop(0), master))
+        return pairs
+
+    @staticmethod
+    def _complaint(optimiser: Optional[torch.optim.Optimizer]) -> str:
+        who = "the program" if optimiser is None else f"the optimiser {type(optimiser).__name__}"
+        return (
+            f"{who} overwrites the weights from master weights of its own, so the ranks learn nothing from each other. "
+            "Take an optimiser with one master for each parameter, or keep the model in float32 under torch.autocast"
+        )

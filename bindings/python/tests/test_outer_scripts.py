@@ -1,0 +1,455 @@
+"""Outer steps beside what programs do: layers that take turns, master weights, teachers, limits, checkpoints, and ranks
+of unequal speed. test_scripts.py compares whole trainings with an oracle."""
+
+import copy
+import os
+import re
+import tempfile
+import time
+from pathlib import Path
+
+import torch
+
+from gossamer._torch.vectors import sides_of
+from gossamer.torch import Group, Outer
+from tests.forks import Arrival, Fork, Job
+from tests.ranks import run_processes
+from tests.test_training import MEMBERS, Case, noise, sgd, square
+
+PLAIN = "outer=none node=off"
+
+
+def pair():
+    return torch.nn.Sequential(square(), square())
+
+
+def stacked(model):
+    return torch.stack([each.detach().float() for each in model.parameters()])
+
+
+def take_step(layer, optimizer, move):
+    """Under SGD with the rate 0.1 the layer moves by `move`. It is frozen afterwards, and has no gradient."""
+    layer.requires_grad_(True)
+    (layer.weight * move * -10).sum().backward()
+    optimizer.step()
+    layer.zero_grad(set_to_none=True)
+    layer.requires_grad_(False)
+
+
+class Turns(Case):
+    def test_a_layer_that_is_frozen_at_every_exchange_is_exchanged(self):
+        def work(rank, config, begins_frozen, names_optimiser):
+            model = pair()
+            model[1].requires_grad_(not begins_frozen)
+            optimizer = sgd(model[1])
+            with Outer(model, f"every=4 {PLAIN} {config}", optimizer=optimizer if names_optimiser else None) as outer:
+                for _ in range(24):
+                    take_step(model[1], optimizer, 1 + 2 * rank)
+                    outer.step()
+            return stacked(model)[1]
+
+        for flags in (False, False), (True, False), (True, True):
+            self.expect_close(self.common(Job(2, work, "", *flags)), torch.tensor(48.0))
+            for own in self.results(Job(2, work, "fragments=2 late=1", *flags)):
+                self.expect_close(own, torch.tensor(48.0), allowed=5)  # the last steps are not exchanged yet
+
+    def test_adapters_that_take_turns_lose_no_step(self):
+        def work(rank, length, way):
+            model = pair()
+            optimizer = sgd(model)
+            config = f"every=4 {PLAIN}"
+            with Outer(model, config) if way == "Outer" else Group(model, optimizer, f"{config} {MEMBERS}") as together:
+                for number in range(66) if way == "Outer" else (step.number for step in together.steps(66)):
+                    model.requires_grad_(False)
+                    take_step(model[number // length % 2], optimizer, 1 + 2 * rank)
+                    if way == "Outer":
+                        together.step()
+                together.flush()
+            return stacked(model)
+
+        for way in "Outer", "Group":
+            for length in 1, 3, 11:
+                self.expect_close(self.common(Job(2, work, length, way)), torch.tensor(66.0), allowed=1e-4)
+
+    def test_a_layer_that_only_one_rank_trains_is_exchanged_with_its_momentum(self):
+        def work(rank, freezes):
+            model = pair()
+            optimizer = sgd(model)
+            with Outer(model, "every=4 outer=nesterov") as outer:
+                for _ in range(20):
+                    if rank == 1:
+                        take_step(model[1], optimizer, 1)
+                    model[1].requires_grad_(not freezes)
+                    outer.step()
+            return stacked(model)
+
+        self.assertTrue(torch.equal(self.common(Job(2, work, True)), self.common(Job(2, work, False))))
+
+    def test_a_layer_that_stays_frozen_rests_and_costs_no_bytes(self):
+        def work(rank):
+            model = pair()
+            sent, seen = [], []
+            with Outer(model, "every=4 outer=nesterov node=off") as outer:
+                for step in range(24):
+                    model[1].requires_grad_(step < 6)
+                    for each in model[: 1 + (step < 6)].parameters():
+                        each.data += noise(2 * step + rank)
+                    outer.step()
+                    sent.append(outer.stats().bytes_sent)
+                    seen.append(stacked(model)[1])
+            return torch.equal(seen[7], seen[-1]), (sent[23] - sent[19]) / (sent[7] - sent[3])
+
+        for rests, share in self.results(Job(2, work)):
+            self.assertTrue(rests)
+            self.assertLess(share, 0.6)
+
+
+class MastersInGroups(torch.optim.SGD):
+    def __init__(self, parameters, lr):
+        self.halves = list(parameters)
+        super().__init__([each.detach().float() for each in self.halves], lr=lr)
+
+    def step(self):
+        for half, master in zip(self.halves, self.param_groups[0]["params"]):
+            master -= self.defaults["lr"] * half.grad.float()
+            half.data.copy_(master)
+
+
+class MastersInState(torch.optim.SGD):
+    def step(self):
+        for half in self.param_groups[0]["params"]:
+            master = self.state[half].setdefault("master", half.detach().float())
+            master -= self.defaults["lr"] * half.grad.float()
+            half.data.copy_(master)
+
+
+class FlatMaster(torch.optim.SGD):
+    def __init__(self, parameters, lr):
+        self.halves = list(parameters)
+        super().__init__([torch.cat([each.detach().float().flatten() for each in self.halves])], lr=lr)
+
+    def step(self):
+        for half, master in zip(self.halves, self.param_groups[0]["params"][0].chunk(len(self.halves))):
+            master -= self.defaults["lr"] * half.grad.float().flatten()
+            half.data.copy_(master.view_as(half))
+
+
+class Masters(Case):
+    @staticmethod
+    def work(rank, kind, way, steps=32):
+        """Whole numbers, so that bfloat16 rounds nothing. The ranks move the layers in opposite directions."""
+        model = pair().bfloat16()
+        optimizer = kind(model.parameters(), lr=1)
+        config = f"every=8 {PLAIN}"
+        if way == "Group":
+            together = Group(model, optimizer, f"{config} {MEMBERS}")
+        else:
+            together = Outer(model, config, optimizer=optimizer if way == "named" else None)
+        for _ in together.steps(steps + 1) if way == "Group" else range(steps + 1):
+            for layer, slope in zip(model, [[-3, 1], [3, -1]]):
+                layer.weight.grad = torch.full_like(layer.weight, slope[rank])
+            optimizer.step()
+            last = stacked(model)[:, 0, 0].tolist()
+            if way != "Group":
+                together.step()
+        together.close()
+        return last
+
+    def test_get_the_results_of_the_exchanges(self):
+        for kind in MastersInGroups, MastersInState:
+            for way in "named", "Group", "found":
+                job = Job(2, self.work, kind, way)
+                self.assertEqual(self.results(job), [[35, -35], [31, -31]], (kind, way))
+                self.assertEqual([each.warnings for each in job.ranks], [[], []])
+
+    def test_that_cannot_be_told_are_named(self):
+        for way in "named", "Group":
+            self.expect_error(Job(1, self.work, FlatMaster, way).results()[0], "FlatMaster", "master weights")
+        job = Job(2, self.work, FlatMaster, "found", 40)
+        self.results(job)
+        self.assertEqual([["master weights" in text for text in each.warnings] for each in job.ranks], [[True]] * 2)
+
+
+class SeveralOptimisers(Case):
+    def test_are_all_healed(self):
+        def work(rank, named):
+            model = pair()
+            optimizers = [torch.optim.Adam(each.parameters()) for each in model]
+            with Outer(model, "every=2", optimizer=optimizers[:named]) as outer:
+                for step in range(26):
+                    for layer, optimizer in zip(model, optimizers):
+                        layer.weight.grad = noise(2 * step + rank) * (float("nan") if step == rank == 1 else 1)
+                        optimizer.step()
+                    outer.step()
+            return stacked(model)
+
+        for named in 0, 1, 2:
+            job = Job(2, work, named)
+            self.assertTrue(bool(self.common(job).isfinite().all()))
+            self.assertEqual([len(each.warnings) for each in job.ranks], [0, 1])
+
+    def test_all_reach_a_newcomer_and_local_layers_do_not(self):
+        def work(rank, arrival):
+            model = torch.nn.Sequential(square(), square(), square(rank))
+            optimizers = [torch.optim.Adam(model[0].parameters()), torch.optim.SGD(model[1:].parameters(), 1, 0.5)]
+            with Group(model, optimizers, MEMBERS, local=["2"]) as group:
+                for step in group.steps(10**9):
+                    for layer in model[:2]:
+                        layer.weight.grad = noise(step.batch)
+                    group.average()
+                    for optimizer in optimizers:
+                        optimizer.step()
+                    if arrival.is_last(step, rank == 2):
+                        break
+            return stacked(model)
+
+        arrival = Arrival(3)
+        job = Job(2, work, arrival)
+        arrival.add_to(job)
+        for rank, own in enumerate(results := self.results(job)):
+            self.assertTrue(torch.equal(own[:2], results[0][:2]))
+            self.assertEqual(set(own[2].flatten().tolist()), {rank})
+
+
+class Local(Case):
+    def test_parameters_and_buffers_stay_each_ranks_own(self):
+        def work(rank, way, by_attribute):
+            model = torch.nn.Sequential(square(rank), square(rank))
+            model[1].register_buffer("mark", torch.tensor(rank))
+            model._ddp_params_and_buffers_to_ignore = ["1.weight", "1.mark"] if by_attribute else []
+            local = {"local": [] if by_attribute else ["1"]}
+            config = f"every=2 {PLAIN} {MEMBERS * (way == 'Group')}"
+            together = Outer(model, config, **local) if way == "Outer" else Group(model, sgd(model), config, **local)
+            for _ in range(5) if way == "Outer" else together.steps(5):
+                for each in model.parameters():
+                    each.data += 2 * rank
+                if way == "Outer":
+                    together.step()
+            together.flush()
+            together.close()
+            return [*stacked(model)[:, 0, 0].tolist(), int(model[1].mark)]
+
+        for way in "Outer", "Group":
+            for by_attribute in False, True:
+                self.assertEqual(self.results(Job(2, work, way, by_attribute)), [[5, 0, 0], [5, 11, 1]])
+
+    def test_a_wrong_name_is_refused(self):
+        self.expect_error(Fork(lambda: Outer(pair(), local=["head"])).result(), "'head'", "'0.weight'")
+        self.expect_error(Fork(lambda: Outer(pair(), local="1")).result(), "local=['1']")
+
+
+class AfterFlush(Case):
+    def test_teachers_and_kept_averages_are_the_mean(self):
+        def work(rank, way):
+            model = pair()
+            student, teacher = model[0].weight.data, model[1].requires_grad_(False).weight.data
+            average, optimizer = square().requires_grad_(False), torch.optim.Adam(model.parameters())
+            config = f"every=4 {PLAIN}"
+            if way == "Outer":
+                together = Outer(model, config, optimizer=optimizer, keep=[average])
+            else:
+                together = Group(model, optimizer, f"{config} {MEMBERS}", keep=[average])
+            for _ in range(10) if way == "Outer" else together.steps(10):
+                model[0].weight.grad = torch.zeros(64, 64)
+                optimizer.step()
+                student += 2 * rank
+                teacher.lerp_(student, 0.25)
+                average.weight.data.lerp_(student, 0.5)
+                if way == "Outer":
+                    together.step()
+            together.flush()
+            together.close()
+            return torch.stack([student, teacher, average.weight.data])
+
+        wanted = [10, *(sum(rate * (1 - rate) ** (10 - step) * step for step in range(1, 11)) for rate in (0.25, 0.5))]
+        for way in "Outer", "Group":
+            self.expect_close(self.common(Job(2, work, way)), torch.tensor(wanted)[:, None, None])
+
+    def test_clamped_weights_keep_their_limits_and_other_weights_are_free(self):
+        def work(rank, steps, way):
+            model = pair()
+            config = "every=10 codec=int4 node=off"
+            together = Outer(model, config) if way == "Outer" else Group(model, sgd(model), f"{config} {MEMBERS}")
+            for step, _ in enumerate(range(steps) if way == "Outer" else together.steps(steps)):
+                for each in model.parameters():
+                    each.data += noise(0) / 50 + noise(1 + 2 * step + rank) / 10
+                model[0].weight.data.clamp_(0, 0.5)
+                if way == "Outer":
+                    together.step()
+            together.flush()
+            together.close()
+            return stacked(model)
+
+        for way in "Outer", "Group":
+            for steps in 30, 35:
+                clamped, free = self.common(Job(2, work, steps, way))
+                self.assertEqual((float(clamped.min()), float(clamped.max())), (0, 0.5))
+                self.assertEqual([int((free == end).sum()) for end in (free.min(), free.max())], [1, 1])
+
+
+class Checkpoints(Case):
+    @staticmethod
+    def work(rank, config, saved, steps):
+        """The sums of all ranks' moves are the same on any number of ranks, and the moves stay on the codec's grid."""
+        model = pair()
+        size = int(os.environ.get("WORLD_SIZE", 1))
+        with Outer(model, f"every=4 node=off {config}") as outer:
+            if saved:
+                model.load_state_dict(saved[0])
+                outer.load_state_dict(saved[1])
+            while outer.steps < steps:
+                model[0].weight.data += noise(outer.steps) * (1 + (rank - (size - 1) / 2) / 4)
+                model[1].requires_grad_(outer.steps % 2 == 0).weight.data += 1
+                outer.step()
+                if outer.steps == 10 and not saved:
+                    outer.flush()
+                    checkpoint = copy.deepcopy((model.state_dict(), outer.state_dict()))
+            outer.flush()
+        return stacked(model), None if saved else checkpoint
+
+    def test_of_rank_0_resume_on_any_number_of_ranks(self):
+        for keys in "", "fragments=2 late=1":
+            for codec, allowed in ("identity", 1e-5), ("int8", 0.03):
+                config = f"outer=nesterov codec={codec} {keys}"
+                (wanted, saved), *_ = self.results(Job(2, self.work, config, None, 20))
+                for size in 1, 2, 3:
+                    first, *others = (end for end, _ in self.results(Job(size, self.work, config, saved, 20)))
+                    self.assertTrue(all(torch.equal(first, each) for each in others))
+                    self.assertLess(float((first - wanted).norm() / wanted.norm()), allowed, (config, size))
+
+    def test_always_have_the_same_keys(self):
+        def work(rank):
+            model = pair()
+            with Outer(model) as outer:
+                keys = [list(outer.state_dict())]
+                model.load_state_dict({name: each + 1 for name, each in model.state_dict().items()})
+                keys.append(list(outer.state_dict()))
+                model[1] = square()
+                return [*keys, list(outer.state_dict())]
+
+        first, *others = self.results(Job(1, work))[0]
+        self.assertEqual(others, [first, first])
+
+    def test_of_earlier_versions_open_also_with_layers_that_are_local_now(self):
+        def work(rank):
+            model = pair()
+            with Outer(model, f"every=2 {PLAIN}") as outer:
+                state = {name: each for name, each in outer.state_dict().items() if name.startswith("parameters")}
+            model._ddp_params_and_buffers_to_ignore = ["1.weight"]
+            with Outer(model, f"every=2 {PLAIN}") as outer:
+                outer.load_state_dict(state)
+                for _ in range(4):
+                    for each in model.parameters():
+                        each.data += 2 * rank
+                    outer.step()
+            return stacked(model)[:, 0, 0].tolist()
+
+        self.assertEqual(self.results(Job(2, work)), [[4, 0], [4, 8]])
+
+
+class Alone(Case):
+    def test_a_process_without_a_launcher_is_a_single_rank(self):
+        def work():
+            model = square()
+            with Outer(model, f"every=2 {PLAIN}") as outer, Group(model, sgd(model), "every=2") as group:
+                return outer.comm.size, [step.size for step in group.steps(3)]
+
+        self.assertEqual(Fork(work).result(), (1, [1, 1, 1]))
+        self.expect_error(Fork(lambda: Outer(square()), WORLD_SIZE="2").result(), "WORLD_SIZE is set", "not RANK")
+
+
+class Example(Case):
+    def test_the_gpt_runs_alone_and_resumes_from_the_file_of_rank_0_on_two_ranks(self):
+        root = Path(__file__).resolve().parents[3]
+        program = "import runpy; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
+        losses = []
+        with tempfile.TemporaryDirectory() as folder:
+            for size, steps, first in (1, 100, "del os.environ['RANK'], os.environ['WORLD_SIZE']"), (2, 200, "pass"):
+                arguments = [root / "examples/recipes/train_gpt.py", root / "docs/outer.md", "--steps", str(steps)]
+                lines = f"import os, sys, torch; torch.set_num_threads(1); {first}; {program}"
+                ended = run_processes(size, lines, [*arguments, "--checkpoint", f"{folder}/checkpoint"])
+                self.assertEqual([(each.returncode, each.stderr) for each in ended], [(0, "")] * size)
+                losses += re.findall(r"step (\d+): held-out loss (.*)", "".join(each.stdout for each in ended))
+        self.assertEqual([step for step, _ in losses], ["100", "200"])
+        self.assertLess(float(losses[1][1]), float(losses[0][1]))
+
+
+class Stacks(Case):
+    def test_experts_are_flattened_each_by_itself_and_convolutions_are_one_matrix(self):
+        def work(rank, shape):
+            weights = torch.nn.Parameter(torch.zeros(shape))
+            with Outer(torch.nn.ParameterList([weights]), "every=1") as outer:
+                weights.data += (noise(0)[:32, :32] * torch.logspace(0, -1, 32) @ noise(1)[:32, :32]).view(-1, 32)
+                outer.step()
+            return torch.linalg.svdvals(weights.detach().view(-1, 32, 32)[0])
+
+        stack, single = (self.results(Job(1, work, shape))[0] for shape in [(3, 32, 32), (32, 32)])
+        self.expect_close(stack, single, allowed=1e-3)
+        self.assertEqual(sides_of(torch.empty(40, 40, 5)), [(40, 200)])
+
+
+class UnequalSpeeds(Case):
+    """Each step adds 1 to all weights, and rank 1 sleeps for longer than a period in each step. Whatever the clock
+    does, the weights must end as the mean of the steps that the ranks have made."""
+
+    CONFIG = f"every=12 period=0.002 {PLAIN}"
+
+    @staticmethod
+    def step(model, rank):
+        time.sleep(0.003 * (rank == 1))
+        for each in model.parameters():
+            each.data += 1
+
+    def expect_mean(self, results, steps):
+        self.assertLess(len(results[1][1]), steps)
+        for weights, _ in results:
+            self.expect_close(weights, torch.tensor(sum(len(made) for _, made in results) / len(results)), 1e-4)
+
+    def test_outer_counts_the_steps_that_a_rank_leaves_out(self):
+        def work(rank, keys):
+            model, made = torch.nn.Sequential(square(), square().double()), []
+            with Outer(model, f"{self.CONFIG} {keys}") as outer:
+                while outer.steps < 60:
+                    made.append(outer.steps)
+                    self.step(model, rank)
+                    outer.step()
+                outer.flush()
+            return stacked(model), made
+
+        for keys in "", "fragments=3 late=2":
+            results = self.results(Job(2, work, keys))
+            self.expect_mean(results, 60)
+            self.assertTrue(all(set(made) >= {0, 12, 24, 36, 48} for _, made in results))
+
+    def test_a_group_ends_at_any_step_and_repeats_no_batch(self):
+        def work(rank, keys, stop):
+            model, made = square(), []
+            with Group(model, sgd(model), f"{self.CONFIG} {keys} {MEMBERS}") as group:
+                for step in group.steps(stop):
+                    made.append(step.batch)
+                    self.step(model, rank)
+            return stacked(model), made
+
+        for keys, stop in ("", 48), ("", 55), ("fragments=3 late=2", 50):
+            results = self.results(Job(3, work, keys, stop))
+            self.expect_mean(results, stop)
+            batches = [batch for _, made in results for batch in made]
+            self.assertEqual(len(set(batches)), len(batches))
+
+    def test_a_newcomer_joins_and_a_member_dies(self):
+        def work(rank, arrival):
+            model = square()
+            with Group(model, sgd(model), f"{self.CONFIG} {MEMBERS}") as group:
+                for step in group.steps(10**9):
+                    self.step(model, rank)
+                    if rank == 2 and step.number >= 24:
+                        return None
+                    if step.number % 12 == 0 and step.number > 24 and arrival.is_last(step, rank == 3):
+                        group.flush()
+                        return stacked(model), step.number, step.size
+
+        arrival = Arrival(36)
+        job = Job(3, work, arrival)
+        arrival.add_to(job)
+        first, *others = filter(None, self.results(job))
+        self.assertEqual([(torch.equal(each[0], first[0]), *each[1:]) for each in others], [(True, first[1], 3)] * 2)

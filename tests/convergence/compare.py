@@ -7,16 +7,13 @@ judged on the other half. Each comparison takes up to an hour on two cores. Trai
 from __future__ import annotations
 
 import argparse
-import re
 import statistics
 import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-from trainings import HERE, MODELS, TUNING_SEEDS, Outcome, Training, Trainings
-
-DOCS = HERE.parents[1] / "docs"
-SEEDS = 1, 2, 3
+from pages import DOCS, SEEDS, put_table
+from trainings import MODELS, TUNING_SEEDS, Outcome, Training, Trainings
 
 
 class Method(NamedTuple):
@@ -107,13 +104,6 @@ class Comparison:
         pairs = zip(self.outcomes(method), self.outcomes(DENSE), strict=True)
         percents = [100 * (each.loss - dense.loss) / gain for each, dense in pairs]
         return f"{round(statistics.mean(percents))} ± {statistics.stdev(percents):.0f} %"
-
-
-def put_table(page: str, name: str, rows: list[list[str]]) -> None:
-    lines = ["| " + " | ".join(row) + " |" for row in rows]
-    lines.insert(1, "|---|" + "---:|" * (len(rows[0]) - 1))
-    between = rf"(?s)(?<=<!-- {name}: begin -->\n).*?(?=<!-- {name}: end -->)"
-    (DOCS / page).write_text(re.sub(between, "\n".join(lines) + "\n", (DOCS / page).read_text()))
 
 
 def verdict(models: list[Comparison], methods: list[Method]) -> list[list[str]]:

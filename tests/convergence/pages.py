@@ -1,0 +1,16 @@
+"""Writes the results of comparisons into the manual."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+SEEDS = 1, 2, 3  # These played no part in choosing any setting.
+
+
+def put_table(page: str, name: str, rows: list[list[str]]) -> None:
+    lines = ["| " + " | ".join(row) + " |" for row in rows]
+    lines.insert(1, "|---|" + "---:|" * (len(rows[0]) - 1))
+    between = rf"(?s)(?<=<!-- {name}: begin -->\n).*?(?=<!-- {name}: end -->)"
+    (DOCS / page).write_text(re.sub(between, "\n".join(lines) + "\n", (DOCS / page).read_text()))

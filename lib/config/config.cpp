@@ -181,6 +181,9 @@ void read_local_steps(const Options& options, Config& config) {
   if (config.period_seconds && config.every == 1) {
     options.refuse("period", "none while every=1: set every= to the steps that the fastest rank makes in that time");
   }
+  if (config.period_seconds && config.every_from % config.every != 0) {
+    options.refuse("every_from", sentence("a multiple of every=", config.every, ", since period= is set"));
+  }
   config.fragments = static_cast<std::uint64_t>(options.integer("fragments", 1, 64));
   config.late = static_cast<std::uint64_t>(options.integer("late", 0, INT64_MAX));
   if (config.fragments > config.every) options.refuse("fragments", sentence("1 to every=", config.every));

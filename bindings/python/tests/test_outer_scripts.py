@@ -85,6 +85,16 @@ class Turns(Case):
 
         self.assertTrue(torch.equal(self.common(Job(2, work, True)), self.common(Job(2, work, False))))
 
+    def test_under_gossip_ranks_may_differ_in_what_rests(self):
+        def work(rank):
+            model = pair()
+            with Outer(model, "every=4 mixing=average timeout=20") as outer:
+                for step in range(20):
+                    model[1].requires_grad_(step < 6).weight.data += step < 6 and rank == 0
+                    outer.step()
+
+        self.results(Job(2, work))
+
     def test_a_layer_that_stays_frozen_rests_and_costs_no_bytes(self):
         def work(rank):
             model = pair()
@@ -161,6 +171,18 @@ class Masters(Case):
                 job = Job(2, self.work, kind, way)
                 self.assertEqual(self.results(job), [[35, -35], [31, -31]], (kind, way))
                 self.assertEqual([each.warnings for each in job.ranks], [[], []])
+
+    def test_are_not_moments_that_are_0_like_their_weights(self):
+        def work(rank):
+            model = square().bfloat16()
+            optimizer = sgd(model)
+            moment = optimizer.state[model.weight]["state2"] = torch.zeros(64, 64)
+            with Outer(model, f"every=1 {PLAIN}", optimizer=optimizer) as outer:
+                model.weight.data -= rank
+                outer.step()
+            return moment
+
+        self.assertFalse(self.common(Job(2, work)).any())
 
     def test_that_cannot_be_told_are_named(self):
         for way in "named", "Group":
@@ -243,7 +265,7 @@ class AfterFlush(Case):
         def work(rank, way):
             model = pair()
             student, teacher = model[0].weight.data, model[1].requires_grad_(False).weight.data
-            average, optimizer = square().requires_grad_(False), torch.optim.Adam(model.parameters())
+            average, optimizer = square().requires_grad_(False), sgd(model)
             config = f"every=4 {PLAIN}"
             if way == "Outer":
                 together = Outer(model, config, optimizer=optimizer, keep=[average])
@@ -265,10 +287,20 @@ class AfterFlush(Case):
         for way in "Outer", "Group":
             self.expect_close(self.common(Job(2, work, way)), torch.tensor(wanted)[:, None, None])
 
+    def test_masks_that_differ_only_in_their_order_are_the_mean_and_a_kept_model_keeps_its_local_layer(self):
+        def work(rank):
+            model = torch.nn.Sequential(square(), square().requires_grad_(False), square(rank))
+            with Outer(model, f"every=4 {PLAIN}", local=["2"], keep=[model]) as outer:
+                model[1].weight[0, rank] = 1
+                outer.flush()
+            return stacked(model)[1:, 0, :2].tolist()
+
+        self.assertEqual(self.results(Job(2, work)), [[[0.5, 0.5], [0, 0]], [[0.5, 0.5], [1, 1]]])
+
     def test_clamped_weights_keep_their_limits_and_other_weights_are_free(self):
         def work(rank, steps, way):
             model = pair()
-            config = "every=10 codec=int4 node=off"
+            config = "every=10 codec=int4 node=off outer=iso"
             together = Outer(model, config) if way == "Outer" else Group(model, sgd(model), f"{config} {MEMBERS}")
             for step, _ in enumerate(range(steps) if way == "Outer" else together.steps(steps)):
                 for each in model.parameters():
@@ -387,6 +419,27 @@ class Stacks(Case):
         self.expect_close(stack, single, allowed=1e-3)
         self.assertEqual(sides_of(torch.empty(40, 40, 5)), [(40, 200)])
 
+    def test_a_state_goes_on_with_the_matrices_that_it_had(self):
+        def work(rank, config, saved):
+            weights = torch.nn.Parameter(saved[0].clone() if saved else torch.ones(4, 32, 32))
+            with Outer(torch.nn.ParameterList([weights]), f"every=2 {config}") as outer:
+                if saved:
+                    outer.load_state_dict(saved[1])
+                for step in range(4):
+                    weights.data += noise(2 * step + rank).view(4, 32, 32) / 8
+                    outer.step()
+                outer.flush()
+                return weights.detach(), outer.state_dict()
+
+        for keys in "", "fragments=2":
+            weights, state = self.results(Job(2, work, f"outer=iso {keys}", None))[0]
+            earlier = weights, {name: each for name, each in state.items() if name.startswith("parameters")}
+            wanted, *ends = (
+                self.results(Job(2, work, f"{outer} {keys}", saved))[0][0]
+                for outer, saved in [("outer=iso", earlier), ("", earlier), ("", (weights, state))]
+            )
+            self.assertEqual([torch.equal(end, wanted) for end in ends], [True, True])
+
 
 class UnequalSpeeds(Case):
     """Each step adds 1 to all weights, and rank 1 sleeps for longer than a period in each step. Whatever the clock
@@ -420,6 +473,25 @@ class UnequalSpeeds(Case):
             results = self.results(Job(2, work, keys))
             self.expect_mean(results, 60)
             self.assertTrue(all(set(made) >= {0, 12, 24, 36, 48} for _, made in results))
+
+    def test_all_ranks_reach_the_multiples_of_every_after_a_load(self):
+        def work(rank, way):
+            model, made, config = square(), [], f"{self.CONFIG} late=1"
+            together = Outer(model, config) if way == "Outer" else Group(model, sgd(model), f"{config} {MEMBERS}")
+            with together:
+                numbers = iter(lambda: together.steps, 60) if way == "Outer" else (s.number for s in together.steps(60))
+                for number in numbers:
+                    made.append(number)
+                    self.step(model, rank)
+                    if number == 0:
+                        model.load_state_dict({"weight": noise(0)})
+                    if way == "Outer":
+                        together.step()
+                together.flush()
+            return made
+
+        for way in "Outer", "Group":
+            self.assertTrue(all({36, 48} <= set(made) for made in self.results(Job(2, work, way))), way)
 
     def test_a_group_ends_at_any_step_and_repeats_no_batch(self):
         def work(rank, keys, stop):

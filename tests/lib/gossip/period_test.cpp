@@ -64,7 +64,7 @@ TEST_CASE("a rank stops at the step that ends nearest to the period's end, and a
 }
 
 TEST_CASE("a period that no rank needs changes no bit") {
-  for (const std::string keys : {"every=4", "every=6 fragments=2 late=1 every_from=2", "every=4 granularity=model"}) {
+  for (const std::string keys : {"every=4", "every=6 fragments=2 late=1 every_from=6", "every=4 granularity=model"}) {
     const auto trained = [&](const std::string& period) {
       return on_ranks(3, "node=off codec=int8 outer=adaptive " + keys + period, [](goss_comm* comm, int rank) {
         Trainee own(make_packed(comm, small_model()), count_in(small_model()), rank);
@@ -161,6 +161,7 @@ TEST_CASE("members under period= make the exchange again when a member leaves") 
 TEST_CASE("a period needs the steps that it stands for") {
   ThreadGroup group(1);
   fails(try_comm(group, 0, "transport=inproc period=2"), GOSS_ERR_ARGUMENT, {"period=2", "set every="}, "creation");
+  fails(try_comm(group, 0, "transport=inproc period=2 every=4 every_from=3"), GOSS_ERR_ARGUMENT, {"every_from=3"}, "");
 }
 
 }  // namespace

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 EVERY_STEPS = 100
 #: By how much weights may differ between ranks, relative to their norm: more than processors round differently.
 _TOLERANCE = 1e-3
+_HASHED_AT_ONCE = 1 << 20  # elements
+_ODD = 0x5851F42D4C957F2D  # Products with it wrap around, and lose no bit.
 _BROADCAST_BYTES = 1 << 26  # small tensors travel together, since each broadcast takes round trips
 
 
@@ -162,13 +164,18 @@ def local(tensor: Any) -> torch.Tensor:
     return tensor.detach().to_local() if is_sharded(tensor) else tensor.detach()
 
 
-def fingerprint(tensor: torch.Tensor) -> tuple[int, int]:
-    """Tells whether values have changed. Unlike a checksum it is computed on the tensor's own device."""
+def fingerprint(tensor: torch.Tensor) -> int:
+    """A hash of the values, which is 0 for zeros. Unlike a checksum it is computed on the tensor's own device."""
     import torch
 
     values = real(tensor).reshape(-1)
     bits = values.view({1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}[values.element_size()])
-    return int(bits.sum()), int((bits * bits).sum())
+    places = torch.arange(1, min(len(bits), _HASHED_AT_ONCE) + 1, device=bits.device) * _ODD
+    factors = (places ^ (places >> 29)) | 1
+    total = factors.new_zeros(())
+    for part in bits.split(_HASHED_AT_ONCE):
+        total = total * _ODD + (part * factors[: len(part)]).sum()
+    return int(total)
 
 
 def is_check_due(step: int) -> bool:

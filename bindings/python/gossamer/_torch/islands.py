@@ -41,7 +41,7 @@ class Island:
             self._replicas = [self.module.process_group]
             self._ranks = dist.get_world_size(self.module.process_group)
             self.module = unwrapped(self.module.module)
-            if self._ranks == dist.get_world_size():
+            if 1 < self._ranks == dist.get_world_size():
                 refuse(
                     "DistributedDataParallel exchanges gradients in every step: give Outer the module without it, or "
                     "give the wrapper a process_group of one island's ranks"

@@ -12,7 +12,7 @@ from .._checks.replicas import gather_json, real
 from .._core.communicator import Comm
 
 _NO_LIMITS = [-math.inf, math.inf]
-_LEAST_AT_LIMIT = 3  # weights of one parameter; training by itself gives no two weights the same value
+_LEAST_AT_LIMIT = 3  # weights of one parameter; training by itself hardly gives two float32 weights the same value
 
 
 def _limits_of(parameter: torch.Tensor) -> list[float]:
@@ -23,6 +23,8 @@ def _limits_of(parameter: torch.Tensor) -> list[float]:
     ends = torch.stack([values.min(), values.max()])
     at_low, at_high = ((values == end).sum() >= _LEAST_AT_LIMIT for end in ends)
     is_limit = torch.stack([at_low, at_high]) & (ends[0] < ends[1])
+    if values.element_size() == 2:  # So few values exist that weights pile up by themselves.
+        is_limit &= ends == 0
     return torch.where(is_limit, ends, ends.new_tensor(_NO_LIMITS)).tolist()
 
 

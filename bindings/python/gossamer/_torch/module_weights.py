@@ -15,7 +15,7 @@ from .._training.outer_steps import Weights
 from .limits import Limits
 from .optimisers import Optimisers, living
 from .selection import Selection, Tensors
-from .vectors import Vector, vectors_of
+from .vectors import Vector, is_stack, vectors_of
 
 
 class _LoadHook:
@@ -45,10 +45,12 @@ class ModuleWeights(Weights):
     ) -> None:
         self.module = module
         self.optimisers = optimisers
-        self.selection = Selection(module, optimisers, local)
+        self.selection = Selection(module, local)
         self.shard = shard
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
         self._taker = taker
+        self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
+        self._has_other_sides = False  # than the registered vectors
         self._limits = Limits()
         self._copies: dict[int, torch.Tensor] = {}  # parts of the vectors, by the parameter's id
         self._rests: dict[str, int] = {}  # for how many steps each exchanged parameter has been frozen and unchanged
@@ -66,26 +68,35 @@ class ModuleWeights(Weights):
 
     def register(self, comm: Comm) -> Sequence[Vector]:
         self.selection.take_stock()
-        vectors = vectors_of(comm, f"parameters {self.shard}".strip(), list(self.parameters.values()))
+        if self._splits_stacks is None:  # A newcomer to a Group could not know what the members' checkpoint says.
+            self._splits_stacks = self._taker == "Outer" and comm.config_value("outer").startswith("adaptive")
+        self._has_other_sides = False
+        name, parameters = f"parameters {self.shard}".strip(), list(self.parameters.values())
+        vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
+        self.selection.watch_frozen()
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
         self.watch_loads()
         return vectors
 
     def watch_loads(self) -> None:
-        self.close()
+        self._remove_hooks()
         for module in self.module.modules():
             if next(module.parameters(recurse=False), None) is not None:
                 self._hooks.append(module._register_load_state_dict_pre_hook(_LoadHook(module, self._see_load)))
 
     def close(self) -> None:
+        self.selection.close()
+        self._remove_hooks()
+
+    def _remove_hooks(self) -> None:
         while self._hooks:
             self._hooks.pop().remove()
 
-    def look(self, steps: int, period: int) -> bool:
-        self.selection.look_for_steps()
+    def look(self, steps: int, period: float) -> bool:
+        trained = self.selection.look_for_gradients()
         if steps:
             self._limits.see(self.parameters)
-        frozen = {name: each for name, each in self.parameters.items() if not each.requires_grad}
+        frozen = {name: each for name, each in self.parameters.items() if not (each.requires_grad or name in trained)}
         self._rests = {name: self._rests.get(name, 0) + steps for name in frozen if not self._has_moved(frozen[name])}
         self._resting = {name for name, rest in self._rests.items() if rest >= period and self._taker == "Outer"}
         return 0 < len(self._resting) < len(self.parameters)
@@ -96,18 +107,20 @@ class ModuleWeights(Weights):
         frozen = gather_json(comm, [name for name in active if not wanted[name].requires_grad])
         self.selection.keep_only([*active, *(name for theirs in frozen for name in theirs)])
 
-    def names(self) -> list[str]:
-        return list(self.selection.wanted())
+    def about(self) -> dict[str, Any]:
+        return {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
 
-    def resume(self, names: Optional[Sequence[str]]) -> None:
-        trained = [name for name, each in self.module.named_parameters() if each.requires_grad]
+    def resume(self, about: Mapping[str, Any]) -> None:
         if self._taker == "Outer":
-            self.selection.keep_only(trained if names is None else names)
+            trained = [name for name, each in self.module.named_parameters() if each.requires_grad]
+            self.selection.keep_only(about.get("names", trained))
+            did_split, self._splits_stacks = self._splits_stacks, about.get("splits_stacks", False)
+            self._has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
         self._rests = {}
         self._limits.forget()
 
     def have_changed(self) -> bool:
-        return self.selection.change() is not None
+        return self._has_other_sides or self.selection.change() is not None
 
     def were_loaded(self) -> bool:
         """Not if the program has put the weights back, as after a validation with averaged weights."""
@@ -127,14 +140,12 @@ class ModuleWeights(Weights):
         selection = self.selection
         wanted = {name: each for name, each in selection.wanted().items() if trained or selection.is_new(each)}
         share_tensors(comm, {**selection.frozen(), **self.buffers(), **wanted}, root, takes)
-        selection.overlook()
         self._limits.forget()
         self.shares += 1
 
     def finish_flush(self, comm: Comm) -> None:
         self._limits.restore(comm, self.parameters)
-        if average_tensors(comm, self.selection.frozen()):
-            self.selection.overlook()
+        average_tensors(comm, self.selection.frozen())
         integers = {name: each for name, each in self.selection.frozen().items() if not real(each).is_floating_point()}
         share_tensors(comm, {**self.buffers(), **integers}, 0)
         self.shares += 1
@@ -161,7 +172,6 @@ class ModuleWeights(Weights):
     def _see_load(self, parameter: torch.Tensor, values: torch.Tensor) -> None:
         if not (has_values(parameter) and has_values(values)):
             return
-        self.selection.overlook(parameter)
         self._limits.forget()
         values = values.detach().to(parameter.dtype)
         before = self._loads[id(parameter)][0] if id(parameter) in self._loads else checksum_of([parameter])

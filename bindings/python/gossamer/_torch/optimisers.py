@@ -54,14 +54,6 @@ class Optimisers:
         if unowned:
             self.add(each for each in self.others() if not unowned.isdisjoint(map(id, parameters_of(each))))
 
-    def with_steps(self) -> set[int]:
-        """The ids of the parameters that have had a step. An optimiser without a state may have stepped any."""
-        stepped: set[int] = set()
-        for optimiser in self:
-            with_state = [id(each) for each, state in optimiser.state.items() if state]
-            stepped.update(with_state or map(id, parameters_of(optimiser)))
-        return stepped
-
     def clear_moments(self) -> None:
         """An optimiser begins anew for all parameters, since some keep their whole state under the first one."""
         for optimiser in self:

@@ -159,6 +159,7 @@ class OuterMember(Member):
             )
         if heard.loaded:
             outer.begin_anew()
+            self._progress.steps = min(outer.end_of_period(self._progress.steps), self._progress.stop)
             self._progress.local_steps = Progress.BEGINS_ANEW
             self._begin_step()
             if self._progress.local_steps == Progress.BEGINS_ANEW:  # unless the members have gone on without this one

@@ -100,13 +100,15 @@ class Rewrites:
     def _masters_in(self, optimiser: torch.optim.Optimizer) -> list[tuple[torch.Tensor, torch.Tensor]]:
         """Pairs of a parameter and its master. A master is among the optimiser's parameters, or in its state."""
         halves = self._halves()
-        pairs = [
-            (half, kept)
+        kept = [
+            (name, half, each, mark)
             for half in halves
-            for name, kept in optimiser.state.get(half, {}).items()
-            if _is_wide(kept) and kept.shape == half.shape and not name.startswith(("exp_avg", "momentum"))
-            if fingerprint(real(kept).to(half.dtype)) == fingerprint(half)
+            for name, each in optimiser.state.get(half, {}).items()
+            if _is_wide(each) and each.shape == half.shape
+            if (mark := fingerprint(half)) == fingerprint(real(each).to(half.dtype))
         ]
+        names = {name for name, *_, mark in kept if mark != 0 or "master" in str(name)}  # A moment may be 0, too.
+        pairs = [(half, each) for name, half, each, _ in kept if name in names]
         own = set(map(id, self._module.parameters()))
         foreign = [each for each in parameters_of(optimiser) if id(each) not in own and _is_wide(each)]
         unpaired: dict[object, list[torch.Tensor]] = {}

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Optional
+from typing import Any, Optional
 
 import torch
+from torch.utils.hooks import unserializable_hook
 
-from .._checks.replicas import fingerprint, form_of, has_values
+from .._checks.replicas import form_of, has_values
 from .._core.errors import refuse
-from .optimisers import Optimisers
 
 Tensors = dict[str, torch.Tensor]
 
@@ -38,15 +38,14 @@ def shared_among(module: torch.nn.Module, local: Sequence[str], named: Iterable[
 class Selection:
     """A parameter is exchanged while it is trained. `requires_grad` alone does not tell: a GAN freezes its critic in
     every step. So a parameter stays in the selection until it has rested, and a frozen parameter enters the selection
-    when an optimiser changes it."""
+    when it gets a gradient."""
 
-    def __init__(self, module: torch.nn.Module, optimisers: Optimisers, local: Sequence[str]) -> None:
+    def __init__(self, module: torch.nn.Module, local: Sequence[str]) -> None:
         self._module = module
-        self._optimisers = optimisers
         self._local = local
         self._staying: Tensors = {}  # They are selected even while they are frozen.
-        self._fingerprints: dict[int, tuple[int, int]] = {}  # of the frozen parameters outside, by their ids
-        self._explained: set[int] = set()  # The ids of parameters whose optimiser has been searched for.
+        self._watched: dict[int, tuple[torch.Tensor, Any]] = {}  # frozen parameters with their hooks, by their ids
+        self._with_gradients: set[int] = set()  # Their ids, if they have had a gradient since the last look.
         self.take_stock()
 
     def take_stock(self) -> None:
@@ -60,6 +59,12 @@ class Selection:
 
     def shared(self, named: Iterable[tuple[str, torch.Tensor]]) -> Tensors:
         return shared_among(self._module, self._local, named)
+
+    def local(self) -> list[torch.Tensor]:
+        """The parameters and buffers that stay this rank's own."""
+        named = [*self._module.named_parameters(), *self._module.named_buffers()]
+        shared = self.shared(named)
+        return [each for name, each in named if name not in shared]
 
     def wanted(self) -> Tensors:
         trained = self.shared(each for each in self._module.named_parameters() if each[1].requires_grad)
@@ -95,26 +100,23 @@ class Selection:
         present = dict(self._module.named_parameters())
         self._staying = {name: present[name] for name in names if name in present}
 
-    def look_for_steps(self) -> None:
-        """Selects the frozen parameters that an optimiser has changed since the last call."""
-        self._staying = self.shared(self._staying.items())
-        frozen = {name: each for name, each in self.frozen().items() if each.is_floating_point() or each.is_complex()}
-        before, self._fingerprints = self._fingerprints, {id(each): fingerprint(each) for each in frozen.values()}
-        moved = {
-            name: each
-            for name, each in frozen.items()
-            if id(each) in before and before[id(each)] != self._fingerprints[id(each)]
-        }
-        if moved:
-            self._optimisers.find_owners(each for each in moved.values() if id(each) not in self._explained)
-            self._explained.update(map(id, moved.values()))
-            stepped = self._optimisers.with_steps()
-            self._staying.update((name, each) for name, each in moved.items() if id(each) in stepped)
+    def look_for_gradients(self) -> set[str]:
+        """Selects the frozen parameters that have had a gradient since the last call, and returns their names."""
+        seen, self._with_gradients = self._with_gradients, set()
+        trained = {name: each for name, each in self._module.named_parameters() if id(each) in seen}
+        self._staying = self.shared({**self._staying, **trained}.items())
+        self.watch_frozen()
+        return set(trained)
 
-    def overlook(self, parameter: Optional[torch.Tensor] = None) -> None:
-        """Says that no optimiser has made the change of this parameter, or without the argument of any parameter."""
-        if parameter is None:
-            self._fingerprints.clear()
-            self.look_for_steps()
-        else:
-            self._fingerprints.pop(id(parameter), None)
+    def watch_frozen(self) -> None:
+        """A parameter takes a hook only while it requires gradients, but keeps the hook while it is frozen."""
+        for parameter in self.frozen().values():
+            can_learn = (parameter.is_floating_point() or parameter.is_complex()) and not parameter.is_inference()
+            if can_learn and id(parameter) not in self._watched:
+                hook = unserializable_hook(lambda _, key=id(parameter): self._with_gradients.add(key))
+                self._watched[id(parameter)] = parameter, parameter.requires_grad_(True).register_hook(hook)
+                parameter.requires_grad_(False)
+
+    def close(self) -> None:
+        while self._watched:
+            self._watched.popitem()[1][1].remove()

@@ -46,8 +46,7 @@ class TrainingState:
         self._weights = weights
         self._optimisers = optimisers
         self._others = list(others)
-        named = dict(weights.module.named_parameters())
-        local = set(map(id, named.values())) - set(map(id, weights.selection.shared(named.items()).values()))
+        local = set(map(id, weights.selection.local()))
         owned = [(optimiser, each) for optimiser in optimisers for each in parameters_of(optimiser)]
         #: The moments of these parameters belong to the state, by the parameter's number in all optimisers.
         self._owned = {index: pair for index, pair in enumerate(owned) if id(pair[1]) not in local}
@@ -59,14 +58,14 @@ class TrainingState:
     def keep_memory(self) -> None:
         """Once, when the founders have the same state."""
         later = take_apart({_MOMENTS: self._first_moments()}).tensors
-        for name, tensor in {**later, **take_apart(self._tree()).tensors, **self._module_tensors()}.items():
+        for name, tensor in {**later, **self._take_apart(self._tree()).tensors, **self._module_tensors()}.items():
             self._keep(name, tensor)
         for start in range(0, len(self._text), _SMALL_BLOCK):
             self._comm.keep(f"text from {start}", memoryview(self._text)[start : start + _SMALL_BLOCK])
 
     def offer(self) -> None:
         """Brings the kept memory up to date, before a step begins."""
-        skeleton, tensors = take_apart(self._tree())
+        skeleton, tensors = self._take_apart(self._tree())
         missing = {}
         for name, tensor in {**tensors, **self._module_tensors()}.items():
             if name in self._kept and _form(tensor) == _form(self._kept[name]):
@@ -103,7 +102,7 @@ class TrainingState:
         own = self._tree()
         if not moments:
             del own[_MOMENTS]
-        mine = take_apart(own)
+        mine = self._take_apart(own)
         is_root = self._comm.rank == root
         shown = [mine.skeleton, {name: _form(each) for name, each in mine.tensors.items()}] if is_root else None
         skeleton, forms = gather_json(self._comm, shown)[root]
@@ -120,11 +119,15 @@ class TrainingState:
         if not self._others:
             return
         own = {"keep": self._tree()["keep"]}
-        skeleton, tensors = take_apart(own)
+        skeleton, tensors = self._take_apart(own)
         if average_tensors(self._comm, tensors):
             self._load_kept(put_together(skeleton, tensors, own)["keep"])
         self.share(0, moments=False)
         self._weights.were_loaded()  # A kept object may have loaded the module.
+
+    def _take_apart(self, tree: Any) -> Parts:
+        """A kept object may have the module's own tensors in its state, and so the local ones."""
+        return take_apart(tree, {each.data_ptr() for each in self._weights.selection.local() if has_plain_memory(each)})
 
     def _groups(self) -> list[dict[str, Any]]:
         return [group for optimiser in self._optimisers for group in optimiser.param_groups]

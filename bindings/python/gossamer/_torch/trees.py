@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import warnings
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
 import torch
@@ -21,7 +21,8 @@ class Parts(NamedTuple):
     tensors: dict[str, torch.Tensor]  #: by path, without gaps; the bytes of NumPy's arrays, too
 
 
-def take_apart(tree: Any) -> Parts:
+def take_apart(tree: Any, own: Collection[int] = ()) -> Parts:
+    """own: the addresses of tensors that stay this process's own."""
     tensors: dict[str, torch.Tensor] = {}
     numpy = sys.modules.get("numpy")
 
@@ -33,7 +34,7 @@ def take_apart(tree: Any) -> Parts:
             return ["array", node.dtype.str, list(node.shape)]
         if isinstance(node, _PLAIN):
             return node
-        if isinstance(node, torch.Tensor) and has_plain_memory(node):
+        if isinstance(node, torch.Tensor) and has_plain_memory(node) and not (node.numel() and node.data_ptr() in own):
             tensors[path] = node if _has_no_gaps(node) else node.contiguous()
             return ["tensor"]
         if isinstance(node, dict) and all(isinstance(key, _PLAIN) for key in node):
@@ -68,7 +69,8 @@ def put_together(skeleton: Any, tensors: Mapping[str, torch.Tensor], own: Any, p
         owns = dict(enumerate(own)) if isinstance(own, (list, tuple)) else {}
         items = [put_together(each, tensors, owns.get(i), _below(path, i)) for i, each in enumerate(rest[0])]
         return items if kind == "list" else tuple(items)
-    if not callable(own) and not isinstance(own, (torch.dtype, torch.device)):
+    is_local = isinstance(own, torch.Tensor) and has_plain_memory(own)
+    if not (is_local or callable(own) or isinstance(own, (torch.dtype, torch.device))):
         warnings.warn(
             f"gossamer: '{path}' stays this process's own: only tensors, arrays, numbers and strings travel, in dicts, "
             "lists and tuples",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import abc
 import json
+import math
 import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional, Protocol
@@ -77,7 +78,7 @@ class Weights(abc.ABC):
 
     # ---- For frameworks whose programs freeze trained weights for a while --------------------------------------------
 
-    def look(self, steps: int, period: int) -> bool:
+    def look(self, steps: int, period: float) -> bool:
         """Before an exchange, after `steps` steps of training. Returns whether some of the registered weights have been
         frozen for `period` steps. If all ranks find such weights, the trained weights change."""
         return False
@@ -85,12 +86,12 @@ class Weights(abc.ABC):
     def agree(self, comm: Comm) -> None:  # noqa: B027
         """Collective, after a change. Weights that any rank has trained count as trained on all ranks."""
 
-    def names(self) -> Optional[list[str]]:
-        """Of the trained weights, for a saved state."""
-        return None
+    def about(self) -> dict[str, Any]:
+        """What a saved state must know of the trained weights, as JSON."""
+        return {}
 
-    def resume(self, names: Optional[Sequence[str]]) -> None:  # noqa: B027
-        """Before a state is loaded. The names are None if the state has none."""
+    def resume(self, about: Mapping[str, Any]) -> None:  # noqa: B027
+        """Before a state is loaded. `about` is empty if the state has none."""
 
     def expect_no_averaging(self) -> None:  # noqa: B027 (most frameworks refuse it earlier)
         """Refuses a model whose gradients the framework averages. Called only if all ranks have made the same steps."""
@@ -174,7 +175,7 @@ class OuterSteps:
         `share_after`, `begin_anew` and a flush are due. note: given in a step of a group, which this call ends."""
         self.notice_loads()
         steps = 0 if self._is_loaded else max(self.steps + (not flushes) - self._last_look, 0)
-        is_resting = self._weights.look(steps, self._every)
+        is_resting = self._weights.look(steps, math.inf if self._notes is None else self._every)
         has_changed = self._weights.have_changed()
         self._check_health()
         if not has_changed:
@@ -218,12 +219,17 @@ class OuterSteps:
 
     def begin_anew(self) -> None:
         """On all ranks, before a flush."""
-        self._steps_before = self.steps
+        self._steps_before = self.end_of_period(self.steps)
         if self._weights.have_changed():
             self._register()
         self.forget()
         self.adopt()
         self._comparisons = _MOST_COMPARISONS if self._comm.size > 1 else 0
+
+    def end_of_period(self, steps: int) -> int:
+        """Under period= a new beginning leaves out the rest of a period, so that all ranks reach each multiple of
+        every=."""
+        return steps if self._comm.config_value("period") == "none" else steps + -steps % self._every
 
     def expect_recovery(self) -> None:
         """Last of all, so that no other rank is left waiting for this one."""
@@ -294,12 +300,12 @@ class OuterSteps:
         """The keys are always the same, as torch.distributed.checkpoint needs them."""
         has_changed = self._weights.have_changed()
         state = {each.tensor.name: b"" if has_changed else each.tensor.save() for each in self._vectors}
-        about = {"begins_anew": has_changed or self.is_loaded, "steps": self.steps, "names": self._weights.names()}
-        return {**state, self._about_key(): json.dumps({**about, "rank": self._comm.rank}).encode()}
+        about = {"begins_anew": has_changed or self.is_loaded, "steps": self.steps, "rank": self._comm.rank}
+        return {**state, self._about_key(): json.dumps({**about, **self._weights.about()}).encode()}
 
     def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
         about = json.loads(state.get(self._about_key(), "{}"))
-        self._weights.resume(about.get("names"))
+        self._weights.resume(about)
         if self._weights.have_changed():
             self._register()
         tensors = {vector.tensor.name: vector.tensor for vector in self._vectors}

@@ -51,12 +51,8 @@ def with_defaults(config: str, **defaults: str) -> str:
     return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
 
 
-def has_period(config: str) -> bool:
-    return given(config, "period") not in (None, "none")
-
-
 def expect_no_period(config: str, what: str) -> None:
-    if has_period(config):
+    if given(config, "period") not in (None, "none"):
         refuse(f"period= lets ranks leave out steps, but under {what} all ranks make the same steps: leave period= out")
 
 

@@ -26,7 +26,6 @@ class OuterMember(Member):
             comm.close()
             raise Error(Status.UNSUPPORTED, f"a Group trains one model: take mixing=mean, not mixing={mixing}")
         self._exchanges = OuterSteps(comm, weights)
-        self._has_period = comm.config_value("period") != "none"
         super().__init__(comm, weights, rewrites, keep)
 
     def average(self, weight: Optional[float]) -> None:
@@ -102,7 +101,7 @@ class OuterMember(Member):
         self._exchanges.notice_loads()
         self._rewrites.check()
         self._is_uncounted = False
-        if self._has_period and not flushes and self._open is not None and self._open.rank >= 0:
+        if self._exchanges.has_period and not flushes and self._open is not None and self._open.rank >= 0:
             self._follow_clock()
         progress.local_steps += 1
         is_due = self._turns.is_due_after(progress.local_steps)

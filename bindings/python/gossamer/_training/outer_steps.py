@@ -20,6 +20,7 @@ _MOST_SICK_EXCHANGES = 10  # in a row; a rank that is not healed by then never w
 _MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
 _SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
 _SAME_CALLS = "All ranks must take equally many steps, flush in the same step, and load checkpoints of one step"
+_AT_MULTIPLES = "Under period= end the loop and flush only when `steps` is a multiple of every="
 
 
 class Vector(Protocol):
@@ -113,6 +114,7 @@ class OuterSteps:
         self._is_in_fragments = self._is_late or comm.config_value("fragments") != "1"
         # Gossip with neighbours waits for no other ranks, and may outlive them.
         self._notes = Notes(comm) if comm.config_value("mixing") == "mean" else None
+        self.has_period = comm.config_value("period") != "none"
         self._every = int(comm.config_value("every"))
         self._vectors: Sequence[Vector] = ()
         self._steps_before = 0  # the library's count last began anew
@@ -189,7 +191,7 @@ class OuterSteps:
             if error.status == Status.NUMERIC:
                 self._write(only_finite=True)  # some fragments or types may have been exchanged
             if error.status == Status.MISMATCH:
-                raise Error(error.status, f"{error}. {_SAME_CALLS}") from None
+                raise Error(error.status, f"{error}. {_AT_MULTIPLES if self.has_period else _SAME_CALLS}") from None
             raise
         self._last_look = self.steps
         if tally.notes.resting and tally.notes.resting == tally.notes.ranks:
@@ -229,7 +231,7 @@ class OuterSteps:
     def end_of_period(self, steps: int) -> int:
         """Under period= a new beginning leaves out the rest of a period, so that all ranks reach each multiple of
         every=."""
-        return steps if self._comm.config_value("period") == "none" else steps + -steps % self._every
+        return steps + -steps % self._every if self.has_period else steps
 
     def expect_recovery(self) -> None:
         """Last of all, so that no other rank is left waiting for this one."""

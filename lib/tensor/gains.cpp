@@ -107,10 +107,10 @@ std::vector<OuterRule> Gains::adapt(const OuterRule& rule, std::size_t fragment,
   const double trust = fragments_[fragment].history.get().trust;
   double m_m = 0;
   for (const Products& each : products) m_m += each.m_m;
-  // Ranks may agree on an array that has far to go, such as a bias. That array keeps the step of outer=iso while the
-  // ranks disagree on the others.
+  // Ranks may agree on an array that has far to go, such as a bias. That array may reach a gain of 2 while the ranks
+  // disagree on the others.
   const double of_fragment =
-      std::min(bound_of(sum_of(own.squares), m_m, own.steps, trust), rule.alpha / (1 - rule.beta));
+      std::min(bound_of(sum_of(own.squares), m_m, own.steps, trust), 2 * rule.alpha / (1 - rule.beta));
   std::vector<OuterRule> rules(products.size(), rule);
   for (std::size_t i = 0; i < rules.size(); ++i) {
     const double bound = std::max(bound_of(own.squares[i], products[i].m_m, own.steps, trust), of_fragment);

@@ -89,7 +89,7 @@ def follows_the_formulas():
         squares = [float(mean_of(each.square().sum())) for each in owns]
         moves = [mean_of(each) for each in owns]
         moves[0] = flattened(moves[0])  # The second layer has a single row.
-        least_bound = min(bound_of(sum(squares), torch.cat([each.flatten() for each in moves])), 1.2 / 0.35)
+        least_bound = min(bound_of(sum(squares), torch.cat([each.flatten() for each in moves])), 2.4 / 0.35)
         for i, (parameter, move) in enumerate(zip(by_hand.parameters(), moves)):
             bound = max(bound_of(squares[i], move), least_bound)
             beta = min(0.65, 1 - 1 / bound)

@@ -111,7 +111,7 @@ class OuterSteps(Exchange):
         mean = through_codec(mean, self._owners_residual)
 
         own_squares, mean_squares = self.sums(moves.square().mean(0)), self.sums(mean**2)
-        least_bound = self._bound(own_squares.sum(), mean_squares.sum()).clamp(max=RATE / (1 - MOMENTUM))
+        least_bound = self._bound(own_squares.sum(), mean_squares.sum()).clamp(max=2 * RATE / (1 - MOMENTUM))
         bounds = self._bound(own_squares, mean_squares).maximum(least_bound)
         betas = self.adapt(self.cosines(mean, models), mean_squares).minimum(1 - 1 / bounds)
         for_lengths = (self.sums(self.common**2) / (mean_squares + TINY)) ** 0.25 / 2

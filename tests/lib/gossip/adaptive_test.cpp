@@ -58,7 +58,7 @@ class Oracle {
       const std::size_t each = arrays_.size() / fragments_;
       for (std::size_t first = 0; first < arrays_.size(); first += each) {
         const std::span<Array> fragment = std::span(arrays_).subspan(first, each);
-        const double least_bound = std::min(bound_of(fragment, every), 1.2 / 0.35);
+        const double least_bound = std::min(bound_of(fragment, every), 2 * 1.2 / 0.35);
         for (Array& array : fragment) array.step(std::max(bound_of({&array, 1}, every), least_bound), ranks);
       }
     }

@@ -523,6 +523,14 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_due(const goss_tensor* tensor, int* due);
 
+/* Sets *steps to the number of steps that goss_mix has counted since the tensor was registered or reset. A saved state
+ * has this number. Under period= the number includes the steps that this rank has left out, and all ranks have the same
+ * number after each call that is due. Choose the learning rate and the end of the training by this number
+ * (docs/outer.md). Local.
+ *
+ * Errors: ARGUMENT (a call on the tensor is in flight). */
+GOSS_API goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
+
 /* Sends this rank's model to its neighbours without waiting for them: asynchronous gossip
  * (docs/gossip/asynchronous.md). `data` is not changed.
  *

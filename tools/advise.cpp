@@ -253,7 +253,8 @@ void print_outer(const AdviseOptions& options, const Advice& advice) {
                      "\n  time: ", general(dense.seconds, 3), " s once, for the first exchange, which is uncompressed",
                      "\n  loss: models learn less from a step; docs/outer.md has how much, by the share of the bytes",
                      "\n  limit: many ranks with unlike data end with a larger error. Take a smaller every=, or codec=",
-                     advice.best.codec, " for gradients");
+                     advice.best.codec, " for gradients",
+                     "\n  from 16 ranks on: try every_from=30, and a quarter of dense training's learning rate");
   } else {
     text += ": outer steps would gain little";
   }

@@ -14,6 +14,7 @@ constexpr double kMostGainOfOneRank = 4;
 // Noise alone gives cosines near 0, whose small bias would carry a gain far away. So gains return to a usual value.
 constexpr double kPull = 0.07;
 constexpr double kRanksOfUnitGain = 4;
+constexpr double kMostUsualGain = 2;  // A larger gain must be earned by the cosines.
 // The ranks' own momentum outlasts an exchange, and gives about this cosine. More ranks average their noise away, and
 // so stand the larger gain that follows.
 constexpr double kIdleCosineOfFewRanks = 0.05;
@@ -53,9 +54,10 @@ double gain_for_length(const Gains::Products& of) noexcept {
 
 double next_gain(double gain, double cosine, std::uint64_t ranks) noexcept {
   const double crowd = std::max(static_cast<double>(ranks) / kRanksOfUnitGain, 1.0);
+  const double usual = std::min(std::sqrt(crowd), kMostUsualGain);
   const double excess = cosine - kIdleCosineOfFewRanks / crowd;
   // The fraction is near exp(excess / 2), whose last bit would depend on the system's library.
-  const double next = (1 - kPull) * gain * (4 + excess) / (4 - excess) + kPull * std::sqrt(crowd);
+  const double next = (1 - kPull) * gain * (4 + excess) / (4 - excess) + kPull * usual;
   return std::clamp(next, kLeastGain, kMostGainOfOneRank * std::sqrt(static_cast<double>(ranks)));
 }
 

@@ -83,7 +83,7 @@ class OuterSteps(Exchange):
         """Changes the gains. Returns the factor of each array's momentum."""
         crowd = max(1, self.ranks / 4)
         cosines = cosines - 0.05 / crowd
-        wanted = (1 - PULL) * self.gains * (4 + cosines) / (4 - cosines) + PULL * math.sqrt(crowd)
+        wanted = (1 - PULL) * self.gains * (4 + cosines) / (4 - cosines) + PULL * min(math.sqrt(crowd), 2)
         self.gains = wanted.clamp(0.25, 4 * math.sqrt(self.ranks))
         return torch.full_like(cosines, MOMENTUM)
 

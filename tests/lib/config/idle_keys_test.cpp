@@ -39,6 +39,7 @@ std::vector<IdleCase> idle_cases() {
           {"outer=slowmo", "", {all_reduce}, "", {mix}},
           {"outer=iso", "mixing=mean", {mix}, "mixing=mean", {mix, shapes}},
           {"every_from=5", "", {mix}, "every=2", {mix}},
+          {"period=9", "every=2", {all_reduce}, "every=2", {mix}},
           {"fragments=2", "mixing=mean every=2", {all_reduce}, "mixing=mean every=2", {mix}},
           {"late=1", "mixing=mean", {all_reduce}, "mixing=mean", {mix}},
           {"mixing=choco", "", {push}, "", {mix}},

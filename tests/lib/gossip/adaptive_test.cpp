@@ -82,7 +82,7 @@ class Oracle {
       const double beta = std::min(0.65, 1 - 1 / bound);
       double cosine = dot(u, u) > 0 ? dot(m, u) / std::sqrt(dot(m, m) * dot(u, u)) : 0;
       cosine -= std::min(0.05, 0.2 / ranks);
-      gain = 0.93 * gain * (4 + cosine) / (4 - cosine) + 0.07 * std::max(1.0, std::sqrt(ranks) / 2);
+      gain = 0.93 * gain * (4 + cosine) / (4 - cosine) + 0.07 * std::clamp(std::sqrt(ranks) / 2, 1.0, 2.0);
       gain = std::min(std::clamp(gain, 0.25, 4 * std::sqrt(ranks)), bound * (1 - beta) / 1.2);
       gain = std::min(gain, std::max(std::pow(dot(common, common) / dot(m, m), 0.25) / 2, (1 - beta) / 1.2));
       for (std::size_t i = 0; i < m.size(); ++i) {

@@ -106,11 +106,12 @@ class Groups(unittest.TestCase):
         with self.assertRaisesRegex(gossamer.Error, "not mixing=average"):
             neighbours = f"job={uuid.uuid4().hex} every=2 mixing=average outer=none codec=identity"
             gossamer.torch.Group(model, torch.optim.SGD(model.parameters(), lr=0.1), neighbours, alone)
+        model.bias.requires_grad_(False)
         with gossamer.torch.Group(model, torch.optim.SGD(model.parameters(), lr=0.1), config, alone) as group:
-            with self.assertRaisesRegex(gossamer.ArgumentError, "frozen or unfrozen"):
+            with self.assertRaisesRegex(gossamer.ArgumentError, "'bias' was added or unfrozen"):
                 for _ in group.steps(2):
                     group.average()
-                    model.bias.requires_grad_(False)
+                    model.bias.requires_grad_(True)
             with self.assertRaisesRegex(gossamer.ArgumentError, "for the whole training"):
                 next(group.steps(4))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable, Sequence
 from typing import Any, Optional
 
@@ -113,10 +114,13 @@ class Selection:
         for parameter in self.frozen().values():
             can_learn = (parameter.is_floating_point() or parameter.is_complex()) and not parameter.is_inference()
             if can_learn and id(parameter) not in self._watched:
-                hook = unserializable_hook(lambda _, key=id(parameter): self._with_gradients.add(key))
+                hook = unserializable_hook(functools.partial(self._see_gradient, id(parameter)))
                 self._watched[id(parameter)] = parameter, parameter.requires_grad_(True).register_hook(hook)
                 parameter.requires_grad_(False)
 
     def close(self) -> None:
         while self._watched:
             self._watched.popitem()[1][1].remove()
+
+    def _see_gradient(self, key: int, _: torch.Tensor) -> None:
+        self._with_gradients.add(key)

@@ -136,16 +136,20 @@ class Islands(unittest.TestCase):
                     self.expect_alike(weights := training.train(20))
                     self.assertLess(float((weights - wanted).abs().max()), 1e-6)
 
-    def test_shards_learn_under_the_default(self):
-        def loss(net):
-            with torch.no_grad():
-                return sum(float(net(step, 0)) for step in range(1000, 1040))
+    def test_shards_that_are_flattened_apart_learn_about_as_much_as_the_whole_model(self):
+        def learnt(way, keys):
+            with Training(way, f"every={EVERY} codec=int4 node=off {keys}") as training:
+                losses = []
+                for stop in 0, 60:
+                    self.expect_alike(training.train(stop))
+                    with torch.no_grad():
+                        losses.append(sum(float(training.net(step, 0)) for step in range(1000, 1040)))
+            return 1 - losses[1] / losses[0]
 
         for keys in "", "fragments=3 late=1":
-            with Training("FSDP2", f"every={EVERY} codec=int4 node=off {keys}") as training:
-                before = loss(training.net)
-                self.expect_alike(training.train(60))
-                self.assertLess(loss(training.net), before / 4)
+            whole = learnt("DDP", keys)
+            self.assertGreater(whole, 0)
+            self.assertGreater(learnt("FSDP2", keys), 0.9 * whole, keys)
 
     def test_resume_from_a_distributed_checkpoint(self):
         for way in "FSDP2", "DDP", "hybrid":

@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# scripts/figures/ranks_table.sh [ranks|ideas|speeds]
+# scripts/figures/ranks_table.sh [ranks|ideas|periods|speeds]
 # Trains many ranks in one process, and writes the results into the manual. Goes on where it was stopped; delete
 # build/trainings to begin anew.
 #   ranks   the table and the picture of docs/outer.md, by the library, in an hour and a half on one core (the default)
 #   ideas   the changes of the outer step in docs/contributing/outer_steps.md, simulated in a quarter of an hour
+#   periods every=1 to every=100 on the same page, by the library, in half an hour
 #   speeds  the weights of ranks of unequal speed on the same page, simulated in ten minutes
 # "ranks" needs Debian's package dataset-fashion-mnist, and downloads timm/resnet18.a1_in1k from huggingface.co.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 table=${1:-ranks}
-case $table in ranks|ideas|speeds) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
+case $table in ranks|ideas|periods|speeds) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
 build release gossamer
 python=$(with_torch torch==2.16.0 huggingface_hub safetensors)/bin/python
 export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so PYTHONPATH=$root/bindings/python

@@ -15,7 +15,7 @@ foreach(source ${example_sources})
 endforeach()
 
 # With CUDA and NCCL. The test puts simulated ones in their place, which serve processes of one GPU each.
-if(TARGET gossamer_cuda)
+if(GOSSAMER_HAS_NVCC)
   find_package(CUDAToolkit QUIET)
   find_path(NCCL_INCLUDE_DIR nccl.h HINTS ${CUDAToolkit_INCLUDE_DIRS})
   find_library(NCCL_LIBRARY nccl HINTS ${CUDAToolkit_LIBRARY_DIR} ${CUDAToolkit_LIBRARY_ROOT}/lib)

@@ -86,7 +86,7 @@ target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main go
 add_dependencies(gossamer_tests gossamer_quick_tests)
 # CUDA for machines without a GPU.
 add_subdirectory(simt)
-add_dependencies(gossamer_quick_tests fake_cuda fake_cuda_kernels fake_nccl)
+add_dependencies(gossamer_quick_tests simulated_gpu)
 # The locales of tests/support/foreign_locale.hpp, beside the executable: few machines have any but their user's.
 foreach(locale de_DE.UTF-8 tr_TR.UTF-8)
   set(folder ${CMAKE_CURRENT_BINARY_DIR}/locales/${locale})
@@ -144,13 +144,11 @@ if(NOT GOSSAMER_SANITIZE)
   set_tests_properties(layers_test.slow_files PROPERTIES LABELS "unit;slow" TIMEOUT 60)
 endif()
 
-# The kernels as nvcc has made them.
-if(TARGET nvcc_kernels)
-  add_dependencies(gossamer_quick_tests nvcc_kernels)
-  add_test(NAME device_kernels.nvcc COMMAND gossamer_quick_tests --source-file=*/compress/cuda/*_test.cpp)
-  set_tests_properties(device_kernels.nvcc PROPERTIES LABELS "inproc;device" TIMEOUT ${test_timeout}
-    ENVIRONMENT GOSSAMER_KERNELS=$<TARGET_FILE:nvcc_kernels>)
-endif()
+# The PTX that the library contains is of the present sources.
+add_test(NAME device_kernels.ptx WORKING_DIRECTORY ${PROJECT_SOURCE_DIR} COMMAND sh -c
+  "sed -n 's|^// \\([0-9a-f]\\{64\\}\\)|\\1|p' compress/cuda/kernels.ptx.inc | sha256sum --check --quiet ||
+   { echo 'run scripts/ptx.sh'; exit 1; }")
+set_tests_properties(device_kernels.ptx PROPERTIES LABELS device TIMEOUT 60)
 
 # The installed library as users meet it. A sanitized library needs a sanitized program, so not there.
 if(NOT GOSSAMER_SANITIZE)
@@ -217,7 +215,7 @@ endif()
 
 # What the script does on a machine with a GPU.
 if(NOT GOSSAMER_SANITIZE)
-  add_test(NAME gpu_check.rehearsal COMMAND ${PROJECT_SOURCE_DIR}/scripts/gpu_check.sh --rehearse)
+  add_test(NAME gpu_check.rehearsal COMMAND ${PROJECT_SOURCE_DIR}/scripts/gpu_check.sh --rehearse kernels)
   set_tests_properties(gpu_check.rehearsal PROPERTIES LABELS "device;slow" TIMEOUT 300)
 endif()
 
@@ -350,21 +348,15 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.perf.device COMMAND gossamer_command perf --inproc 3 --codec int8 --device ${perf_sizes})
   set_tests_properties(tools.perf.device PROPERTIES LABELS "tools;device" TIMEOUT 120
     ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
-  if(TARGET gossamer_cuda)
-    # What nvcc has made: with a runtime for the simulated GPU, and as users get it. The runtime in the latter refuses
-    # the simulated driver, so that tensors are copied. The last column but one has the time of the kernels.
-    set(found_in_nvcc ${CMAKE_CURRENT_BINARY_DIR}/nvcc_cuda)
-    set(time_in_nvcc "[1-9][0-9]*[.][0-9]")
-    set(found_in_refused ${PROJECT_BINARY_DIR})
-    set(time_in_refused "0[.]0")
-    foreach(kernels nvcc refused)
-      add_test(NAME tools.perf.device.${kernels}
-        COMMAND gossamer_command perf --inproc 3 --codec int8 --device ${perf_sizes})
-      set_tests_properties(tools.perf.device.${kernels} PROPERTIES LABELS "tools;device" TIMEOUT 120
-        ENVIRONMENT LD_LIBRARY_PATH=${found_in_${kernels}}:${CMAKE_CURRENT_BINARY_DIR}/fake_cuda
-        PASS_REGULAR_EXPRESSION "1048576 .* ${time_in_${kernels}}  ok\n")
-    endforeach()
-  endif()
+  # On a GPU that is too old, tensors are copied. The last column but one has the time of the kernels.
+  set(time_on_70 "1048576 .* [1-9][0-9]*[.][0-9]  ok\n")
+  set(time_on_61 "compute capability 6.1.*1048576 .* 0[.]0  ok\n")
+  foreach(gpu 70 61)
+    add_test(NAME tools.perf.device.sm${gpu} COMMAND gossamer_command perf --inproc 3 --codec int8 --device ${perf_sizes})
+    set_tests_properties(tools.perf.device.sm${gpu} PROPERTIES LABELS "tools;device" TIMEOUT 120
+      ENVIRONMENT "LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda;FAKE_CUDA_CAPABILITY=${gpu}"
+      PASS_REGULAR_EXPRESSION "${time_on_${gpu}}")
+  endforeach()
   add_test(NAME tools.perf.explain
     COMMAND gossamer_command perf --inproc 3 --codec topk:ratio=0.05,reduce=auto --explain ${perf_sizes})
   set_tests_properties(tools.perf.explain PROPERTIES LABELS tools TIMEOUT 120)

@@ -92,7 +92,7 @@ const std::vector<Rule>& rules() {
       {"lib/bootstrap/", {"base/", "gossamer/", "net/", "lib/bootstrap/"}},
       {"lib/membership/",
        {"base/", "gossamer/", "net/", "transport/tcp/stream_pool.hpp", "lib/bootstrap/", "lib/membership/"}},
-      {"lib/device/", {"base/", "compress/cuda/kernels.hpp", "compress/kernels/kernels.hpp", "lib/device/"}},
+      {"lib/device/", {"base/", "compress/cuda/", "compress/kernels/kernels.hpp", "lib/device/"}},
       {"lib/engine/", {"base/", "transport/", "lib/membership/", "lib/engine/"}},
       {"lib/gossip/", {"base/", "compress/", "topology/", "lib/engine/", "lib/gossip/"}},
       {"lib/collectives/", {"base/", "compress/", "topology/", "lib/device/", "lib/engine/", "lib/collectives/"}},

@@ -19,8 +19,7 @@ gossamer_build_facts(gossamer_tool)
 set_source_files_properties(main.cpp PROPERTIES COMPILE_OPTIONS -O0 SKIP_PRECOMPILE_HEADERS ON)
 
 add_executable(gossamer_command perf/rival_exec.cpp)
-set_target_properties(gossamer_command PROPERTIES OUTPUT_NAME gossamer
-  BUILD_RPATH $<TARGET_FILE_DIR:gossamer>)  # where libgossamer_cuda.so is
+set_target_properties(gossamer_command PROPERTIES OUTPUT_NAME gossamer)
 target_link_libraries(gossamer_command PRIVATE gossamer_tool gossamer_warnings)
 install(TARGETS gossamer_command)
 

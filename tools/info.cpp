@@ -9,7 +9,6 @@
 #include "base/quotes.hpp"
 #include "compress/codec.hpp"
 #include "lib/config/rules.hpp"
-#include "lib/device/device_kernels.hpp"
 #include "lib/device/nccl.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
@@ -105,14 +104,13 @@ std::string devices_of(const TransportEntry& entry) {
 }
 
 std::string kernels_for_devices() {
-  const DeviceKernels& kernels = DeviceKernels::get();
-  if (kernels.functions == nullptr) return kernels.why_not + ": data in device memory are copied to the host";
   std::string names;
   for (const CodecEntry& entry : codecs()) {
     const CodecChoice choice = make_codec(entry.name, {DType::float32, {64, 64}});
     if (choice.codec->works_on_device()) names += std::string(names.empty() ? "" : ", ") + std::string(entry.name);
   }
-  return "libgossamer_cuda.so for " + names + "; data for other codecs are copied to the host";
+  return "built in for " + names +
+         "; they need compute capability 7.0 and a driver for CUDA 12; data for other codecs are copied to the host";
 }
 
 std::string nccl() {

@@ -6,8 +6,8 @@
 #include "base/philox.hpp"
 #include "compress/kernels/int4.hpp"
 
-/// The codecs' work on tensors in device memory. libgossamer_cuda.so has the kernels; the library opens it when a
-/// program first passes device memory. This header needs none of CUDA's.
+/// The codecs' work on tensors in device memory: what DeviceKernels hands to the kernels. This header needs none of
+/// CUDA's.
 namespace gossamer::cuda {
 
 using Stream = void*;  ///< a CUstream; its context is the calling thread's current one
@@ -40,6 +40,21 @@ struct Values {
   float* data = nullptr;
   float* residual = nullptr;  ///< null without error feedback
   std::size_t count = 0;
+};
+
+/// Consecutive values of a tensor of 16-bit floats.
+struct Halves {
+  std::uint16_t* data = nullptr;
+  std::size_t count = 0;
+  Format format = Format::bfloat16;  ///< float16 or bfloat16
+};
+
+/// One hop of an uncompressed sum of 16-bit floats. The product and the sum are each rounded to 16 bits.
+struct AddHalves {
+  Halves values;  ///< become scale · values + incoming
+  float scale = 1;
+  const std::uint16_t* incoming = nullptr;  ///< may be null
+  std::uint32_t* not_finite = nullptr;      ///< becomes 1 if a new value is NaN or infinite; may be null
 };
 
 /// One hop of a reduce-scatter: reads and writes each value once.
@@ -169,32 +184,5 @@ struct PlaceProduct {
   Factors own;  ///< residual = values − own, before the values are replaced
   float scale = 1;
 };
-
-/// What libgossamer_cuda.so offers. Pointers are to memory that the device can access. Every function returns at once,
-/// and its kernel starts when the stream has come to it. Returns 0 or a cudaError_t.
-struct Kernels {
-  static constexpr std::uint32_t kVersion = 7;
-  std::uint32_t version;  ///< kVersion of the library's build
-  /// Loads all kernels onto the current device, and returns when they are there. A kernel that is loaded later, when it
-  /// first starts, may wait for everything that the device does.
-  int (*load)();
-  int (*hop)(Stream, Format, const Hop&);
-  /// Sets `not_finite` to 1 if a new value is NaN or infinite.
-  int (*place)(Stream, Format, const Place&, std::uint32_t* not_finite);
-  /// Sets `not_finite` to 1 if one of `count` values is NaN or infinite.
-  int (*look)(Stream, const float* values, std::size_t count, std::uint32_t* not_finite);
-  int (*take_largest)(Stream, const Largest&);
-  int (*scatter)(Stream, const Scatter&);
-  /// `sums` gets one for each `tile` values. `centred`: c is the first value, else 0.
-  int (*survey)(Stream, const float* values, std::size_t count, std::size_t tile, bool centred, TileSums* sums);
-  int (*round)(Stream, const Digits&);
-  /// Sets `not_finite` to 1 if a new value is NaN or infinite.
-  int (*place_planes)(Stream, const PlacePlanes&, std::uint32_t* not_finite);
-  int (*multiply)(Stream, const Product&);
-  int (*place_product)(Stream, const PlaceProduct&);
-};
-
-/// The one function that the library exports, under the name gossamer_cuda_kernels.
-using GetKernels = const Kernels* (*)();
 
 }  // namespace gossamer::cuda

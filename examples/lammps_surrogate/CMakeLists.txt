@@ -27,7 +27,7 @@ target_compile_options(surrogate_parts PUBLIC $<$<BOOL:${SURROGATE_HAS_AVX2}>:-m
 target_link_libraries(surrogate_parts PUBLIC gossamer mpi_openmpi ${LAMMPS_LIBRARY} Eigen3::Eigen gossamer_warnings)
 
 # --device
-if(TARGET gossamer_cuda)
+if(GOSSAMER_HAS_NVCC)
   find_package(CUDAToolkit QUIET)
 endif()
 if(TARGET CUDA::cublas)

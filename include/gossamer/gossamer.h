@@ -523,6 +523,20 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_due(const goss_tensor* tensor, int* due);
 
+/* `count` elements of a tensor, from number `offset` on. */
+typedef struct goss_range {
+  size_t offset, count;
+} goss_range;
+
+/* Tells which elements of `data` the next due goss_mix will touch, so that a program copies only these under fragments=
+ * and late=. That call reads *read, and overwrites *written, which is *read or empty. It adds a late result to
+ * *corrected, which is apart from both: a program may pass zeros there, and add the sums to its weights. A range may be
+ * empty. Call it after goss_mix_flush, if at all. Local.
+ *
+ * Errors: ARGUMENT (a call on the tensor is in flight). */
+GOSS_API goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read, goss_range* written,
+                                     goss_range* corrected);
+
 /* Sets *steps to the number of steps that goss_mix has counted since the tensor was registered or reset. A saved state
  * has this number. Under period= the number includes the steps that this rank has left out, and all ranks have the same
  * number after each call that is due. Choose the learning rate and the end of the training by this number
@@ -663,6 +677,15 @@ typedef struct goss_step {
  *
  * Errors: ARGUMENT, UNSUPPORTED (the configuration lacks on_failure=shrink). */
 GOSS_API goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size_t bytes);
+
+/* Copies `bytes` bytes between `host` and kept memory, from byte `offset` of the kept memory on. It writes to `host` if
+ * to_host is 1, and otherwise reads there. It returns 0 when the copy has ended, and another number if it has failed.
+ */
+typedef int (*goss_copy)(void* context, size_t offset, void* host, size_t bytes, int to_host);
+
+/* Like goss_comm_keep, for memory that the library cannot reach, such as that of a GPU of AMD or Intel. goss_step_begin
+ * and goss_step_end call `copy` when a newcomer needs the memory. `copy` must not call the library. */
+GOSS_API goss_status goss_comm_keep_by(goss_comm* comm, const char* name, size_t bytes, goss_copy copy, void* context);
 
 /* Begins a step, and describes it in *step. A member never blocks here; if a newcomer is due, the member copies its
  * share of the kept memory. A newcomer blocks until it has received the kept memory, and so does a member that the

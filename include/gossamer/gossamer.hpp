@@ -239,6 +239,16 @@ class Tensor {
     return due != 0;
   }
 
+  struct MixRanges {
+    goss_range read, written, corrected;
+  };
+  /// goss_mix_ranges.
+  [[nodiscard]] MixRanges mix_ranges() const {
+    MixRanges ranges{};
+    check(goss_mix_ranges(get(), &ranges.read, &ranges.written, &ranges.corrected));
+    return ranges;
+  }
+
   /// goss_mix_steps.
   [[nodiscard]] std::uint64_t mix_steps() const {
     std::uint64_t steps = 0;

@@ -37,8 +37,8 @@ enum class Buffers {
 /// All functions but comm() and save() are collective, and only one thread at a time may call them. A torch::nn::Module
 /// must live during each call. The replica may outlive the module, and may be destroyed after MPI_Finalize.
 ///
-/// Frozen parameters take no part in the training, and a parameter with several names counts once. Tensors on a device
-/// travel through host memory.
+/// Frozen parameters take no part in the training, and a parameter with several names counts once. Gradients on a GPU
+/// of NVIDIA are compressed there. All else on an accelerator travels through pinned host memory.
 class Replica {
  public:
   /// Gives all ranks the parameters and buffers of rank 0. Throws MISMATCH if the ranks' models differ.
@@ -51,8 +51,9 @@ class Replica {
   }
 
   template <typename MpiComm>
-  Replica(detail::Model model, MpiComm mpi_comm, const std::string& config = "", Buffers buffers = Buffers::shared)
-      : Replica(std::move(model), Comm(mpi_comm, config), buffers) {}
+  Replica(const detail::Model& model, MpiComm mpi_comm, const std::string& config = "",
+          Buffers buffers = Buffers::shared)
+      : Replica(model, detail::comm_for(model, [&] { return Comm(mpi_comm, config); }), buffers) {}
 
   /// The communicator may carry the program's own calls, too.
   [[nodiscard]] const Comm& comm() const noexcept { return comm_; }

@@ -18,7 +18,15 @@ goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size
   return guard([&] {
     Steps& steps = steps_of(comm, "goss_comm_keep");
     if (bytes > 0) required(static_cast<std::byte*>(memory), "memory");
-    steps.keep(&required(name, "name"), {static_cast<std::byte*>(memory), bytes});
+    steps.keep(&required(name, "name"), {bytes, static_cast<std::byte*>(memory)});
+  });
+}
+
+goss_status goss_comm_keep_by(goss_comm* comm, const char* name, size_t bytes, goss_copy copy, void* context) {
+  return guard([&] {
+    Steps& steps = steps_of(comm, "goss_comm_keep_by");
+    if (copy == nullptr) fail(Status::argument, "copy is NULL");
+    steps.keep(&required(name, "name"), {bytes, nullptr, copy, context});
   });
 }
 

@@ -201,6 +201,15 @@ goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
   });
 }
 
+goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read, goss_range* written, goss_range* corrected) {
+  return guard([&] {
+    const MixRanges ranges = idle_tensor(tensor).mix_ranges();
+    required(read, "read") = {ranges.read.offset, ranges.read.count};
+    required(written, "written") = {ranges.written.offset, ranges.written.count};
+    required(corrected, "corrected") = {ranges.corrected.offset, ranges.corrected.count};
+  });
+}
+
 goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps) {
   return guard([&] { required(steps, "steps") = idle_tensor(tensor).plan().progress().mixes; });
 }

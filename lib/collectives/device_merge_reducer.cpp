@@ -34,7 +34,7 @@ class DeviceMergeReducer : public MergeReducer {
   /// Gives the stream its work. The payload is of a finite sum.
   virtual void place_sum(Chunk chunk, Bytes payload) = 0;
 
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   DeviceStream stream_;
 
  private:

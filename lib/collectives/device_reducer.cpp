@@ -147,7 +147,7 @@ class DeviceReducer final : public Reducer {
     work_.expect();
   }
 
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   cuda::Format format_;
   bool blocks_;
   DeviceStream stream_;

@@ -3,17 +3,17 @@
 #include <cstddef>
 #include <memory>
 
-#include "compress/cuda/kernels.hpp"
 #include "compress/integer_sums/integer_sum.hpp"
 #include "lib/collectives/reducer.hpp"
 #include "lib/collectives/stream_signal.hpp"
+#include "lib/device/device_kernels.hpp"
 
 namespace gossamer {
 
 /// What the reducers of a tensor in device memory share.
 struct DeviceWork {
   Engine& engine;
-  const cuda::Kernels& kernels;
+  const DeviceKernels& kernels;
   DeviceAllocation place;  ///< the device and the CUDA context in which the kernels run
   BusyClock& clock;
 };
@@ -21,6 +21,12 @@ struct DeviceWork {
 inline cuda::Values device_values(const Operands& operands, Chunk chunk) noexcept {
   float* const residual = operands.residual == nullptr ? nullptr : operands.residual + chunk.offset;
   return {reinterpret_cast<float*>(operands.data) + chunk.offset, residual, chunk.count};
+}
+
+/// `dtype` is float16 or bfloat16.
+inline cuda::Halves device_halves(DType dtype, const std::byte* data, std::size_t count) noexcept {
+  return {reinterpret_cast<std::uint16_t*>(const_cast<std::byte*>(data)), count,
+          dtype == DType::float16 ? cuda::Format::float16 : cuda::Format::bfloat16};
 }
 
 // Reducers whose operands' `data` and `residual` are in device memory. Their payloads, results and residuals have the
@@ -31,6 +37,10 @@ inline cuda::Values device_values(const Operands& operands, Chunk chunk) noexcep
 /// every function then blocks until the device has ended its work.
 std::unique_ptr<Reducer> make_device_reducer(const DeviceWork& work, cuda::Format format, std::size_t longest,
                                              bool framed);
+
+/// For uncompressed tensors of 16-bit floats.
+std::unique_ptr<Reducer> make_device_halves_reducer(const DeviceWork& work, const InPlaceCodec& codec, DType dtype,
+                                                    std::size_t longest);
 
 /// For codecs that SendLargest: the processor encodes and merges what a device has taken out of the tensor before, and
 /// kernels put the sums in its place.

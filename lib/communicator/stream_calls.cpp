@@ -68,7 +68,7 @@ void StreamCalls::prepare(TensorSlot& slot, Queue& queue, const ProgramStream& s
   }
   while_idle([&] {
     if (!queue.gate) queue.gate.emplace(stream.place());
-    if (!data) return;
+    if (!data) return slot.tensor->plan().prepare_host();
     queue.reserved = {std::max(queue.reserved.data, sizes.data), std::max(queue.reserved.input, sizes.input)};
     const bool stays = slot.tensor->plan().prepare_device(*data);
     slot.data.reserve(stays ? 0 : queue.reserved.data, *data);

@@ -43,7 +43,9 @@ void TensorSlot::open(SumRequest& request, HostView::Order order) {
     return request.device.has_value();
   };
   try {
+    if (order == HostView::Order::by_host) tensor->plan().try_device_again();
     if (!request.refusal) request.data = data.open(request.data, bytes, stays, order);
+    if (!request.refusal && !request.device) tensor->plan().prepare_host();
   } catch (const Error& error) {
     request.refusal = DataRefusal(error);
   }

@@ -85,7 +85,9 @@ constexpr std::array kKeys = {
     Key{"threads", "auto",
         "threads that compress large tensors, the driving one included, 1 to 1024; auto: the cores that the host has "
         "for each of its ranks, 8 at most"},
-    Key{"device", "auto", "data in device memory (CUDA): auto takes them, off refuses them on every rank"},
+    Key{"device", "auto",
+        "data in device memory (CUDA): auto takes them; host, too, but plans for data in host memory; off refuses them "
+        "on every rank"},
     Key{"log", "warn", "what goes to stderr: error, warn, info, debug"},
     Key{"trace", "",
         "file for a timeline of all calls, one per rank (FILE.RANK.json, Chrome trace format); empty: none"},
@@ -267,7 +269,9 @@ Config Config::parse(std::string_view text) {
   config.granularity = static_cast<Granularity>(options.choice("granularity", {"tensor", "bundle", "model"}));
   read_node(options, config);
   if (options.text("threads") != "auto") config.threads = static_cast<std::size_t>(options.integer("threads", 1, 1024));
-  config.copies_device_memory = options.choice("device", {"auto", "off"}) == 0;
+  const auto device = options.choice("device", {"auto", "host", "off"});
+  config.copies_device_memory = device != 2;
+  config.prefers_host_memory = device != 0;
   config.log = static_cast<LogLevel>(options.choice("log", {"error", "warn", "info", "debug"}));
   config.trace = options.text("trace");
   config.interface = options.text("interface");

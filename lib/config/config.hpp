@@ -69,7 +69,8 @@ struct Config {
   std::size_t ranks_of_node = 0;              ///< that sum in shared memory at most; 0: all of a host
   std::optional<std::size_t> ranks_of_cache;  ///< see GroupSizes::cache
   std::size_t threads = 0;                    ///< that compress large tensors; 0: auto
-  bool copies_device_memory = true;           ///< device=auto
+  bool copies_device_memory = true;           ///< not under device=off
+  bool prefers_host_memory = false;           ///< not under device=auto
   LogLevel log = LogLevel::warn;
   std::string trace;      ///< file name, or empty
   std::string interface;  ///< network device, or empty

@@ -150,7 +150,8 @@ constexpr std::array kRules = {
     Rule{Refused::push, "a sharded tensor", "gossip without rounds", is_sharded, kOnlyHalves},
     Rule{Refused::mix, "inside=nccl", "gossip",
          [](const Combination& given) { return given.sums_by_nccl && given.tensor.has_local_level; },
-         "'{tensor}' is summed by groups (topology={topology}), which serves all-reduces only; for gossip leave "
+         "'{tensor}' is summed by groups (topology={topology}), which serves all-reduces only; for outer steps and "
+         "gossip leave "
          "inside=nccl out"},
     Rule{Refused::mix, "mixing=pairwise", "rounds", method_is<PairwiseAverages>,
          "mixing={method} has no rounds for goss_mix: call goss_push and goss_pull"},

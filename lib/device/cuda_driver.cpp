@@ -1,13 +1,8 @@
 #include "lib/device/cuda_driver.hpp"
 
 #include <dlfcn.h>
-#include <link.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include <array>
-#include <atomic>
-#include <cerrno>
 #include <cstdint>
 
 namespace gossamer {
@@ -38,35 +33,35 @@ void* loaded_driver() noexcept {
 }
 
 void* recent_driver() {
-  void* const library = loaded_driver();
-  const auto get_version = reinterpret_cast<int (*)(int*)>(driver_symbol(library, "cuDriverGetVersion"));
-  int version = 0;
-  if (get_version(&version) == 0 && version >= kOldestVersion) return library;
+  const int version = CudaDriver::version();
+  if (version >= kOldestVersion) return loaded_driver();
   fail(Status::unsupported, "the CUDA driver is for CUDA ", version / 1000, ".", version % 1000 / 10,
        "; device memory needs one for 11.0 or later");
 }
 
 }  // namespace
 
-// Asks the loader again only when it has loaded new libraries: dlopen() with RTLD_NOLOAD searches the disk for a driver
-// that is not loaded. The libraries' names are not read: the thread sanitizer does not see the loader's lock on them.
-bool CudaDriver::is_loaded() noexcept {
-  static std::atomic<bool> found = false;
-  static std::atomic<unsigned long long> known_loads = 0;  // of libraries, when the last search found no driver
-  if (found.load(std::memory_order_relaxed)) return true;
-  unsigned long long loads = 0;
-  const auto count = [](dl_phdr_info* library, std::size_t, void* context) {
-    *static_cast<unsigned long long*>(context) = library->dlpi_adds;
-    return 1;
-  };
-  dl_iterate_phdr(count, &loads);
-  if (loads == known_loads.load(std::memory_order_relaxed)) return false;
-  if (loaded_driver() == nullptr) {
-    known_loads.store(loads, std::memory_order_relaxed);
-    return false;
+// The driver answers these questions without making a context, and refuses them before the program's cuInit().
+bool CudaDriver::is_in_use() noexcept {
+  if (!is_loaded()) return false;
+  void* const library = loaded_driver();
+  const auto get_context = reinterpret_cast<int (*)(void**)>(dlsym(library, "cuCtxGetCurrent"));
+  const auto count_devices = reinterpret_cast<int (*)(int*)>(dlsym(library, "cuDeviceGetCount"));
+  const auto get_state = reinterpret_cast<int (*)(int, unsigned*, int*)>(dlsym(library, "cuDevicePrimaryCtxGetState"));
+  if (void* own = nullptr; get_context != nullptr && get_context(&own) == 0 && own != nullptr) return true;
+  int devices = 0;
+  if (count_devices == nullptr || get_state == nullptr || count_devices(&devices) != 0) return false;
+  for (int device = 0; device < devices; ++device) {
+    unsigned flags = 0;
+    if (int is_active = 0; get_state(device, &flags, &is_active) == 0 && is_active != 0) return true;
   }
-  found.store(true, std::memory_order_relaxed);
-  return true;
+  return false;
+}
+
+int CudaDriver::version() {
+  static const auto kGet = reinterpret_cast<int (*)(int*)>(driver_symbol(loaded_driver(), "cuDriverGetVersion"));
+  int version = 0;
+  return kGet(&version) == 0 ? version : 0;
 }
 
 const CudaDriver& CudaDriver::get() {
@@ -100,12 +95,22 @@ void* CudaDriver::primary_context(int device) const {
   return context;
 }
 
-void CudaDriver::expect_success(Result result, const char* function) const {
-  if (result == 0) return;
+std::string CudaDriver::explain(Result result) const {
   const char* explanation = nullptr;
   get_error_(result, &explanation);
-  fail(Status::unsupported, "the CUDA driver's ", function,
-       " failed: ", explanation == nullptr ? "no reason given" : explanation);
+  return explanation == nullptr ? sentence("error ", result) : explanation;
+}
+
+void CudaDriver::expect_memory(Result result, const char* function) const {
+  constexpr Result kOutOfMemory = 2;
+  if (result != kOutOfMemory) return;
+  fail(Status::unsupported, "the CUDA driver's ", function, " failed: ", explain(result),
+       ". Free some memory, also from a framework's cache, as by torch.cuda.empty_cache()");
+}
+
+void CudaDriver::expect_success(Result result, const char* function) const {
+  expect_memory(result, function);
+  if (result != 0) fail(Status::unsupported, "the CUDA driver's ", function, " failed: ", explain(result));
 }
 
 std::optional<DeviceAllocation> CudaDriver::find(const void* address) const {
@@ -126,13 +131,6 @@ void CudaDriver::finish_copies(const DeviceAllocation& allocation) const {
   const InContext context(allocation);
   // The driver refuses memory of cudaMallocAsync(): there nobody can wait for less than the default stream.
   set_attribute_(&kOn, synchronous_copies, reinterpret_cast<std::uintptr_t>(allocation.begin));
-}
-
-bool is_readable(const void* address) noexcept {
-  // The kernel reads a signal mask of 8 bytes from the address before it rejects -1, which is no way to change the
-  // mask. EFAULT means that it could not read them.
-  const std::uintptr_t aligned = reinterpret_cast<std::uintptr_t>(address) & ~std::uintptr_t{7};
-  return syscall(SYS_rt_sigprocmask, -1, aligned, nullptr, 8) == 0 || errno != EFAULT;
 }
 
 }  // namespace gossamer

@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "base/error.hpp"
+#include "lib/device/gpu_libraries.hpp"
 
 namespace gossamer {
 
@@ -25,8 +26,12 @@ struct DeviceAllocation {
 /// libcuda.so.1 that the program has loaded. Any thread may call the member functions.
 class CudaDriver {
  public:
-  /// Whether the program has loaded the driver: else there is no device memory in the process. Costs little.
-  static bool is_loaded() noexcept;
+  /// Whether the program has loaded the driver: else there is no memory of CUDA in the process. Costs little.
+  static bool is_loaded() noexcept { return GpuLibraries::loaded().has_cuda; }
+  /// Whether the program has a CUDA context. A mere `import torch` loads the driver, but makes no context.
+  static bool is_in_use() noexcept;
+  /// The newest CUDA that the loaded driver serves: 12040 stands for 12.4.
+  static int version();
   /// The driver that the program has loaded. Throws `unsupported` if it is older than CUDA 11.0 or lacks a function.
   static const CudaDriver& get();
 
@@ -51,13 +56,14 @@ class CudaDriver {
     int capture_mode_ = 2;  // CU_STREAM_CAPTURE_MODE_RELAXED; then the thread's own
   };
 
- private:
-  friend class DeviceBuffer;
-  friend class DeviceEvent;
-  friend class DeviceStream;
-  friend class PinnedBuffer;
-  friend class ProgramStream;
   using Result = int;
+
+  /// The driver's words for a failure.
+  [[nodiscard]] std::string explain(Result result) const;
+  /// Throws `unsupported`, with the driver's explanation, unless `result` says that `function` has succeeded.
+  void expect_success(Result result, const char* function) const;
+  /// Throws likewise, but only if memory has run out.
+  void expect_memory(Result result, const char* function) const;
 
   /// A function of the driver. Its symbol is its name, followed by `version`.
   template <typename... Parameters>
@@ -86,13 +92,18 @@ class CudaDriver {
     Result (*address_)(Parameters...);
   };
 
+ private:
+  friend class DeviceBuffer;
+  friend class DeviceEvent;
+  friend class DeviceStream;
+  friend class PinnedBuffer;
+  friend class ProgramStream;
+
   CudaDriver();
   /// Throws like get().
   static void* find_function(const std::string& symbol);
   /// The context that the CUDA runtime uses on a device.
   [[nodiscard]] void* primary_context(int device) const;
-  /// Throws `unsupported`, with the driver's explanation, unless `result` says that `function` has succeeded.
-  void expect_success(Result result, const char* function) const;
 
   Function<Result, const char**> get_error_{"cuGetErrorString"};
   Function<unsigned, int*, void**, unsigned long long> get_attributes_{"cuPointerGetAttributes"};
@@ -126,8 +137,5 @@ class CudaDriver {
   Function<void*, int*> is_capturing_{"cuStreamIsCapturing"};
   Result (*await_value_)(void*, unsigned long long, unsigned, unsigned) = nullptr;  // null before CUDA 11.7
 };
-
-/// Whether the processor can read the byte at an address.
-bool is_readable(const void* address) noexcept;
 
 }  // namespace gossamer

@@ -89,8 +89,4 @@ void DeviceStream::synchronise() {
   driver_.synchronise_.call_in(place_, stream_.get());
 }
 
-void DeviceStream::expect_launched(int error) {
-  if (error != 0) fail(Status::unsupported, "a kernel of libgossamer_cuda.so could not start: CUDA error ", error);
-}
-
 }  // namespace gossamer

@@ -55,11 +55,11 @@ class DeviceStream {
   void copy(void* to, const void* from, std::size_t bytes);
   /// Sets every byte of device memory to `value`.
   void fill(void* memory, unsigned char value, std::size_t bytes);
-  /// `launch(stream)` starts a kernel and returns its cudaError_t.
+  /// `launch(stream)` starts a kernel and returns its CUresult.
   template <typename Launch>
   void run(const Launch& launch) {
     const CudaDriver::InContext context(place_);
-    expect_launched(launch(stream_.get()));
+    driver_.expect_success(launch(stream_.get()), "cuLaunchKernel");
   }
 
   /// Blocks until all work has ended.
@@ -73,7 +73,6 @@ class DeviceStream {
   DeviceStream(const DeviceAllocation& place, std::shared_ptr<void> stream);
   static std::shared_ptr<void> new_stream(const DeviceAllocation& place);
   static std::shared_ptr<void> share_stream(const DeviceAllocation& place);
-  static void expect_launched(int error);
 
   const CudaDriver& driver_;
   DeviceAllocation place_;

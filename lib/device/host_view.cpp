@@ -14,13 +14,19 @@ namespace {
 
 /// The device memory that the array lies in: several allocations if one follows the other. Throws `argument` unless
 /// they hold all of the array.
-DeviceAllocation allocation_of(const CudaDriver& driver, const std::byte* data, std::size_t bytes) {
-  const std::optional<DeviceAllocation> first = driver.find(data);
+DeviceAllocation allocation_of(const std::byte* data, std::size_t bytes) {
+  const GpuLibraries libraries = GpuLibraries::loaded();
+  const std::optional<DeviceAllocation> first = libraries.has_cuda ? CudaDriver::get().find(data) : std::nullopt;
+  if (!first && libraries.other != nullptr) {
+    fail(Status::unsupported, "the ", bytes, " bytes of data cannot be read, and the program has loaded ",
+         libraries.other, ". Gossamer takes the memory of NVIDIA's GPUs only: copy the data to host memory");
+  }
   if (!first) {
     fail(Status::argument, "the ", bytes, " bytes of data cannot be read: has their memory been freed?");
   }
   std::size_t inside = 0;
-  for (std::optional<DeviceAllocation> next = first; next && inside < bytes; next = driver.find(data + inside)) {
+  for (std::optional<DeviceAllocation> next = first; next && inside < bytes;
+       next = CudaDriver::get().find(data + inside)) {
     inside = static_cast<std::size_t>(static_cast<const std::byte*>(next->begin) + next->bytes - data);
   }
   if (inside < bytes) {
@@ -32,7 +38,7 @@ DeviceAllocation allocation_of(const CudaDriver& driver, const std::byte* data, 
 
 /// Pinned and managed memory can be read, too, and on some machines all device memory.
 bool is_on_host(const std::byte* data, std::size_t bytes) {
-  return bytes == 0 || !CudaDriver::is_loaded() || (is_readable(data) && is_readable(data + bytes - 1));
+  return bytes == 0 || !GpuLibraries::loaded().any() || (is_readable(data) && is_readable(data + bytes - 1));
 }
 
 /// Calls visit(address, bytes) for each part of the array.
@@ -50,8 +56,7 @@ std::byte* HostView::open(void* data, std::size_t bytes, FunctionRef<bool(const 
   array_.data = nullptr;
   auto* const first = static_cast<std::byte*>(data);
   if (is_on_host(first, bytes)) return first;
-  const CudaDriver& driver = CudaDriver::get();
-  const DeviceAllocation allocation = allocation_of(driver, first, bytes);
+  const DeviceAllocation allocation = allocation_of(first, bytes);
   if (!copies_) {
     fail(Status::unsupported, "data are in memory of device ", allocation.device, ", which device=off refuses");
   }
@@ -59,6 +64,11 @@ std::byte* HostView::open(void* data, std::size_t bytes, FunctionRef<bool(const 
   allocation_ = allocation;
   copied_ = false;
   return stays && stays(allocation) ? first : copy_to_host({first, bytes}, order);
+}
+
+void HostView::expect_usable(const void* data, std::size_t bytes) {
+  const auto* const first = static_cast<const std::byte*>(data);
+  if (!is_on_host(first, bytes)) allocation_of(first, bytes);
 }
 
 bool HostView::stays_on_host(const std::byte* data, std::size_t bytes) const {
@@ -120,9 +130,8 @@ void HostView::copy(void* to, const void* from, std::size_t bytes) {
     overlap ? static_cast<void>(std::memmove(to, from, bytes)) : kernels::copy({source, bytes}, target);
     return;
   }
-  const CudaDriver& driver = CudaDriver::get();
-  if (!source_on_host) await_default_stream(allocation_of(driver, source, bytes));
-  const DeviceAllocation place = allocation_of(driver, target_on_host ? source : target, bytes);
+  if (!source_on_host) await_default_stream(allocation_of(source, bytes));
+  const DeviceAllocation place = allocation_of(target_on_host ? source : target, bytes);
   reserve(0, place);
   stream_->copy(to, from, bytes);
   stream_->synchronise();
@@ -132,7 +141,7 @@ void HostView::spoil(void* data, std::size_t bytes) {
   constexpr unsigned char kNaN = 0xFF;
   if (is_on_host(static_cast<std::byte*>(data), bytes)) {
     std::fill_n(static_cast<unsigned char*>(data), bytes, kNaN);
-  } else if (const std::optional<DeviceAllocation> allocation = CudaDriver::get().find(data)) {
+  } else if (const auto allocation = CudaDriver::is_loaded() ? CudaDriver::get().find(data) : std::nullopt) {
     reserve(0, *allocation);
     stream_->fill(data, kNaN, bytes);
     stream_->synchronise();

@@ -37,12 +37,14 @@ class HostView {
   explicit HostView(bool copies = true) noexcept : copies_(copies) {}
 
   /// Returns host memory with the array's present contents. Throws `argument` if not all of the array is in host memory
-  /// or all in device memory that is allocated; `unsupported` if the driver is too old or refuses a copy. Checks
-  /// nothing where the program has not loaded the CUDA driver.
+  /// or all in device memory that is allocated; `unsupported` if the driver is too old or refuses a copy, or for
+  /// the memory of another maker's GPU. Checks nothing where the program has loaded no GpuLibraries.
   /// With `by_stream` allocates nothing, but throws `unsupported` unless reserve() has been called.
   /// `stays(allocation)`: whether the caller can use an array in device memory where it is; open() then returns `data`.
   std::byte* open(void* data, std::size_t bytes, FunctionRef<bool(const DeviceAllocation&)> stays = {},
                   Order order = Order::by_host);
+  /// Throws like open() if the array cannot be reached.
+  static void expect_usable(const void* data, std::size_t bytes);
   /// Whether the array needs no open(): it is in host memory, and so was the array of the last call.
   [[nodiscard]] bool stays_on_host(const std::byte* data, std::size_t bytes) const;
   /// Like open(), for an array that may have gaps. The copy of an array in device memory has no gaps.

@@ -109,15 +109,19 @@ Nccl::~Nccl() {
   }
 }
 
-/// NCCL allocates memory for the first work that it does, for which CUDA may wait for all streams: so that is done
-/// here, where the program waits, too.
+/// NCCL chooses an algorithm by the size, and allocates memory at the first use of each algorithm. CUDA may then wait
+/// for all streams. So that is done here, where the program waits, too.
 void Nccl::try_out() {
+  constexpr std::size_t kMostValues = std::size_t{2} << 20;
   const auto ranks = static_cast<std::size_t>(member_.ranks);
-  const DeviceBuffer all(ranks * sizeof(float), member_.gpu);
-  const DeviceBuffer own(sizeof(float), member_.gpu);
-  const Values value{own.data(), 1};
-  reduce_scatter(all.data(), value, Op::sum);
-  all_gather(value, all.data());
+  const DeviceBuffer all(kMostValues * sizeof(float), member_.gpu);
+  const DeviceBuffer own(kMostValues / ranks * sizeof(float), member_.gpu);
+  for (const std::size_t count : {ranks, kMostValues / 32, kMostValues}) {
+    const Values share{own.data(), count / ranks};
+    reduce_scatter(all.data(), share, Op::sum);
+    all_gather(share, all.data());
+  }
+  const Values value{own.data(), 1};  // These two collectives have a single algorithm.
   reduce_to_last(all.data(), value, Op::sum);
   broadcast_from_last(own.data(), value);
   stream_.mark();

@@ -196,9 +196,15 @@ Task Plan::sum_with_carried(SumRequest request) {
 
 Task Plan::sum(const SumRequest& request) {
   if (!local_) return network_.all_reduce(request, header_of(request));
-  if (local_->gpu() != nullptr && !request.device)
-    return local_->sum_host_data(request.data, header_of(request), state_);
-  return sum_by_levels(request);
+  if (local_->gpu() == nullptr || request.device) return sum_by_levels(request);
+  if (local_->uploads() && !request.refusal) return sum_uploaded(request);
+  return local_->sum_host_data(request.data, header_of(request), state_);
+}
+
+Task Plan::sum_uploaded(SumRequest request) {
+  std::byte* const on_host = std::exchange(request.data, local_->upload(request.data));
+  co_await sum_by_levels(request);
+  local_->download(on_host);
 }
 
 Task Plan::sum_by_levels(SumRequest request) {
@@ -335,6 +341,7 @@ std::optional<DeviceData> Plan::look_on_device(const std::byte* data, const Devi
   if (!local_)
     return state_.carried.empty() && state_.residual_ranks == 0 ? network_.look_on_device(data, place) : std::nullopt;
   const DeviceAllocation* const gpu = local_->gpu();
+  if (gpu == nullptr) team_.warn_of_shared_memory(name(), shape_.count());
   if (gpu != nullptr && !place.shares_context(*gpu)) {
     fail(Status::argument, "the data are in memory of device ", place.device, ", and NCCL sums on device ", gpu->device,
          ", which was the current one when the communicator was made");

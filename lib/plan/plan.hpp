@@ -80,6 +80,12 @@ class Plan {
 
   /// Allocates what all-reduces of data at `place` need. Returns whether all of them can sum the data on the device.
   bool prepare_device(const DeviceAllocation& place);
+  /// Allocates what all-reduces of data in host memory need on a device.
+  void prepare_host() {
+    if (local_ && local_->uploads()) local_->reserve_upload();
+  }
+  /// See NetworkLevel::try_device_again(). Not while a CUDA stream waits for this plan.
+  void try_device_again() { network_.try_device_again(); }
   /// Returns SumRequest::device for data at `place`. The result is empty if the call needs a copy in host memory.
   std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
   /// Passes the second moments of the next all-reduce's gradient to the codec.
@@ -179,6 +185,7 @@ class Plan {
   [[nodiscard]] CallHeader header_of(const SumRequest& request) const noexcept;
   Task sum(const SumRequest& request);
   Task sum_with_carried(SumRequest request);
+  Task sum_uploaded(SumRequest request);
   Task sum_by_levels(SumRequest request);
   Task sum_share(SumRequest share);
   Task sum_bucket_in_turn(std::byte* data, CallHeader header);

@@ -92,6 +92,23 @@ std::vector<int> Team::ranks_cut_off() const {
                       [&](int other) { return std::ranges::find(failures, other, &Failure::rank) != failures.end(); });
 }
 
+void Team::warn_of_copy(std::string_view tensor, std::size_t count, std::string_view reason) const {
+  constexpr std::size_t kLeastCount = 4096;
+  if (count < kLeastCount || config.prefers_host_memory) return;
+  const std::lock_guard lock(mutex_);
+  if (std::ranges::find(reasons_for_copies_, reason) != reasons_for_copies_.end()) return;
+  reasons_for_copies_.emplace_back(reason);
+  log.warn("'", tensor, "' is copied to the host and summed without the GPU's kernels, which is slower, since ",
+           reason);
+}
+
+void Team::warn_of_shared_memory(std::string_view tensor, std::size_t count) const {
+  if (config.node == Node::on) return;  // The program has asked for it.
+  warn_of_copy(
+      tensor, count,
+      "the ranks of a host sum in shared memory: choose the GPU before you make the communicator, or set node=off");
+}
+
 void Team::log_survived_failures() const {
   if (!engine->any_failed()) return;
   const std::vector<Failure> failures = engine->failures();

@@ -44,6 +44,11 @@ class Team {
   /// Logs the new failures that the team survives, since no call returns them.
   void log_survived_failures() const;
 
+  /// Says that a tensor of `count` values in device memory is summed without kernels. Each reason is given once, and
+  /// names its cure. Small tensors cause no warning.
+  void warn_of_copy(std::string_view tensor, std::size_t count, std::string_view reason) const;
+  void warn_of_shared_memory(std::string_view tensor, std::size_t count) const;
+
   /// Under Config::finishes_at_start nothing moves between the program's calls. A rank might then wait in MPI for a
   /// rank that waits for this job. So the caller of a non-blocking call does the job at once.
   void finish_at_start(Job& job) const;
@@ -123,8 +128,9 @@ class Team {
   mutable std::atomic<bool> has_stalled_at_start_{false};
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.
   mutable std::uint64_t team_calls_ = 0;
-  mutable std::mutex mutex_;  // This mutex guards the next field.
+  mutable std::mutex mutex_;  // This mutex guards the next fields.
   mutable std::size_t logged_failures_ = 0;
+  mutable std::vector<std::string> reasons_for_copies_;
 };
 
 }  // namespace gossamer

@@ -366,8 +366,9 @@ void TeamBuilder::connect_gpus() {
   team_.gpus = std::make_unique<GpuGroup>(*team_.engine, group, *team_.nccl);
 }
 
-/// Lets the ranks of each host share memory. Under node=auto they do not if some rank cannot, or if some rank uses
-/// GPUs: then each GPU compresses its own tensors.
+/// Lets the ranks of each host share memory. Under node=auto they do not if some rank cannot, or if some rank is
+/// likely to sum on a GPU: then each GPU compresses its own tensors. A mix is made in host memory, wherever the model
+/// is.
 void TeamBuilder::share_memory(const Links& links) {
   if (config_.node == Node::off || team_.sums_by_nccl()) return;
   HostGroup group =
@@ -379,7 +380,8 @@ void TeamBuilder::share_memory(const Links& links) {
   };
   const std::vector<MemoryContact> all = all_or_none<MemoryContact>(bootstrap_, [&](MemoryContact& mine) {
     team_.host = std::make_unique<HostRanks>(std::move(group), team_.sleeper, team_.arrays);
-    mine = {team_.host->contact(), CudaDriver::is_loaded()};
+    const bool mixes = config_.mixing != "average" || config_.every > 1 || team_.gossip.outer != "none";
+    mine = {team_.host->contact(), !mixes && !config_.prefers_host_memory && CudaDriver::is_in_use()};
   });
   const bool must = config_.node == Node::on;
   std::string refusal = !must && std::ranges::any_of(all, &MemoryContact::has_gpu) ? "the program uses GPUs" : "";

@@ -106,6 +106,7 @@ Task Fragments::run(Call& call, const CallData& model, MixStep step) {
   const GossipChoice& choice = plan_.team().gossip;
   share_made_ = step.share_made;
   co_await apply(call, model);
+  has_applied_ = !model.refusal;
   if (step.flushes) {
     co_await exchange_now(call, model, fragments_, step);
   } else if (choice.exchanges(step.number)) {
@@ -119,6 +120,19 @@ Task Fragments::run(Call& call, const CallData& model, MixStep step) {
     }
   }
   model.refusal.throw_if_any();
+}
+
+// A result that was loaded, or that a refused call has left, may be of another fragment than the number says.
+std::optional<MixRanges> Fragments::ranges(std::uint64_t call) const noexcept {
+  const GossipChoice& choice = plan_.team().gossip;
+  const std::optional<std::uint64_t> due = choice.fragment_of(call);
+  if (!has_applied_ || !common_.is_known() || (choice.exchanges(call) && !due)) return std::nullopt;
+  const ElementRange sent = due ? fragments_[*due].range : ElementRange();
+  if (choice.late == 0) return MixRanges{sent, sent, {}};
+  const std::optional<std::uint64_t> arrives =
+      choice.applies(call) ? choice.fragment_of(call - choice.late) : std::nullopt;
+  if (!arrives) return MixRanges{sent, {}, {}};
+  return arrives == due ? MixRanges{sent, sent, {}} : MixRanges{sent, {}, fragments_[*arrives].range};
 }
 
 // ---- An exchange ---------------------------------------------------------------------------------------------------
@@ -199,6 +213,7 @@ std::optional<std::uint64_t> Fragments::owed() const noexcept {
 }
 
 void Fragments::owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept {
+  has_applied_ = false;
   late_ = fragment && *fragment < fragments_.size() ? LateResult(Stage::owed_by_newcomer, *fragment) : LateResult();
 }
 

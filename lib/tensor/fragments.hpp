@@ -32,6 +32,9 @@ class Fragments final : public ModelExchange {
 
   /// Does what is due in the call of goss_mix that the tensor has just counted.
   Task run(Call& call, const CallData& model, MixStep step) override;
+  /// What run() will touch in the call with this number, unless that call flushes. Empty stands for the whole model.
+  /// It needs no wait().
+  [[nodiscard]] std::optional<MixRanges> ranges(std::uint64_t call) const noexcept;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
   /// and not during a call. Due before state(), add_residual() and the destructor.
@@ -51,6 +54,7 @@ class Fragments final : public ModelExchange {
   void forget_exchange() noexcept {
     failure_ = nullptr;
     owed_ = nullptr;
+    has_applied_ = false;
   }
   /// The number of the fragment whose exchange is owed.
   [[nodiscard]] std::optional<std::uint64_t> owed() const noexcept;
@@ -103,6 +107,7 @@ class Fragments final : public ModelExchange {
   std::vector<float> values_;      // x − a, then m
   std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=
   LateResult late_;
+  bool has_applied_ = false;        // A call has run since the state was made or replaced.
   double share_made_ = 1;           // See MixStep.
   const Fragment* owed_ = nullptr;  // It is null unless this object has begun the owed exchange.
   std::vector<float> before_owed_;  // It has the state of that fragment from before the exchange.

@@ -34,6 +34,13 @@ class ModelExchange {
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept = 0;
 };
 
+/// The elements that a mix touches. See goss_mix_ranges().
+struct MixRanges {
+  ElementRange read;
+  ElementRange written;
+  ElementRange corrected;
+};
+
 /// What a tensor knows of its gossip rounds even after it has forgotten its Gossip.
 struct GossipRounds {
   /// Rounds have their own numbers in tags, because a failure may leave ranks with different numbers of collectives.

@@ -46,6 +46,12 @@ Task Tensor::all_reduce(const SumRequest& request) {
   return plan_.counted(role_.bucket->exchange(plan_, *role_.member, request, request.op), request.refusal);
 }
 
+std::optional<DeviceData> Tensor::look_on_device(const std::byte* data, const DeviceAllocation& place) {
+  if (!role_.bucket) return plan_.look_on_device(data, place);
+  team().warn_of_copy(name(), shape().count(), "granularity= joins tensors in host memory: take granularity=tensor");
+  return std::nullopt;
+}
+
 // ---- Gossip in rounds -----------------------------------------------------------------------------------------------
 
 void Tensor::expect_mix_between_ranks() {
@@ -86,6 +92,14 @@ Task Tensor::mix_if_due(CallData model) {
 bool Tensor::mix_is_due() noexcept {
   const std::uint64_t number = plan_.progress().mixes;
   return flushes_ || team().gossip.exchanges(number) || team().gossip.applies(number);
+}
+
+MixRanges Tensor::mix_ranges() {
+  const ElementRange all{0, shape().count()};
+  const Fragments* const parts = role_.bucket || flushes_ ? nullptr : fragments();
+  const std::optional<MixRanges> some =
+      parts != nullptr ? parts->ranges(team().gossip.next_due(plan_.progress().mixes)) : std::nullopt;
+  return some.value_or(MixRanges{all, all, {}});
 }
 
 void Tensor::skip_to_due(double share_made) noexcept {

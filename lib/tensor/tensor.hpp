@@ -45,9 +45,7 @@ class Tensor {
 
   Task all_reduce(const SumRequest& request);
   /// See Plan::look_on_device(). A bucket's vector is in host memory.
-  std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place) {
-    return role_.bucket ? std::nullopt : plan_.look_on_device(data, place);
-  }
+  std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
 
   // ---- Gossip in rounds ---------------------------------------------------------------------------------------------
 
@@ -60,6 +58,8 @@ class Tensor {
   void set_flush(bool flushes) noexcept { flushes_ = flushes; }
   [[nodiscard]] bool next_mix_flushes() const noexcept { return flushes_; }
   [[nodiscard]] bool mix_is_due() noexcept;
+  /// See goss_mix_ranges().
+  [[nodiscard]] MixRanges mix_ranges();
   /// Under period=: leaves out the local steps before the next call that is due. See MixStep for `share_made`.
   void skip_to_due(double share_made) noexcept;
   /// Counts a call of goss_mix. Returns nothing for a local step.

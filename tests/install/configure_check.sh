@@ -40,6 +40,6 @@ grep -q 'gossamer_ucx.dir/transport/ucx/absent.cpp.o' "$work/build/build.ninja"
 expect "The tests are left out" -DDOCTEST_INCLUDE_DIR=OFF
 [ "$(tests)" = 0 ]
 if command -v nvcc >/dev/null; then
-  CUDAARCHS=86 expect "Build files have been written" -DBUILD_TESTING=OFF -DGOSSAMER_CUDA=ON
+  CUDAARCHS=86 expect "Build files have been written" -DBUILD_TESTING=OFF -DGOSSAMER_CUDA=ON -DGOSSAMER_BUILD_EXAMPLES=ON
   grep -q "compute_86" "$work/build/build.ninja"
 fi

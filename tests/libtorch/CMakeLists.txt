@@ -2,7 +2,7 @@
 # default build, but scripts/lint.sh checks them as soon as the build knows a LibTorch.
 set(GOSSAMER_LIBTORCH_DIR "" CACHE PATH "For the tests of libtorch.hpp: the folder of PyTorch's package torch")
 set(config ${GOSSAMER_LIBTORCH_DIR}/share/cmake/Torch/TorchConfig.cmake)
-if(NOT GOSSAMER_LIBTORCH_DIR OR NOT EXISTS ${config} OR NOT GOSSAMER_MPI_FLAVOURS)
+if(NOT GOSSAMER_LIBTORCH_DIR OR NOT EXISTS ${config})
   return()
 endif()
 
@@ -20,6 +20,13 @@ target_compile_definitions(libtorch INTERFACE ${abi})
 target_compile_options(libtorch INTERFACE -O0)
 target_link_libraries(libtorch INTERFACE
   ${GOSSAMER_LIBTORCH_DIR}/lib/libtorch_cpu.so ${GOSSAMER_LIBTORCH_DIR}/lib/libc10.so)
+
+# scripts/gpu_check.sh compiles this library by itself. scripts/lint.sh needs the target.
+add_library(libtorch_gpu MODULE EXCLUDE_FROM_ALL libtorch_gpu.cpp)
+target_link_libraries(libtorch_gpu PRIVATE gossamer libtorch gossamer_warnings)
+if(NOT GOSSAMER_MPI_FLAVOURS)
+  return()
+endif()
 
 list(GET GOSSAMER_MPI_FLAVOURS 0 flavour)
 add_executable(libtorch_replica EXCLUDE_FROM_ALL replica.cpp)

@@ -13,7 +13,7 @@
 
 // NOLINTBEGIN(readability-identifier-naming,bugprone-reserved-identifier): the names are CUDA's.
 #define __global__
-#define __device__
+#define __device__ inline
 #define __host__
 #define __launch_bounds__(...)
 #define __shared__ static  // one block runs at a time
@@ -30,11 +30,6 @@ using cudaError_t = int;
 constexpr cudaError_t cudaSuccess = 0;
 inline cudaError_t cudaGetLastError() {
   return std::exchange(simt::last_error, cudaSuccess);
-}
-struct cudaFuncAttributes {};
-template <typename Kernel>
-cudaError_t cudaFuncGetAttributes(cudaFuncAttributes* /*attributes*/, Kernel* /*kernel*/) {
-  return cudaSuccess;
 }
 
 inline void __syncthreads() {

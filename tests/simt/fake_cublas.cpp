@@ -1,4 +1,4 @@
-// The functions of cuBLAS that examples call, over fake_cuda.cpp.
+// The functions of cuBLAS that examples call, over the simulated driver.
 #include <cstddef>
 
 #include "tests/support/fake_cuda.hpp"

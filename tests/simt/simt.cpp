@@ -3,7 +3,6 @@
 #include "simt.hpp"
 
 #include <cuda_runtime.h>
-#include <cxxabi.h>
 #include <sanitizer/common_interface_defs.h>
 #include <ucontext.h>
 
@@ -11,10 +10,7 @@
 #include <csetjmp>
 #include <cstdio>
 #include <cstdlib>
-#include <map>
-#include <memory>
 #include <span>
-#include <string>
 #include <vector>
 
 // Null in programs without a sanitizer.
@@ -155,27 +151,7 @@ void run_block(std::span<Thread> threads) {
   }
 }
 
-/// By names such as "f" and "void f<int>(float)": the demangler tells the parameters of templates only.
-std::map<std::string, Launcher>& launchers() {
-  static std::map<std::string, Launcher> all;
-  return all;
-}
-
-std::string demangle(const char* name) {
-  const std::unique_ptr<char, decltype(&std::free)> text(abi::__cxa_demangle(name, nullptr, nullptr, nullptr),
-                                                         std::free);
-  return text == nullptr ? name : text.get();
-}
-
 }  // namespace
-
-bool register_kernel(const std::type_info& kernel, Launcher launcher) {
-  const std::string type = demangle(kernel.name());  // simt::Kernel<&f> or simt::Kernel<&(void f<int>(float))>
-  const std::size_t begin = type.find('&') + 1;
-  const std::size_t brackets = type[begin] == '(' ? 1 : 0;
-  launchers()[type.substr(begin + brackets, type.size() - begin - 2 * brackets - 1)] = launcher;
-  return true;
-}
 
 Lanes meet_warp(unsigned mask, std::uint64_t value) {
   if ((mask >> threadIdx.x % kWarp & 1) == 0) fail(threadIdx.x, "is not in the mask that it waits with");
@@ -201,11 +177,3 @@ void run(unsigned blocks, unsigned threads, const std::function<void()>& thread)
 }
 
 }  // namespace simt
-
-simt::Launcher simt_find_kernel(const char* name) {
-  const std::string wanted = simt::demangle(name) + "(";
-  for (const auto& [kernel, launcher] : simt::launchers()) {
-    if (wanted.starts_with(kernel + "(")) return launcher;
-  }
-  return nullptr;
-}

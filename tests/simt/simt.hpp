@@ -6,7 +6,6 @@
 #include <functional>
 #include <tuple>
 #include <type_traits>
-#include <typeinfo>
 #include <utility>
 
 #include "tests/support/fake_cuda.hpp"
@@ -30,19 +29,10 @@ void run(unsigned blocks, unsigned threads, const std::function<void()>& thread)
 /// The error of the calling thread's last launch.
 inline thread_local int last_error = 0;
 
-/// Launches a kernel with its arguments' addresses, as objects of nvcc do. Returns a cudaError_t.
-using Launcher = int (*)(unsigned blocks, unsigned threads, void* stream, void** arguments);
-/// Lets simt_find_kernel() find the launcher of Kernel<kKernel>, whose type is `kernel`.
-bool register_kernel(const std::type_info& kernel, Launcher launcher);
-
-template <auto kKernel>
-struct Kernel;
-
 /// kKernel<<<blocks, threads, 0, stream>>>(arguments...)
 template <auto kKernel, typename... Arguments>
 void launch(unsigned blocks, unsigned threads, void* stream, Arguments... arguments) {
   static_assert((std::is_trivially_copyable_v<Arguments> && ...));
-  static_cast<void>(Kernel<kKernel>::kRegistered);
   struct Launch {
     unsigned blocks;
     unsigned threads;
@@ -56,19 +46,4 @@ void launch(unsigned blocks, unsigned threads, void* stream, Arguments... argume
   last_error = fake_cuda_enqueue(stream, carry_out, &launch, sizeof(launch));
 }
 
-template <typename... Parameters, void (*kKernel)(Parameters...)>
-struct Kernel<kKernel> {
-  static int launch(unsigned blocks, unsigned threads, void* stream, void** arguments) {
-    const auto with_values = [&]<std::size_t... kIndices>(std::index_sequence<kIndices...>) {
-      simt::launch<kKernel>(blocks, threads, stream, *static_cast<Parameters*>(arguments[kIndices])...);
-    };
-    with_values(std::index_sequence_for<Parameters...>());
-    return std::exchange(last_error, 0);
-  }
-  inline static const bool kRegistered = register_kernel(typeid(Kernel), launch);
-};
-
 }  // namespace simt
-
-/// The launcher of the kernel that nvcc calls `name`; null if this library has none.
-extern "C" __attribute__((visibility("default"))) simt::Launcher simt_find_kernel(const char* name);

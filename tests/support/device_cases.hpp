@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "tests/support/fake_cuda.hpp"
-#include "tests/support/kernels_library.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/paths.hpp"
 
@@ -39,6 +38,8 @@ struct FakeCuda {
     find("cuStreamDestroy_v2", destroy_stream);
     find("cuStreamSynchronize", synchronise);
     find("cuStreamWaitValue32_v2", await_value);
+    find("fake_cuda_count", count);
+    free(allocate(1));  // The program now has a context.
   }
   decltype(&fake_cuda_allocate) allocate = nullptr;
   decltype(&fake_cuda_free) free = nullptr;
@@ -50,6 +51,7 @@ struct FakeCuda {
   decltype(&fake_cuda_set_connections) set_connections = nullptr;
   decltype(&fake_cuda_set_stream) set_stream = nullptr;
   decltype(&fake_cuda_enqueue) enqueue = nullptr;
+  decltype(&fake_cuda_count) count = nullptr;
   int (*set_context)(void* context) = nullptr;
   int (*create_stream)(void** stream, unsigned flags) = nullptr;
   int (*destroy_stream)(void* stream) = nullptr;
@@ -62,14 +64,9 @@ inline const FakeCuda& cuda() {
   return cuda;
 }
 
-/// Loads the simulated kernels before the library looks for them. Not under the thread sanitizer, which does not
-/// understand how these change between threads of a block: the library then copies device memory to the host.
-inline void load_kernels() {
-#ifdef __SANITIZE_THREAD__
-  return;
-#endif
+/// Gives the program a CUDA context, as it has before it makes a communicator.
+inline void load_gpu() {
   static_cast<void>(cuda());
-  expect(load_kernels_library() != nullptr, "the simulated kernels cannot be loaded");
 }
 
 /// An array in device memory or in host memory.
@@ -122,6 +119,7 @@ inline std::vector<DeviceOutcome> outcomes(const DeviceCase& job, const RankCall
                                            const std::function<bool(int rank, int i)>& on_device) {
   const std::size_t count = count_of(job.dims);
   std::vector<DeviceOutcome> all(static_cast<std::size_t>(job.ranks));
+  load_gpu();
   ThreadGroup group(job.ranks);
   run_ranks(job.ranks, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0 " + job.config);

@@ -90,7 +90,7 @@ GpuBench::Rates GpuBench::measure_digits(const IntegerSum& codec) {
   digits.digits = reinterpret_cast<std::uint8_t*>(payload_.data());
   const double encode = rate([&](cuda::Stream stream) {
     auto* const found = reinterpret_cast<cuda::TileSums*>(sums.data());
-    const int error = kernels_.survey(stream, digits.values.data, count_, tile, false, found);
+    const int error = kernels_.survey(stream, {digits.values.data, count_}, tile, false, found);
     return error != 0 ? error : kernels_.round(stream, digits);
   });
   const integer::Lattice& lattice = codec.format().lattice;

@@ -36,7 +36,7 @@ class GpuBench {
   double rate(const Launch& launch);
 
   Gpu gpu_;
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   std::size_t cols_;  // of the tensor, as a matrix
   std::size_t count_;
   std::vector<float> normal_;  // which every measurement begins with

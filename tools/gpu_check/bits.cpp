@@ -288,7 +288,7 @@ class Checker {
          " on the processor");
   }
 
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   Format format_;
   std::size_t count_;
   std::vector<float> values_;

@@ -101,7 +101,7 @@ class ProductCase {
     expect(residual_.data(), matrix_, "place_product, residual");
   }
 
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   std::mt19937 random_{1};
   std::size_t rows_;
   std::size_t cols_;

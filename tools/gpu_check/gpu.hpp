@@ -3,8 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "compress/cuda/kernels.hpp"
-#include "lib/device/cuda_driver.hpp"
+#include "lib/device/device_kernels.hpp"
 #include "tools/perf/device_array.hpp"
 
 namespace gossamer::tools {
@@ -19,19 +18,19 @@ inline constexpr cuda::Format kFormats[] = {cuda::Format::float32, cuda::Format:
 /// The first GPU of this machine.
 class Gpu {
  public:
-  /// Throws `unsupported` if there is none, or if it or its driver is too old.
+  /// Throws `unsupported` if there is none, or if the kernels cannot run on it.
   Gpu();
 
   /// Its name, and which CUDA its driver is for.
   [[nodiscard]] std::string describe() const;
-  /// Gossamer's kernels. Throws `unsupported` if they cannot run on this GPU.
-  [[nodiscard]] const cuda::Kernels& kernels() const;
+  [[nodiscard]] const DeviceKernels& kernels() const noexcept { return kernels_; }
   /// For the constructors of buffers and streams.
   [[nodiscard]] const DeviceAllocation& place() const noexcept { return place_; }
 
  private:
   DeviceArray memory_;
   DeviceAllocation place_;
+  const DeviceKernels& kernels_;
 };
 
 }  // namespace gossamer::tools

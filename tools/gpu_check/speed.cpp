@@ -71,7 +71,7 @@ class Lane {
   }
 
  private:
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   DeviceStream stream_;
   DeviceBuffer incoming_;
   DeviceBuffer outgoing_;
@@ -268,7 +268,7 @@ class Speeds {
   }
 
   const Gpu& gpu_;
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   bool briefly_;
   std::size_t count_ = std::size_t{1} << (briefly_ ? 18 : 26);  // of values
   std::size_t bytes_ = count_ * sizeof(float);

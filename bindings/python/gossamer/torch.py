@@ -10,6 +10,7 @@ Importing this module also makes torch.distributed.init_process_group("gossamer"
 """
 
 # No annotations from __future__: DistributedDataParallel reads those of `hook`.
+import contextlib
 import math
 from collections.abc import Mapping
 from typing import Any, Callable, NoReturn, Optional
@@ -22,13 +23,16 @@ import gossamer_torch
 from ._checks.replicas import expect_all_or_none_weighted, find_drift, is_check_due
 from ._core.arrays import View
 from ._core.closing import Closing
-from ._core.communicator import Comm, Stats, Tensor, as_weight
+from ._core.communicator import Stats, Tensor, as_weight
 from ._core.config import with_defaults
+from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.finisher import Finisher
 from ._torch.group import Group as Group
+from ._torch.launch_order import LaunchOrder
 from ._torch.outer import Outer as Outer
+from ._torch.placement import comm_for, device_of, make_room
 from ._torch.sharded import ShardedState as ShardedState
 from ._training.tensors import SMALL, codecs_by_name, register
 
@@ -77,7 +81,10 @@ class State(Closing):
         # Kept, since buckets say by the parameters' ids which gradients they hold.
         self._parameters = {name: each for name, each in module.named_parameters() if each.requires_grad}
         codec_of = codecs_by_name(list(self._parameters), codecs or {})
-        self.comm = Comm(config, dist.group.WORLD if group is None else group)
+        device = device_of(self._parameters.values())
+        make_room(device)
+        self.comm = comm_for(device, config, dist.group.WORLD if group is None else group)
+        self._order = LaunchOrder() if "inside=nccl" in self.comm.config_value("topology") else None
         expect_all_or_none_weighted(self.comm, weighted)
         large = {name: codec_of.get(name) for name, each in self._parameters.items() if each.numel() >= SMALL}
         self._tensors = self._register(large)
@@ -153,6 +160,10 @@ class State(Closing):
         buffer = bucket.buffer()
         if buffer.is_sparse:
             refuse("sparse gradients cannot be averaged by the hook: use Embedding(sparse=False)")
+        if buffer.is_cuda and torch.cuda.is_current_stream_capturing():
+            refuse("a CUDA graph cannot contain the hook's all-reduces: capture the module, and wrap it afterwards")
+        if self._passes == 0 and not self._averaged:
+            make_room(buffer.device)
         parts = gradients(bucket)
         self._averaged.update(id(parameter) for parameter, _ in parts)
         mistake = self._find_mistake() if bucket.is_last() else None
@@ -170,10 +181,6 @@ class State(Closing):
                 names = [f"'{name}'" for name, each in self._module.named_parameters() if each is parameter]
                 mistake = _stale(f"the model has {[*names, 'parameters'][0]}, which the State has not")
         together = torch.cat([gradient.reshape(-1) for gradient in small]) if small else None
-        stream = None
-        if buffer.is_cuda:
-            stream = torch.cuda.current_stream(buffer.device)
-            stream.synchronize()  # the library reads what the stream has written: the gradients, and `together`
         if self._is_weighted:
             wait = self._start_average(named, bucket.is_last())
         else:
@@ -185,7 +192,11 @@ class State(Closing):
                 raise mistake  # only from here an error reaches backward() with its type
             return buffer
 
-        return self._errors.watch(self._finisher.future(end, stream), bucket)
+        ended = self._finisher.future(end, current_stream(buffer.device))
+        if self._order is not None and self._order.must_wait_for(bucket):
+            with contextlib.suppress(Exception):  # The end of the backward pass raises it.
+                ended.wait()
+        return self._errors.watch(ended, bucket)
 
     def _start_means(
         self, named: Mapping[Tensor, torch.Tensor], small: list[torch.Tensor], together: Optional[torch.Tensor]

@@ -156,6 +156,18 @@ class Streams(unittest.TestCase):
 
         run_threads(2, body)
 
+    def test_pinned_memory_is_read_when_its_default_stream_has_filled_it(self) -> None:
+        driver = Driver()
+        array, pinned = DeviceArray(driver, 0), ctypes.c_void_p()
+        driver.library.cuMemHostAlloc(ctypes.byref(pinned), 4 * FLOATS, 0)
+        array.memory, array.stream = pinned.value, None
+        for stream, byte in (1, 0x3F), (2, 0x40):
+            array.__cuda_array_interface__.update(data=(pinned.value, False), stream=stream)
+            array.fill(byte)
+            result = numpy.zeros(FLOATS, "f4")
+            run_threads(1, lambda comm, result=result: comm.allreduce(array, out=result))  # without a CUDA context
+            self.assertEqual(result.tobytes(), bytes([byte]) * 4 * FLOATS)
+
     def test_an_array_on_the_default_stream_is_reduced_by_any_thread(self) -> None:
         driver = Driver()
         arrays = [DeviceArray(driver, 0) for _ in range(2)]

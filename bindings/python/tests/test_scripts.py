@@ -169,6 +169,7 @@ class Network(torch.nn.Module):
     def forward(self, batch):
         """The loss of the batch with this number."""
         target = torch.randn(64, 64, generator=torch.Generator().manual_seed(batch), dtype=torch.float64)
+        target = target.to(self.weight.device)
         self.running.copy_(0.5 * self.running.double() + self.weight.detach().double().mean())
         loss = (self.weight.double() + self.frozen.double() / 8 + self.offset.double() - target).square().sum() / 2
         loss = loss + (self.own.double() - target[1, :4]).square().sum()
@@ -205,9 +206,17 @@ def has_nan_gradients(script, number):
 # ---- The script, under Gossamer ------------------------------------------------------------------------------------
 
 
-def run(rank, script, saved, arrival):
+def on_host(tree):
+    if isinstance(tree, dict):
+        return {key: on_host(each) for key, each in tree.items()}
+    if isinstance(tree, list):
+        return [on_host(each) for each in tree]
+    return tree.cpu() if isinstance(tree, torch.Tensor) else tree
+
+
+def run(rank, script, saved, arrival, device_of):
     """One process of one job. Returns its batches by step, its model, and its checkpoint if a job is to follow."""
-    model = network = Network(script, rank)
+    model = network = Network(script, rank).to(device_of(rank))
     optimizer = OPTIMISERS[script.optimiser](model.parameters())
     local = ["own"] * script.has_local
     if script.way == "State":
@@ -258,7 +267,7 @@ def run(rank, script, saved, arrival):
     if script.way != "State":
         together.flush()
     together.close()
-    return batches, model.state_dict(), checkpoint
+    return batches, on_host(model.state_dict()), on_host(checkpoint)
 
 
 # ---- The oracle ----------------------------------------------------------------------------------------------------
@@ -413,15 +422,18 @@ def errors_of(script, plan, model):
 
 
 class Scripts(unittest.TestCase):
+    device_of = staticmethod(lambda rank: "cpu")
+    seeds = 40
+
     def test_end_as_the_oracle_does_or_with_words(self):
-        for seed in range(int(os.environ.get("GOSSAMER_SCRIPTS", 40))):
+        for seed in range(int(os.environ.get("GOSSAMER_SCRIPTS", self.seeds))):
             script = Script.of(seed)
             with self.subTest(script):
                 self.check(script)
 
     def check(self, script):
         arrival = Arrival(2 * script.every) if script.ending == "newcomer" and not script.refusal() else None
-        job = Job(script.size, run, script, None, arrival)
+        job = Job(script.size, run, script, None, arrival, self.device_of)
         if arrival:
             arrival.add_to(job)
         jobs = [job.results()]
@@ -431,7 +443,8 @@ class Scripts(unittest.TestCase):
             return self.assertTrue(any(script.refusal() in str(error) for error in jobs[0]), jobs[0])
         if script.ending.startswith("restart"):
             self.expect_no_errors(jobs[0])
-            jobs.append(Job(script.size, run, script, [checkpoint for *_, checkpoint in jobs[0]], None).results())
+            saved = [checkpoint for *_, checkpoint in jobs[0]]
+            jobs.append(Job(script.size, run, script, saved, None, self.device_of).results())
         self.expect_no_errors(jobs[-1])
         models = [model for _, model, _ in jobs[-1]]
         for model in models[1:]:

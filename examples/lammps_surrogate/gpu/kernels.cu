@@ -1,12 +1,21 @@
 #include "gpu/kernels.hpp"
 
-#include "compress/cuda/launch.hpp"
+#include <cuda_runtime.h>
 
-using gossamer::cuda::blocks_for;
-using gossamer::cuda::kThreads;
+// Starts a thread for each of `count` values. The tests compile this file for a simulated GPU, too.
+#if defined(__CUDACC__)
+#define LAUNCH(kernel, count, stream, ...) \
+  kernel<<<blocks_for(count), kThreads, 0, static_cast<cudaStream_t>(stream)>>>(__VA_ARGS__)
+#else
+#define LAUNCH(kernel, count, stream, ...) simt::launch<kernel>(blocks_for(count), kThreads, stream, __VA_ARGS__)
+#endif
 
 namespace surrogate::gpu {
 namespace {
+
+constexpr unsigned kThreads = 256;  // of a block
+
+unsigned blocks_for(std::size_t count) { return static_cast<unsigned>((count + kThreads - 1) / kThreads); }
 
 __device__ std::size_t own_index() { return std::size_t{blockIdx.x} * kThreads + threadIdx.x; }
 
@@ -38,18 +47,18 @@ __global__ void update_kernel(Moments moments, AdamStep step) {
 int add_bias(void* stream, float* values, const float* bias, std::size_t rows, std::size_t columns, bool bend) {
   const std::size_t count = rows * columns;
   if (count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(add_bias_kernel, blocks_for(count, kThreads), stream, values, bias, rows, count, bend);
+  LAUNCH(add_bias_kernel, count, stream, values, bias, rows, count, bend);
   return cudaGetLastError();
 }
 
 int unbend(void* stream, float* signal, const float* output, std::size_t count) {
   if (count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(unbend_kernel, blocks_for(count, kThreads), stream, signal, output, count);
+  LAUNCH(unbend_kernel, count, stream, signal, output, count);
   return cudaGetLastError();
 }
 
 int update(void* stream, const Moments& moments, const AdamStep& step) {
-  GOSSAMER_LAUNCH(update_kernel, blocks_for(moments.count, kThreads), stream, moments, step);
+  LAUNCH(update_kernel, moments.count, stream, moments, step);
   return cudaGetLastError();
 }
 

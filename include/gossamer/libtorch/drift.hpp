@@ -82,6 +82,7 @@ class DriftWatch {
 
  private:
   static constexpr double kTolerance = 1e-3;  // Relative to the norm, this is more than processors round differently.
+  static constexpr std::int64_t kPiece = 1 << 20;  // So many values are doubles at a time.
 
   enum Quantity : std::size_t { kChecksum, kRankWithStrays, kNorm, kSum, kQuantities };
 
@@ -175,9 +176,15 @@ class DriftWatch {
     double squares = 0;
     double sum = 0;
     for (const torch::Tensor& parameter : parameters_) {
-      const torch::Tensor values = as_real(host_copy(parameter)).to(torch::kDouble);
-      squares += values.square().sum().item<double>();
-      sum += values.sum().item<double>();
+      // Not every GPU of Intel has doubles.
+      const torch::Tensor values = as_real(parameter.is_xpu() ? host_copy(parameter) : parameter).reshape({-1});
+      torch::Tensor sums = torch::zeros({2}, values.options().dtype(torch::kDouble));
+      for (const torch::Tensor& piece : values.split(kPiece)) {
+        const torch::Tensor doubles = piece.to(torch::kDouble);
+        sums += torch::stack({doubles.square().sum(), doubles.sum()});
+      }
+      squares += sums[0].item<double>();
+      sum += sums[1].item<double>();
     }
     return {std::sqrt(squares), sum};
   }

@@ -126,8 +126,8 @@ class Averaging {
     }
     const torch::Tensor& gradient = parameter.tensor.grad();
     exists_[i] = gradient.defined() ? 1 : 0;
-    copies_[i] = gradient.defined() ? host_copy(gradient).to(parameter.type)
-                                    : torch::zeros(parameter.shape, torch::dtype(parameter.type));
+    const auto zeros = [&] { return parameter.tensor.new_zeros({}).expand(parameter.shape); };
+    copies_[i] = dense_copy(gradient.defined() ? gradient : zeros(), parameter.type, true);
   }
 
   /// Leaves the group with the first parameter to finish(), since only then is it known which gradients exist.
@@ -155,7 +155,7 @@ class Averaging {
     const torch::Tensor& parameter = parameters_[i].tensor;
     if (exists_[i] == 0) {
       parameter.mutable_grad().reset();
-    } else if (parameter.is_cpu() && parameter.strides() == copies_[i].strides()) {
+    } else if (parameter.device() == copies_[i].device() && parameter.strides() == copies_[i].strides()) {
       parameter.mutable_grad() = copies_[i];
     } else {
       parameter.mutable_grad() = torch::empty_like(parameter.detach()).copy_(copies_[i]);

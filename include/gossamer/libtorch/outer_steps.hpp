@@ -29,25 +29,28 @@ class Packed {
     }
     const torch::ScalarType type = as_real(parameters_.front()).scalar_type();
     tensor_ = comm.packed_tensor(std::string("parameters of type ") + c10::toString(type), dtype, sides);
-    values_ = torch::zeros({static_cast<std::int64_t>(goss_tensor_count(tensor_.get()))}, torch::dtype(type));
+    values_ =
+        host_memory({static_cast<std::int64_t>(goss_tensor_count(tensor_.get()))}, type, parameters_.front().device())
+            .zero_();
     parts_ = values_.split_with_sizes(counts);
   }
 
   [[nodiscard]] Tensor& tensor() noexcept { return tensor_; }
   [[nodiscard]] const Tensor& tensor() const noexcept { return tensor_; }
 
-  /// Copies the parameters only in steps that exchange.
+  /// Copies only the parameters that the step touches.
   void step() {
-    const bool is_due = tensor_.mix_is_due();
-    if (is_due) read();
+    const Tensor::MixRanges ranges = tensor_.mix_is_due() ? tensor_.mix_ranges() : Tensor::MixRanges{};
+    read(parts_in(ranges.read, ranges.corrected));
     tensor_.mix(array_of(values_, dtype_));
-    if (is_due) write();
+    write(parts_in(ranges.written, ranges.corrected));
   }
 
   void flush() {
-    read();
+    const std::vector<std::size_t> all = parts_in({0, goss_tensor_count(tensor_.get())}, {});
+    read(all);
     tensor_.flush(array_of(values_, dtype_));
-    write();
+    write(all);
   }
 
  private:
@@ -58,15 +61,29 @@ class Packed {
     return rows == shape.end() ? 1 : *rows;
   }
 
-  void read() {
-    for (std::size_t i = 0; i < parts_.size(); ++i) {
+  /// Returns the numbers of the parameters that have elements in either range.
+  [[nodiscard]] std::vector<std::size_t> parts_in(goss_range one, goss_range other) const {
+    std::vector<std::size_t> numbers;
+    for (std::size_t i = 0; i < parts_.size() && one.count + other.count > 0; ++i) {
+      const auto begin = static_cast<std::size_t>(parts_[i].storage_offset());
+      const auto overlaps = [&](goss_range range) {
+        return std::max(begin, range.offset) <
+               std::min(begin + static_cast<std::size_t>(parts_[i].numel()), range.offset + range.count);
+      };
+      if (overlaps(one) || overlaps(other)) numbers.push_back(i);
+    }
+    return numbers;
+  }
+
+  void read(const std::vector<std::size_t>& numbers) {
+    for (const std::size_t i : numbers) {
       const torch::Tensor parameter = as_real(parameters_[i]);
       parts_[i].view(parameter.sizes()).copy_(parameter);
     }
   }
 
-  void write() {
-    for (std::size_t i = 0; i < parts_.size(); ++i) {
+  void write(const std::vector<std::size_t>& numbers) {
+    for (const std::size_t i : numbers) {
       const torch::Tensor parameter = as_real(parameters_[i]);
       parameter.copy_(parts_[i].view(parameter.sizes()));
     }

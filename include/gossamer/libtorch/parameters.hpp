@@ -3,6 +3,7 @@
 #define GOSSAMER_LIBTORCH_PARAMETERS_HPP
 
 #include <gossamer/gossamer.hpp>
+#include <gossamer/libtorch/devices.hpp>
 #include <gossamer/libtorch/model.hpp>
 
 #include <torch/types.h>
@@ -85,17 +86,19 @@ inline torch::Tensor as_real(const torch::Tensor& tensor) {
   return tensor.is_complex() ? torch::view_as_real(tensor.detach()) : tensor.detach();
 }
 
-/// Views a contiguous tensor in host memory.
+/// Views a contiguous tensor.
 inline Array array_of(const torch::Tensor& tensor, goss_dtype dtype) {
   return {tensor.data_ptr(), static_cast<std::size_t>(tensor.numel()) * (tensor.is_complex() ? 2 : 1), dtype};
 }
 
-/// Returns a dense copy in host memory, in row-major order. Waits for the tensor's device.
-inline torch::Tensor host_copy(const torch::Tensor& tensor) {
-  const torch::NoGradGuard no_grad;
-  torch::Tensor copy = torch::empty(tensor.sizes(), torch::dtype(tensor.scalar_type()));
-  copy.copy_(tensor.layout() == torch::kStrided ? tensor : tensor.to_dense());
-  return copy;
+/// Returns make(), called with the device of the parameters as the current device. NCCL takes that device.
+template <typename Make>
+Comm comm_for(const Model& model, const Make& make) {
+  c10::OptionalDeviceGuard guard;
+  for (const auto& item : model.parameters()) {
+    if (!item.value().is_cpu() && !guard.current_device()) guard.reset_device(item.value().device());
+  }
+  return make();
 }
 
 inline std::string text_of_rank(const Comm& comm, int root, std::string text) {

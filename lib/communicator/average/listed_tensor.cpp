@@ -3,7 +3,7 @@
 #include <cmath>
 
 #include "compress/kernels/kernels.hpp"
-#include "lib/device/device_kernels.hpp"
+#include "lib/collectives/device_reducer.hpp"
 
 namespace gossamer {
 namespace {
@@ -27,21 +27,22 @@ ListedTensor::ListedTensor(TensorSlot& slot, std::byte* data, SumTranscript* tra
       count_(slot.tensor->shape().count()),
       is_small_(slot.tensor->exact() && values().size() <= kMostSmallBytes) {}
 
-bool ListedTensor::has_kernel() const noexcept {
-  return dtype() == DType::float32 && DeviceKernels::get().functions != nullptr;
-}
-
 void ListedTensor::open() {
   if (values_ == nullptr && count_ > 0) fail(Status::argument, "data is NULL");
   tensor().wait_for_exchange();
+  tensor().plan().try_device_again();
   values_ = slot_->data.open(values_, values().size(), [this](const DeviceAllocation& place) {
     if (!is_small_) found_ = tensor().look_on_device(values_, place);
     if (found_) device_ = place;
     return device_.has_value();
   });
-  if (!device_) return;
-  slot_->input.reserve(has_kernel() ? 0 : values().size(), *device_);
-  if (has_kernel()) slot_->input.stream().run([](cuda::Stream) { return DeviceKernels::get().functions->load(); });
+  if (!device_) return is_small_ ? void() : tensor().plan().prepare_host();
+  try {
+    if (dtype() != DType::float64) kernels_ = &DeviceKernels::in(*device_);
+  } catch (const Error& error) {  // NCCL sums on a device even without the kernels.
+    tensor().team().warn_of_copy(tensor().name(), count_, error.what());
+  }
+  slot_->input.reserve(kernels_ != nullptr ? 0 : values().size(), *device_);
 }
 
 /// A weighted value is up to n times the value. Doubles that are too large for a codec become the largest float32.
@@ -64,12 +65,14 @@ void ListedTensor::scale(double factor) {
   HostView& view = slot_->input;
   if (factor == 0) {
     view.stream().fill(values_, 0, values().size());
-  } else if (has_kernel()) {
+  } else if (kernels_ != nullptr && dtype() != DType::float32) {
+    const cuda::AddHalves work{.values = device_halves(dtype(), values_, count_), .scale = static_cast<float>(factor)};
+    view.stream().run([&](cuda::Stream stream) { return kernels_->add_halves(stream, work); });
+  } else if (kernels_ != nullptr) {
     const cuda::Hop hop{.values = {reinterpret_cast<float*>(values_), nullptr, count_},
                         .fresh = true,
                         .scale = static_cast<float>(factor)};
-    view.stream().run(
-        [&](cuda::Stream stream) { return DeviceKernels::get().functions->hop(stream, cuda::Format::float32, hop); });
+    view.stream().run([&](cuda::Stream stream) { return kernels_->hop(stream, cuda::Format::float32, hop); });
   } else {
     std::byte* const copy = view.open(values_, values().size(), {}, HostView::Order::by_stream);
     scale_on_host(dtype(), {copy, values().size()}, factor);

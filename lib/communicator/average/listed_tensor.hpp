@@ -4,6 +4,8 @@
 
 namespace gossamer {
 
+class DeviceKernels;
+
 /// A tensor in the list of an Average, with its data. The data may be in device memory.
 class ListedTensor {
  public:
@@ -39,14 +41,13 @@ class ListedTensor {
   void spoil() const { slot_->data.spoil(values_, values().size()); }
 
  private:
-  [[nodiscard]] bool has_kernel() const noexcept;
-
   TensorSlot* slot_;
   std::byte* values_;
   SumTranscript* transcript_;
   std::size_t count_;
   bool is_small_;
   std::optional<DeviceAllocation> device_;  // It is set if values_ are in device memory.
+  const DeviceKernels* kernels_ = nullptr;  // It is set if the device can scale them.
   std::optional<DeviceData> found_;         // The plan has found this there.
 };
 

@@ -16,8 +16,16 @@ class KeptMemory {
   /// counters and settings, once more when it is let in.
   enum class Blocks { all, small };
 
+  /// The library copies from and to `memory`, or else the program's function does: see goss_comm_keep_by().
+  struct Block {
+    std::size_t bytes = 0;
+    std::byte* memory = nullptr;
+    int (*copy)(void* context, std::size_t offset, void* host, std::size_t bytes, int to_host) = nullptr;
+    void* context = nullptr;
+  };
+
   /// Replaces the block of that name; an empty one removes it.
-  void keep(const std::string& name, MutableBytes block);
+  void keep(const std::string& name, const Block& block);
   [[nodiscard]] std::size_t bytes() const noexcept;
   /// A line for each block.
   [[nodiscard]] std::string describe() const;
@@ -29,7 +37,9 @@ class KeptMemory {
   void write(std::span<const group::SnapshotChunk> chunks, Blocks which);
 
  private:
-  std::map<std::string, MutableBytes> blocks_;
+  void copy(const std::string& name, std::size_t offset, MutableBytes host, bool to_host);
+
+  std::map<std::string, Block> blocks_;
   HostView copier_;
 };
 

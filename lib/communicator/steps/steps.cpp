@@ -251,9 +251,9 @@ bool Steps::end_step(Member& member) {
 
 // ---- The program ---------------------------------------------------------------------------------------------------
 
-void Steps::keep(const std::string& name, MutableBytes memory) {
+void Steps::keep(const std::string& name, const KeptMemory::Block& block) {
   if (name.empty()) fail(Status::argument, "kept memory needs a name of at least one character");
-  training_.kept.keep(name, memory);
+  training_.kept.keep(name, block);
   is_described_ = false;
 }
 

@@ -43,7 +43,7 @@ class Steps {
 
   // ---- The program's calls -----------------------------------------------------------------------------------------
 
-  void keep(const std::string& name, MutableBytes memory);
+  void keep(const std::string& name, const KeptMemory::Block& block);
   Step begin();
   void end();
   [[nodiscard]] bool in_step() const noexcept { return in_step_; }

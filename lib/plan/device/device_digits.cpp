@@ -36,7 +36,7 @@ Task DeviceDigits::run(Call& call, cuda::Values values, float scale, StepContext
   if (maxima_) {
     auto* const sums = reinterpret_cast<cuda::TileSums*>(tiles_on_device_.data());
     stream_.run([&](cuda::Stream stream) {
-      return kernels_.survey(stream, values.data, count_, tile_, codec_.wants_centred(), sums);
+      return kernels_.survey(stream, {values.data, count_}, tile_, codec_.wants_centred(), sums);
     });
     stream_.copy(tiles_.bytes().data(), sums, tiles_.bytes().size());
     co_await work_.wait(call);

@@ -25,7 +25,7 @@ class DeviceDigits {
  private:
   void take_moments();
 
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   IntegerSum& codec_;
   std::size_t count_;
   std::size_t tile_;                        // values that the device adds up together

@@ -89,7 +89,7 @@ class DeviceFactors final : public DeviceMethod, private TensorProducts {
     std::copy_n(pinned(factor_floats() + offset), out.size(), out.begin());
   }
 
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   FactorCodec& codec_;
   std::size_t rows_;
   std::size_t cols_;

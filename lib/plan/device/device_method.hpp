@@ -20,7 +20,7 @@ class DeviceMethod {
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept = 0;
 };
 
-/// For a Codec that works on devices.
+/// For a Codec that works on devices, and for uncompressed 16-bit floats, which then stand in place of the floats.
 std::unique_ptr<DeviceMethod> make_device_steps(const SumRanks& ranks, const Shape& shape, Codec& codec,
                                                 const DeviceWork& work);
 

@@ -16,7 +16,7 @@ class DeviceSelection {
   Task run(Call& call, cuda::Values values, float scale);
 
  private:
-  const cuda::Kernels& kernels_;
+  const DeviceKernels& kernels_;
   SendsLargest& codec_;
   std::size_t most_;  // entries
   DeviceStream stream_;

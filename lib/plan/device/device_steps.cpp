@@ -12,6 +12,7 @@ class DeviceSteps final : public DeviceMethod {
  public:
   DeviceSteps(const SumRanks& ranks, const AllReducePlan& plan, const DeviceWork& work)
       : exact_(plan.codec.in_place() != nullptr),
+        divides_first_(!exact_ || plan.element_bytes == 2),
         nonfinite_is_error_(ranks.team.config.nonfinite_is_error),
         messages_(work.engine.memory(), std::make_unique<PinnedBuffer>(plan.slot_bytes, work.place)),
         slots_(messages_.bytes()) {
@@ -25,6 +26,7 @@ class DeviceSteps final : public DeviceMethod {
       if (digits_)
         return make_device_digit_reducer(work, *codec.sends_digits(), digits_->digits(), plan.reducer, slots);
       if (selection_) return make_device_merge_reducer(work, *codec.mergeable(), plan.reducer, slots);
+      if (plan.element_bytes == 2) return make_device_halves_reducer(work, *codec.in_place(), plan.dtype, plan.longest);
       return make_device_reducer(work, *codec.device_format(), plan.longest, plan.framed);
     };
     all_reduce_ = std::make_unique<AllReduce>(work.engine, plan, &slots_, make);
@@ -34,10 +36,10 @@ class DeviceSteps final : public DeviceMethod {
     Operands operands;
     operands.data = reinterpret_cast<std::byte*>(values.data);
     operands.residual = values.residual;
-    if (exact_) {
-      operands.result_scale = mean;
-    } else {
+    if (divides_first_) {
       operands.input_scale = mean;
+    } else {
+      operands.result_scale = mean;
     }
     operands.check_finite = !exact_ || nonfinite_is_error_;
     if (digits_) co_await digits_->run(call, values, mean, context);
@@ -48,6 +50,7 @@ class DeviceSteps final : public DeviceMethod {
 
  private:
   bool exact_;               // the codec sends the values themselves
+  bool divides_first_;       // since sums of few bits may overflow
   bool nonfinite_is_error_;  // in exact sums; lossy codecs know no other way
   MessageBuffer messages_;
   Slots slots_;

@@ -14,11 +14,11 @@ namespace gossamer {
 /// sums of tensors in host memory end with the same bits.
 class DeviceSum {
  public:
-  /// Whether there are kernels for the codec, and for the tensor's type.
-  static bool suits(const Shape& shape, const TensorState& state);
+  /// Says what lacks kernels, and what to take instead. Empty if the codec and the tensor's type have kernels.
+  static std::string_view obstacle(const Shape& shape, const TensorState& state);
 
   /// On the device, and in the CUDA context, of `place`. `state` must outlive this object. Throws `unsupported` if the
-  /// device has too little memory.
+  /// device has too little memory, or cannot run the kernels.
   DeviceSum(const SumRanks& ranks, const Shape& shape, TensorState& state, const DeviceAllocation& place);
 
   [[nodiscard]] const DeviceAllocation& place() const noexcept { return stream_.place(); }
@@ -37,14 +37,23 @@ class DeviceSum {
 
  private:
   void take_residual();
+  [[nodiscard]] std::uint32_t* not_finite() const noexcept {
+    return reinterpret_cast<std::uint32_t*>(not_finite_.bytes().data());
+  }
+  /// Fills floats_ from a tensor of 16-bit floats.
+  float* widen(const std::byte* data);
 
   std::size_t count_;
+  DType dtype_;
+  const DeviceKernels& kernels_;
   TensorState& state_;
   DeviceStream stream_;
   PinnedBuffer not_finite_;               // set by the kernel of can_take()
   std::optional<DeviceBuffer> residual_;  // none without error feedback
+  std::optional<DeviceBuffer> floats_;    // a lossy codec works on this copy of 16-bit floats
   bool has_residual_ = false;             // and not state_
   BusyClock clock_;
+  StreamSignal work_;
   std::unique_ptr<DeviceMethod> method_;
 };
 

@@ -30,8 +30,8 @@ LocalLevel::LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> 
                                    : board_->group().between),
       sum_(make_group_sum(team, board_, shape)),
       host_data_sum_(make_host_data_sum(team, shape)),
-      headers_(team, board_,
-               {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0, .dtype = shape.dtype}) {}
+      headers_(team, board_, {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0, .dtype = shape.dtype}),
+      bytes_(shape.bytes()) {}
 
 void LocalLevel::stack_on(NetworkLevel& network) {
   network_ = &network;
@@ -71,6 +71,22 @@ void LocalLevel::open_share(SumRequest& share) {
 
 void LocalLevel::close_share() {
   if (on_gpu_) view_.write_back();
+}
+
+void LocalLevel::reserve_upload() {
+  if (!uploaded_) uploaded_.emplace(bytes_, *gpu());
+}
+
+std::byte* LocalLevel::upload(const std::byte* data) {
+  reserve_upload();
+  view_.stream().copy(uploaded_->data(), data, bytes_);
+  view_.stream().synchronise();
+  return uploaded_->data();
+}
+
+void LocalLevel::download(std::byte* data) {
+  view_.stream().copy(data, uploaded_->data(), bytes_);
+  view_.stream().synchronise();
 }
 
 Task LocalLevel::sum_host_data(std::byte* data, CallHeader header, TensorState& state) {

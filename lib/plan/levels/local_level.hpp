@@ -40,7 +40,16 @@ class LocalLevel {
   /// If `finite` is false on some rank, all ranks of the host throw `numeric`.
   Task all_gather(std::byte* data, bool finite) { return sum_->all_gather(call_, values_, data, finite); }
 
-  /// NCCL cannot sum data in host memory. This all-reduce of such data goes past both levels, and is uncompressed.
+  // NCCL cannot sum data in host memory.
+
+  /// Whether such data are copied to the GPU, since a codec waits for them on the network level.
+  [[nodiscard]] bool uploads() const noexcept { return gpu() != nullptr && !network_->exact(); }
+  /// Allocates the copy, if it is the first.
+  void reserve_upload();
+  /// Returns the copy.
+  std::byte* upload(const std::byte* data);
+  void download(std::byte* data);
+  /// This all-reduce of such data goes past both levels, and is uncompressed.
   Task sum_host_data(std::byte* data, CallHeader header, TensorState& state);
 
   [[nodiscard]] std::string describe() const;
@@ -56,6 +65,8 @@ class LocalLevel {
   std::unique_ptr<Summation> host_data_sum_;  // It exists only under NCCL.
   HeaderExchange headers_;
   NetworkLevel* network_ = nullptr;
+  std::size_t bytes_;  // of the whole tensor
+  std::optional<DeviceBuffer> uploaded_;
   std::optional<DeviceBuffer> on_gpu_;  // The share lies here under NCCL.
   std::vector<std::byte> on_host_;  // Otherwise a lossy codec's share lies here, since a refused call changes no data.
   HostView view_;                   // This is a copy of on_gpu_, for codecs that do not work on the device.

@@ -246,28 +246,51 @@ Task NetworkLevel::undo(Task& sum, const Snapshot& before, std::byte* data) {
 // ---- Data in device memory ------------------------------------------------------------------------------------------
 
 bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
+  const Team& team = setup_.ranks.team;
   const Algorithm algorithm = setup_.algorithm;
+  if (algorithm == Algorithm::shared_memory || algorithm == Algorithm::host_codec || sums_on_board()) {
+    team.warn_of_shared_memory(call_.name(), setup_.shape.count());
+    return false;
+  }
   const bool has_kernels =
       algorithm == Algorithm::pipeline || algorithm == Algorithm::stepwise || algorithm == Algorithm::linear;
-  if (!has_kernels || sums_on_board() || device_sum_failed_ || !DeviceSum::suits(setup_.shape, state_)) return false;
+  if (!has_kernels || failed_place_) return false;
+  if (const std::string_view obstacle = DeviceSum::obstacle(setup_.shape, state_); !obstacle.empty()) {
+    team.warn_of_copy(call_.name(), setup_.shape.count(), obstacle);
+    return false;
+  }
   try {
     if (device_sum_ && !device_sum_->place().shares_context(place)) {
       return_residual();
       device_sum_.reset();
     }
     if (!device_sum_) device_sum_ = std::make_unique<DeviceSum>(setup_.ranks, setup_.shape, state_, place);
-  } catch (const Error&) {
-    device_sum_failed_ = true;  // The device has too little memory, or the kernels are for other devices.
+  } catch (const Error& error) {
+    give_up_device(place, error);
   }
-  return !device_sum_failed_;
+  return !failed_place_;
+}
+
+void NetworkLevel::give_up_device(const DeviceAllocation& place, const Error& cause) {
+  constexpr int kCallsBetweenTrials = 8;
+  failed_place_ = place;
+  calls_until_trial_ = kCallsBetweenTrials;
+  setup_.ranks.team.warn_of_copy(call_.name(), SIZE_MAX, cause.what());
+}
+
+void NetworkLevel::try_device_again() {
+  if (!failed_place_ || --calls_until_trial_ > 0) return;
+  const DeviceAllocation place = *failed_place_;
+  failed_place_.reset();
+  prepare_device(place);
 }
 
 std::optional<DeviceData> NetworkLevel::look_on_device(const std::byte* data, const DeviceAllocation& place) {
   if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return std::nullopt;
   try {
     return DeviceData{device_sum_->can_take(data)};
-  } catch (const Error&) {
-    device_sum_failed_ = true;
+  } catch (const Error& error) {
+    give_up_device(place, error);
     return std::nullopt;
   }
 }

@@ -56,6 +56,8 @@ class NetworkLevel {
   /// Allocates what the level needs to sum data at `place` on the device. Returns whether compressed all-reduces can
   /// do that. Other all-reduces need a copy in host memory.
   bool prepare_device(const DeviceAllocation& place);
+  /// Counts a call. Now and then prepares a device again that has failed, as for lack of memory.
+  void try_device_again();
   /// See Plan::look_on_device().
   std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
   /// Moves the residual to the state, if the device has it.
@@ -83,6 +85,7 @@ class NetworkLevel {
   Task compare_while_summing(const SumRequest& request, CallHeader mine, double mean, bool& summed);
   Task join_with_zeros(double mean);
   Task undo(Task& sum, const Snapshot& before, std::byte* data);
+  void give_up_device(const DeviceAllocation& place, const Error& cause);
 
   Call& call_;
   TensorState& state_;
@@ -90,11 +93,12 @@ class NetworkLevel {
   std::unique_ptr<Piggyback> piggyback_;  // It is null if the headers travel alone.
   std::unique_ptr<Summation> sum_;
   HeaderExchange headers_;
-  double mean_;                              // A mean is the sum times this number.
-  std::unique_ptr<Summation> uncompressed_;  // It exists only while all-reduces go uncompressed.
-  std::unique_ptr<DeviceSum> device_sum_;    // It is null before the first data in device memory.
-  bool device_sum_failed_ = false;           // Data are then copied to the host instead.
-  std::optional<CallHeader> last_sum_;       // Between far hosts, all ranks have agreed on this call last.
+  double mean_;                                   // A mean is the sum times this number.
+  std::unique_ptr<Summation> uncompressed_;       // It exists only while all-reduces go uncompressed.
+  std::unique_ptr<DeviceSum> device_sum_;         // It is null before the first data in device memory.
+  std::optional<DeviceAllocation> failed_place_;  // While it is set, data are copied to the host instead.
+  int calls_until_trial_ = 0;
+  std::optional<CallHeader> last_sum_;  // Between far hosts, all ranks have agreed on this call last.
 };
 
 }  // namespace gossamer

@@ -11,9 +11,8 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "compress/cuda/kernels.hpp"
+#include "lib/device/device_kernels.hpp"
 #include "tests/support/fake_cuda.hpp"
-#include "tests/support/kernels_library.hpp"
 #include "tests/support/paths.hpp"
 
 /// The GPU's kernels on a simulated device.
@@ -23,9 +22,7 @@ namespace gossamer::kernel_test {
 struct Device {
   Device() {
     void* const driver = dlopen(test::built_path("fake_cuda/libcuda.so.1").c_str(), RTLD_NOW | RTLD_GLOBAL);
-    void* const library = load_kernels_library();
     REQUIRE(driver != nullptr);
-    REQUIRE(library != nullptr);
     const auto find = [driver](const char* name, auto& function) {
       void* const symbol = dlsym(driver, name);
       REQUIRE(symbol != nullptr);
@@ -41,15 +38,14 @@ struct Device {
     find("cuStreamCreate", create_stream);
     REQUIRE(set_context(nullptr) == 0);
     REQUIRE(create_stream(&stream, 0) == 0);
-    kernels = reinterpret_cast<cuda::GetKernels>(dlsym(library, "gossamer_cuda_kernels"))();
-    REQUIRE(kernels->version == cuda::Kernels::kVersion);
+    kernels = &DeviceKernels::in(CudaDriver::get().find(allocate(1)).value());
   }
   decltype(&fake_cuda_allocate) allocate = nullptr;
   decltype(&fake_cuda_free) free = nullptr;
   decltype(&fake_cuda_copy) copy = nullptr;
   int (*synchronise)(cuda::Stream) = nullptr;
   cuda::Stream stream = nullptr;
-  const cuda::Kernels* kernels = nullptr;
+  const DeviceKernels* kernels = nullptr;
 };
 
 inline const Device& device() {

@@ -75,7 +75,7 @@ TEST_CASE("device kernels: a survey has the sums and the largest magnitude of ea
     Array<float> data(values);
     Array<double> sums(std::vector<double>(tiles * sizeof(cuda::TileSums) / sizeof(double)));
     auto* const found = reinterpret_cast<cuda::TileSums*>(sums.data());
-    REQUIRE(device().kernels->survey(device().stream, data.data(), count, kTile, centred, found) == 0);
+    REQUIRE(device().kernels->survey(device().stream, {data.data(), count}, kTile, centred, found) == 0);
     const std::vector<double> words = sums.values();
     for (std::size_t tile = 0; tile < tiles; ++tile) {
       cuda::TileSums expected;

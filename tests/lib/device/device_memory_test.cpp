@@ -23,14 +23,15 @@ TEST_CASE("a driver that is too old: device memory is UNSUPPORTED on all ranks, 
     std::vector<float> on_host(kCount, 1.0F);
     ok(goss_allreduce(tensor.get(), on_host.data(), GOSS_SUM), "host memory");
   });
-  cuda().set_version(12040);
+  cuda().set_version(13020);
 }
 
 TEST_CASE("device=off refuses device memory on all ranks; goss_comm_describe says whose data are copied") {
+  load_gpu();
   ThreadGroup group(2);
   run_ranks(2, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, kConfig + (rank == 0 ? "device=off" : ""));
-    const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, "int8");
+    const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, "natural");
     Array<float> data(std::vector<float>(kCount), true);
     std::vector<float> on_host(kCount);
     fails(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), GOSS_ERR_UNSUPPORTED,
@@ -42,6 +43,7 @@ TEST_CASE("device=off refuses device memory on all ranks; goss_comm_describe say
 }
 
 TEST_CASE("all-reduces of device memory give the bits and residuals of host memory, for every codec") {
+  const EnvironmentVariable without_kernels("FAKE_CUDA_CAPABILITY", "61");
   const auto all_reduce = [](goss_comm*, goss_tensor* tensor, float* data) {
     return goss_allreduce(tensor, data, GOSS_MEAN);
   };

@@ -139,7 +139,7 @@ std::vector<Results> by_stream(const std::string& codec, int bad = kCalls, bool 
 }  // namespace
 
 TEST_CASE("five all-reduces in a row on a stream, before it begins, have the results and residuals of goss_allreduce") {
-  load_kernels();
+  load_gpu();
   for (const std::string codec : {"int8", "identity", "topk:ratio=0.1", "int8:dense_calls=2", "efsign"}) {
     INFO("codec ", codec, ", seed 7");
     const std::vector<Results> expected = by_host(codec);
@@ -151,7 +151,7 @@ TEST_CASE("five all-reduces in a row on a stream, before it begins, have the res
 }
 
 TEST_CASE("NaN in a call on a stream: the result is NaN on all ranks, and the calls before and after are as ever") {
-  load_kernels();
+  load_gpu();
   for (const std::string codec : {"int8", "topk:ratio=0.1", "efsign"}) {
     INFO("codec ", codec, ", seed 7");
     const bool same = by_stream(codec, 2) == by_host(codec, 2);
@@ -160,7 +160,7 @@ TEST_CASE("NaN in a call on a stream: the result is NaN on all ranks, and the ca
 }
 
 TEST_CASE("the error of a call on a stream outlasts a change of members, and later calls work") {
-  load_kernels();
+  load_gpu();
   const std::string config = members::shrinking("min_compress=0 node=off");
   ThreadGroup group(kRanks);
   run_ranks(kRanks, [&](int rank) {
@@ -188,7 +188,7 @@ TEST_CASE("the error of a call on a stream outlasts a change of members, and lat
 }
 
 TEST_CASE("goss_wait_on: what follows on the stream finds the result") {
-  load_kernels();
+  load_gpu();
   ThreadGroup group(kRanks);
   run_ranks(kRanks, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, kConfig);
@@ -250,7 +250,7 @@ TEST_CASE("a stream of another device, or one that is captured, fails the call o
 }
 
 TEST_CASE("calls on the default stream, and on one that it waits for, do not wait for themselves") {
-  load_kernels();
+  load_gpu();
   ThreadGroup group(1);
   const CommHandle comm = make_comm(group, 0, kConfig);
   Stream blocking(0);
@@ -266,7 +266,7 @@ TEST_CASE("calls on the default stream, and on one that it waits for, do not wai
 }
 
 TEST_CASE("a call of the host does not wait for an all-reduce on a blocking stream, which other ranks make later") {
-  load_kernels();
+  load_gpu();
   ThreadGroup group(2);
   run_ranks(2, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, kConfig + "timeout=20");
@@ -313,7 +313,7 @@ TEST_CASE("if a rank never calls, the streams of the others go on after the time
 }
 
 TEST_CASE("more tensors than the device has hardware queues may be under way on a stream") {
-  load_kernels();
+  load_gpu();
   constexpr int kTensors = 12;
   ThreadGroup group(kRanks);
   run_ranks(kRanks, [&](int rank) {
@@ -343,7 +343,7 @@ TEST_CASE("more tensors than the device has hardware queues may be under way on 
 }
 
 TEST_CASE("streams go on though CUDA waits for them whenever memory is allocated or freed") {
-  load_kernels();
+  load_gpu();
   cuda().set_allocations_wait(1);
   ThreadGroup group(1);
   run_ranks(1, [&](int rank) {

@@ -1,8 +1,9 @@
-// All-reduces that are compressed and summed on the device, by the kernels of the simulated libgossamer_cuda.so.
+// All-reduces that are compressed and summed on the device, by the kernels of the simulated GPU.
 #include <bit>
 #include <cmath>
 #include <limits>
 
+#include "compress/kernels/half.hpp"
 #include "tests/support/device_cases.hpp"
 
 namespace gossamer::test::device_sum_test {
@@ -32,7 +33,7 @@ goss_status mean_on_device(goss_comm* comm, goss_tensor* tensor, float* data) {
 }  // namespace
 
 TEST_CASE("sums on the device have the bits and residuals of sums on the host, whatever the topology") {
-  load_kernels();
+  load_gpu();
   for (const std::string codec : {"identity", "int8", "bf16:ef=on", "fp16", "topk:ratio=0.1"}) {
     for (const int ranks : kRanks) {
       for (const std::string& topology : topologies_of(ranks)) {
@@ -44,7 +45,7 @@ TEST_CASE("sums on the device have the bits and residuals of sums on the host, w
 }
 
 TEST_CASE("codes that add up are rounded on the device to the digits of the host") {
-  load_kernels();
+  load_gpu();
   for (const std::string codec :
        {"signsgd", "signsgd:ef=on", "terngrad", "terngrad:ef=on", "qsgd", "qsgd:bits=8,coding=planes,ef=on",
         "qsgd:bucket=0,norm=l2", "qsgd:bits=2,bucket=300,coding=elias", "lpc:ef=on", "int8:reduce=integer"}) {
@@ -54,7 +55,7 @@ TEST_CASE("codes that add up are rounded on the device to the digits of the host
 }
 
 TEST_CASE("terngrad does not clip equal values, which have no deviation, on the device either") {
-  load_kernels();
+  load_gpu();
   for (const float value : {0.1F, 0.3F, 1.7F}) {
     for (const std::size_t count : {std::size_t{1000}, std::size_t{9001}}) {
       INFO(count, " times ", value);
@@ -72,7 +73,7 @@ TEST_CASE("terngrad does not clip equal values, which have no deviation, on the 
 }
 
 TEST_CASE("sums on the device have the bits of sums on the host, whatever the size") {
-  load_kernels();
+  load_gpu();
   for (const std::size_t count : {std::size_t{1}, std::size_t{2}, std::size_t{255}, std::size_t{257}, kLargest}) {
     expect_same({"identity", "", 3, {count}}, mean);
     expect_same({"int8", "", 3, {count}}, mean);
@@ -108,7 +109,7 @@ void expect_close(const DeviceCase& job) {
 }
 
 TEST_CASE("low-rank codecs multiply on the device, and ranks with and without one end with the same bits") {
-  load_kernels();
+  load_gpu();
   for (const std::string codec : {"powersgd", "powersgd:rank=1,wire=bf16", "powersgd:half=on", "powersgd:iterations=2",
                                   "powersgd:ef=off", "gradzip"}) {
     expect_close({codec, "", 3, {48, 50}});
@@ -118,7 +119,7 @@ TEST_CASE("low-rank codecs multiply on the device, and ranks with and without on
 }
 
 TEST_CASE("codecs with kernels are summed on the device, others are copied, and goss_comm_describe tells") {
-  load_kernels();
+  load_gpu();
   ThreadGroup group(2);
   run_ranks(2, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0");
@@ -137,7 +138,7 @@ TEST_CASE("codecs with kernels are summed on the device, others are copied, and 
 }
 
 TEST_CASE("NaN in device memory is NUMERIC on all ranks, and changes nothing") {
-  load_kernels();
+  load_gpu();
   ThreadGroup group(3);
   run_ranks(3, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0");
@@ -157,7 +158,7 @@ TEST_CASE("NaN in device memory is NUMERIC on all ranks, and changes nothing") {
 }
 
 TEST_CASE("NaN in an uncompressed tensor gives the status and the bits of sums on the host") {
-  load_kernels();
+  load_gpu();
   constexpr int kRanks = 4;
   using Results = std::vector<std::pair<goss_status, std::vector<std::uint32_t>>>;
   const auto results = [](const std::string& config, const std::function<bool(int rank)>& on_device) {
@@ -193,7 +194,7 @@ TEST_CASE("NaN in an uncompressed tensor gives the status and the bits of sums o
 }
 
 TEST_CASE("a sum that overflows is NUMERIC on all ranks, with and without a device, and leaves residuals finite") {
-  load_kernels();
+  load_gpu();
   for (const auto& [codec, host_rank] : std::vector<std::pair<std::string, int>>{
            {"int8", 0}, {"int8", 1}, {"int8", 2}, {"int8", 3}, {"bf16:ef=on", 0}, {"bf16:ef=on", 3}}) {
     INFO(codec, ", rank ", host_rank, " without a device, seed 7");
@@ -212,8 +213,50 @@ TEST_CASE("a sum that overflows is NUMERIC on all ranks, with and without a devi
   }
 }
 
+TEST_CASE("16-bit floats stay on the device, and get the status, bits and residuals of sums on the host") {
+  load_gpu();
+  constexpr std::size_t kCount = 40001;  // Shorter uncompressed tensors travel with the headers.
+  using Outcome = std::tuple<goss_status, std::vector<std::uint16_t>, std::vector<float>>;
+  const auto results = [](const DeviceCase& job, goss_dtype dtype, int host_ranks) {
+    std::vector<std::vector<Outcome>> all(static_cast<std::size_t>(job.ranks));
+    ThreadGroup group(job.ranks);
+    run_ranks(job.ranks, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0 " + job.config);
+      const TensorHandle tensor = make_tensor(comm.get(), "w", job.dims, job.codec, dtype);
+      const std::size_t count = count_of(job.dims);
+      for (int call = 0; call < 3; ++call) {
+        std::vector<float> floats = normal_values(7, rank, call, count);
+        if (call == 1) floats.back() = dtype == GOSS_FLOAT16 ? 6e4F : 3e38F;  // The sum overflows.
+        std::vector<std::uint16_t> halves(count);
+        std::ranges::transform(floats, halves.begin(), dtype == GOSS_FLOAT16 ? float_to_float16 : float_to_bfloat16);
+        Array<std::uint16_t> data(halves, rank >= host_ranks);
+        const goss_status status = goss_allreduce(tensor.get(), data.data(), call == 1 ? GOSS_SUM : GOSS_MEAN);
+        const bool has_stayed = describe(comm.get()).find("summed on device 0") != std::string::npos;
+        expect(has_stayed == (rank >= host_ranks), describe(comm.get()));
+        all[static_cast<std::size_t>(rank)].emplace_back(status, data.values(), residual_of(tensor.get(), count));
+      }
+    });
+    return all;
+  };
+  for (const DeviceCase& job : std::vector<DeviceCase>{{"identity", "", 3, {kCount}},
+                                                       {"identity", "topology=torus:2x2 nonfinite=pass", 4, {kCount}},
+                                                       {"int8", "", 3, {1009}},
+                                                       {"int4", "topology=torus:2x2", 4, {1009}},
+                                                       {"topk:ratio=0.1", "", 2, {1009}},
+                                                       {"bf16", "", 1, {257}}}) {
+    for (const goss_dtype dtype : {GOSS_FLOAT16, GOSS_BFLOAT16}) {
+      INFO(job.codec, ", ", job.config, ", dtype ", dtype, ", seed 7");
+      const auto on_host = results(job, dtype, job.ranks);
+      const bool everywhere = results(job, dtype, 0) == on_host;
+      CHECK(everywhere);
+      const bool on_some_ranks = results(job, dtype, 1) == on_host;
+      CHECK(on_some_ranks);
+    }
+  }
+}
+
 TEST_CASE("a state saved after sums on the device equals the one saved after sums on the host") {
-  load_kernels();
+  load_gpu();
   const auto state_after = [](bool on_device) {
     std::vector<std::vector<std::byte>> states(2);
     ThreadGroup group(2);

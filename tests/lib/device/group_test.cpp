@@ -41,7 +41,7 @@ struct Job {
 const std::vector<std::string> kInside = {"memory", "nccl"};
 
 void run_job(const Job& job, const std::function<void(int rank, goss_comm* comm)>& program) {
-  load_kernels();
+  load_gpu();
   fail_nccl_on();
   ThreadGroup threads(job.ranks);
   run_ranks(job.ranks, [&](int rank) {
@@ -268,9 +268,9 @@ TEST_CASE("a refused sum leaves no carried residual in the data") {
 TEST_CASE("NCCL sums device memory in all-reduces; what else a tensor can do is told") {
   constexpr std::size_t kCount = 1024;
   run_job({4, 2}, [&](int rank, goss_comm* comm) {
-    const TensorHandle tensor = make_tensor(comm, "w", {kCount}, "int8");
+    const TensorHandle tensor = make_tensor(comm, "w", {kCount}, "identity");
     std::vector<float> on_host(kCount, 1.0F);
-    fails(goss_mix(tensor.get(), on_host.data()), GOSS_ERR_UNSUPPORTED, {"inside=nccl"}, "gossip");
+    fails(goss_mix(tensor.get(), on_host.data()), GOSS_ERR_UNSUPPORTED, {"inside=nccl", "outer steps"}, "gossip");
     ok(goss_allreduce(tensor.get(), on_host.data(), GOSS_SUM), "host memory on all ranks");
     ok(goss_comm_allreduce(comm, on_host.data(), on_host.data(), kCount, GOSS_FLOAT32, GOSS_SUM, nullptr), "no tensor");
     expect(on_host == std::vector<float>(kCount, 16.0F), "a wrong sum on the host");
@@ -280,6 +280,36 @@ TEST_CASE("NCCL sums device memory in all-reduces; what else a tensor can do is 
     fails(goss_allreduce(tensor.get(), mixed.data(), GOSS_MEAN), GOSS_ERR_MISMATCH, {"of device memory"},
           "host memory on one rank");
     expect(mixed.values() == values, "refused data have changed");
+  });
+}
+
+TEST_CASE("under NCCL a codec compresses data in host memory as it does data in device memory") {
+  constexpr std::size_t kCount = 4099;
+  run_job({4, 2}, [&](int rank, goss_comm* comm) {
+    std::vector<std::vector<float>> means;
+    for (const bool on_device : {true, false, rank != 2}) {
+      const TensorHandle tensor = make_tensor(comm, "w", {kCount}, "int8");
+      Array<float> data(normal_values(7, rank, 0, kCount), on_device);
+      ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "all-reduce");
+      means.push_back(data.values());
+      goss_stats stats{};
+      stats.struct_size = sizeof stats;
+      ok(goss_tensor_stats(tensor.get(), &stats), "goss_tensor_stats");
+      expect(stats.bytes_sent < kCount, "half of the values have taken ", stats.bytes_sent, " bytes");
+    }
+    expect(means[1] == means[0] && means[2] == means[0], "the mean depends on where the data are");
+  });
+}
+
+TEST_CASE("NCCL has used its algorithms for small and large tensors when the communicator is made") {
+  const auto connections = reinterpret_cast<long (*)()>(reinterpret_cast<void*>(fail_nccl_on("fake_nccl_connections")));
+  run_job({2, 2}, [&](int, goss_comm* comm) {
+    ok(goss_barrier(comm), "goss_barrier");
+    const long before = connections();
+    const TensorHandle tensor = make_tensor(comm, "w", {1 << 20}, "identity");
+    Array<float> data(std::vector<float>(1 << 20), true);
+    ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "all-reduce");
+    expect(connections() == before, "NCCL has allocated memory within a call");
   });
 }
 

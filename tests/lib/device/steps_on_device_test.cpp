@@ -53,7 +53,7 @@ struct Trainer {
 TEST_CASE("with data on a device a newcomer joins and a member leaves, and nothing is lost") {
   for (const char* codec : {"identity", "int4", "topk:ratio=0.05"}) {
     INFO(std::string(codec));
-    load_kernels();
+    load_gpu();
     const std::string config =
         sentence("on_failure=shrink patience=20 meet=127.0.0.1 job=", random_token(), " min_compress=0 codec=", codec);
     ThreadGroup founders(3);

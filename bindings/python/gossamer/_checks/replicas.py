@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 EVERY_STEPS = 100
 #: By how much weights may differ between ranks, relative to their norm: more than processors round differently.
 _TOLERANCE = 1e-3
-_HASHED_AT_ONCE = 1 << 20  # elements
 _ODD = 0x5851F42D4C957F2D  # Products with it wrap around, and lose no bit.
 _BROADCAST_BYTES = 1 << 26  # small tensors travel together, since each broadcast takes round trips
 
@@ -164,18 +163,52 @@ def local(tensor: Any) -> torch.Tensor:
     return tensor.detach().to_local() if is_sharded(tensor) else tensor.detach()
 
 
+def piece_length(tensors: Iterable[torch.Tensor]) -> int:
+    """Work on so many elements at a time needs little memory beside these tensors, and few kernels."""
+    return 3 * min(max(sum(local(each).numel() for each in tensors) // 512, 1 << 10), 1 << 18)
+
+
+def pieces(tensor: torch.Tensor, length: int) -> Sequence[torch.Tensor]:
+    """The tensor's real numbers in row-major order, `length` at a time."""
+    values = real(local(tensor).resolve_conj())
+    return values.reshape(-1).split(length) if values.numel() else ()
+
+
+def fingerprints(tensors: Iterable[torch.Tensor]) -> list[int]:
+    """A hash of each tensor's values, which is 0 for zeros. Each tensor's own device computes its hash."""
+    tensors = list(tensors)
+    length = piece_length(tensors)
+    return [_fingerprint(each, length) for each in tensors]
+
+
 def fingerprint(tensor: torch.Tensor) -> int:
-    """A hash of the values, which is 0 for zeros. Unlike a checksum it is computed on the tensor's own device."""
+    return fingerprints([tensor])[0]
+
+
+def _fingerprint(tensor: torch.Tensor, length: int) -> int:
     import torch
 
-    values = real(tensor).reshape(-1)
-    bits = values.view({1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}[values.element_size()])
-    places = torch.arange(1, min(len(bits), _HASHED_AT_ONCE) + 1, device=bits.device) * _ODD
-    factors = (places ^ (places >> 29)) | 1
-    total = factors.new_zeros(())
-    for part in bits.split(_HASHED_AT_ONCE):
-        total = total * _ODD + (part * factors[: len(part)]).sum()
+    # Words of 64 bits would lose their signs in the products.
+    word = {1: torch.uint8, 2: torch.int16}.get(real(local(tensor).resolve_conj()).element_size(), torch.int32)
+    total: Any = 0
+    done = 0
+    for piece in pieces(tensor, length):
+        bits = piece.contiguous().view(word)
+        factors = torch.arange(done + 1, done + 1 + len(bits), device=bits.device).mul_(_ODD)
+        total = total + factors.bitwise_xor_(factors >> 29).bitwise_or_(1).mul_(bits).sum()
+        done += len(bits)
     return int(total)
+
+
+def _with_fingerprints(tensors: Mapping[str, torch.Tensor]) -> dict[str, list[Any]]:
+    marks = fingerprints(tensors.values())
+    return {name: [form_of(each), mark] for (name, each), mark in zip(tensors.items(), marks)}
+
+
+def is_finite(tensor: torch.Tensor) -> bool:
+    """Unlike `isfinite`, this needs no memory for each element."""
+    values = real(tensor)
+    return values.numel() == 0 or bool(values.min().isfinite() & values.max().isfinite())
 
 
 def is_check_due(step: int) -> bool:
@@ -199,7 +232,8 @@ def form_of(tensor: torch.Tensor) -> str:
 
 
 def checksum_of(tensors: Iterable[torch.Tensor]) -> int:
-    return checksum(map(bytes_of, tensors))
+    """In 32 bits. No values leave their devices."""
+    return checksum(each.to_bytes(8, "little", signed=True) for each in fingerprints(tensors))
 
 
 def share_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor], root: int, takes: bool = True) -> bool:
@@ -209,7 +243,7 @@ def share_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor], root: int, ta
     if comm.size == 1:
         return False
     shown = tensors if takes or comm.rank == root else {}
-    everybodys = gather_json(comm, {name: [form_of(each), checksum_of([each])] for name, each in shown.items()})
+    everybodys = gather_json(comm, _with_fingerprints(shown))
     roots = everybodys[root]
 
     def lacks(rank: int, name: str) -> bool:
@@ -240,11 +274,11 @@ def average_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor]) -> bool:
     if comm.size == 1:
         return False
     floats = {name: real(each) for name, each in tensors.items() if each.is_floating_point() or each.is_complex()}
-    everybodys = gather_json(comm, {name: [form_of(each), fingerprint(each)] for name, each in floats.items()})
+    everybodys = gather_json(comm, _with_fingerprints(floats))
     has_changed = False
     for name in everybodys[0]:
-        forms, fingerprints = zip(*(each.get(name, [None, None]) for each in everybodys))
-        if len(set(forms)) > 1 or all(each == fingerprints[0] for each in fingerprints):
+        forms, marks = zip(*(each.get(name, [None, None]) for each in everybodys))
+        if len(set(forms)) > 1 or len(set(marks)) == 1:
             continue
         values = floats[name]
         mean = values.to("cpu", torch.float64 if values.element_size() == 8 else torch.float32).contiguous()
@@ -257,7 +291,8 @@ def average_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor]) -> bool:
 def find_drift(comm: Comm, parameters: Optional[Mapping[str, torch.Tensor]]) -> dict[int, str]:
     """Collective. For each rank whose parameters are not those of most ranks, a sentence that names the first of them.
     A rank that passes None is not compared."""
-    mine = None if parameters is None else [_sums_of(each) for each in parameters.values()]
+    length = piece_length((parameters or {}).values())
+    mine = None if parameters is None else [_sums_of(each, length) for each in parameters.values()]
     everybodys = {rank: sums for rank, sums in enumerate(gather_json(comm, mine)) if sums is not None}
     if parameters is None:
         return {}
@@ -277,12 +312,18 @@ def _are_apart(sums: list[float], others: list[float]) -> bool:
     return any(abs(one - other) > _TOLERANCE * max(sums[0], others[0]) for one, other in zip(sums, others))
 
 
-def _sums_of(parameter: torch.Tensor) -> list[float]:
+def _sums_of(parameter: torch.Tensor, length: int) -> list[float]:
     """The norm, and sums that a difference changes by about its norm. Checksums would show rounding, too."""
     import torch
 
-    values = real(parameter).reshape(-1).to("cpu", torch.float64)
-    return [float(values.norm()), float(values.sum()), float(values[::3].sum())]
+    device = parameter.device
+    has_doubles = device.type != "xpu" or torch.xpu.get_device_properties(device).has_fp64
+    sums = torch.zeros(3, dtype=torch.float64 if has_doubles else torch.float32, device=device)
+    for piece in pieces(parameter, length):
+        values = piece.to(sums.dtype)
+        sums += torch.stack([values.square().sum(), values.sum(), values[::3].sum()])
+    squares, *others = sums.tolist()
+    return [math.sqrt(squares), *others]
 
 
 def _size(tensor: torch.Tensor) -> int:

@@ -8,13 +8,14 @@ import sys
 import warnings
 from typing import Any, NamedTuple
 
+from .devices import Staged, await_cuda_stream, await_device, is_staged
 from .errors import refuse
 
 FLOATS = {"float32": 0, "float64": 1, "float16": 2, "bfloat16": 3}  # goss_dtype
 DTYPES = {**FLOATS, "int32": 4, "int64": 5}  # The integers are only for all-reduces without a tensor.
 # Modules whose arrays never change, though DLPack shows their memory without saying so.
 _CONSTANT = {"jax": "JAX", "jaxlib": "JAX", "tensorflow": "TensorFlow"}
-_DEFAULT_STREAM = 1  # in __cuda_array_interface__; the library waits for it by itself
+_DEFAULT_STREAM = 1  # in __cuda_array_interface__ and in DLPack
 
 
 class View(NamedTuple):
@@ -29,6 +30,22 @@ class View(NamedTuple):
     def elements(self) -> int:
         return math.prod(self.shape)
 
+    def write_back(self) -> None:
+        """After a call: a staged tensor gets the result."""
+        if isinstance(self.export, Staged):
+            self.export.write_back()
+
+
+def _is_of_torch(array: Any) -> bool:
+    torch = sys.modules.get("torch")
+    return torch is not None and isinstance(array, torch.Tensor)
+
+
+def form_like(array: Any) -> View:
+    """The type and shape of an array."""
+    form = _form_of_torch(array) if _is_of_torch(array) else view(array, written=False)
+    return View(0, form.dtype, form.shape)
+
 
 def view(array: Any, *, written: bool = True) -> View:
     """The place, type and shape of an array. `written`: the call writes to the array.
@@ -36,9 +53,8 @@ def view(array: Any, *, written: bool = True) -> View:
     Waits for the CUDA stream that fills the array, if the array names one. Raises ArgumentError for arrays that the
     library cannot use where they are.
     """
-    torch = sys.modules.get("torch")
-    if torch is not None and isinstance(array, torch.Tensor):
-        return _of_torch(array)
+    if _is_of_torch(array):
+        return _reached(array, _form_of_torch(array), written)
     constant = _CONSTANT.get(type(array).__module__.partition(".")[0])
     if constant and not written:
         readable = sys.modules["numpy"].asarray(array)
@@ -68,25 +84,32 @@ def _writable(buffer: memoryview) -> memoryview:
     return copy.cast(buffer.format.lstrip("@=<"), buffer.shape) if buffer.nbytes else copy.cast(buffer.format[-1])
 
 
-def memory_of(array: Any) -> tuple[int, int]:
-    """Address and bytes of an array of any type, whose elements lie together in any order. Waits like `view`."""
-    torch = sys.modules.get("torch")
-    if torch is not None and isinstance(array, torch.Tensor):
-        is_plain = not hasattr(array, "to_local") and str(array.layout) == "torch.strided"
-        if not is_plain or not array.permute(sorted(range(array.dim()), key=array.stride)[::-1]).is_contiguous():
-            refuse("the tensor is spread over ranks, or has gaps between its elements: pass a contiguous one")
-        if array.is_cuda:
-            torch.cuda.current_stream(array.device).synchronize()
-        return array.data_ptr(), array.numel() * array.element_size()
+def flat_memory(tensor: Any) -> Any:
+    """The memory of a tensor of PyTorch's, whose elements lie together in any order."""
+    is_plain = not hasattr(tensor, "to_local") and str(tensor.layout) == "torch.strided"
+    if not is_plain or not tensor.permute(sorted(range(tensor.dim()), key=tensor.stride)[::-1]).is_contiguous():
+        refuse("the tensor is spread over ranks, or has gaps between its elements: pass a contiguous one")
+    return tensor.data.as_strided((tensor.numel(),), (1,))
+
+
+def memory_of(array: Any) -> View:
+    """The bytes of an array of any type, whose elements lie together in any order. Waits like `view`."""
+    if _is_of_torch(array):
+        flat = flat_memory(array)
+        return _reached(flat, View(flat.data_ptr(), "uint8", (flat.numel() * flat.element_size(),)), written=True)
     try:
         buffer = memoryview(array)
     except (TypeError, ValueError):
         place = view(array)
-        return place.address, place.elements * int(place.dtype[-2:]) // 8
+        return View(place.address, "uint8", (place.elements * int(place.dtype[-2:]) // 8,))
     if buffer.format == "O":
         refuse("the array holds Python objects, whose addresses mean nothing to another process")
     _expect("float32", contiguous=buffer.c_contiguous, writable=not buffer.readonly)
-    return ctypes.addressof(ctypes.c_char.from_buffer(buffer)) if buffer.nbytes else 0, buffer.nbytes
+    return View(ctypes.addressof(ctypes.c_char.from_buffer(buffer)) if buffer.nbytes else 0, "uint8", (buffer.nbytes,))
+
+
+def is_staged_tensor(array: Any) -> bool:
+    return _is_of_torch(array) and is_staged(array)
 
 
 def _expect(dtype: str, *, contiguous: bool, writable: bool = True) -> None:
@@ -98,17 +121,15 @@ def _expect(dtype: str, *, contiguous: bool, writable: bool = True) -> None:
         refuse("the array is read-only, and the result goes into it")
 
 
-def _of_torch(tensor: Any) -> View:
+def _form_of_torch(tensor: Any) -> View:
     if hasattr(tensor, "to_local"):
         refuse("a DTensor is spread over ranks: pass this rank's part, tensor.to_local()")
-    if str(tensor.layout) != "torch.strided" or tensor.device.type not in ("cpu", "cuda"):
+    if str(tensor.layout) != "torch.strided" or tensor.is_meta:
         refuse(f"a {tensor.layout} tensor on {tensor.device} has no memory that the library can use")
     dtype = str(tensor.dtype).removeprefix("torch.")
     _expect(dtype, contiguous=tensor.is_contiguous())
     if tensor.is_neg():
         refuse("the tensor is a negated view, whose memory has the opposite signs: pass tensor.resolve_neg()")
-    if tensor.device.type == "cuda":
-        sys.modules["torch"].cuda.current_stream(tensor.device).synchronize()
     try:
         address = tensor.data_ptr()
     except RuntimeError:  # in newer versions; in older ones the address is 0
@@ -116,6 +137,15 @@ def _of_torch(tensor: Any) -> View:
     if address == 0 and tensor.numel() > 0:
         refuse(f"a {type(tensor).__name__} has no memory of its own: pass a plain tensor")
     return View(address, dtype, tuple(tensor.shape))
+
+
+def _reached(tensor: Any, form: View, written: bool) -> View:
+    """Where the library finds the values of a contiguous tensor of PyTorch's."""
+    if not is_staged(tensor):
+        await_device(tensor.device)
+        return form
+    staged = Staged(tensor, written)
+    return form._replace(address=staged.copy.data_ptr(), export=staged)
 
 
 def _of_interface(array: Any, description: dict[str, Any], written: bool) -> View:
@@ -130,17 +160,9 @@ def _of_interface(array: Any, description: dict[str, Any], written: bool) -> Vie
     shape = tuple(description["shape"])
     contiguous = strides is None or _is_contiguous(shape, strides, int(kind[2:]))
     _expect(dtype, contiguous=contiguous, writable=not (written and read_only))
-    if description.get("stream") not in (None, _DEFAULT_STREAM):
-        _await_stream(description["stream"])
+    if description.get("stream") is not None:
+        await_cuda_stream(description["stream"], address)
     return View(address, dtype, shape)
-
-
-def _await_stream(stream: int) -> None:
-    """Returns when the array's CUDA stream has done its work; 2 stands for the thread's own default stream."""
-    driver = ctypes.CDLL("libcuda.so.1")  # which the array's module has loaded
-    error = driver.cuStreamSynchronize(ctypes.c_void_p(stream))
-    if error != 0:
-        refuse(f"CUDA error {error} while waiting for the stream of the array")
 
 
 def _is_contiguous(shape: tuple[int, ...], strides: tuple[int, ...], step: int) -> bool:
@@ -193,6 +215,8 @@ def _of_dlpack(array: Any) -> View:
     shape = tuple(tensor.shape[: tensor.ndim])
     contiguous = not tensor.strides or _is_contiguous(shape, tuple(tensor.strides[: tensor.ndim]), 1)
     _expect(dtype, contiguous=contiguous)
+    if tensor.device_type in (3, 13):  # The library takes such memory for the host's, and waits for no stream.
+        await_cuda_stream(_DEFAULT_STREAM, tensor.data or 0)
     return View((tensor.data or 0) + tensor.byte_offset, dtype, shape)
 
 

@@ -14,9 +14,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
 from . import library as _library
-from .arrays import DTYPES, FLOATS, View, expect_like, memory_of, view
+from .arrays import DTYPES, FLOATS, View, expect_like, flat_memory, form_like, is_staged_tensor, memory_of, view
 from .closing import Closing
 from .config import encoded, read_value
+from .devices import Staged, copier_of
 from .errors import Error, Status, check, refuse
 from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
@@ -144,6 +145,7 @@ class Comm(Closing):
         self._requests: set[Request] = set()  # under way: they keep their arrays alive
         self._tensors: weakref.WeakSet[Tensor] = weakref.WeakSet()
         self._kept: dict[str, Any] = {}
+        self._copiers: dict[str, Any] = {}  # The library calls these functions for kept tensors that are staged.
         self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
         self._in_step: Optional[list[Any]] = None  # the arrays of its calls, which step_end may write again
         # For _checks/call_order.py: hooks for the calls without a tensor, and why all calls have been ended.
@@ -182,7 +184,7 @@ class Comm(Closing):
 
         codec: "powersgd:rank=4"; None: the communicator's. Later calls on the tensor take arrays of its type and shape.
         """
-        form = View(0, dtype, _shape(shape)) if like is None else view(like, written=False)
+        form = View(0, dtype, _shape(shape)) if like is None else form_like(like)
         tensor = Tensor(self, name, form)
         self._check(
             library.goss_tensor_create(
@@ -201,7 +203,7 @@ class Comm(Closing):
     def tensors(self, likes: Mapping[str, Any], *, codec: Optional[str] = None) -> dict[str, Tensor]:
         """Registers a tensor for each array, by its name: all at once, which between distant hosts takes no longer than
         one. The arrays are the same on all ranks, and in the same order."""
-        return self._register({name: (view(like, written=False), codec) for name, like in likes.items()})
+        return self._register({name: (form_like(like), codec) for name, like in likes.items()})
 
     def sharded_tensor(
         self,
@@ -219,7 +221,7 @@ class Comm(Closing):
         rows: this rank owns so many rows, after those of the ranks before it. None: the rows are divided evenly, and
         the first ranks get the rows that are left over.
         """
-        form = View(0, dtype, _shape(shape)) if like is None else view(like, written=False)
+        form = View(0, dtype, _shape(shape)) if like is None else form_like(like)
         if rows is None:
             rows = even_rows(form.shape[0] if form.shape else 0, self.size)[self.rank]
         if operator.index(rows) < 0:
@@ -278,10 +280,11 @@ class Comm(Closing):
         """
         tensors, arrays = self._lists(tensors, arrays)
         handles = _pointers([tensor.handle for tensor in tensors])
-        data = _pointers([tensor._address(array) for tensor, array in zip(tensors, arrays)])
+        places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
+        data = _pointers([each.address for each in places])
         total = self._room_for(weight)
         with self._blocking_call("comm.average()"):
-            self._check(library.goss_average(len(tensors), handles, data, ctypes.byref(total)))
+            self._end_call(library.goss_average(len(tensors), handles, data, ctypes.byref(total)), *places)
         return total.value
 
     def iaverage(self, tensors: Iterable[Tensor], arrays: Iterable[Any], weight: float = 1) -> Request:
@@ -292,7 +295,7 @@ class Comm(Closing):
         handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers([each.address for each in places])
         total = self._room_for(weight)
         request = AverageRequest(self, total, *tensors)
-        request._export = arrays, places
+        request._export, request._places = arrays, places
         status = library.goss_iaverage(len(tensors), handles, data, ctypes.byref(total), ctypes.byref(request._handle))
         self._posted(request, status)
         self._count_posted_call()
@@ -309,17 +312,16 @@ class Comm(Closing):
         target = array if out is None else out
         source, result = self._pair(array, target)
         with self._blocking_call("comm.allreduce()"):
-            self._check(
-                library.goss_comm_allreduce(
-                    self._handle,
-                    source.address,
-                    result.address,
-                    source.elements,
-                    DTYPES[source.dtype],
-                    _op_without_tensor(op),
-                    _text(codec),
-                )
+            status = library.goss_comm_allreduce(
+                self._handle,
+                source.address,
+                result.address,
+                source.elements,
+                DTYPES[source.dtype],
+                _op_without_tensor(op),
+                _text(codec),
             )
+            self._end_call(status, result)
         return target
 
     def iallreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Request:
@@ -327,7 +329,7 @@ class Comm(Closing):
         target = array if out is None else out
         source, result = self._pair(array, target)
         request = Request(self, target)
-        request._export = source, result
+        request._export, request._places = source, [result]
         status = library.goss_comm_iallreduce(
             self._handle,
             source.address,
@@ -348,7 +350,8 @@ class Comm(Closing):
         All ranks make these calls, `allgather` and `barrier` in the same order.
         """
         with self._blocking_call("comm.broadcast()"):
-            self._check(library.goss_comm_broadcast(self._handle, *memory_of(array), root))
+            place = memory_of(array)
+            self._end_call(library.goss_comm_broadcast(self._handle, place.address, place.elements, root), place)
         return array
 
     def allgather(self, data: Any) -> list[bytes]:
@@ -386,8 +389,13 @@ class Comm(Closing):
     def keep(self, name: str, array: Any) -> None:
         """Under on_failure=shrink (docs/members.md): an array of any type that all members have alike between steps.
         A newcomer's is filled from theirs."""
-        check(library.goss_comm_keep(self._handle, name.encode(), *memory_of(array)))
-        self._kept[name] = array
+        if is_staged_tensor(array):
+            copier, size = copier_of(flat_memory(array)), array.numel() * array.element_size()
+            check(library.goss_comm_keep_by(self._handle, name.encode(), size, copier, None))
+        else:
+            copier, place = None, memory_of(array)
+            check(library.goss_comm_keep(self._handle, name.encode(), place.address, place.elements))
+        self._kept[name], self._copiers[name] = array, copier
 
     def step_begin(self) -> Step:
         """Blocks a newcomer until it has all that is kept."""
@@ -402,8 +410,11 @@ class Comm(Closing):
         tell of those who have made them; the rank is -1 if this process was not among them."""
         self._end_requests()
         status = library.goss_step_end(self._handle)
-        self._in_step = None
+        arrays, self._in_step = self._in_step, None
         self.rank, self.size = library.goss_comm_rank(self._handle), library.goss_comm_size(self._handle)
+        for each in arrays or ():
+            if isinstance(each, View):
+                each.write_back()
         check(status)
 
     def barrier(self) -> None:
@@ -497,6 +508,13 @@ class Comm(Closing):
     def _forget(self, request: Request) -> None:
         self._requests.discard(request)
 
+    def _end_call(self, status: int, *places: View) -> None:
+        """After `NUMERIC`, too, an array may have changed."""
+        if status in (0, Status.NUMERIC):
+            for place in places:
+                place.write_back()
+        self._check(status)
+
     def _check(self, status: int) -> None:
         if status == 0:
             return
@@ -527,32 +545,32 @@ class Tensor(Closing):
 
     def allreduce(self, array: Any, op: str = "sum") -> Any:
         """The sum or mean over all ranks, compressed by the tensor's codec."""
-        self._comm._check(library.goss_allreduce(self._handle, self._address(array), _op(op)))
+        self._call(library.goss_allreduce, array, _op(op))
         return array
 
     def iallreduce(self, array: Any, op: str = "sum") -> Request:
         """`allreduce` that returns at once."""
         request = Request(self._comm, array, self)
         place = self._place(array)
-        request._export = place
+        request._places = [place]
         status = library.goss_iallreduce(self._handle, place.address, _op(op), ctypes.byref(request._handle))
         return self._comm._posted(request, status)
 
     def broadcast(self, array: Any, root: int = 0) -> Any:
         """The array of rank `root`, exact, on all ranks."""
-        self._comm._check(library.goss_broadcast(self._handle, self._address(array), root))
+        self._call(library.goss_broadcast, array, root)
         return array
 
     def mix(self, array: Any) -> Any:
         """One gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""
-        self._comm._check(library.goss_mix(self._handle, self._address(array)))
+        self._call(library.goss_mix, array)
         return array
 
     def imix(self, array: Any) -> Request:
         """`mix` that returns at once."""
         request = Request(self._comm, array, self)
         place = self._place(array)
-        request._export = place
+        request._places = [place]
         status = library.goss_imix(self._handle, place.address, ctypes.byref(request._handle))
         return self._comm._posted(request, status)
 
@@ -574,12 +592,12 @@ class Tensor(Closing):
 
     def push(self, array: Any) -> None:
         """Sends shares of the model to the neighbours, and waits for nobody (asynchronous gossip)."""
-        self._comm._check(library.goss_push(self._handle, self._address(array)))
+        self._call(library.goss_push, array)
 
     def pull(self, array: Any) -> int:
         """Adds the shares that have arrived to the array. Returns their number."""
         messages = ctypes.c_int()
-        self._comm._check(library.goss_pull(self._handle, self._address(array), ctypes.byref(messages)))
+        self._call(library.goss_pull, array, ctypes.byref(messages))
         return messages.value
 
     def weight(self) -> float:
@@ -592,7 +610,7 @@ class Tensor(Closing):
         """Copies what error feedback has kept back into a float32 array."""
         place = view(out)
         expect_like(self.name, View(0, "float32", self.shape), place)
-        self._comm._check(library.goss_tensor_residual(self._handle, place.address))
+        self._comm._end_call(library.goss_tensor_residual(self._handle, place.address), place)
         return out
 
     def set_residual(self, residual: Any) -> None:
@@ -633,14 +651,25 @@ class Tensor(Closing):
             library.goss_tensor_destroy(self._handle)
             self._handle = ctypes.c_void_p()
 
+    def _mix_ranges(self) -> list[range]:
+        """The elements that the next due mix reads, overwrites and corrects: see goss_mix_ranges."""
+        found = [(ctypes.c_size_t * 2)() for _ in range(3)]
+        self._comm._check(library.goss_mix_ranges(self._handle, *found))
+        return [range(offset, offset + count) for offset, count in found]
+
     def _drop_residual(self) -> None:
         zeros = (ctypes.c_float * self._form.elements)()
         self._comm._check(library.goss_tensor_set_residual(self._handle, zeros))
 
-    def _address(self, array: Any) -> int:
-        if self._comm._in_step is not None:
-            return self._place(array).address
-        # NumPy's own arrays by themselves: a call takes microseconds.
+    def _call(self, function: Callable[..., int], array: Any, *arguments: Any) -> None:
+        address = self._address_in_numpy(array) if self._comm._in_step is None else None
+        if address is not None:
+            return self._comm._check(function(self._handle, address, *arguments))
+        place = self._place(array)
+        return self._comm._end_call(function(self._handle, place.address, *arguments), place)
+
+    def _address_in_numpy(self, array: Any) -> Optional[int]:
+        """A short way for NumPy's own arrays, since a call takes microseconds."""
         description = getattr(array, "__array_interface__", None) if type(array).__name__ == "ndarray" else None
         if (
             description is not None
@@ -651,14 +680,14 @@ class Tensor(Closing):
             address, read_only = description["data"]
             if not read_only:
                 return address
-        return self._place(array).address
+        return None
 
     def _place(self, array: Any) -> View:
         place = view(array)
         if place.dtype != self.dtype or place.shape != self.shape:
             expect_like(self.name, self._form, place)
         if self._comm._in_step is not None:
-            self._comm._in_step.append((array, place))
+            self._comm._in_step += array, place
         return place
 
 
@@ -677,14 +706,15 @@ class ShardedTensor(Tensor):
     def reduce_scatter(self, data: Any, shard: Any, op: str = "sum", *, stride: int = 0) -> Any:
         """Sets `shard` to this rank's rows of the sum or mean of `data`, and returns `shard`."""
         whole, own = self._places(data, shard, stride, gathers=False)
-        self._comm._check(library.goss_reduce_scatter(self._handle, whole.address, stride, own.address, _op(op)))
+        status = library.goss_reduce_scatter(self._handle, whole.address, stride, own.address, _op(op))
+        self._comm._end_call(status, own)
         return shard
 
     def ireduce_scatter(self, data: Any, shard: Any, op: str = "sum", *, stride: int = 0) -> Request:
         """`reduce_scatter` that returns at once."""
         request = Request(self._comm, shard, self)
         whole, own = self._places(data, shard, stride, gathers=False)
-        request._export = data, whole, own
+        request._export, request._places = (data, whole), [own]
         handle = ctypes.byref(request._handle)
         status = library.goss_ireduce_scatter(self._handle, whole.address, stride, own.address, _op(op), handle)
         return self._comm._posted(request, status)
@@ -692,14 +722,14 @@ class ShardedTensor(Tensor):
     def allgather(self, shard: Any, data: Any, *, stride: int = 0) -> Any:
         """Sets `data` to the shards of all ranks, with the same bits everywhere, and returns `data`."""
         whole, own = self._places(data, shard, stride, gathers=True)
-        self._comm._check(library.goss_allgather(self._handle, own.address, whole.address, stride))
+        self._comm._end_call(library.goss_allgather(self._handle, own.address, whole.address, stride), whole)
         return data
 
     def iallgather(self, shard: Any, data: Any, *, stride: int = 0) -> Request:
         """`allgather` that returns at once."""
         request = Request(self._comm, data, self)
         whole, own = self._places(data, shard, stride, gathers=True)
-        request._export = shard, whole, own
+        request._export, request._places = (shard, own), [whole]
         handle = ctypes.byref(request._handle)
         status = library.goss_iallgather(self._handle, own.address, whole.address, stride, handle)
         return self._comm._posted(request, status)
@@ -714,18 +744,19 @@ class ShardedTensor(Tensor):
             refuse(f"stride is {stride}, and must not be negative")
         if stride == 0 or whole.dtype != self.dtype:
             expect_like(self.name, self._form, whole)
-        elif whole.elements < (needed := self._extent(stride)):
+        elif whole.elements < (needed := max((each.stop for each in self._parts(stride)), default=0)):
             refuse(f"with stride {stride} '{self.name}' needs {needed} elements, and the array has {whole.elements}")
+        if stride > 0 and gathers and isinstance(whole.export, Staged):
+            whole.export.parts = self._parts(stride)
         return whole, own
 
-    def _extent(self, stride: int) -> int:
-        """The number of elements up to the end of the last shard that is not empty."""
-        count = ctypes.c_size_t()
-        for rank in reversed(range(self._comm.size)):
+    def _parts(self, stride: int) -> list[slice]:
+        """The places of the shards that are not empty."""
+        count, parts = ctypes.c_size_t(), []
+        for rank in range(self._comm.size):
             self._comm._check(library.goss_tensor_shard(self._handle, rank, None, ctypes.byref(count)))
-            if count.value > 0:
-                return rank * stride + count.value
-        return 0
+            parts += [slice(rank * stride, rank * stride + count.value)] if count.value else []
+        return parts
 
 
 @atexit.register

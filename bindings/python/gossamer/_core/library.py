@@ -74,6 +74,7 @@ goss_status goss_mix(goss_tensor* tensor, void* data);
 goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request);
 goss_status goss_mix_flush(goss_tensor* tensor);
 goss_status goss_mix_due(const goss_tensor* tensor, int* due);
+goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read, goss_range* written, goss_range* corrected);
 goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
 goss_status goss_push(goss_tensor* tensor, void* data);
 goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
@@ -92,6 +93,7 @@ goss_status goss_wait_on(goss_request** request, void* stream);
 goss_status goss_test(goss_request** request, int* done);
 goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status), void* context);
 goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size_t bytes);
+goss_status goss_comm_keep_by(goss_comm* comm, const char* name, size_t bytes, goss_copy copy, void* context);
 goss_status goss_step_begin(goss_comm* comm, goss_step* step);
 goss_status goss_step_end(goss_comm* comm);
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
@@ -177,7 +179,7 @@ def functions(declarations: str) -> dict[str, tuple[str, list[str]]]:
 
 
 def _ctype(text: str) -> type | None:
-    if text.endswith("*"):
+    if text.endswith("*") or text == "goss_copy":
         return ctypes.c_void_p
     kinds = {"void": None, "size_t": ctypes.c_size_t, "uint64_t": ctypes.c_uint64, "double": ctypes.c_double}
     return kinds.get(text, ctypes.c_int)  # int, and enums

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import threading
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Optional
 
+from .arrays import View
 from .errors import Error
 from .library import Notify, library
 
@@ -25,7 +26,8 @@ class Request:
         self._comm = comm
         self._array = array
         self._tensors = tensors
-        self._export: Any = None  # see View.export
+        self._export: Any = None  # further arrays of the call
+        self._places: Sequence[View] = ()
         self._handle = ctypes.c_void_p()
         self._ended = False
         self._error: Optional[Error] = None
@@ -108,7 +110,7 @@ class Request:
         self._ended = True
         self._comm._forget(self)
         try:
-            self._comm._check(status)
+            self._comm._end_call(status, *self._places)
         except Error as error:
             self._error = error
 

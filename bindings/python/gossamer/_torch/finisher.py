@@ -9,6 +9,8 @@ from typing import Any, Callable, NamedTuple, Optional
 
 import torch
 
+from .._core.devices import accelerator_of
+
 
 class _Call(NamedTuple):
     end: Callable[[], Any]
@@ -17,8 +19,13 @@ class _Call(NamedTuple):
 
 
 def _end(call: _Call) -> None:
-    with contextlib.nullcontext() if call.stream is None else torch.cuda.stream(call.stream):
+    with contextlib.ExitStack() as place:
         try:
+            if call.stream is not None:
+                # A thread begins on device 0. To leave a stream would return there, and make a context there.
+                accelerator = accelerator_of(call.stream.device)
+                accelerator.set_device(call.stream.device)
+                place.enter_context(accelerator.stream(call.stream))
             call.future.set_result(call.end())
         except Exception as error:
             call.future.set_exception(error)
@@ -35,7 +42,7 @@ class Finisher:
     def future(self, end: Callable[[], Any], stream: Any = None) -> torch.futures.Future[Any]:
         """A future for what `end()` returns, or raises: it waits for the call's requests.
 
-        stream: the CUDA stream to which the data belong, if they are in device memory. What `end` does with them, and
+        stream: the stream to which the data belong, if they are in device memory. What `end` does with them, and
         the future's event, are on this stream, too, so that nobody gets their memory before.
         """
         future: torch.futures.Future[Any] = torch.futures.Future(devices=[] if stream is None else [stream.device])

@@ -15,6 +15,7 @@ from .._core.requests import Request
 from .._training.notes import Note, Notes, Tally
 from .._training.tensors import SMALL
 from .buckets import real_form
+from .placement import device_of, make_room
 from .vectors import vectors_of
 
 
@@ -32,6 +33,7 @@ class Gradients:
         self._large = list(zip(self._tensors.values(), large.values()))
         small = [each for name, each in parameters.items() if name not in large]
         self._vectors = vectors_of(comm, "parameters", small, "identity")
+        self._has_room = False
         self._notes = Notes(comm, counts=len(parameters))
 
     def average(self, note: Note, checksum: Optional[int], weight: Optional[float]) -> tuple[Tally, Optional[float]]:
@@ -48,6 +50,9 @@ class Gradients:
         copies = [real(gradients[id(each)]).contiguous() for _, each in self._large]
         for vector in self._vectors:
             vector.read([gradients[id(each)] for each in vector.parameters])
+        if not self._has_room:
+            make_room(device_of(copies))
+            self._has_room = True
         request = self._start(copies, 0 if note.idle and weight is not None else weight)
         self._notes.post(note, checksum, are_used)
         self._comm.step_end()

@@ -20,6 +20,7 @@ from .member import Member
 from .module_weights import ModuleWeights
 from .optimisers import OneOrSeveral, Optimisers
 from .outer_member import OuterMember
+from .placement import comm_for, device_of
 from .rewrites import Rewrites
 from .selection import expect_known
 
@@ -81,7 +82,8 @@ class Group(Closing):
         if rewrites.strangers():
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
-        self.comm = Comm(with_defaults(config, on_failure="shrink"), or_alone(group, config, may_join=True))
+        device, config = device_of(module.parameters()), with_defaults(config, on_failure="shrink")
+        self.comm = comm_for(device, config, or_alone(group, config, may_join=True))
         self._member: Member = (
             OuterMember(self.comm, weights, rewrites, keep)
             if is_outer

@@ -8,21 +8,21 @@ from typing import Optional
 
 import torch
 
-from .._checks.replicas import gather_json, real
+from .._checks.replicas import gather_json, piece_length, pieces, real
 from .._core.communicator import Comm
 
 _NO_LIMITS = [-math.inf, math.inf]
 _LEAST_AT_LIMIT = 3  # weights of one parameter; training by itself hardly gives two float32 weights the same value
 
 
-def _limits_of(parameter: torch.Tensor) -> list[float]:
+def _limits_of(parameter: torch.Tensor, length: int) -> list[float]:
     """The lowest and the highest value. A side on which no weights pile up is infinite."""
     values = real(parameter)
     if values.numel() <= _LEAST_AT_LIMIT:
         return _NO_LIMITS
     ends = torch.stack([values.min(), values.max()])
-    at_low, at_high = ((values == end).sum() >= _LEAST_AT_LIMIT for end in ends)
-    is_limit = torch.stack([at_low, at_high]) & (ends[0] < ends[1])
+    at_ends = sum((piece == ends[:, None]).sum(1) for piece in pieces(parameter, length))
+    is_limit = (at_ends >= _LEAST_AT_LIMIT) & (ends[0] < ends[1])
     if values.element_size() == 2:  # So few values exist that weights pile up by themselves.
         is_limit &= ends == 0
     return torch.where(is_limit, ends, ends.new_tensor(_NO_LIMITS)).tolist()
@@ -43,7 +43,8 @@ class Limits:
 
     def see(self, parameters: Mapping[str, torch.Tensor]) -> None:
         """After a step of the program, and before the exchange."""
-        before, self._last = self._last, {name: _limits_of(each) for name, each in parameters.items()}
+        length = piece_length(parameters.values())
+        before, self._last = self._last, {name: _limits_of(each, length) for name, each in parameters.items()}
         limits = {name: _common([each, before[name]]) for name, each in self._last.items() if name in before}
         self._seen = {name: each for name, each in limits.items() if each != _NO_LIMITS} if before else None
 

@@ -119,7 +119,7 @@ class Member(abc.ABC):
         self._expect_same_parameters()
         is_loaded = self._was_loaded_before_start()
         saved_at = -1 if self._resumed is None else self._progress.steps
-        has_its_weights = self._resumed_checksum is None or self._resumed_checksum == self._weights.checksum()
+        has_its_weights = self._resumed_checksum is None or self._resumed_checksum == self._weights.saved_checksum()
         everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
         root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
         newest, root_has_its_weights, _ = everybodys[root]

@@ -8,7 +8,18 @@ from typing import Any, Callable, Optional
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from .._checks.replicas import average_tensors, checksum_of, form_of, gather_json, has_values, real, share_tensors
+from .._checks.replicas import (
+    average_tensors,
+    bytes_of,
+    checksum,
+    checksum_of,
+    form_of,
+    gather_json,
+    has_values,
+    is_finite,
+    real,
+    share_tensors,
+)
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .._training.outer_steps import Weights
@@ -128,10 +139,14 @@ class ModuleWeights(Weights):
         return any(before != after for before, after in loads.values())
 
     def are_finite(self) -> bool:
-        return all(bool(real(each).isfinite().all()) for each in self.selection.wanted().values())
+        return all(map(is_finite, self.selection.wanted().values()))
 
     def checksum(self) -> int:
         return checksum_of(self.parameters.values())
+
+    def saved_checksum(self) -> int:
+        """The checksum that a saved state has. It copies the weights to the host."""
+        return checksum(map(bytes_of, self.parameters.values()))
 
     def buffers(self) -> Tensors:
         return self.selection.shared(each for each in self.module.named_buffers() if has_values(each[1]))

@@ -12,6 +12,7 @@ import torch
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
 from .._core.config import expect_no_period, final_word, with_outer_defaults
+from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.groups import or_alone
 from .._training.outer_steps import OuterSteps
@@ -19,6 +20,7 @@ from .._training.turns import Turns
 from .islands import Island
 from .module_weights import ModuleWeights
 from .optimisers import OneOrSeveral, Optimisers
+from .placement import device_of
 from .rewrites import Rewrites
 from .selection import expect_known
 from .training_state import TrainingState
@@ -114,7 +116,8 @@ class Outer(Closing):
                 stacklevel=2,
             )
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
-        self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
+        with self._on_device():
+            self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
         self._kept = TrainingState(self.comm, self._weights, (), keep) if keep else None
         self._steps = (OuterSteps if island.exchanges else _ReplicasSteps)(self.comm, self._weights)
         with self._exchanging():
@@ -189,10 +192,15 @@ class Outer(Closing):
     def _hand_round(self, names: Optional[list[str]]) -> None:
         """Gives the other replicas the count of the steps, and these parameters. None stands for the whole module."""
         steps = self._steps
-        names, *counts = self._island.hand_round((names, steps.steps, steps.steps_since_anew))
+        with self._on_device():
+            names, *counts = self._island.hand_round((names, steps.steps, steps.steps_since_anew))
         self._island.hand_weights_round(names)
         if isinstance(steps, _ReplicasSteps):
             steps.steps, steps.steps_since_anew = counts
+
+    def _on_device(self) -> contextlib.AbstractContextManager[Any]:
+        """NCCL sends Python's objects by the current device."""
+        return on_device(device_of(self._island.module.parameters()))
 
     def __getstate__(self) -> NoReturn:
         refuse("an Outer has connections, which cannot be pickled: save its state_dict()")

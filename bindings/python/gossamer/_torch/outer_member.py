@@ -58,7 +58,7 @@ class OuterMember(Member):
             self._exchanges.exchange(flushes=True)
 
     def _saved_progress(self) -> dict[str, int]:
-        return {**super()._saved_progress(), "checksum": self._weights.checksum()}
+        return {**super()._saved_progress(), "checksum": self._weights.saved_checksum()}
 
     def _is_at_end(self) -> bool:
         owes_exchange = self._is_uncounted or self._progress.local_steps == Progress.BEGINS_ANEW

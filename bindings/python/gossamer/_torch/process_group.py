@@ -100,7 +100,7 @@ class _Sums:
     left = 0  #: calls of the same kinds that Gloo made
 
     def _connect(self, group: Group, timeout: timedelta) -> None:
-        self._comm = Comm(f"timeout={min(timeout.total_seconds(), 1e6)} nonfinite=pass", group)
+        self._comm = Comm(f"timeout={min(timeout.total_seconds(), 1e6)} nonfinite=pass device=host", group)
         self._group = group
         self._timeout = self._timeout_of_comm = timeout
         self._codec = os.environ.get("GOSSAMER_CODEC", "identity")

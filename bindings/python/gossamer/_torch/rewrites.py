@@ -27,7 +27,11 @@ def _is_wide(value: object) -> bool:
 
 def _sample_of(parameter: torch.Tensor) -> torch.Tensor:
     values = real(parameter).reshape(-1)
-    return values[:: max(len(values) // _SAMPLED, 1)].to("cpu", copy=True).double()
+    return values[:: max(len(values) // _SAMPLED, 1)].to(torch.promote_types(values.dtype, torch.float32), copy=True)
+
+
+def _are_alike(one: torch.Tensor, other: torch.Tensor) -> bool:
+    return (one.shape, one.device) == (other.shape, other.device)
 
 
 class _Written(NamedTuple):
@@ -78,7 +82,7 @@ class Rewrites:
     def check(self) -> None:
         """After each step of the optimiser."""
         written, self._written = self._written, None
-        if written is None or (now := _sample_of(written.parameter)).shape != written.before.shape:
+        if written is None or not _are_alike(now := _sample_of(written.parameter), written.before):
             return
         is_undone = bool((now - written.before).norm() < (written.after - written.before).norm() / 4)
         self._undone = self._undone + 1 if is_undone and self._undone <= _MOST_UNDONE else self._undone * is_undone

@@ -12,12 +12,15 @@ import torch
 import torch.distributed as dist
 
 from .._checks.call_order import RollCall
-from .._checks.replicas import EVERY_STEPS, difference, torch_checksums
+from .._checks.replicas import EVERY_STEPS, difference, local, torch_checksums
 from .._core.arrays import View
-from .._core.communicator import Comm, Tensor
+from .._core.communicator import Tensor
 from .._core.config import with_defaults
 from .._core.errors import refuse
 from .._training.tensors import SMALL, Tensors, codecs_by_name
+from .buckets import is_in_backward
+from .late_sums import LateSums, factor_after_sum
+from .placement import comm_for, make_room
 from .small import reduce_together
 
 _ONE_DIMENSION = (
@@ -93,7 +96,11 @@ class ShardedState(Tensors):
         self._residuals: dict[str, torch.Tensor] = {}  # loaded, for tensors that are not registered
         self._sums = 0
         self._key = f"rank {dist.get_rank()} of {dist.get_world_size()}"
-        super().__init__(Comm(with_defaults(config, nonfinite="spread"), hosts))
+        self._device = next(iter(units)).device
+        super().__init__(comm_for(self._device, with_defaults(config, nonfinite="spread"), hosts))
+        self._late = None if self._device.type == "cpu" else LateSums(self._device)
+        if self._late is not None:
+            self.comm._before_close.append(self._late.close)
         if group is not None:
             self._expect_same_shards(units)
         self._roll_call = RollCall(self.comm, who="host")
@@ -144,9 +151,9 @@ class ShardedState(Tensors):
             if shard.name in self._tensors:
                 self.comm.allreduce(self._tensors[shard.name].residual(padded), "mean", codec="identity")
             like = shard.parameter
-            local = shard.without_padding(padded).to(like.device).contiguous()
+            own = shard.without_padding(padded).to(like.device).contiguous()
             found[shard.name if wrapper_names else shard.plain_name] = DTensor.from_local(
-                local, like.device_mesh, like.placements, shape=like.shape, stride=like.stride()
+                own, like.device_mesh, like.placements, shape=like.shape, stride=like.stride()
             )
         return found
 
@@ -155,10 +162,10 @@ class ShardedState(Tensors):
         saved = [(shard, _entry_for(residuals, shard.plain_name, shard.name)) for shard in self._large_shards()]
         for shard, residual in saved:
             padded = shard.zeros()
-            place, local = shard.without_padding(padded), residual.to_local()
-            if local.shape != place.shape:
-                refuse(f"this rank has {list(place.shape)} of '{shard.name}', but {list(local.shape)} of its residual")
-            place.copy_(local)
+            place, own = shard.without_padding(padded), residual.to_local()
+            if own.shape != place.shape:
+                refuse(f"this rank has {list(place.shape)} of '{shard.name}', but {list(own.shape)} of its residual")
+            place.copy_(own)
             if shard.name in self._tensors:
                 self._tensors[shard.name].set_residual(padded)
             elif padded.any():
@@ -178,9 +185,9 @@ class ShardedState(Tensors):
 
     def _expect_same_weights(self, call: str) -> None:
         """In backward passes, since the program may set or load weights at any time."""
-        local = {shard.plain_name: shard.parameter.to_local() for shard in self._shards.values()}
+        shards = {shard.plain_name: shard.parameter.to_local() for shard in self._shards.values()}
         # Subclasses hold quantised weights, in ways of their own.
-        plain = {name: each for name, each in local.items() if type(each) in (torch.Tensor, torch.nn.Parameter)}
+        plain = {name: each for name, each in shards.items() if type(each) in (torch.Tensor, torch.nn.Parameter)}
         notes = self._roll_call.answer(call, array.array("f", torch_checksums(plain.values())).tobytes())
         found = notes and difference(list(plain), [array.array("f", note) for note in notes], "host")
         if found:
@@ -199,12 +206,22 @@ class ShardedState(Tensors):
 
     def _all_reduce(self, unit: Any, tensor: torch.Tensor, group: Any, op: Any, async_op: bool = False) -> None:
         """As set_custom_all_reduce calls it."""
-        self._reduce(unit, "mean" if op == dist.ReduceOp.AVG else "sum", tensor)
+        self._reduce(unit, "mean" if op == dist.ReduceOp.AVG else "sum", tensor, group)
 
-    def _reduce(self, unit: Any, op: str, buffer: torch.Tensor) -> None:
+    def _reduce(self, unit: Any, op: str, buffer: torch.Tensor, hosts: Any = None) -> None:
         order = getattr(unit, "_reduce_scatter_param_indices", range(len(unit.fsdp_params)))
         shards = [self._shards[unit.fsdp_params[i]] for i in order]
         shards = [shard for shard in shards if shard.parameter.requires_grad]
+        reduce = functools.partial(self._sum, shards, op)
+        if self._late is None:
+            return reduce(buffer)
+        has_all = sum(shard.shape.numel() for shard in shards) == buffer.numel()
+        factor = factor_after_sum(unit, hosts, buffer) if has_all and is_in_backward() else None
+        if factor is None:
+            return self._late.sum_now(buffer, reduce)
+        return self._late.sum_later(buffer, reduce, functools.partial(_add_to_gradients, shards, factor))
+
+    def _sum(self, shards: list[_Shard], op: str, buffer: torch.Tensor) -> None:
         lengths = [shard.shape.numel() for shard in shards]
         dtype = str(buffer.dtype).removeprefix("torch.")
         first = shards[0].plain_name
@@ -246,11 +263,20 @@ class ShardedState(Tensors):
         new = [name for name, (form, _) in forms.items() if not self._fits(name, form)]
         if new:
             self._roll_call.answer(f"{call}, and trains '{new[0]}' for the first time")
+            make_room(self._device)
         tensors = self._tensors_for(forms)
         for tensor in tensors:
             if tensor.name in self._residuals:
                 tensor.set_residual(self._residuals.pop(tensor.name))
         return tensors
+
+
+def _add_to_gradients(shards: list[_Shard], factor: float, sums: torch.Tensor) -> None:
+    sums = sums if factor == 1 else sums.div_(factor)
+    for shard, part in zip(shards, sums.split([shard.shape.numel() for shard in shards])):
+        if shard.parameter.grad is not None:
+            gradient = local(shard.parameter.grad)
+            gradient.add_(shard.without_padding(part.view(shard.shape)).to(gradient.dtype))
 
 
 def _entry_for(saved: Mapping[str, Any], *names: str) -> Any:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import json
 import struct
 from collections.abc import Mapping, Sequence
@@ -13,6 +12,7 @@ import torch
 from .._checks.replicas import average_tensors, checksum, checksum_of, gather_json, has_plain_memory, share_tensors
 from .._core.communicator import Comm
 from .._core.errors import refuse
+from .first_moments import first_moments, placed
 from .module_weights import ModuleWeights
 from .optimisers import parameters_of
 from .trees import Parts, put_together, take_apart
@@ -68,7 +68,7 @@ class TrainingState:
         skeleton, tensors = self._take_apart(self._tree())
         missing = {}
         for name, tensor in {**tensors, **self._module_tensors()}.items():
-            if name in self._kept and _form(tensor) == _form(self._kept[name]):
+            if name in self._kept and _form(tensor)[:3] == _form(self._kept[name])[:3]:
                 self._keep(name, tensor)
             else:
                 missing[name] = _form(tensor)
@@ -142,13 +142,14 @@ class TrainingState:
     def _load(self, tree: Mapping[str, Any]) -> None:
         if len(tree["keep"]) != len(self._others):
             refuse(f"the members have {len(tree['keep'])} objects in keep=, this process has {len(self._others)}")
+        for group, settings in zip(self._groups(), tree[_GROUPS]):
+            group.update(settings)
         if _MOMENTS in tree:
+            group_of = {id(each): group for group in self._groups() for each in group["params"]}
             for index, (owner, parameter) in self._owned.items():
                 owner.state.pop(parameter, None)
                 if index in tree[_MOMENTS]:
-                    owner.state[parameter] = tree[_MOMENTS][index]
-        for group, settings in zip(self._groups(), tree[_GROUPS]):
-            group.update(settings)
+                    owner.state[parameter] = placed(tree[_MOMENTS][index], parameter, group_of[id(parameter)])
         self._load_kept(tree["keep"])
 
     def _load_kept(self, states: Sequence[Any]) -> None:
@@ -179,24 +180,6 @@ class TrainingState:
         return torch.empty_strided(shape, strides, dtype=getattr(torch, dtype), device=device).zero_()
 
     def _first_moments(self) -> dict[int, Any]:
-        """An optimiser makes its moments in its first step, and a newcomer needs their memory before."""
-        tried = {id(optimiser): _moments_on_trial(optimiser) for optimiser in self._optimisers}
+        tried = {id(optimiser): first_moments(optimiser) for optimiser in self._optimisers}
         owned = self._owned.items()
         return {index: tried[id(owner)][id(each)] for index, (owner, each) in owned if id(each) in tried[id(owner)]}
-
-
-def _moments_on_trial(optimiser: torch.optim.Optimizer) -> dict[int, Any]:
-    """A copy of the optimiser takes a step. Returns its moments by the id of the parameter. If the copy cannot take a
-    step, as without a closure, the moments are left to `TrainingState.share`."""
-    parameters = parameters_of(optimiser)
-    if all(optimiser.state.get(each) or not each.requires_grad for each in parameters):
-        return {}
-    try:
-        frozen = {id(each): each.detach() for each in parameters if not each.requires_grad}  # not copied
-        trial = copy.deepcopy(optimiser, frozen)
-        for parameter in parameters_of(trial):
-            parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
-        type(trial).step(trial)
-    except Exception:
-        return {}
-    return {id(own): trial.state[each] for own, each in zip(parameters, parameters_of(trial)) if trial.state.get(each)}

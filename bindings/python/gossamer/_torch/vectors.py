@@ -7,9 +7,11 @@ from typing import Optional
 
 import torch
 
-from .._checks.replicas import local, real
+from .._checks.replicas import local, piece_length, real
 from .._core.communicator import Comm
+from .._core.devices import await_device, host_memory
 from .buckets import real_form
+from .placement import device_of
 
 _LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
 
@@ -38,18 +40,40 @@ class Vector:
         self.parameters = parameters
         dtype = real_form(parameters[0])[0]
         count = sum(real(each).numel() for each in parameters)
-        self.values = torch.zeros(count, dtype=getattr(torch, dtype), device="cpu")
+        self.values = host_memory([count], getattr(torch, dtype), device_of(parameters)).zero_()
+        self._all = self._written = range(count)
+        self._corrected = range(0)  # The mix under way adds a late result to these elements.
+        self._is_added_on_device = False  # Then `values` has zeros there, and the next field has the former values.
+        self._uncorrected = torch.empty(0, device="cpu")
         sides = [pair for each in parameters for pair in sides_of(each, splits_stacks)]
         self.tensor = comm._packed_tensor(f"{name} of {dtype}", sides, dtype, codec)
 
     def read(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
         """From the parameters, or from tensors like them."""
-        for tensor, copy in self._pairs(tensors or self.parameters):
-            copy.copy_(tensor)
+        self._written, self._corrected = self._all, range(0)
+        self._copy_to_host(tensors or self.parameters, self._all)
 
     def write(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
-        for tensor, copy in self._pairs(tensors or self.parameters):
-            tensor.copy_(copy)
+        self._settle()
+        self._copy_from_host(tensors or self.parameters, self._all)
+
+    def read_due(self) -> None:
+        """Reads what the next mix needs. An accelerator adds a late result by itself, and so need not send weights."""
+        self._settle()
+        read, self._written, corrected = self.tensor._mix_ranges()
+        self._copy_to_host(self.parameters, read)
+        self._corrected, self._is_added_on_device = corrected, device_of(self.parameters).type != "cpu"
+        if self._is_added_on_device:
+            self._uncorrected = self._part(corrected).clone()
+            self._part(corrected).zero_()
+        else:
+            self._copy_to_host(self.parameters, corrected)
+
+    def write_due(self) -> None:
+        """Writes what the mix has changed since `read_due` or `read`."""
+        self._copy_from_host(self.parameters, self._written)
+        self._copy_from_host(self.parameters, self._corrected, adds=self._is_added_on_device)
+        self._settle()
 
     def is_finite(self) -> bool:
         return bool(self.values.isfinite().all())
@@ -62,6 +86,53 @@ class Vector:
         reals = [real(each) for each in tensors]
         for tensor, copy in zip(reals, self.values.split([each.numel() for each in reals])):
             yield tensor, copy.view(tensor.shape)
+
+    def _part(self, elements: range) -> torch.Tensor:
+        return self.values[elements.start : elements.stop]
+
+    def _settle(self) -> None:
+        """Makes `values` hold weights again."""
+        if self._is_added_on_device and self._corrected:
+            self._part(self._corrected).add_(self._uncorrected)
+        self._corrected, self._uncorrected = range(0), torch.empty(0, device="cpu")
+
+    def _overlaps(
+        self, tensors: Sequence[torch.Tensor], elements: range
+    ) -> Iterator[tuple[torch.Tensor, torch.Tensor, slice]]:
+        """Each tensor that has some of the elements, with its part of `values`, and the elements' place in both. The
+        iteration ends when the devices have ended all copies that were started meanwhile."""
+        start, devices = 0, set()
+        for tensor, copy in self._pairs(tensors) if elements else ():
+            first, last = max(elements.start - start, 0), min(elements.stop - start, tensor.numel())
+            start += tensor.numel()
+            if first < last:
+                devices.add(tensor.device)
+                yield tensor, copy, slice(first, last)
+        for device in devices:
+            await_device(device)
+
+    def _copy_to_host(self, tensors: Sequence[torch.Tensor], elements: range) -> None:
+        for tensor, copy, place in self._overlaps(tensors, elements):
+            if place.stop - place.start == tensor.numel():
+                copy.copy_(tensor, non_blocking=True)
+            else:
+                copy.view(-1)[place].copy_(tensor.reshape(-1)[place], non_blocking=True)
+
+    def _copy_from_host(self, tensors: Sequence[torch.Tensor], elements: range, adds: bool = False) -> None:
+        length = 8 * piece_length(tensors) if adds else 0
+        for tensor, copy, place in self._overlaps(tensors, elements):
+            if place.stop - place.start == tensor.numel() and not adds:
+                tensor.copy_(copy, non_blocking=True)
+                continue
+            dense = tensor.contiguous()
+            target, source = dense.view(-1)[place], copy.view(-1)[place]
+            if adds:
+                for weights, result in zip(target.split(length), source.split(length)):
+                    weights.add_(result.to(weights.device, non_blocking=True))
+            else:
+                target.copy_(source, non_blocking=True)
+            if dense is not tensor:
+                tensor.copy_(dense)
 
 
 def vectors_of(

@@ -33,6 +33,12 @@ class Vector(Protocol):
 
     def write(self) -> None: ...
 
+    def read_due(self) -> None:
+        """Reads at least what the next mix needs, if that is no flush."""
+
+    def write_due(self) -> None:
+        """Writes at least what the mix has changed."""
+
     def is_finite(self) -> bool: ...
 
 
@@ -181,7 +187,7 @@ class OuterSteps:
         has_changed = self._weights.have_changed()
         self._check_health()
         if not has_changed:
-            self._read(is_of_use=not (self._sick_exchanges or (note and note.idle)))
+            self._read(flushes, is_of_use=not (self._sick_exchanges or (note and note.idle)))
         mine = (note or Note())._replace(
             flushes=flushes, loaded=self._is_loaded, changed=has_changed, resting=is_resting, sick=self._is_sick
         )
@@ -353,17 +359,20 @@ class OuterSteps:
             self._healings += 1
             self._weights.clear_moments()
 
-    def _read(self, is_of_use: bool) -> None:
+    def _read(self, flushes: bool, is_of_use: bool) -> None:
         """A rank whose weights are of no use returns to those of its last exchange, and so adds no move to the mean."""
-        if not is_of_use:
-            self._write()
         for vector in self._vectors:
-            vector.read()
+            if not is_of_use:
+                vector.write()
+            if flushes or self._comm.rank < 0:  # A process that follows the members gets their whole model.
+                vector.read()
+            else:
+                vector.read_due()
 
     def _write(self, only_finite: bool = False) -> None:
         for vector in self._vectors:
             if not only_finite or (vector.is_finite() and not self._weights.have_changed()):
-                vector.write()
+                vector.write_due()
 
     def _mix(self, mine: Note, ends_step: bool) -> Tally:
         notes = self._notes

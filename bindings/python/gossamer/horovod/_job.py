@@ -154,7 +154,7 @@ def init(comm: Any = None, process_sets: Union[Sequence[ProcessSet], str, None] 
         refuse("init takes no list of ranks: pass an mpi4py communicator, or process_sets=[hvd.ProcessSet(ranks)]")
     if comm is None and not _has_launcher():
         comm = 0, 1, lambda mine: [mine]
-    world = Comm(f"{TIMEOUT} nonfinite=pass", comm)
+    world = Comm(f"{TIMEOUT} nonfinite=pass device=host", comm)
     global_process_set.ranks = list(range(world.size))
     _hosts[:] = [name.decode() for name in world.allgather(socket.gethostname().encode())]
     watch(world)
@@ -258,7 +258,8 @@ def add_process_set(process_set: Union[ProcessSet, Iterable[int]]) -> ProcessSet
             return [blob for each, blob in enumerate(world.allgather(mine)) if each in new.ranks]
 
         try:
-            return Comm(f"{TIMEOUT} nonfinite=pass", (new.ranks.index(world.rank), len(new.ranks), allgather))
+            members = new.ranks.index(world.rank), len(new.ranks), allgather
+            return Comm(f"{TIMEOUT} nonfinite=pass device=host", members)
         finally:
             world.allgather(b"")
 

@@ -191,8 +191,6 @@ class Gradients(Tensors):
         gradient = parameter.grad
         copy = gradient.detach().to_dense().clone(memory_format=torch.contiguous_format)
         fingerprint = _fingerprint(copy)
-        if copy.is_cuda:
-            torch.cuda.current_stream(copy.device).synchronize()  # the library reads what the stream has written
         request = self._tensors[self._names[parameter]].iallreduce(real(copy), self._settings.op)
         self._sent[parameter] = _Sent(request, copy, gradient, gradient._version, fingerprint)
 

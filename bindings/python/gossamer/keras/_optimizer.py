@@ -21,7 +21,8 @@ from .._training.means import Means, Review, form_of
 from .._training.tensors import Tensors
 from ._loss_scale import scaled_on_demand
 
-DEFAULTS = {"nonfinite": "spread", "timeout": "600"}  # ranks compile, validate and save in their own time
+# Ranks compile, validate and save in their own time. Gradients come to the library in host memory.
+DEFAULTS = {"nonfinite": "spread", "timeout": "600", "device": "host"}
 _EVERY_EAGER_STEPS = 10  # PyTorch computes checksums by many small operations, so not in every step
 _CURE = "begin with callbacks=[gossamer.keras.SameStart()], and give all ranks the same learning rate"
 

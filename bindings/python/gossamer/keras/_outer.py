@@ -61,6 +61,9 @@ class _Vector:
         for variable, part in self._parts():
             variable.assign(part.reshape(variable.shape).astype(variable.dtype).astype(part.dtype))
 
+    read_due = read
+    write_due = write
+
     def is_finite(self) -> bool:
         return bool(numpy.isfinite(self.values).all())
 

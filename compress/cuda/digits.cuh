@@ -1,15 +1,11 @@
 // Digits and sums have the bits of the codecs on the processor.
-#include "compress/cuda/digits.hpp"
+#pragma once
 
-#include "compress/cuda/launch.hpp"
+#include "compress/cuda/entries.hpp"
 #include "compress/kernels/int8_scale.hpp"
 #include "compress/kernels/rounding.hpp"
 
 namespace gossamer::cuda {
-namespace {
-
-constexpr std::size_t kPerThread = 8;
-constexpr std::size_t kPerBlock = kThreads * kPerThread;
 
 /// Calls visit(i) for each value of this thread; threads of a warp visit neighbours.
 template <class Visit>
@@ -19,8 +15,8 @@ __device__ void each_value(std::size_t count, const Visit& visit) {
 }
 
 /// A warp adds up a tile.
-__global__ void __launch_bounds__(kThreads) survey_tiles(const float* values, std::size_t count, std::size_t tile,
-                                                         bool centred, TileSums* sums) {
+GOSSAMER_KERNEL gossamer_survey_tiles(const float* values, std::size_t count, std::size_t tile,
+    bool centred, TileSums* sums) {
   const std::size_t number = std::size_t{blockIdx.x} * kWarps + threadIdx.x / kWarp;
   const std::size_t begin = number * tile;
   if (begin >= count) return;
@@ -62,7 +58,7 @@ __device__ std::uint32_t digit_of(const Digits& work, const Int8Scale& steps, st
   return static_cast<std::uint32_t>(static_cast<int>(whole) + static_cast<int>(rounding.bias));
 }
 
-__global__ void __launch_bounds__(kThreads) round_values(Digits work) {
+GOSSAMER_KERNEL gossamer_round_values(Digits work) {
   each_value(work.values.count, [&](std::size_t i) {
     const float unit = work.units[work.block == 0 ? 0 : i / work.block];
     const float value = work.values.data[i];
@@ -74,7 +70,7 @@ __global__ void __launch_bounds__(kThreads) round_values(Digits work) {
   });
 }
 
-__global__ void __launch_bounds__(kThreads) place_sums(PlacePlanes work, std::uint32_t* not_finite) {
+GOSSAMER_KERNEL gossamer_place_sums(PlacePlanes work, std::uint32_t* not_finite) {
   each_value(work.values.count, [&](std::size_t i) {
     if (work.values.residual != nullptr) work.values.residual[i] = __fmul_rn(work.back, work.values.data[i]);
     const std::uint64_t* const planes = work.planes + i / 64 * work.width;
@@ -89,29 +85,6 @@ __global__ void __launch_bounds__(kThreads) place_sums(PlacePlanes work, std::ui
     work.values.data[i] = possible ? value : __uint_as_float(0x7fc00000U);
     if (!possible || (__float_as_uint(value) & 0x7f800000U) == 0x7f800000U) *not_finite = 1;
   });
-}
-
-}  // namespace
-
-int load_digits() { return load_kernels(survey_tiles, round_values, place_sums); }
-
-int survey(Stream stream, const float* values, std::size_t count, std::size_t tile, bool centred, TileSums* sums) {
-  if (count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(survey_tiles, blocks_for((count + tile - 1) / tile, kWarps), stream, values, count, tile, centred,
-                  sums);
-  return cudaGetLastError();
-}
-
-int round(Stream stream, const Digits& work) {
-  if (work.values.count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(round_values, blocks_for(work.values.count, kPerBlock), stream, work);
-  return cudaGetLastError();
-}
-
-int place_planes(Stream stream, const PlacePlanes& work, std::uint32_t* not_finite) {
-  if (work.values.count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(place_sums, blocks_for(work.values.count, kPerBlock), stream, work, not_finite);
-  return cudaGetLastError();
 }
 
 }  // namespace gossamer::cuda

@@ -1,17 +1,14 @@
 // The largest values of a tensor, exactly, ties to the lowest index, as TopKSelector finds them on the processor. The
 // magnitude of a float grows with its bits less the sign: its key. Three passes find the k-th largest key, a digit each;
 // two more move what is chosen, in order.
-#include "compress/cuda/largest.hpp"
+#pragma once
 
-#include "compress/cuda/launch.hpp"
+#include "compress/cuda/entries.hpp"
 
 namespace gossamer::cuda {
-namespace {
 
-constexpr unsigned kDigits = 1U << 11;             // of which the first digit has all, the others half
-constexpr unsigned kRuns = 4;                      // of kWarp neighbours for each warp
-constexpr std::size_t kTile = kThreads * kRuns;    // values of a block
-constexpr unsigned kMostBlocks = 1024;             // that count digits: more would only add up more histograms
+constexpr unsigned kRuns = 4;  // of kWarp neighbours for each warp
+constexpr std::size_t kTile = kThreads * kRuns;  // values of a block
 
 /// What is known of the k-th largest key. At the start of Largest::scratch.
 struct Threshold {
@@ -51,11 +48,11 @@ __device__ unsigned sum_before(unsigned value, unsigned& total) {
 }
 
 /// One block.
-__global__ void __launch_bounds__(kThreads) begin(std::uint32_t* scratch) {
+GOSSAMER_KERNEL gossamer_clear_counts(std::uint32_t* scratch) {
   for (unsigned i = threadIdx.x; i < kTiles; i += kThreads) scratch[i] = 0;
 }
 
-__global__ void __launch_bounds__(kThreads) add_residual(Values tensor, float scale) {
+GOSSAMER_KERNEL gossamer_add_residual(Values tensor, float scale) {
   const std::size_t i = std::size_t{blockIdx.x} * kThreads + threadIdx.x;
   if (i >= tensor.count) return;
   float value = tensor.data[i];
@@ -64,8 +61,8 @@ __global__ void __launch_bounds__(kThreads) add_residual(Values tensor, float sc
 }
 
 /// Counts the digits at `shift` of the keys that begin with the threshold's.
-__global__ void __launch_bounds__(kThreads) count_digits(Values tensor, unsigned shift, unsigned digits,
-                                                         std::uint32_t* scratch) {
+GOSSAMER_KERNEL gossamer_count_digits(Values tensor, unsigned shift, unsigned digits,
+    std::uint32_t* scratch) {
   __shared__ unsigned here[kDigits];
   for (unsigned i = threadIdx.x; i < digits; i += kThreads) here[i] = 0;
   __syncthreads();
@@ -84,8 +81,8 @@ __global__ void __launch_bounds__(kThreads) count_digits(Values tensor, unsigned
 
 /// Finds the threshold's next digit, and clears the counts. One block, whose threads have neighbouring digits each, the
 /// first thread the largest ones.
-__global__ void __launch_bounds__(kThreads) find_digit(std::uint32_t k, unsigned shift, unsigned digits,
-                                                       std::uint32_t* scratch) {
+GOSSAMER_KERNEL gossamer_find_digit(std::uint32_t k, unsigned shift, unsigned digits,
+    std::uint32_t* scratch) {
   Threshold& threshold = *reinterpret_cast<Threshold*>(scratch);
   std::uint32_t* const counts = scratch + kHistogram;
   const unsigned each = digits / kThreads;
@@ -134,7 +131,7 @@ struct Found {
 };
 
 /// Writes for each tile how many values are above the threshold, and behind these numbers how many are equal to it.
-__global__ void __launch_bounds__(kThreads) count_found(Values tensor, std::uint32_t* scratch) {
+GOSSAMER_KERNEL gossamer_count_found(Values tensor, std::uint32_t* scratch) {
   const Found found(tensor, reinterpret_cast<const Threshold*>(scratch)->key);
   unsigned above = 0;
   unsigned equal = 0;
@@ -146,7 +143,7 @@ __global__ void __launch_bounds__(kThreads) count_found(Values tensor, std::uint
 }
 
 /// Each number becomes the sum of those before it in its row. A block for each of two rows.
-__global__ void __launch_bounds__(kThreads) add_up(std::uint32_t* rows, unsigned length) {
+GOSSAMER_KERNEL gossamer_add_up(std::uint32_t* rows, unsigned length) {
   std::uint32_t* const row = rows + std::size_t{blockIdx.x} * length;
   unsigned sum = 0;
   for (unsigned start = 0; start < length; start += kThreads) {
@@ -159,7 +156,7 @@ __global__ void __launch_bounds__(kThreads) add_up(std::uint32_t* rows, unsigned
 }
 
 /// Moves the chosen values to the entries: all above the threshold, and the first of those equal to it.
-__global__ void __launch_bounds__(kThreads) take_found(Largest work, const std::uint32_t* scratch) {
+GOSSAMER_KERNEL gossamer_take_found(Largest work, const std::uint32_t* scratch) {
   const Threshold threshold = *reinterpret_cast<const Threshold*>(scratch);
   const unsigned ties = threshold.key != 0 ? work.k - threshold.larger : 0;
   const Found found(work.values, threshold.key);
@@ -191,48 +188,16 @@ __global__ void __launch_bounds__(kThreads) take_found(Largest work, const std::
 }
 
 /// Moves what is left of a chunk to the residual.
-__global__ void __launch_bounds__(kThreads) keep_rest(Values tensor, float back) {
+GOSSAMER_KERNEL gossamer_keep_rest(Values tensor, float back) {
   const std::size_t i = std::size_t{blockIdx.x} * kThreads + threadIdx.x;
   if (i >= tensor.count) return;
   if (tensor.residual != nullptr) tensor.residual[i] = __fmul_rn(back, tensor.data[i]);
   tensor.data[i] = 0;
 }
 
-__global__ void __launch_bounds__(kThreads) put_entries(Scatter work) {
+GOSSAMER_KERNEL gossamer_put_entries(Scatter work) {
   const std::size_t i = std::size_t{blockIdx.x} * kThreads + threadIdx.x;
   if (i < work.entries) work.values.data[work.indices[i]] = __fadd_rn(0.0F, work.sums[i]);  // no −0
-}
-
-}  // namespace
-
-int load_largest() {
-  return load_kernels(begin, add_residual, count_digits, find_digit, count_found, add_up, take_found, keep_rest,
-                      put_entries);
-}
-
-int take_largest(Stream stream, const Largest& work) {
-  const Values& tensor = work.values;
-  const unsigned tiles = blocks_for(tensor.count, kTile);
-  if (tiles == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(begin, 1, stream, work.scratch);
-  GOSSAMER_LAUNCH(add_residual, blocks_for(tensor.count, kThreads), stream, tensor, work.scale);
-  for (const unsigned shift : {20U, 10U, 0U}) {
-    const unsigned digits = shift == 20 ? kDigits : kDigits / 2;
-    GOSSAMER_LAUNCH(count_digits, tiles < kMostBlocks ? tiles : kMostBlocks, stream, tensor, shift, digits,
-                    work.scratch);
-    GOSSAMER_LAUNCH(find_digit, 1, stream, work.k, shift, digits, work.scratch);
-  }
-  GOSSAMER_LAUNCH(count_found, tiles, stream, tensor, work.scratch);
-  GOSSAMER_LAUNCH(add_up, 2, stream, work.scratch + kTiles, tiles);
-  GOSSAMER_LAUNCH(take_found, tiles, stream, work, work.scratch);
-  return cudaGetLastError();
-}
-
-int scatter(Stream stream, const Scatter& work) {
-  if (work.values.count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(keep_rest, blocks_for(work.values.count, kThreads), stream, work.values, work.back);
-  if (work.entries > 0) GOSSAMER_LAUNCH(put_entries, blocks_for(work.entries, kThreads), stream, work);
-  return cudaGetLastError();
 }
 
 }  // namespace gossamer::cuda

@@ -1,14 +1,13 @@
 // Factors have few vectors, so that reading the matrix takes the time. Sums are added up in an order that depends on
 // nothing but the matrix's size. The product that is placed has the bits of the codecs on the processor, so that ranks
 // with and without a GPU end with the same result.
-#include "compress/cuda/products.hpp"
+#pragma once
 
-#include "compress/cuda/launch.hpp"
+#include "compress/cuda/entries.hpp"
 
 namespace gossamer::cuda {
-namespace {
 
-constexpr std::size_t kPerWarp = 256;  // values that a warp places
+constexpr std::size_t kPerWarp = kPerBlock / kWarps;  // values that a warp places
 
 /// Where a slice's sums of output `i` are: kProductVectors floats.
 __device__ float* sums_of(const Product& work, std::size_t outputs, std::size_t slice, std::size_t i) {
@@ -24,7 +23,7 @@ __device__ void add_products(const Product& work, std::size_t first, std::size_t
 }
 
 /// A warp adds up a slice of a row, for the factor's vectors from `first` on.
-__global__ void __launch_bounds__(kThreads) multiply_rows(Product work, std::size_t first, Slices slices) {
+GOSSAMER_KERNEL gossamer_multiply_rows(Product work, std::size_t first, Slices slices) {
   const std::size_t warp = std::size_t{blockIdx.x} * kWarps + threadIdx.x / kWarp;
   const std::size_t lane = threadIdx.x % kWarp;
   const std::size_t row = warp / slices.number;
@@ -44,7 +43,7 @@ __global__ void __launch_bounds__(kThreads) multiply_rows(Product work, std::siz
 }
 
 /// A thread adds up a slice of a column.
-__global__ void __launch_bounds__(kThreads) multiply_columns(Product work, std::size_t first, Slices slices) {
+GOSSAMER_KERNEL gossamer_multiply_columns(Product work, std::size_t first, Slices slices) {
   const std::size_t blocks = (work.cols + kThreads - 1) / kThreads;  // of a slice
   const std::size_t col = blockIdx.x % blocks * kThreads + threadIdx.x;
   const std::size_t slice = blockIdx.x / blocks;
@@ -57,7 +56,7 @@ __global__ void __launch_bounds__(kThreads) multiply_columns(Product work, std::
   for (std::size_t k = 0; k < kProductVectors; ++k) sums_of(work, work.cols, slice, col)[k] = sums[k];
 }
 
-__global__ void __launch_bounds__(kThreads) add_slices(Product work, std::size_t first, std::size_t slices) {
+GOSSAMER_KERNEL gossamer_add_slices(Product work, std::size_t first, std::size_t slices) {
   const std::size_t outputs = work.transposed ? work.cols : work.rows;
   const std::size_t at = std::size_t{blockIdx.x} * kThreads + threadIdx.x;
   const std::size_t i = at / kProductVectors;
@@ -78,7 +77,7 @@ __device__ float add_outer(const PlaceProduct& work, const Factors& factors, std
   return start;
 }
 
-__global__ void __launch_bounds__(kThreads) place_values(PlaceProduct work) {
+GOSSAMER_KERNEL gossamer_place_values(PlaceProduct work) {
   const std::size_t warp = std::size_t{blockIdx.x} * kWarps + threadIdx.x / kWarp;
   std::size_t i = warp * kPerWarp + threadIdx.x % kWarp;
   std::size_t row = i / work.cols;
@@ -91,32 +90,6 @@ __global__ void __launch_bounds__(kThreads) place_values(PlaceProduct work) {
     i += kWarp;
     for (col += kWarp; col >= work.cols; col -= work.cols) ++row;
   }
-}
-
-}  // namespace
-
-int load_products() { return load_kernels(multiply_rows, multiply_columns, add_slices, place_values); }
-
-int multiply(Stream stream, const Product& work) {
-  if (work.rows == 0 || work.cols == 0) return cudaSuccess;
-  const Slices slices = product_slices(work.transposed ? work.rows : work.cols, work.transposed);
-  const std::size_t outputs = work.transposed ? work.cols : work.rows;
-  for (std::size_t first = 0; first < work.vectors; first += kProductVectors) {
-    if (work.transposed) {
-      const auto blocks = static_cast<unsigned>(blocks_for(work.cols, kThreads) * slices.number);
-      GOSSAMER_LAUNCH(multiply_columns, blocks, stream, work, first, slices);
-    } else {
-      GOSSAMER_LAUNCH(multiply_rows, blocks_for(work.rows * slices.number, kWarps), stream, work, first, slices);
-    }
-    GOSSAMER_LAUNCH(add_slices, blocks_for(outputs * kProductVectors, kThreads), stream, work, first, slices.number);
-  }
-  return cudaGetLastError();
-}
-
-int place_product(Stream stream, const PlaceProduct& work) {
-  if (work.values.count == 0) return cudaSuccess;
-  GOSSAMER_LAUNCH(place_values, blocks_for(work.values.count, kWarps * kPerWarp), stream, work);
-  return cudaGetLastError();
 }
 
 }  // namespace gossamer::cuda

@@ -7,14 +7,14 @@
 #   arrays hook outer sharded scripts libtorch
 #            run the programs of tests/gpu. They need PyTorch in $PYTHON (python3), and the library in
 #            $GOSSAMER_LIBRARY, or what it takes to build it.
-# --rehearse does the same without a GPU, on a simulated one, whose times mean nothing. It has two further parts:
-# simulation, which tests the simulated GPU, and staged, which runs programs as under ROCm.
+# --rehearse does the same without a GPU, on a simulated one, whose times mean nothing. It has further parts:
+# simulation tests the simulated GPU, memory counts the bytes of each class, and staged runs programs as under ROCm.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
 simulated=
 [ "${1:-}" != --rehearse ] || { simulated=yes; shift; }
-all=(kernels arrays hook outer sharded scripts libtorch ${simulated:+simulation staged})
+all=(kernels arrays hook outer sharded scripts libtorch ${simulated:+simulation memory staged})
 for part in "$@"; do
   case $part in --help|-h) usage; exit ;; esac
   [[ " ${all[*]} " == *" $part "* ]] || { usage >&2; exit 2; }

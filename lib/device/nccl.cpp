@@ -112,7 +112,7 @@ Nccl::~Nccl() {
 /// NCCL chooses an algorithm by the size, and allocates memory at the first use of each algorithm. CUDA may then wait
 /// for all streams. So that is done here, where the program waits, too.
 void Nccl::try_out() {
-  constexpr std::size_t kMostValues = std::size_t{2} << 20;
+  constexpr std::size_t kMostValues = std::size_t{1} << 20;
   const auto ranks = static_cast<std::size_t>(member_.ranks);
   const DeviceBuffer all(kMostValues * sizeof(float), member_.gpu);
   const DeviceBuffer own(kMostValues / ranks * sizeof(float), member_.gpu);

@@ -16,7 +16,7 @@ build:
   skip: not linux
   script:
     - >-
-      cmake -G Ninja -S . -B build ${CMAKE_ARGS} -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_CUDA=OFF
+      cmake -G Ninja -S . -B build ${CMAKE_ARGS} -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF
       -DGOSSAMER_XLA=OFF -DGOSSAMER_UCX=ON -DMPI_C_COMPILER="${PREFIX}/bin/mpicc"
     - cmake --build build -j "${CPU_COUNT}"
     - cmake --install build --prefix "${PREFIX}"

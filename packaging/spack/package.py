@@ -1,12 +1,11 @@
 # Never built: a start for whoever packages Gossamer for Spack. Its options are compared with those of CMakeLists.txt by
 # tests/install/recipes_check.py. There is no release to fetch yet: spack develop --path CHECKOUT gossamer@0.1.0
 from spack_repo.builtin.build_systems.cmake import CMakePackage, generator
-from spack_repo.builtin.build_systems.cuda import CudaPackage
 
 from spack.package import *
 
 
-class Gossamer(CMakePackage, CudaPackage):
+class Gossamer(CMakePackage):
     """Compressed averaging of gradients and models between the ranks of a program, without a master."""
 
     license("BSD-3-Clause")
@@ -32,7 +31,6 @@ class Gossamer(CMakePackage, CudaPackage):
     depends_on("highway")
     depends_on("pugixml@1.11:")
     depends_on("mpi", when="+mpi")
-    depends_on("cuda@12:", when="+cuda")
 
     def cmake_args(self):
         args = [
@@ -40,12 +38,9 @@ class Gossamer(CMakePackage, CudaPackage):
             self.define("GOSSAMER_BUILD_EXAMPLES", False),
             self.define_from_variant("GOSSAMER_BUILD_TOOLS", "tools"),
             self.define_from_variant("GOSSAMER_UCX", "ucx"),
-            self.define_from_variant("GOSSAMER_CUDA", "cuda"),
         ]
         if self.spec.satisfies("+mpi"):
             args.append(self.define("MPI_C_COMPILER", self.spec["mpi"].mpicc))
         else:
             args.append(self.define("CMAKE_DISABLE_FIND_PACKAGE_MPI", True))
-        if self.spec.satisfies("+cuda") and not self.spec.satisfies("cuda_arch=none"):
-            args.append(self.define_from_variant("CMAKE_CUDA_ARCHITECTURES", "cuda_arch"))
         return args

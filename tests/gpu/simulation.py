@@ -1,7 +1,7 @@
 """Lets PyTorch's CUDA build run on the simulated GPU, whose libraries the process must have preloaded.
 
-The allocators, streams, futures, autograd's threads, DistributedDataParallel and FSDP2 are PyTorch's own. An operator is
-computed at once on the processor, from what its stream would read. But its result reaches device memory only when
+The allocators, streams, futures, autograd's threads, DistributedDataParallel and FSDP2 are PyTorch's own. An operator
+is computed at once on the processor, from what its stream would read. But its result reaches device memory only when
 somebody waits for that stream. So a missing wait shows as a wrong value.
 """
 

@@ -171,7 +171,7 @@ class Hook(unittest.TestCase):
 
         for dtype in torch.float32, torch.bfloat16:
             (sent, pageable), _ = on_ranks(2, train, dtype)
-            show(f"bytes for a weight to the host under the hook, {dtype}", f"{sent[9]:.3f}; {sent[10]:.3f} with a check")
+            show(f"bytes for a weight to the host, hook, {dtype}", f"{sent[9]:.3f}, checked {sent[10]:.3f}")
             self.assertLess(sent[9], dtype.itemsize + 0.01 if IS_STAGED else 1.03)
             self.assertLess(sent[10] - sent[9], 0.001)
             self.assertEqual(pageable, 0)

@@ -214,4 +214,4 @@ class Groups(unittest.TestCase):
             first, second = on_ranks(2, train, folder)
         self.assertEqual(first, second)
         self.assertEqual(first[:3], ["step", "300:", "2"])
-        self.assertLess(float(first[-2]), 35)  # percent; the same training has 24 on the processor
+        self.assertLess(float(first[-2]), 35)  # percent of the error of a model that answers 0

@@ -29,7 +29,7 @@ for name in ("debian/rules", "conda/recipe.yaml", "spack/package.py"):
     wrong += [f"{name} sets {option}, which CMakeLists.txt does not have" for option in sorted(options - cache.keys())]
 
 compile(spack, "spack/package.py", "exec")
-variants = set(re.findall(r'\bvariant\("(\w+)"', spack)) | {"cuda", "cuda_arch"}  # the latter two are CudaPackage's
+variants = set(re.findall(r'\bvariant\("(\w+)"', spack))
 used = set(re.findall(r'define_from_variant\("\w+", "(\w+)"\)', spack)) | set(re.findall(r'"[+~](\w+)"', spack))
 wrong += [f"spack/package.py uses the variant {name} without declaring it" for name in sorted(used - variants)]
 

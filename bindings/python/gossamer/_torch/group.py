@@ -10,7 +10,7 @@ from torch.nn.parallel import DistributedDataParallel
 
 from .._checks.replicas import is_sharded
 from .._core.closing import Closing
-from .._core.communicator import Comm, Stats, Step, as_weight
+from .._core.communicator import Stats, Step, as_weight
 from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
 from .._core.groups import or_alone

@@ -1,8 +1,8 @@
 """Sums between hosts that go on beside FSDP2's backward pass on an accelerator.
 
-FSDP2 goes on with a buffer as soon as its hook returns. Its stream could wait for the library, but CUDA does not know of
-such a wait: any allocation of PyTorch's could then hang. So FSDP2 gets zeros, a thread sums a copy, and the end of the
-backward pass adds the sums to the gradients.
+FSDP2 goes on with a buffer as soon as its hook returns. Its stream could wait for the library, but CUDA does not know
+of such a wait: any allocation of PyTorch's could then hang. So FSDP2 gets zeros, a thread sums a copy, and the end of
+the backward pass adds the sums to the gradients.
 """
 
 from __future__ import annotations

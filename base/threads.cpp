@@ -34,6 +34,8 @@ void stay_awake_for(const Condition& condition) noexcept {
 struct Shared {
   FunctionRef<void(std::size_t)> work;
   std::size_t count;
+  // Order of memory: a helper takes the pool's mutex before and after its part. So the owner's writes happen before the
+  // work, and the work and `error` happen before share_work() returns. `next` and `failed` only choose a thread.
   std::atomic<std::size_t> next{0};
   std::size_t helpers = 0;
   std::atomic<bool> failed{false};
@@ -56,6 +58,7 @@ class Pool {
  public:
   /// Never destroyed: at the end of the process its threads may still wait here.
   static Pool& get() {
+    // Order of memory: the seq_cst exchange publishes a new pool to the seq_cst loads.
     static std::atomic<Pool*> pool{new Pool};
     Pool* now = pool.load();
     // The threads of a process from which this one was forked are not here.
@@ -166,6 +169,7 @@ class Pool {
 
   std::mutex mutex_;  // guards changes of what follows, and of Shared::helpers
   std::condition_variable has_news_;
+  // Order of memory: a load of helpers_ or news_ without the mutex is a hint. The mutex orders all data.
   std::atomic<std::size_t> helpers_{0};
   Shared* newest_ = nullptr;
   std::atomic<std::uint64_t> news_{0};  // It counts new work, ended work, and changes of helpers_.

@@ -25,6 +25,7 @@ class VirtualTime {
   virtual ~VirtualTime() { instance = nullptr; }
 
  private:
+  // Order of memory: the load is relaxed, since only the thread that sets the pointer uses the library meanwhile.
   static inline std::atomic<VirtualTime*> instance{nullptr};
 };
 

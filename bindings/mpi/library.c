@@ -6,10 +6,13 @@
 #define TEXT_OF_(number) #number
 #define TEXT_OF(number) TEXT_OF_(number)
 
+/* Order of memory: the table is written once, under the mutex of ranks.c. That happens before a communicator is made,
+ * and so before every use of the table. */
 Library gossamer;
 
 int load_gossamer(void) {
   static const char kName[] = "libgossamer.so." TEXT_OF(GOSS_VERSION_MAJOR) "." TEXT_OF(GOSS_VERSION_MINOR);
+  if (gossamer.last_error != NULL) return 1; /* Other threads may be reading the table. */
   void* library = dlopen(kName, RTLD_NOW | RTLD_LOCAL);
   if (library == NULL) return fprintf(stderr, "gossamer: %s; sums are left to MPI\n", dlerror()), 0;
   *(void**)&gossamer.comm_create_over = dlsym(library, "goss_comm_create_over");

@@ -19,6 +19,8 @@
  * may have a thousand groups of ranks. */
 static const size_t kPrice = (size_t)16 << 20;
 
+/* Order of memory: is_running() writes the settings and the keys, and then stores RUNNING with release. Its load
+ * without the mutex acquires them. `met` is relaxed, since it only has to give different numbers. */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards what follows */
 static enum { BEFORE_INIT, RUNNING, FINALIZED } phase = BEFORE_INIT;
 static int key_of_ranks, key_of_end; /* of MPI's attributes */

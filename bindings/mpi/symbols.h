@@ -28,6 +28,8 @@ const char* file_that_hides(const char* name);
 /* The file name of the library or program whose code is at `address`. */
 const char* file_of(const void* address);
 
+/* Order of memory: the release store and the acquire load put the search before each use of the address. Threads that
+ * search at the same time store the same address. */
 static inline void* found_once(void** kept, void* (*find)(const char*), const char* name) {
   void* found = __atomic_load_n(kept, __ATOMIC_ACQUIRE);
   if (found == NULL) __atomic_store_n(kept, found = find(name), __ATOMIC_RELEASE);

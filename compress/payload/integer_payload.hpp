@@ -123,6 +123,7 @@ class DigitBody {
   const Format& format_;
   std::size_t digits_;
   MutableBytes bytes_;
+  // Order of memory: share_work() puts the writers' additions to these two counts before finish().
   std::atomic<std::uint64_t> nonzero_{0};
   std::atomic<std::uint64_t> magnitudes_{0};
 };

@@ -31,6 +31,7 @@ typedef struct goss_mpi_channels_ {
   goss_mpi_channel_* newest;
   int has_attribute;
   int owner; /* the id of the process that has set the exit handler, or 0 */
+  /* Order of memory: this lock is taken with acquire and given up with release, which orders the other fields. */
   char is_locked;
 } goss_mpi_channels_;
 

@@ -17,6 +17,7 @@ struct goss_comm {
       steps;  ///< null unless on_failure=shrink; gives the communicator a team for each view
   std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
   gossamer::ArrayLists array_lists;
+  // Order of memory: this flag only chooses who warns, and needs no order.
   std::atomic<bool> has_warned_of_codec = false;
 };
 

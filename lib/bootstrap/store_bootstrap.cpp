@@ -44,6 +44,7 @@ std::vector<std::byte> StoreBootstrap::allgather(Bytes mine) {
 }
 
 std::string StoreBootstrap::new_key() {
+  // Order of memory: this count publishes no data, and needs no order.
   static std::atomic<unsigned> keys{0};  // of this process: a key can be used only once
   return sentence("gossamer.", keys++);
 }

@@ -16,6 +16,7 @@ void BlockReducer::for_pieces(Chunk chunk, const Work& work) const noexcept {
 
 Bytes BlockReducer::encode_sum(Chunk chunk, bool fresh, const Incoming& incoming, MutableBytes slot) {
   const BlockCodec::Blocks<MutableBytes> out = blocks_.begin_payload(chunk.count, slot);
+  // Order of memory: share_work() puts all stores to this flag before its return.
   std::atomic<bool> finite{true};
   for_pieces(chunk, [&](Chunk piece, std::size_t first) {
     touch(piece, fresh);
@@ -61,6 +62,7 @@ void BlockReducer::place(Chunk chunk, Bytes payload) {
     return;
   }
   const BlockCodec::Blocks<Bytes> in = blocks_.open_payload(payload, chunk.count);
+  // Order of memory: share_work() puts all stores to this flag before its return.
   std::atomic<bool> finite{true};
   for_pieces(chunk, [&](Chunk piece, std::size_t first) {
     move_dropped(piece);

@@ -49,6 +49,7 @@ struct AverageList {
 
 /// What the averages of a communicator know of each other, to notice a weight that the program does not set anew.
 struct PassedTotals {
+  // Order of memory: these two values only decide on a warning, and need no order.
   std::atomic<double> last = 0;
   std::atomic<bool> has_warned = false;
 };

@@ -52,6 +52,7 @@ class Registrar {
   const Team& team_;
   std::shared_ptr<HostBoard> unregistered_board_;  // It is null where ranks share no memory.
   Turns turns_;                                    // Calls take these turns on that board.
+  // Order of memory: this count is relaxed, since it publishes no data. The program orders its calls itself.
   std::atomic<std::uint64_t> unregistered_calls_ = 0;
 
   std::mutex mutex_;                                        // This mutex guards the next fields.

@@ -42,6 +42,7 @@ struct TensorSlot {
   std::string chosen;  ///< It says why the tensor has its codec, and is empty if the program has named the codec.
 
   Reduction reduction = Reduction::sum;  ///< Only an all-reduce without a tensor has another.
+  // Order of memory: this count publishes no data, and needs no order.
   std::atomic<std::uint64_t> calls = 0;  ///< IdleKeys has been told of so many calls.
 
   // Only a registered tensor has the next fields.
@@ -58,7 +59,8 @@ struct TensorSlot {
   TensorSlot* leader = nullptr;  ///< In an average, this first slot of the list has the job. Otherwise it is null.
   const char* operation = "";
   Clock::time_point started;
-  bool ends_period = false;         ///< The call is a mix that is due, under period=.
+  bool ends_period = false;  ///< The call is a mix that is due, under period=.
+  // Order of memory: the seq_cst decrement follows the call's work on the slot. Who loads 0 sees that work.
   std::atomic<int> on_streams = 0;  ///< StreamCalls has not ended so many calls yet.
 
   // The table's mutex guards the next fields.

@@ -59,6 +59,7 @@ class IdleKeys {
   Config config_;
   bool by_environment_;
   Log log_;
+  // Order of memory: the load in note() is relaxed, since bits are never cleared and publish no data.
   std::atomic<unsigned> uses_ = 0;
   std::mutex mutex_;  // guards config_.changed, which keys leave when they are named
 };

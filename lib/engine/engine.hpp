@@ -31,6 +31,9 @@ namespace gossamer {
 /// A call as the engine runs it: its coroutine and, once `done`, its outcome. Owned by the thread that waits for it.
 struct Job {
   Task task;
+  // Order of memory: the driving thread stores true with release, and the owner loads it with acquire. So all that the
+  // job has read and written happens before the owner goes on. submit() resets `done` and notified_ with relaxed
+  // stores, since the engine's mutex hands the job over.
   std::atomic<bool> done{true};
   Status status = Status::ok;
   std::string sentence;  ///< why the call failed
@@ -46,6 +49,8 @@ struct Job {
   void tell();
 
   std::function<void(Status)> tell_;
+  // Order of memory: notify() writes tell_, and the engine writes `status`, each before an acq_rel operation on
+  // notified_. The later operation acquires the earlier one, and its thread calls tell_.
   std::atomic<Notified> notified_{Notified::ended};
 };
 
@@ -232,11 +237,18 @@ class Engine {
   std::vector<int> failed_ranks_ GOSSAMER_GUARDED_BY(mutex_);
 
   // Writing these members needs the mutex. The driving thread reads them without it.
+  // Order of memory: the mutex hands over the submitted jobs, and all that one driving thread leaves to the next. A
+  // load without the mutex is a hint that the next turn repeats. If publish_finished() misses a new caller, the driving
+  // thread notifies that caller when it leaves. A sleep that begins just after callers_ or stopping_ has changed ends
+  // by its time limit.
   std::atomic<int> callers_{0};  // So many threads are in wait() and drive_alone().
   std::atomic<bool> stopping_{false};
   std::atomic<Job*> submitted_{nullptr};  // The newest job is the first.
   std::vector<Failure> failures_;         // Only the driving thread writes them. No rank comes twice.
 
+  // Order of memory: these four publish no data, so relaxed accesses suffice. numbers_ only has to count. Who raises
+  // active_jobs_ holds the mutex then or afterwards, so the progress thread misses no job before it waits. Only the
+  // driving thread sets the two flags. Another thread that sees one of them takes the mutex to read the failures.
   std::atomic<std::uint32_t> numbers_{0};
   std::atomic<int> active_jobs_{0};      // Each hold() counts as a job until its release().
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.

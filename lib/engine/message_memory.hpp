@@ -22,6 +22,8 @@ class MessageMemory {
   void take_back(Block block, Bytes bytes) noexcept;
 
  private:
+  // Order of memory: the mutex orders exposed_, and this flag only spares it. A block's expose() happens before its
+  // take_back(), on one thread or by the engine's mutex or Job::done. So take_back() sees the flag.
   std::atomic<bool> any_exposed_{false};
   std::mutex mutex_;                           // This mutex guards the next two fields.
   std::map<const std::byte*, Block> exposed_;  // A block is null while it is borrowed.

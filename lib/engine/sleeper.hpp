@@ -39,6 +39,9 @@ class Sleeper {
  private:
   Fd bell_;  // Simulated ranks have none.
   int host_bell_ = -1;
+  // Order of memory: the sleeper sets the flag, has a seq_cst fence, and looks for work. A waker stores the work, has a
+  // seq_cst fence, and loads the flag. The thread with the later fence sees the other's store, so the load in claim()
+  // may be relaxed. The flag publishes no data.
   std::atomic<bool> own_asleep_{false};
   std::atomic<bool>* asleep_ = &own_asleep_;
 };

@@ -11,6 +11,10 @@ namespace {
 
 /// A rank writes this into its slot.
 struct MemoryOffer {
+  // Order of memory: the end of stage 0 publishes the offer and its bytes. The end of stage 1 publishes has_read, and
+  // lets the owner change the bytes. An owner that fails does not wait for that stage: it sets is_withdrawn, and a
+  // release fence keeps its later writes behind that store. A reader has an acquire fence between its copy and its load
+  // of is_withdrawn. So a reader that has copied a changed byte sees the flag.
   const std::byte* address;
   pid_t process;
   bool has_read;      ///< The rank has been able to read the offers of all others.
@@ -25,6 +29,7 @@ bool read_offer(MemoryOffer& offer, MutableBytes out) noexcept {
     if (bytes <= 0) return false;
     done += static_cast<std::size_t>(bytes);
   }
+  std::atomic_thread_fence(std::memory_order_acquire);
   return !std::atomic_ref(offer.is_withdrawn).load();
 }
 
@@ -47,6 +52,7 @@ Task DirectReads::exchange(Call& call, const std::byte* mine, std::span<const Mu
     co_await board_.reach(call, 1, 0, board_.all());
   } catch (...) {
     std::atomic_ref(offer_of(own)->is_withdrawn).store(true);
+    std::atomic_thread_fence(std::memory_order_release);
     throw;
   }
   works_ = std::ranges::all_of(board_.all(), [&](std::size_t place) { return offer_of(place)->has_read; });

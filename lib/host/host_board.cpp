@@ -82,6 +82,7 @@ Task HostBoard::wait(Call& call, Awaited awaited) {
     co_await reached_.raised(call);
   } catch (...) {
     engine_.remove_handler(*this);
+    is_shown_ = true;  // Later calls fail, too. They must not overwrite a record that a slow rank still reads.
     throw;
   }
 }

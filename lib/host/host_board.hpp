@@ -69,8 +69,13 @@ class HostBoard final : private ProgressHandler {
   static constexpr std::size_t kLast = kStages - 1;
   /// How far a rank is. Only that rank writes here.
   struct alignas(64) Progress {
+    // Order of memory: the end of a stage is a release store to `steps`, and is_late() loads it with acquire. So a
+    // rank's reads and writes in a stage happen before all that follows a reach() for that stage. A slot is filled
+    // again only after its readers have ended kLast, or have shown their records of a later call.
     std::array<std::atomic<std::uint64_t>, kStages>
-        steps;                          ///< by stage: how many have ended it since the board was made
+        steps;  ///< by stage: how many have ended it since the board was made
+    // Order of memory: `finite` is relaxed, since its store precedes the end of a stage that every reader awaits,
+    // directly or through other ranks. A value that ranks read stays until all have gone on to a later call.
     std::atomic<std::uint32_t> finite;  ///< 0: the sums of this rank's share have NaN or Inf
   };
   using Places = std::span<const std::size_t>;  // in ascending order
@@ -138,6 +143,9 @@ class HostBoard final : private ProgressHandler {
 
   /// What stands before a rank's records of a call.
   struct Head {
+    // Order of memory: a rank writes `data`, its record and its values, and then stores `calls` with release. The
+    // others read them after an acquire load in is_late(). The same pair of the next call puts these reads before the
+    // writes of the call after it, which reuses the head.
     std::atomic<std::uint64_t> calls;  ///< that the rank has begun
     SharedArrays::Address data;
   };
@@ -164,7 +172,7 @@ class HostBoard final : private ProgressHandler {
   SharedArrays::Address data_;             // of the next call; region 0: the others cannot read them
   std::vector<std::byte*> data_by_place_;  // see find_data()
   std::uint64_t gathered_ = 0;             // calls so far
-  bool is_shown_ = false;                  // try_to_gather() has shown the record of the next call
+  bool is_shown_ = false;                  // try_to_gather() has shown the next call's record, or a wait has failed
   bool has_begun_ = false;                 // a call, which has not ended
   std::uint64_t first_step_ = 0;           // steps of the calls before the present one
   std::uint64_t read_by_all_ = 0;          // all ranks have ended the steps before this one: the last gather() says so

@@ -36,6 +36,9 @@ class HostRanks {
   void wake_sleepers() noexcept;
 
  private:
+  // Order of memory: Sleeper has the argument for this flag. Where HostBoard::wake_for() leaves the waking to the last
+  // rank, every rank has a seq_cst fence after its store. The rank whose fence is last sees all stores. It also sees
+  // the flag of each sleeper that has missed one of them.
   struct alignas(64) Asleep {
     std::atomic<bool> flag;
   };

@@ -124,6 +124,7 @@ class Team {
 
   [[nodiscard]] std::vector<int> ranks_cut_off() const;
 
+  // Order of memory: these two flags publish no data, and need no order.
   mutable std::atomic<bool> has_warned_at_start_{false};
   mutable std::atomic<bool> has_stalled_at_start_{false};
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.

@@ -57,6 +57,9 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
 
   Operation* first_completed_ = nullptr;
   Operation* last_completed_ = nullptr;
+  // Order of memory: this flag is a hint, and changes only under the mutex. The receiver's mutex puts the posting of an
+  // operation before its copy. The owner's mutex puts the copy before take_completed(). arm() looks under the mutex, so
+  // no sleeper misses a completion.
   std::atomic<bool> any_completed_ = false;  ///< spares an idle progress() the mutex
   bool armed_ = false;
   bool signalled_ = false;

@@ -19,6 +19,7 @@ namespace gossamer::ucx {
 namespace {
 
 /// See Silence. A thread-local flag would not do: its first use may allocate.
+// Order of memory: no order is needed, since a thread only looks for the value that it has stored itself.
 std::atomic<pthread_t> silent_thread{};
 
 /// Whether a message tells nobody anything: of settings that a library has suggested and that UCX has no use for, and

@@ -81,6 +81,7 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   Buffer own_;          // the caller's model at the last push or pull; this rank's model is own_ + change_
   Buffer change_;       // what exchanges have added since, which the caller has not got yet
   bool begun_ = false;  // own_ has a model
+  // Order of memory: this flag publishes no data. Only calls read state_, and the engine's mutex hands them over.
   std::atomic<bool> restored_ = false;  // set by the caller's thread; see forget_before_restore()
   Neighbour* asked_ = nullptr;          // the neighbour that has yet to answer this rank's question, or null
   bool asked_too_ = false;              // asked_ has sent a question meanwhile, which has been taken for the answer

@@ -372,11 +372,16 @@ void MemorySum::copy(Bytes values, std::byte* to) const noexcept {
 
 // No two ranks write to the same place at a time. Where all ranks sum at once, each writes its own share in all arrays.
 // By cache it writes its own share and those of its counterparts, but only in the arrays of its cache.
+//
+// Order of memory: the board's gather() puts the programs' writes to their arrays before the first stage. The ends of
+// stages order the accesses of different stages. kSettle awaits all ranks, so their accesses happen before the call
+// returns. After a reduce-scatter a rank touches only its own share, until all_gather() has awaited all ranks.
 
 bool MemorySum::sum_arrays(Places from, std::size_t sharer, double scale, std::byte* out,
                            std::span<const std::size_t> also) {
   summands_.clear();
   for (const std::size_t place : from) summands_.push_back(arrays_[place]);
+  // Order of memory: share_work() puts all stores to this flag before its return.
   std::atomic<bool> finite = true;
   in_pieces(bytes_of_share(sharer), kPieceBytes, [&](std::size_t first, std::size_t size) {
     for (std::size_t at = first; at < first + size; at += kBlockBytes) {

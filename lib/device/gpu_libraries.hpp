@@ -14,5 +14,7 @@ struct GpuLibraries {
 
 /// Whether the processor can read the byte at an address.
 bool is_readable(const void* address) noexcept;
+/// Whether a GPU of AMD has the memory at an address. With a large BAR the processor can read such memory.
+bool is_on_amd_gpu(const void* address) noexcept;
 
 }  // namespace gossamer

@@ -18,7 +18,7 @@ DeviceAllocation allocation_of(const std::byte* data, std::size_t bytes) {
   const GpuLibraries libraries = GpuLibraries::loaded();
   const std::optional<DeviceAllocation> first = libraries.has_cuda ? CudaDriver::get().find(data) : std::nullopt;
   if (!first && libraries.other != nullptr) {
-    fail(Status::unsupported, "the ", bytes, " bytes of data cannot be read, and the program has loaded ",
+    fail(Status::unsupported, "the ", bytes, " bytes of data are not in host memory, and the program has loaded ",
          libraries.other, ". Gossamer takes the memory of NVIDIA's GPUs only: copy the data to host memory");
   }
   if (!first) {
@@ -38,7 +38,7 @@ DeviceAllocation allocation_of(const std::byte* data, std::size_t bytes) {
 
 /// Pinned and managed memory can be read, too, and on some machines all device memory.
 bool is_on_host(const std::byte* data, std::size_t bytes) {
-  return bytes == 0 || !GpuLibraries::loaded().any() || (is_readable(data) && is_readable(data + bytes - 1));
+  return bytes == 0 || !GpuLibraries::loaded().any() || (is_readable(data) && is_readable(data + bytes - 1) && !is_on_amd_gpu(data));
 }
 
 /// Calls visit(address, bytes) for each part of the array.

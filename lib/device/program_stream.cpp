@@ -10,6 +10,8 @@
 namespace gossamer {
 namespace {
 
+std::atomic<long> closed_gates = 0;
+
 const CudaDriver& driver_of_streams() {
   if (!CudaDriver::is_loaded()) fail(Status::unsupported, "there are no streams: the program has not loaded CUDA");
   return CudaDriver::get();
@@ -104,9 +106,15 @@ StreamGate::~StreamGate() {
 void StreamGate::close(ProgramStream& stream) {
   stream.await(counter_.opened(), counter_.closed + 1);
   ++counter_.closed;
+  ++closed_gates;
+}
+
+bool StreamGate::any_is_closed() noexcept {
+  return closed_gates > 0;
 }
 
 void StreamGate::open() noexcept {
+  --closed_gates;
   std::atomic_ref(counter_.opened()).fetch_add(1, std::memory_order_release);
 }
 

@@ -45,6 +45,8 @@ class StreamGate {
   /// What the program gives to `stream` from now on waits until open() has been called as often as close().
   void close(ProgramStream& stream);
   void open() noexcept;
+  /// Whether a stream of the process may be waiting for a gate. No device memory may then be allocated.
+  static bool any_is_closed() noexcept;
 
  private:
   /// A stream may read the number that it waits for after the gate has been opened, and destroyed. So the memory is
@@ -53,6 +55,8 @@ class StreamGate {
     PinnedBuffer* memory = nullptr;  ///< of the number of open() calls
     std::uint32_t closed = 0;        ///< number of close() calls
 
+    // Order of memory: open() adds to this number with release, after the call's last access to its data. The acquiring
+    // side is the stream's wait, which CUDA orders before the stream's later work.
     [[nodiscard]] std::uint32_t& opened() const noexcept;
   };
   struct Unused;

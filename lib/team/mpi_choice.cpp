@@ -82,7 +82,7 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
     timeout_seconds = parsed.timeout_seconds;
     mine.allows_own_threads = messages.threads == GOSS_THREAD_MULTIPLE && messages.is_simulated == 0;
     mine.has_progress = messages.progress != nullptr && messages.is_simulated == 0 && bootstrap.size() > 1;
-    const bool needs_threads = messages.needs_threads != 0 || (!parsed.prefers_host_memory && CudaDriver::is_in_use());
+    const bool needs_threads = messages.needs_threads != 0 || (!parsed.prefers_host_memory && CudaDriver::is_loaded());
     mine.obstacle = mpi_obstacle_of(parsed, needs_threads && !mine.allows_own_threads);
     if (mine.obstacle != MpiObstacle::none) return;
     const bool is_named = Spec::parse(parsed.transport).name == "mpi";

@@ -144,7 +144,8 @@ class Hook(unittest.TestCase):
     @nvidia_only
     def test_ranks_launch_on_nccls_communicators_in_one_order(self):
         def train(rank, between):
-            join(rank)
+            torch.cuda.set_device(rank)
+            dist.init_process_group()  # Such a group does not call its backend "nccl".
             ddp, state = wrap(rank, f"codec=int8 {NCCL}", Network(between), find_unused_parameters=True)
             for step in range(8):
                 backward(ddp, rank, step)

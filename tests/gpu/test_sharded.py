@@ -90,6 +90,16 @@ class Sharded(unittest.TestCase):
         self.assertEqual(waits, [[0, 0], [0, 0]])
 
     @needs_gpus(2)
+    def test_a_backward_pass_after_close_gets_an_error(self):
+        def train(rank):
+            model, state = sharded(rank, 2, "codec=int8")
+            state.close()
+            with self.assertRaises(gossamer.Error):
+                loss_of(model, rank, 0, "cuda").backward()
+
+        on_ranks(2, train)
+
+    @needs_gpus(2)
     def test_backward_raises_the_error_of_a_sum(self):
         def train(rank):
             model, _ = sharded(rank, 2, "codec=int8")

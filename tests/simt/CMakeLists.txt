@@ -10,7 +10,6 @@ link_libraries(gossamer_warnings)
 set(kernels ${PROJECT_SOURCE_DIR}/compress/cuda/kernels.cu)
 set_property(SOURCE ${kernels} PROPERTY LANGUAGE CXX)
 add_library(fake_cuda SHARED fake_driver.cpp fake_machine.cpp fake_modules.cpp simt.cpp ${kernels})
-target_compile_options(fake_cuda PRIVATE -ffp-contract=off)  # Sums and products are rounded one by one, as in the codecs.
 set_target_properties(fake_cuda PROPERTIES OUTPUT_NAME libcuda SUFFIX .so.1)
 
 # For programs that were linked to the CUDA runtime and NCCL. The runtime's name has the toolkit's version.
@@ -36,8 +35,10 @@ add_library(fake_rocm SHARED fake_rocm.cpp)
 target_compile_options(fake_rocm PRIVATE -O2)
 target_link_libraries(fake_rocm PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(fake_rocm PROPERTIES OUTPUT_NAME libamdhip64)
+add_library(fake_hsa SHARED fake_hsa.cpp)
+set_target_properties(fake_hsa PROPERTIES OUTPUT_NAME libhsa-runtime64 SUFFIX .so.1)
 add_custom_target(simulated_gpu)
-add_dependencies(simulated_gpu fake_nccl fake_runtime fake_rocm)
+add_dependencies(simulated_gpu fake_nccl fake_runtime fake_rocm fake_hsa)
 
 # The kernels of examples/lammps_surrogate.
 set(surrogate ${PROJECT_SOURCE_DIR}/examples/lammps_surrogate)

@@ -30,7 +30,7 @@ from ._core.errors import ArgumentError, Error, Status, refuse
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.finisher import Finisher
 from ._torch.group import Group as Group
-from ._torch.launch_order import LaunchOrder
+from ._torch.launch_order import LaunchOrder, sums_by_nccl
 from ._torch.outer import Outer as Outer
 from ._torch.placement import comm_for, device_of, make_room
 from ._torch.sharded import ShardedState as ShardedState
@@ -84,7 +84,7 @@ class State(Closing):
         device = device_of(self._parameters.values())
         make_room(device)
         self.comm = comm_for(device, config, dist.group.WORLD if group is None else group)
-        self._order = LaunchOrder() if "inside=nccl" in self.comm.config_value("topology") else None
+        self._order = LaunchOrder() if sums_by_nccl(self.comm) else None
         expect_all_or_none_weighted(self.comm, weighted)
         large = {name: codec_of.get(name) for name, each in self._parameters.items() if each.numel() >= SMALL}
         self._tensors = self._register(large)

@@ -2,6 +2,7 @@
 
 #include "base/sum_limits.hpp"
 #include "lib/collectives/piggyback.hpp"
+#include "lib/device/program_stream.hpp"
 #include "lib/plan/device/device_sum.hpp"
 
 namespace gossamer {
@@ -279,7 +280,7 @@ void NetworkLevel::give_up_device(const DeviceAllocation& place, const Error& ca
 }
 
 void NetworkLevel::try_device_again() {
-  if (!failed_place_ || --calls_until_trial_ > 0) return;
+  if (!failed_place_ || StreamGate::any_is_closed() || --calls_until_trial_ > 0) return;
   const DeviceAllocation place = *failed_place_;
   failed_place_.reset();
   prepare_device(place);

@@ -131,4 +131,18 @@ TEST_CASE("every function refuses memory of another maker's GPU with words") {
   munmap(memory, kBytes);
 }
 
+TEST_CASE("memory of AMD's GPUs is refused even if the processor can read it, and their pinned memory is taken") {
+  void* const hsa = dlopen(built_path("fake_cuda/libhsa-runtime64.so.1").c_str(), RTLD_NOW);
+  REQUIRE(hsa != nullptr);
+  const auto give_to_gpu = reinterpret_cast<void (*)(const void*)>(dlsym(hsa, "fake_hsa_give_to_gpu"));
+  ThreadGroup alone(1);
+  const CommHandle comm = make_comm(alone, 0, "");
+  const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
+  std::vector<float> data(kCount);
+  give_to_gpu(data.data());
+  fails(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), GOSS_ERR_UNSUPPORTED, {"not in host memory"}, "a GPU's");
+  give_to_gpu(nullptr);
+  ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "pinned");
+}
+
 }  // namespace gossamer::test::device_copies_test

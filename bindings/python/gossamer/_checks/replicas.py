@@ -178,14 +178,11 @@ def fingerprints(tensors: Iterable[torch.Tensor]) -> list[int]:
     """A hash of each tensor's values, which is 0 for zeros. Each tensor's own device computes its hash."""
     tensors = list(tensors)
     length = piece_length(tensors)
-    return [_fingerprint(each, length) for each in tensors]
+    return [fingerprint(each, length) for each in tensors]
 
 
-def fingerprint(tensor: torch.Tensor) -> int:
-    return fingerprints([tensor])[0]
-
-
-def _fingerprint(tensor: torch.Tensor, length: int) -> int:
+def fingerprint(tensor: torch.Tensor, length: int = 1 << 20) -> int:
+    """The hash does not depend on `length`, the number of elements in a piece."""
     import torch
 
     # Words of 64 bits would lose their signs in the products.

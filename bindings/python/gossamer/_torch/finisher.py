@@ -46,7 +46,8 @@ class Finisher:
         the future's event, are on this stream, too, so that nobody gets their memory before.
         """
         future: torch.futures.Future[Any] = torch.futures.Future(devices=[] if stream is None else [stream.device])
-        if threading.current_thread() is self._thread:  # A future's callback may wait for this call.
+        # A future's callback may wait for this call. After close() nobody else would make the call.
+        if threading.current_thread() is self._thread or not self._thread.is_alive():
             _end(_Call(end, future, stream))
         else:
             self._calls.put(_Call(end, future, stream))

@@ -5,7 +5,10 @@ from __future__ import annotations
 
 from typing import Optional
 
+import torch
 import torch.distributed as dist
+
+from .._core.communicator import Comm
 
 _WATCHED_PASSES = 3  # DistributedDataParallel makes its final buckets in the second backward pass.
 
@@ -13,10 +16,14 @@ _WATCHED_PASSES = 3  # DistributedDataParallel makes its final buckets in the se
 def _collectives_so_far() -> Optional[int]:
     """Of all process groups. None if this version of PyTorch does not count them."""
     try:
-        groups = dist.distributed_c10d._pg_map or dist.distributed_c10d._world.pg_map
-        return sum(each._get_sequence_number_for_group() for each in groups if "nccl" in dist.get_backend(each))
+        groups = [each for each in dist.distributed_c10d._world.pg_map if "cuda" in dist.get_backend_config(each)]
+        return sum(each._get_backend(torch.device("cuda"))._get_sequence_number_for_group() for each in groups)
     except (AttributeError, RuntimeError):
         return None
+
+
+def sums_by_nccl(comm: Comm) -> bool:
+    return "inside=nccl" in comm.config_value("topology")
 
 
 class LaunchOrder:

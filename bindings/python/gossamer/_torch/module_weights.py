@@ -13,10 +13,12 @@ from .._checks.replicas import (
     bytes_of,
     checksum,
     checksum_of,
+    fingerprint,
     form_of,
     gather_json,
     has_values,
     is_finite,
+    piece_length,
     real,
     share_tensors,
 )
@@ -63,6 +65,7 @@ class ModuleWeights(Weights):
         self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
         self._has_other_sides = False  # than the registered vectors
         self._limits = Limits()
+        self._piece = piece_length(module.parameters())
         self._copies: dict[int, torch.Tensor] = {}  # parts of the vectors, by the parameter's id
         self._rests: dict[str, int] = {}  # for how many steps each exchanged parameter has been frozen and unchanged
         self._resting: set[str] = set()
@@ -189,10 +192,10 @@ class ModuleWeights(Weights):
             return
         self._limits.forget()
         values = values.detach().to(parameter.dtype)
-        before = self._loads[id(parameter)][0] if id(parameter) in self._loads else checksum_of([parameter])
+        before = self._loads[id(parameter)][0] if id(parameter) in self._loads else fingerprint(parameter, self._piece)
         # torch.distributed.checkpoint first writes into the parameters, and then loads them into themselves.
         is_written = real(values).data_ptr() == real(parameter).data_ptr() and real(values).numel() > 0
-        self._loads[id(parameter)] = before, None if is_written else checksum_of([values])
+        self._loads[id(parameter)] = before, None if is_written else fingerprint(values, self._piece)
         copy = self._copies.get(id(parameter))
         if copy is not None and copy.shape == real(values).shape:
             copy.copy_(real(values))

@@ -20,6 +20,7 @@ from .._core.errors import refuse
 from .._training.tensors import SMALL, Tensors, codecs_by_name
 from .buckets import is_in_backward
 from .late_sums import LateSums, factor_after_sum
+from .launch_order import sums_by_nccl
 from .placement import comm_for, make_room
 from .small import reduce_together
 
@@ -98,6 +99,7 @@ class ShardedState(Tensors):
         self._key = f"rank {dist.get_rank()} of {dist.get_world_size()}"
         self._device = next(iter(units)).device
         super().__init__(comm_for(self._device, with_defaults(config, nonfinite="spread"), hosts))
+        self._may_overlap = not sums_by_nccl(self.comm)  # FSDP launches on NCCL, too, in an order of its own.
         self._late = None if self._device.type == "cpu" else LateSums(self._device)
         if self._late is not None:
             self.comm._before_close.append(self._late.close)
@@ -216,7 +218,8 @@ class ShardedState(Tensors):
         if self._late is None:
             return reduce(buffer)
         has_all = sum(shard.shape.numel() for shard in shards) == buffer.numel()
-        factor = factor_after_sum(unit, hosts, buffer) if has_all and is_in_backward() else None
+        can_wait = has_all and self._may_overlap and is_in_backward()
+        factor = factor_after_sum(unit, hosts, buffer) if can_wait else None
         if factor is None:
             return self._late.sum_now(buffer, reduce)
         return self._late.sum_later(buffer, reduce, functools.partial(_add_to_gradients, shards, factor))

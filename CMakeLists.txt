@@ -29,8 +29,9 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(GNUInstallDirs)
-set(CMAKE_INSTALL_RPATH "$ORIGIN/../${CMAKE_INSTALL_LIBDIR}")
+list(PREPEND CMAKE_INSTALL_RPATH "$ORIGIN/../${CMAKE_INSTALL_LIBDIR}")  # An administrator may have set further folders.
 include(dependencies)
+include(floating_point)
 include(warnings)
 if(GOSSAMER_BUILD_TESTS OR GOSSAMER_BUILD_TOOLS OR GOSSAMER_BUILD_EXAMPLES OR GOSSAMER_BUILD_BINDINGS)
   include(mpi_flavours)  # the library itself needs no MPI

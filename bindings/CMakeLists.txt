@@ -16,6 +16,6 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   target_compile_definitions(${interposer} PRIVATE _GNU_SOURCE)  # dladdr, RTLD_NEXT
   target_compile_definitions(${interposer} PRIVATE GOSSAMER_FLAVOUR="${flavour}")
   target_link_options(${interposer} PRIVATE LINKER:--as-needed)  # mpi/library.c finds gossamer by the RPATH alone
-  set_target_properties(${interposer} PROPERTIES INSTALL_RPATH "$ORIGIN/..")
+  set_target_properties(${interposer} PROPERTIES INSTALL_RPATH "$ORIGIN/..;${CMAKE_INSTALL_RPATH}")
   install(TARGETS ${interposer} LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/gossamer)
 endforeach()

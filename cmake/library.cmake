@@ -6,8 +6,8 @@ add_library(gossamer_internals INTERFACE)
 target_include_directories(gossamer_internals INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
 target_link_libraries(gossamer_internals INTERFACE PkgConfig::HWLOC PkgConfig::HWY PkgConfig::PUGIXML Threads::Threads
   ${CMAKE_DL_LIBS})
-# Processors whose best instruction set is SSSE3 take the scalar kernels.
-set(unused_targets HWY_SSSE3)
+# Processors whose best instruction set is SSSE3 take the scalar kernels. One form of SVE serves all its processors.
+set(unused_targets "HWY_SSSE3|HWY_SVE2|HWY_SVE_256|HWY_SVE2_128")
 if(GOSSAMER_SANITIZE)
   string(APPEND unused_targets "|HWY_SSE4|HWY_AVX3|HWY_AVX3_DL")  # the tests of the optimised build run these
 endif()
@@ -49,9 +49,6 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GRE
   target_sources(gossamer_singles PRIVATE ${taken})
 endif()
 gossamer_compile_quickly(gossamer_singles)
-# Ranks that add the same values must get the same bits, whatever their processors: no fused multiply-add.
-set_property(SOURCE compress/kernels/sums.cpp lib/tensor/gains.cpp lib/tensor/common_model.cpp
-  PROPERTY COMPILE_OPTIONS -ffp-contract=off)
 set_property(SOURCE compress/low_rank/small_eigen.cpp topology/spectrum.cpp PROPERTY COMPILE_OPTIONS "$<$<CONFIG:Release>:-O2>")
 # GCC 12 warns wrongly about the work space of Eigen's solver.
 set_property(SOURCE compress/low_rank/small_eigen.cpp APPEND PROPERTY COMPILE_OPTIONS

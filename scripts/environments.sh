@@ -73,10 +73,50 @@ newest() {
     { echo "pip finds no version of $1: is PyPI in reach?" >&2; return 1; }
 }
 
-from_conda_forge() { micromamba create --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"; }
+# conda_tool: prints the program that installs packages of conda-forge.
+conda_tool() {
+  command -v micromamba || command -v mamba || command -v conda || {
+    echo "Packages of conda-forge are needed, but neither micromamba, mamba nor conda is in PATH. Load your site's" \
+      "module for conda, or install micromamba, which needs no root: https://mamba.readthedocs.io" >&2
+    return 1
+  }
+}
+
+from_conda_forge() { "$(conda_tool)" create --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"; }
 
 # with_conda PACKAGE…: prints the folder of an environment with these packages of conda-forge.
 with_conda() {
-  command -v micromamba >/dev/null || { echo "conda-forge's $1 takes micromamba, which is not in PATH" >&2; return 1; }
+  conda_tool >/dev/null || return
   cached from_conda_forge "$@"
 }
+
+# apt_in FOLDER ARCHITECTURE ARGUMENT…: apt-get for Debian 12 on any processor, with a state of its own in the folder.
+apt_in() {
+  mkdir -p "$1"/apt/{lists,archives}/partial
+  touch "$1/apt/status"
+  printf '%s [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian bookworm main\n' \
+    deb deb-src >"$1/apt/sources.list"
+  apt-get -y -o Dir::State="$1/apt" -o Dir::State::status="$1/apt/status" -o Dir::Cache="$1/apt" \
+    -o Dir::Etc::SourceList="$1/apt/sources.list" -o Dir::Etc::SourceParts=- -o APT::Sandbox::User="$(id -un)" \
+    -o APT::Architecture="$2" -o APT::Architectures="$2" "${@:3}"
+}
+
+unpack_debian() {
+  local package
+  apt_in "$1" "$2" update && apt_in "$1" "$2" install --download-only --no-install-recommends "${@:3}" || return
+  for package in "$1"/apt/archives/*.deb; do dpkg-deb -x "$package" "$1" || return; done
+  find "$1" -lname '/*' -exec sh -c 'ln -sfn "$0$(readlink "$1")" "$1"' "$1" {} ';'
+  rm -rf "$1/apt"
+}
+
+# with_debian ARCHITECTURE PACKAGE…: prints a folder into which these packages are unpacked, with all that they need.
+with_debian() { cached unpack_debian "$@"; }
+
+unpack_sources() (
+  mkdir -p "$1" && cd "$1" && apt_in "$1" amd64 update && apt_in "$1" amd64 source --download-only "${@:2}" || exit
+  for package in "${@:2}"; do mkdir "$package" && tar -xf "$(ls "$package"_*.orig.tar.* | grep -v "[.]asc$")" -C "$package" --strip-components 1 || exit; done
+  rm -rf apt ./*_*
+)
+
+# with_sources PACKAGE…: prints a folder with the makers' sources of these packages, in the versions of Debian 12.
+with_sources() { cached unpack_sources "$@"; }

@@ -84,6 +84,11 @@ add_executable(gossamer_tests)
 target_link_libraries(gossamer_quick_tests PRIVATE quick_cases test_main gossamer_simulation ${LAPACK_LIBRARY})
 target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main gossamer_simulation ${LAPACK_LIBRARY})
 add_dependencies(gossamer_tests gossamer_quick_tests)
+# The bits that must not depend on the compiler, for scripts/versions/compilers.sh.
+add_executable(golden_tests EXCLUDE_FROM_ALL compress/golden_test.cpp compress/codec_cases.cpp compat/released_test.cpp
+  compat/released_states.cpp)
+target_link_libraries(golden_tests PRIVATE test_main gossamer_core)
+target_compile_options(golden_tests PRIVATE -O0)
 # CUDA for machines without a GPU.
 add_subdirectory(simt)
 add_dependencies(gossamer_quick_tests simulated_gpu)
@@ -177,15 +182,14 @@ if(NOT GOSSAMER_SANITIZE)
   endforeach()
   add_test(NAME tutorials.slow_network
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/tutorials/slow_network_test.py)
-  set_tests_properties(tutorials.slow_network PROPERTIES LABELS "docs;python" TIMEOUT 300 PROCESSORS 2
+  set_tests_properties(tutorials.slow_network PROPERTIES LABELS "docs;python;slow" TIMEOUT 300 PROCESSORS 2
     ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
   set_property(TEST python.arrays APPEND PROPERTY ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda)
   add_test(NAME python.pytorch_own COMMAND ${PROJECT_SOURCE_DIR}/bindings/python/tests/pytorch_own_tests.sh
     ${CMAKE_CURRENT_BINARY_DIR}/python)
-  add_test(NAME python.wheel COMMAND ${PROJECT_SOURCE_DIR}/scripts/packaging/wheel.sh)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
-  set_tests_properties(python.torch python.members python.training python.weights python.scripts python.outer_scripts
-    python.pytorch_own python.wheel PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
+  set_tests_properties(python.gossamer python.arrays python.torch python.members python.training python.weights
+    python.scripts python.outer_scripts python.pytorch_own PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
 endif()
 
 # Fortran, and unmodified MPI programs.

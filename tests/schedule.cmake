@@ -12,7 +12,7 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
 # A minute and more each: .ci/run takes them in turn.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
   "laws_mpi[.](mpich|abi)[.]n[34]" laws_mpi[.]openmpi[.]n8 members[.]churn members[.]every_.*
-  python[.]pytorch_own python[.]wheel)
+  python[.]pytorch_own)
 
 get_property(names DIRECTORY PROPERTY TESTS)
 foreach(name ${names})
@@ -40,7 +40,7 @@ get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  #
 foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
-    "^(quick|gossamer_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker.*|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|guest.*|sessions.*|fresh_pages.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+    "^(quick|gossamer_tests|golden_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker.*|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|guest.*|sessions.*|fresh_pages.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
   if(targets)
     add_dependencies(quick ${targets})
   endif()

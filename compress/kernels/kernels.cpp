@@ -221,11 +221,11 @@ double sum_of_squares(const float* values, std::size_t count) {
 struct LaneMoments {
   using D = hn::ScalableTag<double>;
   using D32 = hn::Rebind<float, D>;
-  hn::Vec<D> sum;
-  hn::Vec<D> squares;
-  hn::Vec<D32> largest;
+  hn::Vec<D>& sum;
+  hn::Vec<D>& squares;
+  hn::Vec<D32>& largest;
 
-  HWY_INLINE void add(const float* from, hn::Vec<D> centre) {
+  HWY_INLINE void add(const float* from, hn::Vec<D> centre) const {
     const auto value = hn::LoadU(D32(), from);
     const auto centred = hn::Sub(hn::PromoteTo(D(), value), centre);
     sum = hn::Add(sum, centred);
@@ -240,8 +240,14 @@ Moments moments(const float* values, std::size_t count, float shift) {
   const std::size_t step = hn::Lanes(d);
   const auto centre = hn::Set(d, static_cast<double>(shift));
   // An addition to a sum waits for the one before, so two sums take turns.
-  LaneMoments even{hn::Zero(d), hn::Zero(d), hn::Zero(d32)};
-  LaneMoments odd = even;
+  auto sum0 = hn::Zero(d);
+  auto sum1 = sum0;
+  auto squares0 = sum0;
+  auto squares1 = sum0;
+  auto largest0 = hn::Zero(d32);
+  auto largest1 = largest0;
+  const LaneMoments even{sum0, squares0, largest0};
+  const LaneMoments odd{sum1, squares1, largest1};
   std::size_t i = 0;
   for (; i + 2 * step <= count; i += 2 * step) {
     hwy::Prefetch(values + i + kPrefetchFloats);
@@ -303,6 +309,7 @@ bool rescale(DType type, MutableBytes values, double scale) noexcept {
 }
 
 bool all_finite(DType type, Bytes values) noexcept {
+  // Order of memory: share_work() puts all stores to this flag before its return.
   std::atomic<bool> finite{true};
   in_pieces(values.size(), kPieceBytes, [&](std::size_t first, std::size_t size) {
     if (!HWY_DYNAMIC_DISPATCH(all_finite)(type, values.subspan(first, size))) finite = false;

@@ -17,7 +17,7 @@
 
 // The hardware's float16 conversions round to nearest even; Highway's emulation of them does not.
 #undef GOSSAMER_HAVE_F16
-#if (HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX2) || (HWY_ARCH_ARM_A64 && HWY_TARGET == HWY_NEON)
+#if (HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX2) || (HWY_ARCH_ARM_A64 && HWY_TARGET < HWY_EMU128)
 #define GOSSAMER_HAVE_F16 1
 #else
 #define GOSSAMER_HAVE_F16 0
@@ -27,6 +27,9 @@ HWY_BEFORE_NAMESPACE();
 namespace gossamer::kernels::HWY_NAMESPACE {
 
 namespace hn = hwy::HWY_NAMESPACE;
+
+// SVE's vectors have no size that the compiler knows. So no struct holds a vector, no lambda captures one by value, and
+// loops step by hn::Lanes().
 
 /// How far ahead a loop over a tensor prefetches. Without prefetching, the time of its arithmetic adds to that of the
 /// memory instead of hiding behind it: 4 GB/s instead of 8.7 for int8.

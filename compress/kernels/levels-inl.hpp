@@ -82,18 +82,19 @@ HWY_INLINE void quantise(std::span<const float> in, const LevelRule& rule, const
 /// The level below each value, the gap to the level above, and the value's distance `rest` from the level below. A
 /// value with the uniform random number u is rounded up if u · gap < rest.
 struct Cell {
-  hn::Vec<F32> below;
-  hn::Vec<F32> gap;
-  hn::Vec<F32> rest;
+  hn::Vec<F32>& below;
+  hn::Vec<F32>& gap;
+  hn::Vec<F32>& rest;
   HWY_INLINE hn::Mask<F32> goes_up(hn::Vec<F32> uniform) const { return hn::Lt(hn::Mul(uniform, gap), rest); }
 };
 
-/// The levels of round_to(): cell() finds the levels around a value, integer() the code of a level. Here every integer
+/// The levels of round_to(): find() finds the levels around a value, integer() the code of a level. Here every integer
 /// is a level. Exact, where floor(x + u) would round.
 struct Integers {
-  HWY_INLINE Cell cell(hn::Vec<F32> value) const {
-    const auto floor = hn::Floor(value);
-    return {floor, hn::Set(F32(), 1.0F), hn::Sub(value, floor)};
+  HWY_INLINE void find(hn::Vec<F32> value, const Cell& cell) const {
+    cell.below = hn::Floor(value);
+    cell.gap = hn::Set(F32(), 1.0F);
+    cell.rest = hn::Sub(value, cell.below);
   }
   HWY_INLINE hn::Vec<F32> integer(hn::Vec<F32> level, hn::Vec<F32>) const { return level; }
 };
@@ -107,7 +108,11 @@ HWY_INLINE std::uint64_t round_vector(const float* from, hn::Vec<F32> uniform, c
                                       const Levels& levels, std::uint8_t* digits) {
   const F32 d;
   const auto values = in_steps<kLift>(from, rule);
-  const Cell cell = levels.cell(values);
+  auto below = values;
+  auto gap = values;
+  auto rest = values;
+  const Cell cell{below, gap, rest};
+  levels.find(values, cell);
   const auto up = cell.goes_up(uniform);
   const auto surely = cell.goes_up(hn::Add(uniform, hn::Set(d, kUpperStep)));
   const auto level = hn::Add(cell.below, hn::IfThenElseZero(up, cell.gap));

@@ -22,14 +22,15 @@ struct Sign {
 
 /// The levels 0 and ± powers of two. Clearing a float's mantissa gives the power below.
 struct PowersOfTwo {
-  HWY_INLINE Cell cell(hn::Vec<F32> value) const {
+  HWY_INLINE void find(hn::Vec<F32> value, const Cell& cell) const {
     const F32 d;
     const auto one = hn::Set(d, 1.0F);
     const auto size = hn::Abs(value);
     const auto power = hn::BitCast(d, hn::And(hn::BitCast(U32(), size), hn::Set(U32(), 0x7f800000U)));
     const auto large = hn::Ge(size, one);
-    const auto below = hn::IfThenElseZero(large, power);
-    return {below, hn::IfThenElse(large, power, one), hn::Sub(size, below)};
+    cell.below = hn::IfThenElseZero(large, power);
+    cell.gap = hn::IfThenElse(large, power, one);
+    cell.rest = hn::Sub(size, cell.below);
   }
   HWY_INLINE hn::Vec<F32> integer(hn::Vec<F32> level, hn::Vec<F32> value) const { return hn::CopySign(level, value); }
 };
@@ -38,14 +39,15 @@ struct PowersOfTwo {
 struct Table {
   const LevelTable& table;
   float bias;
-  HWY_INLINE Cell cell(hn::Vec<F32> value) const {
+  HWY_INLINE void find(hn::Vec<F32> value, const Cell& cell) const {
     const F32 d;
     const I32 di;
     const auto place = hn::Add(value, hn::Set(d, bias));
     const auto last = hn::Set(di, static_cast<std::int32_t>(2 * bias) - 1);
     const auto index = hn::Min(hn::ConvertTo(di, place), last);
-    const auto below = hn::GatherIndex(d, table.below.data(), index);
-    return {below, hn::GatherIndex(d, table.gap.data(), index), hn::Sub(place, below)};
+    cell.below = hn::GatherIndex(d, table.below.data(), index);
+    cell.gap = hn::GatherIndex(d, table.gap.data(), index);
+    cell.rest = hn::Sub(place, cell.below);
   }
   HWY_INLINE hn::Vec<F32> integer(hn::Vec<F32> level, hn::Vec<F32>) const {
     return hn::Sub(level, hn::Set(F32(), bias));

@@ -36,24 +36,28 @@ HWY_INLINE std::size_t batch_size() {
 /// The four counters of philox(), one call in every lane of 64 bits. A counter is the lower half of its lane. The upper
 /// half does not matter, since multiplications do not read it. A product's halves are where the next round needs them.
 struct Counters {
-  hn::Vec<U32> c0;
-  hn::Vec<U32> c1;
-  hn::Vec<U32> c2;
-  hn::Vec<U32> c3;
+  hn::Vec<U32>& c0;
+  hn::Vec<U32>& c1;
+  hn::Vec<U32>& c2;
+  hn::Vec<U32>& c3;
 };
 
-HWY_INLINE Counters counters_from(const RandomStream& stream, std::uint64_t index) {
+HWY_INLINE void start(const Counters& counters, const RandomStream& stream, std::uint64_t index) {
   const U32 d;
-  const auto indices = hn::BitCast(d, hn::Add(hn::Set(U64(), index), hn::Iota(U64(), 0)));
-  return {indices, hn::DupOdd(indices), hn::Set(d, stream.call), hn::Set(d, stream.stream)};
+  counters.c0 = hn::BitCast(d, hn::Add(hn::Set(U64(), index), hn::Iota(U64(), 0)));
+  counters.c1 = hn::DupOdd(counters.c0);
+  counters.c2 = hn::Set(d, stream.call);
+  counters.c3 = hn::Set(d, stream.stream);
 }
 
-HWY_INLINE void advance(Counters& counters, std::uint32_t key0, std::uint32_t key1) {
+HWY_INLINE void advance(const Counters& counters, std::uint32_t key0, std::uint32_t key1) {
   const U32 d;
   const auto product0 = hn::BitCast(d, hn::MulEven(counters.c0, hn::Set(d, 0xD2511F53)));
   const auto product1 = hn::BitCast(d, hn::MulEven(counters.c2, hn::Set(d, 0xCD9E8D57)));
-  counters = {hn::Xor3(hn::DupOdd(product1), counters.c1, hn::Set(d, key0)), product1,
-              hn::Xor3(hn::DupOdd(product0), counters.c3, hn::Set(d, key1)), product0};
+  counters.c0 = hn::Xor3(hn::DupOdd(product1), counters.c1, hn::Set(d, key0));
+  counters.c1 = product1;
+  counters.c2 = hn::Xor3(hn::DupOdd(product0), counters.c3, hn::Set(d, key1));
+  counters.c3 = product0;
 }
 
 HWY_INLINE void store(const Counters& counters, std::uint32_t* out) {
@@ -66,8 +70,11 @@ HWY_INLINE void store(const Counters& counters, std::uint32_t* out) {
 /// gossamer::philox (base/philox.hpp), lane by lane.
 HWY_INLINE void batch(const RandomStream& stream, std::uint64_t index, std::uint32_t* out) {
   const std::size_t lanes = hn::Lanes(U64());
-  Counters counters0 = counters_from(stream, index);
-  Counters counters1 = counters_from(stream, index + lanes);
+  hn::Vec<U32> a0, a1, a2, a3, b0, b1, b2, b3;  // NOLINT(readability-isolate-declaration): SVE has no arrays of vectors.
+  const Counters counters0{a0, a1, a2, a3};
+  const Counters counters1{b0, b1, b2, b3};
+  start(counters0, stream, index);
+  start(counters1, stream, index + lanes);
   auto key0 = static_cast<std::uint32_t>(stream.seed);
   auto key1 = static_cast<std::uint32_t>(stream.seed >> 32);
   for (int round = 0; round < 10; ++round) {

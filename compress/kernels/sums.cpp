@@ -11,6 +11,11 @@
 #include "compress/kernels/kernels.hpp"
 #include "compress/kernels/lanes-inl.hpp"
 
+// For builds that bypass cmake/floating_point.cmake.
+#if defined(__FAST_MATH__) || (defined(__FINITE_MATH_ONLY__) && __FINITE_MATH_ONLY__)
+#error "Gossamer needs exact rounding, and must find NaN: compile it without fast math"
+#endif
+
 HWY_BEFORE_NAMESPACE();
 namespace gossamer::kernels::HWY_NAMESPACE {
 
@@ -44,7 +49,7 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
   const std::byte* const* const from = in.arrays.data();
   const std::size_t count = in.arrays.size();
   const std::size_t first = in.first;
-  const auto sum_by = [=](const auto& summand) HWY_ATTR {
+  const auto sum_by = [=, &factor](const auto& summand) HWY_ATTR {
     const auto leading = summand(0);
     auto last = leading;
     auto sum = hn::Mul(leading, factor);

@@ -54,9 +54,9 @@ HWY_INLINE Integers magnitude_codes(Integers bits) {
 
 /// 2^−exponent as two factors, since it may exceed a float.
 struct Unscaling {
-  Floats first;
-  Floats second;
-  Integers limit;
+  const Floats& first;
+  const Floats& second;
+  const Integers& limit;
 };
 
 template <class L>
@@ -77,8 +77,10 @@ HWY_INLINE void encode_as(std::span<const float> in, const Scaling& scaling, std
   const F32 d;
   const std::size_t step = hn::Lanes(d);
   const int half = scaling.exponent / 2;
-  const Unscaling unscaling{hn::Set(d, std::ldexp(1.0F, -half)), hn::Set(d, std::ldexp(1.0F, half - scaling.exponent)),
-                            hn::Set(I32(), std::bit_cast<std::int32_t>(scaling.limit()))};
+  const Floats first = hn::Set(d, std::ldexp(1.0F, -half));
+  const Floats second = hn::Set(d, std::ldexp(1.0F, half - scaling.exponent));
+  const Integers limit = hn::Set(I32(), std::bit_cast<std::int32_t>(scaling.limit()));
+  const Unscaling unscaling{first, second, limit};
   std::size_t i = 0;
   for (; i + step <= in.size(); i += step) {
     hwy::Prefetch(in.data() + i + kPrefetchFloats);
@@ -172,6 +174,7 @@ void encode(std::span<const float> values, const Scaling& scaling, MutableBytes 
 }
 
 bool add(Bytes codes, const Scaling& scaling, float scale, std::span<float> out) noexcept {
+  // Order of memory: share_work() puts all stores to this flag before its return.
   std::atomic<bool> finite{true};
   in_pieces(out.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t size) {
     const auto* const from = reinterpret_cast<const std::uint8_t*>(codes.data() + first);

@@ -41,9 +41,9 @@ template <bool kCodes>
 HWY_INLINE Marks encode_word(const float* in, const std::uint8_t* upper, std::uint32_t base, std::uint8_t* out) {
   const U32 d;
   const U8 d8;
-  constexpr std::size_t kStep = hn::MaxLanes(U32());
+  const std::size_t step = hn::Lanes(U32());
   Marks marks;
-  for (std::size_t i = 0; i < kWord; i += kStep) {
+  for (std::size_t i = 0; i < kWord; i += step) {
     const auto bits = hn::BitCast(d, hn::LoadU(F32(), in + i));
     const auto random = hn::ShiftLeft<kLowerBits>(hn::PromoteTo(d, hn::LoadU(d8, upper + i)));
     const auto sum = hn::Add(hn::And(bits, hn::Set(d, 0x7fffffff)), random);
@@ -111,9 +111,9 @@ HWY_INLINE void add_bits(hn::Vec<U32> bits, float scale, float* out) {
 
 HWY_INLINE hn::Vec<U32> add_field_word(const std::uint8_t* fields, std::uint64_t negative, float scale, float* out) {
   const U32 d;
-  constexpr std::size_t kStep = hn::MaxLanes(U32());
+  const std::size_t step = hn::Lanes(U32());
   auto largest = hn::Zero(d);
-  for (std::size_t i = 0; i < kWord; i += kStep) {
+  for (std::size_t i = 0; i < kWord; i += step) {
     const auto field = hn::PromoteTo(d, hn::LoadU(U8(), fields + i));
     largest = hn::Max(largest, field);
     const std::uint64_t bits = negative >> i;
@@ -125,8 +125,8 @@ HWY_INLINE hn::Vec<U32> add_field_word(const std::uint8_t* fields, std::uint64_t
 
 HWY_INLINE void add_code_word(const std::uint8_t* codes, std::uint32_t base, float scale, float* out) {
   const U32 d;
-  constexpr std::size_t kStep = hn::MaxLanes(U32());
-  for (std::size_t i = 0; i < kWord; i += kStep) {
+  const std::size_t step = hn::Lanes(U32());
+  for (std::size_t i = 0; i < kWord; i += step) {
     const auto code = hn::PromoteTo(d, hn::LoadU(U8(), codes + i));
     const auto exponent = hn::And(code, hn::Set(d, 0x7f));
     const auto field = hn::IfThenZeroElse(hn::Eq(exponent, hn::Zero(d)), hn::Add(exponent, hn::Set(d, base)));
@@ -194,6 +194,7 @@ void encode_fields(const RoundingSource& source, const Fields& out) noexcept {
 }
 
 bool add_fields(Bytes fields, Bytes signs, float scale, std::span<float> out) noexcept {
+  // Order of memory: share_work() puts all stores to this flag before its return.
   std::atomic<bool> finite{true};
   in_pieces(out.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t size) {
     const auto* const from = reinterpret_cast<const std::uint8_t*>(fields.data() + first);

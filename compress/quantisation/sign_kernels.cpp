@@ -27,12 +27,12 @@ constexpr std::size_t kWord = 64;
 
 /// Sums in double, whose range no sum of floats exceeds.
 struct Sums {
-  hn::Vec<F64> negative;
-  hn::Vec<F64> positive;
+  hn::Vec<F64>& negative;
+  hn::Vec<F64>& positive;
 };
 
 /// The bits of one vector.
-HWY_INLINE std::uint64_t bits_of(const float* from, Sums& sums) {
+HWY_INLINE std::uint64_t bits_of(const float* from, const Sums& sums) {
   const F32 d;
   const F64 d64;
   const auto value = hn::LoadU(d, from);
@@ -44,20 +44,24 @@ HWY_INLINE std::uint64_t bits_of(const float* from, Sums& sums) {
   return bits;
 }
 
-HWY_INLINE std::uint64_t word_of(const float* from, Sums& even, Sums& odd) {
-  constexpr std::size_t kStep = hn::MaxLanes(F32());
+HWY_INLINE std::uint64_t word_of(const float* from, const Sums& even, const Sums& odd) {
+  const std::size_t step = hn::Lanes(F32());
   std::uint64_t word = 0;
-  for (std::size_t i = 0; i < kWord; i += 2 * kStep) {
+  for (std::size_t i = 0; i < kWord; i += 2 * step) {
     word |= bits_of(from + i, even) << i;
-    word |= bits_of(from + i + kStep, odd) << (i + kStep);
+    word |= bits_of(from + i + step, odd) << (i + step);
   }
   return word;
 }
 
 SignSums pack(std::span<const float> values, MutableBytes bits) {
   const F64 d64;
-  Sums even{hn::Zero(d64), hn::Zero(d64)};
-  Sums odd{hn::Zero(d64), hn::Zero(d64)};
+  auto negative0 = hn::Zero(d64);
+  auto negative1 = negative0;
+  auto positive0 = negative0;
+  auto positive1 = negative0;
+  const Sums even{negative0, positive0};
+  const Sums odd{negative1, positive1};
   SignSums sums;
   for (std::size_t i = 0; i < values.size(); i += kWord) {
     const std::size_t count = std::min(kWord, values.size() - i);
@@ -80,8 +84,8 @@ SignSums pack(std::span<const float> values, MutableBytes bits) {
 
 HWY_INLINE void add_word(std::uint64_t word, Levels levels, float scale, float* out) {
   const hn::ScalableTag<float> d;
-  constexpr std::size_t kStep = hn::MaxLanes(hn::ScalableTag<float>());
-  for (std::size_t i = 0; i < kWord; i += kStep) {
+  const std::size_t step = hn::Lanes(hn::ScalableTag<float>());
+  for (std::size_t i = 0; i < kWord; i += step) {
     const std::uint64_t bits = word >> i;
     const auto below = hn::LoadMaskBits(d, reinterpret_cast<const std::uint8_t*>(&bits));
     const auto level = hn::IfThenElse(below, hn::Set(d, levels.negative), hn::Set(d, levels.positive));

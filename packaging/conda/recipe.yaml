@@ -39,6 +39,8 @@ requirements:
     - ${{ mpi }}
     - pugixml
     - ucx
+  run:
+    - openssl >=3  # opened at run time, for secrets
 
 tests:
   - script: gossamer perf --inproc 3 --codec int8 --check -b 64 -e 64K -n 2 -w 1

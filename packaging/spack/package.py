@@ -22,13 +22,14 @@ class Gossamer(CMakePackage):
     depends_on("cxx", type="build")
     depends_on("cmake@3.25:", type="build")
     depends_on("pkgconfig", type="build")
-    depends_on("boost", type="build")  # headers only, which every variant has
+    depends_on("boost@1.74:", type="build")  # headers only, which every variant has
     depends_on("eigen@3.3:", type="build")
-    depends_on("cli11", type="build", when="+tools")
+    depends_on("cli11@2.1:", type="build", when="+tools")
     depends_on("ucx@1.13:", when="+ucx")
-    depends_on("ucx+verbs+rc+ud+cma", when="+rdma")  # Spack's default knows TCP and shared memory only
-    depends_on("hwloc@2:")
-    depends_on("highway")
+    depends_on("ucx+verbs+rc+ud+dc+mlx5_dv+cma", when="+rdma")  # Spack's default knows TCP and shared memory only
+    depends_on("hwloc@2.1:")
+    depends_on("highway@1.0.3:")
+    depends_on("openssl@3:", type="run")  # opened at run time, for secrets
     depends_on("pugixml@1.11:")
     depends_on("mpi", when="+mpi")
 

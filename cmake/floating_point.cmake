@@ -1,0 +1,12 @@
+# Ranks must get the same bits on all processors and from all compilers, and must find NaN. So each operation is rounded
+# by itself, whatever flags the user has set. These options come after the user's. Linking with fast math would also
+# make the whole program flush small numbers to zero.
+set(exact_math -fno-fast-math -fno-unsafe-math-optimizations)
+foreach(language C CXX)
+  set(options ${exact_math})
+  if(CMAKE_${language}_COMPILER_ID STREQUAL IntelLLVM)
+    set(options -fp-model=precise -no-ftz -fimf-arch-consistency=true)  # Its default is fast math.
+  endif()
+  add_compile_options("$<$<COMPILE_LANGUAGE:${language}>:${options};-ffp-contract=off>")
+  add_link_options("$<$<LINK_LANGUAGE:${language}>:${options}>")
+endforeach()

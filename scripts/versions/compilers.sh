@@ -1,0 +1,55 @@
+#!/usr/bin/env bash
+# scripts/versions/compilers.sh [quick | COMPILER[/no-pch]…]
+# Builds the library and the command with other compilers, and compares payloads and saved states with the golden ones.
+# A compiler is gcc-11, gcc-newest, clang or icpx. /no-pch builds without precompiled headers. The default is each
+# compiler in both ways, and quick is gcc-11. Every build gets -ffast-math, which must have no effect. Prints a row of a
+# Markdown table for each. Exit status 1 if one has failed.
+# shellcheck source=scripts/environments.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
+
+case ${1:-} in
+  quick) set -- gcc-11 ;;
+  '') set -- {gcc-11,gcc-newest,clang,icpx}{,/no-pch} ;;
+  -*) usage; exit 2 ;;
+esac
+
+# choose COMPILER: sets CC, CXX, CFLAGS and LDFLAGS. The compilers of conda-forge take Debian's libraries.
+choose() {
+  local folder libraries=/usr/lib/x86_64-linux-gnu
+  CFLAGS=-ffast-math LDFLAGS=
+  case $1 in
+    gcc-11) "$root/scripts/install_deps.sh" g++-11 && CC=gcc-11 CXX=g++-11 ;;
+    clang) "$root/scripts/install_deps.sh" clang-22 && CC=clang-22 CXX=clang++-22 ;;
+    gcc-newest)
+      folder=$(with_conda gxx_linux-64)
+      CC=$folder/bin/x86_64-conda-linux-gnu-gcc CXX=$folder/bin/x86_64-conda-linux-gnu-g++
+      CFLAGS+=" --sysroot=/ -idirafter /usr/include/x86_64-linux-gnu -B$libraries"
+      LDFLAGS="-Wl,-rpath,$folder/lib -Wl,-rpath-link,$libraries"
+      ;;
+    icpx)
+      folder=$(with_conda dpcpp_linux-64)
+      CC=$folder/bin/icx CXX=$folder/bin/icpx CFLAGS+=" --gcc-toolchain=/usr --sysroot=/" LDFLAGS=-Wl,-rpath,$folder/lib
+      ;;
+    *) usage >&2; exit 2 ;;
+  esac
+  export CC CXX CFLAGS CXXFLAGS=$CFLAGS LDFLAGS
+}
+
+# check FOLDER WITHOUT_PRECOMPILED_HEADERS
+check() {
+  cmake -S "$root" -B "$1" -G Ninja -DCMAKE_DISABLE_PRECOMPILE_HEADERS="$2" -DCMAKE_DISABLE_FIND_PACKAGE_MPI=ON \
+    -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_XLA=OFF &&
+    cmake --build "$1" -j "$(nproc)" --target gossamer gossamer_command golden_tests -- -k 0 &&
+    "$1/tests/golden_tests" && "$1/tools/gossamer" perf --ranks 3 --codec int8 --check -b 64 -e 256K -n 2 -w 1
+}
+
+"$root/scripts/install_deps.sh"
+failed=0
+for way in "$@"; do
+  choose "${way%/no-pch}"
+  name=${way/\//-} outcome=passed without=OFF
+  [ "$way" = "${way%/no-pch}" ] || without=ON
+  check "$root/build/$name" $without >"$logs/$name.log" 2>&1 || { outcome="failed (build/logs/$name.log)" failed=1; }
+  echo "| $way: $("$CXX" --version | sed -n 1p) | $outcome |"
+done
+exit "$failed"

@@ -2,9 +2,15 @@
 include(CMakePackageConfigHelpers)
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/gossamer)
 
-# The component `library` is what programs need to run: a Python wheel has nothing else.
+# The component `library` is what programs need to run.
+set(link_name NAMELINK_COMPONENT development)
+if(SKBUILD)  # A wheel has no symbolic links. A script tells the linker the library's name.
+  set(link_name NAMELINK_SKIP)
+  file(WRITE ${PROJECT_BINARY_DIR}/package/libgossamer.so "INPUT(libgossamer.so.${interface})\n")
+  install(FILES ${PROJECT_BINARY_DIR}/package/libgossamer.so DESTINATION ${CMAKE_INSTALL_LIBDIR})
+endif()
 install(TARGETS gossamer EXPORT gossamer_targets
-  LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library NAMELINK_COMPONENT development)
+  LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library ${link_name})
 install(DIRECTORY include/gossamer DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} FILES_MATCHING PATTERN "*.h" PATTERN "*.hpp")
 install(EXPORT gossamer_targets NAMESPACE gossamer:: FILE gossamer-targets.cmake DESTINATION ${package_dir})
 install(DIRECTORY bindings/fortran DESTINATION ${CMAKE_INSTALL_DATADIR}/gossamer)

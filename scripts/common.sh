@@ -56,9 +56,10 @@ put_table() {
 # processor: prints its name, for figures that depend on it.
 processor() { sed -n '/^model name/{s/^.*: //p;q}' /proc/cpuinfo; }
 
-# configure PRESET [OPTION…]: installs missing packages and configures the preset.
+# configure PRESET [OPTION…]: installs missing packages and configures the preset. `needs` may name fewer packages, by
+# an option of install_deps.sh.
 configure() {
-  "$root/scripts/install_deps.sh"
+  "$root/scripts/install_deps.sh" ${needs:+"$needs"}
   use_ccache  # which a fresh machine has only now
   cd "$root"
   quietly "configure-$1.log" "Configuring" cmake --preset "$@"

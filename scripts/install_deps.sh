@@ -1,37 +1,41 @@
 #!/usr/bin/env bash
-# scripts/install_deps.sh [--library] [PACKAGE…]
-# Installs the Debian packages that Gossamer's developers need, and those given, if this machine lacks them: 3.7 GB.
-# With --library only what it takes to build the library and to use it with Open MPI: 0.7 GB. Silent when nothing is
-# missing.
+# scripts/install_deps.sh [--library | --quick] [PACKAGE…]
+# Installs the Debian packages that Gossamer's developers need, and those given, if this machine lacks them. With
+# --library only what it takes to build the library and to use it with an MPI. With --quick also what the quick tests
+# need. Silent when nothing is missing.
 set -euo pipefail
 
 library=(
   g++ cmake ninja-build pkg-config ccache                      # build
   libucx-dev libhwloc-dev libhwy-dev libpugixml-dev            # transport, placement, SIMD, graphs in XML
-  libboost-graph-dev libeigen3-dev libcli11-dev                # header libraries
-  openmpi-bin libopenmpi-dev gfortran                          # mpicc, mpifort, mpirun; the adapter to MPI programs
+  libboost-dev libeigen3-dev libcli11-dev                      # header libraries
+)
+mpi=(openmpi-bin libopenmpi-dev gfortran)                      # mpicc, mpifort, mpirun; the adapter to MPI programs
+quick=(
+  doctest-dev nlohmann-json3-dev liblapack-dev locales         # libraries and locales of the tests
+  gfortran python3 iproute2 graphviz valgrind                  # modules, scripts, hosts, files of graphs, instructions
 )
 developers=(
   ucx-utils                                                    # what UCX finds on this machine
   qemu-system-x86 cpio kmod xz-utils ibverbs-providers         # rdmalab.sh
   clang-format clang-tidy-22 shellcheck                        # format.sh, lint.sh and lint_scripts.sh
-  doctest-dev nlohmann-json3-dev iproute2 nftables locales     # libraries, emulated hosts and locales of the tests
-  liblapack-dev                                                # matrices with which the tests compare
-  graphviz valgrind                                            # graphs: pictures, files to compare; instructions
+  nftables                                                     # emulated hosts behind NAT
   mpich libmpich-dev                                           # the other MPI, for tests, examples and bindings
   flang-22 gfortran-11                                         # other Fortran compilers for the modules
-  python3 python3-venv                                         # the tools' JSON in the tests, and the Python wheel
+  python3-venv                                                 # environments of Python, and the wheel
   liblammps-dev lammps-data gnuplot-nox                        # the example lammps_surrogate and its picture
   python3-sklearn                                              # handwritten digits for the convergence tests
   python3-torch python3-numpy python3-mpi4py                   # whose arrays, ranks and launcher the Python module takes
   python3-sphinx python3-myst-parser furo help2man             # the site and the man pages
 )
-if [ "${1:-}" = --library ]; then
-  shift
-  packages=("${library[@]}" "$@")
-else
-  packages=("${library[@]}" "${developers[@]}" "$@")
-fi
+case ${1:-} in
+  --library)
+    ! command -v mpicc >/dev/null || mpi=()  # The machine's own MPI stays the only one.
+    packages=("${library[@]}" "${mpi[@]}" "${@:2}")
+    ;;
+  --quick) packages=("${library[@]}" "${quick[@]}" "${@:2}") ;;
+  *) packages=("${library[@]}" "${mpi[@]}" "${quick[@]}" "${developers[@]}" "$@") ;;
+esac
 
 if ! command -v dpkg-query >/dev/null; then
   echo "This is not a Debian system. Install what these Debian packages hold, then run cmake --preset release:"

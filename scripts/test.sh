@@ -2,7 +2,7 @@
 # scripts/test.sh [quick|rest|long|rdma|unit|full|release|debug|asan|tsan] [ctest arguments…]
 # Installs missing packages, builds, and runs tests:
 #   release     all tests of the optimised build (the default)
-#   quick       the same without those that are slow, run under MPI, need much memory or train
+#   quick       the same without those that are slow, run under MPI, need PyTorch or much memory, or train
 #   rest        those that quick leaves out, but for the long ones and those over RDMA
 #   long        those that take a minute and more, or train
 #   rdma        those over emulated RDMA
@@ -22,7 +22,7 @@ selection=()
 target=
 options=()
 case $what in
-  quick) preset=release target=quick selection=(-LE 'slow|mpi|large|long|convergence|rdma') ;;
+  quick) preset=release target=quick needs=--quick selection=(-LE 'slow|mpi|large|long|convergence|rdma') ;;
   rest) preset=release selection=(-L 'slow|mpi|large' -LE 'long|convergence') ;;
   long) preset=release selection=(-L 'long|convergence') ;;
   rdma) preset=release selection=(-L rdma) ;;

@@ -21,11 +21,15 @@ set_source_files_properties(main.cpp PROPERTIES COMPILE_OPTIONS -O0 SKIP_PRECOMP
 add_executable(gossamer_command perf/rival_exec.cpp)
 set_target_properties(gossamer_command PROPERTIES OUTPUT_NAME gossamer)
 target_link_libraries(gossamer_command PRIVATE gossamer_tool gossamer_warnings)
-install(TARGETS gossamer_command)
+if(SKBUILD)
+  install(TARGETS gossamer_command RUNTIME DESTINATION ${SKBUILD_SCRIPTS_DIR})
+else()
+  install(TARGETS gossamer_command)
+endif()
 
 # Manual pages, where help2man is: they say what --help says.
 find_program(HELP2MAN help2man)
-if(HELP2MAN AND NOT CMAKE_CROSSCOMPILING AND NOT GOSSAMER_SANITIZE)
+if(HELP2MAN AND NOT CMAKE_CROSSCOMPILING AND NOT GOSSAMER_SANITIZE AND NOT SKBUILD)
   set(manual ${CMAKE_CURRENT_BINARY_DIR}/man)
   add_custom_command(TARGET gossamer_command POST_BUILD VERBATIM
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/man.sh $<TARGET_FILE:gossamer_command> ${manual})

@@ -1,73 +1,87 @@
 #!/usr/bin/env bash
-# scripts/packaging/wheel.sh [FOLDER]
-# Builds the source package and, from that, the Python wheel into FOLDER (default: build/wheels), installs the wheel into
-# a new virtual environment, and tries it there. The wheel contains the library, and the libraries that it needs with
-# their licences. It uses the system's UCX if there is one. It runs on systems as new as the one where it was built: its
-# name says from which glibc on.
+# scripts/packaging/wheel.sh [--for x86_64|aarch64] [FOLDER]
+# Builds the source package and, from that, the Python wheel into FOLDER (default: build/wheels), and tries the wheel.
+# The wheel has the library, the gossamer command, and the files for C and Fortran programs. It needs only glibc 2.28,
+# and uses the system's UCX if there is one. --for names the processor; the default is this machine's.
+# The script runs on Debian 12, and takes the compiler from conda-forge. Without micromamba, mamba or conda in PATH it
+# takes Debian's compiler, and the wheel then needs a newer glibc: the wheel's name says which.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-case ${1:-} in --help|-h) usage; exit ;; esac
+processor=$(uname -m)
+if [ "${1:-}" = --for ]; then processor=${2:-} && shift 2; fi
+case ${1:-} in --help|-h) usage; exit ;; -*) usage >&2; exit 2 ;; esac
+case $processor in x86_64) platform=64 ;; aarch64) platform=aarch64 ;; *) usage >&2; exit 2 ;; esac
 folder=$(realpath -m "${1:-$root/build/wheels}")
-python=/usr/bin/python3
-raw=$root/build/raw-wheel
+raw=$root/build/raw-wheel-$processor
 
-[ ! -t 1 ] || echo "Building …"
+"$root/scripts/install_deps.sh" --library gfortran libpmix-dev make python3-venv
+[ "$processor" = "$(uname -m)" ] || "$root/scripts/install_deps.sh" --library qemu-user
+use_ccache
+toolchain='' compiler='' tag=auto
+if conda_tool >/dev/null 2>&1 || [ "$processor" != "$(uname -m)" ]; then
+  toolchain=$(with_conda "gxx_linux-$platform=14.3" "sysroot_linux-$platform=2.28")
+  compiler=$toolchain/bin/$processor-conda-linux-gnu- tag=manylinux_2_28_$processor
+else
+  echo "Neither micromamba, mamba nor conda is in PATH. So this wheel will not run on RHEL 8 or 9."
+fi
+export CC=${compiler}gcc CXX=${compiler}g++ AR=${compiler}ar RANLIB=${compiler}ranlib
+
+# build_dependencies FOLDER NAME SOURCES COMPILER: static libraries, and the headers of Debian's packages without
+# Debian's glibc. The licences of all that the wheel will contain go to FOLDER/licences.
+build_dependencies() (
+  mkdir -p "$1"/{include,lib/pkgconfig,share/cmake,licences,objects} && cd "$1/objects" || exit
+  export CFLAGS='-O2 -fPIC' CXXFLAGS='-O2 -fPIC'
+  cp -a "$3/hwloc" . && cd hwloc && ./configure --host "$processor-linux-gnu" --prefix "$1" --enable-static \
+    --disable-{shared,io,libxml2,cairo,libudev} && make -j "$(nproc)" -C hwloc install && make -C include install &&
+    cp hwloc.pc "$1/lib/pkgconfig" && cd .. || exit
+  for name in highway pugixml; do
+    cmake -S "$3/$name" -B $name -G Ninja --install-prefix "$1" -DCMAKE_INSTALL_LIBDIR=lib -DCMAKE_BUILD_TYPE=Release \
+      -DCMAKE_SYSTEM_NAME=Linux -DBUILD_TESTING=OFF -DHWY_ENABLE_{CONTRIB,EXAMPLES,TESTS}=OFF &&
+      cmake --build $name --target install || exit
+  done
+  cp -a /usr/include/{boost,eigen3,CLI,ucm,ucp,ucs,uct} "$(pkg-config --variable includedir pmix)"/pmix* "$1/include" &&
+    cp -a /usr/share/eigen3 "$1/share" && cp -a /usr/share/cmake/CLI11 "$1/share/cmake" || exit
+  for name in ucx pmix; do
+    printf 'Name: %s\nDescription: headers\nVersion: %s\nCflags: -I%s\n' $name "$(pkg-config --modversion $name)" \
+      "$1/include" >"$1/lib/pkgconfig/$name.pc"
+  done
+  cp "$3/hwloc/COPYING" "$1/licences/hwloc" && cp "$3/highway/LICENSE" "$1/licences/highway" &&
+    cp "$3/pugixml/LICENSE.md" "$1/licences/pugixml" || exit
+  for name in eigen3 cli11 ucx; do cp "/usr/share/doc/lib$name-dev/copyright" "$1/licences/$name" || exit; done
+  rm -rf "$1/objects"
+)
+
 # install_tools FOLDER REQUIREMENT…: of the last package only XLA's headers are needed.
 install_tools() { install_packages "${@:1:$#-1}" && "$1/bin/pip" install --no-deps --no-compile "${*: -1}"; }
+
+[ ! -t 1 ] || echo "Building for $processor, which takes some minutes …"
+sources=$(with_sources hwloc highway pugixml)
+dependencies=$(cached build_dependencies "wheel-$processor" "$sources" "$CXX")
 tools=$(cached install_tools auditwheel build patchelf wheel jaxlib==0.10.2)
 rm -rf "$raw"
 mkdir -p "$raw/source" "$folder"
 quietly wheel-source.log "Packing the sources" "$tools/bin/python" -m build --sdist -o "$folder" "$root/bindings/python"
 source=$(ls -t "$folder"/gossamer-*.tar.gz | head -n 1)
 tar -xzf "$source" -C "$raw/source" --strip-components 1
-# The compiler and its options are those of the release build, whose objects ccache may have.
-quietly wheel-build.log "Building" env CC=cc CXX=c++ CCACHE_BASEDIR="$raw/source" "$tools/bin/pip" wheel --no-deps \
-  -w "$raw" --config-settings=cmake.define.GOSSAMER_WERROR=ON --config-settings=cmake.define.GOSSAMER_XLA=ON \
-  --config-settings=cmake.define.GOSSAMER_UCX=ON "$raw/source"
 
-quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --exclude 'libcud*' \
-  -w "$raw/repaired" "$raw"/gossamer-*.whl
+options=(
+  CMAKE_SYSTEM_NAME=Linux "CMAKE_SYSTEM_PROCESSOR=$processor" "CMAKE_PREFIX_PATH=$dependencies" Boost_NO_BOOST_CMAKE=ON
+  "Boost_INCLUDE_DIR=$dependencies/include" "GOSSAMER_XLA_INCLUDE_DIR=$(packages_of "$tools")/jaxlib/include"
+  GOSSAMER_{XLA,UCX}=ON
+)
+quietly wheel-build.log "Building" env CCACHE_BASEDIR="$raw/source" PKG_CONFIG_LIBDIR="$dependencies/lib/pkgconfig" \
+  LDFLAGS=-static-libstdc++ _PYTHON_HOST_PLATFORM="linux-$processor" CMAKE_BUILD_PARALLEL_LEVEL="$(nproc)" \
+  "$tools/bin/pip" wheel --no-deps -w "$raw" "${options[@]/#/--config-settings=cmake.define.}" "$raw/source"
 
-# add_licences WHEEL: writes the wheel to the folder, with the licences of the libraries that auditwheel has packed, as
-# Debian's packages have them.
-add_licences() {
-  local packed file package
-  "$tools/bin/python" -m wheel unpack -d "$raw/unpacked" "$1" || return
-  for packed in "$raw"/unpacked/*/gossamer.libs/*; do
-    packed=${packed##*/}
-    file=$(ldconfig -p | awk -v name="${packed%%-*}.so" 'index($1, name) == 1 { print $NF; exit }')
-    package=$(dpkg-query -S "$(realpath "$file")" | cut -d : -f 1)
-    cp "/usr/share/doc/$package/copyright" "$(echo "$raw"/unpacked/*/*.dist-info/licenses)/$package" || return
-  done
-  "$tools/bin/python" -m wheel pack -d "$folder" "$raw"/unpacked/*
-}
-quietly wheel-licences.log "Adding licences" add_licences "$raw"/repaired/*.whl
-wheel=$(ls -t "$folder"/gossamer-*.whl | head -n 1)
+# auditwheel refuses a tag that the wheel does not deserve.
+quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --plat "$tag" \
+  --only-plat -w "$raw/repaired" "$raw"/gossamer-*.whl
+quietly wheel-licences.log "Unpacking" "$tools/bin/python" -m wheel unpack -d "$raw/unpacked" "$raw"/repaired/*.whl
+cp "$dependencies"/licences/* "$raw"/unpacked/*/*.dist-info/licenses
+quietly wheel-licences.log "Adding licences" "$tools/bin/python" -m wheel pack -d "$folder" "$raw"/unpacked/*
+wheel=$folder/$(basename "$raw"/repaired/*.whl)
 
-clean=$(mktemp -d)
-trap 'rm -rf "$clean"' EXIT
-quietly wheel-install.log "Making a virtual environment" "$python" -m venv "$clean"
-quietly wheel-install.log "Installing the wheel" "$clean/bin/pip" install "$wheel"
-cd "$clean"
-# sum_over TRANSPORT: two ranks make a sum, and `auto` has chosen this transport.
-sum_over() {
-  local ranks=() rank
-  for rank in 0 1; do
-    env -u PYTHONPATH -u GOSSAMER_LIBRARY RANK=$rank WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 MASTER_PORT=29790 \
-      "$clean/bin/python" -c '
-import array, sys, gossamer, gossamer._training.xla
-assert gossamer._training.xla.custom_call() is not None
-with gossamer.Comm("timeout=20") as comm:
-    assert comm.allreduce(array.array("f", [comm.rank + 1.0]))[0] == 3
-    assert f"transport {sys.argv[1]}:" in comm.describe(), comm.describe()
-' "$1" &
-    ranks+=($!)
-  done
-  for rank in "${ranks[@]}"; do wait "$rank"; done
-}
-sum_over ucx
-# The loader gives up on an empty file, as on a machine without UCX.
-touch libucp.so.0
-LD_LIBRARY_PATH=$clean sum_over tcp
-echo "$wheel: $(du -h "$wheel" | cut -f 1), works in a clean virtual environment, with and without UCX"
+quietly wheel-check.log "Trying the wheel" "$root/tests/install/wheel_check.sh" "$wheel" "$processor" "$toolchain"
+echo "$wheel: $(du -h "$wheel" | cut -f 1), tried"
+grep '^From pip' "$logs/wheel-check.log" || true

@@ -11,6 +11,7 @@
 
 #include "base/cores.hpp"
 #include "base/error.hpp"
+#include "base/json.hpp"
 #include "base/number.hpp"
 #include "compress/common_codec.hpp"
 #include "compress/linear_codec.hpp"
@@ -19,7 +20,6 @@
 #include "lib/team/codec_work.hpp"
 #include "tools/advise_outer.hpp"
 #include "tools/codecs/codecs.hpp"
-#include "tools/json.hpp"
 #include "tools/perf/perf.hpp"
 #include "tools/perf/ranks.hpp"
 #include "tools/perf/session.hpp"

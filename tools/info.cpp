@@ -6,13 +6,13 @@
 #include <string>
 #include <vector>
 
+#include "base/json.hpp"
 #include "base/quotes.hpp"
 #include "compress/codec.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/device/nccl.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
-#include "tools/json.hpp"
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/ranks.hpp"
 #include "tools/perf/session.hpp"

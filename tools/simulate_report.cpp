@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "base/json.hpp"
 #include "base/number.hpp"
 #include "base/sentence.hpp"
 #include "gossamer/gossamer.h"
-#include "tools/json.hpp"
 #include "tools/table.hpp"
 
 namespace gossamer::tools {

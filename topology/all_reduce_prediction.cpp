@@ -20,7 +20,7 @@ constexpr double kOverlapOfStages = 0.6;
 
 // See CallHeader and HeaderSummary.
 constexpr double kRecordBytes = 16;
-constexpr double kSummaryBytes = 56;
+constexpr double kSummaryBytes = 64;
 
 /// How much longer than with equal shares the messages between two digits are: the mean of reduce-scatter and
 /// all-gather, which overlap, each in another direction of a slow link.

@@ -20,6 +20,7 @@ module gossamer
     GOSS_ERR_SYSTEM = 9, GOSS_ERR_INTERNAL = 10
   integer(c_int), parameter, public :: GOSS_FLOAT32 = 0, GOSS_FLOAT64 = 1
   integer(c_int), parameter, public :: GOSS_SUM = 0, GOSS_MEAN = 1, GOSS_MIN = 2, GOSS_MAX = 3
+  integer(c_int), parameter, public :: GOSS_TEXT = 0, GOSS_JSON = 1
   integer(c_int), parameter :: GOSS_INT32 = 4, GOSS_INT64 = 5, GOSS_THIS_RANK = -1
   character(*), parameter :: dtype_names(0:3) = [character(21) :: "GOSS_FLOAT32, real(4)", "GOSS_FLOAT64, real(8)", &
                                                  "GOSS_FLOAT16", "GOSS_BFLOAT16"]
@@ -98,7 +99,7 @@ module gossamer
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
   public :: goss_mix_due, goss_mix_steps
   public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_or_stop
-  public :: goss_comm_describe, goss_comm_stats, goss_tensor_stats
+  public :: goss_comm_describe, goss_comm_report, goss_comm_stats, goss_tensor_stats
 
   interface
     integer(c_int) function c_comm_create(bootstrap, config, comm) bind(c, name="goss_comm_create")

@@ -49,6 +49,25 @@
     call copy_text(string, text)
   end function
 
+  recursive integer(c_int) function goss_comm_report(comm, format, text) result(status)
+    type(goss_comm), intent(in) :: comm
+    integer(c_int), intent(in) :: format
+    character(:), allocatable, intent(out) :: text
+    character(4096, kind=c_char) :: buffer
+    interface
+      integer(c_int) function c_comm_report(comm, format, text, capacity) bind(c, name="goss_comm_report")
+        import
+        type(goss_comm), value :: comm
+        integer(c_int), value :: format
+        character(kind=c_char), intent(inout) :: text(*)
+        integer(c_size_t), value :: capacity
+      end function
+    end interface
+    buffer = c_null_char
+    status = c_comm_report(comm, format, buffer, len(buffer, c_size_t))
+    text = buffer(:index(buffer, c_null_char) - 1)
+  end function
+
   recursive integer(c_int) function goss_comm_stats(comm, stats) result(status)
     type(goss_comm), intent(in) :: comm
     type(goss_stats), intent(out) :: stats

@@ -783,6 +783,17 @@ GOSS_API goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* st
  * residual_norm is the square root of the sum of the squared norms. */
 GOSS_API goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats);
 
+typedef enum goss_format { GOSS_TEXT = 0, GOSS_JSON = 1 } goss_format;
+#define GOSS_REPORT_BYTES 4096
+
+/* Writes what the exchange has cost so far into `text`, with a final NUL: the time that ranks have waited, the bytes
+ * sent and saved, the slowest rank and link, and advice. All ranks get the same report. A rank that wants none passes
+ * NULL and 0. The first call measures the links between hosts, which takes some tenths of a second. Collective.
+ *
+ * Errors: ARGUMENT (the report needs more than `capacity` bytes; GOSS_REPORT_BYTES always suffice), UNSUPPORTED (within
+ * a step). */
+GOSS_API goss_status goss_comm_report(goss_comm* comm, goss_format format, char* text, size_t capacity);
+
 /* Applies a codec without communication, for choosing a codec and for tests: out = decode(encode(in)). *payload_bytes
  * gets the encoded size. There is no error feedback, and dense_calls= has no effect. `in` and `out` have product(dims)
  * floats each, and may be the same. Local and thread-safe.

@@ -511,6 +511,13 @@ class Comm {
     return sums;
   }
 
+  /// goss_comm_report.
+  [[nodiscard]] std::string report(goss_format format = GOSS_TEXT) const {
+    std::vector<char> text(GOSS_REPORT_BYTES);
+    check(goss_comm_report(get(), format, text.data(), text.size()));
+    return text.data();
+  }
+
  private:
   static std::vector<goss_array> described(const std::vector<Array>& arrays) {
     std::vector<goss_array> list;

@@ -5,6 +5,7 @@
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/collectives/record_merge.hpp"
+#include "lib/communicator/report/final_report.hpp"
 #include "lib/communicator/steps/steps.hpp"
 #include "lib/team/mpi_choice.hpp"
 #include "lib/team/team_builder.hpp"
@@ -179,5 +180,7 @@ goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
 }
 
 void goss_comm_destroy(goss_comm* comm) {
-  if (comm != nullptr && !comm->communicator->is_of_parent()) delete comm;
+  if (comm == nullptr || comm->communicator->is_of_parent()) return;
+  write_final_report(*comm->communicator);
+  delete comm;
 }

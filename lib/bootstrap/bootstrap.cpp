@@ -136,7 +136,7 @@ std::string name_in_launcher_store(const EnvBootstrapOptions& options) {
 }
 
 std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
-  constexpr int kMostRanks = 1 << 24;
+  constexpr int kMostRanks = 1 << 22;
   const Launcher& launcher = Launcher::of_environment();
   const int size = integer(launcher.size, variable_value(launcher.size), 1, kMostRanks);
   const int rank = integer(launcher.rank, variable_value(launcher.rank), 0, size - 1);

@@ -52,7 +52,7 @@ enum Kind : std::uint32_t {
   present = 15
 };
 
-constexpr std::uint32_t kVersion = 5;
+constexpr std::uint32_t kVersion = 6;
 
 /// An address without its port. Addresses of IPv4 have the form in which IPv6 shows them.
 using Ip = std::array<std::byte, 16>;

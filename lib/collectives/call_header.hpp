@@ -59,6 +59,7 @@ struct CallHeader {
     broadcast_of_bytes,
     all_gather_of_bytes,
     all_gather_of_sizes,
+    report,
   };
 
   std::int32_t rank = 0;

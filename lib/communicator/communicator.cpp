@@ -68,7 +68,10 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
   }
   tensors_.remove_free(0);
   registrar_ = std::move(registrar);
-  team_ = std::move(team);
+  std::swap(team_, team);
+  team->disconnect();  // Its threads must have ended before the new team's use the observations.
+  team_->observations = team->observations;
+  link_rates_.reset();
 }
 
 // ---- Tensors --------------------------------------------------------------------------------------------------------

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "lib/communicator/registrar.hpp"
+#include "lib/communicator/report/link_rates.hpp"
 #include "lib/communicator/stream_calls.hpp"
 #include "lib/communicator/tensor_table.hpp"
 #include "lib/state/saved_state.hpp"
@@ -78,6 +79,8 @@ class Communicator {
   [[nodiscard]] StreamCalls& stream_calls() noexcept { return stream_calls_; }
   [[nodiscard]] PassedTotals& passed_totals() noexcept { return passed_totals_; }
   [[nodiscard]] PeriodClock& period_clock() noexcept { return period_clock_; }
+  /// It is empty until a report has measured the links of the present team. Only a TeamCall may use it.
+  [[nodiscard]] std::optional<LinkRates>& link_rates() noexcept { return link_rates_; }
   /// Whether this process is a child, forked from the process that has made the communicator.
   [[nodiscard]] bool is_of_parent() const noexcept { return team_->fork_guard.in_child(); }
 
@@ -163,6 +166,7 @@ class Communicator {
   Steps* steps_ = nullptr;
   PassedTotals passed_totals_;
   PeriodClock period_clock_;
+  std::optional<LinkRates> link_rates_;
   StreamCalls stream_calls_{*this};
 };
 

@@ -82,6 +82,7 @@ std::unique_ptr<TensorSlot> TensorTable::remove(TensorSlot& slot) {
 
 std::unique_ptr<TensorSlot> TensorTable::extract(TensorSlot& slot) {
   past_.add(slot.tensor->plan().totals());
+  most_past_calls_ = std::max(most_past_calls_, slot.tensor->plan().totals().calls);
   const auto place = std::ranges::find(slots_, &slot, &std::unique_ptr<TensorSlot>::get);
   assert(place != slots_.end());
   std::unique_ptr<TensorSlot> owned = std::move(*place);
@@ -202,6 +203,13 @@ TensorTotals TensorTable::totals() const {
   TensorTotals sum = past_;
   for (const auto& slot : slots_) sum.add(slot->totals);  // A call may be changing the tensor's own totals.
   return sum;
+}
+
+std::uint64_t TensorTable::most_calls() const {
+  const Lock lock(mutex_);
+  std::uint64_t most = most_past_calls_;
+  for (const auto& slot : slots_) most = std::max(most, slot->totals.calls);
+  return most;
 }
 
 double TensorTable::residual_norm() const {

@@ -111,6 +111,8 @@ class TensorTable {
   /// Counts the traffic of a call that has no tensor.
   void add_traffic(const Traffic& traffic);
   [[nodiscard]] TensorTotals totals() const;
+  /// The most calls that any one slot has had.
+  [[nodiscard]] std::uint64_t most_calls() const;
   /// Leaves out the tensors that have a call under way.
   [[nodiscard]] double residual_norm() const;
   /// A line for each tensor, and then a line for each tensor's algorithm.
@@ -126,6 +128,7 @@ class TensorTable {
   std::vector<TensorSlot*> free_ GOSSAMER_GUARDED_BY(mutex_);
   // These are the totals of removed slots, and of calls that have no tensor.
   TensorTotals past_ GOSSAMER_GUARDED_BY(mutex_);
+  std::uint64_t most_past_calls_ GOSSAMER_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace gossamer

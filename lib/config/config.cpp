@@ -67,6 +67,10 @@ constexpr std::array kKeys = {
     Key{"nonfinite", "error",
         "NaN or Inf in the input: error refuses the call on every rank; pass lets uncompressed tensors carry it; "
         "spread makes the whole result of an all-reduce NaN on every rank, which mixed-precision training skips"},
+    Key{"max_norm_ratio", "none",
+        "an all-reduce or outer step is refused, as for NaN, if the largest value of one rank is more than so many "
+        "times "
+        "that of the other ranks; above 2; none: such a rank only warns"},
     Key{"min_compress", "1024", "elements below which a tensor stays uncompressed; an integer from 0"},
     Key{"message_kib", "256",
         "KiB of the messages in which large tensors are all-reduced, 4 to 65536; the longer, the fewer kernels a GPU "
@@ -91,6 +95,9 @@ constexpr std::array kKeys = {
     Key{"log", "warn", "what goes to stderr: error, warn, info, debug"},
     Key{"trace", "",
         "file for a timeline of all calls, one per rank (FILE.RANK.json, Chrome trace format); empty: none"},
+    Key{"report", "off",
+        "where rank 0 writes a report when the communicator is destroyed: stderr, or a file; JSON if the file's name "
+        "ends in .json; off"},
     Key{"job", "",
         "name of the job where ranks meet by environment variables: ranks of another are turned away; empty: as "
         "torchrun, Slurm or mpirun call it"},
@@ -194,6 +201,16 @@ void read_local_steps(const Options& options, Config& config) {
   }
 }
 
+/// Nobody wants a file with the name "on".
+std::string place_of_report(const std::string& value) {
+  const auto is_any = [&](std::initializer_list<std::string_view> words) {
+    return std::ranges::count(words, value) > 0;
+  };
+  return is_any({"off", "no", "none", "false", "0"})  ? ""
+         : is_any({"on", "yes", "true", "1", "text"}) ? "stderr"
+                                                      : value;
+}
+
 void read_failures(const Options& options, Config& config) {
   const std::size_t on_failure = options.choice("on_failure", {"fail", "continue", "shrink"});
   config.survives = on_failure == 1;
@@ -264,6 +281,7 @@ Config Config::parse(std::string_view text) {
   const std::size_t nonfinite = options.choice("nonfinite", {"error", "pass", "spread"});
   config.nonfinite_is_error = nonfinite != 1;
   config.spreads_nonfinite = nonfinite == 2;
+  if (options.text("max_norm_ratio") != "none") config.max_norm_ratio = options.real_above("max_norm_ratio", 2, 1e38);
   config.min_compress = static_cast<std::size_t>(options.integer("min_compress", 0, INT64_MAX));
   config.message_bytes = static_cast<std::size_t>(options.integer("message_kib", 4, 65536)) * 1024;
   config.granularity = static_cast<Granularity>(options.choice("granularity", {"tensor", "bundle", "model"}));
@@ -274,6 +292,7 @@ Config Config::parse(std::string_view text) {
   config.prefers_host_memory = device != 0;
   config.log = static_cast<LogLevel>(options.choice("log", {"error", "warn", "info", "debug"}));
   config.trace = options.text("trace");
+  config.report = place_of_report(options.text("report"));
   config.interface = options.text("interface");
   static_cast<void>(options.choice("bootstrap", {"auto", "pmix", "pmi", "tcp"}));  // read by bootstrap_options()
   return config;
@@ -311,6 +330,7 @@ std::string Config::common() const {
       shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
       shrinks && needs_majority ? " quorum=majority" : "",
       gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "",
+      max_norm_ratio ? sentence(" max_norm_ratio=", *max_norm_ratio) : "", report.empty() ? "" : " report=on",
       period_seconds ? sentence(" period=", *period_seconds) : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }
 

@@ -62,6 +62,7 @@ struct Config {
   bool progress_thread = true;
   bool nonfinite_is_error = true;  ///< not nonfinite=pass
   bool spreads_nonfinite = false;  ///< nonfinite=spread: an all-reduce gives NaN instead of the error
+  std::optional<double> max_norm_ratio;
   std::size_t min_compress = 1024;
   std::size_t message_bytes = 256 * 1024;
   Granularity granularity = Granularity::tensor;
@@ -73,6 +74,7 @@ struct Config {
   bool prefers_host_memory = false;           ///< not under device=auto
   LogLevel log = LogLevel::warn;
   std::string trace;      ///< file name, or empty
+  std::string report;     ///< "stderr", a file name, or empty
   std::string interface;  ///< network device, or empty
 
   // These four fields follow from the caller's MPI, and not from the text.

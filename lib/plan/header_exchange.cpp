@@ -21,6 +21,20 @@ bool merges_on_board(const HostGroup& group) noexcept {
   return group.hosts > 1 && merges_records(group.hosts * group.ranks.size);
 }
 
+/// In a record the bits of the rank that no rank needs have the rank's magnitude.
+CallHeader with_magnitude(CallHeader header, Magnitude magnitude) noexcept {
+  header.rank = static_cast<std::int32_t>(Magnitudes::of(header.rank, magnitude).leader);
+  return header;
+}
+
+/// Takes the magnitude out of a record's header.
+Magnitudes take_magnitude(CallHeader& header) noexcept {
+  Magnitudes own{.leader = static_cast<std::uint32_t>(header.rank)};
+  own.smallest = own.largest();
+  header.rank = own.rank_of_largest();
+  return own;
+}
+
 }  // namespace
 
 HeaderExchange::HeaderExchange(const Team& team, const std::shared_ptr<HostBoard>& board, Extras extras,
@@ -68,9 +82,14 @@ Task HeaderExchange::run(Call& call, CallHeader mine, Measured measured, Bytes d
   call.engine.expect_all_ranks(call);
   Task exchange = merge_ ? merge(call, mine, measured, data) : gather(call, mine, measured, data);
   co_await exchange;
+  magnitude_ = 0;
+  NormWatch* const watch = std::exchange(watch_, nullptr);
   if (!merge_) summarise_records();
   call.all_joined();
   compare(call.name(), mine);
+  if (watch == nullptr || summary_.magnitudes.smallest == 0) co_return;
+  if (const std::optional<Error> refusal = watch->judge(summary_.magnitudes, mine.op, call.name()))
+    throw Error(*refusal);
 }
 
 void HeaderExchange::take(Call& call, const CallHeader& mine, std::span<const CallHeader> all) {
@@ -85,7 +104,7 @@ void HeaderExchange::take(Call& call, const CallHeader& mine, std::span<const Ca
 
 void HeaderExchange::write_record(MutableBytes out, const CallHeader& mine, const Measured& measured) const {
   ByteWriter writer(out);
-  writer.put(mine);
+  writer.put(with_magnitude(mine, magnitude_));
   if (extras_.has_note) writer.put(note_);
   if (extras_.measures) writer.put(measured);
 }
@@ -118,10 +137,11 @@ Task HeaderExchange::gather_between_hosts(Call& call) {
 void HeaderExchange::summarise_records() {
   for (int i = 0; i < ranks_; ++i) {
     ByteReader reader(record(static_cast<std::size_t>(i)));
-    const auto theirs = reader.get<CallHeader>();
+    auto theirs = reader.get<CallHeader>();
+    const Magnitudes magnitude = take_magnitude(theirs);
     const AverageNote their_note = extras_.has_note ? reader.get<AverageNote>() : AverageNote();
-    const HeaderSummary next =
-        HeaderSummary::of(theirs, extras_.measures ? reader.get<Measured>() : Measured(), their_note);
+    HeaderSummary next = HeaderSummary::of(theirs, extras_.measures ? reader.get<Measured>() : Measured(), their_note);
+    next.magnitudes = magnitude;
     if (i == 0) {
       summary_ = next;
     } else {
@@ -141,7 +161,9 @@ MutableBytes HeaderExchange::own_summary() noexcept {
 Task HeaderExchange::merge(Call& call, CallHeader mine, Measured measured, Bytes data) {
   records_ = MessageVector<>(call.engine.memory());
   ByteWriter writer(own_summary());
-  writer.put(HeaderSummary::of(mine, extras_.measures ? measured : Measured(), note_));
+  HeaderSummary of_rank = HeaderSummary::of(mine, extras_.measures ? measured : Measured(), note_);
+  of_rank.magnitudes = Magnitudes::of(mine.rank, magnitude_);
+  writer.put(of_rank);
   writer.put_bytes(data);
   const auto into_own = [&](const std::vector<const std::byte*>& all) { merge_into_own(all, mine, data.size()); };
   const MergedRecord own{own_summary(), into_own};
@@ -203,7 +225,10 @@ void HeaderExchange::compare(std::string_view tensor, const CallHeader& mine) co
 
 CallHeader HeaderExchange::header(int number) const {
   if (!records_.empty()) {
-    return ByteReader(Bytes(records_).subspan(static_cast<std::size_t>(number) * record_bytes_)).get<CallHeader>();
+    auto theirs =
+        ByteReader(Bytes(records_).subspan(static_cast<std::size_t>(number) * record_bytes_)).get<CallHeader>();
+    take_magnitude(theirs);
+    return theirs;
   }
   CallHeader alike = summary_.header;
   alike.rank = number;

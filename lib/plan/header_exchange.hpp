@@ -9,6 +9,7 @@
 #include "lib/collectives/record_merge.hpp"
 #include "lib/host/host_board.hpp"
 #include "lib/plan/header_summary.hpp"
+#include "lib/plan/norm_watch.hpp"
 #include "lib/team/team.hpp"
 
 namespace gossamer {
@@ -50,6 +51,9 @@ class HeaderExchange {
   Task run(Call& call, CallHeader mine, Measured measured = {}, Bytes data = {});
   /// The following records have this note.
   void set_note(const AverageNote& note) noexcept { note_ = note; }
+  /// The next record has this rank's magnitude. Unless `watch` is null, that run() lets it judge the call, and throws
+  /// its refusal.
+  void set_magnitude(Magnitude own, NormWatch* watch) noexcept { magnitude_ = own, watch_ = watch; }
   /// Like run(), for the headers of all ranks that have come by other means. The records must have no extras.
   void take(Call& call, const CallHeader& mine, std::span<const CallHeader> all);
   [[nodiscard]] Extras extras() const noexcept { return extras_; }
@@ -92,6 +96,8 @@ class HeaderExchange {
   std::optional<RecordMerge> merge_;  // It is empty if the ranks gather their records in every call.
   std::size_t record_bytes_;          // Ranks that merge gather their records without data.
   AverageNote note_;
+  Magnitude magnitude_ = 0;
+  NormWatch* watch_ = nullptr;
   MessageVector<> records_;
   MessageVector<> summaries_;  // Each rank of the board has a summary and data here.
   std::vector<const std::byte*> of_board_;

@@ -44,6 +44,7 @@ void HeaderSummary::add(const HeaderSummary& other) noexcept {
   are_weights_alike = are_weights_alike != 0 && other.are_weights_alike != 0 && weight == other.weight;
   needs_headers |= other.needs_headers;
   has_loaded |= other.has_loaded;
+  magnitudes.add(other.magnitudes);
 }
 
 Measured HeaderSummary::all_measured() const noexcept {

@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "lib/collectives/call_header.hpp"
+#include "lib/plan/magnitude.hpp"
 #include "lib/state/tensor_state.hpp"
 
 namespace gossamer {
@@ -45,6 +46,7 @@ struct HeaderSummary {
   double total_weight = 0;
   double weight = 0;  ///< This is the weight of one of the ranks.
   double loss = 0;    ///< This is the weighted mean.
+  Magnitudes magnitudes{};
 };
 
 }  // namespace gossamer

@@ -148,10 +148,12 @@ void Plan::begin_unregistered(std::uint64_t number) {
   unregistered_->set_number(number);
 }
 
-Task Plan::sum_bucket(std::string_view title, const SumRequest& request, CallHeader header, const AverageNote& note) {
+Task Plan::sum_bucket(std::string_view title, const SumRequest& request, CallHeader header, const AverageNote& note,
+                      Magnitude magnitude) {
   begin_unregistered(request.number);
   call_.begin(title, next_tag());
   network_.headers().set_note(note);
+  network_.headers().set_magnitude(magnitude, nullptr);
   return counted(unregistered_->in_turn(call_, sum_bucket_in_turn(request.data, header)), {});
 }
 
@@ -166,12 +168,18 @@ Task Plan::sum_bucket_in_turn(std::byte* data, CallHeader header) {
 bool Plan::try_at_once(const SumRequest& request) {
   if (unregistered_) begin_unregistered(request.number);
   if (request.refusal || has_loaded() || (unregistered_ && !unregistered_->is_next())) return false;
+  const std::uint64_t number = collectives_;
+  if (!unregistered_ && (norm_watch_.is_due(number, true) ||
+                         norm_watch_.measure(shape_.dtype, {request.data, bytes_}, number, false) != 0)) {
+    return false;
+  }
   const double mean = is_mean(request.op) ? 1.0 / team_.size : 1.0;
   bool is_finite = true;
   if (!at_once_->try_at_once(call_, header_of(request), {request.data, bytes_}, mean, is_finite)) return false;
   unregistered_ ? unregistered_->skip_turn() : static_cast<void>(++collectives_);
   ++state_.progress.calls;
   totals_.add({1, bytes_, call_.traffic, call_.time});
+  team_.observations->time.add_alone(call_.time.total);
   if (!is_finite && team_.config.nonfinite_is_error) fail_for_sum(name());
   return true;
 }
@@ -179,8 +187,21 @@ bool Plan::try_at_once(const SumRequest& request) {
 Task Plan::reduce(SumRequest request) {
   // A loaded residual changes the state or the data before the sum.
   if (request.snapshot != nullptr && (state_.is_edited || has_loaded())) request.snapshot = nullptr;
+  watch_norm(request);
   adapt_residual(request.op);
   return state_.carried.empty() ? sum(request) : sum_with_carried(std::move(request));
+}
+
+/// The call has taken its tag. Calls without a tensor are not watched, since they may sum anything.
+void Plan::watch_norm(const SumRequest& request) {
+  if (unregistered_ || !request.is_watched || team_.size == 1) return;
+  const Bytes values(request.data, request.device || request.refusal ? 0 : bytes_);
+  const bool is_outer_step = request.op == Op::mean_of_changes;
+  if (is_outer_step) own_square_ = mean_square_of(shape_.dtype, values);
+  const std::uint64_t number = collectives_ - 1;
+  const bool is_due = is_outer_step || norm_watch_.is_due(number, sums_at_once());
+  (local_ ? local_->headers() : network_.headers())
+      .set_magnitude(norm_watch_.measure(shape_.dtype, values, number, is_due), &norm_watch_);
 }
 
 Task Plan::sum_with_carried(SumRequest request) {
@@ -245,6 +266,7 @@ Task Plan::sum_share(SumRequest share) {
 }
 
 Task Plan::compare_changes(const SumRequest& request, bool is_finite) {
+  watch_norm(request);
   adapt_residual(request.op);
   CallHeader header = header_of(request);
   header.is_finite = is_finite;
@@ -291,12 +313,15 @@ Task Plan::counted(Task body, DataRefusal refusal) {
     }
   }
   totals_.add({1, bytes_, call_.traffic, call_.time});
+  team_.observations->time.add(call_.begun(), call_.time.total);
   if (error) std::rethrow_exception(error);
 }
 
 // ---- The two halves, for a sharded tensor ---------------------------------------------------------------------------
 
 Task Plan::reduce_scatter(const ShardArrays& arrays, Op op, const DataRefusal& refusal) {
+  if (team_.config.max_norm_ratio)
+    fail(Status::unsupported, "max_norm_ratio= cannot refuse a reduce-scatter: remove the key");
   call_.begin("reduce-scatter", next_tag());
   adapt_residual(op);
   return counted(sharded_->reduce_scatter(arrays, header_of({.op = op, .refusal = refusal})), refusal);
@@ -333,11 +358,15 @@ Task Plan::broadcast_from(std::byte* data, int root, Status refusal) {
 // ---- Between calls --------------------------------------------------------------------------------------------------
 
 bool Plan::prepare_device(const DeviceAllocation& place) {
-  if (sharded_) return false;
+  if (sharded_ || team_.config.max_norm_ratio) return false;
   return local_ ? local_->gpu() != nullptr : network_.prepare_device(place) && dense_calls() == 0;
 }
 
 std::optional<DeviceData> Plan::look_on_device(const std::byte* data, const DeviceAllocation& place) {
+  if (team_.config.max_norm_ratio) {
+    team_.warn_of_copy(name(), shape_.count(), "max_norm_ratio= looks at the values in host memory");
+    return std::nullopt;
+  }
   if (!local_)
     return state_.carried.empty() && state_.residual_ranks == 0 ? network_.look_on_device(data, place) : std::nullopt;
   const DeviceAllocation* const gpu = local_->gpu();

@@ -70,7 +70,8 @@ class Plan {
   /// For a plan of calls without a tensor: the all-reduce of an Average's bucket, with that call's header and note.
   /// Afterwards headers() has the headers and notes of all ranks, even if the call was refused. Errors call the
   /// call by its `title`, which must outlive the call.
-  Task sum_bucket(std::string_view title, const SumRequest& request, CallHeader header, const AverageNote& note);
+  Task sum_bucket(std::string_view title, const SumRequest& request, CallHeader header, const AverageNote& note,
+                  Magnitude magnitude);
   Task broadcast(const CallData& array, int root);
   /// These two functions are only for a plan with shards().
   Task reduce_scatter(const ShardArrays& arrays, Op op, const DataRefusal& refusal);
@@ -113,6 +114,9 @@ class Plan {
   Task compare_changes(const SumRequest& request, bool is_finite);
   /// The random streams of a gossip round.
   [[nodiscard]] const RandomStreams& random() const noexcept { return random_; }
+  [[nodiscard]] NormWatch& norm_watch() noexcept { return norm_watch_; }
+  /// The mean square of this rank's changes in the last outer step.
+  [[nodiscard]] double own_square() const noexcept { return own_square_; }
   /// The exchange by which the plan's calls begin. Calls that compare their headers by other means need its extras.
   [[nodiscard]] const HeaderExchange& headers() noexcept { return local_ ? local_->headers() : network_.headers(); }
 
@@ -183,6 +187,7 @@ class Plan {
   [[nodiscard]] NetworkLevel::Setup network_setup(std::uint32_t dense_calls);
   void begin_unregistered(std::uint64_t number);
   [[nodiscard]] CallHeader header_of(const SumRequest& request) const noexcept;
+  void watch_norm(const SumRequest& request);
   Task sum(const SumRequest& request);
   Task sum_with_carried(SumRequest request);
   Task sum_uploaded(SumRequest request);
@@ -217,6 +222,8 @@ class Plan {
 
   std::uint64_t collectives_ = 0;  // The plan has made so many collective calls.
   TensorTotals totals_;
+  NormWatch norm_watch_{team_};
+  double own_square_ = 0;
 };
 
 /// The memory that the ranks of a host need for the calls on a tensor.

@@ -47,6 +47,7 @@ struct SumRequest {
   /// All ranks make this all-reduce, with finite data and states of the same step, and no rank's plan has_loaded(). The
   /// call then exchanges no headers, unless the sum needs the records. All ranks must say the same.
   bool is_agreed = false;
+  bool is_watched = true;  ///< The plan's NormWatch looks at the values. An Average looks at them by itself.
   std::optional<DeviceData> device{};  ///< It is empty for data in host memory.
   DataRefusal refusal{};
   std::uint64_t number = 0;             ///< An all-reduce without a tensor has this number among the team's such calls.

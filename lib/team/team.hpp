@@ -17,6 +17,7 @@
 #include "lib/host/host_ranks.hpp"
 #include "lib/team/gpu_group.hpp"
 #include "lib/team/link_memory.hpp"
+#include "lib/team/observations.hpp"
 #include "net/fork.hpp"
 
 namespace gossamer {
@@ -99,6 +100,7 @@ class Team {
   std::unique_ptr<FailureDetector> failure_detector;  ///< Null between threads, and over a carrier.
   ForkGuard fork_guard;
   std::unique_ptr<Trace> trace;
+  std::shared_ptr<Observations> observations = std::make_shared<Observations>();
   std::optional<Threads> threads;
 
   std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();

@@ -7,6 +7,16 @@
 #include "lib/collectives/record_merge.hpp"
 
 namespace gossamer {
+namespace {
+
+/// A late rank may keep the other ranks waiting in a barrier, too.
+Task timed(Call&, Observations& noted, Task body) {
+  const Clock::time_point begun = Clock::now();
+  co_await body;
+  if (noted.time.has_begun()) noted.time.add(begun, seconds_since(begun));
+}
+
+}  // namespace
 
 TeamCall::TeamCall(const Team& team, CallHeader::Kind kind)
     : team_(team), one_at_a_time_(team.team_call_mutex_), kind_(kind), call_(*team.engine, "") {
@@ -59,7 +69,7 @@ bool TeamCall::are_all_alike(Bytes mine) {
       own.back() |= std::equal(mine.begin(), mine.end(), theirs) ? theirs[mine.size()] : std::byte{1};
     }
   };
-  team_.engine->run(call_, merge.run(call_, {own, note_differences}));
+  run(merge.run(call_, {own, note_differences}));
   call_.all_joined();
   return own.back() == std::byte{0};
 }
@@ -75,18 +85,22 @@ void TeamCall::wait_for_all() {
 void TeamCall::gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t, Bytes)> take) {
   MessageVector<> records(team_.owners.size() * each, team_.engine->memory());
   std::ranges::copy(mine, &records[own_record(team_.dimensions) * each]);
-  team_.engine->run(
-      call_, gather_records(call_, team_.shortcuts.for_records(team_.dimensions), Phase::agree, {records, each}));
+  run(gather_records(call_, team_.shortcuts.for_records(team_.dimensions), Phase::agree, {records, each}));
   call_.all_joined();
   for (std::size_t i = 0; i < team_.owners.size(); ++i) {
     take(static_cast<std::size_t>(team_.owners[i]), Bytes(records).subspan(i * each, each));
   }
 }
 
+void TeamCall::run(Task body) {
+  team_.engine->run(
+      call_, kind_ == CallHeader::Kind::report ? std::move(body) : timed(call_, *team_.observations, std::move(body)));
+}
+
 void TeamCall::broadcast(MutableBytes data, int root) {
   if (data.empty()) return;
   call_.tag = next_tag();
-  team_.engine->run(call_, gossamer::broadcast(call_, team_.dimensions, digits_of(*team_.topology, root), data));
+  run(gossamer::broadcast(call_, team_.dimensions, digits_of(*team_.topology, root), data));
 }
 
 std::optional<Error> error_of(FunctionRef<void()> work) {

@@ -64,6 +64,9 @@ class TeamCall {
   /// Pads `mine` to `each` bytes, and calls take(rank, bytes) for every rank.
   void gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t, Bytes)> take);
   void broadcast(MutableBytes data, int root);
+  /// Runs a coroutine of call(), and waits for it.
+  void run(Task body);
+  [[nodiscard]] Call& call() noexcept { return call_; }
 
   [[nodiscard]] const Team& team() const noexcept { return team_; }
   [[nodiscard]] const Traffic& traffic() const noexcept { return call_.traffic; }

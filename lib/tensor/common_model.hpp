@@ -71,6 +71,13 @@ class CommonModel {
   /// Takes the outer step by `moves`. Returns true if the training diverges.
   bool take_adaptive(const Part& moves, const OwnMoves& own);
 
+  /// These elements of a, in precision().
+  [[nodiscard]] Bytes values(ElementRange elements) const noexcept { return kept(elements.offset, elements.count); }
+  /// The gains of a fragment's arrays. There are none unless the rule is adaptive.
+  [[nodiscard]] std::span<const float> gains(ElementRange fragment) const {
+    return gains_ ? gains_->of(gains_->fragment_of(fragment)) : std::span<const float>();
+  }
+
   /// The memory that is saved with the tensor.
   [[nodiscard]] std::span<float> state() noexcept { return memory_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size() * sizeof(float); }

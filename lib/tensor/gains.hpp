@@ -41,6 +41,7 @@ class Gains {
   /// The number of the fragment with these elements. Throws `corrupt` if there is none.
   [[nodiscard]] std::size_t fragment_of(ElementRange elements) const;
   [[nodiscard]] const Arrays& arrays(std::size_t fragment) const noexcept { return fragments_[fragment].arrays; }
+  [[nodiscard]] std::span<const float> of(std::size_t fragment) const noexcept { return fragments_[fragment].gains; }
   /// Begins a fragment's step. Returns true if the training diverges: this step and all later steps are then smaller.
   bool brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexcept;
   /// Adapts the gains of the fragment's arrays. Returns `rule` for each array, with the factors for that array's step.

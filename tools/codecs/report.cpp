@@ -1,8 +1,8 @@
 #include <cstdio>
 
+#include "base/json.hpp"
 #include "base/number.hpp"
 #include "tools/codecs/codecs.hpp"
-#include "tools/json.hpp"
 #include "tools/table.hpp"
 
 namespace gossamer::tools {

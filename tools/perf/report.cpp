@@ -3,8 +3,8 @@
 #include <cstdio>
 
 #include "base/dtype.hpp"
+#include "base/json.hpp"
 #include "base/number.hpp"
-#include "tools/json.hpp"
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/measure.hpp"
 

@@ -5,8 +5,8 @@
 #include <thread>
 
 #include "base/deadline.hpp"
+#include "base/json.hpp"
 #include "base/number.hpp"
-#include "tools/json.hpp"
 #include "tools/perf/input.hpp"
 #include "tools/perf/measure.hpp"
 #include "tools/table.hpp"

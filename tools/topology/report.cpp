@@ -1,8 +1,8 @@
 #include <cmath>
 #include <cstdio>
 
+#include "base/json.hpp"
 #include "base/number.hpp"
-#include "tools/json.hpp"
 #include "tools/table.hpp"
 #include "tools/topology/topology.hpp"
 

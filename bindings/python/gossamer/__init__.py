@@ -11,6 +11,7 @@ from ._core.communicator import Comm, ShardedTensor, Stats, Step, Tensor
 from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library
 from ._core.pickles import name_modules as _name_modules
+from ._core.report import Report
 from ._core.requests import Request
 
 _name_modules()
@@ -23,6 +24,7 @@ __all__ = [
     "Comm",
     "Error",
     "PeerError",
+    "Report",
     "Request",
     "ShardedTensor",
     "Stats",

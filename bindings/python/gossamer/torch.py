@@ -27,6 +27,7 @@ from ._core.communicator import Stats, Tensor, as_weight
 from ._core.config import with_defaults
 from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
+from ._core.report import Report
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.finisher import Finisher
 from ._torch.group import Group as Group
@@ -122,6 +123,10 @@ class State(Closing):
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
         return self.comm.stats()
+
+    def report(self) -> Report:
+        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        return self.comm.report()
 
     def close(self) -> None:
         """After the last step."""

@@ -131,7 +131,7 @@ Task Average::run() {
   read_notes();
   if (findings_.lists_differ) co_await refuse_lists();
   try {
-    if (findings_.nonfinite >= 0) co_await refuse_nonfinite();
+    if (const std::optional<Error> error = judge_values()) co_await refuse_values(*error);
     if (findings_.total == 0) {
       for (ListedTensor& each : list_) each.scale(0);
     } else {
@@ -164,7 +164,7 @@ Task Average::sum_bucket(bool& is_finite) {
   bucket_.pack(list_, !counts ? 0 : header_.of_sums ? 1 : note_.weight);
   try {
     const SumRequest request{.data = bucket_.values().data(), .number = number_};
-    co_await plan().sum_bucket(title_, request, header_, note_);
+    co_await plan().sum_bucket(title_, request, header_, note_, counts ? measure() : Magnitude{0});
   } catch (const Error& error) {
     if (!is_about_data(error)) throw;
     is_finite = false;
@@ -234,6 +234,7 @@ Task Average::sum_each(bool skips_small) {
     each.scale(is_sum ? share : factor);
     SumRequest request = each.request(is_sum ? Op::sum : Op::mean);
     request.is_agreed = !findings_.needs_headers;
+    request.is_watched = false;
     sums_.push_back(tensor.all_reduce(request));
   }
   return sums_.empty() ? Task() : side_by_side(plan().call(), sums_);
@@ -263,10 +264,35 @@ void Average::refuse_mistake(const CallHeader& header, const AverageNote& note) 
                           header.rank == header_.rank ? ": " + reason_ : "; its goss_last_error() says why"));
 }
 
+/// The largest magnitude of the list's tensors in host memory, without the rank's weight.
+Magnitude Average::measure() const {
+  if (list_.empty() || comm_.team().size == 1) return 0;
+  const NormWatch& watch = list_.front().tensor().plan().norm_watch();
+  const std::uint64_t number = items_.front().step;
+  const bool is_due = watch.is_due(number);
+  Magnitude largest = 0;
+  for (const ListedTensor& each : list_) {
+    // The tensors take turns at being glanced at.
+    if (!each.is_on_host() || !(is_due || &each == &list_[number % list_.size()])) continue;
+    largest = std::max(largest, watch.measure(each.dtype(), each.values(), number, is_due));
+  }
+  return largest;
+}
+
+/// Returns the error that NaN, Inf or the values of one rank cause on all ranks.
+std::optional<Error> Average::judge_values() const {
+  if (findings_.nonfinite >= 0) {
+    return Error(Status::numeric, sentence("the input of rank ", findings_.nonfinite, " to '",
+                                           comm_.tensors().name_of(findings_.nonfinite_id), "' has NaN or Inf"));
+  }
+  const Magnitudes& all = plan().headers().summary().magnitudes;
+  if (all.smallest == 0) return std::nullopt;
+  Tensor& first = list_.front().tensor();
+  return first.plan().norm_watch().judge(all, Op::mean, list_.size() > 1 ? first.name() + ", …" : first.name());
+}
+
 /// Tensors that travel together may be in several lists. They must all come to their Bucket, and fail there together.
-Task Average::refuse_nonfinite() {
-  const Error error(Status::numeric, sentence("the input of rank ", findings_.nonfinite, " to '",
-                                              comm_.tensors().name_of(findings_.nonfinite_id), "' has NaN or Inf"));
+Task Average::refuse_values(Error error) {
   for (const ListedTensor& each : list_) {
     if (!each.tensor().role().bucket) continue;
     SumRequest request = each.request(Op::mean);

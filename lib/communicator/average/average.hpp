@@ -61,7 +61,9 @@ class Average : public CoroutineHome {
   Task sum_each(bool skips_small);
   [[noreturn]] void refuse(Status status, const std::string& why);
   void refuse_mistake(const CallHeader& header, const AverageNote& note);
-  Task refuse_nonfinite();
+  [[nodiscard]] Magnitude measure() const;
+  [[nodiscard]] std::optional<Error> judge_values() const;
+  Task refuse_values(Error error);
   Task refuse_lists();
   [[nodiscard]] std::string_view function() const noexcept {
     return of_arrays_ ? "goss_allreduce_arrays" : "goss_average";

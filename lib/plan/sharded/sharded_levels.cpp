@@ -66,6 +66,13 @@ void ShardedLevels::find_owners(const ShardArrays& arrays) {
   std::ranges::transform(proxies_.owners(), values_.begin(), [&](int owner) { return part_of(arrays, owner).data(); });
 }
 
+/// All ranks look at the part of rank 0, which is the longest.
+void ShardedLevels::watch_norm(const ShardArrays& arrays) {
+  const std::uint64_t number = reduce_scatters_++;
+  headers_.set_magnitude(norm_watch_.measure(shards_.dtype(), part_of(arrays, 0), number, norm_watch_.is_due(number)),
+                         &norm_watch_);
+}
+
 Task ShardedLevels::compare(CallHeader header) {
   ++state_.progress.calls;
   co_await headers_.run(call_, header);
@@ -93,6 +100,7 @@ Task ShardedLevels::reduce_scatter(ShardArrays given, CallHeader header) {
     }
     header.may_overflow = state_.shards || (team_.config.nonfinite_is_error && may_overflow(arrays));
   }
+  if (!short_shards_ && header.refusal == 0) watch_norm(arrays);
   bool finite = true;
   if (proxy_level_) co_await proxy_level_->prepare(arrays);
   if (short_shards_) {

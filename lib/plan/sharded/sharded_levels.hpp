@@ -49,6 +49,7 @@ class ShardedLevels {
   [[nodiscard]] std::span<const std::span<float>> residuals();
   [[nodiscard]] ShardArrays with_carried(const ShardArrays& arrays);
   [[nodiscard]] bool may_overflow(const ShardArrays& arrays) const;
+  void watch_norm(const ShardArrays& arrays);
   Task compare(CallHeader header);
   Task exchange_short(CallHeader header, FunctionRef<Bytes(int rank)> values_for);
   Task sum_short(ShardArrays arrays, CallHeader header, bool& finite);
@@ -74,6 +75,8 @@ class ShardedLevels {
   std::vector<std::byte*> values_;   // The present call has the values of each of Proxies::owners() here.
   std::vector<bool> is_unchanged_;   // The headers have said this of each rank's shard.
   std::vector<std::byte> carrying_;  // The data of a call lie here if the state carries a residual.
+  NormWatch norm_watch_{team_};
+  std::uint64_t reduce_scatters_ = 0;
 };
 
 }  // namespace gossamer

@@ -22,6 +22,7 @@ from .errors import Error, Status, check, refuse
 from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
 from .mpi import messages_of
+from .report import Report, report_of
 from .requests import AverageRequest, Request
 
 _SUMS = {"sum": 0, "mean": 1}  # goss_op
@@ -442,6 +443,10 @@ class Comm(Closing):
     def stats(self) -> Stats:
         """Summed over all tensors."""
         return _stats(library.goss_comm_stats, self._handle)
+
+    def report(self) -> Report:
+        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        return report_of(self._handle)
 
     def close(self) -> None:
         """Waits for requests, ends the tensors, and leaves the other ranks in order."""

@@ -107,6 +107,7 @@ goss_status goss_tensor_reset(goss_tensor* tensor);
 goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments);
 goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* stats);
 goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats);
+goss_status goss_comm_report(goss_comm* comm, goss_format format, char* text, size_t capacity);
 goss_status goss_codec_apply(const char* codec, const float* in, float* out, int ndim, const size_t* dims,
                              uint64_t seed, size_t* payload_bytes);
 """

@@ -14,6 +14,7 @@ from .._core.communicator import Stats, Step, as_weight
 from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
 from .._core.groups import or_alone
+from .._core.report import Report
 from .gradient_member import GradientMember
 from .islands import unwrapped
 from .member import Member
@@ -148,6 +149,10 @@ class Group(Closing):
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
         return self.comm.stats()
+
+    def report(self) -> Report:
+        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        return self.comm.report()
 
     def close(self) -> None:
         """Leaves the group. If the program has left its loop by `break` in a step after which an outer step is due,

@@ -15,6 +15,7 @@ from .._core.config import expect_no_period, final_word, with_outer_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.groups import or_alone
+from .._core.report import Report
 from .._training.outer_steps import OuterSteps
 from .._training.turns import Turns
 from .islands import Island
@@ -175,6 +176,10 @@ class Outer(Closing):
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
         return self.comm.stats()
+
+    def report(self) -> Report:
+        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        return self.comm.report()
 
     def close(self) -> None:
         """Ends the connections, after the last step. Does not flush."""

@@ -1,11 +1,11 @@
-#include "tools/json.hpp"
+#include "base/json.hpp"
 
 #include <cmath>
 #include <cstdio>
 
 #include "base/number.hpp"
 
-namespace gossamer::tools {
+namespace gossamer {
 
 void JsonWriter::begin(std::string_view key) {
   if (!first_) out_ += ',';
@@ -89,4 +89,4 @@ void JsonWriter::numbers(std::string_view key, std::span<const double> values) {
   out_ += ']';
 }
 
-}  // namespace gossamer::tools
+}  // namespace gossamer

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-namespace gossamer::tools {
+namespace gossamer {
 
 /// Writes one JSON value from left to right, with commas and indentation. The caller calls close() once for each
 /// open_object() and open_array().
@@ -33,4 +33,4 @@ class JsonWriter {
   bool first_ = true;
 };
 
-}  // namespace gossamer::tools
+}  // namespace gossamer

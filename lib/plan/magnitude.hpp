@@ -1,0 +1,49 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "base/bytes.hpp"
+#include "base/dtype.hpp"
+
+namespace gossamer {
+
+/// The maximum norm of a rank's values, on a logarithmic scale of ten bits: the exponent of a float32, and the first
+/// two bits of its mantissa. 0 says nothing: the rank has not measured, or has found only zeros, or NaN or Inf.
+using Magnitude = std::uint16_t;
+inline constexpr int kMagnitudeBits = 10;
+inline constexpr int kMagnitudesPerOctave = 4;
+
+/// The smallest norm with this magnitude. The largest is less than a quarter more.
+[[nodiscard]] double norm_of(Magnitude magnitude) noexcept;
+
+/// Evenly spaced elements of an array. Another `turn` has other elements.
+struct Sample {
+  std::size_t count = SIZE_MAX;  ///< A shorter array is taken whole.
+  std::uint64_t turn = 0;
+};
+[[nodiscard]] Magnitude magnitude_of(DType type, Bytes values, Sample sample) noexcept;
+/// The mean of the squares, from a sample of at most a few thousand elements.
+[[nodiscard]] double mean_square_of(DType type, Bytes values) noexcept;
+
+/// What the magnitudes of any number of ranks say together. The order in which ranks are added does not matter.
+struct Magnitudes {
+  static Magnitudes of(int rank, Magnitude own) noexcept {
+    return {static_cast<std::uint32_t>(own) << kRankBits | static_cast<std::uint32_t>(rank), 0, own};
+  }
+  void add(const Magnitudes& other) noexcept {
+    if (other.smallest == 0) return;
+    second = std::max({second, other.second, std::min(largest(), other.largest())});
+    smallest = smallest == 0 ? other.smallest : std::min(smallest, other.smallest);
+    leader = std::max(leader, other.leader);
+  }
+  [[nodiscard]] Magnitude largest() const noexcept { return static_cast<Magnitude>(leader >> kRankBits); }
+  [[nodiscard]] int rank_of_largest() const noexcept { return static_cast<int>(leader & ((1U << kRankBits) - 1)); }
+
+  static constexpr int kRankBits = 32 - kMagnitudeBits;
+  std::uint32_t leader = 0;  ///< The largest magnitude, followed by its rank.
+  Magnitude second = 0;
+  Magnitude smallest = 0;  ///< of those that are not 0
+};
+
+}  // namespace gossamer

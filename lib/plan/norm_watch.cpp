@@ -1,0 +1,72 @@
+#include "lib/plan/norm_watch.hpp"
+
+#include <cmath>
+
+#include "base/number.hpp"
+#include "net/socket.hpp"
+
+namespace gossamer {
+namespace {
+
+// A single call alarms only by a factor of a million: one batch can make a gradient a thousand times as large.
+constexpr int kBlowUp = 20 * kMagnitudesPerOctave;
+// A factor of 32 alarms if it lasts. The gradients of ranks with unlike data differ by less.
+constexpr int kLead = 5 * kMagnitudesPerOctave;
+constexpr int kCallsInLead = 8;
+
+}  // namespace
+
+Magnitude NormWatch::measure(DType type, Bytes values, std::uint64_t call, bool is_due) const noexcept {
+  if (measures_all_) return magnitude_of(type, values, {});
+  const std::size_t share = values.size() / 8192;
+  if (is_due) return magnitude_of(type, values, {std::clamp<std::size_t>(share, 32, 256), call});
+  const Magnitude glance = magnitude_of(type, values, {std::clamp<std::size_t>(share, 1, 64), call});
+  return usual_ != 0 && glance >= usual_ + kBlowUp ? magnitude_of(type, values, {}) : Magnitude{0};
+}
+
+std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_view tensor) {
+  if (std::exchange(op_, op) != op) usual_ = 0;
+  // If even the smallest values have grown, all ranks have changed together.
+  const Magnitude others = std::max(usual_ != 0 ? usual_ : all.second, all.second != 0 ? all.smallest : Magnitude{0});
+  if (others == 0) return std::nullopt;
+  const double times = norm_of(all.largest()) / norm_of(others);
+  if (measures_all_ && times > *team_.config.max_norm_ratio) {
+    if (all.rank_of_largest() == team_.rank) team_.observations->times_larger = times;
+    return Error(
+        Status::numeric,
+        sentence("the input of rank ", all.rank_of_largest(), " to '", tensor, "' is ", general(times, 2),
+                 " times as large as that of the other ranks, and max_norm_ratio is ", *team_.config.max_norm_ratio));
+  }
+  if (all.largest() >= others + kBlowUp) {
+    if (all.rank_of_largest() == team_.rank) warn(times, tensor, "");
+  } else if (all.second != 0) {
+    usual_ = std::max(all.second, static_cast<Magnitude>(std::max<int>(usual_, 1) - 1));
+    watch_own_lead(all, tensor);
+  }
+  return std::nullopt;
+}
+
+/// A rank may well lead on one tensor, such as an expert that only its data use. So it must lead on most tensors.
+void NormWatch::watch_own_lead(const Magnitudes& all, std::string_view tensor) {
+  const int excess = all.largest() - all.second;
+  int& of_all_tensors = team_.observations->lead;
+  if (all.rank_of_largest() != team_.rank || excess < kLead) {
+    of_all_tensors = std::max(of_all_tensors - 1, 0);
+    if (lead_ > 0) excess_ -= excess_ / lead_--;
+    return;
+  }
+  if (team_.observations->times_larger != 0) return;
+  ++of_all_tensors;
+  if (lead_ < kCallsInLead) ++lead_, excess_ += excess;
+  if (lead_ < kCallsInLead || of_all_tensors < kCallsInLead) return;
+  warn(std::exp2(static_cast<double>(excess_) / lead_ / kMagnitudesPerOctave), tensor, ", call after call");
+}
+
+void NormWatch::warn(double times, std::string_view tensor, std::string_view since) const {
+  if (team_.observations->times_larger.exchange(times) != 0) return;
+  team_.log.warn("the values of rank ", team_.rank, " on ", host_name(), " in '", tensor, "' are about ",
+                 times < 1e4 ? fixed(times, 0) : general(times, 1), " times as large as those of the other ranks",
+                 since, ". They decide the mean. Check this rank's data; max_norm_ratio= refuses such calls");
+}
+
+}  // namespace gossamer

@@ -1,0 +1,224 @@
+// Simulated ranks have exact times and rates, against which the report is held.
+#include <doctest/doctest.h>
+
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+#include <random>
+
+#include "tests/support/warnings.hpp"
+#include "tools/simulate/world.hpp"
+
+namespace gossamer::test::report {
+namespace {
+
+using nlohmann::json;
+using simulation::check;
+
+struct Job {
+  simulation::Cluster cluster{.ranks = 4};
+  std::string config{};
+  std::size_t count = 4096;
+  int steps = 20;
+  std::function<double(int rank, int step)> seconds = [](int, int) { return 0.8; };
+  std::function<float(int rank, int step)> scale = [](int, int) { return 1.0F; };
+  enum class Call { all_reduce, average, mix } call = Call::all_reduce;
+  bool has_barrier = false;
+};
+
+struct Outcome {
+  json report;
+  std::string text;
+  std::string warnings;
+  std::vector<std::vector<int>> refused;  // by rank: the steps
+  std::string error;
+};
+
+Outcome run(const Job& job) {
+  Outcome outcome;
+  outcome.refused.resize(static_cast<std::size_t>(job.cluster.ranks));
+  std::set<std::string> reports;
+  const CapturedStderr captured;
+  simulation::World(job.cluster).run([&](simulation::Rank& rank) {
+    const simulation::Comm comm = rank.connect(job.config);
+    goss_tensor* tensor = nullptr;
+    check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 1, &job.count, nullptr, &tensor));
+    std::mt19937 random(static_cast<unsigned>(rank.number()));
+    std::normal_distribution<float> normal;
+    std::vector<float> values(job.count, 100);
+    for (int step = 0; step < job.steps; ++step) {
+      rank.compute(job.seconds(rank.number(), step));
+      if (job.has_barrier) check(goss_barrier(comm.get()));
+      const bool moves = job.call == Job::Call::mix;
+      for (float& value : values) value = (moves ? value : 0) + job.scale(rank.number(), step) * normal(random);
+      const std::vector<float> before = values;
+      void* const data = values.data();
+      const goss_status status = moves                            ? goss_mix(tensor, data)
+                                 : job.call == Job::Call::average ? goss_average(1, &tensor, &data, nullptr)
+                                                                  : goss_allreduce(tensor, data, GOSS_MEAN);
+      if (status != GOSS_ERR_NUMERIC) {
+        check(status);
+        continue;
+      }
+      outcome.refused[static_cast<std::size_t>(rank.number())].push_back(step);
+      outcome.error = goss_last_error();
+      CHECK(values == before);
+    }
+    std::array<char, GOSS_REPORT_BYTES> text{};
+    check(goss_comm_report(comm.get(), GOSS_JSON, text.data(), text.size()));
+    reports.insert(text.data());
+    check(goss_comm_report(comm.get(), GOSS_TEXT, text.data(), text.size()));
+    outcome.text = text.data();
+    goss_tensor_destroy(tensor);
+  });
+  CHECK(reports.size() == 1);
+  outcome.report = json::parse(*reports.begin());
+  outcome.warnings = captured.text();
+  return outcome;
+}
+
+bool has(const std::string& text, std::string_view words) {
+  return text.find(words) != std::string::npos;
+}
+
+doctest::Approx about(double value, double share) {
+  return doctest::Approx(value).epsilon(share).scale(0);
+}
+
+const std::array<simulation::Cluster, 5> kClusters{
+    {{.ranks = 2}, {.ranks = 3, .ranks_per_host = 3}, {.ranks = 5}, {.ranks = 8, .ranks_per_host = 2}, {.ranks = 40}}};
+
+}  // namespace
+
+TEST_CASE("the report names a rank that is 1.5 times as slow, and the time that it costs") {
+  for (const simulation::Cluster& cluster : kClusters) {
+    for (const bool has_barrier : {false, true}) {
+      CAPTURE(cluster.ranks);
+      const Outcome outcome = run({.cluster = cluster,
+                                   .seconds = [](int rank, int) { return rank == 1 ? 1.2 : 0.8; },
+                                   .has_barrier = has_barrier});
+      CHECK(outcome.report["slowest_rank"]["rank"] == 1);
+      CHECK(outcome.report["slowest_rank"]["late_seconds"].get<double>() == about(0.4, 0.15));
+      CHECK(outcome.report["waiting_share"].get<double>() == about((cluster.ranks - 1.0) / cluster.ranks / 3, 0.05));
+      CHECK(has(outcome.text, "rank 1 on " + host_name() + " comes "));
+    }
+  }
+}
+
+TEST_CASE("one long pause, scatter and unlike values cause no alarm") {
+  for (const simulation::Cluster& cluster : kClusters) {
+    CAPTURE(cluster.ranks);
+    const Outcome outcome =
+        run({.cluster = cluster,
+             .steps = 40,
+             .seconds = [](int rank, int step) { return rank == 0 && step == 9 ? 20 : 0.8 + (rank + step) % 2 * 0.3; },
+             .scale = [](int rank,
+                         int step) { return rank == 0       ? (step == 5 ? 3000.0F : 8.0F)
+                                            : rank % 2 == 0 ? 0.0F
+                                                            : 1.0F; }});
+    CHECK(outcome.report["advice"].empty());
+    CHECK(outcome.warnings.empty());
+  }
+}
+
+TEST_CASE("the report has the rate of the links, the bytes of a ring, and the advice that follows") {
+  const simulation::Cluster slow{.ranks = 4, .link = {1e-3, 12.5e6}};
+  const Job job{.cluster = slow, .count = 1 << 18, .steps = 6, .seconds = [](int, int) { return 0.2; }};
+  const double ring = 6 * 1.5 * 4 * (1 << 18);
+  const Outcome dense = run(job);
+  CHECK(dense.report["slowest_link"]["bytes_per_second"].get<double>() == about(12.5e6, 0.1));
+  CHECK(dense.report["bytes_sent"].get<double>() == about(ring, 0.01));
+  CHECK(dense.report["bytes_saved"] == 0);
+  CHECK(has(dense.text, "Take codec=int8"));
+
+  Job compressed = job;
+  compressed.config = "codec=int8";
+  const Outcome lossy = run(compressed);
+  CHECK(lossy.report["bytes_saved"].get<double>() == about(0.75 * ring, 0.02));
+  CHECK(lossy.report["advice"].empty());
+}
+
+TEST_CASE("the report names the link that leaves a rack") {
+  const Outcome outcome =
+      run({.cluster = {.ranks = 4, .hosts_per_rack = 2, .uplink_bytes_per_second = 1e8}, .steps = 2});
+  const json& link = outcome.report["slowest_link"];
+  CHECK(link["from_rank"].get<int>() / 2 != link["to_rank"].get<int>() / 2);
+  CHECK(has(outcome.text, "Check the network of both hosts"));
+}
+
+TEST_CASE("a rank whose values are 100 times as large warns once, and is in the report") {
+  for (const simulation::Cluster& cluster : kClusters) {
+    for (const Job::Call call : {Job::Call::all_reduce, Job::Call::average, Job::Call::mix}) {
+      CAPTURE(cluster.ranks);
+      CAPTURE(call);
+      const Outcome outcome = run({.cluster = cluster,
+                                   .config = call == Job::Call::mix ? "every=2 outer=adaptive" : "codec=int8",
+                                   .steps = 24,
+                                   .scale = [](int rank, int) { return rank == 1 ? 1.0F : 0.01F; },
+                                   .call = call});
+      CHECK(outcome.report["largest_rank"]["rank"] == 1);
+      CHECK(outcome.report["largest_rank"]["times"].get<double>() == about(100, 0.5));
+      CHECK(has(outcome.warnings, "the values of rank 1 on " + host_name()));
+      CHECK(std::ranges::count(outcome.warnings, '\n') == 1);
+    }
+  }
+}
+
+TEST_CASE("values that blow up in a single call warn, and max_norm_ratio refuses that call on all ranks") {
+  for (const simulation::Cluster& cluster : kClusters) {
+    for (const Job::Call call : {Job::Call::all_reduce, Job::Call::average}) {
+      for (const std::size_t count : {std::size_t{1}, std::size_t{4099}}) {
+        CAPTURE(cluster.ranks);
+        CAPTURE(call);
+        CAPTURE(count);
+        Job job{.cluster = cluster,
+                .config = "codec=int8",
+                .count = count,
+                .steps = 25,
+                .scale = [](int rank, int step) { return rank == 1 && step == 22 ? 1e30F : 1.0F; },
+                .call = call};
+        CHECK(has(run(job).warnings, "the values of rank 1 "));
+        job.config += " max_norm_ratio=1000";
+        const Outcome refused = run(job);
+        for (const std::vector<int>& steps : refused.refused) CHECK(steps == std::vector{22});
+        CHECK(has(refused.error, "the input of rank 1 to 'w'"));
+      }
+    }
+  }
+}
+
+TEST_CASE("two ranks that blow up together do not hide each other, and all ranks together are no outliers") {
+  Job job{.config = "max_norm_ratio=50",
+          .scale = [](int rank, int step) { return rank < 2 && step == 7 ? 1e30F : 1.0F; }};
+  CHECK(run(job).refused.back() == std::vector{7});
+  job.scale = [](int, int step) { return step < 7 ? 1.0F : 65536.0F; };
+  CHECK(run(job).refused.back().empty());
+}
+
+TEST_CASE("n ranks with unrelated changes have the agreement 1/n") {
+  for (const std::string outer : {"off", "nesterov", "adaptive"}) {
+    CAPTURE(outer);
+    const Outcome outcome = run({.config = "every=4 outer=" + outer, .count = 1 << 17, .call = Job::Call::mix});
+    const json& step = outcome.report["outer"];
+    CHECK(step["agreement"].get<double>() == about(0.25, 0.25));
+    CHECK(step["change"].get<double>() == about(std::sqrt(4.0 / 4) / 100, 0.15));
+    CHECK(step.contains("gains") == (outer == "adaptive"));
+  }
+}
+
+TEST_CASE("under report= rank 0 writes one report at the end") {
+  const Outcome printed = run({.config = "report=stderr"});
+  CHECK(printed.warnings.starts_with("Gossamer's report: 4 ranks on 4 hosts"));
+  CHECK(printed.warnings.rfind("Gossamer's report") == 0);
+
+  const auto path = std::filesystem::temp_directory_path() / ("report-" + std::to_string(getpid()) + ".json");
+  CHECK(run({.config = "report=" + path.string()}).warnings.empty());
+  CHECK(json::parse(std::ifstream(path))["steps"] == 20);
+  std::filesystem::remove(path);
+
+  const std::string warnings = run({.config = "report=/nowhere/run.json"}).warnings;
+  CHECK(has(warnings, "cannot write /nowhere/run.json"));
+  CHECK(has(warnings, "Gossamer's report"));
+}
+
+}  // namespace gossamer::test::report

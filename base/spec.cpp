@@ -25,7 +25,7 @@ std::vector<std::string_view> parts_of(std::string_view text) {
 
 // What parse() reads as `text`, with one of `marks` in it or not.
 std::string as_part(const std::string& text, std::string_view marks) {
-  return text.find_first_of(marks) == std::string::npos ? text : quoted(text);
+  return text.find_first_of(marks) == std::string::npos ? text : gossamer::quoted(text);
 }
 
 /// Also a hexadecimal one, such as 0x1.8p-6.

@@ -44,8 +44,8 @@ endmacro()
 gossamer_part(gossamer_singles)
 gossamer_take("/(sums|gains|common_model|matrix_kernels|small_eigen|spectrum|round_trip)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
-  gossamer_take("/nccl[.]cpp$")  # GCC 16.2 crashes on this source within its unit
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
+  gossamer_take("/nccl[.]cpp$")  # GCC 14.3 and 16.2 crash on this source within its unit
   target_sources(gossamer_singles PRIVATE ${taken})
 endif()
 gossamer_compile_quickly(gossamer_singles)

@@ -63,7 +63,8 @@ HWY_INLINE void add_groups(const std::int8_t* codes, float block_scale, float sc
     add_group(codes, block_scale, scale, out.data());
   }
   for (std::size_t i = 0; i < out.size(); ++i) {
-    out[i] += static_cast<float>(int4_code(reinterpret_cast<const std::byte*>(codes), i)) * block_scale * scale;
+    const auto code = static_cast<float>(int4_code(reinterpret_cast<const std::byte*>(codes), i));
+    out[i] = mul_add(code * block_scale, scale, out[i]);
   }
 }
 

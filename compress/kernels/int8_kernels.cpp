@@ -67,7 +67,7 @@ HWY_INLINE void add_block(const std::int8_t* codes, float block_scale, float sca
     const auto value = hn::Mul(hn::ConvertTo(d, hn::PromoteTo(di, hn::LoadU(d8, codes + i))), unit);
     hn::StoreU(hn::MulAdd(value, factor, hn::LoadU(d, out.data() + i)), d, out.data() + i);
   }
-  for (; i < out.size(); ++i) out[i] += static_cast<float>(codes[i]) * block_scale * scale;
+  for (; i < out.size(); ++i) out[i] = mul_add(static_cast<float>(codes[i]) * block_scale, scale, out[i]);
 }
 
 void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) {

@@ -35,6 +35,13 @@ namespace hn = hwy::HWY_NAMESPACE;
 /// memory instead of hiding behind it: 4 GB/s instead of 8.7 for int8.
 constexpr std::size_t kPrefetchFloats = 1024;
 
+/// a * b + c for the elements behind a loop's last whole vector. They are rounded as the others, so that results do not
+/// depend on the length of the vectors.
+HWY_INLINE float mul_add(float a, float b, float c) {
+  const hn::CappedTag<float, 1> d;
+  return hn::GetLane(hn::MulAdd(hn::Set(d, a), hn::Set(d, b), hn::Set(d, c)));
+}
+
 /// Bit i of the result is lane i of the mask.
 template <class D>
 HWY_INLINE std::uint64_t mask_bits(D d, hn::Mask<D> mask) {

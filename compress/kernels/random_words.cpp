@@ -24,34 +24,34 @@ HWY_INLINE void batch(const RandomStream& stream, std::uint64_t index, std::uint
   std::copy(words.begin(), words.end(), out);
 }
 #else
-using U64 = hn::CappedTag<std::uint64_t, 8>;
-using U32 = hn::Repartition<std::uint32_t, U64>;
+using Lanes64 = hn::CappedTag<std::uint64_t, 8>;
+using Halves32 = hn::Repartition<std::uint32_t, Lanes64>;
 
 constexpr std::size_t kVectors = 2;  // at a time, since each multiplication waits for the one of the round before
 
 HWY_INLINE std::size_t batch_size() {
-  return kVectors * 4 * hn::Lanes(U64());
+  return kVectors * 4 * hn::Lanes(Lanes64());
 }
 
 /// The four counters of philox(), one call in every lane of 64 bits. A counter is the lower half of its lane. The upper
 /// half does not matter, since multiplications do not read it. A product's halves are where the next round needs them.
 struct Counters {
-  hn::Vec<U32>& c0;
-  hn::Vec<U32>& c1;
-  hn::Vec<U32>& c2;
-  hn::Vec<U32>& c3;
+  hn::Vec<Halves32>& c0;
+  hn::Vec<Halves32>& c1;
+  hn::Vec<Halves32>& c2;
+  hn::Vec<Halves32>& c3;
 };
 
 HWY_INLINE void start(const Counters& counters, const RandomStream& stream, std::uint64_t index) {
-  const U32 d;
-  counters.c0 = hn::BitCast(d, hn::Add(hn::Set(U64(), index), hn::Iota(U64(), 0)));
+  const Halves32 d;
+  counters.c0 = hn::BitCast(d, hn::Add(hn::Set(Lanes64(), index), hn::Iota(Lanes64(), 0)));
   counters.c1 = hn::DupOdd(counters.c0);
   counters.c2 = hn::Set(d, stream.call);
   counters.c3 = hn::Set(d, stream.stream);
 }
 
 HWY_INLINE void advance(const Counters& counters, std::uint32_t key0, std::uint32_t key1) {
-  const U32 d;
+  const Halves32 d;
   const auto product0 = hn::BitCast(d, hn::MulEven(counters.c0, hn::Set(d, 0xD2511F53)));
   const auto product1 = hn::BitCast(d, hn::MulEven(counters.c2, hn::Set(d, 0xCD9E8D57)));
   counters.c0 = hn::Xor3(hn::DupOdd(product1), counters.c1, hn::Set(d, key0));
@@ -61,7 +61,7 @@ HWY_INLINE void advance(const Counters& counters, std::uint32_t key0, std::uint3
 }
 
 HWY_INLINE void store(const Counters& counters, std::uint32_t* out) {
-  const U64 d;
+  const Lanes64 d;
   const auto first = hn::OddEven(hn::DupEven(counters.c1), counters.c0);
   const auto second = hn::OddEven(hn::DupEven(counters.c3), counters.c2);
   hn::StoreInterleaved2(hn::BitCast(d, first), hn::BitCast(d, second), d, reinterpret_cast<std::uint64_t*>(out));
@@ -69,8 +69,9 @@ HWY_INLINE void store(const Counters& counters, std::uint32_t* out) {
 
 /// gossamer::philox (base/philox.hpp), lane by lane.
 HWY_INLINE void batch(const RandomStream& stream, std::uint64_t index, std::uint32_t* out) {
-  const std::size_t lanes = hn::Lanes(U64());
-  hn::Vec<U32> a0, a1, a2, a3, b0, b1, b2, b3;  // NOLINT(readability-isolate-declaration): SVE has no arrays of vectors.
+  const std::size_t lanes = hn::Lanes(Lanes64());
+  hn::Vec<Halves32> a0, a1, a2, a3, b0, b1, b2,
+      b3;  // NOLINT(readability-isolate-declaration): SVE has no arrays of vectors.
   const Counters counters0{a0, a1, a2, a3};
   const Counters counters1{b0, b1, b2, b3};
   start(counters0, stream, index);

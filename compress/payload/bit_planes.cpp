@@ -8,6 +8,7 @@
 #include <cstring>
 #include <utility>
 
+#include "compress/kernels/lanes-inl.hpp"
 #include "compress/payload/bit_planes.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -140,7 +141,7 @@ void add_multiples(std::span<const float> in, float unit, float scale, std::span
     const auto value = hn::Mul(hn::LoadU(d, in.data() + i), units);
     hn::StoreU(hn::MulAdd(value, scales, hn::LoadU(d, out.data() + i)), d, out.data() + i);
   }
-  for (; i < out.size(); ++i) out[i] += in[i] * unit * scale;
+  for (; i < out.size(); ++i) out[i] = kernels::HWY_NAMESPACE::mul_add(in[i] * unit, scale, out[i]);
 }
 
 }  // namespace gossamer::planes::HWY_NAMESPACE

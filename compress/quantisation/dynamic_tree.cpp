@@ -47,7 +47,7 @@ void add(const std::uint8_t* codes, float largest, float scale, std::span<float>
     const auto sum = hn::MulAdd(hn::Mul(value, hn::Set(d, largest)), hn::Set(d, scale), hn::LoadU(d, out.data() + i));
     hn::StoreU(sum, d, out.data() + i);
   }
-  for (; i < out.size(); ++i) out[i] += scale * (kValues[codes[i]] * largest);
+  for (; i < out.size(); ++i) out[i] = kernels::HWY_NAMESPACE::mul_add(kValues[codes[i]] * largest, scale, out[i]);
 }
 
 }  // namespace gossamer::dynamic_tree::HWY_NAMESPACE

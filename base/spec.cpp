@@ -1,12 +1,12 @@
 #include "base/spec.hpp"
 
 #include <algorithm>
-#include <cmath>
 #include <optional>
 #include <utility>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "base/quotes.hpp"
 
 namespace gossamer {
@@ -28,27 +28,13 @@ std::string as_part(const std::string& text, std::string_view marks) {
   return text.find_first_of(marks) == std::string::npos ? text : quoted(text);
 }
 
-/// Also a hexadecimal one, such as 0x1.8p-6.
-std::optional<double> real_number(std::string_view text) {
-  if (!text.starts_with("0x")) return parse_number<double>(text);
-  const std::size_t power = std::min(text.find('p'), text.size());
-  const auto exponent = parse_number<int>(power < text.size() ? text.substr(power + 1) : "0");
-  double mantissa = 0;
-  int places = 0;  // after the point
-  bool has_point = false;
-  for (const char letter : text.substr(2, power - 2)) {
-    const std::size_t digit = std::string_view("0123456789abcdef").find(letter);
-    if (letter == '.' && !has_point) {
-      has_point = true;
-    } else if (digit == std::string_view::npos) {
-      return std::nullopt;
-    } else {
-      mantissa = 16 * mantissa + static_cast<double>(digit);
-      places += has_point ? 1 : 0;
-    }
-  }
-  if (!exponent || power == 2) return std::nullopt;
-  return std::ldexp(mantissa, *exponent - 4 * places);
+// The name of a key says whether it is a size.
+std::optional<std::uint64_t> whole_value(std::string_view key, std::string_view text) {
+  if (key == "bytes") return parse_whole(text, Quantity::size);
+  if (key.ends_with("_kib")) return parse_whole(text, Quantity::size, "KiB");
+  // Who writes min_compress=512B or every=5m means bytes or minutes, not billions or millions.
+  if (text.ends_with('B') || text.ends_with('b') || text.ends_with('m')) return std::nullopt;
+  return parse_whole(text, Quantity::count);
 }
 
 }  // namespace
@@ -110,19 +96,22 @@ std::string Options::text(std::string_view key) const {
 }
 
 double Options::real(std::string_view key, double low, double high) const {
-  const std::optional<double> value = real_number(text(key));
+  const std::optional<double> value = parse_real(text(key));
   if (!value || *value < low || *value > high) refuse(key, sentence("a number from ", low, " to ", high));
   return *value;
 }
 
 double Options::real_above(std::string_view key, double low, double high) const {
-  const std::optional<double> value = real_number(text(key));
+  const std::optional<double> value = parse_real(text(key));
   if (!value || *value <= low || *value > high) refuse(key, sentence("a number in (", low, ", ", high, "]"));
   return *value;
 }
 
 std::int64_t Options::integer(std::string_view key, std::int64_t low, std::int64_t high) const {
-  const auto value = parse_number<std::int64_t>(text(key));
+  std::optional<std::int64_t> value = parse_number<std::int64_t>(text(key));
+  if (const auto whole = whole_value(key, text(key)); whole && std::in_range<std::int64_t>(*whole)) {
+    value = static_cast<std::int64_t>(*whole);
+  }
   if (!value || *value < low || *value > high) refuse(key, sentence("an integer from ", low, " to ", high));
   return *value;
 }

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/quantity.hpp"
 #include "lib/api/guard.hpp"
 
 using namespace gossamer;
@@ -18,6 +19,16 @@ const Key& key_named(const char* name) {
   fail(Status::argument, "a configuration has no key '", name, "'; its keys are", valid);
 }
 
+/// Programs read these values as numbers, so they get no units.
+std::string as_plain_number(std::string_view key, const std::string& text) {
+  const bool is_duration = key == "timeout" || key == "period" || key == "patience";
+  const bool is_count = key == "staleness" || key == "threads" || key == "node" || key == "caches";
+  if (!(is_duration || is_count) || parse_real(text)) return text;
+  const auto number =
+      is_duration ? parse_quantity(text, Quantity::duration, "s") : parse_quantity(text, Quantity::count);
+  return number ? general(*number, 15) : text;
+}
+
 std::string value_in_force(const Config& config, const Key& key) {
   // An integer has several spellings.
   const std::initializer_list<std::pair<std::string_view, std::uint64_t>> integers = {
@@ -29,7 +40,7 @@ std::string value_in_force(const Config& config, const Key& key) {
   }
   if (key.name == "progress") return config.progress_thread ? "thread" : "polling";  // MPI may forbid the thread.
   const auto setting = config.changed.find(key.name);
-  return setting == config.changed.end() ? std::string(key.fallback) : setting->second.value;
+  return setting == config.changed.end() ? std::string(key.fallback) : as_plain_number(key.name, setting->second.value);
 }
 
 /// A key may be set to the empty text. Such a setting replaces an earlier word for the key, as any other setting does.

@@ -4,6 +4,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "topology/all_reduce_prediction.hpp"
 
 namespace gossamer {
@@ -12,7 +13,7 @@ namespace {
 constexpr double kAlike = 1.05;  // for less time than this nobody should give up accuracy
 
 std::string name_and_time(std::size_t candidate, const PredictedSeconds& seconds) {
-  return sentence(kCandidates[candidate].codec, ' ', general(seconds[candidate] * 1e3, 3), " ms");
+  return sentence(kCandidates[candidate].codec, ' ', without_exponent(seconds[candidate] * 1e3, 3), " ms");
 }
 
 }  // namespace

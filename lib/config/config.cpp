@@ -6,6 +6,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "base/quotes.hpp"
 
 namespace gossamer {
@@ -157,12 +158,20 @@ std::optional<std::size_t> number_of_ranks(const Options& options, std::string_v
                                            std::span<const std::string_view> words) {
   const std::string text = options.text(key);
   if (std::ranges::find(words, text) != words.end()) return std::nullopt;
-  if (!parse_number<std::size_t>(text)) {
+  if (!parse_whole(text, Quantity::count)) {
     std::string valid;
     for (const std::string_view word : words) valid += sentence(word, ", ");
     options.refuse(key, valid + "or a number of ranks");
   }
   return static_cast<std::size_t>(options.integer(key, 1, INT32_MAX));
+}
+
+/// The value of a key that is a duration above 0.
+double seconds_of_key(const Options& options, std::string_view key, double least, double most) {
+  const double seconds = parse_quantity(options.text(key), Quantity::duration, "s").value_or(0);
+  if (seconds > 0 && seconds >= least && seconds <= most) return seconds;
+  options.refuse(key, sentence("a duration such as 30, 500ms or 10min, ", least > 0 ? "from " : "above ", least,
+                               " and up to ", fixed(most, 0), " seconds"));
 }
 
 void read_node(const Options& options, Config& config) {
@@ -179,7 +188,7 @@ void read_node(const Options& options, Config& config) {
 void read_local_steps(const Options& options, Config& config) {
   config.every = static_cast<std::uint64_t>(options.integer("every", 1, INT64_MAX));
   config.every_from = static_cast<std::uint64_t>(options.integer("every_from", 0, INT64_MAX));
-  if (options.text("period") != "none") config.period_seconds = options.real_above("period", 0, 1e6);
+  if (options.text("period") != "none") config.period_seconds = seconds_of_key(options, "period", 0, 1e6);
   if (config.period_seconds && config.every == 1) {
     options.refuse("period", "none while every=1: set every= to the steps that the fastest rank makes in that time");
   }
@@ -199,7 +208,7 @@ void read_failures(const Options& options, Config& config) {
   config.survives = on_failure == 1;
   config.shrinks = on_failure == 2;
   config.meet = options.text("meet");
-  config.patience_seconds = options.real("patience", 0.01, 3600);
+  config.patience_seconds = seconds_of_key(options, "patience", 0.01, 3600);
   config.needs_majority = options.choice("quorum", {"half", "majority"}) == 1;
   config.secret_file = options.text("secret_file");
   config.encrypt = static_cast<Encrypt>(options.choice("encrypt", {"auto", "on", "off"}));
@@ -257,7 +266,7 @@ Config Config::parse(std::string_view text) {
   const std::string outer = Spec::parse(config.outer).name;
   config.is_isotropic = outer == "iso" || outer == "adaptive";
   config.transport = options.text("transport");
-  config.timeout_seconds = options.real_above("timeout", 0, 1e6);
+  config.timeout_seconds = seconds_of_key(options, "timeout", 0, 1e6);
   read_failures(options, config);
   config.seed = static_cast<std::uint64_t>(options.integer("seed", 0, INT64_MAX));
   config.progress_thread = options.choice("progress", {"thread", "polling"}) == 0;

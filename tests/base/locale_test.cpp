@@ -68,7 +68,7 @@ TEST_CASE("decimal options are read under every locale") {
 TEST_CASE("a decimal comma is refused in the same words under every locale") {
   const EnvironmentVariable timeout("GOSSAMER_TIMEOUT", "1,5");
   const std::string expected = refusal("");
-  CHECK(expected.find("timeout=1,5 is not valid; timeout is a number in (0, 1e+06]") != std::string::npos);
+  CHECK(expected.find("timeout=1,5 is not valid; timeout is a duration such as 30, 500ms") != std::string::npos);
   under_foreign_locales([&] { CHECK(refusal("") == expected); });
 }
 

@@ -53,6 +53,18 @@ TEST_CASE("what a configuration shows of itself can be given back") {
   }
 }
 
+TEST_CASE("a key with a unit equals the plain number, also for a program that asks for the value") {
+  const std::string typed =
+      "on_failure=shrink timeout=10min patience=50ms every=1k period=1.5s min_compress=4Ki message_kib=1MiB node=1k";
+  const Config plain = Config::parse(
+      "on_failure=shrink timeout=600 patience=0.05 every=1000 period=1.5 min_compress=4096 message_kib=1024 node=1000");
+  CHECK(Config::parse(typed).common() == plain.common());
+  char value[16];
+  REQUIRE(goss_config_value(typed.c_str(), "timeout", value, sizeof value, nullptr) == GOSS_OK);
+  CHECK(std::string(value) == "600");
+  CHECK(refusal("patience=1ms").find("10min, from 0.01 and up to 3600 seconds") != std::string::npos);
+}
+
 TEST_CASE("numbers as printf writes them") {
   char text[200];
   std::snprintf(

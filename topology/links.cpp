@@ -7,15 +7,15 @@
 #include <utility>
 
 #include "base/error.hpp"
-#include "base/number.hpp"
+#include "base/quantity.hpp"
 
 namespace gossamer {
 namespace {
 
 // "0.9 to 1.2 us", of values in seconds or bytes per second.
 std::string range_text(double least, double most, double unit, const char* name) {
-  const std::string low = general(least / unit, 3);
-  const std::string high = general(most / unit, 3);
+  const std::string low = without_exponent(least / unit, 3);
+  const std::string high = without_exponent(most / unit, 3);
   return (low == high ? low : low + " to " + high) + name;
 }
 

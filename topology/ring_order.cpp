@@ -4,7 +4,7 @@
 #include <numeric>
 
 #include "base/error.hpp"
-#include "base/number.hpp"
+#include "base/quantity.hpp"
 
 namespace gossamer {
 namespace {
@@ -23,7 +23,7 @@ Costs costs_of(const Layout& layout) {
 }
 
 std::string milliseconds(double seconds) {
-  return general(seconds * 1e3, 3) + " ms";
+  return without_exponent(seconds * 1e3, 3) + " ms";
 }
 
 std::string ranks_text(const Tour& tour, const Layout& layout) {

@@ -3,6 +3,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "topology/all_reduce_prediction.hpp"
 #include "topology/gossip_graph.hpp"
 #include "topology/ring_order.hpp"
@@ -84,7 +85,7 @@ std::vector<Stage> stages_in_order(const Candidate& candidate, const Layout& lay
 }
 
 std::string name_and_time(const Candidate& candidate) {
-  return sentence(candidate.spec, ' ', general(candidate.seconds * 1e3, 3), " ms");
+  return sentence(candidate.spec, ' ', without_exponent(candidate.seconds * 1e3, 3), " ms");
 }
 
 std::string explain(const std::vector<Candidate>& list, const Candidate& chosen, const Layout& layout,
@@ -121,9 +122,9 @@ ProductGraph automatic(const Options& options, const Layout& layout) {
   }
   const Candidate& chosen = *std::find_if(list.begin(), list.end(),
                                           [least](const Candidate& each) { return each.seconds <= kAlike * least; });
-  std::string reason = explain(list, chosen, layout, options.text("bytes"));
+  std::string reason = explain(list, chosen, layout, fixed(bytes, 0));
   if (const double seconds = prediction.seconds(chosen.stages, {bytes}); seconds != chosen.seconds) {
-    reason += sentence("; as a small call without compression ", general(seconds * 1e3, 3), " ms");
+    reason += sentence("; as a small call without compression ", without_exponent(seconds * 1e3, 3), " ms");
   }
   return {.dimensions = chosen.dimensions, .order = chosen.order.tour, .reason = reason};
 }

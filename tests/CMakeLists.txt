@@ -412,6 +412,9 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.simulate.goals COMMAND ${simulate_check} Goals)
   set_tests_properties(tools.simulate PROPERTIES LABELS tools TIMEOUT 120)
   set_tests_properties(tools.simulate.goals PROPERTIES LABELS "tools;slow" TIMEOUT 600)
+  add_test(NAME tools.command
+    COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/tools/command_line_check.py $<TARGET_FILE:gossamer_command>)
+  set_tests_properties(tools.command PROPERTIES LABELS tools TIMEOUT 120)
   add_test(NAME tools.numbers COMMAND gossamer_command topology "torus: 2x 5" --ranks " +010" --latency "  2.5")
   set_tests_properties(tools.numbers PROPERTIES LABELS tools TIMEOUT 60 PASS_REGULAR_EXPRESSION "10 ranks on 1 host")
   # One host wants no compression, slow links want int8.

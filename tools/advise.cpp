@@ -10,8 +10,10 @@
 #include <vector>
 
 #include "base/cores.hpp"
+#include "base/did_you_mean.hpp"
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "compress/common_codec.hpp"
 #include "compress/linear_codec.hpp"
 #include "lib/api/guard.hpp"
@@ -23,8 +25,8 @@
 #include "tools/perf/perf.hpp"
 #include "tools/perf/ranks.hpp"
 #include "tools/perf/session.hpp"
-#include "tools/rate.hpp"
 #include "tools/table.hpp"
+#include "tools/topology/limits.hpp"
 #include "topology/all_reduce_prediction.hpp"
 #include "topology/prediction.hpp"
 
@@ -85,19 +87,14 @@ struct Advice {
 /// A number of weights stands for square matrices of up to a million each.
 Model model_of(const std::string& text) {
   if (text == "resnet50") return {resnet50()};
-  const double weights = parse_number<double>(text).value_or(0);
+  const double weights = parse_quantity(text, Quantity::count).value_or(0);
   if (!(weights >= 1 && weights <= 1e13)) {
-    fail(Status::argument, "--model ", text,
-         " is not valid; known are resnet50, and numbers of weights from 1 to 1e13");
+    fail(Status::argument, "--model ", text, " is not valid",
+         did_you_mean(text, std::array<std::string_view, 1>{"resnet50"}),
+         "; known are resnet50, and numbers of weights from 1 to 1e13, such as 125M or 7B");
   }
   const auto side = static_cast<std::size_t>(std::min(std::sqrt(weights), 1024.0));
   return {{TensorShape{"weights", {side, side}}}, weights / static_cast<double>(side * side)};
-}
-
-double rate_of(const std::string& text) {
-  if (const std::optional<double> rate = parse_rate(text)) return *rate;
-  fail(Status::argument, "--link ", text,
-       " is not valid; a rate is a number above 0 and kbit, mbit or gbit, as in 1gbit");
 }
 
 /// Measures the codecs on as many cores at once as a host's ranks would use.
@@ -125,8 +122,11 @@ Machine supposed_machine(const AdviseOptions& options) {
   // The ranks of a host sum in shared memory, and share the messages and the codec's work.
   std::vector<Place> places(static_cast<std::size_t>(hosts));
   for (std::size_t host = 0; host < places.size(); ++host) places[host].host = host;
-  const Links links(places, kAssumedWithinHost, {options.latency_us * 1e-6, rate_of(options.link)});
+  const Links links(places, kAssumedWithinHost, {options.latency_us * 1e-6, options.link * 1e9});
   const Topology topology = Topology::from_spec("auto", places, {"auto", 0, &links});
+  if (const std::string obstacle = obstacle_to_all_reduce(topology); !obstacle.empty()) {
+    fail(Status::argument, hosts, " hosts: ", obstacle, ", for which the number of hosts must have factors");
+  }
   Machine machine(links.text() + ", supposed", topology, costs_of_links(topology, links));
   measure_work((options.ranks + hosts - 1) / hosts, machine.costs);
   machine.ranks = options.ranks;
@@ -240,6 +240,15 @@ double work_of_other(const std::string& codec, const Machine& machine) {
   return here * machine.costs.work_seconds.back() / work_per_element(kCandidates.back().codec);
 }
 
+std::string loss_text(const AdviseOptions& options, const Advice& advice) {
+  constexpr std::uint64_t kUsual = OuterAdvice::kUsualEvery;
+  const std::string text = sentence("models learn less from a step; docs/outer.md has how much for every=", kUsual);
+  if (advice.outer->every <= kUsual) return text;
+  const double longer = 100 * advice.outer_exchange.seconds / (kUsual * options.step_seconds);
+  return sentence(text, "\n  untested: every=", advice.outer->every, " is beyond that table, and may lose much more. ",
+                  "Compare it with every=", kUsual, " late=0, whose steps take up to ", fixed(longer, 0), " % longer");
+}
+
 void print_outer(const AdviseOptions& options, const Advice& advice) {
   const double longer = 100 * advice.best.seconds / options.step_seconds;
   std::string text = sentence("\nsteps of ", options.step_seconds, " s take up to ", fixed(longer, 0),
@@ -248,10 +257,10 @@ void print_outer(const AdviseOptions& options, const Advice& advice) {
     const auto every = static_cast<double>(advice.outer->every);
     const Row& dense = advice.rows.front();
     text += sentence("\nso that no step waits, write: ", advice.outer->configuration(),
-                     "\n  bytes: ", general(advice.outer_exchange.bytes * 1e-6, 3), " MB in ", every, " steps, 1/",
-                     fixed(every * dense.bytes / advice.outer_exchange.bytes, 0), " of uncompressed gradients",
-                     "\n  time: ", general(dense.seconds, 3), " s once, for the first exchange, which is uncompressed",
-                     "\n  loss: models learn less from a step; docs/outer.md has how much, by the share of the bytes",
+                     "\n  bytes: ", without_exponent(advice.outer_exchange.bytes * 1e-6, 3), " MB in ",
+                     advice.outer->every, " steps, 1/", fixed(every * dense.bytes / advice.outer_exchange.bytes, 0),
+                     " of uncompressed gradients", "\n  time: ", without_exponent(dense.seconds, 3),
+                     " s once, for the first exchange, which is uncompressed", "\n  loss: ", loss_text(options, advice),
                      "\n  limit: many ranks with unlike data end with a larger error. Take a smaller every=, or codec=",
                      advice.best.codec, " for gradients",
                      "\n  from 16 ranks on: try every_from=30, and a quarter of dense training's learning rate");
@@ -333,9 +342,13 @@ void advise(const AdviseOptions& options, const Model& model, const Machine& mac
 
 int run_advise(const AdviseOptions& options) {
   const Model model = model_of(options.model);
-  if (!options.link.empty()) {
+  if (options.link > 0) {
     advise(options, model, supposed_machine(options));
     return 0;
+  }
+  if (options.ranks > kMostLocalRanks) {
+    fail(Status::argument, "--ranks ", options.ranks, " is more than the ", kMostLocalRanks,
+         " processes that can be started here; with --link, such as --link 1gbit, the ranks are only supposed");
   }
   const std::string config = "topology=auto codec=auto";
   const RankMain rank_main = [&](goss_comm* owned) {

@@ -10,7 +10,7 @@ struct AdviseOptions {
   double step_seconds = 0;  ///< that a rank computes for a step; 0: not known
   int ranks = 0;            ///< number of processes to start, or to suppose under `link`; 0: as the environment says
   int hosts = 0;            ///< to suppose, over which the ranks are spread in blocks; 0: one for each rank
-  std::string link;         ///< rate of each host's link to suppose, such as "1gbit"; empty: links are measured
+  double link = 0;          ///< GB/s of each host's link to suppose; 0: links are measured
   double latency_us = 50;   ///< of these links
   bool json = false;
 };

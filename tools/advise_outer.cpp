@@ -12,7 +12,6 @@ namespace gossamer::tools {
 OuterAdvice OuterAdvice::of(double step_seconds, double exchange_seconds, double latency_seconds) noexcept {
   constexpr double kMargin = 1.25;  // for headers, and for ranks that do not step at the same time
   constexpr double kMostSteps = 1e15;
-  constexpr std::uint64_t kUsualEvery = 30;
   constexpr std::uint64_t kMostFragments = 6;
   const auto late_of = [&](std::uint64_t fragments) {
     const double seconds = kMargin * (latency_seconds + exchange_seconds / static_cast<double>(fragments));

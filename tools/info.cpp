@@ -1,13 +1,17 @@
 #include "tools/info.hpp"
 
 #include <hwy/highway.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <string>
 #include <vector>
 
+#include "base/did_you_mean.hpp"
 #include "base/quotes.hpp"
 #include "compress/codec.hpp"
+#include "lib/config/config.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/device/nccl.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
@@ -28,6 +32,24 @@ struct Item {
   std::string name;
   std::string summary;
   std::vector<Key> keys;
+
+  /// Without the shape that the name of a topology may show.
+  [[nodiscard]] std::string_view word() const { return std::string_view(name).substr(0, name.find_first_of(":[")); }
+};
+
+/// A registry, or the keys of the configuration.
+struct Listing {
+  std::string_view name;  ///< on the command line and in JSON
+  const char* title;
+  std::vector<Item> items;
+  std::vector<Key> keys = {};
+
+  [[nodiscard]] std::vector<std::string_view> words() const {
+    std::vector<std::string_view> all;
+    for (const Item& item : items) all.push_back(item.word());
+    for (const Key& key : keys) all.push_back(key.name);
+    return all;
+  }
 };
 
 /// The entries of a registry whose entries have a name, a summary and keys.
@@ -54,6 +76,40 @@ std::vector<Item> topology_items() {
     items.push_back({std::string(entry.form), std::string(entry.summary), {entry.keys.begin(), entry.keys.end()}});
   }
   return items;
+}
+
+std::vector<Listing> listings() {
+  return {{"codecs", "Codecs (codec=NAME:key=value,...)", codec_items()},
+          {"topologies", "Topologies (topology=NAME)", topology_items()},
+          {"mixings", "Gossip methods (mixing=NAME)", items_of(gossip_methods())},
+          {"outer_optimisers", "Outer optimisers (outer=NAME)", items_of(outer_optimisers())},
+          {"transports", "Transports (transport=NAME)", items_of(transports())},
+          {"configuration",
+           "Configuration (key=value ..., or GOSSAMER_<KEY> in the environment)",
+           {},
+           {config_keys().begin(), config_keys().end()}}};
+}
+
+/// The list of that name, or all that has that name in any list. The name may come with options, as in a spec.
+std::vector<Listing> listings_named(const std::string& text) {
+  const std::string name = text.substr(0, text.find_first_of(":="));
+  const std::vector<Listing> all = listings();
+  std::vector<Listing> found;
+  std::vector<std::string_view> lists;
+  std::vector<std::string_view> known;
+  for (const Listing& whole : all) {
+    if (whole.name == name) return {whole};
+    Listing part = whole;
+    std::erase_if(part.items, [&](const Item& item) { return item.word() != name; });
+    std::erase_if(part.keys, [&](const Key& key) { return key.name != name; });
+    if (!part.words().empty()) found.push_back(std::move(part));
+    lists.push_back(whole.name);
+    known.push_back(whole.name);
+    for (const std::string_view word : whole.words()) known.push_back(word);
+  }
+  if (!found.empty()) return found;
+  fail(Status::argument, "unknown name '", name, "'", did_you_mean(name, known),
+       "; gossamer info LIST has the names of ", join(lists));
 }
 
 std::string instruction_sets() {
@@ -135,27 +191,30 @@ void print_key(const Key& key) {
   std::printf("    %-18s  %s\n", shown.c_str(), std::string(key.meaning).c_str());
 }
 
-void print_items(const char* title, const std::vector<Item>& items) {
-  std::printf("\n%s\n", title);
-  for (const Item& item : items) {
-    std::printf("  %-20s %s\n", item.name.c_str(), item.summary.c_str());
-    for (const Key& key : item.keys) print_key(key);
+void print_listings(const std::vector<Listing>& shown) {
+  std::printf("Keys are shown with their defaults.\n");
+  for (const Listing& listing : shown) {
+    std::printf("\n%s\n", listing.title);
+    for (const Item& item : listing.items) {
+      std::printf("  %-20s %s\n", item.name.c_str(), item.summary.c_str());
+      for (const Key& key : item.keys) print_key(key);
+    }
+    for (const Key& key : listing.keys) print_key(key);
   }
 }
 
-void print_text() {
+void print_index() {
+  std::printf("gossamer info NAME shows one codec, topology or key, such as int8; gossamer info --all shows all.\n");
+  std::vector<std::string_view> names;
+  for (const Listing& listing : listings()) names.push_back(listing.name);
+  std::printf("A NAME may also be a list: %s.\n", join(names).c_str());
+}
+
+void print_machine() {
   std::printf("gossamer %s\n", GOSSAMER_VERSION);
   std::printf("  compiler          %s\n  build type        %s\n", GOSSAMER_COMPILER, GOSSAMER_BUILD_TYPE);
   std::printf("  sanitizers        %s\n", *GOSSAMER_SANITIZERS != '\0' ? GOSSAMER_SANITIZERS : "none");
   std::printf("  instruction sets  %s (best first)\n", instruction_sets().c_str());
-  std::printf("\nKeys are shown with their defaults.\n");
-  print_items("Codecs (codec=NAME:key=value,...)", codec_items());
-  print_items("Topologies (topology=NAME)", topology_items());
-  print_items("Gossip methods (mixing=NAME)", items_of(gossip_methods()));
-  print_items("Outer optimisers (outer=NAME)", items_of(outer_optimisers()));
-  print_items("Transports (transport=NAME)", items_of(transports()));
-  std::printf("\nConfiguration (key=value ..., or GOSSAMER_<KEY> in the environment)\n");
-  for (const Key& key : config_keys()) print_key(key);
   std::printf("\nIn use on this machine\n");
   for (const TransportEntry& entry : transports()) {
     std::printf("  %s\n", std::string(entry.name).c_str());
@@ -169,6 +228,7 @@ void print_text() {
   print_indented(kernels_for_devices(), "    ");
   std::printf("  sums over the GPUs of a host\n");
   print_indented(nccl(), "    ");
+  std::printf("\n");
 }
 
 void write_keys(JsonWriter& out, std::string_view name, std::span<const Key> keys) {
@@ -195,6 +255,20 @@ void write_items(JsonWriter& out, std::string_view name, const std::vector<Item>
   out.close();
 }
 
+void write_listings(JsonWriter& out, const std::vector<Listing>& shown) {
+  for (const Listing& listing : shown) {
+    listing.keys.empty() ? write_items(out, listing.name, listing.items) : write_keys(out, listing.name, listing.keys);
+  }
+}
+
+void print_listings_as_json(const std::vector<Listing>& shown) {
+  JsonWriter out;
+  out.open_object();
+  write_listings(out, shown);
+  out.close();
+  std::printf("%s\n", out.str().c_str());
+}
+
 void write_rules(JsonWriter& out) {
   out.open_array("rules");
   for (const Rule& rule : rules()) {
@@ -216,12 +290,7 @@ void print_json() {
   out.text("build_type", GOSSAMER_BUILD_TYPE);
   out.text("sanitizers", GOSSAMER_SANITIZERS);
   out.text("instruction_sets", instruction_sets());
-  write_items(out, "codecs", codec_items());
-  write_items(out, "topologies", topology_items());
-  write_items(out, "mixings", items_of(gossip_methods()));
-  write_items(out, "outer_optimisers", items_of(outer_optimisers()));
-  write_items(out, "transports", items_of(transports()));
-  write_keys(out, "configuration", config_keys());
+  write_listings(out, listings());
   write_rules(out);
   out.open_object("in_use");
   for (const TransportEntry& entry : transports()) out.text(entry.name, devices_of(entry));
@@ -235,7 +304,8 @@ void print_json() {
 
 /// Makes a communicator and prints rank 0's goss_comm_describe: what `auto` has chosen, why, and the measured links.
 int print_communicator(const InfoOptions& options) {
-  const std::string transport = options.inproc > 0 ? " transport=inproc " : " ";
+  const bool names_transport = !Config::value_of("transport", options.config).empty();
+  const std::string transport = options.inproc > 0 && !names_transport ? " transport=inproc " : " ";
   const std::string config = "topology=" + as_word(options.topology) + transport + options.config;
   const RankMain rank_main = [](goss_comm* owned) {
     Session session(owned);
@@ -252,10 +322,14 @@ int print_communicator(const InfoOptions& options) {
 
 int run_info(const InfoOptions& options) {
   if (!options.topology.empty()) return print_communicator(options);
-  if (options.json) {
+  if (!options.name.empty()) {
+    (options.json ? print_listings_as_json : print_listings)(listings_named(options.name));
+  } else if (options.json) {
     print_json();
   } else {
-    print_text();
+    print_machine();
+    // Scripts and bug reports get everything. On a terminal the lists would push the machine off the screen.
+    options.all || isatty(STDOUT_FILENO) == 0 ? print_listings(listings()) : print_index();
   }
   return 0;
 }

@@ -6,6 +6,8 @@ namespace gossamer::tools {
 
 /// The options of `gossamer info`.
 struct InfoOptions {
+  std::string name;  ///< of a codec, a key or the like, or of a list of them; empty: this machine
+  bool all = false;  ///< also on a terminal, all names with their keys
   bool json = false;
   std::string topology;  ///< makes a communicator with this topology and describes it; empty: describes this build
   std::string config;    ///< further key=value words for that communicator

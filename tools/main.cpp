@@ -3,14 +3,16 @@
 #include <cstdint>
 #include <cstdio>
 #include <exception>
-#include <map>
+#include <new>
 #include <string>
+#include <vector>
 
-#include "base/number.hpp"
 #include "tools/advise.hpp"
 #include "tools/codecs/codecs.hpp"
+#include "tools/command_line.hpp"
 #include "tools/info.hpp"
 #include "tools/perf/perf.hpp"
+#include "tools/perf/ranks.hpp"
 #include "tools/preload.hpp"
 #include "tools/simulate.hpp"
 #include "tools/topology/topology.hpp"
@@ -18,44 +20,68 @@
 namespace gossamer::tools {
 namespace {
 
+OptionRange counts(int least, int most) {
+  return {Quantity::count, std::to_string(least), std::to_string(most)};
+}
+OptionRange elements(const char* most) {
+  return {.kind = Quantity::count, .least = "1", .most = most, .is_binary = true};
+}
+OptionRange sizes(const char* least) {
+  return {Quantity::size, least, "1P"};
+}
+OptionRange seconds(const char* least, const char* most) {
+  return {Quantity::duration, least, most, "s"};
+}
+OptionRange microseconds(const char* least, const char* most) {
+  return {Quantity::duration, least, most, "us"};
+}
+OptionRange rates(const char* least) {
+  return {Quantity::rate, least, "1PB/s", "GB/s"};
+}
+
+void add_examples(CLI::App& app, std::initializer_list<const char*> commands) {
+  std::string text = "Examples:";
+  for (const char* command : commands) text += sentence("\n  ", command);
+  app.footer(text);
+}
+
 void add_sizes(CLI::App& app, PerfOptions& options) {
-  const CLI::AsSizeValue as_size(false);
-  app.add_option("-b,--begin", options.begin_bytes, "smallest size in bytes per rank; K, M, G are 1024's powers")
-      ->transform(as_size)
+  add_number(app, "-b,--begin", options.begin_bytes, sizes("1"),
+             "smallest size per rank; without it 4K, or --end if that is less")
       ->group("Sizes");
-  app.add_option("-e,--end", options.end_bytes, "largest size in bytes per rank")->transform(as_size)->group("Sizes");
-  app.add_option("-f,--factor", options.factor, "ratio of each size to the one before")
-      ->check(CLI::Range(2, 1024))
+  add_number(app, "-e,--end", options.end_bytes, sizes("1"),
+             "largest size per rank; without it 64M, or --begin if that is more")
+      ->group("Sizes");
+  add_number(app, "-f,--factor", options.factor, counts(2, 1024), "ratio of each size to the one before")
       ->group("Sizes");
   app.add_option("--tensors", options.tensors,
                  "instead of one tensor of each size: all gradients of a model in flight at once")
-      ->check(CLI::IsMember({"resnet50"}))
+      ->check(one_of({"resnet50"}))
       ->group("Sizes");
 }
 
 void add_subject(CLI::App& app, PerfOptions& options) {
-  app.add_option("-c,--codec", options.codec, "codec spec, e.g. topk:ratio=0.01")->group("What is timed");
+  app.add_option("-c,--codec", options.codec_option,
+                 "codec spec, e.g. topk:ratio=0.01; without it that of --config, or identity")
+      ->group("What is timed");
   app.add_option("-t,--topology", options.topology, "topology spec, e.g. torus:2x2")->group("What is timed");
   app.add_option("--transport", options.transport, "auto, ucx, tcp, mpi or inproc")->group("What is timed");
   app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"")->group("What is timed");
-  const std::map<std::string, goss_dtype> dtypes = {
-      {"float32", GOSS_FLOAT32}, {"float64", GOSS_FLOAT64}, {"float16", GOSS_FLOAT16}, {"bfloat16", GOSS_BFLOAT16}};
-  app.add_option("-d,--dtype", options.dtype, "element type")
-      ->transform(CLI::CheckedTransformer(dtypes))
-      ->default_str("float32")
+  add_choice(
+      app, "-d,--dtype", options.dtype,
+      {{"float32", GOSS_FLOAT32}, {"float64", GOSS_FLOAT64}, {"float16", GOSS_FLOAT16}, {"bfloat16", GOSS_BFLOAT16}},
+      "element type")
       ->group("What is timed");
-  const std::map<std::string, PerfOp> ops = {{"sum", PerfOp::sum},
-                                             {"mean", PerfOp::mean},
-                                             {"mix", PerfOp::mix},
-                                             {"push", PerfOp::push},
-                                             {"reduce-scatter", PerfOp::reduce_scatter},
-                                             {"allgather", PerfOp::all_gather}};
-  app.add_option("-o,--op", options.op,
-                 "all-reduces that sum or take the mean; reduce-scatter or allgather, where the size is that of all "
-                 "shards together; or gossip: mix, a round, beside the time that plain messages "
-                 "of the same bytes take to and from the neighbours; push, a push and a pull")
-      ->transform(CLI::CheckedTransformer(ops))
-      ->default_str("sum")
+  const std::vector<std::pair<std::string_view, PerfOp>> ops = {{"sum", PerfOp::sum},
+                                                                {"mean", PerfOp::mean},
+                                                                {"mix", PerfOp::mix},
+                                                                {"push", PerfOp::push},
+                                                                {"reduce-scatter", PerfOp::reduce_scatter},
+                                                                {"allgather", PerfOp::all_gather}};
+  add_choice(app, "-o,--op", options.op, ops,
+             "all-reduces that sum or take the mean; reduce-scatter or allgather, where the size is that of all "
+             "shards together; or gossip: mix, a round, beside the time that plain messages "
+             "of the same bytes take to and from the neighbours; push, a push and a pull")
       ->group("What is timed");
   app.add_flag("--device", options.device,
                "data in the memory of a GPU (CUDA), of which each rank of a host takes the next one")
@@ -63,25 +89,23 @@ void add_subject(CLI::App& app, PerfOptions& options) {
   app.add_flag("--alloc", options.alloc, "data in memory from goss_alloc, which ranks of a host sum in place")
       ->excludes("--device")
       ->group("What is timed");
-  app.add_option("--seed", options.seed, "seed of the inputs")->group("What is timed");
+  add_seed(app, options.seed, "seed of the inputs")->group("What is timed");
 }
 
 void add_run(CLI::App& app, PerfOptions& options) {
-  app.add_option("-n,--iterations", options.iterations, "timed calls per size")
-      ->check(CLI::Range(1, 1000000))
+  add_number(app, "-n,--iterations", options.iterations, counts(1, 1000000),
+             "timed calls per size; for the number of ranks see --ranks")
       ->group("Run");
-  app.add_option("-w,--warmup", options.warmup, "calls before those, not timed")
-      ->check(CLI::Range(0, 1000000))
-      ->group("Run");
-  auto* ranks = app.add_option("--ranks", options.ranks, "start this many processes here, without mpirun")
-                    ->check(CLI::Range(1, 512))
+  add_number(app, "-w,--warmup", options.warmup, counts(0, 1000000), "calls before those, not timed")->group("Run");
+  auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, kMostLocalRanks),
+                           "start this many processes here, without mpirun")
                     ->group("Run");
-  auto* inproc = app.add_option("--inproc", options.inproc, "ranks as this many threads of one process")
-                     ->check(CLI::Range(1, 512))
+  auto* inproc = add_number(app, "--inproc", options.inproc, counts(1, kMostLocalRanks),
+                            "ranks as this many threads of one process")
                      ->group("Run");
   auto* against = app.add_option("--against", options.against,
                                  "alternate with MPI_Allreduce of the mpirun that started this, and print the ratio")
-                      ->check(CLI::IsMember({"mpi"}))
+                      ->check(one_of({"mpi"}))
                       ->group("Run");
   inproc->excludes(ranks)->excludes(against);
   ranks->excludes(against);
@@ -96,25 +120,31 @@ void add_run(CLI::App& app, PerfOptions& options) {
                       ->group("Run");
   auto* json =
       app.add_flag("--json", options.json, "one JSON object instead of the table")->excludes(explain)->group("Run");
+  const auto check_factor = [](const std::string& text) {
+    const double factor = parse_real(text).value_or(0);
+    return factor >= 1 && factor <= 1e6 ? "" : "'" + text + "' is not valid; write a number from 1 to 1000000";
+  };
   auto* slow = app.add_option("--slow", options.slow,
                               "instead of times: the steps per second of the other ranks while rank 0 works this many "
                               "times longer, and while rank 0 does not, in alternating trials")
-                   ->check(CLI::Range(1.0, 1e6))
+                   ->type_name("NUMBER")
+                   ->default_str("")
+                   ->check(CLI::Validator(check_factor, "1 to 1000000"))
+                   ->excludes(app.get_option("--check"))
                    ->excludes(json)
                    ->excludes(explain)
                    ->excludes(app.get_option("--alloc"))
                    ->group("Run");
-  app.add_option("--work", options.work_seconds, "seconds that a rank sleeps before each of those steps")
-      ->check(CLI::Range(1e-6, 60.0))
+  add_number(app, "--work", options.work_seconds, seconds("1us", "1min"),
+             "for which a rank sleeps before each of those steps")
       ->needs(slow)
       ->group("Run");
 }
 
 void add_step(CLI::App& app, PerfOptions& options) {
-  auto* step = app.add_option("--step", options.step_seconds,
-                              "instead of calls: training steps that compute for so many seconds, and when each "
-                              "gradient is there: with the first layers' going first, and in the order of posting")
-                   ->check(CLI::Range(1e-3, 3600.0))
+  auto* step = add_number(app, "--step", options.step_seconds, seconds("1ms", "1h"),
+                          "instead of calls: training steps that compute for so long, and when each "
+                          "gradient is there: with the first layers' going first, and in the order of posting")
                    ->needs(app.get_option("--tensors"))
                    ->group("Run");
   for (const char* other : {"--op", "--device", "--alloc", "--against", "--check", "--explain", "--slow"})
@@ -123,43 +153,50 @@ void add_step(CLI::App& app, PerfOptions& options) {
 }
 
 void add_info(CLI::App& app, InfoOptions& options) {
+  auto* name =
+      app.add_option("NAME", options.name,
+                     "instead: one codec, topology, gossip method, outer optimiser, transport or key, with its "
+                     "keys and defaults; or a whole list, such as codecs");
+  auto* all =
+      app.add_flag("--all", options.all,
+                   "after this machine, all names with their keys; the default unless the output goes to a terminal")
+          ->excludes(name);
   auto* json = app.add_flag("--json", options.json, "one JSON object instead of text");
   auto* topology =
       app.add_option("-t,--topology", options.topology,
                      "instead: make a communicator of this topology, e.g. auto, and show its dimensions, the links "
                      "it measured and why it chose. Ranks come from mpirun, torchrun, --ranks or --inproc")
           ->type_name("SPEC")
-          ->excludes(json);
+          ->excludes(json)
+          ->excludes(name)
+          ->excludes(all);
   app.add_option("--config", options.config, "more configuration of that communicator, as \"key=value key=value\"")
       ->needs(topology);
-  auto* ranks = app.add_option("--ranks", options.ranks, "start this many processes here, without mpirun")
-                    ->check(CLI::Range(1, 512))
+  auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, kMostLocalRanks),
+                           "start this many processes here, without mpirun")
                     ->needs(topology);
-  app.add_option("--inproc", options.inproc, "ranks as this many threads of one process")
-      ->check(CLI::Range(1, 512))
+  add_number(app, "--inproc", options.inproc, counts(1, kMostLocalRanks), "ranks as this many threads of one process")
       ->needs(topology)
       ->excludes(ranks);
 }
 
 void add_advise(CLI::App& app, AdviseOptions& options) {
   app.add_option("-m,--model", options.model,
-                 "whose gradients the ranks exchange: resnet50, or a number of weights such as 1.5e9")
+                 "whose gradients the ranks exchange: resnet50, or a number of weights such as 125M, 7B or 1.5e9")
       ->required();
-  app.add_option("--step", options.step_seconds, "seconds that a rank computes for a step: adds advice on outer steps")
-      ->check(CLI::Range(1e-6, 1e6));
-  auto* ranks = app.add_option("--ranks", options.ranks,
-                               "start this many processes here, without mpirun; with --link: suppose this many")
-                    ->check(CLI::Range(1, 65536));
-  auto* link = app.add_option("--link", options.link,
-                              "suppose this rate of each host's link, e.g. 1gbit, instead of measuring between ranks")
-                   ->type_name("RATE")
+  add_number(app, "--step", options.step_seconds, seconds("1us", "1000000s"),
+             "for which a rank computes in a step: adds advice on outer steps");
+  auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, 65536),
+                           "start this many processes here, without mpirun; with --link: suppose this many");
+  OptionRange rates_with_unit = rates("1bit");
+  rates_with_unit.needs_unit = true;
+  auto* link = add_number(app, "--link", options.link, rates_with_unit,
+                          "suppose this rate of each host's link, e.g. 1gbit, instead of measuring between ranks")
                    ->needs(ranks);
-  app.add_option("--hosts", options.hosts, "suppose this many hosts; without it each rank has its own")
-      ->check(CLI::Range(1, 65536))
+  add_number(app, "--hosts", options.hosts, counts(1, 65536),
+             "suppose this many hosts; without it each rank has its own")
       ->needs(link);
-  app.add_option("--latency", options.latency_us, "of these links, in microseconds")
-      ->check(CLI::NonNegativeNumber)
-      ->needs(link);
+  add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "of these links")->needs(link);
   app.add_flag("--json", options.json, "one JSON object instead of text");
 }
 
@@ -171,15 +208,14 @@ void add_codecs(CLI::App& app, CodecsOptions& options) {
                                "gradients that lammps_surrogate --record wrote; repeat it for more ranks")
                     ->allow_extra_args(false)
                     ->type_name("FILE");
-  app.add_option("--at-least", options.at_least, "leave out recorded tensors with fewer elements")->needs(input);
-  app.add_option("--count", options.count,
-                 "instead of --input: so many normal values, as a matrix; K, M, G are 1024's powers")
-      ->transform(CLI::AsSizeValue(false))
-      ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 32U))
+  add_number(app, "--at-least", options.at_least, OptionRange{Quantity::count, "0", "1P"},
+             "leave out recorded tensors with fewer elements")
+      ->needs(input);
+  add_number(app, "--count", options.count, elements("4G"), "instead of --input: so many normal values, as a matrix")
       ->excludes(input);
-  app.add_option("--ranks", options.ranks, "ranks of the ring for which the ratio of bytes sent is predicted")
-      ->check(CLI::Range(1, 65536));
-  app.add_option("--seed", options.seed, "seed of the normal values");
+  add_number(app, "--ranks", options.ranks, counts(1, 65536),
+             "ranks of the ring for which the ratio of bytes sent is predicted");
+  add_seed(app, options.seed, "seed of the normal values");
   app.add_flag("--device", options.device, "also time the kernels on the first GPU, for codecs that have them");
   auto* markdown = app.add_flag("--markdown", options.markdown, "a Markdown table");
   app.add_flag("--json", options.json, "one JSON object instead of the table")->excludes(markdown);
@@ -187,51 +223,43 @@ void add_codecs(CLI::App& app, CodecsOptions& options) {
 
 void add_graph(CLI::App& app, TopologyOptions& options) {
   app.add_option("spec", options.spec, "topology spec, e.g. base:k=1")->type_name("SPEC");
-  app.add_option("-n,--ranks", options.ranks, "number of ranks")->check(CLI::Range(1, 65536));
-  app.add_option("--hosts", options.hosts, "number of hosts, over which the ranks are spread evenly")
-      ->check(CLI::Range(1, 65536));
+  add_number(app, "-n,--ranks", options.ranks, counts(1, 65536), "number of ranks");
+  add_number(app, "--hosts", options.hosts, counts(1, 65536),
+             "number of hosts, over which the ranks are spread evenly");
   app.add_option("--weights", options.weights, "rule for the weights of the edges, e.g. metropolis");
-  app.add_option("--seed", options.seed, "seed of random graphs");
+  add_seed(app, options.seed, "seed of random graphs");
   app.add_option("--svg", options.svg, "draw the graph into this file; needs Graphviz")->type_name("FILE");
   app.add_option("--dot", options.dot, "write the graph in Graphviz's language")->type_name("FILE");
   app.add_option("--layout", options.layout, "Graphviz's program; by default circo, or fdp for several hosts")
-      ->check(CLI::IsMember({"dot", "neato", "fdp", "sfdp", "circo", "twopi"}));
+      ->check(one_of({"dot", "neato", "fdp", "sfdp", "circo", "twopi"}));
 }
 
 void add_topology(CLI::App& app, TopologyOptions& options) {
   add_graph(app, options);
   app.add_option("--compare", options.compare, "several specs, or all: by predicted time, best first")
       ->type_name("SPEC");
-  auto* bytes =
-      app.add_option("-b,--bytes", options.bytes, "size of a payload; K, M, G are 1024's powers; 0: see --count")
-          ->transform(CLI::AsSizeValue(false));
-  app.add_option("--count", options.count, "values in the tensor that --codec encodes; K, M, G are 1024's powers")
-      ->transform(CLI::AsSizeValue(false))
-      ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 28U))
+  auto* bytes = add_number(app, "-b,--bytes", options.bytes, sizes("0"), "size of a payload; 0: see --count");
+  add_number(app, "--count", options.count, elements("256M"), "values in the tensor that --codec encodes")
       ->excludes(bytes);
   app.add_option("-c,--codec", options.codec, "codec whose payload is sent, e.g. topk:ratio=0.01")->excludes(bytes);
-  app.add_option("--latency", options.latency_us, "of a message, in microseconds; with --hosts, between hosts")
-      ->check(CLI::NonNegativeNumber);
-  app.add_option("--bandwidth", options.bandwidth, "of a rank's link, in GB/s; with --hosts, of a host's")
-      ->check(CLI::PositiveNumber);
+  add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"),
+             "of a message; with --hosts, between hosts");
+  add_number(app, "--bandwidth", options.bandwidth, rates("1bit"), "of a rank's link; with --hosts, of a host's");
   app.add_flag("--json", options.json, "one JSON object instead of text");
 }
 
 void add_cluster(CLI::App& app, SimulateOptions& options) {
-  const CLI::Range up_to_most_ranks(1, SimulateOptions::kMostRanks);
+  const OptionRange up_to_most_ranks = counts(1, SimulateOptions::kMostRanks);
+  const OptionRange link = rates("1mbit");  // Engines wake up every 5 ms of virtual time, which takes real time.
   app.option_defaults()->group("Cluster");
-  app.add_option("--ranks", options.ranks, "number of ranks")->check(up_to_most_ranks);
-  app.add_option("--hosts", options.hosts,
-                 "number of hosts, with as many ranks on each; without it each rank has its own")
-      ->check(up_to_most_ranks);
-  app.add_option("--latency", options.latency_us, "of a message between hosts, in microseconds")
-      ->check(CLI::Range(0.01, 1e6));
-  app.add_option("--bandwidth", options.bandwidth, "of each host's link, each way, e.g. 10gbit; a plain number is GB/s")
-      ->type_name("RATE");
+  add_number(app, "--ranks", options.ranks, up_to_most_ranks, "number of ranks");
+  add_number(app, "--hosts", options.hosts, up_to_most_ranks,
+             "number of hosts, with as many ranks on each; without it each rank has its own");
+  add_number(app, "--latency", options.latency_us, microseconds("10ns", "1s"), "of a message between hosts");
+  add_number(app, "--bandwidth", options.bandwidth, link, "of each host's link, each way");
   auto* racks =
-      app.add_option("--racks", options.racks, "number of racks, with as many hosts in each")->check(up_to_most_ranks);
-  racks->needs(app.add_option("--uplink", options.uplink, "of each rack's link to the other racks, each way")
-                   ->type_name("RATE")
+      add_number(app, "--racks", options.racks, up_to_most_ranks, "number of racks, with as many hosts in each");
+  racks->needs(add_number(app, "--uplink", options.uplink, link, "of each rack's link to the other racks, each way")
                    ->needs(racks));
 }
 
@@ -240,61 +268,55 @@ CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
       *parent.add_subcommand("simulate",
                              "Time all-reduces or gossip on thousands of simulated ranks. The library's real "
                              "calls run in this process, in virtual time. Exits with 1 when ranks differ.");
-  const CLI::AsSizeValue as_size(false);
+  add_examples(app, {"gossamer simulate --ranks 256 --bandwidth 100Gbps --latency 2us --bytes 64KiB"});
   add_cluster(app, options);
   app.option_defaults()->group("What is simulated");
-  app.add_option("-o,--op", options.op, "an all-reduce, or a round of gossip")
-      ->check(CLI::IsMember({"allreduce", "mix"}));
+  app.add_option("-o,--op", options.op, "an all-reduce, or a round of gossip")->check(one_of({"allreduce", "mix"}));
   app.add_option("-t,--topology", options.topology,
                  "topology spec, e.g. torus:64x64; without it the library's default");
   app.add_option("-c,--codec", options.codecs, "one or more codec specs, e.g. identity int8");
-  app.add_option("-b,--bytes", options.bytes,
-                 "one or more sizes of a float32 tensor; K, M, G are 1024's powers; without it 8 and 1M")
-      ->transform(as_size);
+  add_number(app, "-b,--bytes", options.bytes, sizes("0"),
+             "one or more sizes of a float32 tensor, of at most 4G; without it 8 and 1M");
   app.add_option(
       "--codec-speed", options.codec_speeds,
-      "GB/s of the tensor that a rank's processor gets through in a call, or the word measured, for one core "
-      "of this machine; one value, or one for each codec; without it arithmetic takes no time");
+      "rate, such as 2GB/s, at which a rank's processor gets through the tensor in a call, or the word "
+      "measured, for one core of this machine; one value, or one for each codec; without it arithmetic takes no time");
   app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"");
   app.option_defaults()->group("Run");
-  app.add_option("-n,--iterations", options.iterations, "timed calls, of which the mean is shown")
-      ->check(CLI::Range(1, 1000000));
-  app.add_option("-w,--warmup", options.warmup, "calls before those, not timed")->check(CLI::Range(0, 1000000));
+  add_number(app, "-n,--iterations", options.iterations, counts(1, 1000000),
+             "timed calls, of which the mean is shown; for the number of ranks see --ranks");
+  add_number(app, "-w,--warmup", options.warmup, counts(0, 1000000), "calls before those, not timed");
   app.add_option("--values", options.values,
                  "whether ranks compute with real values; never is a dry run, in which messages carry only their "
                  "lengths; auto takes a dry run, where possible, if all tensors together have more than 1 GiB")
-      ->check(CLI::IsMember({"auto", "always", "never"}));
-  app.add_option("--memory", options.memory_bytes, "that the simulation may take; 0: half of this machine's")
-      ->transform(as_size);
+      ->check(one_of({"auto", "always", "never"}));
+  add_number(app, "--memory", options.memory_bytes, sizes("0"),
+             "that the simulation may take; 0: half of this machine's");
   app.add_flag("--json", options.json, "one JSON object instead of the table");
   return &app;
 }
 
-// Reads integers as the library does. By itself CLI11 takes 010 for 8.
-void read_decimal_integers(CLI::App& app) {
-  const auto decimal = [](const std::string& text) {
-    const auto number = parse_number<std::int64_t>(text);
-    return number ? std::to_string(*number) : text;
-  };
-  for (CLI::App* command : app.get_subcommands({})) {
-    for (CLI::Option* option : command->get_options()) {
-      const std::string type = option->get_type_name();
-      if (type.starts_with("INT") || type.starts_with("UINT") || type.starts_with("FLOAT")) {
-        option->transform(decimal);
-      }
-    }
-  }
+// -n gives the ranks to mpirun and to `gossamer topology`, but the calls to `perf` and `simulate`.
+void warn_of_short_n(const CLI::App& command, const std::vector<std::string>& words) {
+  if (std::ranges::none_of(words, [](const std::string& word) { return word.starts_with("-n"); })) return;
+  std::fprintf(stderr, "gossamer %s: -n is the number of timed calls; --ranks gives the number of ranks\n",
+               command.get_name().c_str());
 }
 
 int run(int argc, char** argv) {
   CLI::App app("Gossamer: compressed averaging of gradients between ranks, without a master", "gossamer");
   app.set_version_flag("--version", goss_version());
   app.require_subcommand(1);
+  app.formatter(std::make_shared<HelpFormatter>());
+  app.failure_message(explain_mistake);
+  app.footer("gossamer SUBCOMMAND --help has the options, and examples.");
   app.option_defaults()->always_capture_default();
 
-  CLI::App* info = app.add_subcommand("info", "Version, build, codecs, topologies, transports, configuration, devices");
+  CLI::App* info =
+      app.add_subcommand("info", "Show this build and this machine's devices, or a codec, topology or key");
   InfoOptions info_options;
   add_info(*info, info_options);
+  add_examples(*info, {"gossamer info", "gossamer info int8", "gossamer info --topology auto --ranks 2"});
 
   CLI::App* perf = app.add_subcommand(
       "perf",
@@ -306,6 +328,8 @@ int run(int argc, char** argv) {
   add_subject(*perf, perf_options);
   add_run(*perf, perf_options);
   add_step(*perf, perf_options);
+  add_examples(*perf, {"gossamer perf --ranks 2 --codec int8 --end 64KiB --check",
+                       "mpirun --host node1,node2 gossamer perf --check"});
 
   CLI::App* advise =
       app.add_subcommand("advise",
@@ -313,6 +337,8 @@ int run(int argc, char** argv) {
                          "from mpirun, torchrun or --ranks.");
   AdviseOptions advise_options;
   add_advise(*advise, advise_options);
+  add_examples(*advise, {"gossamer advise --model 125M --ranks 8 --link 1Gbps --latency 5ms --step 300ms",
+                         "mpirun --host node1,node2 gossamer advise --model 7B"});
 
   CLI::App* codecs = app.add_subcommand("codecs",
                                         "Measure codecs by themselves: size of a payload, ratio in a ring, error and "
@@ -320,6 +346,7 @@ int run(int argc, char** argv) {
   codecs->option_defaults()->always_capture_default();
   CodecsOptions codecs_options;
   add_codecs(*codecs, codecs_options);
+  add_examples(*codecs, {"gossamer codecs --codec int8 --codec topk:ratio=0.01 --count 256K"});
 
   CLI::App* topology = app.add_subcommand("topology",
                                           "Show what a topology comes to for so many ranks: spectral gap, degrees, "
@@ -327,18 +354,30 @@ int run(int argc, char** argv) {
   topology->option_defaults()->always_capture_default();
   TopologyOptions topology_options;
   add_topology(*topology, topology_options);
+  add_examples(*topology, {"gossamer topology torus:4x4 --ranks 16 --bandwidth 10Gbps",
+                           "gossamer topology --ranks 16 --compare ring exponential"});
 
   SimulateOptions simulate_options;
   const CLI::App* simulate = add_simulate(app, simulate_options);
 
-  CLI::App* preload = app.add_subcommand("preload",
-                                         "Print the path of the library by which an unmodified MPI program uses "
-                                         "Gossamer: mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./program");
+  CLI::App* preload =
+      app.add_subcommand("preload", "Print the path of the library by which an unmodified MPI program uses Gossamer");
   std::string mpi;
   preload->add_option("MPI", mpi, "openmpi, mpich, or abi for the standard ABI of MPI 5")->required();
+  add_examples(*preload, {"mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./program"});
 
-  read_decimal_integers(app);
-  CLI11_PARSE(app, argc, argv);
+  std::vector<std::string> words(argv + 1, argv + argc);
+  if (!words.empty() && words.front() == "help") {
+    words.erase(words.begin());
+    words.emplace_back("--help");
+  }
+  try {
+    app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
+  } catch (const CLI::ParseError& error) {
+    return app.exit(error);
+  }
+  if (simulate->parsed() && simulate->count("--ranks") == 0) warn_of_short_n(*simulate, words);
+  if (perf->parsed() && perf_options.ranks + perf_options.inproc == 0 && !has_launcher()) warn_of_short_n(*perf, words);
   if (preload->parsed()) return run_preload(mpi);
   if (info->parsed()) return run_info(info_options);
   if (topology->parsed()) return run_topology(topology_options);
@@ -353,6 +392,9 @@ int run(int argc, char** argv) {
 int main(int argc, char** argv) {
   try {
     return gossamer::tools::run(argc, argv);
+  } catch (const std::bad_alloc&) {
+    std::fprintf(stderr, "gossamer: out of memory; take smaller sizes or fewer ranks\n");
+    return 1;
   } catch (const std::exception& error) {
     std::fprintf(stderr, "gossamer: %s\n", error.what());
     return 1;

@@ -15,5 +15,6 @@ for page in "${pages[@]}"; do
   others=$(printf '%s\n' "${pages[@]}" | sed "/^$page\$/d; s/.*/.BR & (1),/; \$s/,\$//")
   help2man --no-info --version-string "$(gossamer --version)" --name "$about" \
     --include <(printf '[see also]\n%s\n' "$others") "$command" |
-    sed "s/^\.TH [A-Z ]*/.TH ${page^^} /; s/^$command /$page /" >"$folder/$page.1"
+    sed -e "s/^\.TH [A-Z ]*/.TH ${page^^} /; /^\.SH NAME/,/^\.SH/s/^$command /$page /" \
+      -e '/^\.SH EXAMPLES/,/^\.SH/s/^[a-z].*/&\n.br/' >"$folder/$page.1"
 done

@@ -3,7 +3,9 @@
 #include <cstdio>
 #include <filesystem>
 #include <set>
+#include <vector>
 
+#include "base/did_you_mean.hpp"
 #include "base/error.hpp"
 
 namespace gossamer::tools {
@@ -29,9 +31,10 @@ int run_preload(const std::string& mpi) {
       return 0;
     }
   }
+  const std::vector<std::string_view> names(found.begin(), found.end());
   std::string known;
   for (const std::string& each : found) known += " " + each;
-  fail(Status::argument, "there is no library for '", mpi, "'; this build has",
+  fail(Status::argument, "there is no library for '", mpi, "'", did_you_mean(mpi, names), "; this build has",
        known.empty() ? " none: it found no MPI" : known,
        ". Build Gossamer with the program's MPI: -DMPI_C_COMPILER names its mpicc, or its mpicc_abi");
 }

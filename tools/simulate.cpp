@@ -1,18 +1,18 @@
 #include "tools/simulate.hpp"
 
-#include <unistd.h>
-
 #include <algorithm>
+#include <array>
 #include <optional>
 
+#include "base/did_you_mean.hpp"
 #include "base/error.hpp"
-#include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "base/quotes.hpp"
 #include "lib/config/codec_choice.hpp"
 #include "lib/config/config.hpp"
 #include "lib/team/codec_work.hpp"
+#include "tools/memory_limit.hpp"
 #include "tools/progress_bar.hpp"
-#include "tools/rate.hpp"
 #include "tools/simulate/experiment.hpp"
 #include "tools/simulate/mapping.hpp"
 #include "tools/simulate_report.hpp"
@@ -26,15 +26,6 @@ using simulation::Subject;
 
 constexpr std::uint64_t kLongestSubject = std::uint64_t{4} << 30;
 constexpr double kMostComputedBytes = 1 << 30;  // Under --values auto, of all ranks together.
-constexpr double kSlowestLink = 1e6 / 8;        // Engines wake up every 5 ms of virtual time, which takes real time.
-
-double link_rate(std::string_view option, const std::string& text) {
-  const std::optional<double> gigabytes = parse_number<double>(text);
-  const double rate = gigabytes ? *gigabytes * 1e9 : parse_rate(text).value_or(0);
-  if (rate >= kSlowestLink && rate <= 1e15) return rate;
-  fail(Status::argument, option, " ", text, " is not valid; write a rate from 1mbit on, such as 100gbit, or GB/s as a ",
-       "plain number");
-}
 
 Cluster cluster_of(const SimulateOptions& options) {
   const int hosts = options.hosts > 0 ? options.hosts : options.ranks;
@@ -44,14 +35,14 @@ Cluster cluster_of(const SimulateOptions& options) {
   }
   Cluster cluster{.ranks = options.ranks,
                   .ranks_per_host = options.ranks / hosts,
-                  .link = {options.latency_us * 1e-6, link_rate("--bandwidth", options.bandwidth)}};
+                  .link = {options.latency_us * 1e-6, options.bandwidth * 1e9}};
   if (options.racks == 0) return cluster;
   if (hosts % options.racks != 0) {
     fail(Status::argument, "--racks ", options.racks, " does not divide the ", hosts,
          " hosts; all racks have the same number of hosts");
   }
   cluster.hosts_per_rack = hosts / options.racks;
-  cluster.uplink_bytes_per_second = link_rate("--uplink", options.uplink);
+  cluster.uplink_bytes_per_second = options.uplink * 1e9;
   return cluster;
 }
 
@@ -69,9 +60,11 @@ double speed_of(const std::string& codec, const std::string& text) {
     fail(Status::argument, "--codec-speed measured does not cover ", codec, "; give 1 / (1 / encode + 2 / decode) of ",
          "the GB/s that `gossamer codecs` prints");
   }
-  const std::optional<double> gigabytes = parse_number<double>(text);
+  const std::optional<double> gigabytes = parse_quantity(text, Quantity::rate, "GB/s");
   if (gigabytes && *gigabytes >= 1e-3) return *gigabytes * 1e9;
-  fail(Status::argument, "--codec-speed ", text, " is not valid; write `measured`, or GB/s from 0.001 on");
+  fail(Status::argument, "--codec-speed ", text, " is not valid",
+       did_you_mean(text, std::array<std::string_view, 1>{"measured"}),
+       "; write `measured`, or a rate from 1MB/s on; a plain number is GB/s");
 }
 
 std::vector<Subject> subjects_of(const SimulateOptions& options, const Config& config) {
@@ -109,10 +102,6 @@ double memory_for(const Experiment& experiment, const Subject& subject) {
   return ranks * (kOfRank + kOfPair * ranks + copies * static_cast<double>(subject.bytes));
 }
 
-std::string gigabytes_text(double bytes) {
-  return fixed(bytes * 1e-9, bytes < 1e10 ? 2 : 0) + " GB";
-}
-
 /// Decides whether the subject has a dry run, and refuses what would not fit into the memory.
 void fit(Subject& subject, const Experiment& experiment, std::string_view values, double memory) {
   const std::string obstacle = simulation::obstacle_to_dry_run(experiment, subject);
@@ -130,7 +119,7 @@ void fit(Subject& subject, const Experiment& experiment, std::string_view values
 
 double memory_limit(const SimulateOptions& options) {
   if (options.memory_bytes > 0) return static_cast<double>(options.memory_bytes);
-  return static_cast<double>(sysconf(_SC_PHYS_PAGES)) * static_cast<double>(sysconf(_SC_PAGESIZE)) / 2;
+  return installed_memory() / 2;
 }
 
 simulation::Outcome run_within(const Experiment& experiment, double memory) {

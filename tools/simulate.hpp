@@ -15,8 +15,8 @@ struct SimulateOptions {
   int hosts = 0;  ///< 0: one for each rank.
   int racks = 0;  ///< 0: none.
   double latency_us = 2;
-  std::string bandwidth = "100gbit";
-  std::string uplink;
+  double bandwidth = 12.5;  ///< In GB/s.
+  double uplink = 0;        ///< In GB/s.
 
   std::string op = "allreduce";
   std::string topology;  ///< Empty: the library's default.

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "base/sentence.hpp"
 #include "gossamer/gossamer.h"
 #include "tools/json.hpp"
@@ -24,7 +25,7 @@ using simulation::Subject;
 using simulation::Timing;
 
 std::string gigabits_text(double bytes_per_second) {
-  return general(bytes_per_second * 8e-9, 4) + " Gbit/s";
+  return without_exponent(bytes_per_second * 8e-9, 4) + " Gbit/s";
 }
 
 std::string cluster_text(const Cluster& cluster) {

@@ -6,6 +6,7 @@
 #include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "tools/codecs/gpu_bench.hpp"
+#include "tools/memory_limit.hpp"
 #include "tools/perf/input.hpp"
 #include "topology/shape.hpp"
 
@@ -42,6 +43,9 @@ std::vector<std::string> specs_of(const CodecsOptions& options) {
 }  // namespace
 
 Subjects normal_values(const CodecsOptions& options) {
+  constexpr double kBytesOfValue = 3 * sizeof(float);  // itself, the copy that is encoded, and the decoded value
+  expect_memory(kBytesOfValue * static_cast<double>(options.count), 1, sentence("--count ", options.count),
+                "take fewer values");
   Gradient gradient{"normal", nearest_to_square(options.count), std::vector<float>(options.count)};
   const Inputs inputs{options.seed, GOSS_FLOAT32};
   inputs.fill(0, 0, std::as_writable_bytes(std::span(gradient.values)));

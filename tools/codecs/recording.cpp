@@ -1,11 +1,13 @@
 #include "tools/codecs/recording.hpp"
 
 #include <cstdint>
+#include <filesystem>
 #include <fstream>
 
 #include "base/bytes.hpp"
 #include "base/error.hpp"
 #include "compress/kernels/kernels.hpp"
+#include "tools/memory_limit.hpp"
 
 namespace gossamer::tools {
 namespace {
@@ -15,10 +17,12 @@ constexpr std::uint32_t kVersion = 1;
 constexpr std::uint32_t kMostDims = 16;
 
 std::vector<std::byte> contents(const std::string& path) {
-  std::ifstream in(path, std::ios::binary | std::ios::ate);
-  if (!in) fail(Status::argument, "cannot read recording ", path);
-  std::vector<std::byte> bytes(static_cast<std::size_t>(in.tellg()));
-  in.seekg(0);
+  std::error_code error;
+  const std::uintmax_t size = std::filesystem::file_size(path, error);
+  if (error) fail(Status::argument, "cannot read recording ", path, ": ", error.message());
+  expect_memory(2 * static_cast<double>(size), 1, "--input " + path, "record fewer tensors");
+  std::ifstream in(path, std::ios::binary);
+  std::vector<std::byte> bytes(size);
   in.read(reinterpret_cast<char*>(bytes.data()), static_cast<std::streamsize>(bytes.size()));
   if (!in) fail(Status::argument, "cannot read recording ", path);
   return bytes;

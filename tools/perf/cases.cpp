@@ -1,7 +1,10 @@
+#include <algorithm>
 #include <functional>
 #include <numeric>
 
+#include "base/error.hpp"
 #include "base/quotes.hpp"
+#include "lib/config/config.hpp"
 #include "tools/perf/input.hpp"
 #include "tools/perf/perf.hpp"
 #include "topology/shape.hpp"
@@ -54,23 +57,33 @@ std::vector<Case> cases_of(const PerfOptions& options) {
   if (options.tensors == "resnet50") return {resnet50()};
   std::vector<Case> cases;
   const std::size_t size = element_size(options.dtype);
-  for (std::uint64_t bytes = options.begin_bytes; bytes <= options.end_bytes; bytes *= options.factor) {
+  const std::uint64_t end =
+      options.end_bytes > 0 ? options.end_bytes : std::max(PerfOptions::kUsualEnd, options.begin_bytes);
+  const std::uint64_t begin = options.begin_bytes > 0 ? options.begin_bytes : std::min(PerfOptions::kUsualBegin, end);
+  if (begin > end) fail(Status::argument, "--begin ", begin, " is more than --end ", end, ", so there is no size");
+  for (std::uint64_t bytes = begin;; bytes *= options.factor) {
     const std::size_t count = bytes / size;
     cases.push_back({{"perf." + std::to_string(bytes), dims_for(count)}});
-    if (options.factor < 2 || bytes > options.end_bytes / options.factor) break;
+    if (options.factor < 2 || bytes > end / options.factor) break;
   }
   return cases;
 }
 
 std::string PerfOptions::communicator_config() const {
-  std::string text = "codec=" + as_word(codec);
-  if (!topology.empty()) text += " topology=" + as_word(topology);
-  if (!transport.empty()) {
-    text += " transport=" + as_word(transport);
-  } else if (inproc > 0) {
-    text += " transport=inproc";
-  }
-  return config.empty() ? text : text + " " + config;
+  std::string text;
+  const auto add = [&](const std::string& word) { text += (text.empty() ? "" : " ") + word; };
+  const auto set = [&](std::string_view key, const std::string& option, std::string_view fallback) {
+    if (!option.empty()) {
+      add(sentence(key, "=", as_word(option)));
+    } else if (!fallback.empty() && Config::value_of(key, config).empty()) {
+      add(sentence(key, "=", fallback));
+    }
+  };
+  set("codec", codec_option, "identity");
+  set("topology", topology, "");
+  set("transport", transport, inproc > 0 ? "inproc" : "");
+  if (!config.empty()) add(config);
+  return text;
 }
 
 }  // namespace gossamer::tools

@@ -1,10 +1,14 @@
 #include "tools/perf/perf.hpp"
 
+#include <algorithm>
+
 #include "base/error.hpp"
 #include "lib/config/codec_choice.hpp"
 #include "lib/config/config.hpp"
+#include "tools/memory_limit.hpp"
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/explain.hpp"
+#include "tools/perf/input.hpp"
 #include "tools/perf/measure.hpp"
 #include "tools/perf/plain_messages.hpp"
 #include "tools/perf/ranks.hpp"
@@ -59,9 +63,28 @@ int rank_main(goss_comm* owned, const PerfOptions& options, Rival* rival) {
   return broken ? 1 : 0;
 }
 
+/// Refuses sizes that do not fit into the memory, or leave nothing to check, before any rank starts.
+void check_sizes(const PerfOptions& options) {
+  const Case largest = cases_of(options).back();
+  std::size_t bytes = 0;
+  for (const TensorShape& shape : largest) bytes += shape.count() * element_size(options.dtype);
+  if (options.check && bytes == 0) {
+    fail(Status::argument, "--check has nothing to check: raise --end to at least one element of ",
+         element_size(options.dtype), " bytes");
+  }
+  const int copies = options.device ? 1 : 2;  // the input, and the array that a call overwrites
+  const int threads = std::max(1, options.inproc);
+  const int processes = options.inproc > 0 ? 1 : options.ranks > 0 ? options.ranks : ranks_on_this_host();
+  const std::string option = !options.tensors.empty() ? "--tensors" : options.end_bytes > 0 ? "--end" : "--begin";
+  expect_memory(static_cast<double>(bytes) * copies * threads, processes,
+                sentence(option, ", with ", bytes, " bytes for each rank,"), "take a smaller size or fewer ranks");
+}
+
 }  // namespace
 
-int run_perf(const PerfOptions& options, char** arguments) {
+int run_perf(PerfOptions options, char** arguments) {
+  const std::string config = options.communicator_config();
+  options.codec = Config::value_of("codec", config);
   if (is_gossip(options.op) && (options.explain || !options.against.empty())) {
     fail(Status::argument, "--explain and --against are about all-reduces: --op sum or --op mean");
   }
@@ -75,7 +98,7 @@ int run_perf(const PerfOptions& options, char** arguments) {
   if (is_automatic(options.codec) && (options.check || options.explain)) {
     fail(Status::argument, "--check and --explain need to know the codec: not --codec auto, but one that it takes");
   }
-  const std::string config = options.communicator_config();
+  check_sizes(options);
   const RankMain alone = [&](goss_comm* comm) { return rank_main(comm, options, nullptr); };
   const BeforeRank before = options.device ? DeviceArray::make_current : BeforeRank();
   if (options.inproc > 0) return run_threads(options.inproc, config, alone, before);

@@ -29,15 +29,19 @@ constexpr bool is_gossip(PerfOp op) noexcept {
 
 /// The options of `gossamer perf`.
 struct PerfOptions {
-  std::uint64_t begin_bytes = 4U << 10U;
-  std::uint64_t end_bytes = 64U << 20U;
+  static constexpr std::uint64_t kUsualBegin = 4U << 10U;
+  static constexpr std::uint64_t kUsualEnd = 64U << 20U;
+
+  std::uint64_t begin_bytes = 0;  ///< 0: kUsualBegin, or the end if that is less
+  std::uint64_t end_bytes = 0;    ///< 0: kUsualEnd, or the beginning if that is more
   std::uint64_t factor = 4;
   int iterations = 20;
   int warmup = 5;
-  std::string codec = "identity";
-  std::string topology;   ///< empty: the default
-  std::string transport;  ///< empty: auto, or inproc under --inproc
-  std::string config;     ///< further key=value words
+  std::string codec_option;  ///< empty: not given
+  std::string codec;         ///< in force: of that option, the configuration or the environment; run_perf() fills it in
+  std::string topology;      ///< empty: the default
+  std::string transport;     ///< empty: auto, or inproc under --inproc
+  std::string config;        ///< further key=value words
   goss_dtype dtype = GOSS_FLOAT32;
   PerfOp op = PerfOp::sum;
   std::uint64_t seed = 1;
@@ -91,6 +95,6 @@ struct CaseResult {
 
 /// `gossamer perf`, as one of the ranks or as the process that starts them. Returns the exit code. `arguments` are
 /// main()'s, with which `--against mpi` starts the program that is built with MPI.
-int run_perf(const PerfOptions& options, char** arguments);
+int run_perf(PerfOptions options, char** arguments);
 
 }  // namespace gossamer::tools

@@ -133,16 +133,26 @@ int run_children(int ranks, const std::string& config, const RankMain& rank_main
 }
 
 int run_from_environment(const std::string& config, const RankMain& rank_main, const BeforeRank& before) {
-  const bool told = std::getenv("RANK") != nullptr || std::getenv("PMI_RANK") != nullptr ||
-                    std::getenv("OMPI_COMM_WORLD_RANK") != nullptr || std::getenv("SLURM_PROCID") != nullptr;
-  if (!told) {
-    std::fprintf(stderr, "gossamer: one rank; for more: --ranks N, --inproc N, or mpirun -n N gossamer ...\n");
+  if (!has_launcher()) {
+    std::fprintf(stderr, "gossamer: one rank; for more: --ranks N, or mpirun -n N gossamer ...\n");
     setenv("RANK", "0", 1);
     setenv("WORLD_SIZE", "1", 1);
   }
   default_rendezvous();
   if (before) before(place_on_host());
   return rank_main(join(config));
+}
+
+bool has_launcher() {
+  return std::getenv("RANK") != nullptr || std::getenv("PMI_RANK") != nullptr ||
+         std::getenv("OMPI_COMM_WORLD_RANK") != nullptr || std::getenv("SLURM_PROCID") != nullptr;
+}
+
+int ranks_on_this_host() {
+  for (const char* name : {"LOCAL_WORLD_SIZE", "OMPI_COMM_WORLD_LOCAL_SIZE", "MPI_LOCALNRANKS"}) {
+    if (const char* ranks = std::getenv(name)) return parse_number<int>(ranks).value_or(1);
+  }
+  return 1;
 }
 
 int place_on_host() {

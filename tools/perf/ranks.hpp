@@ -7,6 +7,9 @@
 
 namespace gossamer::tools {
 
+/// The most ranks that the command itself starts.
+constexpr int kMostLocalRanks = 512;
+
 /// The main function of a rank. It owns the communicator, returns an exit code, and may throw Error.
 using RankMain = std::function<int(goss_comm*)>;
 /// What a rank does before it makes the communicator. `place`: its number among the ranks of its host.
@@ -21,6 +24,10 @@ int run_children(int ranks, const std::string& config, const RankMain& rank_main
 /// Runs this process as one rank of those that the environment names, or as the only rank if it names none.
 int run_from_environment(const std::string& config, const RankMain& rank_main, const BeforeRank& before = {});
 
+/// Whether the environment gives this process a rank.
+bool has_launcher();
+/// The ranks of this host, as the launcher says. It is 1 if no known launcher says so.
+int ranks_on_this_host();
 /// This rank's number among the ranks of its host, as the launcher says. It is 0 if no known launcher says so.
 int place_on_host();
 /// Fills in MASTER_ADDR and MASTER_PORT for ranks that one launcher started on this host, unless they are set.

@@ -7,18 +7,23 @@ from collections.abc import Iterator
 
 import markup
 
-COLUMN = 30  # in which CLI11 begins a description, on a line of its own if the option reaches that far
+COLUMN = 30  # in which a description begins, on a line of its own if the option reaches that far
 
 INTRODUCTION = """The `gossamer` command measures the library on your machines, and advises on a configuration. It is
-installed with the library. `gossamer SUBCOMMAND --help` prints the options of the version that you have installed."""
+installed with the library. `gossamer SUBCOMMAND --help` prints the options of the version that you have installed.
+Sizes, rates, durations and counts [take units](../configuration.md#units)."""
 
-OPTION = re.compile(
-    r"(?P<names>\S+)(?: (?!REQUIRED|Needs:|Excludes:)(?P<type>(?:.*?\(=.*?\))?[^=]*?)(?:=(?P<default>\S+))?)?"
-    r"(?P<repeats> \.\.\.)?(?P<required> REQUIRED)?(?: Needs: (?P<needs>.*?))?(?: Excludes: (?P<excludes>.*))?"
-)
-TYPES = {"INT": "integer", "UINT": "integer", "FLOAT": "number", "TEXT": "text"}
+ENTRY = re.compile(rf"^  (\S.*)\n((?: {{{COLUMN}}}.*\n)*)", re.M)
+TYPES = {"COUNT": "integer"}
 
-Section = list[tuple[str, str]]  # each option or subcommand, with its description
+Section = list[list[str]]  # each option, subcommand or example: its name, its description, and a line of facts
+
+
+def cut(first: str, further: str) -> list[str]:
+    lines = [line.strip() for line in further.splitlines()]
+    if first[COLUMN - 3 : COLUMN - 2] == " " and not first[COLUMN - 2 :].startswith("..."):
+        return [first[: COLUMN - 2].strip(), first[COLUMN - 2 :], *lines]
+    return [first, *lines]
 
 
 def read_help(*command: str | pathlib.Path) -> tuple[str, str, dict[str, Section]]:
@@ -27,9 +32,8 @@ def read_help(*command: str | pathlib.Path) -> tuple[str, str, dict[str, Section
     summary, usage, rest = printed.split("\n", 2)
     sections = {}
     for title, body in re.findall(r"^(\S.*):\n((?:  .*\n)+)", rest, re.M):
-        entries = re.findall(rf"^  (\S.*)(?:\n {{{COLUMN}}}(.*))?", body, re.M)
-        cut = [(left, text) if text else (left[: COLUMN - 2].strip(), left[COLUMN - 2 :]) for left, text in entries]
-        if listed := [entry for entry in cut if entry[0] != "-h,--help"]:
+        entries = [[first] if title == "Examples" else cut(first, further) for first, further in ENTRY.findall(body)]
+        if listed := [entry for entry in entries if entry[0] != "-h,--help"]:
             sections[title] = listed
     return summary, re.sub(r"^Usage: \S+", "gossamer", usage), sections
 
@@ -42,32 +46,19 @@ def prose(text: str) -> str:
     return markup.escaped(re.sub(r"--[\w-]+", r"`\g<0>`", text))
 
 
-def values(kind: str) -> str:
-    """CLI11's name of a type, such as `INT:INT in [1 - 512]`, in words."""
-    if choices := re.search(r"\{(.*?)\}", kind):
-        return quoted([choice.partition("->")[0] for choice in choices[1].split(",")])
-    first = kind.partition(":")[0]
-    name = "size" if ":SIZE" in kind else TYPES.get(first, first.lower())
-    if limits := re.search(r"in \[(\S+) - (\S+)\]", kind):
-        return f"{name}, {limits[1]} to {limits[2]}"
-    return name + (", from 0" if ":NONNEGATIVE" in kind else ", above 0" if ":POSITIVE" in kind else "")
-
-
-def row(left: str, description: str) -> list[str]:
-    option = OPTION.fullmatch(left)
-    if option is None:
-        raise ValueError(f"{__file__} does not understand this option of --help: {left}")
-    meaning = [prose(description) + "."]
-    if option["required"]:
-        meaning.append("Required.")
-    if option["needs"]:
-        meaning.append(f"Needs {quoted(option['needs'].split())}.")
-    if option["excludes"]:
-        meaning.append(f"Not with {quoted(sorted(option['excludes'].split()))}.")
-    kind, default = option["type"] or "", option["default"]
-    # An option whose default is below its range, such as --ranks 0, is one that is not given.
-    is_absent = default in (None, "[]") or (default == "0" and re.search(r"in \[(?!0 )", kind))
-    return [quoted(option["names"].split(",")), values(kind), "" if is_absent else f"`{default}`", " ".join(meaning)]
+def row(left: str, description: str, facts: str = "") -> list[str]:
+    names, _, kind = left.removesuffix(" ...").partition(" ")
+    value, default, meaning = TYPES.get(kind, kind.lower()), "", [prose(description) + "."]
+    for fact in filter(None, facts[1:-1].split("; ")):
+        if fact.startswith("one of "):
+            value = quoted(fact.removeprefix("one of ").split(", "))
+        elif fact.startswith("default "):
+            default = quoted([fact.removeprefix("default ")])
+        elif re.fullmatch(r"\d\S* to \S+", fact):
+            value += f", {fact}"
+        else:
+            meaning.append(prose(fact[0].upper() + fact[1:]) + ".")
+    return [quoted(names.split(",")), value, default, " ".join(meaning)]
 
 
 def subcommand_parts(gossamer: pathlib.Path, name: str) -> Iterator[str]:
@@ -75,6 +66,8 @@ def subcommand_parts(gossamer: pathlib.Path, name: str) -> Iterator[str]:
     yield f"## gossamer {name}"
     yield markup.code(usage, "sh", "the form of the command")
     yield markup.paragraph(prose(markup.sentence(summary)))
+    examples = "\n".join(line for (line,) in sections.pop("Examples"))
+    yield markup.code(examples, "sh", "the test tools.command runs those that need no mpirun")
     for title, options in sections.items():
         if title not in ("Options", "Positionals"):
             yield f"### {title}"

@@ -16,7 +16,7 @@ class Registry(NamedTuple):
 
 
 INTRODUCTION = """This page lists everything that a configuration can name, with each key's default and valid values.
-`gossamer info` prints the same for the version that you have installed.
+`gossamer info --all` prints the same for the version that you have installed.
 
 A *configuration* is a text of `key=value` words with blanks between them. Some of its values are *specs*. A spec is a
 name, which may be followed by a colon and keys of its own, with commas between them:

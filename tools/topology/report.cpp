@@ -2,8 +2,10 @@
 #include <cstdio>
 
 #include "base/number.hpp"
+#include "base/quantity.hpp"
 #include "tools/json.hpp"
 #include "tools/table.hpp"
+#include "tools/topology/limits.hpp"
 #include "tools/topology/topology.hpp"
 
 namespace gossamer::tools {
@@ -50,8 +52,8 @@ void print_line(const char* name, const std::string& value) {
 
 std::string job_text(const TopologyOptions& options, const GossipJob& job) {
   const std::string links = options.hosts > 1 ? job.links.text()
-                                              : "links of " + general(options.latency_us, 6) + " us and " +
-                                                    general(options.bandwidth, 6) + " GB/s";
+                                              : "links of " + without_exponent(options.latency_us, 6) + " us and " +
+                                                    without_exponent(options.bandwidth, 6) + " GB/s";
   return fixed(job.payload_bytes, 0) + " B to each receiver, " + links;
 }
 
@@ -138,9 +140,10 @@ void print_topology(const TopologyOptions& options, const GossipJob& job, const 
   print_line("a round", milliseconds(diagnosis.round_seconds) + " ms");
   print_time_of_hosts(row.round_seconds_of_hosts);
   print_line("all rounds", milliseconds(diagnosis.seconds) + (std::isfinite(diagnosis.seconds) ? " ms" : ""));
-  print_line("exact all-reduce", std::to_string(diagnosis.all_reduce_steps) + " steps along " +
-                                     dimensions_of(row.topology) + ", " + milliseconds(diagnosis.all_reduce_seconds) +
-                                     " ms");
+  const std::string obstacle = obstacle_to_all_reduce(row.topology);
+  const std::string steps = std::to_string(diagnosis.all_reduce_steps) + " steps along " + dimensions_of(row.topology);
+  print_line("exact all-reduce", obstacle.empty() ? steps + ", " + milliseconds(diagnosis.all_reduce_seconds) + " ms"
+                                                  : "not possible: " + obstacle);
   print_time_of_hosts(row.all_reduce_seconds_of_hosts);
 }
 

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cstdio>
 #include <fstream>
+#include <limits>
 
 #include "base/error.hpp"
 #include "lib/host/host_group.hpp"
 #include "lib/host/host_mixing.hpp"
 #include "tools/codecs/codecs.hpp"
+#include "tools/topology/limits.hpp"
 #include "topology/shape.hpp"
 
 namespace gossamer::tools {
@@ -22,13 +24,20 @@ double payload_bytes(const TopologyOptions& options) {
   return measure_codec(options.codec, normal_values(codecs), codecs).payload_bytes;
 }
 
+constexpr double kNever = std::numeric_limits<double>::infinity();
+
+bool sums_within_hosts(const TopologyOptions& options) {
+  return options.hosts != 1 && options.hosts != options.ranks;
+}
+
 /// Adds the figures for ranks that share the memory of their hosts.
 void examine_hosts(TopologyRow& row, const TopologyOptions& options, const GossipJob& job) {
-  if (options.hosts == 1 || options.hosts == options.ranks) return;
+  if (!sums_within_hosts(options)) return;
   const HostGroup group = HostGroup::of(0, row.topology, places_of(options), job.links, {});
   const std::vector<int> leaders = group.leaders();
   const GossipJob of_hosts{job.payload_bytes, job.links.among(leaders), group.sharing};
-  row.all_reduce_seconds_of_hosts = all_reduce_seconds(sum_graph_of_hosts(row.topology, leaders, job.links), of_hosts);
+  const Topology sums = sum_graph_of_hosts(row.topology, leaders, job.links);
+  if (obstacle_to_all_reduce(sums).empty()) row.all_reduce_seconds_of_hosts = all_reduce_seconds(sums, of_hosts);
   try {
     const GraphChoice choice{options.weights, options.seed, &job.links};
     const HostMixing mixing(graph_of_hosts(row.topology.spec(), leaders, choice), group);
@@ -41,9 +50,18 @@ void examine_hosts(TopologyRow& row, const TopologyOptions& options, const Gossi
 }
 
 TopologyRow examine(const std::string& spec, const TopologyOptions& options, const GossipJob& job) {
+  expect_room_for_graph(spec, options.ranks);
   Topology topology = Topology::from_spec(spec, places_of(options), {options.weights, options.seed, &job.links});
   if (!topology.warning().empty()) std::fprintf(stderr, "gossamer: %s\n", topology.warning().c_str());
-  const Diagnosis diagnosis = diagnose(topology, job);
+  // Graphs for gossip, and ranks that sum within their hosts first, are of use beyond the limit.
+  const std::string obstacle = obstacle_to_all_reduce(topology);
+  const bool is_product =
+      std::holds_alternative<TopologyEntry::MakeProduct>(find_topology(Spec::parse(spec).name).make);
+  if (!obstacle.empty() && is_product && !sums_within_hosts(options)) {
+    fail(Status::argument, spec, " with --ranks ", options.ranks, ": ", obstacle);
+  }
+  Diagnosis diagnosis = diagnose(topology, job);
+  if (!obstacle.empty()) diagnosis.all_reduce_seconds = kNever;
   TopologyRow row{std::move(topology), diagnosis, std::nullopt};
   examine_hosts(row, options, job);
   return row;

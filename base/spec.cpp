@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/did_you_mean.hpp"
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "base/quotes.hpp"
@@ -51,6 +52,34 @@ std::optional<double> real_number(std::string_view text) {
   return std::ldexp(mantissa, *exponent - 4 * places);
 }
 
+/// The words in "one of a, b" or "a, b, or a number".
+std::vector<std::string_view> listed_in(std::string_view valid) {
+  std::vector<std::string_view> words = parts_of(valid);
+  for (std::string_view& word : words) {
+    if (word.starts_with("one of ")) word.remove_prefix(word.find_last_of(' '));
+    if (word.starts_with(' ')) word.remove_prefix(1);
+  }
+  return words;
+}
+
+/// " (did you mean …?)" for another word than `typed`.
+std::string hint_at_word(std::string_view typed, std::span<const std::string_view> words) {
+  return std::ranges::find(words, typed) == words.end() ? did_you_mean(typed, words) : "";
+}
+
+/// The getters of numbers do not know that a key also takes the word that is its default.
+std::string hint_at_default(std::string_view typed, std::string_view fallback) {
+  const bool is_word = fallback == "auto" || fallback == "none";
+  return is_word && typed.size() >= fallback.size() ? hint_at_word(typed, {&fallback, 1}) : "";
+}
+
+std::string hint_at_name(std::string_view typed, std::span<const std::string_view> known) {
+  const std::size_t mark = typed.find_first_of(",;( ");
+  const bool has_options = mark != std::string_view::npos && typed.find('=', mark) != std::string_view::npos;
+  if (!has_options) return did_you_mean(typed, known);
+  return sentence(" (options follow a colon: ", typed.substr(0, mark), ":key=value,key=value)");
+}
+
 }  // namespace
 
 Spec Spec::parse(std::string_view text) {
@@ -94,13 +123,22 @@ Options::Options(std::string owner, const Spec& spec, std::span<const Key> keys,
   }
   for (const auto& [key, value] : given_) {
     auto place = values_.find(key);
-    if (place == values_.end()) refuse_unknown(owner_ + " key", key, known);
+    if (place == values_.end()) {
+      const bool may_follow_comma = given_.size() + items_.size() > 1 && nearest_name(key, known).empty();
+      if (!may_follow_comma) refuse_unknown(owner_ + " key", key, known);
+      fail(Status::argument, "unknown ", owner_, " key '", key, "'; known: ", known.empty() ? "none" : join(known),
+           ". Commas separate the options of a spec, and blanks the keys of a configuration");
+    }
+    if (const std::string hint = hint_at_default(value, place->second); !hint.empty()) {
+      fail(Status::argument, owner_, ": ", key, "=", value, " is not valid", hint);
+    }
     place->second = value;
   }
 }
 
 void Options::refuse(std::string_view key, const std::string& valid) const {
-  fail(Status::argument, owner_, ": ", key, "=", text(key), " is not valid; ", key, " is ", valid);
+  fail(Status::argument, owner_, ": ", key, "=", text(key), " is not valid", hint_at_word(text(key), listed_in(valid)),
+       "; ", key, " is ", valid);
 }
 
 std::string Options::text(std::string_view key) const {
@@ -147,7 +185,8 @@ std::string join(std::span<const std::string_view> names) {
 }
 
 void refuse_unknown(std::string_view kind, std::string_view name, std::span<const std::string_view> known) {
-  fail(Status::argument, "unknown ", kind, " '", name, "'; known: ", known.empty() ? "none" : join(known));
+  fail(Status::argument, "unknown ", kind, " '", name, "'", hint_at_name(name, known),
+       "; known: ", known.empty() ? "none" : join(known));
 }
 
 }  // namespace gossamer

@@ -87,9 +87,7 @@ std::vector<std::string_view> reductions(const CodecEntry& entry) {
 std::string reduction_of(const CodecEntry& entry, const Options& options) {
   std::string value = options.text("reduce");
   const std::vector<std::string_view> known = reductions(entry);
-  if (std::find(known.begin(), known.end(), value) == known.end()) {
-    fail(Status::argument, "codec ", entry.name, ": reduce=", value, " is not valid; reduce is one of ", join(known));
-  }
+  if (std::find(known.begin(), known.end(), value) == known.end()) options.refuse("reduce", "one of " + join(known));
   return value;
 }
 

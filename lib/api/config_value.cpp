@@ -2,7 +2,9 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/did_you_mean.hpp"
 #include "lib/api/guard.hpp"
+#include "lib/config/slips.hpp"
 
 using namespace gossamer;
 
@@ -15,7 +17,8 @@ const Key& key_named(const char* name) {
   if (found != keys.end()) return *found;
   std::string valid;
   for (const Key& key : keys) valid += sentence(" ", key.name);
-  fail(Status::argument, "a configuration has no key '", name, "'; its keys are", valid);
+  fail(Status::argument, "a configuration has no key '", name, "'", did_you_mean(name, names_of_keys()),
+       "; its keys are", valid);
 }
 
 std::string value_in_force(const Config& config, const Key& key) {

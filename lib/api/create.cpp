@@ -1,4 +1,6 @@
 // How a goss_comm begins and ends.
+#include <algorithm>
+#include <cstdlib>
 #include <cstring>
 
 #include "lib/api/guard.hpp"
@@ -6,6 +8,7 @@
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/communicator/steps/steps.hpp"
+#include "lib/config/slips.hpp"
 #include "lib/team/mpi_choice.hpp"
 #include "lib/team/team_builder.hpp"
 #include "transport/mpi/packets.hpp"
@@ -100,15 +103,45 @@ void join_or_found(goss_comm& comm, std::string_view config) {
   check_launcher(comm.communicator->team(), false);
 }
 
-/// Only rank 0 warns of idle keys, since the ranks have the same keys and make the same calls.
-void complete(goss_comm& comm, bool by_environment) {
+/// The ranks' descriptions are much alike, so only that of rank 0 counts as information.
+void log_description(const goss_comm& comm) {
+  const Team& team = comm.communicator->team();
+  if (!team.log.on(goss_comm_rank(&comm) == 0 ? LogLevel::info : LogLevel::debug)) return;
+  const std::string text = team.describe();
+  for (std::size_t begin = 0, end = 0; begin < text.size(); begin = end + 1) {
+    end = std::min(text.find('\n', begin), text.size());
+    if (end > begin) team.log.info(std::string_view(text).substr(begin, end - begin));
+  }
+}
+
+/// Only rank 0 warns of commas and idle keys, since the ranks have the same keys and make the same calls.
+void complete(goss_comm& comm, std::string_view text, bool by_environment) {
   comm.communicator->log_in(comm.steps.get());
+  log_description(comm);
   Config config = comm.communicator->team().config;
   // Many ranks take shortcuts even if they are threads.
   if (merges_records(comm.communicator->team().owners.size())) config.changed.erase("shortcuts");
   const int rank = comm.communicator->team().rank;
-  comm.idle_keys =
-      std::make_unique<IdleKeys>(config, by_environment, Log(rank, rank == 0 ? config.log : LogLevel::error));
+  const Log log(rank, rank == 0 ? config.log : LogLevel::error);
+  warn_of_commas(config, text, log);
+  comm.idle_keys = std::make_unique<IdleKeys>(config, by_environment, log);
+}
+
+/// Ranks that have met agree on who warns of misspelt variables. But such a variable may keep them from meeting. So a
+/// process that no launcher has started, and that has a terminal of its own, warns at once, and others when they fail.
+void meet_by_environment(goss_comm& comm, std::string_view config) {
+  const Log log(-1, Config::value_of("log", config) == "error" ? LogLevel::error : LogLevel::warn);
+  const auto of_launchers = {"LOCAL_RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID"};
+  if (std::ranges::none_of(of_launchers, [](const char* name) { return std::getenv(name) != nullptr; }))
+    warn_of_misspelt_variables(log);
+  try {
+    if (shrinks(config)) return join_or_found(comm, config);
+    comm.communicator = make_communicator(*env_bootstrap(bootstrap_options(config)), config);
+  } catch (const Error&) {
+    warn_of_misspelt_variables(log);
+    throw;
+  }
+  check_launcher(comm.communicator->team(), false);
 }
 
 goss_comm* create_among(Bootstrap& ranks, std::string_view config, const MpiChoice& mpi) {
@@ -118,7 +151,7 @@ goss_comm* create_among(Bootstrap& ranks, std::string_view config, const MpiChoi
   } else {
     made->communicator = make_communicator(ranks, config, mpi);
   }
-  complete(*made, false);
+  complete(*made, config, false);
   return made.release();
 }
 
@@ -167,13 +200,8 @@ goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
     auto made = std::make_unique<goss_comm>();
-    if (shrinks(text_of(config))) {
-      join_or_found(*made, text_of(config));
-    } else {
-      made->communicator = make_communicator(*env_bootstrap(bootstrap_options(text_of(config))), text_of(config));
-      check_launcher(made->communicator->team(), false);
-    }
-    complete(*made, true);
+    meet_by_environment(*made, text_of(config));
+    complete(*made, text_of(config), true);
     *comm = made.release();
   });
 }

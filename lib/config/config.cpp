@@ -4,9 +4,11 @@
 #include <array>
 #include <cstdlib>
 
+#include "base/did_you_mean.hpp"
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "base/quotes.hpp"
+#include "lib/config/slips.hpp"
 
 namespace gossamer {
 namespace {
@@ -139,7 +141,8 @@ std::string without_quotes(std::string_view key, std::string_view value) {
 
 Spec parse_words(std::string_view text) {
   Spec spec;
-  for (const std::string& word : words_of(text)) {
+  const std::vector<std::string> words = words_of(text);
+  for (const std::string& word : words) {
     check_quotes(word);
     const std::size_t equals = word.find('=');
     if (equals == std::string::npos || equals == 0) {
@@ -149,6 +152,7 @@ Spec parse_words(std::string_view text) {
       fail(Status::argument, "configuration gives ", word.substr(0, equals), " twice");
     }
   }
+  expect_no_slips(words);
   return spec;
 }
 
@@ -207,10 +211,7 @@ void read_failures(const Options& options, Config& config) {
 
 /// The value of GOSSAMER_<KEY>, or null.
 const char* from_environment(std::string_view key) {
-  std::string variable = "GOSSAMER_";
-  // std::toupper() depends on the locale: in a Turkish one the capital of i is no I.
-  for (const char letter : key) variable += letter == '_' ? letter : static_cast<char>(letter - 'a' + 'A');
-  const char* const value = std::getenv(variable.c_str());
+  const char* const value = std::getenv(variable_of(key).c_str());
   // A variable that a script has left empty by mistake must not take the program's secret away.
   const bool opens_job =
       key == "secret_file" && value != nullptr && unquoted(value).empty() && std::getenv("GOSSAMER_SECRET") == nullptr;
@@ -249,6 +250,9 @@ Config Config::parse(std::string_view text) {
   config.shortcuts = options.text("shortcuts");
   config.weights = options.text("weights");
   config.codec = options.text("codec");
+  if (config.codec != "auto" && !nearest_name(config.codec, std::array{std::string_view("auto")}).empty()) {
+    options.refuse("codec", "auto, or a codec such as int8");  // No list of codecs has that word.
+  }
   config.mixing = options.text("mixing");
   read_local_steps(options, config);
   if (options.text("staleness") != "none")

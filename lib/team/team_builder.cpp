@@ -7,7 +7,9 @@
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/collectives/record_merge.hpp"
+#include "lib/config/difference.hpp"
 #include "lib/config/rules.hpp"
+#include "lib/config/slips.hpp"
 #include "lib/device/cuda_driver.hpp"
 #include "lib/device/program_stream.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
@@ -31,6 +33,7 @@ struct Introduction {
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
   bool names_topology = false;
   bool has_secret = false;
+  std::uint32_t misspelt = 0;  // hash_of_misspelt_variables()
   Card card;
 
   [[nodiscard]] Blob blob() const {
@@ -38,7 +41,7 @@ struct Introduction {
     for (const std::uint64_t each : {config, place.host}) append(bytes, each);
     for (const std::uint32_t each : {cores, tag_salt}) append(bytes, each);
     for (const int each : {place.numa, place.cache, trace}) append_number(bytes, static_cast<std::uint32_t>(each));
-    append_number(bytes, (names_topology ? 1 : 0) | (has_secret ? 2 : 0));
+    append_number(bytes, (names_topology ? 1U : 0U) | (has_secret ? 2U : 0U) | std::uint64_t{misspelt} << 2);
     card.append_to(bytes);
     return bytes;
   }
@@ -53,6 +56,7 @@ struct Introduction {
     const auto flags = take_number(reader);
     theirs.names_topology = (flags & 1) != 0;
     theirs.has_secret = (flags & 2) != 0;
+    theirs.misspelt = static_cast<std::uint32_t>(flags >> 2);
     theirs.card = Card::take(reader);
     return theirs;
   }
@@ -149,6 +153,7 @@ void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   const std::string common = config_.common();
   mine.names_topology = config_.names_topology;
   mine.has_secret = config_.secret.is_set();
+  if (before_ == nullptr) mine.misspelt = hash_of_misspelt_variables();
   const std::string_view version = goss_version();
   mine.config = fnv1a(common.data(), common.size(), fnv1a(version.data(), version.size()));
   mine.place = place;
@@ -170,7 +175,7 @@ void TeamBuilder::open_traces(const std::vector<Introduction>& all) {
 
 /// The texts travel only now that their hashes differ between `rank` and rank 0.
 void TeamBuilder::fail_for_configuration(std::size_t rank) {
-  constexpr std::size_t kLongestText = 511;
+  constexpr std::size_t kLongestText = 4095;
   const std::vector<Blob> texts = gather_blobs(bootstrap_, [this] {
     Blob blob;
     append_text(blob, goss_version());
@@ -184,10 +189,15 @@ void TeamBuilder::fail_for_configuration(std::size_t rank) {
   if (their_version != first_version) {
     fail(Status::mismatch, "rank ", rank, " runs gossamer ", their_version, ", rank 0 ", first_version);
   }
-  fail(Status::mismatch, "rank ", rank, " has ", take_text(theirs), " where rank 0 has ", take_text(first));
+  fail(Status::mismatch, difference_of_configurations(rank, take_text(theirs), take_text(first)));
 }
 
 void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
+  // Of the ranks with the same misspelt variables, the first one warns.
+  const std::uint32_t misspelt = all[static_cast<std::size_t>(team_.rank)].misspelt;
+  if (misspelt != 0 && std::ranges::find(all, misspelt, &Introduction::misspelt) - all.begin() == team_.rank) {
+    warn_of_misspelt_variables(team_.log);
+  }
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     if (all[rank].config != all.front().config) fail_for_configuration(rank);
     if (all[rank].has_secret != all.front().has_secret) {
@@ -400,7 +410,8 @@ void TeamBuilder::share_memory(const Links& links) {
     team_.host->hide();
     return mix_by_hosts(links);
   }
-  team_.log.info("ranks of a host exchange messages: ", refusal.empty() ? "another rank cannot share memory" : refusal);
+  if (std::ranges::find(refused, 1) - refused.begin() == team_.rank)
+    team_.log.info("ranks of a host exchange messages: ", refusal);
   team_.sleeper = std::make_shared<Sleeper>();  // the old one may show in the memory that goes now
   team_.host.reset();
 }
@@ -429,7 +440,8 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
     team_.host_mixing.reset();
     obstacle = "hosts of different sizes might come together more slowly; node=on lets them mix";
   }
-  if (!team_.host_mixing) team_.log.info("gossip goes between all ranks, not between hosts: ", obstacle);
+  if (!team_.host_mixing && team_.rank == 0)
+    team_.log.info("gossip goes between all ranks, not between hosts: ", obstacle);
 }
 
 }  // namespace

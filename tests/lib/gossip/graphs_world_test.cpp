@@ -108,7 +108,7 @@ TEST_CASE("weights= and seed= reach the graph, and all ranks must give the same"
     expect(std::abs(row.weights.front() - 0.5) <= 1e-12, "weight ", row.weights.front(), " instead of 1/2");
   });
   for (const std::string& said : told(2, {"weights=auto", "weights=uniform"})) {
-    CHECK(said.find("rank 1 has topology=ring weights=uniform") != std::string::npos);
+    CHECK(said.find("rank 1 has weights=uniform where rank 0 has weights=auto") != std::string::npos);
   }
   for (const std::string& said : told(2, {"weights=heavy"})) {
     CHECK(said.find("unknown weights 'heavy'; known: auto, metropolis") != std::string::npos);

@@ -38,7 +38,8 @@ struct TensorDescription {
 };
 
 /// A record without a name is that of a rank that registers fewer tensors.
-[[noreturn]] void fail_for_difference(const TensorDescription& mine, const TensorDescription& theirs) {
+[[noreturn]] void fail_for_difference(const TensorDescription& mine, const TensorDescription& theirs,
+                                      const Registration* wanted) {
   const std::string both = sentence("rank ", theirs.rank, " registers '", theirs.name.data(), "' ");
   const auto type = [](const TensorDescription& r) { return name_of(static_cast<DType>(r.dtype)); };
   if (theirs.id == 0) {
@@ -53,8 +54,12 @@ struct TensorDescription {
   if (theirs.count != mine.count) {
     fail(Status::mismatch, both, "with ", theirs.count, " elements, rank ", mine.rank, " with ", mine.count);
   }
-  fail(Status::mismatch, both, "with ", theirs.dims != mine.dims ? "other dims" : "another codec", " than rank ",
-       mine.rank);
+  if (theirs.dims == mine.dims) {
+    fail(Status::mismatch, both, "with another codec than rank ", mine.rank, ", which has ", wanted->choice.spec);
+  }
+  std::string dims;
+  for (const std::size_t dim : wanted->shape.dims) dims += sentence(dims.empty() ? "" : ", ", dim);
+  fail(Status::mismatch, both, "with other dims than rank ", mine.rank, ", which has (", dims, ")");
 }
 
 /// All ranks hear of a refusal before this rank throws. `wanted` is null if this rank registers fewer tensors than
@@ -69,7 +74,7 @@ void expect_same_tensor(TeamCall& call, const Registration* wanted) {
       fail(Status::mismatch, "rank ", theirs.rank, " could not register '", theirs.name.data(),
            "'; its goss_last_error() says why");
     }
-    if (!theirs.same(mine)) fail_for_difference(mine, theirs);
+    if (!theirs.same(mine)) fail_for_difference(mine, theirs, wanted);
   }
 }
 

@@ -15,6 +15,12 @@ constexpr auto kUndrivenGap = std::chrono::seconds(1);
 constexpr int kLooksPerTimeout = 4;
 constexpr Clock::time_point kNoAnswer = Clock::time_point::max();
 
+/// Other threads may register tensors in another order, so only the timeout shows that the names differ.
+bool do_all_register(const Roll& roll, int ranks) {
+  const auto registers = [](const auto& answer) { return answer.second.starts_with("registration of '"); };
+  return std::cmp_equal(roll.size(), ranks) && std::ranges::all_of(roll, registers);
+}
+
 }  // namespace
 
 Clock::duration Timeouts::timeout() const noexcept {
@@ -118,6 +124,10 @@ std::optional<Failure> Timeouts::call_roll(const Wait* overdue, Clock::time_poin
   if (overdue == nullptr || now - roll_answered_ < 3 * interval) return std::nullopt;
   const std::optional<Minority> minority = minority_of(detector_->roll(), detector_->size());
   if (!minority || !overdue->call_.awaits_ranks()) return blame_peer(*overdue, now);
+  if (do_all_register(detector_->roll(), detector_->size())) {
+    return Failure{minority->lowest_rank, Status::mismatch,
+                   sentence(minority->sentence, ": register the same names in the same order on all ranks")};
+  }
   return Failure{minority->lowest_rank, Status::timeout,
                  sentence(minority->sentence, ": no answer for ", time_waited(*overdue, now))};
 }
@@ -137,6 +147,10 @@ std::string Timeouts::time_waited(const Wait& wait, Clock::time_point now) const
 }
 
 Failure Timeouts::blame_peer(const Wait& wait, Clock::time_point now) const {
+  if (wait.transfer_.peer == rank_) {
+    return {rank_, Status::timeout,
+            sentence("rank ", rank_, " has waited for ", time_waited(wait, now), " in ", wait.call_.describe())};
+  }
   return {wait.transfer_.peer, Status::timeout,
           sentence("rank ", wait.transfer_.peer, " did not answer rank ", rank_, " for ", time_waited(wait, now),
                    " in ", wait.call_.describe())};

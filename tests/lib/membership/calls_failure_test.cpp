@@ -38,6 +38,15 @@ TEST_CASE("a rank in another call than the others is named with its call") {
   }
 }
 
+TEST_CASE("ranks that register different names get MISMATCH, with both names") {
+  const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) {
+    const CommHandle comm = meet(team, rank, "timeout=2");
+    goss_tensor* tensor = nullptr;
+    return said(goss_tensor_create(comm.get(), rank == 1 ? "b" : "a", GOSS_FLOAT32, 1, &kCount, "identity", &tensor));
+  });
+  check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 1 is in registration of 'b', the others in registration of 'a'");
+}
+
 TEST_CASE("a rank that has left in order is named, long before the timeout") {
   for (const std::string topology : {"ring", "complete"}) {
     CAPTURE(topology);

@@ -2,6 +2,7 @@
 
 #include "compress/common_codec.hpp"
 #include "lib/plan/sums/host_sum.hpp"
+#include "lib/plan/tensor_memory.hpp"
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/proxies.hpp"
 #include "lib/team/shared_memory.hpp"
@@ -28,6 +29,17 @@ Shards shards_for(TeamCall& call, const Registration& wanted) {
   Shards shards(wanted.name, wanted.shape, call.gather(wanted.rows.value()));
   connect_proxies(call);
   return shards;
+}
+
+/// The first tensor that is larger than the memory gets a refusal, of which the other ranks hear.
+std::optional<Error> refuse_too_large(std::span<Registration> wanted) {
+  for (Registration& each : wanted) {
+    std::optional<Error> excess = excess_of_memory(each.name, each.shape);
+    if (!excess) continue;
+    each.refusal = excess->what();
+    return excess;
+  }
+  return std::nullopt;
 }
 
 }  // namespace
@@ -80,15 +92,26 @@ void Registrar::free_name(const std::string& name) {
 std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std::span<Registration> wanted,
                                                              bool are_alike) {
   try {
-    for (Registration& each : wanted) prepare(each);
-    if (!are_alike) compare_registrations(call, wanted);
+    const std::optional<Error> excess = refuse_too_large(wanted);
+    for (Registration& each : wanted) allocating_for(each.name, each.shape, [&] { prepare(each); });
+    const auto compare = [&] {
+      if (!are_alike) compare_registrations(call, wanted);
+    };
+    if (excess) {
+      error_of(compare);  // It tells the other ranks.
+      throw Error(*excess);
+    }
+    compare();
     for (const Registration& each : wanted) each.expect_accepted();
     for (Registration& each : wanted) {
       if (each.rows) each.shards = shards_for(call, each);
     }
     std::vector<std::shared_ptr<HostBoard>> boards = boards_for(call, wanted);
     std::vector<std::unique_ptr<Tensor>> tensors;
-    for (std::size_t i = 0; i < wanted.size(); ++i) tensors.push_back(make_tensor(wanted[i], std::move(boards[i])));
+    for (std::size_t i = 0; i < wanted.size(); ++i) {
+      allocating_for(wanted[i].name, wanted[i].shape,
+                     [&] { tensors.push_back(make_tensor(wanted[i], std::move(boards[i]))); });
+    }
     return tensors;
   } catch (...) {
     for (const Registration& each : wanted) {
@@ -120,7 +143,8 @@ void Registrar::prepare(Registration& wanted) {
 
 std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared_ptr<HostBoard> board) {
   const std::string codec = wanted.choice.spec;
-  if (!wanted.reason.empty()) team_.log.info("codec ", codec, " for '", wanted.name, "': ", wanted.reason);
+  if (!wanted.reason.empty() && team_.rank == 0)
+    team_.log.info("codec ", codec, " for '", wanted.name, "': ", wanted.reason);
   PlanSpec spec{wanted.name, wanted.shape, std::move(wanted.choice), std::move(board)};
   spec.shards = std::move(wanted.shards);
   spec.matrices = std::move(wanted.matrices);
@@ -179,7 +203,7 @@ std::unique_ptr<Tensor> Registrar::make_unregistered(const UnregisteredKind& kin
   PlanSpec spec{kind.reduction == Reduction::bucket ? "" : name, shape,
                 without_memory(make_codec(codec, shape, team_.config.min_compress)), unregistered_board_};
   spec.unregistered.emplace(kind.reduction, team_.host ? &turns_ : nullptr);
-  return std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role());
+  return allocating_for("", shape, [&] { return std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role()); });
 }
 
 }  // namespace gossamer

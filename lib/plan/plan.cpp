@@ -4,6 +4,7 @@
 
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/plan/sharded/sharded_levels.hpp"
+#include "lib/plan/tensor_memory.hpp"
 
 namespace gossamer {
 namespace {
@@ -291,7 +292,7 @@ Task Plan::counted(Task body, DataRefusal refusal) {
     }
   }
   totals_.add({1, bytes_, call_.traffic, call_.time});
-  if (error) std::rethrow_exception(error);
+  if (error) allocating_for(name(), shape_, [&] { std::rethrow_exception(error); });
 }
 
 // ---- The two halves, for a sharded tensor ---------------------------------------------------------------------------

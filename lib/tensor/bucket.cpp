@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "lib/gossip/registry.hpp"
+#include "lib/plan/tensor_memory.hpp"
 #include "lib/tensor/convert.hpp"
 #include "lib/tensor/tensor.hpp"
 
@@ -66,11 +67,12 @@ void Bucket::seal() {
   }
   const bool keeps_doubles = takes_outer_steps() && std::ranges::all_of(members_, is_of_doubles);
   const Shape shape{keeps_doubles ? DType::float64 : DType::float32, {count}};
-  values_.resize(shape.bytes());
+  allocating_for(name(), shape, [&] { values_.resize(shape.bytes()); });
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
   PlanSpec spec{name(), shape, make_codec(codec_, shape), members_.front().board, members_hash};
   spec.matrices = std::move(matrices);
-  vector_ = std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role{.is_vector = true});
+  vector_ = allocating_for(
+      name(), shape, [&] { return std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role{.is_vector = true}); });
 }
 
 void Bucket::prepare_gossip() {
@@ -111,13 +113,19 @@ Task Bucket::exchange(Plan& plan, Member& member, SumRequest request, Kind kind)
   convert_values(member.shape.dtype, bytes, all.shape().dtype, mine);
   if (request.refusal) request_.refusal = request.refusal;
   if (++arrived_ < members_.size()) {
-    call.at("waiting for the rest of the model, tensor", arrived_ - 1, members_.size());
+    const bool is_bundle = team_.config.granularity == Granularity::bundle;
+    call.at(is_bundle ? "waiting for the rest of the bundle, tensor" : "waiting for the rest of the model, tensor",
+            arrived_ - 1, members_.size());
     member.done.expect();
     try {
       co_await member.done.raised(call);
     } catch (...) {
       request_.transcript = nullptr;  // The other members may yet start the vector's call, which outlives this call.
-      throw;
+      const Error error = current_error();
+      if (error.status() != Status::timeout || arrived_ == 0) throw;
+      fail(Status::timeout, error.what(), ". Under granularity=", is_bundle ? "bundle " : "model ", members_.size(),
+           " tensors travel together, and rank ", team_.rank, " has begun calls on ", arrived_,
+           ": start non-blocking calls on all of them before the first wait, or leave granularity= out");
     }
   } else {
     arrived_ = 0;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lib/state/other_owner.hpp"
 #include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
@@ -297,8 +298,8 @@ SavedState::Origin Checkpoint::origin_of(const SavedState& saved) const {
     from = saved.origin_for(owner);
   }
   if (!from) {
-    fail(Status::mismatch, "the saved state belongs to a tensor of another name, type, shape or codec than '",
-         plan.name(), "' with ", plan.registered_codec());
+    owner.codec = plan.registered_codec();
+    fail(Status::mismatch, why_of_other_owner(saved, owner));
   }
   const std::uint64_t residuals = saved.header().residual_count;
   if (from->share.offset > count || from->share.count > count - from->share.offset ||

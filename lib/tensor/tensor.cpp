@@ -2,6 +2,7 @@
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/plan/tensor_memory.hpp"
 #include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
@@ -48,7 +49,8 @@ Task Tensor::all_reduce(const SumRequest& request) {
 
 std::optional<DeviceData> Tensor::look_on_device(const std::byte* data, const DeviceAllocation& place) {
   if (!role_.bucket) return plan_.look_on_device(data, place);
-  team().warn_of_copy(name(), shape().count(), "granularity= joins tensors in host memory: take granularity=tensor");
+  if (team().rank == 0)
+    team().warn_of_copy(name(), shape().count(), "granularity= joins tensors in host memory: take granularity=tensor");
   return std::nullopt;
 }
 
@@ -71,7 +73,7 @@ void Tensor::prepare_gossip() {
   expect_allowed(Refused::mix);
   if (team().config.shrinks && team().gossip.in_fragments()) expect_mix_between_ranks();
   if (role_.bucket) return role_.bucket->prepare_gossip();
-  gossip_ = std::make_unique<Gossip>(plan_, rounds_, outer_);
+  gossip_ = allocating_for(name(), shape(), [&] { return std::make_unique<Gossip>(plan_, rounds_, outer_); });
 }
 
 // The call has no tag yet, since only a mix that exchanges something takes a number.
@@ -153,13 +155,15 @@ void Tensor::prepare_mailbox() {
   expect_allowed(Refused::push);
   // The mailbox takes two of the tensor's 64 call numbers. Other calls may have the same numbers, but another phase.
   const std::uint64_t number = 2 * (role_.generation % 31);
-  mailbox_ = make_asynchronous({.engine = *team().engine,
-                                .topology = *team().topology,
-                                .gossip = team().gossip,
-                                .shape = shape(),
-                                .models = Tag::of_call(Tag::id_of(name()), number),
-                                .answers = Tag::of_call(Tag::id_of(name()), number + 1),
-                                .random = plan_.random().at(0).own});
+  mailbox_ = allocating_for(name(), shape(), [&] {
+    return make_asynchronous({.engine = *team().engine,
+                              .topology = *team().topology,
+                              .gossip = team().gossip,
+                              .shape = shape(),
+                              .models = Tag::of_call(Tag::id_of(name()), number),
+                              .answers = Tag::of_call(Tag::id_of(name()), number + 1),
+                              .random = plan_.random().at(0).own});
+  });
 }
 
 // These calls have no numbers, since ranks push and pull as often as they like.

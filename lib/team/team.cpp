@@ -103,7 +103,7 @@ void Team::warn_of_copy(std::string_view tensor, std::size_t count, std::string_
 }
 
 void Team::warn_of_shared_memory(std::string_view tensor, std::size_t count) const {
-  if (config.node == Node::on) return;  // The program has asked for it.
+  if (rank != 0 || config.node == Node::on) return;  // Under node=on the program has asked for it.
   warn_of_copy(
       tensor, count,
       "the ranks of a host sum in shared memory: choose the GPU before you make the communicator, or set node=off");

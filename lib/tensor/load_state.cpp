@@ -80,7 +80,7 @@ std::unique_ptr<Tensor> load_state(Tensor& tensor, const SavedState& state, bool
   auto anew = std::make_unique<Tensor>(team, std::move(spec), tensor.role());
   Checkpoint(*anew).load(state);
   anew->plan().call().urgency = tensor.plan().call().urgency;
-  if (saved->is_between_ranks) {
+  if (saved->is_between_ranks && team.rank == 0) {
     team.log.info("'", tensor.name(), "' goes on between ranks, as its state was saved; node=on lets hosts sum first");
   }
   return anew;

@@ -257,7 +257,7 @@ bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
       algorithm == Algorithm::pipeline || algorithm == Algorithm::stepwise || algorithm == Algorithm::linear;
   if (!has_kernels || failed_place_) return false;
   if (const std::string_view obstacle = DeviceSum::obstacle(setup_.shape, state_); !obstacle.empty()) {
-    team.warn_of_copy(call_.name(), setup_.shape.count(), obstacle);
+    if (team.rank == 0) team.warn_of_copy(call_.name(), setup_.shape.count(), obstacle);
     return false;
   }
   try {

@@ -31,12 +31,12 @@ std::string words_of_sums(const std::string& config) {
   return words.text();
 }
 
-void expect_warning(const std::string& config, const std::string& cause, const std::string& cure) {
+void expect_warning(const std::string& config, const std::string& cause, const std::string& cure, std::size_t times) {
   const std::string words = words_of_sums(config);
   INFO(words);
-  CHECK(occurrences(words, "without the GPU's kernels") == 2);  // once on each rank
-  CHECK(occurrences(words, cause) == 2);
-  CHECK(occurrences(words, cure) == 2);
+  CHECK(occurrences(words, "without the GPU's kernels") == times);
+  CHECK(occurrences(words, cause) == times);
+  CHECK(occurrences(words, cure) == times);
 }
 
 }  // namespace
@@ -50,16 +50,16 @@ TEST_CASE("the kernels run from compute capability 7.0 and a driver for CUDA 12.
   cuda().set_version(13020);
 }
 
-TEST_CASE("each rank hears once why its tensors are copied, and what to do") {
+TEST_CASE("the job hears once why its codec's tensors are copied, and each rank of its own GPU") {
   load_gpu();
-  expect_warning("codec=int8:block=64", "its codec has no kernels", "take int8");
-  expect_warning("codec=int8 granularity=model", "granularity= joins tensors", "take granularity=tensor");
+  expect_warning("codec=int8:block=64", "its codec has no kernels", "take int8", 1);
+  expect_warning("codec=int8 granularity=model", "granularity= joins tensors", "take granularity=tensor", 1);
   CHECK(words_of_sums("codec=int8:block=64 device=host") == "");
   cuda().set_version(11080);
-  expect_warning("codec=int8", "the driver is for CUDA 11.8", "driver 525");
+  expect_warning("codec=int8", "the driver is for CUDA 11.8", "driver 525", 2);
   cuda().set_version(13020);
   const EnvironmentVariable p100("FAKE_CUDA_CAPABILITY", "60");
-  expect_warning("codec=int8", "compute capability 6.0", "take a V100");
+  expect_warning("codec=int8", "compute capability 6.0", "take a V100", 2);
 }
 
 TEST_CASE("a tensor for which the device had no memory returns to the device when there is some") {

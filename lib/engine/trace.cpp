@@ -13,12 +13,36 @@
 namespace gossamer {
 namespace {
 
+/// The bytes of the character with which `text` begins, or 0 if they are not UTF-8 (RFC 3629).
+std::size_t length_in_utf8(std::string_view text) noexcept {
+  const auto byte = [&](std::size_t i) { return i < text.size() ? static_cast<unsigned char>(text[i]) : 0U; };
+  const unsigned first = byte(0);
+  if (first < 0x80) return 1;
+  if (first < 0xC2 || first > 0xF4) return 0;
+  const unsigned least = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80;
+  const unsigned most = first == 0xED ? 0x9F : first == 0xF4 ? 0x8F : 0xBF;
+  if (byte(1) < least || byte(1) > most) return 0;
+  const std::size_t length = first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
+  for (std::size_t i = 2; i < length; ++i) {
+    if ((byte(i) & 0xC0) != 0x80) return 0;
+  }
+  return length;
+}
+
 /// `text` within a JSON string. Tensor names come from the user and may have quotes, backslashes or control characters.
-std::string escaped(const std::string& text) {
+/// Bytes that are not UTF-8 count as Latin-1.
+std::string escaped(std::string_view text) {
   std::string out;
-  for (const char letter : text) {
-    if (letter == '"' || letter == '\\') out += '\\';
-    out += static_cast<unsigned char>(letter) < 0x20 ? ' ' : letter;
+  while (!text.empty()) {
+    const auto first = static_cast<unsigned char>(text.front());
+    const std::size_t length = length_in_utf8(text);
+    if (first == '"' || first == '\\') out += '\\';
+    if (length == 0) {
+      out += {static_cast<char>(0xC0 | first >> 6), static_cast<char>(0x80 | (first & 0x3F))};
+    } else {
+      out += first < 0x20 ? " " : text.substr(0, length);
+    }
+    text.remove_prefix(std::max<std::size_t>(length, 1));
   }
   return out;
 }

@@ -6,20 +6,24 @@ import array
 import asyncio
 import ctypes
 import gc
+import json
 import os
 import pickle
 import subprocess
 import sys
+import tempfile
 import threading
 import unittest
 import weakref
 from pathlib import Path
+from typing import Any
 from unittest import mock
 
 import numpy
 import torch
 
 import gossamer
+import gossamer.torch
 from gossamer._checks.replicas import gather_json
 from gossamer._core import library as _library
 from gossamer._core.config import final_word, given, says, with_outer_defaults
@@ -390,6 +394,57 @@ class Average(unittest.TestCase):
 
 
 class Refusals(unittest.TestCase):
+    def test_name_the_wrong_argument(self) -> None:
+        alone, x = (0, 1, lambda blob: [blob]), numpy.ones(4, "float32")
+        model = torch.nn.Linear(2, 2)
+        optimizer = torch.optim.SGD(model.parameters(), lr=1)
+        with gossamer.Comm("", alone) as closed:
+            orphan = closed.tensor("orphan", x)
+        with gossamer.Comm("", alone) as comm:
+            tensor, ended = comm.tensor("w", x), comm.tensor("ended", x)
+            ended.close()
+            calls: list[tuple[Any, ...]] = [
+                ("config is of type dict", gossamer.Comm, {"codec": "int8"}, alone),
+                ("config is None", gossamer.Comm, None),
+                ("config .* NUL", gossamer.Comm, "seed=1\0 codec=int8", alone),
+                ("config is an optimiser", gossamer.torch.Outer, model, optimizer),
+                ("optimizer is the text", gossamer.torch.Group, model, "codec=int8", optimizer),
+                ("name is of type ndarray", comm.tensor, x, "v"),
+                ("name .* NUL", comm.tensor, "a\0b", x),
+                ("likes is of type list", comm.tensors, [x]),
+                ("codec is of type dict", lambda: comm.tensor("v", x, codec={})),
+                ("op is of type ndarray", comm.allreduce, x, x),
+                ("op is of type ndarray", tensor.allreduce, x, x),
+                ("state is of type dict", tensor.load, {}),
+                ("tensor is closed", ended.allreduce, x),
+                ("communicator is closed", orphan.allreduce, x),
+                ("communicator is closed", closed.barrier),
+                ("communicator is closed", closed.stats),
+            ]
+            for words, call, *arguments in calls:
+                with self.subTest(words), self.assertRaisesRegex(gossamer.ArgumentError, words):
+                    call(*arguments)
+
+    def test_of_a_state_blame_no_other_rank(self) -> None:
+        def body(comm: gossamer.Comm) -> None:
+            with comm.tensor("w", shape=2000, codec="int4") as old:
+                state = old.save()
+            with self.assertRaisesRegex(gossamer.Error, "^the state of 'w' was saved with codec int4"):
+                comm.tensor("w", shape=2000, codec="int8").load(state)
+
+        run_threads(1, body)
+
+    def test_a_trace_takes_names_that_are_not_utf8(self) -> None:
+        names = [b"Gr\xf6\xdfe", b"\xc0\x80", b"\xed\xa0\x80", b"\xf4\x90\x80\x80", b"cut\xe2\x82"]
+        expected = {name.decode(errors="surrogateescape"): name.decode("latin-1") for name in names}
+        expected["Größe € 😀"] = "Größe € 😀"
+        with tempfile.TemporaryDirectory() as folder:
+            with gossamer.Comm(f"trace={folder}/run", (0, 1, lambda blob: [blob])) as comm:
+                for name in expected:
+                    comm.tensor(name, shape=1).allreduce(numpy.ones(1, "float32"))
+            events = json.loads(Path(folder, "run.0.json").read_text(encoding="utf-8"))
+        self.assertEqual([each["name"] for each in events], [f"all-reduce {name}" for name in expected.values()])
+
     def test_say_what_is_wrong_with_an_array(self) -> None:
         frozen = numpy.ones(4, "float32")
         frozen.flags.writeable = False

@@ -18,7 +18,7 @@ from .arrays import DTYPES, FLOATS, View, expect_like, flat_memory, form_like, i
 from .closing import Closing
 from .config import encoded, read_value
 from .devices import Staged, copier_of
-from .errors import Error, Status, check, refuse
+from .errors import Error, Status, c_text, check, kind_of, refuse
 from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
 from .mpi import messages_of
@@ -55,19 +55,23 @@ class Step(NamedTuple):
     size: int
 
 
-def _stats(function: Any, handle: ctypes.c_void_p) -> Stats:
+def _stats(comm: Comm, function: Any, handle: ctypes.c_void_p) -> Stats:
     stats = _library.Stats(struct_size=ctypes.sizeof(_library.Stats))
-    check(function(handle, ctypes.byref(stats)))
+    comm._check(function(handle, ctypes.byref(stats)))
     return Stats(*(getattr(stats, field) for field in Stats._fields))
 
 
 def _op(name: str) -> int:
+    if not isinstance(name, str):
+        refuse(f"op is {kind_of(name)}: pass 'sum' or 'mean'. The result goes into the array itself")
     if name not in _SUMS:
         refuse(f"op is '{name}': a tensor takes 'sum' and 'mean', and comm.allreduce also 'min' and 'max'")
     return _SUMS[name]
 
 
 def _op_without_tensor(name: str) -> int:
+    if not isinstance(name, str):
+        refuse(f"op is {kind_of(name)}: pass 'sum', 'mean', 'min' or 'max', and an array for the result as out=")
     if name not in _OPS:
         refuse(f"op is '{name}': 'sum', 'mean', 'min' and 'max' are known")
     return _OPS[name]
@@ -92,8 +96,12 @@ def as_weight(weight: float) -> float:
         refuse(f"weight is {weight!r}: pass one number, such as this rank's number of samples")
 
 
-def _text(value: Optional[str]) -> Optional[bytes]:
-    return None if value is None else value.encode()
+def _name(name: str) -> bytes:
+    return c_text("name", name, "weights")
+
+
+def _codec(spec: Optional[str]) -> Optional[bytes]:
+    return None if spec is None else c_text("codec", spec, "int8")
 
 
 def _dtype(form: View) -> int:
@@ -184,16 +192,17 @@ class Comm(Closing):
 
         codec: "powersgd:rank=4"; None: the communicator's. Later calls on the tensor take arrays of its type and shape.
         """
+        text = _name(name)  # first, since the name and the array may have changed places
         form = View(0, dtype, _shape(shape)) if like is None else form_like(like)
         tensor = Tensor(self, name, form)
         self._check(
             library.goss_tensor_create(
                 self._handle,
-                name.encode(),
+                text,
                 _dtype(form),
                 len(form.shape),
                 _dims(form),
-                _text(codec),
+                _codec(codec),
                 ctypes.byref(tensor._handle),
             )
         )
@@ -203,6 +212,8 @@ class Comm(Closing):
     def tensors(self, likes: Mapping[str, Any], *, codec: Optional[str] = None) -> dict[str, Tensor]:
         """Registers a tensor for each array, by its name: all at once, which between distant hosts takes no longer than
         one. The arrays are the same on all ranks, and in the same order."""
+        if not hasattr(likes, "items"):
+            refuse(f"likes is {kind_of(likes)}: pass a dict of arrays by their names")
         return self._register({name: (form_like(like), codec) for name, like in likes.items()})
 
     def sharded_tensor(
@@ -229,12 +240,12 @@ class Comm(Closing):
         tensor = ShardedTensor(self, name, form, operator.index(rows))
         status = library.goss_tensor_create_sharded(
             self._handle,
-            name.encode(),
+            _name(name),
             _dtype(form),
             len(form.shape),
             _dims(form),
             tensor.shard_shape[0],
-            _text(codec),
+            _codec(codec),
             ctypes.byref(tensor._handle),
         )
         self._check(status)
@@ -247,7 +258,7 @@ class Comm(Closing):
         tensor = Tensor(self, name, form)
         numbers = (ctypes.c_size_t * (2 * len(sides)))(*(side for pair in sides for side in pair))
         status = library.goss_tensor_create_packed(
-            self._handle, name.encode(), _dtype(form), len(sides), numbers, _text(codec), ctypes.byref(tensor._handle)
+            self._handle, _name(name), _dtype(form), len(sides), numbers, _codec(codec), ctypes.byref(tensor._handle)
         )
         self._check(status)
         self._tensors.add(tensor)
@@ -257,7 +268,7 @@ class Comm(Closing):
         """`forms`: with their codecs."""
         size = ctypes.sizeof(_library.TensorDescriptor)
         each = [
-            _library.TensorDescriptor(size, name.encode(), _dtype(form), len(form.shape), _dims(form), _text(codec))
+            _library.TensorDescriptor(size, _name(name), _dtype(form), len(form.shape), _dims(form), _codec(codec))
             for name, (form, codec) in forms.items()
         ]
         descriptors = (_library.TensorDescriptor * len(each))(*each)
@@ -319,7 +330,7 @@ class Comm(Closing):
                 source.elements,
                 DTYPES[source.dtype],
                 _op_without_tensor(op),
-                _text(codec),
+                _codec(codec),
             )
             self._end_call(status, result)
         return target
@@ -337,7 +348,7 @@ class Comm(Closing):
             source.elements,
             DTYPES[source.dtype],
             _op_without_tensor(op),
-            _text(codec),
+            _codec(codec),
             ctypes.byref(request._handle),
         )
         self._posted(request, status)
@@ -391,10 +402,10 @@ class Comm(Closing):
         A newcomer's is filled from theirs."""
         if is_staged_tensor(array):
             copier, size = copier_of(flat_memory(array)), array.numel() * array.element_size()
-            check(library.goss_comm_keep_by(self._handle, name.encode(), size, copier, None))
+            check(library.goss_comm_keep_by(self._handle, _name(name), size, copier, None))
         else:
             copier, place = None, memory_of(array)
-            check(library.goss_comm_keep(self._handle, name.encode(), place.address, place.elements))
+            check(library.goss_comm_keep(self._handle, _name(name), place.address, place.elements))
         self._kept[name], self._copiers[name] = array, copier
 
     def step_begin(self) -> Step:
@@ -432,16 +443,17 @@ class Comm(Closing):
     def describe(self) -> str:
         """The configuration and the choices in use, in several lines."""
         text = ctypes.create_string_buffer(1 << 16)
-        check(library.goss_comm_describe(self._handle, text, len(text)))
+        self._check(library.goss_comm_describe(self._handle, text, len(text)))
         return text.value.decode(errors="replace")
 
     def config_value(self, key: str) -> str:
         """The value of a key of the configuration: from the environment, from `config`, or the key's default."""
-        return read_value(lambda *room: library.goss_comm_config_value(self._handle, key.encode(), *room))
+        text = c_text("key", key, "codec")
+        return read_value(lambda *room: library.goss_comm_config_value(self._handle, text, *room))
 
     def stats(self) -> Stats:
         """Summed over all tensors."""
-        return _stats(library.goss_comm_stats, self._handle)
+        return _stats(self, library.goss_comm_stats, self._handle)
 
     def close(self) -> None:
         """Waits for requests, ends the tensors, and leaves the other ranks in order."""
@@ -520,6 +532,10 @@ class Comm(Closing):
             return
         if self._abort_reason is not None:
             raise Error(Status.MISMATCH, self._abort_reason)
+        if not self._handle and status == Status.ARGUMENT:
+            refuse("the communicator is closed, and so are its tensors: make the call before close()")
+        if status == Status.ARGUMENT and library.goss_last_error().endswith(b"tensor is NULL"):
+            refuse("the tensor is closed: make the call before its close(), or register it anew")
         check(status, self.failed)
 
 
@@ -629,7 +645,12 @@ class Tensor(Closing):
 
     def load(self, state: bytes) -> None:
         """Restores what `save` has returned for the same name, type, shape and codec."""
-        self._comm._check(library.goss_tensor_load(self._handle, bytes(state), len(state)))
+        if state is None or isinstance(state, (str, int, Mapping)):
+            refuse(f"state is {kind_of(state)}: pass the bytes that save() has returned")
+        status = library.goss_tensor_load(self._handle, bytes(state), len(state))
+        if status == Status.MISMATCH:  # No other rank has a part in it, so the words of the status would mislead.
+            raise Error(Status.MISMATCH, library.goss_last_error().decode(errors="replace"))
+        self._comm._check(status)
 
     def reset(self) -> None:
         """Forgets what the codec remembers. On all ranks."""
@@ -642,7 +663,7 @@ class Tensor(Closing):
 
     def stats(self) -> Stats:
         """Of this tensor's calls."""
-        return _stats(library.goss_tensor_stats, self._handle)
+        return _stats(self._comm, library.goss_tensor_stats, self._handle)
 
     def close(self) -> None:
         """Waits for the tensor's request, and ends the tensor on this rank."""

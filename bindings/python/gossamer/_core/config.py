@@ -5,15 +5,16 @@ from __future__ import annotations
 import ctypes
 from typing import Callable, Optional
 
-from .errors import ArgumentError, check, refuse
+from .errors import ArgumentError, c_text, check, refuse
 from .library import library
 
 _VALUE_BYTES = 1 << 17  # Linux allows no longer environment variable.
 
 
 def encoded(config: str) -> bytes:
-    """A file name from the environment need not be UTF-8."""
-    return config.encode(errors="surrogateescape")
+    if hasattr(config, "param_groups"):
+        refuse("config is an optimiser: the arguments are in another order, so pass it as optimizer=")
+    return c_text("config", config, "codec=int8 timeout=60")
 
 
 def read_value(write: Callable[[object, int], int]) -> str:
@@ -25,11 +26,9 @@ def read_value(write: Callable[[object, int], int]) -> str:
 
 def given(config: str, key: str) -> Optional[str]:
     """The value that the configuration or the environment gives the key. None if neither names the key."""
-    is_set = ctypes.c_int()
+    is_set, text = ctypes.c_int(), encoded(config)
     try:
-        value = read_value(
-            lambda *room: library.goss_config_value(encoded(config), key.encode(), *room, ctypes.byref(is_set))
-        )
+        value = read_value(lambda *room: library.goss_config_value(text, key.encode(), *room, ctypes.byref(is_set)))
     except ArgumentError:  # The communicator reports the mistake, and does so on all ranks.
         return ""
     return value if is_set.value else None

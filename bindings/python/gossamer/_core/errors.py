@@ -64,6 +64,19 @@ def refuse(text: str) -> NoReturn:
     raise ArgumentError(Status.ARGUMENT, text)
 
 
+def c_text(argument: str, value: object, example: str) -> bytes:
+    """An argument as a string of C. A name from the file system or the environment need not be UTF-8."""
+    if not isinstance(value, str):
+        refuse(f"{argument} is {kind_of(value)}: pass a text, such as {example!r}")
+    if "\0" in value:
+        refuse(f"{argument} is {value!r}: leave out the NUL character, at which the library would cut the text")
+    return value.encode(errors="surrogateescape")
+
+
+def kind_of(value: object) -> str:
+    return "None" if value is None else f"of type {type(value).__name__}"
+
+
 def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> None:
     """Raises the exception for a status other than OK."""
     if status == 0:
@@ -73,7 +86,7 @@ def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> Non
     kind = Status(status)
     words = library.goss_status_string(status).decode()
     sentence = library.goss_last_error().decode(errors="replace")
-    text = f"{words}: {sentence}" if sentence else words
+    text = f"{words}: {sentence}" if sentence not in ("", words) else words
     if kind is Status.PEER:
         raise PeerError(kind, text, failed_ranks())
     if kind is Status.TIMEOUT:

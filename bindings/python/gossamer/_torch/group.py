@@ -67,6 +67,7 @@ class Group(Closing):
         weighted: bool = False,
         local: Sequence[str] = (),
     ) -> None:
+        optimisers = Optimisers(optimizer)
         is_outer = says(config, "every")
         if is_outer and weighted:
             refuse("weighted=True is for gradients, and under every= the members take outer steps: leave one out")
@@ -77,7 +78,7 @@ class Group(Closing):
         if any(map(is_sharded, module.parameters())):
             refuse("a Group cannot hand a model that FSDP2 has sharded to newcomers: take Outer, or do not shard it")
         expect_known(module, local)
-        weights = ModuleWeights(module, Optimisers(optimizer), "Group", local)
+        weights = ModuleWeights(module, optimisers, "Group", local)
         rewrites = Rewrites(module, weights.optimisers)
         if rewrites.strangers():
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")

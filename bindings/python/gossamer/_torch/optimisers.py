@@ -29,6 +29,8 @@ class Optimisers:
     def __init__(self, named: OneOrSeveral | None) -> None:
         self.named: list[Any] = [] if named is None else list(named) if isinstance(named, (list, tuple)) else [named]
         for each in self.named:
+            if isinstance(each, str):
+                refuse(f"optimizer is the text {each!r}: the arguments are in another order, so pass it as config=")
             if not hasattr(each, "param_groups"):
                 refuse(f"optimizer is a {type(each).__name__}: pass an optimiser, or a list of optimisers")
         self._known = list(self.named)

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/did_you_mean.hpp"
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "base/quantity.hpp"
@@ -35,6 +36,34 @@ std::optional<std::uint64_t> whole_value(std::string_view key, std::string_view 
   // Who writes min_compress=512B or every=5m means bytes or minutes, not billions or millions.
   if (text.ends_with('B') || text.ends_with('b') || text.ends_with('m')) return std::nullopt;
   return parse_whole(text, Quantity::count);
+}
+
+/// The words in "one of a, b" or "a, b, or a number".
+std::vector<std::string_view> listed_in(std::string_view valid) {
+  std::vector<std::string_view> words = parts_of(valid);
+  for (std::string_view& word : words) {
+    if (word.starts_with("one of ")) word.remove_prefix(word.find_last_of(' '));
+    if (word.starts_with(' ')) word.remove_prefix(1);
+  }
+  return words;
+}
+
+/// " (did you mean …?)" for another word than `typed`.
+std::string hint_at_word(std::string_view typed, std::span<const std::string_view> words) {
+  return std::ranges::find(words, typed) == words.end() ? did_you_mean(typed, words) : "";
+}
+
+/// The getters of numbers do not know that a key also takes the word that is its default.
+std::string hint_at_default(std::string_view typed, std::string_view fallback) {
+  const bool is_word = fallback == "auto" || fallback == "none";
+  return is_word && typed.size() >= fallback.size() ? hint_at_word(typed, {&fallback, 1}) : "";
+}
+
+std::string hint_at_name(std::string_view typed, std::span<const std::string_view> known) {
+  const std::size_t mark = typed.find_first_of(",;( ");
+  const bool has_options = mark != std::string_view::npos && typed.find('=', mark) != std::string_view::npos;
+  if (!has_options) return did_you_mean(typed, known);
+  return sentence(" (options follow a colon: ", typed.substr(0, mark), ":key=value,key=value)");
 }
 
 }  // namespace
@@ -80,13 +109,22 @@ Options::Options(std::string owner, const Spec& spec, std::span<const Key> keys,
   }
   for (const auto& [key, value] : given_) {
     auto place = values_.find(key);
-    if (place == values_.end()) refuse_unknown(owner_ + " key", key, known);
+    if (place == values_.end()) {
+      const bool may_follow_comma = given_.size() + items_.size() > 1 && nearest_name(key, known).empty();
+      if (!may_follow_comma) refuse_unknown(owner_ + " key", key, known);
+      fail(Status::argument, "unknown ", owner_, " key '", key, "'; known: ", known.empty() ? "none" : join(known),
+           ". Commas separate the options of a spec, and blanks the keys of a configuration");
+    }
+    if (const std::string hint = hint_at_default(value, place->second); !hint.empty()) {
+      fail(Status::argument, owner_, ": ", key, "=", value, " is not valid", hint);
+    }
     place->second = value;
   }
 }
 
 void Options::refuse(std::string_view key, const std::string& valid) const {
-  fail(Status::argument, owner_, ": ", key, "=", text(key), " is not valid; ", key, " is ", valid);
+  fail(Status::argument, owner_, ": ", key, "=", text(key), " is not valid", hint_at_word(text(key), listed_in(valid)),
+       "; ", key, " is ", valid);
 }
 
 std::string Options::text(std::string_view key) const {
@@ -136,7 +174,8 @@ std::string join(std::span<const std::string_view> names) {
 }
 
 void refuse_unknown(std::string_view kind, std::string_view name, std::span<const std::string_view> known) {
-  fail(Status::argument, "unknown ", kind, " '", name, "'; known: ", known.empty() ? "none" : join(known));
+  fail(Status::argument, "unknown ", kind, " '", name, "'", hint_at_name(name, known),
+       "; known: ", known.empty() ? "none" : join(known));
 }
 
 }  // namespace gossamer

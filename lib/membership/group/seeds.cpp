@@ -22,21 +22,11 @@ constexpr std::string_view kMembersMark = ", written by Gossamer";  // ends each
 constexpr int kFirstDerivedPort = 20000;  // below those that Linux hands out, and PyTorch's 29400 and 29500
 constexpr int kDerivedPorts = 8000;
 
-/// Versions before kMembersMark wrote "10.0.0.1:20008 # node1", with a port that followed from the job.
-bool is_unmarked_line_of_member(std::string_view line) {
-  const std::size_t comment = line.find(" # ");
-  const std::size_t colon = line.substr(0, comment).rfind(':');
-  if (comment == std::string_view::npos || colon == std::string_view::npos) return false;
-  const int port = parse_number<int>(line.substr(colon + 1, comment - colon - 1)).value_or(0);
-  return line.find_first_not_of(line.starts_with('[') ? "[]:.0123456789abcdef" : ":.0123456789") == comment &&
-         line.rfind(' ') == comment + 2 && port >= kFirstDerivedPort && port < kFirstDerivedPort + kDerivedPorts;
-}
-
 /// Also true of an empty text.
 bool is_written_by_members(const std::string& text) {
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {
-    if (!line.ends_with(kMembersMark) && !is_unmarked_line_of_member(line)) return false;
+    if (!line.ends_with(kMembersMark)) return false;
   }
   return true;
 }
@@ -172,15 +162,28 @@ Fd Seeds::listen() const {
   return listener;
 }
 
-std::vector<std::vector<SocketAddress>> Seeds::addresses() const {
+/// `host` has no address.
+std::string Seeds::trouble_with(const std::string& host) const {
+  std::error_code error;
+  const bool may_be_file =
+      is_chosen_ && host == list_ && (host.ends_with(".txt") || std::filesystem::exists(host, error));
+  return sentence("'", printable(host), "' is not a known host",
+                  may_be_file ? sentence("; a file needs a slash, as in meet=./", printable(host)) : "");
+}
+
+Seeds::Found Seeds::look_up() const {
   constexpr std::size_t kHostsAtOnce = 32;
   constexpr std::size_t kFewestOfName = 2;
   std::vector<Host> some = hosts();
   keep_some(some, kHostsAtOnce);
-  std::vector<std::vector<SocketAddress>> seeds;
+  Found found;
+  if (std::error_code error; !file_.empty() && !std::filesystem::exists(file_, error)) {
+    found.trouble = "the file does not exist yet";
+  }
   for (const Host& host : some) {
     int unknown = 0;  // a host that is down may have no name
     std::vector<std::vector<SocketAddress>> of_name = by_host(resolve(host.name, 0, unknown));
+    if (unknown != 0 && found.trouble.empty()) found.trouble = trouble_with(host.name);
     if (unknown != 0) continue;
     keep_some(of_name, std::max(kHostsAtOnce / some.size(), kFewestOfName));
     const int first = host.port != 0 ? host.port + shift_ : port_;
@@ -188,11 +191,11 @@ std::vector<std::vector<SocketAddress>> Seeds::addresses() const {
     for (int port = first; port < first + ports && port <= UINT16_MAX; ++port) {
       if (port == rendezvous_port_) continue;
       for (const std::vector<SocketAddress>& addresses : of_name) {
-        seeds.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
+        found.addresses.push_back(Contact{0, static_cast<std::uint16_t>(port), {}, addresses}.candidates(false));
       }
     }
   }
-  return seeds;
+  return found;
 }
 
 void Seeds::publish(std::span<const Contact> members) const {

@@ -26,9 +26,14 @@ class Seeds {
   [[nodiscard]] std::uint64_t job() const noexcept { return job_; }
   /// Listens where newcomers look; if all those ports are taken, on any. Throws `system`.
   [[nodiscard]] Fd listen() const;
-  /// The addresses of each place where a member may listen; of very many hosts some, at random. Reads the file, and may
-  /// block in the name service.
-  [[nodiscard]] std::vector<std::vector<SocketAddress>> addresses() const;
+  struct Found {
+    /// These are the addresses of each place where a member may listen; of very many hosts some, at random.
+    std::vector<std::vector<SocketAddress>> addresses;
+    std::string trouble;  ///< It says that the file is missing, or that a name has no address. It may be empty.
+  };
+  /// Reads the file, and may block in the name service.
+  [[nodiscard]] Found look_up() const;
+  [[nodiscard]] std::vector<std::vector<SocketAddress>> addresses() const { return look_up().addresses; }
   /// Whether the user has listed the places. Else they are in a file that members rewrite.
   [[nodiscard]] bool is_fixed() const noexcept { return is_fixed_; }
   /// Whether meet= is set.
@@ -45,6 +50,7 @@ class Seeds {
   };
   [[nodiscard]] std::string text_of_file() const;
   [[nodiscard]] std::vector<Host> hosts() const;
+  [[nodiscard]] std::string trouble_with(const std::string& host) const;
 
   std::uint64_t job_;
   std::string list_;

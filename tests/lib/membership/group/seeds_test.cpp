@@ -121,11 +121,12 @@ TEST_CASE("members rewrite a file of their own, and only read a list that the us
     return std::string(std::istreambuf_iterator<char>(std::ifstream(file.path).rdbuf()), {});
   };
   const std::string theirs = "127.0.0.1:20002 # node1, written by Gossamer\n";
-  for (const char* text : {"", "\n", "10.0.0.1:20008 # node1\n[fd00::2]:20009 # node2\n"}) {
+  for (const char* text : {"", "\n", "10.0.0.1:20008 # node1, written by Gossamer\n"}) {
     CHECK(after_publishing(text) == theirs);
   }
-  for (const std::string& text : std::vector<std::string>{"# my nodes\n127.0.0.1\n", "127.0.0.1:29600 # node1\n",
-                                                          "127.0.0.1 slots=4\r\n", theirs + "127.0.0.2\n"}) {
+  for (const std::string& text :
+       std::vector<std::string>{"# my nodes\n127.0.0.1\n", "127.0.0.1:29600 # node1\n", "10.0.0.1:20008 # office\n",
+                                "127.0.0.1 slots=4\r\n", theirs + "127.0.0.2\n"}) {
     CHECK(after_publishing(text) == text);
   }
   CHECK(after_publishing(theirs + theirs, 1) == theirs + theirs);
@@ -134,6 +135,15 @@ TEST_CASE("members rewrite a file of their own, and only read a list that the us
 TEST_CASE("members listen on the port that the user's list names") {
   const std::uint16_t port = local_port(listen_on(0));
   CHECK(local_port(Seeds(File(sentence("127.0.0.1:", port, "\n")).path, 1).listen()) == port);
+}
+
+TEST_CASE("a search says that a file is missing, or that a name has no address") {
+  CHECK(Seeds("127.0.0.1", 1).look_up().trouble == "");
+  CHECK(Seeds(File("127.0.0.1\n").path, 1).look_up().trouble == "");
+  CHECK(Seeds(File("").path + ".missing", 1).look_up().trouble == "the file does not exist yet");
+  // No name server is asked for a name with an empty part.
+  CHECK(Seeds("127.0.0.1,a..b", 1).look_up().trouble == "'a..b' is not a known host");
+  CHECK(Seeds("a..txt", 1).look_up().trouble.ends_with("a file needs a slash, as in meet=./a..txt"));
 }
 
 TEST_CASE("what is no list of hosts is refused at once, and named") {

@@ -95,6 +95,13 @@ GOSS_API const char* goss_last_error(void);
  * report mistakes that the library cannot see. */
 GOSS_API goss_status goss_refuse(const char* words);
 
+/* Lets the program end long waits of the calling thread, as on Ctrl-C. While the thread waits for other ranks, it calls
+ * `is_asked` several times a second. That function must not use the library. Once it has returned another value than 0,
+ * the thread's long waits fail with PEER, until this function is called again. An interrupted wait ends its
+ * communicator. With NULL, the default, waits cannot be interrupted. */
+typedef int (*goss_interrupt)(void);
+GOSS_API void goss_set_interrupt(goss_interrupt is_asked);
+
 /* Return the name of the codec, topology or transport with this index, in static storage. Indices start at 0. The
  * result is NULL for an index that does not exist. */
 GOSS_API const char* goss_codec_name(int index);
@@ -202,9 +209,14 @@ GOSS_API goss_status goss_comm_check_launcher(const goss_comm* comm);
  * is shorter. Returns at once if the communicator has failed. */
 GOSS_API void goss_comm_destroy(goss_comm* comm);
 
-/* Return this rank's number and the number of ranks, or -1 for NULL. They never block. */
+/* Return this rank's number and the number of ranks, or -1 for NULL. They never block. Under on_failure=shrink the rank
+ * is -1 while this process is no member, as a newcomer is before its first step. */
 GOSS_API int goss_comm_rank(const goss_comm* comm);
 GOSS_API int goss_comm_size(const goss_comm* comm);
+
+/* Says in which of its own steps the program is. The lines about long waits and about members then name that step.
+ * Local, and never blocks. */
+GOSS_API goss_status goss_comm_set_step(goss_comm* comm, uint64_t step);
 
 /* Writes several lines into `text` that describe the configuration in force and what the library has chosen. The text
  * is cut to `capacity` bytes, including the final NUL. Local. */

@@ -1,4 +1,5 @@
 // What adapters to other languages need: their arrays have a type, which they compare with the tensor's.
+#include "base/interruption.hpp"
 #include "lib/api/guard.hpp"
 
 using namespace gossamer;
@@ -10,6 +11,10 @@ int goss_tensor_dtype(const goss_tensor* tensor) {
 
 size_t goss_tensor_count(const goss_tensor* tensor) {
   return tensor == nullptr ? 0 : reinterpret_cast<const TensorSlot*>(tensor)->tensor->shape().count();
+}
+
+void goss_set_interrupt(goss_interrupt is_asked) {
+  set_interruption(is_asked);
 }
 
 goss_status goss_refuse(const char* words) {

@@ -30,6 +30,13 @@ goss_status goss_comm_keep_by(goss_comm* comm, const char* name, size_t bytes, g
   });
 }
 
+goss_status goss_comm_set_step(goss_comm* comm, uint64_t step) {
+  return guard([&] {
+    comm_of(comm).team().engine->set_program_step(step);
+    if (comm->steps) comm->steps->set_program_step(step);
+  });
+}
+
 goss_status goss_step_begin(goss_comm* comm, goss_step* step) {
   return guard([&] {
     Steps& steps = steps_of(comm, "goss_step_begin");

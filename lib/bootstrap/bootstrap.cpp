@@ -7,6 +7,7 @@
 #include "base/philox.hpp"
 #include "lib/bootstrap/launcher_store.hpp"
 #include "lib/bootstrap/rendezvous.hpp"
+#include "lib/bootstrap/speakers.hpp"
 
 namespace gossamer {
 namespace {
@@ -145,7 +146,8 @@ std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   const std::string_view way = way_of(launcher, options);
   if (way != "tcp") {
     try {
-      return store_bootstrap(way == "pmix" ? pmix_store(options.timeout_seconds) : pmi_store(options.timeout_seconds));
+      const LongWait wait(log_of_waits(log, rank, size), options.timeout_seconds);
+      return store_bootstrap((way == "pmix" ? pmix_store : pmi_store)(options.timeout_seconds, wait));
     } catch (const Error& error) {
       if (names_way(options) || error.status() != Status::unsupported || !need_no_address(launcher, size)) throw;
       log.debug("the ranks meet without their launcher: ", error.what());

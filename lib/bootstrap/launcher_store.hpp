@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "base/long_wait.hpp"
 #include "lib/bootstrap/bootstrap.hpp"
 
 namespace gossamer {
@@ -30,10 +31,10 @@ std::unique_ptr<Bootstrap> store_bootstrap(std::unique_ptr<LauncherStore> store)
 
 /// By PMIx: mpirun of Open MPI, srun --mpi=pmix. The process opens libpmix.so.2 at run time. Throws `unsupported` if
 /// the library has been built without PMIx' header, or libpmix cannot be opened.
-std::unique_ptr<LauncherStore> pmix_store(double timeout_seconds);
+std::unique_ptr<LauncherStore> pmix_store(double timeout_seconds, const LongWait& wait = {});
 /// By PMI-1, a protocol of text lines over the descriptor in PMI_FD: MPICH and its relatives, srun --mpi=pmi1. Throws
 /// `unsupported` if the program has MPI, which uses the descriptor itself.
-std::unique_ptr<LauncherStore> pmi_store(double timeout_seconds);
+std::unique_ptr<LauncherStore> pmi_store(double timeout_seconds, const LongWait& wait = {});
 /// The name of that store, which no other run has. Throws as pmi_store() does.
 std::string pmi_store_name();
 

@@ -63,7 +63,7 @@ class Connection {
 
   /// Throws `timeout` if the answer has not come by then. It may still come, and would be taken for the next one's: so
   /// the process asks nothing more.
-  Answer ask(const std::string& question, const Deadline& deadline) {
+  Answer ask(const std::string& question, const Deadline& deadline, FunctionRef<void()> meanwhile = {}) {
     if (late_) {
       fail(Status::system,
            "the launcher still owes this process an answer, since ranks did not come before: set "
@@ -72,8 +72,9 @@ class Connection {
     send(question + "\n");
     while (unread_.find('\n') == std::string::npos) {
       while (!is_readable(deadline)) {
-        late_ = deadline.expired();
+        late_ = deadline.expired() || (meanwhile && is_interrupted());
         if (late_) fail(Status::timeout, "the launcher has not answered '", question, "'");
+        if (meanwhile) meanwhile();
       }
       std::array<char, 1024> letters;
       const ssize_t count = ::read(fd_, letters.data(), letters.size());
@@ -119,10 +120,10 @@ class Connection {
       fail(Status::system, "cannot write to the launcher: ", errno_text(errno));
     }
   }
-  /// Returns early when a signal arrives.
+  /// Waits for a moment at most.
   [[nodiscard]] bool is_readable(const Deadline& deadline) const {
     pollfd readable{fd_, POLLIN, 0};
-    wait_for({&readable, 1}, deadline.remaining_seconds());
+    wait_for({&readable, 1}, std::min(deadline.remaining_seconds(), kInterruptionSeconds));
     return readable.revents != 0;
   }
 
@@ -159,9 +160,10 @@ void append_hex(std::vector<std::byte>& blob, std::string_view text) {
 
 class PmiStore final : public LauncherStore {
  public:
-  explicit PmiStore(double timeout_seconds)
+  PmiStore(double timeout_seconds, const LongWait& wait)
       : connection_(Connection::get()),
         timeout_seconds_(timeout_seconds),
+        wait_(wait),
         rank_(from_environment("PMI_RANK")),
         size_(from_environment("PMI_SIZE")) {}
 
@@ -179,10 +181,15 @@ class PmiStore final : public LauncherStore {
     }
   }
   void fence() override {
+    const auto whom = [this] {
+      return sentence("all ", size_, " ranks to make the communicator, by the launcher's PMI");
+    };
     try {
-      ask("cmd=barrier_in");
+      wait_.begin();
+      connection_.ask("cmd=barrier_in", Deadline::in(timeout_seconds_), [&] { wait_.remind(whom); });
     } catch (const Error& error) {
       if (error.status() != Status::timeout) throw;
+      expect_no_interruption();
       fail(Status::timeout, "not all of the ", size_, " ranks have come within ", timeout_seconds_,
            " s; PMI does not say which are missing");
     }
@@ -212,6 +219,7 @@ class PmiStore final : public LauncherStore {
 
   Connection& connection_;
   double timeout_seconds_;
+  LongWait wait_;
   int rank_;
   int size_;
 };
@@ -225,9 +233,9 @@ void expect_no_mpi() {
 
 }  // namespace
 
-std::unique_ptr<LauncherStore> pmi_store(double timeout_seconds) {
+std::unique_ptr<LauncherStore> pmi_store(double timeout_seconds, const LongWait& wait) {
   expect_no_mpi();
-  return std::make_unique<PmiStore>(timeout_seconds);
+  return std::make_unique<PmiStore>(timeout_seconds, wait);
 }
 
 std::string pmi_store_name() {

@@ -60,11 +60,14 @@ class Reply {
     (*reply)->set(status, value);
   }
 
+  bool comes_within(double seconds) {
+    std::unique_lock lock(mutex_);
+    return answered_.wait_for(lock, Seconds(std::max(seconds, 0.0)), [this] { return status_.has_value(); });
+  }
   /// PMIX_ERR_TIMEOUT if there is no answer by then.
   pmix_status_t wait(const Deadline& deadline) {
-    std::unique_lock lock(mutex_);
-    const auto most = std::chrono::duration<double>(std::max(deadline.remaining_seconds(), 0.0));
-    answered_.wait_for(lock, most, [this] { return status_.has_value(); });
+    comes_within(deadline.remaining_seconds());
+    const std::lock_guard lock(mutex_);
     return status_.value_or(PMIX_ERR_TIMEOUT);
   }
   /// After wait() has returned PMIX_SUCCESS.
@@ -159,7 +162,7 @@ pmix_info_t info_of(const char* key, pmix_data_type_t type) noexcept {
 
 class PmixStore final : public LauncherStore {
  public:
-  explicit PmixStore(double timeout_seconds) : timeout_seconds_(timeout_seconds) {
+  PmixStore(double timeout_seconds, const LongWait& wait) : timeout_seconds_(timeout_seconds), wait_(wait) {
     if (stuck) {
       fail(Status::system,
            "PMIx still waits for ranks that did not come before: set MASTER_ADDR and MASTER_PORT to "
@@ -192,9 +195,16 @@ class PmixStore final : public LauncherStore {
     const auto reply = Reply::to(everyone, [&](const Reply::Question& question, void* context) {
       return pmix_.fence(&question.about, 1, &question.option, 1, Reply::on_done, context);
     });
-    const pmix_status_t status = reply->wait(Deadline::in(timeout_seconds_));
+    const Deadline deadline = Deadline::in(timeout_seconds_);
+    for (wait_.begin(); !reply->comes_within(std::min(deadline.remaining_seconds(), kInterruptionSeconds));) {
+      if (deadline.expired() || is_interrupted()) break;
+      wait_.remind(
+          [this] { return sentence("all ", size_, " ranks to make the communicator, by the launcher's PMIx"); });
+    }
+    const pmix_status_t status = reply->wait(Deadline::in(0));
     if (status != PMIX_ERR_TIMEOUT) return pmix_.expect(status, "wait for all ranks");
     stuck = true;
+    expect_no_interruption();
     fail(Status::timeout, missing(), " did not come within ", timeout_seconds_, " s");
   }
 
@@ -233,17 +243,18 @@ class PmixStore final : public LauncherStore {
   static inline bool stuck = false;  // in a fence; PMIx would count a second one of this process for it
   const Pmix& pmix_ = Pmix::get();
   double timeout_seconds_;
+  LongWait wait_;
   int size_ = 0;
   std::string last_key_;
 };
 
 }  // namespace
 
-std::unique_ptr<LauncherStore> pmix_store(double timeout_seconds) {
-  return std::make_unique<PmixStore>(timeout_seconds);
+std::unique_ptr<LauncherStore> pmix_store(double timeout_seconds, const LongWait& wait) {
+  return std::make_unique<PmixStore>(timeout_seconds, wait);
 }
 #else
-std::unique_ptr<LauncherStore> pmix_store(double /*timeout_seconds*/) {
+std::unique_ptr<LauncherStore> pmix_store(double /*timeout_seconds*/, const LongWait& /*wait*/) {
   fail(Status::unsupported, "this build does not know PMIx", kRemedy);
 }
 #endif

@@ -6,8 +6,10 @@
 #include <thread>
 #include <utility>
 
+#include "base/long_wait.hpp"
 #include "base/token.hpp"
 #include "lib/bootstrap/rendezvous_branch.hpp"
+#include "lib/bootstrap/speakers.hpp"
 #include "net/device.hpp"
 
 namespace gossamer {
@@ -28,6 +30,7 @@ class MemberArrival {
   bool introduced(Deadline& deadline);
   bool welcomed(const Deadline& deadline);
   void follow(wire::Invitation invitation, const Deadline& deadline);
+  void mind_absent_root(const std::string& why);
   [[noreturn]] void give_up() const;
   std::optional<std::vector<std::byte>> receive(wire::Kind kind, std::size_t bytes, const Deadline& deadline);
   [[noreturn]] void fail_for(const Frame& unexpected);
@@ -36,6 +39,8 @@ class MemberArrival {
   const Rendezvous& rendezvous_;
   const Log& log_;
   RendezvousChildren& children_;
+  LongWait for_root_{log_of_waits(log_, rendezvous_.rank, rendezvous_.size), rendezvous_.timeout_seconds};
+  LongWait for_others_{speakers_log(log_, false, rendezvous_.size), rendezvous_.timeout_seconds};  // The root speaks.
   std::uint64_t token_ = random_token();
   std::optional<RendezvousParent> parent_;  // At first this is the root.
   std::optional<RendezvousBranch> branch_;  // A member of a star has none.
@@ -57,6 +62,7 @@ RendezvousParent MemberArrival::join() {
     for (const std::uint16_t port : rendezvous_.ports) {
       if (joined_at(port, deadline)) return std::move(*parent_);
     }
+    mind_absent_root(last_);
     rendezvous_.expect_wanted();
     std::this_thread::sleep_for(Seconds(std::clamp(deadline.remaining_seconds(), 0.0, pause)));
   }
@@ -88,6 +94,12 @@ bool MemberArrival::joined_at(std::uint16_t port, Deadline& deadline) {
   return false;
 }
 
+void MemberArrival::mind_absent_root(const std::string& why) {
+  for_root_.mind([&] {
+    return sentence(root_text(), " (", why, "). Start rank 0, or check MASTER_ADDR, the port and the firewall");
+  });
+}
+
 void MemberArrival::give_up() const {
   if (refusal_ && !met_) throw Error(*refusal_);
   if (!unknown_.empty()) {
@@ -110,7 +122,8 @@ Fd MemberArrival::dial(std::uint16_t port, const Deadline& deadline) {
   if (resolve_error != 0) {
     last_ = gai_strerror(resolve_error);
     if (unknown_.empty() && !met_) {
-      log_.warn("MASTER_ADDR=", rendezvous_.address, " is not a known host yet (", last_, "); trying again for ",
+      log_of_waits(log_, rendezvous_.rank, rendezvous_.size)
+          .warn("MASTER_ADDR=", rendezvous_.address, " is not a known host yet (", last_, "); trying again for ",
                 rendezvous_.timeout_seconds, " s");
     }
     unknown_ = last_;
@@ -162,12 +175,16 @@ bool MemberArrival::welcomed(const Deadline& deadline) {
     }
     if (parent_->stream.ended()) return false;
     if (deadline.expired()) fail_for_silence();
+    for_others_.remind([&] {
+      return sentence("all ", rendezvous_.size, " ranks to arrive at ", rendezvous_.place(),
+                      "; rank 0 is there, and says who is missing");
+    });
     if (branch_) branch_->serve(children_);
     for (const Frame& frame : children_.read()) parent_->stream.send(frame.kind, frame.payload);
     std::vector<pollfd> ready = {wire::flushed(parent_->stream)};
     if (branch_) branch_->add_to(ready);
     children_.add_to(ready);
-    wait_for(ready, deadline.remaining_seconds());
+    wire::wait_a_moment(ready, deadline);
   }
 }
 
@@ -190,7 +207,12 @@ void MemberArrival::follow(wire::Invitation invitation, const Deadline& deadline
 /// The payload of the root's next message, which must have this kind and size. Nothing if the connection ends.
 std::optional<std::vector<std::byte>> MemberArrival::receive(wire::Kind kind, std::size_t bytes,
                                                              const Deadline& deadline) {
-  std::optional<Frame> frame = wire::await_frame(parent_->stream, deadline);
+  std::optional<Frame> frame;
+  for (;;) {
+    frame = wire::await_frame(parent_->stream, Deadline::in(std::min(deadline.remaining_seconds(), 1.0)));
+    if (frame || parent_->stream.ended() || deadline.expired()) break;
+    mind_absent_root("something listens there, but does not answer");
+  }
   if (!frame && parent_->stream.ended()) return std::nullopt;
   if (!frame) fail_for_silence();
   if (frame->kind != kind || frame->payload.size() != bytes) fail_for(*frame);

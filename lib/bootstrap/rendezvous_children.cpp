@@ -81,7 +81,7 @@ void RendezvousChildren::deliver(Bytes result, int exchange) {
     }
     if (slow.empty()) return;
     if (deadline.expired()) rendezvous_.fail_for_late(slow, "take the result of", exchange);
-    wait_for(ready, deadline.remaining_seconds());
+    wire::wait_a_moment(ready, deadline);
   }
 }
 

@@ -2,7 +2,9 @@
 #include <optional>
 #include <utility>
 
+#include "base/long_wait.hpp"
 #include "lib/bootstrap/rendezvous_arrival.hpp"
+#include "lib/bootstrap/speakers.hpp"
 
 namespace gossamer {
 namespace {
@@ -12,7 +14,9 @@ namespace wire = rendezvous_wire;
 class MemberBootstrap final : public Bootstrap {
  public:
   MemberBootstrap(Rendezvous rendezvous, const Log& log)
-      : rendezvous_(std::move(rendezvous)), parent_(arrive_at(rendezvous_, log, children_)) {}
+      : rendezvous_(std::move(rendezvous)),
+        log_(speakers_log(log, false, rendezvous_.size)),
+        parent_(arrive_at(rendezvous_, log, children_)) {}
   [[nodiscard]] int rank() const noexcept override { return rendezvous_.rank; }
   [[nodiscard]] int size() const noexcept override { return rendezvous_.size; }
   std::vector<std::byte> allgather(Bytes mine) override;
@@ -29,6 +33,7 @@ class MemberBootstrap final : public Bootstrap {
   }
 
   Rendezvous rendezvous_;
+  Log log_;  // The root speaks for the job.
   RendezvousChildren children_{rendezvous_};
   RendezvousParent parent_;
   int exchange_ = 0;  // number of the last allgather()
@@ -53,9 +58,11 @@ std::vector<std::byte> MemberBootstrap::relay(Bytes mine) {
   Blob held = blob_with(wire::BlobHead{rendezvous_.rank, static_cast<std::uint32_t>(mine.size())}, mine);
   Deadline deadline = patience();
   std::optional<Deadline> holding = Deadline::in(wire::kHoldingSeconds);
+  LongWait wait(log_, rendezvous_.timeout_seconds);
   for (;;) {
     if (std::optional<std::vector<std::byte>> all = hear_parent(bytes, deadline)) return std::move(*all);
     hear_children(held);
+    wait.remind([] { return "the other ranks to go on with making the communicator; rank 0 says who is late"; });
     if (holding && holding->expired()) {
       children_.tell(wire::present);
       holding.reset();
@@ -66,7 +73,7 @@ std::vector<std::byte> MemberBootstrap::relay(Bytes mine) {
     }
     std::vector<pollfd> ready = {wire::flushed(parent_.stream)};
     children_.add_to(ready);
-    wait_for(ready, holding.value_or(deadline).remaining_seconds());
+    wire::wait_a_moment(ready, holding.value_or(deadline));
   }
 }
 

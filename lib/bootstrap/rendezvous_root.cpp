@@ -2,6 +2,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/long_wait.hpp"
 #include "lib/bootstrap/rendezvous_acceptor.hpp"
 #include "lib/bootstrap/some_ranks.hpp"
 
@@ -34,6 +35,7 @@ class RootBootstrap final : public Bootstrap {
   [[nodiscard]] std::vector<int> absent(const Collection& collection) const;
 
   Rendezvous rendezvous_;
+  Log log_;
   RendezvousSeats seats_{rendezvous_};
   RendezvousChildren children_{rendezvous_};
   std::string device_;
@@ -41,13 +43,18 @@ class RootBootstrap final : public Bootstrap {
   int exchange_ = 0;  // number of the last allgather()
 };
 
-RootBootstrap::RootBootstrap(Rendezvous rendezvous, const Log& log) : rendezvous_(std::move(rendezvous)) {
+RootBootstrap::RootBootstrap(Rendezvous rendezvous, const Log& log) : rendezvous_(std::move(rendezvous)), log_(log) {
   constexpr double kTurnSeconds = 0.1;
   const Rendezvous with_all_ports = rendezvous_;
   RendezvousAcceptor acceptor(with_all_ports, log, seats_, children_);
   rendezvous_.ports = {acceptor.port()};
   const Deadline deadline = Deadline::in(rendezvous_.timeout_seconds);
+  LongWait wait(log_, rendezvous_.timeout_seconds);
   while (!seats_.have_all_arrived()) {
+    wait.mind([&] {
+      return sentence(some_of(seats_.missing(), rendezvous_.size), " to arrive at ", rendezvous_.place(),
+                      ". Start each rank with this MASTER_ADDR and port");
+    });
     rendezvous_.expect_wanted();  // The members then go back to the port, and find out for themselves.
     try {
       if (deadline.expired()) {
@@ -86,17 +93,22 @@ std::vector<std::byte> RootBootstrap::allgather(Bytes mine) {
 void RootBootstrap::collect(Collection& collection) {
   const Deadline deadline = Deadline::in(rendezvous_.timeout_seconds);
   std::optional<Deadline> silence = Deadline::in(std::min(wire::kHoldingSeconds, rendezvous_.timeout_seconds));
+  LongWait wait(log_, rendezvous_.timeout_seconds);
   for (;;) {
     for (const Frame& frame : children_.read()) take(frame, collection);
     if (collection.lacking == 0) return;
     if (deadline.expired()) rendezvous_.fail_for_late(absent(collection), "take part in", exchange_);
+    wait.remind([&] {
+      return sentence(some_of(absent(collection), rendezvous_.size), ", who came to ", rendezvous_.place(),
+                      ", to go on with making the communicator");
+    });
     if (silence && silence->expired()) {
       children_.tell(wire::present);
       silence.reset();
     }
     std::vector<pollfd> ready;
     children_.add_to(ready);
-    wait_for(ready, silence.value_or(deadline).remaining_seconds());
+    wire::wait_a_moment(ready, silence.value_or(deadline));
   }
 }
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "base/interruption.hpp"
+
 namespace gossamer::rendezvous_wire {
 
 void send_failure(FrameStream& stream, const Error& error) {
@@ -39,6 +41,11 @@ SocketAddress outer_address(const Fd& socket, const Ip& seen) {
   return address.is_local_only() || address.has_ip_of(local_address(socket)) ? SocketAddress() : address;
 }
 
+void wait_a_moment(std::span<pollfd> descriptors, const Deadline& deadline) {
+  wait_for(descriptors, std::min(deadline.remaining_seconds(), kInterruptionSeconds));
+  expect_no_interruption();
+}
+
 Fd connect_to(const SocketAddress& address, const Deadline& deadline) {
   const Deadline give_up = Deadline::in(std::min(kConnectingSeconds, deadline.remaining_seconds()));
   Fd socket = start_connect(address);
@@ -51,7 +58,7 @@ Fd connect_to(const SocketAddress& address, const Deadline& deadline) {
       return {};
     }
     pollfd writable{socket.get(), POLLOUT, 0};
-    wait_for({&writable, 1}, give_up.remaining_seconds());
+    wait_a_moment({&writable, 1}, give_up);
   }
 }
 
@@ -65,7 +72,7 @@ std::optional<Frame> await_frame(FrameStream& stream, const Deadline& deadline) 
     if (std::optional<Frame> frame = stream.next()) return frame;
     if (stream.ended() || deadline.expired()) return std::nullopt;
     pollfd awaited = flushed(stream);
-    wait_for({&awaited, 1}, deadline.remaining_seconds());
+    wait_a_moment({&awaited, 1}, deadline);
   }
 }
 

@@ -128,6 +128,9 @@ Ip peer_ip(const Fd& socket);
 SocketAddress outer_address(const Fd& socket, const Ip& seen);
 /// Invalid, with errno set, if no connection comes about within `deadline` and within kConnectingSeconds.
 Fd connect_to(const SocketAddress& address, const Deadline& deadline);
+
+/// Like wait_for(), but for a moment at most. Throws like expect_no_interruption().
+void wait_a_moment(std::span<pollfd> descriptors, const Deadline& deadline);
 /// Sends what the socket takes, and returns what to wait for until the stream can go on.
 pollfd flushed(FrameStream& stream);
 /// Waits for the next frame. Returns nothing when the connection or the time has ended. Throws as next() does.

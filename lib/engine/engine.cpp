@@ -397,6 +397,17 @@ void Engine::as_driver(const Work& work) {
   }
 }
 
+/// Waits for a moment at most, until no thread drives or the job `unless` is done.
+void Engine::await_driver(Lock& lock, const Job* unless) {
+  const auto is_over = [&] {
+    mutex_.assume_held();
+    return !is_driven_ || (unless != nullptr && unless->done.load(std::memory_order_acquire));
+  };
+  if (options_.idle_hook.wait_for(driver_left_, lock, Seconds(kInterruptionSeconds), is_over)) return;
+  const Unlock unlock(mutex_);
+  if (is_interrupted()) is_caller_interrupted_.store(true, std::memory_order_relaxed);
+}
+
 void Engine::wait(Job& job) {
   if (job.done.load(std::memory_order_acquire)) return;
   bool has_more = false;
@@ -406,7 +417,7 @@ void Engine::wait(Job& job) {
     while (!job.done.load(std::memory_order_acquire)) {
       if (is_driven_) {
         options_.sleeper->wake();  // The progress thread stops driving when a caller can.
-        options_.idle_hook.wait(driver_left_, lock);
+        await_driver(lock, &job);
         continue;
       }
       as_driver([&] { drive([&job] { return job.done.load(std::memory_order_acquire); }); });
@@ -493,7 +504,7 @@ void Engine::drive_alone(FunctionRef<void()> work, const Job* unless) {
   Lock lock(mutex_);
   ++callers_;
   if (is_driven_) options_.sleeper->wake();
-  while (is_driven_ && (unless == nullptr || !unless->done)) options_.idle_hook.wait(driver_left_, lock);
+  while (is_driven_ && (unless == nullptr || !unless->done)) await_driver(lock, unless);
   if (!is_driven_) as_driver(work);
   --callers_;
   work_available_.notify_one();  // Jobs may have been submitted meanwhile.
@@ -525,6 +536,32 @@ void Engine::check_peers(Clock::time_point now) {
   detector_ != nullptr ? check_farewells(now) : check_departures();
   if (has_failed_.load(std::memory_order_relaxed)) return;
   if (const auto failure = timeouts_.check(now, with_delays(Timeouts::kRollCallInterval))) fail_all(*failure);
+  if (now - last_minded_ >= Seconds(kInterruptionSeconds)) mind_long_waits(now);
+}
+
+/// This rank knows only whom it waits for itself. To find the rank that holds up all others would take messages.
+void Engine::mind_long_waits(Clock::time_point now) {
+  last_minded_ = now;
+  const bool is_caller_interrupted = is_caller_interrupted_.exchange(false, std::memory_order_relaxed);
+  const bool program_waits = callers_ > 0 || !options_.progress_thread;
+  if (!program_waits || VirtualTime::active() != nullptr) return;
+  const std::optional<Timeouts::Silence> silence = timeouts_.longest_silence();
+  if (!silence || now - silence->call.begun() < Seconds(kInterruptionSeconds)) return;
+  if (callers_ > 0 && (is_caller_interrupted || is_interrupted())) {
+    return fail_all({rank(), Status::peer, sentence("rank ", rank(), " was interrupted in ", silence->call.title())});
+  }
+  const auto whom = [&] {
+    const std::uint64_t step = program_step_.load(std::memory_order_relaxed);
+    const std::string where = silence->call.title() + (step == kNoStep ? "" : sentence(", step ", step));
+    const int peer = silence->peer;
+    if (!is_other_rank(peer)) return "work of its own, such as a further call, in " + where;
+    return sentence(detector_ != nullptr ? detector_->name_of(peer) : sentence("rank ", peer), " in ", where,
+                    silence->call.awaits_ranks()
+                        ? ": that rank is late, or waits for a rank that is late"
+                        : ": all ranks are in the call, so a link is slow or a rank has stopped");
+  };
+  long_wait_.begin(silence->since);
+  long_wait_.remind(whom, now);
 }
 
 /// Adds to the time that news take without delay the time for some hops on which packets have to be sent again.

@@ -14,6 +14,7 @@
 #include "base/fd.hpp"
 #include "base/function_ref.hpp"
 #include "base/idle_hook.hpp"
+#include "base/long_wait.hpp"
 #include "base/mutex.hpp"
 #include "base/task.hpp"
 #include "lib/engine/backoff.hpp"
@@ -80,6 +81,7 @@ class Engine {
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
     std::size_t threads = 1;                                         ///< So many threads share the work of codecs.
     IdleHook idle_hook{};
+    Log log{0, LogLevel::error};  ///< It takes the lines about long waits.
   };
   /// The first three arguments outlive the engine. `detector` is null where ranks are threads of one process.
   Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options);
@@ -123,6 +125,9 @@ class Engine {
   void abort(const Failure& failure);
   /// The same for an error of this rank.
   void abort(const Error& own) noexcept;
+
+  /// The lines about long waits name this step.
+  void set_program_step(std::uint64_t step) noexcept { program_step_.store(step, std::memory_order_relaxed); }
 
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> fatal_failure() const;
@@ -205,9 +210,11 @@ class Engine {
   template <typename Work>
   void drive_unless_driven(const Work& work);
   void progress_loop();
+  void await_driver(Lock& lock, const Job* unless) GOSSAMER_REQUIRES(mutex_);
   void drive_alone(FunctionRef<void()> work, const Job* unless = nullptr);
 
   void check_peers(Clock::time_point now);
+  void mind_long_waits(Clock::time_point now);
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;
   void read_detector();
   void on_failure(const Failure& failure);
@@ -254,6 +261,11 @@ class Engine {
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.
   std::atomic<bool> any_failed_{false};  // failures_ is not empty.
 
+  // Order of memory: these two publish no data, and need no order.
+  static constexpr std::uint64_t kNoStep = UINT64_MAX;
+  std::atomic<std::uint64_t> program_step_{kNoStep};
+  std::atomic<bool> is_caller_interrupted_{false};  // That caller does not drive.
+
   // Only the driving thread uses these members.
   Job* to_start_ = nullptr;  // The oldest job is the first.
   Wait* waiting_ = nullptr;  // The newest wait is the first.
@@ -271,6 +283,8 @@ class Engine {
   Clock::time_point last_check_{};  // check_peers() last did its work then.
   std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.
   Timeouts timeouts_;
+  LongWait long_wait_{options_.log, options_.timeout_seconds};
+  Clock::time_point last_minded_{};  // mind_long_waits() last did its work then.
   Backoff backoff_{options_.shares_host, options_.has_core};
 
   Fd epoll_;

@@ -122,6 +122,16 @@ std::optional<Failure> Timeouts::call_roll(const Wait* overdue, Clock::time_poin
                  sentence(minority->sentence, ": no answer for ", time_waited(*overdue, now))};
 }
 
+std::optional<Timeouts::Silence> Timeouts::longest_silence() const noexcept {
+  const auto order = [this](const Wait* wait) { return std::pair(wait->transfer_.peer == rank_, wait->since_); };
+  const Wait* longest = nullptr;
+  for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+    if (!wait->queued_ && (longest == nullptr || order(wait) < order(longest))) longest = wait;
+  }
+  if (longest == nullptr) return std::nullopt;
+  return Silence{longest->transfer_.peer, longest->call_, std::max(longest->since_, counted_from_)};
+}
+
 /// Names the call that has waited longest for another rank or, if none does, for another call of this rank.
 std::string Timeouts::longest_call() const {
   const Wait* longest = waiting_;

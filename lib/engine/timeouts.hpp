@@ -34,6 +34,15 @@ class Timeouts {
   /// Returns the timeout that ends the communicator, if there is one. The ranks get `interval` to answer a roll call.
   [[nodiscard]] std::optional<Failure> check(Clock::time_point now, Clock::duration interval);
 
+  /// A call has had no answer from `peer` since then.
+  struct Silence {
+    int peer;
+    const Call& call;
+    Clock::time_point since;
+  };
+  /// Returns the longest silence of another rank, or else of this rank, or nothing if no call waits.
+  [[nodiscard]] std::optional<Silence> longest_silence() const noexcept;
+
  private:
   [[nodiscard]] Clock::duration timeout() const noexcept;
   void report_progress(Clock::time_point begun, Clock::time_point now);

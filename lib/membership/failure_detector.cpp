@@ -71,6 +71,7 @@ void FailureDetector::reach_all(std::span<const int> neighbours, std::span<const
   const auto is_spare = [&](int rank) { return std::ranges::find(spares, rank) != spares.end(); };
   std::string no_route;           // This is the error of the first neighbour that could not be reached.
   std::optional<Deadline> grace;  // It begins with that error, or when only spares are missing.
+  wait_.begin();
   while (!missing.empty()) {
     for (ControlNetwork::Outcome& outcome : network_->step()) {
       missing.erase(outcome.rank);
@@ -93,6 +94,10 @@ void FailureDetector::reach_all(std::span<const int> neighbours, std::span<const
       fail(Status::timeout, name_of(*neighbour), " did not answer rank ", rank_, "'s lifeline within ", timeout_seconds,
            " s", report.empty() ? "" : ": " + report + cure(*neighbour));
     }
+    wait_.mind([&] {
+      return name_of(lacks_neighbour ? *neighbour : *missing.begin()) +
+             " to connect. The ranks have met, so check the firewalls and interface=";
+    });
     std::vector<pollfd> ready = network_->waits_for();
     ready.push_back({wait_fd(), POLLIN, 0});
     wait_for(ready, std::min(deadline.remaining_seconds(), kTurnSeconds));
@@ -119,6 +124,7 @@ std::vector<std::vector<std::byte>> FailureDetector::exchange(Bytes mine, double
   send_to_all(control_wire::blob, mine, nullptr);
   const Deadline deadline = Deadline::in(timeout_seconds);
   std::optional<Failure> failure;
+  wait_.begin();
   while (!(failure = poll())) {
     const auto busy = std::ranges::find_if(neighbours_, is_busy);
     if (busy == neighbours_.end()) break;
@@ -127,12 +133,18 @@ std::vector<std::vector<std::byte>> FailureDetector::exchange(Bytes mine, double
                  sentence(busy->name, " did not tell rank ", rank_, " its address within ", timeout_seconds, " s")};
       break;
     }
+    wait_.mind([&] { return busy->name + " to tell its address"; });
     std::vector<pollfd> ready = {{wait_fd(), POLLIN, 0}};
-    wait_for(ready, deadline.remaining_seconds());
+    wait_for(ready, std::min(deadline.remaining_seconds(), kInterruptionSeconds));
   }
   await(false);
   if (failure) throw Error(failure->status, failure->sentence);
   return blobs;
+}
+
+std::string FailureDetector::name_of(int rank) const {
+  const Neighbour* const neighbour = find(rank);
+  return neighbour != nullptr ? neighbour->name : sentence("rank ", rank);
 }
 
 void FailureDetector::adopt(FailureDetector& other) {

@@ -15,6 +15,7 @@
 
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
+#include "base/long_wait.hpp"
 #include "lib/bootstrap/revocation.hpp"
 #include "lib/membership/control_network.hpp"
 #include "lib/membership/roll_call.hpp"
@@ -49,6 +50,8 @@ class FailureDetector {
   ~FailureDetector() = default;
   FailureDetector(FailureDetector&&) = delete;
 
+  /// connect() and exchange() say by `wait` whom they miss.
+  void remind_by(const LongWait& wait) noexcept { wait_ = wait; }
   /// How neighbours reach this rank: a blob for the bootstrap. Only before connect().
   [[nodiscard]] std::vector<std::byte> address() const { return network_->address(); }
   /// Connects to the neighbours, each of which calls connect(), too. To be called once. `addresses` and `same_host` are
@@ -69,6 +72,8 @@ class FailureDetector {
   void adopt(FailureDetector& other);
   /// Whether `rank` is a neighbour, or a spare that connect() has reached.
   [[nodiscard]] bool has_reached(int rank) const noexcept { return find(rank) != nullptr; }
+  /// "rank 3 (host node4)". Only neighbours have a host.
+  [[nodiscard]] std::string name_of(int rank) const;
 
   /// Reads and passes on what has arrived. Returns the next failure that is new to this rank, or nothing: only then may
   /// the caller sleep on wait_fd(). Costs a system call.
@@ -137,6 +142,7 @@ class FailureDetector {
   int size_ = 0;
   std::unique_ptr<ControlNetwork> network_;  // It is null after connect().
   Fd epoll_;
+  LongWait wait_;
   std::shared_ptr<Revocation> revocation_;
   std::vector<Neighbour> neighbours_;  // in the order they connected; epoll events carry the index
   std::vector<Neighbour> spares_;      // not read until keep_spares()

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/bootstrap/speakers.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/membership/group/node_listener.hpp"
@@ -19,6 +20,10 @@
 
 namespace gossamer {
 namespace {
+
+LongWait long_wait_of(const Bootstrap& bootstrap, const Config& config) {
+  return {log_of_waits(Log(bootstrap.rank(), config.log), bootstrap.rank(), bootstrap.size()), config.timeout_seconds};
+}
 
 /// What a rank has found out by its control connections.
 struct Findings {
@@ -390,7 +395,7 @@ void Wiring::reach_neighbours() {
     for (const int peer : peers) endpoint.connect(peer, addresses_[static_cast<std::size_t>(peer)], is_near(peer));
     const bool are_proven =
         bootstrap_.is_of_view() && made_.clear_way.empty();  // All go by the connections of the port.
-    if (!are_proven) greet(made_, peers, kConnectingShare * config_.timeout_seconds);
+    if (!are_proven) greet(made_, peers, kConnectingShare * config_.timeout_seconds, long_wait_of(bootstrap_, config_));
   } catch (const Error& error) {
     // Neighbours that wait for this rank's greeting need not wait until their timeout. Ranks that are in their
     // calls already must not take this rank's timeout for their own.
@@ -432,6 +437,7 @@ Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
   auto network = bootstrap.listener ? control_by_links(bootstrap.listener, device, bootstrap.outer_address())
                                     : control_by_sockets(bootstrap.rank(), device, config.secret);
   detector = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.revocation);
+  detector->remind_by(long_wait_of(bootstrap, config));
   card.control_address = detector->address();
   witness = Fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   card.file = OpenFile::of(witness.get());

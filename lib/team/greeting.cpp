@@ -46,24 +46,30 @@ void sleep_until_news(const Connections& connections, const Deadline& deadline) 
 }
 
 /// Returns a greeting that has failed or is still under way when the time is over, or null if there is none.
-const Greeting* await_greetings(const Connections& connections, const std::deque<Greeting>& all, Deadline deadline) {
+const Greeting* await_greetings(const Connections& connections, const std::deque<Greeting>& all, Deadline deadline,
+                                LongWait& wait) {
   for (;;) {
     const auto failed = std::ranges::find_if(all, &Greeting::failed);
     if (failed != all.end()) return &*failed;
     const auto missing = std::ranges::find_if(all, &Greeting::under_way);
     if (missing == all.end()) return nullptr;
     if (deadline.expired()) return &*missing;
+    wait.mind([&] {
+      const int rank = missing->neighbour;
+      return (connections.detector ? connections.detector->name_of(rank) : sentence("rank ", rank)) +
+             " to send its first message. The ranks have met, so check the firewalls and interface=";
+    });
     if (!connections.endpoint->progress() && connections.endpoint->arm()) sleep_until_news(connections, deadline);
   }
 }
 
 }  // namespace
 
-void greet(const Connections& connections, std::span<const int> neighbours, double timeout_seconds) {
+void greet(const Connections& connections, std::span<const int> neighbours, double timeout_seconds, LongWait wait) {
   const EndpointContext& context = connections.context;
   std::deque<Greeting> greetings;
   for (const int neighbour : neighbours) greetings.emplace_back(*connections.endpoint, context.rank, neighbour);
-  const Greeting* const missing = await_greetings(connections, greetings, Deadline::in(timeout_seconds));
+  const Greeting* const missing = await_greetings(connections, greetings, Deadline::in(timeout_seconds), wait);
   if (missing == nullptr) return;
   const std::string what = missing->failed() ? "their transport's connection failed"
                                              : sentence("no message came within ", timeout_seconds, " s");

@@ -6,6 +6,7 @@
 #include "base/token.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
+#include "lib/bootstrap/speakers.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/device/cuda_driver.hpp"
@@ -328,7 +329,8 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .tag_salt = tag_salt_,
       .sleeper = team_.sleeper,
       .threads = threads,
-      .idle_hook = config_.idle_hook};
+      .idle_hook = config_.idle_hook,
+      .log = log_of_waits(team_.log, team_.rank, team_.size)};
   team_.engine = std::make_unique<Engine>(team_.message_memory, *team_.endpoint, team_.failure_detector.get(), options);
 }
 

@@ -3,6 +3,7 @@
 #include <cassert>
 
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/bootstrap/speakers.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
 #include "lib/tensor/fragments.hpp"
@@ -133,6 +134,7 @@ bool Member::commit_step() {
       make_sums(now);
       await_commit(now);
     } catch (const Error& error) {
+      expect_no_interruption();
       // A refused allocation may have left any object half changed.
       if (error.status() == Status::memory && dynamic_cast<const OthersError*>(&error) == nullptr) throw;
       // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
@@ -160,8 +162,12 @@ void Member::make_sums(const GroupStatus& now) {
 
 void Member::enter(const GroupStatus& now) {
   const Clock::time_point start = Clock::now();
-  const int size = training_.comm->team().size;
   group::ViewEntry entry{.checksum = training_.log.checksum_of_call_counts(*training_.comm)};
+  begin_wait(now);
+  entry.on_missing = [&](const std::string& name) {
+    for_members_.remind(
+        [&] { return sentence(name, " to end ", training_.news.step(now.step), " with the new members"); });
+  };
   const std::unique_ptr<Bootstrap> members = node_->bootstrap(now.view.number, entry);
   const auto configuration = [&] {
     Config config = training_.config;
@@ -178,14 +184,23 @@ void Member::enter(const GroupStatus& now) {
   const Log log(now.rank, training_.config.log);
   log.info("view ", entered_, " has ", training_.comm->team().size, " members from step ", now.step, " on; entered in ",
            fixed(seconds_since(start), 3), " s");
+  GroupNews::Persons persons = node_->look([&](LocalNode& node) {
+    training_.news.note_absences(node);
+    return GroupNews::members_of(node, now.view);
+  });
+  training_.news.enter(std::move(persons), now.rank, now.view);
   if (now.rank != 0) return;
   if (const std::size_t dropped = now.view.dropped.size(); dropped > 0) {
-    log.warn("step ", now.step, " goes on without ", dropped, dropped == 1 ? " newcomer" : " newcomers",
+    log.warn(training_.news.step(now.step), " goes on without ", dropped, dropped == 1 ? " newcomer" : " newcomers",
              " with whom no sum could be made: ", last_error_);
-  } else if (training_.comm->team().size < size) {
-    log.warn("step ", now.step, " goes on with ", training_.comm->team().size, " of ", size, " members");
   }
   node_->publish(log);
+}
+
+void Member::begin_wait(const GroupStatus& now) {
+  const auto size = static_cast<int>(now.view.members.size());
+  for_members_.write_to(log_of_waits(Log(now.rank, training_.config.log), now.rank, size));
+  for_members_.begin();
 }
 
 /// Says that this member has all sums, and waits until all have, or the view ends.
@@ -205,7 +220,13 @@ void Member::await_commit(const GroupStatus& now) {
   // engine must go on, and tell the member that waits for such a message.
   const double turn = std::min(kProgressSeconds, timeout);
   double waited = 0;
+  const auto whom = [&] {
+    const auto voter = [&](LocalNode& node) { return is_over(node) ? "the members" : node.member().missing_voter(); };
+    return sentence(node_->look(voter), " to end ", training_.news.step(now.step), ": that process lives, but is late");
+  };
   do {
+    if (waited == turn) begin_wait(now);  // A short wait does without.
+    if (waited > turn) for_members_.remind(whom);
     training_.comm->team().engine->progress();
     waited += turn;
   } while (!node_->wait(turn, is_over) && waited < timeout);
@@ -217,10 +238,11 @@ void Member::await_commit(const GroupStatus& now) {
 }
 
 /// Waits for the vote, and before that for newcomers, as long as their programs say that they wait, too.
-void Member::await_view(const GroupStatus& now) const {
+void Member::await_view(const GroupStatus& now) {
   constexpr double kTurnSeconds = 1;
   const double timeout = training_.config.timeout_seconds;
   const double turn = std::min(kTurnSeconds, timeout);
+  LongWait wait(Log(0), timeout);
   for (double voting = 0; !node_->wait(turn, [&](LocalNode& node) { return node.member().is_past(now); });) {
     const bool votes = node_->with([&](LocalNode& node) {
       node.member().turn_away_silent(Seconds(timeout / 2));
@@ -233,9 +255,35 @@ void Member::await_view(const GroupStatus& now) const {
            " ranks are left after ", timeout, " s; it takes more than half of them to go on",
            training_.config.needs_majority ? " (quorum=majority)" : ", or half if the others are known to be dead");
     }
+    mind_vote(now, voting, wait);
     // The group may go on with processes that this one does not know.
     if (votes) node_->search_again(Log(now.rank, training_.config.log));
   }
+}
+
+/// The vote has taken so many seconds; none while the members wait for newcomers. The first member that is left speaks.
+void Member::mind_vote(const GroupStatus& now, double seconds, LongWait& wait) {
+  constexpr double kLongestUsualVote = 2;
+  const GroupNews::Persons missing = node_->look([&](LocalNode& node) {
+    GroupNews::Persons all = GroupNews::members_of(node, now.view);
+    std::erase_if(all, [lost = node.member().lost()](const auto& each) { return !lost.contains(each.id); });
+    return all;
+  });
+  const auto size = static_cast<int>(now.view.members.size());
+  const bool is_first = std::ranges::count_if(missing, [&](auto& each) { return each.rank < now.rank; }) == now.rank;
+  const Log log = speakers_log(Log(now.rank, training_.config.log), is_first, size);
+  const bool is_any_silent = std::ranges::count(missing, group::Absence::silent, &GroupNews::Person::absence) > 0;
+  const bool half_will_do = !is_any_silent && !training_.config.needs_majority;
+  if (seconds >= kLongestUsualVote && 2 * std::ssize(missing) >= size + (half_will_do ? 1 : 0)) {
+    training_.news.lack_quorum(log, missing, size, now.step, training_.config.timeout_seconds);
+  }
+  wait.write_to(log);
+  wait.remind([&] {
+    const std::string step = training_.news.step(now.step);
+    if (seconds == 0) return sentence("newcomers to take the state before ", step);
+    return sentence("more than half of the ", size, " members to go on with ", step, missing.empty() ? "" : ": ",
+                    GroupNews::absences_of(missing));
+  });
 }
 
 void Member::warn_of_stalls(int rank) const {

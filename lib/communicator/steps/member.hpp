@@ -1,5 +1,6 @@
 #pragma once
 
+#include "base/long_wait.hpp"
 #include "lib/communicator/steps/state_transfer.hpp"
 #include "lib/communicator/steps/training.hpp"
 
@@ -33,7 +34,9 @@ class Member {
   void make_sums(const group::GroupStatus& now);
   void enter(const group::GroupStatus& now);
   void await_commit(const group::GroupStatus& now);
-  void await_view(const group::GroupStatus& now) const;
+  void await_view(const group::GroupStatus& now);
+  void mind_vote(const group::GroupStatus& now, double seconds, LongWait& wait);
+  void begin_wait(const group::GroupStatus& now);
   void warn_of_stalls(int rank) const;
 
   std::unique_ptr<group::NodeThread> node_;
@@ -43,6 +46,7 @@ class Member {
   StateTransfer transfer_;
   StepLog::Results results_;  // They are those of this step, while newcomers follow.
   std::string last_error_;
+  LongWait for_members_{Log(0), training_.config.timeout_seconds};  // A slow member delays every step.
 };
 
 }  // namespace gossamer

@@ -3,6 +3,7 @@
 #include <cassert>
 #include <cstring>
 
+#include "base/progress_bar.hpp"
 #include "lib/team/team_builder.hpp"
 #include "lib/tensor/checkpoint.hpp"
 #include "lib/tensor/fragments.hpp"
@@ -51,6 +52,20 @@ void Newcomer::mind_obstacle(const std::string& obstacle, double seconds) {
   }
 }
 
+std::string Newcomer::whom_it_awaits(std::uint64_t bytes_done, std::uint64_t bytes_to_come) const {
+  const auto megabytes = [](std::uint64_t bytes) { return fixed(static_cast<double>(bytes) / 1e6, 1); };
+  if (bytes_to_come > 0) {
+    return sentence("the members' state: ", megabytes(bytes_done), " of ", megabytes(bytes_done + bytes_to_come),
+                    " MB have come");
+  }
+  return node_->look([&](LocalNode& node) {
+    if (node.newcomer().reaches_all_members()) return sentence("the members to end a step, and to let this process in");
+    const std::string missing = node.newcomer().missing_link();
+    return sentence("an answer of every member, and looks for them at ", node_->where_it_looks(),
+                    missing.empty() ? "" : "; ", missing);
+  });
+}
+
 /// Asks to join until `is_over`. The members may be in a long step: while all of them answer, this process is more
 /// patient.
 void Newcomer::await_members(FunctionRef<bool(LocalNode&)> is_over) {
@@ -60,21 +75,30 @@ void Newcomer::await_members(FunctionRef<bool(LocalNode&)> is_over) {
   double waited = 0;                      // since the last bytes of chunks
   Clock::time_point searched = Clock::now();
   std::uint64_t bytes = 0;
+  const std::uint64_t before = node_->look([](LocalNode& node) { return node.newcomer().bytes_taken_in(); });
+  std::uint64_t to_come = 0;
+  ProgressBar bar("gossamer: the members' state");
+  wait_.begin();
   do {
     mind_obstacle(node_->look([](LocalNode& node) { return node.newcomer().obstacle(); }), kRequestSeconds);
     const bool all_answer = node_->with([&](LocalNode& node) {
       node.newcomer().ask_to_join(request_);
       node.expect_group();
       if (const std::uint64_t now = node.newcomer().bytes_taken_in(); std::exchange(bytes, now) != now) waited = 0;
+      to_come = node.newcomer().bytes_to_come();
       return node.newcomer().reaches_all_members();
     });
+    const std::uint64_t done = bytes - std::min(bytes, before);
+    const bool takes_state = to_come > 0 && !request_.step && Seconds(waited) < LongWait::kFirstLine;
+    takes_state&& training_.config.log >= LogLevel::warn ? bar.show(done, done + to_come) : bar.hide();
+    if (!bar.is_shown()) wait_.remind([&] { return whom_it_awaits(done, to_come); });
     const double most = training_.config.timeout_seconds * (all_answer ? kWhileAllAnswer : 1);
     waited += kRequestSeconds;
     if (waited > most) {
       const std::string missing = node_->look([](LocalNode& node) { return node.newcomer().missing_link(); });
       fail(Status::timeout, "this process has not been let in within ", most, " s: ",
            all_answer ? "the members end no step, or are as many as can be"
-                      : "it must reach every member, and looks for them at " + node_->seeds().words(),
+                      : "it must reach every member, and looks for them at " + node_->where_it_looks(),
            missing.empty() ? "" : "; ", missing);
     }
     if (!all_answer && seconds_since(searched) > kSearchSeconds) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "base/long_wait.hpp"
 #include "lib/communicator/steps/state_transfer.hpp"
 #include "lib/communicator/steps/training.hpp"
 
@@ -39,6 +40,7 @@ class Newcomer {
 
   void mind_obstacle(const std::string& obstacle, double seconds);
   void await_members(FunctionRef<bool(group::LocalNode&)> is_over);
+  [[nodiscard]] std::string whom_it_awaits(std::uint64_t bytes_done, std::uint64_t bytes_to_come) const;
   [[nodiscard]] bool follows(group::LocalNode& node) const;
   bool take_snapshot(group::LocalNode& node, Chunks& chunks) const;
   void restore_tensors(std::span<const CarriedTensor> carried);
@@ -54,6 +56,7 @@ class Newcomer {
   bool lacks_followup_ = false;                 // See SnapshotChunk::has_followup.
   std::optional<std::uint64_t> common_models_;  // They had this checksum after the last followed step.
   double blocked_seconds_ = 0;                  // A data connection has failed for so long.
+  LongWait wait_{Log(-1, training_.config.log), training_.config.timeout_seconds};
 };
 
 }  // namespace gossamer

@@ -64,6 +64,9 @@ void Steps::found(Bootstrap& founders) {
   become_member(std::move(std::get<Searching>(state_).node), 1);
   step_.rank = founders.rank();
   step_.size = founders.size();
+  const auto members = [](LocalNode& own) { return GroupNews::members_of(own, own.member().status().view); };
+  const std::string meeting = options_.seeds.is_chosen() ? node()->where_it_looks() : "";
+  training_.news.found(node()->look(members), step_.rank, meeting);
   if (step_.rank == 0) node()->publish(log_of(0));
   if (step_.size == 1 && is_automatic(training_.config.codec)) {
     log_of(0).warn(
@@ -75,6 +78,7 @@ void Steps::found(Bootstrap& founders) {
 void Steps::join() {
   training_.comm = std::make_unique<Communicator>(team_of_one(training_.config, listener()));
   become_joining(Newcomer(std::move(std::get<Searching>(state_).node), training_, true));
+  step_.rank = -1;
 }
 
 void Steps::become_member(std::unique_ptr<group::NodeThread> node, std::uint64_t entered) noexcept {
@@ -86,6 +90,7 @@ void Steps::become_left(const Error& cause) noexcept {
   const std::shared_ptr<group::NodeListener> old = node() == nullptr ? nullptr : listener();
   state_.emplace<Left>(Left{cause});
   if (old) old->close();
+  training_.news.leave();
   step_.rank = -1;
 }
 

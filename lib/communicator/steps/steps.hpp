@@ -44,6 +44,7 @@ class Steps {
   // ---- The program's calls -----------------------------------------------------------------------------------------
 
   void keep(const std::string& name, const KeptMemory::Block& block);
+  void set_program_step(std::uint64_t step) noexcept { training_.news.set_program_step(step); }
   Step begin();
   void end();
   [[nodiscard]] bool in_step() const noexcept { return in_step_; }

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "lib/communicator/steps/kept_memory.hpp"
+#include "lib/communicator/steps/news.hpp"
 #include "lib/communicator/steps/step_log.hpp"
 
 namespace gossamer {
@@ -14,6 +15,7 @@ struct Training {
   Config config;
   KeptMemory kept{};
   StepLog log{};
+  GroupNews news{config.log};
   std::set<const TensorSlot*> exchanged_between_steps{};  ///< See Steps::note_exchange_between_steps().
   bool can_be_followed = true;                            ///< No journal records gossip with neighbours.
 };

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <condition_variable>
 #include <csignal>
 #include <functional>
@@ -10,6 +11,7 @@
 #include <utility>
 
 #include "base/deadline.hpp"
+#include "base/interruption.hpp"
 #include "base/start_thread.hpp"
 
 namespace gossamer::group {
@@ -27,7 +29,13 @@ class BackgroundTask {
     if (!desk_->is_busy) {
       start_thread("for the meeting places", [desk = desk_] { work(desk); }).detach();
       desk_->is_busy = true;
-      desk_->idle.wait_for(lock, Seconds(seconds), [this] { return !desk_->is_busy; });
+      const auto is_idle = [this] { return !desk_->is_busy; };
+      for (double left = seconds; left > 0; left -= kInterruptionSeconds) {
+        if (desk_->idle.wait_for(lock, Seconds(std::min(left, kInterruptionSeconds)), is_idle)) break;
+        lock.unlock();
+        expect_no_interruption();
+        lock.lock();
+      }
     }
     if (!desk_->last.valid()) return std::nullopt;
     return desk_->last.get();

@@ -65,6 +65,7 @@ class ControlLink {
   /// Whether the system has all that was to be sent, or the control link is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
   [[nodiscard]] std::uint64_t long_bytes() const noexcept { return long_in_.bytes(); }
+  [[nodiscard]] std::uint64_t long_bytes_to_come() const noexcept { return long_in_.lacking(); }
 
   /// Whether the other process is or was a member.
   bool of_member = false;

@@ -116,6 +116,7 @@ bool Discovery::look() {
     const Outcome outcome = choose();
     if (outcome != Outcome::no_link) return outcome == Outcome::found;
     if (deadline.expired()) give_up();
+    wait_.mind([&] { return "the member at " + unreached_ + " to call back. Check the firewalls"; });
   }
 }
 
@@ -132,12 +133,16 @@ void Discovery::await_group() {
   const Deadline deadline = Deadline::in(options_.timeout_seconds);
   for (; !look(); std::this_thread::sleep_for(kBetweenSurveys)) {
     if (!refusal_.empty()) fail(Status::mismatch, refusal_);
+    wait_.mind([&] {
+      return sentence("a member of this job to answer at ", node_.where_it_looks(),
+                      ". A process without RANK and WORLD_SIZE only joins, and founds no group");
+    });
     if (!is_last_look_) {
       is_last_look_ = deadline.expired();
       continue;
     }
     fail(Status::timeout, "no member of this job has answered within ", options_.timeout_seconds, " s at ",
-         options_.seeds.words(), ". Newcomers need the founders' job=, or their MASTER_PORT and port=; to found a ",
+         node_.where_it_looks(), ". Newcomers need the founders' job=, or their MASTER_PORT and port=; to found a ",
          "group, start ranks with RANK and WORLD_SIZE");
   }
 }
@@ -147,7 +152,7 @@ bool Discovery::finds_group() {
   // A group that has no member at the seeds calls there. It gets the time for two calls.
   const Seconds left = 2.5 * SeedProber::kTouchInterval - Seconds(Clock::now() - begun_);
   if (node_.look([](LocalNode& node) { return node.links().prober().may_be_called(); })) {
-    std::this_thread::sleep_for(left);
+    node_.wait(left.count(), [](LocalNode&) { return false; });
     const Outcome outcome = choose();
     if (outcome == Outcome::found || (outcome == Outcome::no_link && look())) return true;
   }
@@ -181,6 +186,7 @@ bool Discovery::finds_finished_group() {
       log_.warn("the group that this process has left still has members. If it has not ended within ",
                 options_.timeout_seconds, " s, this process joins it again; a group beside it needs another job=");
     }
+    wait_.mind([] { return "the group that this process has left to end"; });
     std::this_thread::sleep_for(kBetweenSurveys);
   }
   // The member that has left last may be a single rank, too. That member founds the next group without waiting.

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "base/long_wait.hpp"
 #include "lib/bootstrap/job.hpp"
 #include "lib/membership/group/attendance.hpp"
 #include "lib/membership/group/node_thread.hpp"
@@ -69,6 +70,7 @@ class Discovery {
   const JobIdentity& job_;
   const Attendance& attendance_;
   Log log_;
+  LongWait wait_{log_, options_.timeout_seconds};
   bool is_rank_ = true;
   bool is_last_look_ = false;
   bool has_found_ = false;

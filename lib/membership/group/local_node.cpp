@@ -35,6 +35,7 @@ void LocalNode::receive(NodeId from, Bytes bytes) {
 
 void LocalNode::notice(NodeId other, Reach reach) {
   if (reach != Reach::alive) member_.pending_joins_.erase(other);
+  if (reach == Reach::dead && node_.ballots.view().rank_of(other) >= 0) have_died_.insert(other);
   if (!have_left_.contains(other)) node_.ballots.notice(other, reach);
 }
 

@@ -5,6 +5,9 @@
 
 namespace gossamer::group {
 
+/// What a node knows of another node that takes no part any more.
+enum class Absence { silent, died, left };
+
 /// This process in the group, under one id: as a newcomer, as a member, and until it is left out. The node passes the
 /// messages of its ControlLinks to its Ballots and to its two halves. For one thread at a time, see NodeThread. After
 /// any change settle() is due. No function blocks.
@@ -49,6 +52,11 @@ class LocalNode {
   /// Throws `peer` if all known members have left.
   void expect_group() const;
 
+  [[nodiscard]] Absence absence_of(NodeId other) const noexcept {
+    if (have_left_.contains(other)) return Absence::left;
+    return have_died_.contains(other) ? Absence::died : Absence::silent;
+  }
+
   /// These two functions return what has happened since the last call: see SeedProber and ControlLinks.
   [[nodiscard]] auto take_other_groups() const noexcept { return node_.links.prober().take_other_groups(); }
   [[nodiscard]] auto take_stalled_hosts() const noexcept { return node_.links.take_stalled_hosts(); }
@@ -83,6 +91,7 @@ class LocalNode {
   bool has_left_ = false;
   StepProgress progress_;
   NodeIds have_left_;
+  NodeIds have_died_;                        // These nodes were members then.
   std::map<NodeId, StepProgress> unmissed_;  // These nodes of have_left_ do not count as dead yet.
 };
 

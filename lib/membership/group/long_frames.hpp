@@ -48,6 +48,8 @@ class LongFrameReceiver {
   }
   /// So many bytes of long frames have come.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
+  /// The frame that has begun lacks so many bytes.
+  [[nodiscard]] std::uint64_t lacking() const noexcept { return lacking_; }
 
  private:
   std::optional<Frame> take_piece(Bytes bytes, bool keeps);

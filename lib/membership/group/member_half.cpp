@@ -63,10 +63,14 @@ void MemberHalf::revoke_ending_view() const {
 }
 
 std::string MemberHalf::name_of(NodeId member) const {
-  const auto link = node_.links.all().find(member);
-  const bool is_known = link != node_.links.all().end() && link->second.contact();
-  return sentence("rank ", node_.ballots.view().rank_of(member),
-                  is_known ? sentence(" (host ", printable(link->second.contact()->host), ")") : "");
+  const std::string host = host_of(member);
+  return sentence("rank ", node_.ballots.view().rank_of(member), host.empty() ? "" : " (host " + host + ")");
+}
+
+std::string MemberHalf::host_of(NodeId id) const {
+  if (id == node_.id()) return printable(node_.links.self().contact.host);
+  const auto link = node_.links.all().find(id);
+  return link != node_.links.all().end() && link->second.contact() ? printable(link->second.contact()->host) : "";
 }
 
 std::vector<Contact> MemberHalf::contacts() const {

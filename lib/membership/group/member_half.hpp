@@ -58,6 +58,8 @@ class MemberHalf {
   [[nodiscard]] std::vector<Contact> contacts() const;
   /// Returns words like "rank 3 (host node4)", by the present view.
   [[nodiscard]] std::string name_of(NodeId member) const;
+  /// Returns the host of this node or another node, or an empty text if it is not known.
+  [[nodiscard]] std::string host_of(NodeId id) const;
   /// Sends this member's part of an exchange to all of the view.
   void contribute(const Gathered& mine);
   /// Returns the member's part of the same exchange, or null if that part has not come.

@@ -47,6 +47,14 @@ std::uint64_t NewcomerHalf::bytes_taken_in() const noexcept {
   return bytes;
 }
 
+std::uint64_t NewcomerHalf::bytes_to_come() const noexcept {
+  std::uint64_t bytes = 0;
+  for (const auto& [other, link] : node_.links.all()) {
+    if (link.reach() == Reach::alive) bytes += link.long_bytes_to_come();
+  }
+  return bytes;
+}
+
 void NewcomerHalf::follow_view() {
   inbox_ = {};
   known_members_ = NodeIds(node_.ballots.view().members) - NodeIds({node_.id()});

@@ -18,6 +18,8 @@ class NewcomerHalf {
   [[nodiscard]] ChunkInbox& inbox() noexcept { return inbox_; }
   /// So many bytes of chunks have come, also of unfinished chunks.
   [[nodiscard]] std::uint64_t bytes_taken_in() const noexcept;
+  /// The unfinished chunks lack so many bytes.
+  [[nodiscard]] std::uint64_t bytes_to_come() const noexcept;
 
   /// The other members, by the last roster or view.
   [[nodiscard]] const NodeIds& known_members() const noexcept { return known_members_; }

@@ -33,12 +33,18 @@ class ViewBootstrap final : public Bootstrap {
       expect_view();
       node.member().contribute(part);
     });
+    NodeId missing = 0;
     const auto is_complete = [&](LocalNode& node) {
       expect_view();
-      return std::ranges::all_of(view_.members,
-                                 [&](NodeId member) { return node.member().gathered(member, part) != nullptr; });
+      return std::ranges::all_of(view_.members, [&](NodeId member) {
+        missing = member;
+        return node.member().gathered(member, part) != nullptr;
+      });
     };
-    thread_.wait(seconds, is_complete);
+    for (double left = seconds; left > 0 && !thread_.wait(std::min(left, 1.0), is_complete); left -= 1) {
+      if (!entry_.on_missing) continue;
+      entry_.on_missing(thread_.look([&](LocalNode& node) { return node.member().name_of(missing); }));
+    }
     return thread_.look([&](LocalNode& node) { return joined(node, part, seconds); });
   }
 
@@ -133,13 +139,24 @@ bool NodeThread::wait(double seconds, FunctionRef<bool(LocalNode&)> is_over) {
     listener_->mutex().assume_held();
     return is_over(node_);
   };
-  return listener_->wait(seconds, has_answer, options_.idle_hook);
+  for (double left = seconds;; left -= kInterruptionSeconds) {
+    if (listener_->wait(std::min(left, kInterruptionSeconds), has_answer, options_.idle_hook)) return true;
+    expect_no_interruption();
+    if (left <= kInterruptionSeconds) return false;
+  }
+}
+
+std::string NodeThread::where_it_looks() const {
+  return options_.seeds.words() + (trouble_of_seeds_.empty() ? "" : " (" + trouble_of_seeds_ + ")");
 }
 
 void NodeThread::learn_seeds(double seconds) {
-  auto found = looking_up_.run([seeds = options_.seeds] { return seeds.addresses(); }, seconds);
+  auto found = looking_up_.run([seeds = options_.seeds] { return seeds.look_up(); }, seconds);
   if (!found) return;
-  look([&](LocalNode& node) { node.links().prober().set_seeds(std::move(*found), options_.seeds.is_fixed()); });
+  look([&](LocalNode& node) {
+    node.links().prober().set_seeds(std::move(found->addresses), options_.seeds.is_fixed());
+  });
+  trouble_of_seeds_ = std::move(found->trouble);
   knows_seeds_ = true;
 }
 

@@ -15,6 +15,8 @@ namespace gossamer::group {
 struct ViewEntry {
   std::uint64_t checksum = 0;     ///< The members compare this number on the way, which takes no round trip.
   bool checksums_differ = false;  ///< After the first exchange all members have the same answer.
+  /// It is called now and then while the member with this name keeps the exchange waiting. It may be empty.
+  std::function<void(const std::string&)> on_missing{};
 };
 
 /// A LocalNode with a new id, and the NodeListener whose thread lets it give signs of life and vote whatever the
@@ -38,7 +40,8 @@ class NodeThread {
   NodeThread(NodeThread&&) = delete;
 
   [[nodiscard]] const std::shared_ptr<NodeListener>& listener() const noexcept { return listener_; }
-  [[nodiscard]] const Seeds& seeds() const noexcept { return options_.seeds; }
+  /// Returns Seeds::words(), with the trouble that the last search has had.
+  [[nodiscard]] std::string where_it_looks() const;
 
   /// Returns work(node), for which the thread pauses. For work that changes nothing that the thread waits for.
   template <typename Work>
@@ -63,7 +66,7 @@ class NodeThread {
     });
   }
   /// Blocks until `is_over(node)`, or for so many seconds, in which the process is not suspended. Returns the last
-  /// answer.
+  /// answer. Throws like expect_no_interruption().
   bool wait(double seconds, FunctionRef<bool(LocalNode&)> is_over);
 
   /// Begins to look for members at the seeds. Waits so many seconds for the name service and the disk,
@@ -92,7 +95,8 @@ class NodeThread {
   const Options& options_;
   bool knows_seeds_ = false;
   bool has_warned_ = false;  // of a failure to find the seeds
-  BackgroundTask<std::vector<Seed>> looking_up_;
+  std::string trouble_of_seeds_;
+  BackgroundTask<Seeds::Found> looking_up_;
   BackgroundTask<bool> publishing_;
   std::shared_ptr<NodeListener> listener_;
   LocalNode node_ GOSSAMER_GUARDED_BY(listener_->mutex());

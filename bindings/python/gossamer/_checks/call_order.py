@@ -293,7 +293,7 @@ class _Watch:
         if network["transport"] == "mpi":  # The watch's thread may not be allowed to call MPI.
             network["transport"] = "auto"
         words = [final_word(key, value) for key, value in network.items()]
-        self._comm = Comm(" ".join([*words, _CONFIG]), (comm.rank, comm.size, comm.allgather))
+        self._comm = Comm(" ".join([*words, _CONFIG]), (comm._rank_between_steps, comm.size, comm.allgather))
         del _open_communicators[self._comm]  # only the thread closes it
         self.id = self._comm.allgather(secrets.token_hex(8).encode())[0].decode()
         self._users = 0

@@ -39,7 +39,8 @@ def gather_json(comm: Comm, value: Any) -> list[Any]:
 def broadcast_state(comm: Comm, state: Mapping[str, bytes], root: int) -> dict[str, bytes]:
     """Collective. Returns the `state` of rank `root`."""
     sizes = gather_json(comm, {name: len(each) for name, each in state.items()})[root]
-    rooms = {name: bytearray(state[name] if comm.rank == root else size) for name, size in sizes.items()}
+    is_root = comm._rank_between_steps == root
+    rooms = {name: bytearray(state[name] if is_root else size) for name, size in sizes.items()}
     return {name: bytes(comm.broadcast(room, root)) for name, room in rooms.items()}
 
 

@@ -23,6 +23,7 @@ from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
 from .mpi import messages_of
 from .requests import AverageRequest, Request
+from .signals import heed_ctrl_c, interruptions, raise_interruption
 
 _SUMS = {"sum": 0, "mean": 1}  # goss_op
 _OPS = {**_SUMS, "min": 2, "max": 3}  # Minima and maxima are only for all-reduces without a tensor.
@@ -152,6 +153,7 @@ class Comm(Closing):
         self._blocking_call: Callable[[str], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
         self._count_posted_call: Callable[[], None] = lambda: None
         self._abort_reason: Optional[str] = None
+        heed_ctrl_c()
         if group is None:
             group = of_all_ranks(config)
         if group is None:
@@ -417,6 +419,10 @@ class Comm(Closing):
                 each.write_back()
         check(status)
 
+    def set_step(self, step: int) -> None:
+        """Says in which of its own steps the program is. The lines about long waits and members then name that step."""
+        check(library.goss_comm_set_step(self._handle, step))
+
     def barrier(self) -> None:
         """Returns when all ranks have called."""
         with self._blocking_call("comm.barrier()"):
@@ -457,6 +463,12 @@ class Comm(Closing):
         library.goss_comm_destroy(self._handle)
         self._handle = ctypes.c_void_p()
         _open_communicators.pop(self, None)
+        raise_interruption()
+
+    @property
+    def _rank_between_steps(self) -> int:
+        """A newcomer has the rank -1, and makes such calls alone."""
+        return max(self.rank, 0)
 
     def _pair(self, array: Any, out: Any) -> tuple[View, View]:
         result = view(out)
@@ -516,9 +528,9 @@ class Comm(Closing):
         self._check(status)
 
     def _check(self, status: int) -> None:
-        if status == 0:
+        if status == 0 and not interruptions:
             return
-        if self._abort_reason is not None:
+        if status != 0 and self._abort_reason is not None:
             raise Error(Status.MISMATCH, self._abort_reason)
         check(status, self.failed)
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any, Callable, NoReturn
 
 from .library import library
+from .signals import interruptions, raise_interruption
 
 
 class Status(enum.IntEnum):
@@ -56,20 +57,16 @@ class TimeoutError(Error, builtins.TimeoutError):  # noqa: A001
     """A rank has not answered within the communicator's timeout."""
 
 
-# A KeyboardInterrupt or SystemExit that has made a call fail, since it came while the library called Python.
-interruptions: list[BaseException] = []
-
-
 def refuse(text: str) -> NoReturn:
     raise ArgumentError(Status.ARGUMENT, text)
 
 
 def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> None:
     """Raises the exception for a status other than OK."""
+    if interruptions:  # Within a step an interrupted call returns OK.
+        raise_interruption()
     if status == 0:
         return
-    if interruptions:
-        raise interruptions.pop()
     kind = Status(status)
     words = library.goss_status_string(status).decode()
     sentence = library.goss_last_error().decode(errors="replace")

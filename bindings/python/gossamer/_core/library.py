@@ -18,6 +18,7 @@ const char* goss_version(void);
 const char* goss_status_string(goss_status status);
 const char* goss_last_error(void);
 goss_status goss_refuse(const char* words);
+void goss_set_interrupt(goss_interrupt is_asked);
 const char* goss_codec_name(int index);
 const char* goss_topology_name(int index);
 const char* goss_transport_name(int index);
@@ -29,6 +30,7 @@ goss_status goss_comm_check_launcher(const goss_comm* comm);
 void goss_comm_destroy(goss_comm* comm);
 int goss_comm_rank(const goss_comm* comm);
 int goss_comm_size(const goss_comm* comm);
+goss_status goss_comm_set_step(goss_comm* comm, uint64_t step);
 goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity);
 goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity);
 goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
@@ -112,6 +114,7 @@ goss_status goss_codec_apply(const char* codec, const float* in, float* out, int
 """
 
 AllGather = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_size_t)
+Interrupt = ctypes.CFUNCTYPE(ctypes.c_int)
 Notify = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int)
 
 
@@ -179,7 +182,7 @@ def functions(declarations: str) -> dict[str, tuple[str, list[str]]]:
 
 
 def _ctype(text: str) -> type | None:
-    if text.endswith("*") or text == "goss_copy":
+    if text.endswith("*") or text in ("goss_copy", "goss_interrupt"):
         return ctypes.c_void_p
     kinds = {"void": None, "size_t": ctypes.c_size_t, "uint64_t": ctypes.c_uint64, "double": ctypes.c_double}
     return kinds.get(text, ctypes.c_int)  # int, and enums

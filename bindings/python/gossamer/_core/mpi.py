@@ -11,7 +11,7 @@ import sys
 import traceback
 from typing import Any, Callable, Optional
 
-from .errors import interruptions
+from .signals import interruptions
 
 _FUNNELED, _MULTIPLE = 0, 2  # goss_threads
 _EXTENDED = 0x676F7373  # GOSS_MESSAGES_EXTENDED

@@ -9,7 +9,7 @@ from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Optional
 
 from .arrays import View
-from .errors import Error
+from .errors import Error, PeerError, Status
 from .library import Notify, library
 
 if TYPE_CHECKING:
@@ -113,6 +113,9 @@ class Request:
             self._comm._end_call(status, *self._places)
         except Error as error:
             self._error = error
+        except (KeyboardInterrupt, SystemExit):
+            self._error = PeerError(Status.PEER, "the call was interrupted, and has no result")
+            raise
 
 
 class AverageRequest(Request):

@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import json
 import operator
+import socket
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
@@ -14,6 +15,7 @@ from typing import Any, Optional
 from .._checks.replicas import broadcast_state, find_drift, gather_json
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, PeerError, Status, refuse
+from .._training.news import tell_of_checkpoint
 from .._training.notes import Note
 from .._training.outer_steps import OuterSteps
 from .._training.progress import KeptProgress, Progress
@@ -145,8 +147,10 @@ class Member(abc.ABC):
             progress.next_batch = -(-start // self._every) * self._every * self.comm.size
         progress.steps = progress.steps if start is None else start
         progress.first_batch = progress.next_batch
-        everybodys = gather_json(self.comm, dataclasses.astuple(progress))
-        self._progress = Progress(*everybodys[root])
+        host, *fields = gather_json(self.comm, [socket.gethostname(), *dataclasses.astuple(progress)])[root]
+        self._progress = Progress(*fields)
+        if resumes:
+            tell_of_checkpoint(self.comm, self._progress.steps, root, host)
         self._note, self._resumed = Note(), None
         self._start(resumes)
 
@@ -196,6 +200,7 @@ class Member(abc.ABC):
             self._progress, self._is_uncounted = members, False
             self._note = Note(new=1, idle=not self._state.take())
             self._adopt_weights()
+        self.comm.set_step(self._progress.steps)
         self._length = self._turns.steps_until_due(max(self._progress.local_steps, 0))
         if step.rank >= 0:
             end = self._first_batch(step) + (step.size - step.rank) * self._length
@@ -211,6 +216,7 @@ class Member(abc.ABC):
     def _give(self, step: Step, index: int) -> Step:
         """The program's step number `index` within a step of the library."""
         self._is_uncounted = True
+        self.comm.set_step(self._progress.steps)
         self._progress.steps += 1
         batch = self._first_batch(step) + index
         return step._replace(number=self._progress.steps - 1, batch=batch, rank=-1 if self._note.idle else step.rank)

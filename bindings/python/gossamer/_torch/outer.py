@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import socket
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NoReturn, Optional
@@ -15,6 +16,7 @@ from .._core.config import expect_no_period, final_word, with_outer_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.groups import or_alone
+from .._training.news import tell_of_checkpoint
 from .._training.outer_steps import OuterSteps
 from .._training.turns import Turns
 from .islands import Island
@@ -171,6 +173,8 @@ class Outer(Closing):
         self._island.reshard()
         self._steps.load_state_dict(state)
         self._hand_round([])
+        if not self._island.is_parallel or torch.distributed.get_rank() == 0:  # Each shard has a rank 0 of its own.
+            tell_of_checkpoint(self.comm, self.steps, self.comm.rank, socket.gethostname())
 
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""
@@ -184,6 +188,7 @@ class Outer(Closing):
     @contextlib.contextmanager
     def _exchanging(self) -> Iterator[None]:
         self._island.reshard()
+        self.comm.set_step(self.steps)
         shares = self._weights.shares
         with self._rewrites.writing():
             yield

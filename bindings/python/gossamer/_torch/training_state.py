@@ -103,7 +103,7 @@ class TrainingState:
         if not moments:
             del own[_MOMENTS]
         mine = self._take_apart(own)
-        is_root = self._comm.rank == root
+        is_root = self._comm._rank_between_steps == root
         shown = [mine.skeleton, {name: _form(each) for name, each in mine.tensors.items()}] if is_root else None
         skeleton, forms = gather_json(self._comm, shown)[root]
         takes = takes and not is_root

@@ -1,0 +1,113 @@
+"""Processes that wait for long: Ctrl-C ends the wait, and a line says for whom they wait."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import unittest
+import uuid
+
+from tests.ranks import HANG_SECONDS, free_port
+
+PRELUDE = """
+import array, os, signal, sys, threading, gossamer
+signal.signal(signal.SIGINT, signal.default_int_handler)
+rank, data = int(os.environ.get("RANK", -1)), array.array("f", [1] * 8)
+config = "timeout=1000 patience=1000 on_failure=shrink meet=127.0.0.1 job=" + os.environ["JOB"]
+def soon(number=signal.SIGINT):
+    threading.Timer(0.3, os.kill, [os.getpid(), number]).start()
+def idle():
+    print("idle", flush=True)
+    sys.stdin.read()
+    os._exit(0)
+"""
+PLAIN = "comm = gossamer.Comm('timeout=1000'); tensor = comm.tensor('w', shape=8)\n"
+MEMBER = "comm = gossamer.Comm(config); tensor = comm.tensor('w', shape=8)\n"
+
+
+class Job:
+    """A process that does not do what is expected is killed long before its timeout."""
+
+    def __init__(self, test: unittest.TestCase, size: int) -> None:
+        self.test, self.size, self.port, self.name = test, size, free_port(), uuid.uuid4().hex
+
+    def start(self, rank: int | None, program: str) -> subprocess.Popen[str]:
+        variables = dict(os.environ, JOB=self.name, PYTHONPATH=os.pathsep.join(sys.path))
+        if rank is not None:
+            variables.update(WORLD_SIZE=str(self.size), MASTER_ADDR="127.0.0.1", MASTER_PORT=str(self.port))
+            variables.update(RANK=str(rank))
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        process = subprocess.Popen([sys.executable, "-c", PRELUDE + program], env=variables, text=True, **pipes)
+        guard = threading.Timer(HANG_SECONDS, process.kill)
+        guard.start()
+        for cleanup in process.communicate, process.kill, guard.cancel:
+            self.test.addCleanup(cleanup)
+        return process
+
+    def start_all(self, program: str) -> list[subprocess.Popen[str]]:
+        return [self.start(rank, program) for rank in range(self.size)]
+
+
+class CtrlC(unittest.TestCase):
+    def expect_interrupted(self, process: subprocess.Popen[str]) -> None:
+        said = process.stderr.read()
+        self.assertEqual(process.wait(), -signal.SIGINT, said)
+        self.assertTrue(said.endswith("KeyboardInterrupt\n"), said)
+
+    def test_ends_the_wait_for_a_communicator(self) -> None:
+        cases = [(0, PLAIN), (1, PLAIN), (0, MEMBER), (1, MEMBER), (None, MEMBER)]
+        for process in [Job(self, 2).start(rank, "soon(); " + program) for rank, program in cases]:
+            self.expect_interrupted(process)
+
+    def test_ends_calls_and_steps(self) -> None:
+        for start, call in (
+            (PLAIN, "tensor.allreduce(data)"),
+            (PLAIN, "tensor.iallreduce(data).wait()"),
+            (PLAIN, "threading.Thread(target=tensor.allreduce, args=[data], daemon=True).start(); comm.barrier()"),
+            (MEMBER, "comm.step_begin(); tensor.allreduce(data)"),
+            (MEMBER, "comm.step_begin(); comm.step_end()"),
+        ):
+            with self.subTest(call):
+                self.expect_interrupted(Job(self, 2).start_all(f"{start}if rank: idle()\nsoon(); {call}")[0])
+
+    def test_ends_the_wait_of_a_newcomer_whose_rank_is_minus_one(self) -> None:
+        job = Job(self, 1)
+        job.start(0, MEMBER + "idle()").stdout.readline()
+        newcomer = job.start(None, MEMBER + "print(comm.rank, comm.size, flush=True); soon(); comm.step_begin()")
+        self.assertEqual(newcomer.stdout.readline(), "-1 1\n")
+        self.expect_interrupted(newcomer)
+
+    def test_a_handler_that_returns_lets_the_call_go_on(self) -> None:
+        first, second = Job(self, 2).start_all(
+            f"{PLAIN}signal.signal(signal.SIGINT, lambda *_: print('handled', flush=True))\n"
+            "sys.stdin.readline() if rank else soon()\n"
+            "print(tensor.allreduce(data)[0], flush=True)"
+        )
+        self.assertEqual(first.stdout.readline(), "handled\n")
+        print(file=second.stdin, flush=True)
+        self.assertEqual(first.stdout.readline(), "2.0\n")
+
+
+class Lines(unittest.TestCase):
+    def test_each_long_wait_says_for_whom_it_waits(self) -> None:
+        """The cases share their ten seconds."""
+        late = f"rank 1 (host {socket.gethostname()})"
+        waiter = "if rank: idle()\ncomm.set_step(77); "
+        founder = Job(self, 1)
+        founder.start(0, MEMBER + "idle()").stdout.readline()
+        step, call = "comm.step_begin(); comm.step_end()", "tensor.allreduce(data)"
+        cases = {
+            "ranks 1, 2 of 3 to arrive at 127.0.0.1:": Job(self, 3).start(0, PLAIN),
+            "rank 0 at 127.0.0.1:": Job(self, 3).start(1, MEMBER),
+            "a member of this job to answer at meet=127.0.0.1": Job(self, 1).start(None, MEMBER),
+            "an answer of every member": founder.start(None, MEMBER + step),
+            f"{late} in all-reduce of 'w', step 77": Job(self, 2).start_all(PLAIN + waiter + call)[0],
+            f"{late} to end step 77": Job(self, 2).start_all(MEMBER + waiter + step)[0],
+        }
+        for whom, process in cases.items():
+            line = next((each for each in process.stderr if "has waited" in each), "")
+            self.assertIn(f" s (timeout=1000) for {whom}", line)

@@ -7,6 +7,7 @@ import multiprocessing
 import os
 import pathlib
 import re
+import signal
 import socket
 import sys
 import tempfile
@@ -21,6 +22,15 @@ import slow_network  # noqa: E402
 MACHINES = 4
 HANG_SECONDS = 100
 ENDLESS = 10**9
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/tutorials/slow_network.md"
+
+
+def lines_of_page():
+    """The lines that the page promises on four machines, as patterns for any hosts, addresses and numbers."""
+    blocks = re.findall(r"finds these lines -->\n```text\n(.*?)```", PAGE.read_text(), re.S)
+    lines = "".join(blocks).replace("\n    ", " ").splitlines()
+    varying = r"\b(?:ada|bob|cleo|dan)\b|10\.0\.0\.\S+:\d+|\d+"
+    return [r"\S+".join(map(re.escape, re.split(varying, line))) for line in lines]
 
 
 def free_port():
@@ -55,6 +65,15 @@ class Machine:
         while not any(step > after and count == machines for step, count in self.reports()):
             assert self.process.is_alive() and time.monotonic() < deadline, self.log.read_text()
             time.sleep(0.01)
+
+    def wait_for_words(self, words):
+        deadline = time.monotonic() + HANG_SECONDS
+        while words not in self.log.read_text():
+            assert self.process.is_alive() and time.monotonic() < deadline, self.log.read_text()
+            time.sleep(0.05)
+
+    def send(self, number):
+        os.kill(self.process.pid, number)
 
     def kill(self):
         self.process.kill()
@@ -97,6 +116,7 @@ class SlowNetwork(unittest.TestCase):
             machine.process.join(HANG_SECONDS)
             self.assertEqual(machine.process.exitcode, 0, machine.log.read_text())
             self.assertEqual(machine.reports(), [(stop, 4)])
+            self.assertIn(f"resumes at step {stop - 100}, from the checkpoint of rank", machine.log.read_text())
 
         model = slow_network.make_model()
         first, *others = (torch.load(self.folder / f"{rank}/model.pt") for rank in range(MACHINES))
@@ -104,6 +124,33 @@ class SlowNetwork(unittest.TestCase):
             torch.testing.assert_close(other, first, rtol=0, atol=0)
         model.load_state_dict(first)
         self.assertLess(slow_network.error_of(model, *slow_network.make_data(2000, seed=3)), 25)
+
+    def test_the_machines_say_what_the_page_shows(self):
+        """A stopped process is as silent as one without a cable."""
+        self.variables.update(GOSSAMER_PATIENCE="3", GOSSAMER_MEET="127.0.0.1")
+        ada, bob, cleo = (self.start(rank, ENDLESS) for rank in range(3))
+        ada.wait_for_words("has waited")
+        dan = self.start(3, ENDLESS)
+        ada.wait_for(4)
+        for machine in ada, bob, dan:
+            machine.send(signal.SIGSTOP)
+        cleo.wait_for_words("more than half")
+        cleo.send(signal.SIGSTOP)
+        for machine in ada, bob, dan:
+            machine.send(signal.SIGCONT)
+        ada.wait_for_words("goes on with 3 of 4 members")
+        cleo.send(signal.SIGCONT)
+        cleo.wait_for_words("is back")
+        ada.kill()
+        said = ada.log.read_text()
+        bob.wait_for_words("has died")
+        ada = self.start(0, ENDLESS)
+        ada.wait_for_words("has joined the")
+        bob.wait_for_words("has returned")
+        said += "".join(machine.log.read_text() for machine in (ada, bob, cleo, dan))
+        self.assertGreater(len(lines_of_page()), 8)
+        for line in lines_of_page():
+            self.assertRegex(said, line)
 
     def test_an_epoch_has_each_sample_once(self):
         batches = slow_network.SAMPLES // slow_network.BATCH

@@ -220,10 +220,10 @@ static int gather(void* comm, const void* mine, void* all, size_t bytes) {
 }
 
 /* Lets NaN pass, as MPI does, whatever the environment says. */
-static goss_status create(const goss_bootstrap* bootstrap, const char* timeout, goss_comm** comm) {
+static goss_status create(const goss_bootstrap* bootstrap, const char* keys, goss_comm** comm) {
   const goss_messages messages = messages_of(bootstrap->context);
   char text[100];
-  snprintf(text, sizeof text, "timeout==%s progress=polling nonfinite==%s", timeout, is_lossy() ? "spread" : "pass");
+  snprintf(text, sizeof text, "%s progress=polling nonfinite==%s", keys, is_lossy() ? "spread" : "pass");
   return gossamer.comm_create_over(bootstrap, &messages, text, comm);
 }
 
@@ -232,7 +232,7 @@ static goss_status try_out(const goss_bootstrap* bootstrap) {
   enum { COUNT = 1 << 17 };
   goss_comm* comm = NULL;
   float* values = calloc(COUNT, sizeof *values);
-  goss_status status = create(bootstrap, "30", &comm);
+  goss_status status = create(bootstrap, "timeout==30 report==off", &comm);
   if (status != GOSS_OK) return free(values), status;
   status = gossamer.comm_allreduce(comm, values, values, COUNT, GOSS_FLOAT32, GOSS_SUM, "identity");
   gossamer.comm_destroy(comm);
@@ -256,7 +256,7 @@ static void connect_ranks(Ranks* ranks, MPI_Comm mpi_comm) {
   PMPI(Comm_size)(mpi_comm, &bootstrap.size);
   const int works = has_succeeded(mpi_comm, bootstrap.rank, try_out(&bootstrap));
   const long before = open_descriptors();
-  if (works && has_succeeded(mpi_comm, bootstrap.rank, create(&bootstrap, "1000000", &comm))) {
+  if (works && has_succeeded(mpi_comm, bootstrap.rank, create(&bootstrap, "timeout==1000000", &comm))) {
     ranks->comm = comm;
   } else {
     gossamer.comm_destroy(comm); /* which this rank may have, but not all */

@@ -206,7 +206,7 @@ GOSS_API goss_status goss_comm_check_launcher(const goss_comm* comm);
 /* Ends a communicator. First wait for all requests and destroy all tensors.
  *
  * Blocks until the neighbours have received what was sent to them, but for no more than 5 seconds, or `timeout` if that
- * is shorter. Returns at once if the communicator has failed. */
+ * is shorter. Under report= it first waits up to 10 s more. Returns at once if the communicator has failed. */
 GOSS_API void goss_comm_destroy(goss_comm* comm);
 
 /* Return this rank's number and the number of ranks, or -1 for NULL. They never block. Under on_failure=shrink the rank

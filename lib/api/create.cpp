@@ -209,6 +209,6 @@ goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
 
 void goss_comm_destroy(goss_comm* comm) {
   if (comm == nullptr || comm->communicator->is_of_parent()) return;
-  write_final_report(*comm->communicator);
+  if (goss_comm_rank(comm) >= 0) write_final_report(*comm->communicator);
   delete comm;
 }

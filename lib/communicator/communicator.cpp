@@ -233,7 +233,9 @@ void Communicator::start(const AverageList& list, Form form) {
 }
 
 bool Communicator::poll(TensorSlot& slot) {
-  if (!slot.job.done.load(std::memory_order_acquire)) team_->engine->progress();
+  if (slot.job.done.load(std::memory_order_acquire)) return true;
+  team_->engine->note_waits_outside();
+  team_->engine->progress();
   return slot.job.done.load(std::memory_order_acquire);
 }
 

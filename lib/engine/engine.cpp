@@ -543,7 +543,8 @@ void Engine::check_peers(Clock::time_point now) {
 void Engine::mind_long_waits(Clock::time_point now) {
   last_minded_ = now;
   const bool is_caller_interrupted = is_caller_interrupted_.exchange(false, std::memory_order_relaxed);
-  const bool program_waits = callers_ > 0 || !options_.progress_thread;
+  const bool program_waits =
+      callers_ > 0 || !options_.progress_thread || is_awaited_outside_.load(std::memory_order_relaxed);
   if (!program_waits || VirtualTime::active() != nullptr) return;
   const std::optional<Timeouts::Silence> silence = timeouts_.longest_silence();
   if (!silence || now - silence->call.begun() < Seconds(kInterruptionSeconds)) return;

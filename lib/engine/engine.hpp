@@ -129,6 +129,9 @@ class Engine {
   /// The lines about long waits name this step.
   void set_program_step(std::uint64_t step) noexcept { program_step_.store(step, std::memory_order_relaxed); }
 
+  /// Says that the program waits for its calls by testing them, or for a notification. Such waits get lines, too.
+  void note_waits_outside() noexcept { is_awaited_outside_.store(true, std::memory_order_relaxed); }
+
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> fatal_failure() const;
   /// Whether there is a fatal_failure(), whose copy might need memory.
@@ -261,10 +264,11 @@ class Engine {
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.
   std::atomic<bool> any_failed_{false};  // failures_ is not empty.
 
-  // Order of memory: these two publish no data, and need no order.
+  // Order of memory: these three publish no data, and need no order.
   static constexpr std::uint64_t kNoStep = UINT64_MAX;
   std::atomic<std::uint64_t> program_step_{kNoStep};
   std::atomic<bool> is_caller_interrupted_{false};  // That caller does not drive.
+  std::atomic<bool> is_awaited_outside_{false};
 
   // Only the driving thread uses these members.
   Job* to_start_ = nullptr;  // The oldest job is the first.

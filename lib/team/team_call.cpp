@@ -93,8 +93,17 @@ void TeamCall::gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t
 }
 
 void TeamCall::run(Task body) {
-  team_.engine->run(
-      call_, kind_ == CallHeader::Kind::report ? std::move(body) : timed(call_, *team_.observations, std::move(body)));
+  Engine& engine = *team_.engine;
+  if (kind_ != CallHeader::Kind::report) return engine.run(call_, timed(call_, *team_.observations, std::move(body)));
+  Job job;
+  engine.submit(job, call_, std::move(body), true);
+  if (patience_seconds_) engine.wait_while_answered(job, *patience_seconds_);
+  if (patience_seconds_ && !job.done) {
+    engine.abort({team_.rank, Status::peer, sentence("rank ", team_.rank, " has destroyed its communicator")});
+  }
+  engine.wait(job);
+  job.task = Task();
+  if (job.status != Status::ok) throw Error(job.status, job.sentence);
 }
 
 void TeamCall::broadcast(MutableBytes data, int root) {

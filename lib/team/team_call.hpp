@@ -66,6 +66,8 @@ class TeamCall {
   void broadcast(MutableBytes data, int root);
   /// Runs a coroutine of call(), and waits for it.
   void run(Task body);
+  /// From now on this call ends the team, as a rank that leaves does, if no rank answers for so long.
+  void give_up_after(double seconds) noexcept { patience_seconds_ = seconds; }
   [[nodiscard]] Call& call() noexcept { return call_; }
 
   [[nodiscard]] const Team& team() const noexcept { return team_; }
@@ -85,6 +87,7 @@ class TeamCall {
   std::unique_lock<std::mutex> one_at_a_time_;
   CallHeader::Kind kind_;
   Call call_;
+  std::optional<double> patience_seconds_;
 };
 
 /// Runs `work`, and returns what it throws: see current_error().

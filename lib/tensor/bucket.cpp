@@ -100,7 +100,7 @@ Task Bucket::exchange(Plan& plan, Member& member, SumRequest request, Kind kind)
   Tensor& all = vector();
   if (arrived_ == 0) {
     kind_ = kind;
-    request_ = {values_.data(), request.op};
+    request_ = {.data = values_.data(), .op = request.op, .is_watched = request.is_watched};
   }
   if (kind != kind_) {
     fail(Status::argument, "'", member.name, "' is to be ",

@@ -81,15 +81,15 @@ class CtrlC(unittest.TestCase):
         self.assertEqual(newcomer.stdout.readline(), "-1 1\n")
         self.expect_interrupted(newcomer)
 
-    def test_a_handler_that_returns_lets_the_call_go_on(self) -> None:
-        first, second = Job(self, 2).start_all(
-            f"{PLAIN}signal.signal(signal.SIGINT, lambda *_: print('handled', flush=True))\n"
-            "sys.stdin.readline() if rank else soon()\n"
-            "print(tensor.allreduce(data)[0], flush=True)"
+    def test_a_handler_of_the_program_runs_after_the_call_and_may_use_the_communicator(self) -> None:
+        first, _ = Job(self, 2).start_all(
+            f"{PLAIN}import time\n"
+            "signal.signal(signal.SIGINT, lambda *_: print(comm.allreduce(data)[0], flush=True))\n"
+            "time.sleep(1.5) if rank else soon()\n"
+            "tensor.allreduce(data)\n"
+            "comm.allreduce(data) if rank else idle()"
         )
-        self.assertEqual(first.stdout.readline(), "handled\n")
-        print(file=second.stdin, flush=True)
-        self.assertEqual(first.stdout.readline(), "2.0\n")
+        self.assertEqual(first.stdout.readline(), "4.0\n")
 
 
 class Lines(unittest.TestCase):

@@ -12,6 +12,8 @@
 namespace gossamer {
 namespace {
 
+constexpr double kSecondsForOthers = 10;
+
 /// Further communicators of this process get "run-2.json" for "run.json", and so on.
 std::filesystem::path unused_path(const std::filesystem::path& wanted) {
   static std::mutex mutex;
@@ -41,7 +43,7 @@ void write_final_report(Communicator& comm) noexcept {
   if (team.config.report.empty()) return;
   const std::optional<Error> error = error_of([&] {
     std::vector<RankFigures> figures{own_figures(comm)};
-    if (!team.config.shrinks && !team.config.survives) error_of([&] { figures = gather_figures(comm); });
+    if (!comm.is_in_step()) error_of([&] { figures = gather_figures(comm, kSecondsForOthers); });
     if (team.rank == 0 && figures.front().steps > 0) write(make_report(team, figures), team);
   });
   if (error) error_of([&] { team.log.warn("report=: ", error->what()); });

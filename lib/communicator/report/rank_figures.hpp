@@ -25,7 +25,8 @@ struct RankFigures {
 
 /// Local.
 RankFigures own_figures(const Communicator& comm);
-/// Collective. Returns the figures of all ranks, by rank. The first call on a team measures the links.
-std::vector<RankFigures> gather_figures(Communicator& comm);
+/// Collective. Returns the figures of all ranks, by rank. The first call on a team measures the links. For
+/// `patience_seconds` see TeamCall::give_up_after().
+std::vector<RankFigures> gather_figures(Communicator& comm, std::optional<double> patience_seconds = {});
 
 }  // namespace gossamer

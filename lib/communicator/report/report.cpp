@@ -78,7 +78,8 @@ std::optional<std::string> advice_on_codec(const Team& team, const Report& repor
                     time_text(saved_seconds), ". Take codec=identity.");
   }
   const double on_link = std::min(report.bytes_sent / rate, report.waiting_seconds);
-  if (report.hosts == 1 || rate > kFastLink || on_link < kMuch * report.seconds) return std::nullopt;
+  if (report.hosts == 1 || team.config.late > 0 || rate > kFastLink || on_link < kMuch * report.seconds)
+    return std::nullopt;
   return sentence("sending takes ", percent_text(on_link / report.seconds), " of the time. ",
                   !is_each_step ? "Raise every=, or hide the exchange by late=."
                   : saves       ? "Outer steps send far fewer bytes."

@@ -24,6 +24,7 @@ struct Job {
   std::function<float(int rank, int step)> scale = [](int, int) { return 1.0F; };
   enum class Call { all_reduce, average, mix } call = Call::all_reduce;
   bool has_barrier = false;
+  double first_weight = 1;
 };
 
 struct Outcome {
@@ -52,9 +53,10 @@ Outcome run(const Job& job) {
       const bool moves = job.call == Job::Call::mix;
       for (float& value : values) value = (moves ? value : 0) + job.scale(rank.number(), step) * normal(random);
       const std::vector<float> before = values;
+      double weight = rank.number() == 0 ? job.first_weight : 1;
       void* const data = values.data();
       const goss_status status = moves                            ? goss_mix(tensor, data)
-                                 : job.call == Job::Call::average ? goss_average(1, &tensor, &data, nullptr)
+                                 : job.call == Job::Call::average ? goss_average(1, &tensor, &data, &weight)
                                                                   : goss_allreduce(tensor, data, GOSS_MEAN);
       if (status != GOSS_ERR_NUMERIC) {
         check(status);
@@ -193,6 +195,32 @@ TEST_CASE("two ranks that blow up together do not hide each other, and all ranks
   CHECK(run(job).refused.back() == std::vector{7});
   job.scale = [](int, int step) { return step < 7 ? 1.0F : 65536.0F; };
   CHECK(run(job).refused.back().empty());
+}
+
+TEST_CASE("values that grow on all ranks, and the weights of an average, blame no rank") {
+  const auto growing = [](int rank, int step) {
+    return std::exp2(static_cast<float>(2 * std::max(step - 17, 0) + rank));
+  };
+  CHECK(run({.steps = 50, .scale = growing}).warnings.empty());
+  const Outcome weighted = run(
+      {.config = "granularity=model codec=int8 max_norm_ratio=50", .call = Job::Call::average, .first_weight = 1e4});
+  CHECK(weighted.refused.front().empty());
+}
+
+TEST_CASE("under report= a rank that leaves alone does not keep the others until the timeout") {
+  const CapturedStderr captured;
+  simulation::World({.ranks = 3}).run([](simulation::Rank& rank) {
+    const simulation::Comm comm = rank.connect("report=stderr timeout=1000");
+    float value = 1;
+    const auto sum = [&] {
+      return goss_comm_allreduce(comm.get(), &value, &value, 1, GOSS_FLOAT32, GOSS_SUM, nullptr);
+    };
+    check(sum());
+    if (rank.number() == 0) return;
+    CHECK(sum() != GOSS_OK);
+    CHECK(rank.now() < 30);
+  });
+  CHECK(has(captured.text(), "the figures are of this rank alone"));
 }
 
 TEST_CASE("n ranks with unrelated changes have the agreement 1/n") {

@@ -279,7 +279,7 @@ _SHORTEST_WAIT_SECONDS = 2  # ordinary waits then cost no snapshots
 _NETWORK_KEYS = ("transport", "interface", "timeout", "secret_file", "encrypt")
 _CONFIG = (
     "codec==identity granularity==tensor node==off topology==ring shortcuts==off weights==auto mixing==average "
-    "fragments==1 late==0 on_failure==fail log==error trace=="
+    "fragments==1 late==0 on_failure==fail log==error trace== report==off max_norm_ratio==none"
 )
 _CLOSING_SECONDS = 5  # for which a rank that closes waits for the threads of the other ranks
 

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import atexit
 import ctypes
+import functools
+import operator
 import signal
 import threading
+from typing import Callable
 
 from .library import Interrupt, library
 
@@ -13,23 +16,26 @@ from .library import Interrupt, library
 interruptions: list[BaseException] = []
 
 
-class _Answers(dict[int, int]):
-    """From whether SIGINT has come to whether the wait ends. It ends if the signal's handler raises an exception."""
-
-    def __missing__(self, _has_come: int) -> int:
-        handler = signal.getsignal(signal.SIGINT)
-        try:
-            if callable(handler):
-                handler(signal.SIGINT, None)
-        except BaseException as interruption:
-            interruptions.append(interruption)
-            return 1
-        return 0
+_GO_ON, _END = (0).__int__, (1).__int__
+_SEND_AGAIN = functools.partial(getattr(ctypes.CDLL(None), "raise"), signal.SIGINT)  # It returns 0.
 
 
-# Until SIGINT comes, this function runs no line of Python. Any such line would run the handlers of other signals in the
-# midst of a call, and those handlers may use the communicator, for example to save a checkpoint.
-_is_asked = Interrupt(map(_Answers({0: 0}).__getitem__, iter(ctypes.pythonapi.PyOS_InterruptOccurred, None)).__next__)
+class _Answers(dict[int, Callable[[], int]]):
+    """From whether SIGINT has come to a function of C that says whether the wait ends.
+
+    A handler of the program may use the communicator, for example to save a checkpoint. So its signal stays pending
+    until the call has ended."""
+
+    def __missing__(self, _has_come: int) -> Callable[[], int]:
+        if signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+            return _SEND_AGAIN
+        interruptions.append(KeyboardInterrupt())
+        return _END
+
+
+# Until SIGINT comes, this function runs no line of Python. Any such line would run the handlers of other signals.
+_answers = map(_Answers({0: _GO_ON}).__getitem__, iter(ctypes.pythonapi.PyOS_InterruptOccurred, None))
+_is_asked = Interrupt(map(operator.methodcaller("__call__"), _answers).__next__)
 
 
 def _is_main_thread() -> bool:

@@ -9,6 +9,7 @@ import torch
 import torch.distributed as dist
 
 from .._core.errors import refuse
+from .finisher import ends_within
 
 
 def real_form(parameter: torch.Tensor) -> tuple[str, tuple[int, ...]]:
@@ -63,6 +64,8 @@ class BackwardErrors:
 
         def after_all_buckets() -> None:
             if last:
+                for each in self._futures:
+                    ends_within(each)  # DistributedDataParallel's own wait would not see Ctrl-C.
                 engine.queue_callback(self._raise)  # behind DistributedDataParallel's own callback
 
         try:

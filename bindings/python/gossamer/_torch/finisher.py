@@ -12,6 +12,15 @@ import torch
 from .._core.devices import accelerator_of
 
 
+def ends_within(future: torch.futures.Future[Any], seconds: Optional[float] = None) -> bool:
+    """Waits for the future. Unlike the future's own `wait`, this function sees Ctrl-C."""
+    if future.done():
+        return True
+    ended = threading.Event()
+    future.add_done_callback(lambda _: ended.set())
+    return ended.wait(seconds)
+
+
 class _Call(NamedTuple):
     end: Callable[[], Any]
     future: torch.futures.Future[Any]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import os
-import threading
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, Callable, Optional
@@ -15,7 +14,7 @@ from .._core.communicator import Comm, can_reduce, codec_for
 from .._core.errors import Error, Status, TimeoutError, refuse
 from .._core.groups import Group
 from .._training.shard_pool import ShardPool
-from .finisher import Finisher
+from .finisher import Finisher, ends_within
 
 c10d: Any = torch._C._distributed_c10d  # its names differ between versions
 
@@ -51,7 +50,7 @@ class _Work(c10d.Work):  # type: ignore[misc]
 
     def wait(self, timeout: timedelta = timedelta(0)) -> bool:
         """timeout: 0 means that of the process group."""
-        if timeout and not self._ends_within(timeout.total_seconds()):
+        if not ends_within(self._future, timeout.total_seconds() or None):
             text = f"the collective has not ended within {timeout.total_seconds():g} s, and goes on"
             raise TimeoutError(Status.TIMEOUT, text)
         self._kept.discard(self)
@@ -84,11 +83,6 @@ class _Work(c10d.Work):  # type: ignore[misc]
         self._kept.discard(self)
         # PyTorch's callers in C++ cannot read a future with an exception of Python's, but one that has raised it.
         return self._future.then(lambda ended: ended.value())
-
-    def _ends_within(self, seconds: float) -> bool:
-        ended = threading.Event()
-        self._future.add_done_callback(lambda _: ended.set())
-        return ended.wait(seconds)
 
 
 class _Sums:

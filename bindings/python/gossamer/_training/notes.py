@@ -10,6 +10,8 @@ from .._core.communicator import Comm
 from .._core.requests import Request
 
 _CHECKSUM_BITS = 20  # so that the squares of thousands of ranks add up without rounding
+# All ranks send this largest number, so that the library finds no rank with far larger values in the notes.
+_CEILING = 2.0**100
 
 
 class Note(NamedTuple):
@@ -40,7 +42,7 @@ class Notes:
     makes it again when a member dies. counts: how many further numbers each rank adds."""
 
     def __init__(self, comm: Comm, counts: int = 0) -> None:
-        self._numbers = array.array("d", [0] * (len(Note()) + 3 + counts))
+        self._numbers = array.array("d", [0] * (len(Note()) + 3 + counts + 1))
         self._tensor = comm.tensor("notes", shape=[len(self._numbers)], dtype="float64", codec="identity")
         self._request: Optional[Request] = None
 
@@ -50,7 +52,7 @@ class Notes:
 
     def post(self, note: Note, checksum: Optional[int] = None, counts: Sequence[float] = ()) -> None:
         short = (checksum or 0) % 2**_CHECKSUM_BITS
-        self._numbers[:] = array.array("d", [*note, checksum is not None, short, short**2, *counts])
+        self._numbers[:] = array.array("d", [*note, checksum is not None, short, short**2, *counts, _CEILING])
         self._request = self._tensor.iallreduce(self._numbers)
 
     def collect(self) -> Tally:
@@ -63,4 +65,4 @@ class Notes:
         notes = Note(*fields)
         # Numbers are all equal if and only if their variance is 0.
         are_alike = checksums * squares == total**2 if checksums == notes.ranks else None
-        return Tally(notes, are_alike, self._numbers[end:])
+        return Tally(notes, are_alike, self._numbers[end:-1])

@@ -5,6 +5,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 #include <random>
+#include <set>
 
 #include "tests/support/warnings.hpp"
 #include "tools/simulate/world.hpp"
@@ -153,11 +154,12 @@ TEST_CASE("a rank whose values are 100 times as large warns once, and is in the 
     for (const Job::Call call : {Job::Call::all_reduce, Job::Call::average, Job::Call::mix}) {
       CAPTURE(cluster.ranks);
       CAPTURE(call);
-      const Outcome outcome = run({.cluster = cluster,
-                                   .config = call == Job::Call::mix ? "every=2 outer=adaptive" : "codec=int8",
-                                   .steps = 24,
-                                   .scale = [](int rank, int) { return rank == 1 ? 1.0F : 0.01F; },
-                                   .call = call});
+      const Outcome outcome =
+          run({.cluster = cluster,
+               .config = call == Job::Call::mix ? "mixing=mean every=2 outer=adaptive" : "codec=int8",
+               .steps = 24,
+               .scale = [](int rank, int) { return rank == 1 ? 1.0F : 0.01F; },
+               .call = call});
       CHECK(outcome.report["largest_rank"]["rank"] == 1);
       CHECK(outcome.report["largest_rank"]["times"].get<double>() == about(100, 0.5));
       CHECK(has(outcome.warnings, "the values of rank 1 on " + host_name()));
@@ -224,9 +226,10 @@ TEST_CASE("under report= a rank that leaves alone does not keep the others until
 }
 
 TEST_CASE("n ranks with unrelated changes have the agreement 1/n") {
-  for (const std::string outer : {"off", "nesterov", "adaptive"}) {
+  for (const std::string outer : {"none", "nesterov", "adaptive"}) {
     CAPTURE(outer);
-    const Outcome outcome = run({.config = "every=4 outer=" + outer, .count = 1 << 17, .call = Job::Call::mix});
+    const Outcome outcome =
+        run({.config = "mixing=mean every=4 outer=" + outer, .count = 1 << 17, .call = Job::Call::mix});
     const json& step = outcome.report["outer"];
     CHECK(step["agreement"].get<double>() == about(0.25, 0.25));
     CHECK(step["change"].get<double>() == about(std::sqrt(4.0 / 4) / 100, 0.15));

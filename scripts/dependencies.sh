@@ -18,8 +18,10 @@ fetch() {
   [ "$(cat "$1/packages" 2>/dev/null)" != "${*:2}" ] || return 0
   conda_tool >/dev/null || { echo "This machine lacks: ${*:2}" >&2; exit 1; }
   echo "Taking from conda-forge, into $1: ${*:2}"
-  [ ! -d "$1/conda-meta" ] || rm -rf "$1"
-  quietly "install-${1##*/}.log" "Installing" from_conda_forge "$@"
+  local action=create
+  [ ! -d "$1/conda-meta" ] || action=install  # An earlier installation needs what is there.
+  quietly "install-${1##*/}.log" "Installing" \
+    "$(conda_tool)" $action --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
   echo "${*:2}" >"$1/packages"
 }
 

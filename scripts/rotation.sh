@@ -56,6 +56,8 @@ in_turn "scripts/versions/@" torch.sh\ quick "frameworks.sh quick "{sharded,kera
   ucx.sh\ {1.16.0.post2,1.17.0.post1,1.18.1} torch.sh\ 2.9.1 "frameworks.sh quick "{keras-jax,oldest} \
   libtorch.sh\ 2.8.0 ucx.sh\ {1.19.0,1.20.0,1.20.1} torch.sh\ newest "frameworks.sh quick "{keras-torch,pages} \
   ucx.sh\ {1.21.0,newest} libtorch.sh\ newest "mpi.sh quick "{openmpi,mpich,abi,intel}
-in_turn "scripts/@" "gpu_check.sh --rehearse "{hook,outer,"simulation arrays sharded",memory,scripts,libtorch,staged} "ptx.sh --check"
+in_turn "scripts/@" "gpu_check.sh --rehearse "{hook,outer,"simulation arrays sharded",memory,scripts,libtorch,staged} "ptx.sh --check" \
+  "versions/arm.sh "{kernels,mixed,1,2,3} "versions/compilers.sh "{gcc-11,gcc-newest,clang,icpx}{,/no-pch} \
+  "packaging/wheel.sh --for "{x86_64,aarch64}
 in_turn "scripts/lint.sh --part @ 16" {0..15}
 exit $failed

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # scripts/versions/compilers.sh [quick | COMPILER[/no-pch]…]
 # Builds the library and the command with other compilers, and compares payloads and saved states with the golden ones.
-# A compiler is gcc-11, gcc-newest, clang or icpx. /no-pch builds without precompiled headers. The default is each
-# compiler in both ways, and quick is gcc-11. Every build gets -ffast-math, which must have no effect. Prints a row of a
-# Markdown table for each. Exit status 1 if one has failed.
+# A compiler is gcc-11, gcc-newest, clang or icpx. /no-pch builds without precompiled headers, and without optimising.
+# The default is each compiler in both ways, and quick is gcc-11. Every build gets -ffast-math, which must have no
+# effect. Prints a row of a Markdown table for each. Exit status 1 if one has failed.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
@@ -35,9 +35,9 @@ choose() {
   export CC CXX CFLAGS CXXFLAGS=$CFLAGS LDFLAGS
 }
 
-# check FOLDER WITHOUT_PRECOMPILED_HEADERS
+# check FOLDER OPTION…
 check() {
-  cmake -S "$root" -B "$1" -G Ninja -DCMAKE_DISABLE_PRECOMPILE_HEADERS="$2" -DCMAKE_DISABLE_FIND_PACKAGE_MPI=ON \
+  cmake -S "$root" -B "$1" -G Ninja "${@:2}" -DCMAKE_DISABLE_FIND_PACKAGE_MPI=ON \
     -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_XLA=OFF &&
     cmake --build "$1" -j "$(nproc)" --target gossamer gossamer_command golden_tests -- -k 0 &&
     "$1/tests/golden_tests" && "$1/tools/gossamer" perf --ranks 3 --codec int8 --check -b 64 -e 256K -n 2 -w 1
@@ -47,9 +47,9 @@ check() {
 failed=0
 for way in "$@"; do
   choose "${way%/no-pch}"
-  name=${way/\//-} outcome=passed without=OFF
-  [ "$way" = "${way%/no-pch}" ] || without=ON
-  check "$root/build/$name" $without >"$logs/$name.log" 2>&1 || { outcome="failed (build/logs/$name.log)" failed=1; }
+  name=${way/\//-} outcome=passed options=()
+  [ "$way" = "${way%/no-pch}" ] || options=(-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON -DCMAKE_BUILD_TYPE=Plain -DCMAKE_CXX_FLAGS_PLAIN=-O0)
+  check "$root/build/$name" "${options[@]}" >"$logs/$name.log" 2>&1 || { outcome="failed (build/logs/$name.log)" failed=1; }
   echo "| $way: $("$CXX" --version | sed -n 1p) | $outcome |"
 done
 exit "$failed"

@@ -37,6 +37,15 @@ PKG_CONFIG_LIBDIR=$work/packages expect "UCX is left out" -DBUILD_TESTING=OFF
 commands | diff "$work/with_ucx" -
 grep -q 'gossamer_ucx.dir/transport/ucx/absent.cpp.o' "$work/build/build.ninja"
 
+# An administrator's RPATH stays, in the preload too. A package that is too old is named.
+expect "Build files have been written" -DBUILD_TESTING=OFF -DCMAKE_INSTALL_RPATH=/opt/site/lib
+for folder in . tools bindings; do grep -q 'NEW_RPATH.*ORIGIN.*:/opt/site/lib' "$work/build/$folder/cmake_install.cmake"; done
+mkdir "$work/old"
+sed 's/^Version:.*/Version: 1.11.13/' "$(pkg-config --path hwloc)" >"$work/old/hwloc.pc"
+rm -rf "$work/build"
+PKG_CONFIG_PATH=$work/old cmake -G Ninja -S "$source" -B "$work/build" >"$work/log" 2>&1 && exit 1
+grep -q "hwloc 1.11.13 is too old" "$work/log"
+
 expect "The tests are left out" -DDOCTEST_INCLUDE_DIR=OFF
 [ "$(tests)" = 0 ]
 if command -v nvcc >/dev/null; then

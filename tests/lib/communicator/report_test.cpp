@@ -160,6 +160,7 @@ TEST_CASE("a rank whose values are 100 times as large warns once, and is in the 
                .steps = 24,
                .scale = [](int rank, int) { return rank == 1 ? 1.0F : 0.01F; },
                .call = call});
+      CAPTURE(outcome.warnings);
       CHECK(outcome.report["largest_rank"]["rank"] == 1);
       CHECK(outcome.report["largest_rank"]["times"].get<double>() == about(100, 0.5));
       CHECK(has(outcome.warnings, "the values of rank 1 on " + host_name()));
@@ -229,8 +230,8 @@ TEST_CASE("n ranks with unrelated changes have the agreement 1/n") {
   for (const std::string outer : {"none", "nesterov", "adaptive"}) {
     CAPTURE(outer);
     const Outcome outcome =
-        run({.config = "mixing=mean every=4 outer=" + outer, .count = 1 << 17, .call = Job::Call::mix});
-    const json& step = outcome.report["outer"];
+        run({.config = "mixing=mean every=4 codec=int8 outer=" + outer, .count = 1 << 17, .call = Job::Call::mix});
+    const json& step = outcome.report.at("outer");
     CHECK(step["agreement"].get<double>() == about(0.25, 0.25));
     CHECK(step["change"].get<double>() == about(std::sqrt(4.0 / 4) / 100, 0.15));
     CHECK(step.contains("gains") == (outer == "adaptive"));

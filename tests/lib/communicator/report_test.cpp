@@ -156,7 +156,7 @@ TEST_CASE("a rank whose values are 100 times as large warns once, and is in the 
       CAPTURE(call);
       const Outcome outcome =
           run({.cluster = cluster,
-               .config = call == Job::Call::mix ? "mixing=mean every=2 outer=adaptive" : "codec=int8",
+               .config = call == Job::Call::mix ? "mixing=mean every=2 outer=nesterov" : "codec=int8",
                .steps = 24,
                .scale = [](int rank, int) { return rank == 1 ? 1.0F : 0.01F; },
                .call = call});

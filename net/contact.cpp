@@ -8,6 +8,7 @@
 
 #include "base/blob.hpp"
 #include "base/error.hpp"
+#include "base/host_name.hpp"
 #include "base/token.hpp"
 #include "net/device.hpp"
 

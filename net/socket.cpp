@@ -214,12 +214,6 @@ std::vector<SocketAddress> resolve(const std::string& host, std::uint16_t port, 
   return look_up(host, port, 0, error);
 }
 
-std::string host_name() {
-  std::array<char, 256> name{};
-  if (gethostname(name.data(), name.size() - 1) != 0 || name[0] == '\0') return "unknown";
-  return name.data();
-}
-
 std::string errno_text(int error) {
   return std::generic_category().message(error);
 }

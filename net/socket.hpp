@@ -72,8 +72,6 @@ void wait_for(std::span<pollfd> descriptors, double seconds);
 /// The addresses of a host, given by name or by number. May block in the name service. On failure the result is empty
 /// and `error` is getaddrinfo's code.
 std::vector<SocketAddress> resolve(const std::string& host, std::uint16_t port, int& error);
-/// This host's name; "unknown" if the system will not say.
-std::string host_name();
 /// "Connection refused"
 std::string errno_text(int error);
 

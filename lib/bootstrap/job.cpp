@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "base/error.hpp"
+#include "base/host_name.hpp"
 #include "base/number.hpp"
 #include "base/philox.hpp"
 #include "net/socket.hpp"

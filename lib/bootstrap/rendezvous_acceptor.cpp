@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/host_name.hpp"
 #include "base/token.hpp"
 #include "net/device.hpp"
 #include "net/open_files.hpp"

@@ -1,5 +1,7 @@
 #include "lib/bootstrap/rendezvous_branch.hpp"
 
+#include "base/host_name.hpp"
+
 #include <algorithm>
 #include <cerrno>
 #include <optional>

@@ -2,8 +2,8 @@
 
 #include <cmath>
 
+#include "base/host_name.hpp"
 #include "base/number.hpp"
-#include "net/socket.hpp"
 
 namespace gossamer {
 namespace {

@@ -34,10 +34,11 @@ void warn_of_divergence(const Plan& plan) {
                        "the momentum of the ranks' own optimiser");
 }
 
-void note_for_report(const CommonModel& common, const CommonModel::Part& mean, const Plan& plan) {
+void note_for_report(const CommonModel& common, const CommonModel::Part& mean, const Plan& plan, bool adapts) {
   OuterFigures figures{plan.own_square(), mean_square_of(mean.type, mean.values),
                        mean_square_of(common.precision(), common.values(mean.elements()))};
-  if (const std::span<const float> gains = common.gains(mean.elements()); !gains.empty()) {
+  if (adapts) {
+    const std::span<const float> gains = common.gains(mean.elements());
     figures.least_gain = static_cast<double>(std::ranges::min(gains));
     figures.most_gain = static_cast<double>(std::ranges::max(gains));
   }
@@ -60,7 +61,7 @@ void MoveJournal::move(std::optional<CommonModel::Step> step, const CommonModel:
   } else if (common_.take_adaptive(result, *own)) {
     warn_of_divergence(plan);
   }
-  if (step == CommonModel::Step::outer) note_for_report(common_, result, plan);
+  if (step == CommonModel::Step::outer && result.count() > 0) note_for_report(common_, result, plan, own != nullptr);
   if (!entries_) return;
   const Shape& shape = plan.shape();
   const std::vector<std::byte> encoded = transcript_.encode(plan.codec_spec());

@@ -36,6 +36,9 @@ emulated() {
 
 run_tests() { emulated "$1" ctest --test-dir "$out" -j $((2 * $(nproc))) --output-on-failure --no-tests=error "${@:2}"; }
 
+# These tests need what the emulation lacks: seccomp, a second user, a compiler, or the speed of a real processor.
+not_emulated='no_memfd_process_test|seeds_test|loading|tools[.]advise'
+
 # The tests of the codecs take each instruction set that the processor has.
 check() {
   local left_out='slow|mpi|large|long|convergence|rdma|python|docs|install' codecs bits
@@ -52,7 +55,7 @@ check() {
       emulated max,pauth=off,sve-default-vector-length=32 /usr/bin/python3 -B "$root/tests/compat/mixed_processors.py" \
         "$root/build/release/libgossamer.so" "$sysroot/usr/bin/python3" "$out/libgossamer.so"
       ;;
-    [123]) run_tests neoverse-n1 -LE "$left_out" -I "$1,,3" ;;
+    [123]) run_tests neoverse-n1 -LE "$left_out" -E "^($not_emulated)\$" -I "$1,,3" ;;
     *) usage >&2; exit 2 ;;
   esac
 }

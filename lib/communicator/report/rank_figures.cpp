@@ -1,6 +1,6 @@
 #include "lib/communicator/report/rank_figures.hpp"
 
-#include "net/socket.hpp"
+#include "base/host_name.hpp"
 
 namespace gossamer {
 namespace {

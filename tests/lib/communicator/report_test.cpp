@@ -7,6 +7,7 @@
 #include <random>
 #include <set>
 
+#include "base/host_name.hpp"
 #include "tests/support/warnings.hpp"
 #include "tools/simulate/world.hpp"
 

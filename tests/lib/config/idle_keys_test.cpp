@@ -81,8 +81,8 @@ TEST_CASE("a key is named once where it has no effect, and never where it has on
 }
 
 TEST_CASE("every key has a case, or is known to have an effect wherever hosts and data allow one") {
-  std::set<std::string> keys = {"bootstrap", "device",  "log",     "node",  "progress", "secret_file",
-                                "seed",      "threads", "timeout", "trace", "transport"};
+  std::set<std::string> keys = {"bootstrap", "device",  "log",   "node",      "progress", "secret_file",   "seed",
+                                "threads",   "timeout", "trace", "transport", "report",   "max_norm_ratio"};
   for (const IdleCase& each : idle_cases()) keys.insert(each.setting.substr(0, each.setting.find('=')));
   for (const Key& key : config_keys()) CHECK_MESSAGE(keys.contains(std::string(key.name)), key.name);
 }

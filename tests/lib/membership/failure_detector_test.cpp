@@ -8,6 +8,7 @@
 #include <memory>
 #include <random>
 
+#include "base/host_name.hpp"
 #include "tests/support/processes.hpp"
 
 namespace gossamer::test::failure_detector_test {

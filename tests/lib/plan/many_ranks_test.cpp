@@ -141,7 +141,7 @@ TEST_CASE("the mean of 16-bit values does not overflow on its way through many r
 
 // A gather of the headers alone would bring each rank 16 bytes from every other rank.
 TEST_CASE("a rank receives a summary for each doubling of the ranks") {
-  constexpr std::uint64_t kRecord = 56 + 8;
+  constexpr std::uint64_t kRecord = 64 + 8;
   for (const auto& [ranks, steps] : {std::pair(128, 7U), {131, 8U}}) {
     ThreadGroup group(ranks, 300);
     run_ranks(

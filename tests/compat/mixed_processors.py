@@ -16,7 +16,7 @@ import sys
 
 RANKS, ROWS, COLUMNS = 3, 67, 83
 #: The last bits of sums over many values depend on the length of the processor's vectors, also within x86-64.
-MAY_DIFFER_BETWEEN_JOBS = set()
+MAY_DIFFER_BETWEEN_JOBS = {"gradiveq", "gradzip", "lowrank", "powersgd"}
 
 
 def methods(library):

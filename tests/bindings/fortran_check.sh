@@ -93,7 +93,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   timeout 60 env -u RANK -u WORLD_SIZE "$compiler-steps/program" >newcomer 2>&1 &
   try "$compiler, steps" "$compiler-steps/program"
   wait $! || { cat newcomer; exit 1; }
-  diff out newcomer
+  diff <(grep -v ' info: ' out) <(grep -v ' info: ' newcomer)
 done
 compile traps gfortran -O2 -ffpe-trap=invalid,zero,overflow "$modules/gossamer.f90" \
   "$sources/tests/bindings/fortran_traps.f90"

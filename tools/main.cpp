@@ -296,6 +296,53 @@ CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
   return &app;
 }
 
+const CLI::App* add_perf_command(CLI::App& app, PerfOptions& options) {
+  CLI::App* perf = app.add_subcommand(
+      "perf",
+      "Time all-reduces, their two halves, or gossip. Ranks come from mpirun (Open MPI, MPICH), from torchrun "
+      "--no_python, from --ranks or from --inproc.");
+  perf->option_defaults()->always_capture_default();
+  add_sizes(*perf, options);
+  add_subject(*perf, options);
+  add_run(*perf, options);
+  add_step(*perf, options);
+  add_examples(*perf, {"gossamer perf --ranks 2 --codec int8 --end 64KiB --check",
+                       "mpirun --host node1,node2 gossamer perf --check"});
+  return perf;
+}
+
+const CLI::App* add_advise_command(CLI::App& app, AdviseOptions& options) {
+  CLI::App* advise =
+      app.add_subcommand("advise",
+                         "Say what configuration to write for a model, and why, by measured or given links. Ranks come "
+                         "from mpirun, torchrun or --ranks.");
+  add_advise(*advise, options);
+  add_examples(*advise, {"gossamer advise --model 125M --ranks 8 --link 1Gbps --latency 5ms --step 300ms",
+                         "mpirun --host node1,node2 gossamer advise --model 7B"});
+  return advise;
+}
+
+const CLI::App* add_codecs_command(CLI::App& app, CodecsOptions& options) {
+  CLI::App* codecs = app.add_subcommand("codecs",
+                                        "Measure codecs by themselves: size of a payload, ratio in a ring, error and "
+                                        "speed on one core. Exits with 1 when an error is above the codec's bound.");
+  codecs->option_defaults()->always_capture_default();
+  add_codecs(*codecs, options);
+  add_examples(*codecs, {"gossamer codecs --codec int8 --codec topk:ratio=0.01 --count 256K"});
+  return codecs;
+}
+
+const CLI::App* add_topology_command(CLI::App& app, TopologyOptions& options) {
+  CLI::App* topology = app.add_subcommand("topology",
+                                          "Show what a topology comes to for so many ranks: spectral gap, degrees, "
+                                          "rounds, predicted times; draw it; or compare several.");
+  topology->option_defaults()->always_capture_default();
+  add_topology(*topology, options);
+  add_examples(*topology, {"gossamer topology torus:4x4 --ranks 16 --bandwidth 10Gbps",
+                           "gossamer topology --ranks 16 --compare ring exponential"});
+  return topology;
+}
+
 // -n gives the ranks to mpirun and to `gossamer topology`, but the calls to `perf` and `simulate`.
 void warn_of_short_n(const CLI::App& command, const std::vector<std::string>& words) {
   if (std::ranges::none_of(words, [](const std::string& word) { return word.starts_with("-n"); })) return;
@@ -318,44 +365,17 @@ int run(int argc, char** argv) {
   add_info(*info, info_options);
   add_examples(*info, {"gossamer info", "gossamer info int8", "gossamer info --topology auto --ranks 2"});
 
-  CLI::App* perf = app.add_subcommand(
-      "perf",
-      "Time all-reduces, their two halves, or gossip. Ranks come from mpirun (Open MPI, MPICH), from torchrun "
-      "--no_python, from --ranks or from --inproc.");
-  perf->option_defaults()->always_capture_default();
   PerfOptions perf_options;
-  add_sizes(*perf, perf_options);
-  add_subject(*perf, perf_options);
-  add_run(*perf, perf_options);
-  add_step(*perf, perf_options);
-  add_examples(*perf, {"gossamer perf --ranks 2 --codec int8 --end 64KiB --check",
-                       "mpirun --host node1,node2 gossamer perf --check"});
+  const CLI::App* perf = add_perf_command(app, perf_options);
 
-  CLI::App* advise =
-      app.add_subcommand("advise",
-                         "Say what configuration to write for a model, and why, by measured or given links. Ranks come "
-                         "from mpirun, torchrun or --ranks.");
   AdviseOptions advise_options;
-  add_advise(*advise, advise_options);
-  add_examples(*advise, {"gossamer advise --model 125M --ranks 8 --link 1Gbps --latency 5ms --step 300ms",
-                         "mpirun --host node1,node2 gossamer advise --model 7B"});
+  const CLI::App* advise = add_advise_command(app, advise_options);
 
-  CLI::App* codecs = app.add_subcommand("codecs",
-                                        "Measure codecs by themselves: size of a payload, ratio in a ring, error and "
-                                        "speed on one core. Exits with 1 when an error is above the codec's bound.");
-  codecs->option_defaults()->always_capture_default();
   CodecsOptions codecs_options;
-  add_codecs(*codecs, codecs_options);
-  add_examples(*codecs, {"gossamer codecs --codec int8 --codec topk:ratio=0.01 --count 256K"});
+  const CLI::App* codecs = add_codecs_command(app, codecs_options);
 
-  CLI::App* topology = app.add_subcommand("topology",
-                                          "Show what a topology comes to for so many ranks: spectral gap, degrees, "
-                                          "rounds, predicted times; draw it; or compare several.");
-  topology->option_defaults()->always_capture_default();
   TopologyOptions topology_options;
-  add_topology(*topology, topology_options);
-  add_examples(*topology, {"gossamer topology torus:4x4 --ranks 16 --bandwidth 10Gbps",
-                           "gossamer topology --ranks 16 --compare ring exponential"});
+  const CLI::App* topology = add_topology_command(app, topology_options);
 
   SimulateOptions simulate_options;
   const CLI::App* simulate = add_simulate(app, simulate_options);

@@ -46,7 +46,7 @@ std::string OptionRange::name() const {
 }
 
 std::string OptionRange::limits() const {
-  const std::string text = least + " to " + most;
+  std::string text = least + " to " + most;
   if (is_binary) return text + "; K, M, G are powers of 1024";
   if (unit.empty() || needs_unit) return text;
   return sentence(text, "; a plain number is ", unit == "s" ? "seconds" : unit == "us" ? "microseconds" : unit);

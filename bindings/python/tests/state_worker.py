@@ -60,8 +60,7 @@ def on_a_gpu() -> bool:
         gossamer.torch.State(network) as state,
         mock.patch("torch.cat", late_cat),
         mock.patch("torch.cuda.is_current_stream_capturing", lambda: False),
-        mock.patch("torch.cuda.current_stream", lambda _: stream),
-        mock.patch("torch.cuda.stream", lambda _: mock.MagicMock()),
+        mock.patch("gossamer._core.devices.current_stream", lambda _: stream),
         mock.patch("torch.futures.Future", lambda devices=(), new=torch.futures.Future: new()),
     ):
         gossamer.torch.hook(state, Bucket(list(network), numbers)).wait()

@@ -52,6 +52,7 @@ std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_
 void NormWatch::watch_own_lead(const Magnitudes& all, std::string_view tensor) {
   const int excess = all.largest() - all.second;
   int& of_all_tensors = team_.observations->lead;
+  if (all.largest() == all.smallest && lead_ == 0) return;  // Counters and flags say nothing.
   if (all.rank_of_largest() != team_.rank || excess < kLead) {
     of_all_tensors = std::max(of_all_tensors - 1, 0);
     if (lead_ > 0) excess_ -= excess_ / lead_--;

@@ -210,6 +210,8 @@ contains
     call expect(after%dense_bytes - before%dense_bytes == stats%dense_bytes, "the bytes of a communicator")
     call goss_or_stop(goss_comm_describe(comm, text))
     call expect(index(text, "topk") > 0 .and. index(text, c_null_char) == 0 .and. len(text) > 256, text)
+    call goss_or_stop(goss_comm_report(comm, GOSS_JSON, text))
+    call expect(index(text, '"bytes_saved"') > 0 .and. index(text, c_null_char) == 0, text)
     call expect(len(goss_version()) >= len("0.1.0"), "the version")
     call goss_tensor_destroy(tensor)
   end subroutine

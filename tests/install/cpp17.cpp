@@ -87,6 +87,7 @@ void reduces_plain_arrays(const goss::Comm& comm) {
   });
 
   for (const int model : {0, 1}) {
+    if (comm.report().find("Gossamer's report") != 0) throw std::runtime_error(comm.report());
     goss_stats stats{};
     stats.struct_size = sizeof stats;
     goss::check(goss_tensor_stats(comm.tensors_of_arrays({{matrix, rows, 3}, bias}, model)[1].get(), &stats));

@@ -50,6 +50,20 @@ class OnlyDLPack:
         return self.whole.__dlpack__()
 
 
+class Reports(unittest.TestCase):
+    def test_are_dicts_that_print_as_text_and_name_a_large_rank_beside_a_counter(self) -> None:
+        def body(comm: gossamer.Comm) -> None:
+            gradient, counter = comm.tensor("gradient", shape=64), comm.tensor("counter", shape=1)
+            for _ in range(10):
+                gradient.allreduce(numpy.full(64, 100 if comm.rank == 2 else 1, "float32"))
+                counter.allreduce(numpy.ones(1, "float32"))
+            report = comm.report()
+            self.assertEqual((report["ranks"], report["steps"], report["largest_rank"]["rank"]), (3, 10, 2))
+            self.assertIn(report["advice"][0], str(report))
+
+        run_threads(3, body)
+
+
 class Shards(unittest.TestCase):
     def test_both_halves_against_numpy(self) -> None:
         def body(comm: gossamer.Comm) -> None:

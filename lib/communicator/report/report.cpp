@@ -94,8 +94,8 @@ std::vector<std::string> advice_on(const Team& team, const Report& report) {
                               " times as large as those of the other ranks. Check its data."));
   }
   if (const auto& late = report.slowest_rank) {
-    advice.push_back(sentence(rank_text(late->rank), " comes ", time_text(late->seconds_per_step),
-                              " late in each step. Give it less work", report.outer ? ", or set period=." : "."));
+    advice.push_back(sentence(rank_text(late->rank), " comes ", time_text(late->seconds_per_step), " late in each ",
+                              report.step, ". Give it less work", report.outer ? ", or set period=." : "."));
   }
   if (const auto& link = report.slowest_link;
       link && link->bytes_per_second < kSlowLink * link->fastest_bytes_per_second) {
@@ -126,6 +126,7 @@ Report make_report(const Team& team, All figures) {
   report.slowest_rank = find_late_rank(figures, report);
   report.slowest_link = find_slowest_link(figures);
   report.outer = find_outer(figures);
+  if (team.config.shrinks && team.config.every > 1) report.step = "exchange";
   const RankFigures& largest = *std::ranges::max_element(figures, {}, &RankFigures::times_larger);
   if (largest.times_larger != 0) {
     report.largest_rank = {rank_at(figures, largest), largest.times_larger};

@@ -40,6 +40,7 @@ struct Report {
   int hosts = 0;
   bool is_of_all_ranks = true;  ///< Otherwise the figures are those of the rank that reports.
   std::string transport;
+  std::string step = "step";  ///< It is "exchange" if the library sees only the exchanges of outer steps.
   // The next fields are means over the ranks.
   double seconds = 0;
   double steps = 0;

@@ -62,8 +62,8 @@ std::string times_text(double factor) {
 std::string text_of(const Report& report) {
   std::string text =
       sentence("Gossamer's report: ", count_text(report.ranks, "rank"), " on ", count_text(report.hosts, "host"),
-               ", by ", report.transport, "; ", count_text(report.steps, "step"), " in ", time_text(report.seconds),
-               report.is_of_all_ranks ? "" : "; the figures are of this rank alone",
+               ", by ", report.transport, "; ", count_text(report.steps, report.step), " in ",
+               time_text(report.seconds), report.is_of_all_ranks ? "" : "; the figures are of this rank alone",
                "\n  waiting:      ", percent_text(share_of(report.waiting_seconds, report.seconds)), " of the time",
                "\n  codec, sums:  ", percent_text(share_of(report.codec_seconds, report.seconds)), " of the time",
                "\n  sent:         ", bytes_text(report.bytes_sent), " by each rank, and ",

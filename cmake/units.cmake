@@ -37,8 +37,11 @@ function(gossamer_precompile target)
   gossamer_allow_precompiled_headers(${target})
 endfunction()
 
-# The target takes the precompiled headers of `owner`.
+# The target takes the precompiled headers of `owner`. Only GCC can read them under another level of optimisation.
 function(gossamer_reuse_headers target owner)
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    return()
+  endif()
   target_precompile_headers(${target} REUSE_FROM ${owner})
   gossamer_allow_precompiled_headers(${target})
 endfunction()

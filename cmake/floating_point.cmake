@@ -5,7 +5,7 @@ set(exact_math -fno-fast-math -fno-unsafe-math-optimizations)
 foreach(language C CXX)
   set(options ${exact_math})
   if(CMAKE_${language}_COMPILER_ID STREQUAL IntelLLVM)
-    set(options -fp-model=precise -no-ftz -fimf-arch-consistency=true)  # Its default is fast math.
+    set(options -fp-model=precise -no-ftz -fimf-arch-consistency=true -Wno-overriding-option)  # Its default is fast math.
   endif()
   add_compile_options("$<$<COMPILE_LANGUAGE:${language}>:${options};-ffp-contract=off>")
   add_link_options("$<$<LINK_LANGUAGE:${language}>:${options}>")

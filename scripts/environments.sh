@@ -114,7 +114,10 @@ with_debian() { cached unpack_debian "$@"; }
 
 unpack_sources() (
   mkdir -p "$1" && cd "$1" && apt_in "$1" amd64 update && apt_in "$1" amd64 source --download-only "${@:2}" || exit
-  for package in "${@:2}"; do mkdir "$package" && tar -xf "$(ls "$package"_*.orig.tar.* | grep -v "[.]asc$")" -C "$package" --strip-components 1 || exit; done
+  rm -f ./*.asc
+  for package in "${@:2}"; do
+    mkdir "$package" && tar -xf "$package"_*.orig.tar.* -C "$package" --strip-components 1 || exit
+  done
   rm -rf apt ./*_*
 )
 

@@ -38,7 +38,8 @@ DeviceAllocation allocation_of(const std::byte* data, std::size_t bytes) {
 
 /// Pinned and managed memory can be read, too, and on some machines all device memory.
 bool is_on_host(const std::byte* data, std::size_t bytes) {
-  return bytes == 0 || !GpuLibraries::loaded().any() || (is_readable(data) && is_readable(data + bytes - 1) && !is_on_amd_gpu(data));
+  return bytes == 0 || !GpuLibraries::loaded().any() ||
+         (is_readable(data) && is_readable(data + bytes - 1) && !is_on_amd_gpu(data));
 }
 
 /// Calls visit(address, bytes) for each part of the array.

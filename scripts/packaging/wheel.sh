@@ -68,7 +68,7 @@ tar -xzf "$source" -C "$raw/source" --strip-components 1
 options=(
   CMAKE_SYSTEM_NAME=Linux "CMAKE_SYSTEM_PROCESSOR=$processor" "CMAKE_PREFIX_PATH=$dependencies" Boost_NO_BOOST_CMAKE=ON
   "Boost_INCLUDE_DIR=$dependencies/include" "GOSSAMER_XLA_INCLUDE_DIR=$(packages_of "$tools")/jaxlib/include"
-  GOSSAMER_{XLA,UCX}=ON
+  GOSSAMER_XLA=ON GOSSAMER_UCX=ON
 )
 quietly wheel-build.log "Building" env CCACHE_BASEDIR="$raw/source" PKG_CONFIG_LIBDIR="$dependencies/lib/pkgconfig" \
   LDFLAGS=-static-libstdc++ _PYTHON_HOST_PLATFORM="linux-$processor" CMAKE_BUILD_PARALLEL_LEVEL="$(nproc)" \

@@ -6,6 +6,7 @@ ranks of a job must end with the same bits. The results and the saved states of 
 
 import array
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -20,8 +21,7 @@ MAY_DIFFER_BETWEEN_JOBS = {"gradiveq", "gradzip", "lowrank", "powersgd"}
 
 
 def methods(library):
-    names = iter(lambda numbers=iter(range(99)): library.goss_codec_name(next(numbers)), None)
-    for name in names:
+    for name in itertools.takewhile(bool, map(library.goss_codec_name, itertools.count())):
         yield name.decode(), "node=off", name.decode()
     yield "shared memory", "node=on", "identity"
     for outer in "nesterov", "iso", "adaptive":

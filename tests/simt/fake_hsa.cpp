@@ -12,7 +12,9 @@ struct PointerInfo {
 
 extern "C" {
 /// Says that a GPU has the memory at this address, although the processor can read it, as with a large BAR.
-void fake_hsa_give_to_gpu(const void* address) { on_gpu = address; }
+void fake_hsa_give_to_gpu(const void* address) {
+  on_gpu = address;
+}
 
 /// All other memory is pinned memory of the agent 1, a processor.
 int hsa_amd_pointer_info(const void* address, PointerInfo* info, void*, void*, void*) {

@@ -13,7 +13,8 @@ library=(
 mpi=(openmpi-bin libopenmpi-dev gfortran)                      # mpicc, mpifort, mpirun; the adapter to MPI programs
 quick=(
   doctest-dev nlohmann-json3-dev liblapack-dev locales         # libraries and locales of the tests
-  gfortran python3 iproute2 graphviz valgrind                  # modules, scripts, hosts, files of graphs, instructions
+  make gfortran help2man                                       # projects that use the library; the man pages
+  python3 iproute2 graphviz valgrind                           # scripts, emulated hosts, files of graphs, instructions
 )
 developers=(
   ucx-utils                                                    # what UCX finds on this machine
@@ -26,7 +27,7 @@ developers=(
   liblammps-dev lammps-data gnuplot-nox                        # the example lammps_surrogate and its picture
   python3-sklearn                                              # handwritten digits for the convergence tests
   python3-torch python3-numpy python3-mpi4py                   # whose arrays, ranks and launcher the Python module takes
-  python3-sphinx python3-myst-parser furo help2man             # the site and the man pages
+  python3-sphinx python3-myst-parser furo                      # the site
 )
 case ${1:-} in
   --library)

@@ -18,10 +18,10 @@ raw=$root/build/raw-wheel-$processor
 "$root/scripts/install_deps.sh" --library gfortran libpmix-dev make python3-venv
 [ "$processor" = "$(uname -m)" ] || "$root/scripts/install_deps.sh" --library qemu-user
 use_ccache
-toolchain='' compiler='' tag=auto
+toolchain='' compiler=''
 if conda_tool >/dev/null 2>&1 || [ "$processor" != "$(uname -m)" ]; then
   toolchain=$(with_conda "gxx_linux-$platform=14.3" "sysroot_linux-$platform=2.28")
-  compiler=$toolchain/bin/$processor-conda-linux-gnu- tag=manylinux_2_28_$processor
+  compiler=$toolchain/bin/$processor-conda-linux-gnu-
 else
   echo "Neither micromamba, mamba nor conda is in PATH. So this wheel will not run on RHEL 8 or 9."
 fi
@@ -74,9 +74,18 @@ quietly wheel-build.log "Building" env CCACHE_BASEDIR="$raw/source" PKG_CONFIG_L
   LDFLAGS=-static-libstdc++ _PYTHON_HOST_PLATFORM="linux-$processor" CMAKE_BUILD_PARALLEL_LEVEL="$(nproc)" \
   "$tools/bin/pip" wheel --no-deps -w "$raw" "${options[@]/#/--config-settings=cmake.define.}" "$raw/source"
 
-# auditwheel refuses a tag that the wheel does not deserve.
-quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --plat "$tag" \
-  --only-plat -w "$raw/repaired" "$raw"/gossamer-*.whl
+# auditwheel finds the oldest glibc that the wheel needs, and writes it into the wheel's name.
+quietly wheel-repair.log "auditwheel" env PATH="$tools/bin:$PATH" "$tools/bin/auditwheel" repair --plat auto \
+  -w "$raw/repaired" "$raw"/gossamer-*.whl
+if [ -n "$toolchain" ]; then
+  if ! [[ $(ls "$raw/repaired") =~ manylinux_2_([0-9]+)_ && ${BASH_REMATCH[1]} -le 28 ]]; then
+    echo "auditwheel finds that the wheel needs more than glibc 2.28: $(ls "$raw/repaired")" >&2
+    exit 1
+  fi
+  # No older glibc is tried.
+  quietly wheel-repair.log "Tagging" "$tools/bin/python" -m wheel tags --remove \
+    --platform-tag "manylinux_2_28_$processor" "$raw"/repaired/*.whl
+fi
 quietly wheel-licences.log "Unpacking" "$tools/bin/python" -m wheel unpack -d "$raw/unpacked" "$raw"/repaired/*.whl
 cp "$dependencies"/licences/* "$raw"/unpacked/*/*.dist-info/licenses
 quietly wheel-licences.log "Adding licences" "$tools/bin/python" -m wheel pack -d "$folder" "$raw"/unpacked/*

@@ -73,8 +73,9 @@ fi
 grep -q '[.]target sm_' "$prefix"/lib/libgossamer.so.* || { echo "The library has no kernels for GPUs"; exit 1; }
 
 [ -n "$toolchain" ] || exit 0
-system=$toolchain/$processor-conda-linux-gnu
-old=("${emulator[@]}" "$system"/sysroot/lib64/ld-2.28.so --inhibit-cache --library-path "$system/sysroot/lib64:$system/lib")
+system=$toolchain/$processor-conda-linux-gnu/sysroot/lib64
+libgcc=$(dirname "$toolchain/lib/gcc/$processor-conda-linux-gnu"/*/libgcc_s.so.1)
+old=("${emulator[@]}" "$system/ld-2.28.so" --inhibit-cache --library-path "$system:$libgcc")
 # shellcheck disable=SC2046  # a list of options
 "$toolchain/bin/$processor-conda-linux-gnu-gcc" sum.c -o sum -Wl,-rpath,"$prefix/lib" \
   $(PKG_CONFIG_PATH=$prefix/lib/pkgconfig pkg-config --cflags --libs gossamer)

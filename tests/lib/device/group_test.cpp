@@ -2,7 +2,6 @@
 #include <pthread.h>
 
 #include <algorithm>
-#include <bit>
 #include <cmath>
 #include <limits>
 #include <numeric>
@@ -303,7 +302,8 @@ TEST_CASE("under NCCL a codec compresses data in host memory as it does data in 
 }
 
 TEST_CASE("NCCL has used its algorithms for small and large tensors when the communicator is made") {
-  const auto connections = std::bit_cast<long (*)()>(fail_nccl_on("fake_nccl_connections"));
+  const auto connections =
+      reinterpret_cast<long (*)()>(reinterpret_cast<void (*)()>(fail_nccl_on("fake_nccl_connections")));
   run_job({2, 2}, [&](int, goss_comm* comm) {
     ok(goss_barrier(comm), "goss_barrier");
     const long before = connections();

@@ -50,6 +50,8 @@ bool sum(DType type, Summands in, double scale, MutableBytes out, std::byte* als
 /// As memcpy(), which the C library may do by `rep movsb`: that takes three times as long where source and destination
 /// lie alike in their pages, as they often do.
 void copy(Bytes in, std::byte* out) noexcept;
+/// The same where another core has written `in`, and this core will write there next; see prefetch_for_writing().
+void copy_and_claim(Bytes in, std::byte* out) noexcept;
 /// Whether no value is NaN or infinite.
 bool all_finite(DType type, Bytes values) noexcept;
 inline bool all_finite(std::span<const float> values) noexcept {

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "base/prefetch.hpp"
 #include "compress/kernels/finite-inl.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "compress/kernels/lanes-inl.hpp"
@@ -38,6 +39,22 @@ void copy(Bytes in, std::byte* out) {
   if (at < in.size()) std::memcpy(to + at, from + at, in.size() - at);
 }
 
+// A core has about 16 lines on their way at a time. Half and four times this distance are as fast.
+constexpr std::size_t kClaimAhead = 16 * kCacheLine;
+
+void copy_and_claim(Bytes in, std::byte* out) {
+  prefetch_for_writing(in.first(std::min(kClaimAhead, in.size())));
+  std::size_t at = 0;
+  for (; at + kClaimAhead < in.size(); at += kCacheLine) {
+    prefetch_for_writing(in[at + kClaimAhead]);
+    const hn::CappedTag<std::uint8_t, kCacheLine> d;
+    for (std::size_t i = at; i < at + kCacheLine; i += hn::Lanes(d))
+      hn::StoreU(hn::LoadU(d, reinterpret_cast<const std::uint8_t*>(&in[i])), d,
+                 reinterpret_cast<std::uint8_t*>(out + i));
+  }
+  copy(in.subspan(at), out + at);
+}
+
 /// kKeepsEqual: where all summands are equal, the result is that value.
 template <class Lanes, bool kKeepsEqual = false>
 HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* also) {
@@ -67,19 +84,24 @@ HWY_INLINE bool sum_of(Summands in, double scale, MutableBytes out, std::byte* a
     return sum;
   };
   std::size_t at = 0;
-  if (count == 2 && also == nullptr) {  // The pointers of this commonest case stay in registers.
+  // `also` is mostly a summand that another core has just written.
+  const Bytes claimed(also, also != nullptr ? out.size() : 0);
+  prefetch_for_writing(claimed.first(std::min(kClaimAhead, claimed.size())));
+  const auto store = [&](auto sum) HWY_ATTR {
+    found = look_at(d, Lanes::store(d, sum, out.data() + at), found);
+    if (also == nullptr) return;
+    Lanes::store(d, sum, also + at);
+    if (at + kClaimAhead < claimed.size()) prefetch_for_writing(claimed[at + kClaimAhead]);
+  };
+  if (count == 2) {  // The pointers of this commonest case stay in registers.
     const std::byte* const left = from[0] + first;
     const std::byte* const right = from[1] + first;
     for (; at + step <= out.size(); at += step) {
-      const auto sum = hn::Add(hn::Mul(Lanes::load(d, left + at), factor), hn::Mul(Lanes::load(d, right + at), factor));
-      found = look_at(d, Lanes::store(d, sum, out.data() + at), found);
+      store(hn::Add(hn::Mul(Lanes::load(d, left + at), factor), hn::Mul(Lanes::load(d, right + at), factor)));
     }
   }
-  for (; at + step <= out.size(); at += step) {
-    const auto sum = sum_by([=](std::size_t i) HWY_ATTR { return Lanes::load(d, from[i] + first + at); });
-    found = look_at(d, Lanes::store(d, sum, out.data() + at), found);
-    if (also != nullptr) Lanes::store(d, sum, also + at);
-  }
+  for (; at + step <= out.size(); at += step)
+    store(sum_by([=](std::size_t i) HWY_ATTR { return Lanes::load(d, from[i] + first + at); }));
   if (at < out.size()) {
     const std::size_t rest = out.size() - at;
     HWY_ALIGN std::byte tail[hn::MaxLanes(d) * Lanes::kBytes] = {};
@@ -123,10 +145,15 @@ HWY_AFTER_NAMESPACE();
 namespace gossamer::kernels {
 
 HWY_EXPORT(copy);
+HWY_EXPORT(copy_and_claim);
 HWY_EXPORT(sum);
 
 void copy(Bytes in, std::byte* out) noexcept {
   HWY_DYNAMIC_DISPATCH(copy)(in, out);
+}
+
+void copy_and_claim(Bytes in, std::byte* out) noexcept {
+  HWY_DYNAMIC_DISPATCH(copy_and_claim)(in, out);
 }
 
 bool sum(DType type, Summands in, double scale, MutableBytes out, std::byte* also) noexcept {

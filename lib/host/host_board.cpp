@@ -3,28 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/prefetch.hpp"
+
 namespace gossamer {
 namespace {
 
 constexpr std::size_t kLine = 64;
 constexpr int kLooks = 100;  // at the counters before a call is suspended, which takes longer than they do
-constexpr int kLooksWithoutEngine = 20000;  // A rank that has needed the engine in the last call is late by as much.
-
-// A cache line takes up to half a microsecond from one core to another. These two functions ask for all lines at once.
-
-void prefetch_for_reading(Bytes memory) noexcept {
-  for (std::size_t at = 0; at < memory.size(); at += kLine) __builtin_prefetch(&memory[at]);
-}
-
-void prefetch_for_writing(Bytes memory) noexcept {
-  for (std::size_t at = 0; at < memory.size(); at += kLine) {
-#ifdef __x86_64__
-    asm volatile("prefetchw %0" : : "m"(memory[at]));  // Without -mprfchw the builtin would fetch a shared copy.
-#else
-    __builtin_prefetch(&memory[at], 1);
-#endif
-  }
-}
+constexpr int kLooksWithoutEngine = 20000;     // A rank that has needed the engine in the last call is late by as much.
+constexpr std::size_t kMostPrefetched = 4096;  // Beyond so many bytes the processor's own prefetching is faster.
 
 }  // namespace
 
@@ -150,18 +137,19 @@ bool HostBoard::try_to_gather(Bytes own, Bytes values, FunctionRef<bool(Bytes)> 
   show_with_record(values);
   const Awaited awaited = show_record(own);
   const Stopwatch watch(seconds);  // The clock is read while the record is on its way.
+  const std::size_t prefetched = std::min(values.size(), kMostPrefetched);
   int looks = 0;
   for (std::size_t place = 0; place < size(); ++place) {
     if (place == group().ranks.digit) continue;
     while (awaited.is_late(place)) {
       if (++looks > kLooksWithoutEngine) return false;
     }
-    prefetch_for_reading(values_of(place, awaited.count, values.size()));
+    prefetch_for_reading(values_of(place, awaited.count, prefetched));
     if (!accepts({record(place, awaited.count), own.size()})) return false;
   }
   wake_for(awaited);  // Its fence waits for this rank's stores, which have travelled meanwhile.
   // All ranks have read the values that the next call overwrites.
-  prefetch_for_writing(values_of(group().ranks.digit, awaited.count + 1, values.size()));
+  prefetch_for_writing(values_of(group().ranks.digit, awaited.count + 1, prefetched));
   ++gathered_;
   is_shown_ = false;
   read_by_all_ = first_step_;

@@ -15,6 +15,7 @@ namespace {
 
 // Bytes of tensors that every rank sums by itself, and that it reads for that.
 constexpr std::size_t kSummedByAll = 8 * 1024;
+constexpr std::size_t kSummedByBoth = 16 * 1024;  // Two ranks read no more that way than by shares.
 constexpr std::size_t kReadAtMost = 128 * 1024;
 constexpr std::size_t kLine = 64;
 // Slots of many tensors are to stay in the caches, but a step must be worth its waits.
@@ -113,7 +114,8 @@ void MemorySum::set_shares(std::span<const ElementRange> shares) noexcept {
 }
 
 std::size_t MemorySum::most_summed_by_all(const HostGroup& group) noexcept {
-  return group.hosts == 1 ? std::min(kSummedByAll, kReadAtMost / group.ranks.size) : 0;
+  if (group.hosts > 1) return 0;
+  return group.ranks.size == 2 ? kSummedByBoth : std::min(kSummedByAll, kReadAtMost / group.ranks.size);
 }
 
 Task MemorySum::prepare(Call& call, const std::byte* data) {
@@ -344,8 +346,13 @@ void MemorySum::fetch_sums(std::size_t step) {
 }
 
 void MemorySum::read_sums(std::size_t step) {
+  // Of two ranks, each is the only reader of the sums in its own slot, and writes its next values there.
+  const bool claims = has_own_cuts_ && ranks() == 2 && !by_cache();
   for_each_share([&](std::size_t place, std::size_t sharer) {
-    if (sharer != own()) copy(sums_in_slot(place, sharer, step), values_.sum + offset_of(sharer, step));
+    if (sharer == own()) return;
+    const Bytes sums = sums_in_slot(place, sharer, step);
+    std::byte* const to = values_.sum + offset_of(sharer, step);
+    claims ? kernels::copy_and_claim(sums, to) : copy(sums, to);
   });
 }
 

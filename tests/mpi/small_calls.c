@@ -1,13 +1,13 @@
-/* Times small all-reduces and one training step beside the MPI that the program is compiled with. The rivals take
+/* Times all-reduces and one training step beside the MPI that the program is compiled with. The rivals take
  * turns, and each figure is the median of the slowest rank's times. scripts/figures/small_calls.sh compiles and starts
  * the program.
  *
- *   small_calls [CONFIG] */
+ *   small_calls [CONFIG [MOST_BYTES]] */
 #include <gossamer/gossamer_mpi.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { kTurns = 41, kMostRivals = 3, kLayers = 6, kArrays = 2 * kLayers };
+enum { kTurns = 41, kMostRivals = 3, kLayers = 6, kArrays = 2 * kLayers, kMostSmallBytes = 1 << 20 };
 static const double kSecondsOfATurn = 0.002;
 
 static goss_comm* comm;
@@ -99,7 +99,8 @@ static void race(const Rival* rivals, Arrays* a, double* microseconds) {
   double seconds[kMostRivals][kTurns];
   open_arrays(a);
   for (int i = 0; i < kMostRivals; ++i) verify(rivals[i], a);
-  const int calls = 10 + (int)(kSecondsOfATurn / seconds_of(rivals[0], a, 10));
+  const int least = a->count * sizeof(double) > kMostSmallBytes ? 1 : 10;
+  const int calls = least + (int)(kSecondsOfATurn / seconds_of(rivals[0], a, least));
   for (int turn = 0; turn < kTurns; ++turn) {
     for (int i = 0; i < kMostRivals; ++i) seconds[i][turn] = seconds_of(rivals[i], a, calls);
   }
@@ -111,10 +112,11 @@ static void race(const Rival* rivals, Arrays* a, double* microseconds) {
 }
 
 int main(int argc, char** argv) {
-  static const size_t kBytes[] = {8, 64, 256, 1024, 4096, 16384, 32768, 65536};
+  static const size_t kBytes[] = {8, 64, 256, 1024, 4096, 16384, 32768, 65536, 1 << 18, 1 << 20, 1 << 22, 1 << 24};
   static const size_t kWidths[kLayers + 1] = {16, 64, 64, 64, 64, 64, 1};
   static const Rival kSums[kMostRivals] = {mpi_flat, with_tensor, without_tensor};
   static const Rival kSteps[kMostRivals] = {mpi_each, mpi_flat, average};
+  const size_t most_bytes = argc > 2 ? strtoull(argv[2], NULL, 10) : 65536;
   double t[kMostRivals];
   MPI_Init(&argc, &argv);
   MPI_Comm_rank(MPI_COMM_WORLD, &rank);
@@ -122,7 +124,7 @@ int main(int argc, char** argv) {
   check(goss_comm_create_mpi(MPI_COMM_WORLD, argc > 1 ? argv[1] : "", &comm));
 
   if (rank == 0) printf("   bytes   MPI, us   tensor, us  as fast   no tensor, us  as fast\n");
-  for (size_t i = 0; i < sizeof kBytes / sizeof *kBytes; ++i) {
+  for (size_t i = 0; i < sizeof kBytes / sizeof *kBytes && kBytes[i] <= most_bytes; ++i) {
     Arrays one = {.number = 1, .counts = {kBytes[i] / sizeof(double)}};
     race(kSums, &one, t);
     if (rank == 0)

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <memory>
 #include <numeric>
 #include <vector>
 
+#include "base/threads.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "compress/low_rank/matrix_kernels.hpp"
 
@@ -18,7 +20,7 @@ constexpr int kNewtonSchulzSteps = 5;
 constexpr double kMostGrowth = 2;
 constexpr std::size_t kPanelLength = 256;  // The products take so much of the long side at a time.
 
-/// Element (i, j) is data[i * down + j * across].
+/// Element (i, j) is data[i * down + j * across]. One of the two strides is 1.
 struct StridedMatrix {
   float* data;
   std::size_t rows, columns;
@@ -31,14 +33,12 @@ struct StridedMatrix {
   }
 };
 
-/// Strips of columns keep the cache useful when one of the two matrices is transposed.
 void copy_matrix(const StridedMatrix& from, const StridedMatrix& to) noexcept {
-  for (std::size_t first = 0; first < from.columns; first += skinny::kTile) {
-    const std::size_t end = std::min(first + skinny::kTile, from.columns);
-    for (std::size_t i = 0; i < from.rows; ++i) {
-      for (std::size_t j = first; j < end; ++j) to.at(i, j) = from.at(i, j);
-    }
-  }
+  const StridedMatrix in = from.across == 1 ? from : from.transposed();
+  const StridedMatrix out = from.across == 1 ? to : to.transposed();
+  if (out.across != 1)
+    return skinny::transpose({in.data, in.rows, in.columns, in.down}, {out.data, out.columns, out.rows, out.across});
+  for (std::size_t i = 0; i < in.rows; ++i) std::copy_n(&in.at(i, 0), in.columns, &out.at(i, 0));
 }
 
 /// A matrix with zeros around it, so that it consists of whole tiles.
@@ -50,10 +50,11 @@ class TiledMatrix {
     rows_ = rows;
     columns_ = columns;
     stride_ = padded(columns) | skinny::kTile;  // With an even number of tiles, rows would compete for cache lines.
-    tiles_.assign(padded(rows) * stride_ / skinny::kTile, TileRow());
+    tiles_.resize(padded(rows) * stride_ / skinny::kTile);
+    std::ranges::fill(values(), 0.0F);
   }
   void assign(const StridedMatrix& from) {
-    clear(from.rows, from.columns);
+    if (from.rows != rows_ || from.columns != columns_) clear(from.rows, from.columns);
     copy_matrix(from, view());
   }
   /// Adds leftᵀ · right.
@@ -61,8 +62,15 @@ class TiledMatrix {
     skinny::add_product(left.factor(), right.factor(), {data(), padded(rows_), padded(columns_), stride_}, wanted);
   }
   void mirror_upper_triangle() noexcept {
-    for (std::size_t i = 0; i < rows_; ++i) {
-      for (std::size_t j = 0; j < i; ++j) data()[i * stride_ + j] = data()[j * stride_ + i];
+    constexpr std::size_t kStrip = 4;
+    for (std::size_t first = 0; first < rows_; first += kStrip) {
+      float* const corner = data() + first * stride_ + first;
+      const std::size_t rest = padded(rows_) - first - kStrip;
+      if (rest > 0)
+        skinny::transpose({corner + kStrip, kStrip, rest, stride_}, {corner + kStrip * stride_, rest, kStrip, stride_});
+      for (std::size_t i = 1; i < kStrip; ++i) {
+        for (std::size_t j = 0; j < i; ++j) corner[i * stride_ + j] = corner[j * stride_ + i];
+      }
     }
   }
   /// For symmetric matrices that commute.
@@ -96,16 +104,30 @@ class TiledMatrix {
   std::vector<TileRow> tiles_;
 };
 
+/// Threads share a long side, such as that of an embedding, in pieces of this length. The length does not depend on
+/// the threads, and so neither do the bits.
+std::size_t piece_length(std::size_t side) noexcept {
+  constexpr std::size_t kLeastPanels = 32;
+  constexpr std::size_t kMostPieces = 16;  // Each piece has a Gram matrix.
+  return std::max(kLeastPanels, side / kPanelLength / kMostPieces + 1) * kPanelLength;
+}
+
 /// Returns Q Qᵀ for Q = wide.
 TiledMatrix gram_of(const StridedMatrix& wide) {
-  TiledMatrix gram(wide.rows, wide.rows);
-  TiledMatrix panel(0, 0);
-  for (std::size_t first = 0; first < wide.columns; first += kPanelLength) {
-    panel.assign(wide.panel(first).transposed());
-    gram.add_product(panel, panel, skinny::Wanted::upper_triangle);
-  }
-  gram.mirror_upper_triangle();
-  return gram;
+  const std::size_t piece = piece_length(wide.columns);
+  std::vector<TiledMatrix> grams((wide.columns + piece - 1) / piece, TiledMatrix(0, 0));
+  in_pieces(wide.columns, piece, [&](std::size_t begin, std::size_t length) {
+    TiledMatrix& gram = grams[begin / piece];
+    gram.clear(wide.rows, wide.rows);
+    TiledMatrix panel(0, 0);
+    for (std::size_t first = begin; first < begin + length; first += kPanelLength) {
+      panel.assign(wide.panel(first).transposed());
+      gram.add_product(panel, panel, skinny::Wanted::upper_triangle);
+    }
+  });
+  for (TiledMatrix& each : std::span(grams).subspan(1)) kernels::add(grams.front().values(), each.values());
+  grams.front().mirror_upper_triangle();
+  return std::move(grams.front());
 }
 
 /// Returns the matrix by which all steps together multiply Q.
@@ -131,19 +153,23 @@ TiledMatrix newton_schulz(TiledMatrix gram) {
   return all;
 }
 
-/// Makes the Newton-Schulz steps in place. The matrix must have the norm 1.
-void orthogonalise(const StridedMatrix& matrix) {
+/// Makes the Newton-Schulz steps from a matrix of the norm 1. `result` has the layout of that matrix.
+void orthogonalise(const StridedMatrix& matrix, float* result) {
   const StridedMatrix wide = matrix.rows <= matrix.columns ? matrix : matrix.transposed();
+  StridedMatrix out = wide;
+  out.data = result;
   const TiledMatrix steps = newton_schulz(gram_of(wide));
-  TiledMatrix before(0, 0);
-  TiledMatrix after(0, 0);
-  for (std::size_t first = 0; first < wide.columns; first += kPanelLength) {
-    const StridedMatrix panel = wide.panel(first);
-    before.assign(panel);
-    after.clear(panel.rows, panel.columns);
-    after.add_product(steps, before, skinny::Wanted::all);
-    copy_matrix(after.view(), panel);
-  }
+  in_pieces(wide.columns, piece_length(wide.columns), [&](std::size_t begin, std::size_t length) {
+    TiledMatrix before(0, 0);
+    TiledMatrix after(0, 0);
+    for (std::size_t first = begin; first < begin + length; first += kPanelLength) {
+      const StridedMatrix panel = wide.panel(first);
+      before.assign(panel);
+      after.clear(panel.rows, panel.columns);
+      after.add_product(steps, before, skinny::Wanted::all);
+      copy_matrix(after.view(), out.panel(first));
+    }
+  });
 }
 
 /// Returns a factor of at most 1 for each row or column of Q. The arguments are the squared lengths of those lines in Q
@@ -180,42 +206,87 @@ std::vector<double> squares_of_rows(std::span<const float> matrix, std::size_t c
   return squares;
 }
 
-/// Returns the inner product of each column of `left` with the same column of `right`.
-std::vector<double> products_of_columns(std::span<const float> left, std::span<const float> right,
-                                        std::size_t columns) {
-  std::vector<double> products(columns);
-  for (std::size_t first = 0; first < left.size(); first += columns) {
-    for (std::size_t j = 0; j < columns; ++j) products[j] += static_cast<double>(left[first + j] * right[first + j]);
+/// Sets Q to 0 where D is 0. Returns the squared lengths of Q's rows.
+std::vector<double> keep_zeros(std::span<float> q, std::span<const float> d, std::size_t columns) {
+  std::vector<double> squares(q.size() / columns);
+  for (std::size_t i = 0; i < squares.size(); ++i) {
+    const std::span<float> row = q.subspan(i * columns, columns);
+    const float* const given = &d[i * columns];
+    for (std::size_t j = 0; j < columns; ++j) {
+      const float flat = row[j];
+      row[j] = given[j] == 0 ? 0 : flat;
+    }
+    squares[i] = kernels::sum_of_squares(row);
+  }
+  return squares;
+}
+
+/// The inner products of each column of Q and the same column of D.
+struct ColumnProducts {
+  std::vector<double> q_q, q_d, d_d;
+};
+
+/// Each row of Q counts with its factor.
+ColumnProducts products_of_columns(std::span<const float> q, std::span<const float> d, std::span<const float> by_row) {
+  constexpr std::size_t kRowsInFloats = 64;  // Floats add faster than doubles, but lose digits in long sums.
+  const std::size_t columns = q.size() / by_row.size();
+  const std::vector<double> zeros(columns);
+  ColumnProducts products{zeros, zeros, zeros};
+  for (std::size_t first = 0; first < by_row.size(); first += kRowsInFloats) {
+    std::vector<float> q_q(columns);
+    std::vector<float> q_d(columns);
+    std::vector<float> d_d(columns);
+    for (std::size_t i = first; i < std::min(first + kRowsInFloats, by_row.size()); ++i) {
+      const float factor = by_row[i];
+      for (std::size_t j = 0; j < columns; ++j) {
+        const float flat = factor * q[i * columns + j];
+        const float given = d[i * columns + j];
+        q_q[j] += flat * flat;
+        q_d[j] += flat * given;
+        d_d[j] += given * given;
+      }
+    }
+    for (std::size_t j = 0; j < columns; ++j) {
+      products.q_q[j] += static_cast<double>(q_q[j]);
+      products.q_d[j] += static_cast<double>(q_d[j]);
+      products.d_d[j] += static_cast<double>(d_d[j]);
+    }
   }
   return products;
 }
 
-/// Keeps the steps from moving what has hardly moved in D, or not at all.
-void limit_growth(std::span<float> q, std::span<const float> d, std::size_t columns) {
-  std::ranges::transform(q, d, q.begin(), [](float flat, float given) { return given == 0 ? 0 : flat; });
-  const std::vector<float> by_row = limiting_factors(squares_of_rows(q, columns), squares_of_rows(d, columns));
-  for (std::size_t i = 0; i < by_row.size(); ++i) {
-    for (float& each : q.subspan(i * columns, columns)) each *= by_row[i];
+/// Returns <D, Q> / <Q, Q>, where each column of Q counts with its factor.
+double best_scale(const ColumnProducts& products, std::span<const float> by_column) noexcept {
+  double q_d = 0;
+  double q_q = 0;
+  for (std::size_t j = 0; j < by_column.size(); ++j) {
+    const auto factor = static_cast<double>(by_column[j]);
+    q_d += factor * products.q_d[j];
+    q_q += factor * factor * products.q_q[j];
   }
-  const std::vector<float> by_column =
-      limiting_factors(products_of_columns(q, q, columns), products_of_columns(d, d, columns));
-  for (std::size_t first = 0; first < q.size(); first += columns) {
-    for (std::size_t j = 0; j < columns; ++j) q[first + j] *= by_column[j];
-  }
+  return q_d / q_q;
 }
 
 }  // namespace
 
 void flatten_spectrum(std::span<float> matrix, std::size_t columns) {
-  const double norm = std::sqrt(kernels::sum_of_squares(matrix));
+  const std::vector<double> rows_of_d = squares_of_rows(matrix, columns);
+  const double norm = std::sqrt(std::reduce(rows_of_d.begin(), rows_of_d.end()));
   if (!(norm > 1e-30 && norm < 1e35)) return;
   kernels::rescale(DType::float32, std::as_writable_bytes(matrix), 1 / norm);
-  const std::vector<float> given(matrix.begin(), matrix.end());
-  orthogonalise({matrix.data(), matrix.size() / columns, columns, columns, 1});
-  limit_growth(matrix, given, columns);
-  const std::vector<double> overlaps = products_of_columns(matrix, given, columns);
-  const double scale = std::reduce(overlaps.begin(), overlaps.end()) / kernels::sum_of_squares(matrix);
-  kernels::rescale(DType::float32, std::as_writable_bytes(matrix), norm * scale);
+  const auto memory = std::make_unique_for_overwrite<float[]>(matrix.size());
+  const std::span<float> q(memory.get(), matrix.size());
+  orthogonalise({matrix.data(), rows_of_d.size(), columns, columns, 1}, q.data());
+
+  // The limits keep the steps from moving what has hardly moved in D, or not at all.
+  const std::vector<float> by_row = limiting_factors(keep_zeros(q, matrix, columns), rows_of_d);
+  const ColumnProducts products = products_of_columns(q, matrix, by_row);
+  const std::vector<float> by_column = limiting_factors(products.q_q, products.d_d);
+  const auto scale = static_cast<float>(norm * best_scale(products, by_column));
+  for (std::size_t i = 0; i < by_row.size(); ++i) {
+    const float factor = scale * by_row[i];
+    for (std::size_t j = 0; j < columns; ++j) matrix[i * columns + j] = q[i * columns + j] * by_column[j] * factor;
+  }
 }
 
 double flattening_operations(std::size_t rows, std::size_t columns) noexcept {

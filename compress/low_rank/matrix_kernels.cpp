@@ -350,7 +350,7 @@ HWY_INLINE void add_to_tile(Factor left, Factor right, Matrix<float> out) {
 }
 
 void add_product(Factor left, Factor right, Matrix<float> out, Wanted wanted) {
-  constexpr std::size_t kMostTerms = 128;  // A strip of `right` then stays in the first-level cache.
+  constexpr std::size_t kMostTerms = 64;  // A strip of `right` then stays in the first-level cache, beside `left`.
   const std::size_t lanes = hn::Lanes(D());
   for (std::size_t k = 0; k < left.rank; k += kMostTerms) {
     const std::size_t terms = std::min(kMostTerms, left.rank - k);
@@ -363,6 +363,39 @@ void add_product(Factor left, Factor right, Matrix<float> out, Wanted wanted) {
         cols > lanes ? add_to_tile<2>(rows, strip, tile) : add_to_tile<1>(rows, strip, tile);
       }
     }
+  }
+}
+
+constexpr std::size_t kSquare = HWY_TARGET == HWY_SCALAR ? 1 : 4;
+
+/// Transposes kSquare rows and columns.
+HWY_INLINE void transpose_square(Matrix<const float> in, Matrix<float> out) {
+#if HWY_TARGET == HWY_SCALAR
+  *out.data = *in.data;
+#else
+  const hn::FixedTag<float, kSquare> d;
+  const auto row = [&](std::size_t i) HWY_ATTR { return hn::LoadU(d, in.data + i * in.stride); };
+  const auto even_left = hn::InterleaveLower(d, row(0), row(2));
+  const auto odd_left = hn::InterleaveLower(d, row(1), row(3));
+  const auto even_right = hn::InterleaveUpper(d, row(0), row(2));
+  const auto odd_right = hn::InterleaveUpper(d, row(1), row(3));
+  hn::StoreU(hn::InterleaveLower(d, even_left, odd_left), d, out.data);
+  hn::StoreU(hn::InterleaveUpper(d, even_left, odd_left), d, out.data + out.stride);
+  hn::StoreU(hn::InterleaveLower(d, even_right, odd_right), d, out.data + 2 * out.stride);
+  hn::StoreU(hn::InterleaveUpper(d, even_right, odd_right), d, out.data + 3 * out.stride);
+#endif
+}
+
+void transpose(Matrix<const float> in, Matrix<float> out) {
+  const std::size_t rows = in.rows / kSquare * kSquare;
+  const std::size_t cols = in.cols / kSquare * kSquare;
+  for (std::size_t i = 0; i < rows; i += kSquare) {
+    for (std::size_t j = 0; j < cols; j += kSquare)
+      transpose_square(in.block(i, j, kSquare, kSquare), out.block(j, i, kSquare, kSquare));
+  }
+  for (std::size_t i = 0; i < in.rows; ++i) {
+    for (std::size_t j = i < rows ? cols : 0; j < in.cols; ++j)
+      out.data[j * out.stride + i] = in.data[i * in.stride + j];
   }
 }
 
@@ -379,6 +412,7 @@ HWY_EXPORT(reconstruct);
 HWY_EXPORT(subtract);
 HWY_EXPORT(replace);
 HWY_EXPORT(add_product);
+HWY_EXPORT(transpose);
 
 namespace {
 
@@ -439,6 +473,10 @@ void replace(Matrix<float> values, const Product& whole, float scale, const Prod
 
 void add_product(Factor left, Factor right, Matrix<float> out, Wanted wanted) {
   HWY_DYNAMIC_DISPATCH(add_product)(left, right, out, wanted);
+}
+
+void transpose(Matrix<const float> in, Matrix<float> out) {
+  HWY_DYNAMIC_DISPATCH(transpose)(in, out);
 }
 
 }  // namespace gossamer::skinny

@@ -64,4 +64,7 @@ enum class Wanted { all, upper_triangle };
 /// the calling thread works.
 void add_product(Factor left, Factor right, Matrix<float> out, Wanted wanted);
 
+/// out(j, i) = in(i, j). The matrices do not overlap. Only the calling thread works.
+void transpose(Matrix<const float> in, Matrix<float> out);
+
 }  // namespace gossamer::skinny

@@ -44,7 +44,7 @@ constexpr double kTolerance = 5e-3;
 
 TEST_CASE("a flattened matrix is that of the formulas, for any sides and ranks, on every instruction set") {
   using Sides = std::pair<std::size_t, std::size_t>;
-  for (const auto& [rows, columns] : {Sides{8, 8}, {9, 1031}, {521, 17}, {48, 47}, {150, 257}}) {
+  for (const auto& [rows, columns] : {Sides{8, 8}, {9, 1031}, {521, 17}, {48, 47}, {150, 257}, {8209, 9}}) {
     for (const std::size_t rank : {1U, 3U, 60U}) {
       const std::vector<float> matrix = matrix_of(rows, columns, rank);
       const std::vector<double> wanted = by_formulas(matrix, columns);

@@ -2,14 +2,17 @@
 
 #include <array>
 #include <cstring>
-#include <numeric>
 
 #include "base/error.hpp"
+#include "base/threads.hpp"
+#include "compress/kernels/inner_product.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/tensor/convert.hpp"
 
 namespace gossamer {
 namespace {
+
+using kernels::inner_product;
 
 constexpr std::size_t kModelBlock = 1024;  // elements that are worked on together, in the processor's first cache
 
@@ -26,12 +29,6 @@ void set_number(MutableBytes numbers, std::size_t i, Real number) noexcept {
   std::memcpy(numbers.data() + i * sizeof number, &number, sizeof number);
 }
 
-template <typename Real>
-void subtract_numbers(Bytes from, Bytes common, MutableBytes out) noexcept {
-  for (std::size_t i = 0; i < out.size() / sizeof(Real); ++i)
-    set_number(out, i, number_at<Real>(from, i) - number_at<Real>(common, i));
-}
-
 /// `momenta` are −u, the direction of a gradient: saved states have this sign.
 template <typename Real>
 void apply_rule(OuterRule rule, Bytes moves, MutableBytes common, MutableBytes momenta) noexcept {
@@ -43,26 +40,6 @@ void apply_rule(OuterRule rule, Bytes moves, MutableBytes common, MutableBytes m
     set_number(momenta, i, momentum);
     set_number(common, i, number_at<Real>(common, i) - alpha * (rule.nesterov ? beta * momentum - move : momentum));
   }
-}
-
-/// The order of the additions is fixed, so that all processors get the same bits.
-template <typename Real>
-double inner_product_of(Bytes left, Bytes right) noexcept {
-  const auto product = [&](std::size_t i) {
-    return static_cast<double>(number_at<Real>(left, i)) * static_cast<double>(number_at<Real>(right, i));
-  };
-  std::array<double, 8> sums{};
-  const std::size_t count = left.size() / sizeof(Real);
-  std::size_t i = 0;
-  for (; i + sums.size() <= count; i += sums.size()) {
-    for (std::size_t lane = 0; lane < sums.size(); ++lane) sums[lane] += product(i + lane);
-  }
-  for (; i < count; ++i) sums.front() += product(i);
-  return std::accumulate(sums.begin(), sums.end(), 0.0);
-}
-
-double inner_product(DType precision, Bytes left, Bytes right) noexcept {
-  return precision == DType::float64 ? inner_product_of<double>(left, right) : inner_product_of<float>(left, right);
 }
 
 /// Calls work(block, room) for each block of `part`. `room` has space for the same elements in the type `precision`.
@@ -86,6 +63,25 @@ void read_blocks(const CommonModel::Part& part, DType precision, Work&& work) no
     if (block.type != precision) convert_values(block.type, block.values, room.type, room.values);
     work(block.type == precision ? block : room);
   });
+}
+
+/// Threads call work(piece) for the pieces of `part`.
+void share_pieces(const CommonModel::Part& part, FunctionRef<void(const CommonModel::Part&)> work) {
+  in_pieces(part.count(), kernels::kPieceFloats, [&](std::size_t at, std::size_t count) {
+    work(part.only({part.first + at, count}));
+  });
+}
+
+/// Returns the sum of look(block) over the blocks of `part`, with the same bits for any number of threads.
+template <typename Look>
+auto sum_blocks(const CommonModel::Part& part, DType precision, const Look& look) {
+  const auto of_piece = [&](std::size_t at, std::size_t count) {
+    decltype(look(part)) sum{};
+    read_blocks(part.only({part.first + at, count}), precision,
+                [&](const CommonModel::Part& block) { sum = sum + look(block); });
+    return sum;
+  };
+  return fold_pieces(part.count(), kernels::kPieceFloats, of_piece, std::plus<>());
 }
 
 }  // namespace
@@ -114,14 +110,21 @@ void CommonModel::set(const Part& model) noexcept {
 }
 
 void CommonModel::get(const Part& model) const noexcept {
-  convert_values(precision(), kept(model.first, model.count()), model.type, model.values);
+  share_pieces(model, [this](const Part& piece) {
+    convert_values(precision(), kept(piece.first, piece.count()), piece.type, piece.values);
+  });
 }
 
 void CommonModel::find_moves(DType type, Bytes model, const Part& moves) const noexcept {
-  if (type_ == precision()) {
-    const auto subtract = type_ == DType::float64 ? subtract_numbers<double> : subtract_numbers<float>;
-    return subtract(model, kept(moves.first, moves.count()), moves.values);
-  }
+  share_pieces(moves, [&](const Part& piece) {
+    const Bytes values = model.subspan((piece.first - moves.first) * size_of(type), piece.count() * size_of(type));
+    if (type_ != precision()) return find_rounded_moves(type, values, piece);
+    if (values.data() != piece.values.data()) kernels::copy(values, piece.values.data());
+    kernels::add_scaled(type_, piece.values, kept(piece.first, piece.count()), -1);
+  });
+}
+
+void CommonModel::find_rounded_moves(DType type, Bytes model, const Part& moves) const noexcept {
   by_blocks(moves, precision(), [&](const Part& block, const Part& room) {
     std::array<std::uint16_t, kModelBlock> halves;
     const MutableBytes rounded = std::as_writable_bytes(std::span(halves).first(block.count()));
@@ -135,15 +138,19 @@ void CommonModel::find_moves(DType type, Bytes model, const Part& moves) const n
 
 void CommonModel::take(Step step, const Part& moves) noexcept {
   if (step == Step::outer && rule_) return apply(*rule_, moves);
-  read_blocks(moves, precision(), [&](const Part& block) {
-    kernels::add_scaled(block.type, kept(block.first, block.count()), block.values, 1);
+  share_pieces(moves, [&](const Part& piece) {
+    read_blocks(piece, precision(), [&](const Part& block) {
+      kernels::add_scaled(block.type, kept(block.first, block.count()), block.values, 1);
+    });
   });
 }
 
 void CommonModel::apply(const OuterRule& rule, const Part& moves) noexcept {
   const auto apply_to = precision() == DType::float64 ? apply_rule<double> : apply_rule<float>;
-  read_blocks(moves, precision(), [&](const Part& block) {
-    apply_to(rule, block.values, kept(block.first, block.count()), kept(count_ + block.first, block.count()));
+  share_pieces(moves, [&](const Part& piece) {
+    read_blocks(piece, precision(), [&](const Part& block) {
+      apply_to(rule, block.values, kept(block.first, block.count()), kept(count_ + block.first, block.count()));
+    });
   });
 }
 
@@ -154,10 +161,8 @@ const Gains::Arrays& CommonModel::arrays_of(ElementRange fragment) const {
 
 void CommonModel::find_squares(const Part& moves, std::span<double> squares) const {
   std::ranges::transform(arrays_of(moves.elements()), squares.begin(), [&](const ElementRange& array) {
-    double sum = 0;
-    read_blocks(moves.only(array), precision(),
-                [&](const Part& block) { sum += inner_product(block.type, block.values, block.values); });
-    return sum;
+    return sum_blocks(moves.only(array), precision(),
+                      [](const Part& block) { return inner_product(block.type, block.values, block.values); });
   });
 }
 
@@ -168,13 +173,13 @@ bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
   const bool diverges = gains_->brake_if_diverging(fragment, own);
   std::vector<Gains::Products> products(arrays.size());
   for (std::size_t i = 0; i < arrays.size(); ++i) {
-    read_blocks(moves.only(arrays[i]), precision(), [&](const Part& block) {
+    products[i] = sum_blocks(moves.only(arrays[i]), precision(), [&](const Part& block) {
       const Bytes momenta = kept(count_ + block.first, block.count());
-      products[i].m_m += inner_product(block.type, block.values, block.values);
-      products[i].m_u -= inner_product(block.type, block.values, momenta);  // The memory has −u.
-      products[i].u_u += inner_product(block.type, momenta, momenta);
       const Bytes common = kept(block.first, block.count());
-      products[i].a_a += inner_product(block.type, common, common);
+      return Gains::Products{.m_m = inner_product(block.type, block.values, block.values),
+                             .m_u = -inner_product(block.type, block.values, momenta),  // The memory has −u.
+                             .u_u = inner_product(block.type, momenta, momenta),
+                             .a_a = inner_product(block.type, common, common)};
     });
   }
   const std::vector<OuterRule> rules = gains_->adapt(*rule_, fragment, own, products);

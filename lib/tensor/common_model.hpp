@@ -57,7 +57,7 @@ class CommonModel {
   /// model <- a
   void get(const Part& model) const noexcept;
   /// Writes how far `model` is from a, as the tensor's type holds a. `model` has the elements of `moves`.
-  /// Its `type` is the tensor's, or that of `moves`.
+  /// Its `type` is the tensor's, or that of `moves`. For types of 32 and 64 bits both may be the same memory.
   void find_moves(DType type, Bytes model, const Part& moves) const noexcept;
   /// Moves a by `moves`, unless that is an outer step of an adaptive rule.
   void take(Step step, const Part& moves) noexcept;
@@ -83,6 +83,7 @@ class CommonModel {
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size() * sizeof(float); }
 
  private:
+  void find_rounded_moves(DType type, Bytes model, const Part& moves) const noexcept;
   void apply(const OuterRule& rule, const Part& moves) noexcept;
   /// Of `count` numbers in memory_, from number `first` on.
   [[nodiscard]] MutableBytes kept(std::size_t first, std::size_t count) noexcept;

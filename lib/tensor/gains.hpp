@@ -32,6 +32,10 @@ class Gains {
     double m_u = 0;
     double u_u = 0;
     double a_a = 0;
+
+    Products operator+(const Products& more) const noexcept {
+      return {m_m + more.m_m, m_u + more.m_u, u_u + more.u_u, a_a + more.a_a};
+    }
   };
 
   static std::size_t floats_for(const std::vector<Arrays>& fragments) noexcept;

@@ -3,9 +3,11 @@
 
 #include <cmath>
 #include <limits>
+#include <numeric>
 #include <random>
 #include <vector>
 
+#include "compress/kernels/inner_product.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "tests/support/every_target.hpp"
 
@@ -139,15 +141,38 @@ TEST_CASE("kernels: a sum that is not finite is seen wherever it stands") {
   });
 }
 
+TEST_CASE("kernels: an inner product is exact for integers, and has the same bits on every instruction set") {
+  const auto square = [](DType type, const auto& values) {
+    return kernels::inner_product(type, std::as_bytes(std::span(values)), std::as_bytes(std::span(values)));
+  };
+  for (const std::size_t count : {0U, 1U, 16U, 37U, 1031U}) {
+    std::vector<float> integers(count);
+    std::vector<double> fractions(count);
+    for (std::size_t i = 1; i <= count; ++i) {
+      integers[i - 1] = static_cast<float>(i);
+      fractions[i - 1] = 1 / static_cast<double>(i);
+    }
+    const double of_fractions = square(DType::float64, fractions);
+    CHECK(of_fractions ==
+          doctest::Approx(std::inner_product(fractions.begin(), fractions.end(), fractions.begin(), 0.0)));
+    on_every_target([&] {
+      CHECK(6 * square(DType::float32, integers) == static_cast<double>(count * (count + 1) * (2 * count + 1)));
+      CHECK(square(DType::float64, fractions) == of_fractions);
+    });
+  }
+}
+
 TEST_CASE("kernels: copies have the same bytes") {
   on_every_target([] {
-    for (const std::size_t bytes : {0U, 1U, 31U, 128U, 4099U}) {
+    for (const std::size_t bytes : {0U, 1U, 31U, 128U, 1024U, 1025U, 4099U}) {
       std::vector<std::byte> in(bytes);
       for (std::size_t i = 0; i < bytes; ++i) in[i] = static_cast<std::byte>(i * 7 + 1);
-      std::vector<std::byte> out(bytes + 1);
-      kernels::copy(in, out.data());
-      CHECK(std::equal(in.begin(), in.end(), out.begin()));
-      CHECK(out.back() == std::byte{0});
+      for (const auto copy : {kernels::copy, kernels::copy_and_claim}) {
+        std::vector<std::byte> out(bytes + 1);
+        copy(in, out.data());
+        CHECK(std::equal(in.begin(), in.end(), out.begin()));
+        CHECK(out.back() == std::byte{0});
+      }
     }
   });
 }

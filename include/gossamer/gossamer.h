@@ -529,6 +529,15 @@ GOSS_API goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** r
  * Local, but all ranks must flush in the same call. Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
 
+/* Lets all later mixes of the tensor use `data` as working memory. Call it if `data` is only a copy of the weights. The
+ * results have the same bits, and outer steps need less memory (docs/outer.md). In return:
+ *
+ * - After NUMERIC, `data` may have the model of the last exchange. After other errors `data` is undefined.
+ * - Within a step, the mix ends only in goss_step_end. Do not touch `data` or the tensor's state before.
+ *
+ * Local, and ranks may differ. Errors: ARGUMENT (a call on the tensor is in flight). */
+GOSS_API goss_status goss_mix_in_place(goss_tensor* tensor);
+
 /* Sets *due to 1 if the next goss_mix will read or change `data`, and to 0 if that call will only count a local step. A
  * program that copies its weights into `data` can skip the copy when *due is 0. Local.
  *

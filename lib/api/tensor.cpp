@@ -194,6 +194,14 @@ goss_status goss_mix_flush(goss_tensor* tensor) {
   return guard([&] { idle_tensor(tensor).set_flush(true); });
 }
 
+goss_status goss_mix_in_place(goss_tensor* tensor) {
+  return guard([&] {
+    TensorSlot& slot = slot_of(tensor);
+    slot.comm->tensors().expect_idle(slot);
+    slot.mix_mode = MixMode::in_place;
+  });
+}
+
 goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);

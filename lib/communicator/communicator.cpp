@@ -57,7 +57,11 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
       fail(Status::peer, failure->sentence);
     throw;
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
+  for (std::size_t i = 0; i < slots.size(); ++i) {
+    // The carried state has the common model, which would otherwise be in memory three times.
+    if (slots[i]->can_defer_mix()) slots[i]->tensor->forget_gossip();
+    Checkpoint(*tensors[i]).restore(carried[i].state);
+  }
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.
@@ -214,7 +218,11 @@ void Communicator::start(const Exchange& exchange, Form form) {
     tensors_.expect_idle(slot);
     tensor.prepare_gossip();
     if (exchange.share_made) tensor.skip_to_due(*exchange.share_made);  // A new team has the count from before.
-    return start(slot, "gossip", form, [&] { return tensor.mix(slot.open(exchange.request.data)); });
+    return start(slot, "gossip", form, [&] {
+      CallData model = slot.open(exchange.request.data);
+      if (!model.refusal) model.mode = exchange.is_deferred ? MixMode::deferred : slot.mix_mode;
+      return tensor.mix(model);
+    });
   }
   start(slot, "all-reduce", form, [&] {
     tensor.wait_for_exchange();

@@ -21,6 +21,7 @@ struct Exchange {
   SumRequest request;  ///< A mix has only the data.
   bool is_mix = false;
   std::optional<double> share_made{};  ///< Under period=, post() sets it if the time is over; see MixStep.
+  bool is_deferred = false;            ///< See MixMode.
 };
 
 /// The samples of one rank, or of all ranks.

@@ -33,6 +33,10 @@ struct TensorSlot {
   void close(Status status, ProgramStream* stream);
   /// For nonfinite=spread: if the ranks refuse the call for NaN or Inf, all of `result` becomes NaN instead.
   Task spread_nonfinite(MutableBytes result, Task call);
+  /// Whether the next mix may be MixMode::deferred.
+  [[nodiscard]] bool can_defer_mix() const noexcept {
+    return mix_mode == MixMode::in_place && tensor->gossip() != nullptr && tensor->gossip()->can_defer();
+  }
   [[nodiscard]] CoroutineHome& home() const noexcept { return tensor->home(); }
 
   Communicator* comm;
@@ -51,6 +55,7 @@ struct TensorSlot {
   std::optional<ArrayPlace> array;   ///< It is empty unless the tensor is one of goss_allreduce_arrays.
   bool has_warned_of_shape = false;
   PeriodClock::Reader period;
+  MixMode mix_mode = MixMode::apart;
 
   // The next fields belong to the call under way.
   HostView data;   ///< The call writes its result here.

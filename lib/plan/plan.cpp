@@ -206,11 +206,12 @@ void Plan::watch_norm(const SumRequest& request) {
 }
 
 Task Plan::sum_with_carried(SumRequest request) {
-  state_.carried.give(shape_, request.data);
+  const bool is_working_memory = request.op == Op::mean_of_changes;
+  is_working_memory ? state_.carried.add_to(shape_, request.data) : state_.carried.give(shape_, request.data);
   try {
     co_await sum(request);
   } catch (...) {
-    state_.carried.take_back(request.data);
+    if (!is_working_memory) state_.carried.take_back(request.data);
     throw;
   }
   state_.carried.clear();

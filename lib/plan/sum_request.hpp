@@ -28,10 +28,18 @@ class DataRefusal {
   std::optional<DataError> error_;
 };
 
+/// What an outer step may do with the caller's array.
+enum class MixMode {
+  apart,     ///< The array stays as it is until the call succeeds.
+  in_place,  ///< The array is working memory; see goss_mix_in_place().
+  deferred,  ///< Like in_place, but only ModelExchange::commit() moves the common model and writes the result.
+};
+
 /// The array of a call that is no all-reduce.
 struct CallData {
   std::byte* data = nullptr;
   DataRefusal refusal{};
+  MixMode mode = MixMode::apart;
 };
 
 /// What Plan::look_on_device() has found of data that are summed in device memory.

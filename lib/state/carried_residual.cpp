@@ -14,7 +14,8 @@ float float_at(Bytes floats, std::size_t i) noexcept {
 }
 
 /// values += floats, in the values' own type
-void add_to(DType type, MutableBytes values, std::span<const float> floats) {
+void add_in_own_type(DType type, MutableBytes values, std::span<const float> floats) {
+  if (type == DType::float32) return kernels::add_scaled(type, values, std::as_bytes(floats), 1);
   if (type == DType::float64) {
     auto* const doubles = reinterpret_cast<double*>(values.data());
     for (std::size_t i = 0; i < floats.size(); ++i) doubles[i] += static_cast<double>(floats[i]);
@@ -52,8 +53,12 @@ void CarriedResidual::add(std::size_t count, std::size_t offset, Bytes floats) {
 void CarriedResidual::give(const Shape& shape, std::byte* data) {
   const MutableBytes values(view_.open(data, shape.bytes(), {}, HostView::Order::by_stream), shape.bytes());
   before_.assign(values.begin(), values.end());
-  add_to(shape.dtype, values, values_);
+  add_to(shape, values.data());
   view_.write_back();
+}
+
+void CarriedResidual::add_to(const Shape& shape, std::byte* data) const {
+  add_in_own_type(shape.dtype, {data, shape.bytes()}, values_);
 }
 
 void CarriedResidual::take_back(std::byte* data) {

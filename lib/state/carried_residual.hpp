@@ -40,6 +40,8 @@ class CarriedResidual {
 
   /// Adds the residual to the data of a call, in any memory. The data stay as they were elsewhere, for take_back().
   void give(const Shape& shape, std::byte* data);
+  /// The same for working memory of the host, which nobody needs back.
+  void add_to(const Shape& shape, std::byte* data) const;
   /// After a call that has failed.
   void take_back(std::byte* data);
 

@@ -72,16 +72,19 @@ std::vector<std::byte> SavedState::for_newcomer(Bytes gossip) const {
   Header header = header_;
   header.residual_count = 0;
   header.gossip_count = gossip_floats;
-  const Bytes floats[] = {codec_, gossip};
-  write(bytes, header, origin_.value(), floats);
+  write(bytes, header, origin_.value(), [&](ByteWriter& writer) {
+    writer.put_bytes(codec_);
+    writer.put_bytes(gossip);
+  });
   return bytes;
 }
 
-void SavedState::write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats) {
+void SavedState::write(MutableBytes out, const Header& header, const Origin& origin,
+                       FunctionRef<void(ByteWriter&)> put_floats) {
   ByteWriter writer(out);
   writer.put(header);
   writer.put(origin);
-  for (const Bytes each : floats) writer.put_bytes(each);
+  put_floats(writer);
   writer.put(checksum_of(writer.written()));
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
+#include "base/function_ref.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/state/element_range.hpp"
 #include "lib/state/tensor_state.hpp"
@@ -84,6 +85,11 @@ class SavedState {
   /// Tells the state from others.
   [[nodiscard]] std::uint64_t checksum() const noexcept { return checksum_; }
 
+  /// Refers to these floats as gossip's memory. They must outlive this object.
+  void set_gossip(Bytes floats) noexcept {
+    gossip_ = floats;
+    header_.gossip_count = floats.size() / sizeof(float);
+  }
   /// The same state for a newcomer: without the residual, and with `gossip` as gossip's memory.
   /// Not for states without an origin.
   [[nodiscard]] std::vector<std::byte> for_newcomer(Bytes gossip) const;
@@ -92,8 +98,9 @@ class SavedState {
   static std::size_t bytes_for(std::size_t floats) noexcept {
     return sizeof(Header) + sizeof(Origin) + floats * sizeof(float) + sizeof(std::uint64_t);
   }
-  /// Writes a state. `floats`: the residual, the codec's memory, gossip's.
-  static void write(MutableBytes out, const Header& header, const Origin& origin, std::span<const Bytes> floats);
+  /// Writes a state. `put_floats` appends the residual, the codec's memory and gossip's memory.
+  static void write(MutableBytes out, const Header& header, const Origin& origin,
+                    FunctionRef<void(ByteWriter&)> put_floats);
   static std::uint64_t fingerprint(const StateOwner& owner);
 
  private:

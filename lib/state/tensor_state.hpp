@@ -68,7 +68,10 @@ struct TensorState {
   /// Copies all that a sum of `data` changes. The data and the residual must be in host memory.
   [[nodiscard]] Snapshot snapshot(Bytes data) const {
     Snapshot taken;
-    taken.take(data.size(), std::array{std::as_bytes(std::span(residual)), std::as_bytes(codec().state())});
+    taken.resize(data.size(), residual.size() + codec().state().size());
+    ByteWriter floats(taken.floats());
+    floats.put_bytes(std::as_bytes(std::span(residual)));
+    floats.put_bytes(std::as_bytes(codec().state()));
     std::ranges::copy(data, taken.data().begin());
     return taken;
   }

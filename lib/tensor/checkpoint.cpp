@@ -16,6 +16,10 @@ std::size_t floats_in(const std::vector<std::span<float>>& spans) noexcept {
   return floats;
 }
 
+void write_floats(const std::vector<std::span<float>>& spans, ByteWriter& writer) {
+  for (const std::span<float> each : spans) writer.put_bytes(std::as_bytes(each));
+}
+
 void copy_floats(Bytes from, std::span<float> to) noexcept {
   if (!to.empty()) std::memcpy(to.data(), from.data(), to.size_bytes());
 }
@@ -148,25 +152,36 @@ std::size_t Checkpoint::portable_floats() const {
 
 // ---- Saving ---------------------------------------------------------------------------------------------------------
 
-std::size_t Checkpoint::bytes() const {
-  const std::size_t residual = saves_all_elements() ? part_.elements.count : part_.residual.size();
-  return SavedState::bytes_for(residual + floats_in(codec_memory()) + floats_in(gossip_memory()));
+std::size_t Checkpoint::residual_floats() const noexcept {
+  return saves_all_elements() ? part_.elements.count : part_.residual.size();
 }
 
-template <typename Use>
-auto Checkpoint::with_contents(Use use) const {
+std::size_t Checkpoint::bytes() const {
+  return SavedState::bytes_for(residual_floats() + floats_in(codec_memory()) + floats_in(gossip_memory()));
+}
+
+std::vector<std::span<float>> Checkpoint::gossip_to_save() const {
+  Fragments* const parts = own_fragments();
+  return parts != nullptr ? parts->state_to_save() : gossip_memory();
+}
+
+/// A residual in several parts is put together right in the output, unless floats cannot lie there.
+void Checkpoint::write_residual(ByteWriter& writer) const {
+  if (!saves_all_elements()) return writer.put_bytes(std::as_bytes(part_.residual));
+  const std::size_t count = part_.elements.count;
+  std::byte* const out = writer.take(count * sizeof(float)).data();
+  if (reinterpret_cast<std::uintptr_t>(out) % alignof(float) == 0)
+    return copy_residual(tensor_, {reinterpret_cast<float*>(out), count});
+  std::vector<float> aligned(count);
+  copy_residual(tensor_, aligned);
+  std::ranges::copy(std::as_bytes(std::span(aligned)), out);
+}
+
+SavedState::Header Checkpoint::header() const {
   const TensorState& state = part_.state;
   Plan& plan = tensor_.plan();
-  std::vector<float> of_all(saves_all_elements() ? part_.elements.count : 0);
-  if (!of_all.empty()) copy_residual(tensor_, of_all);
-  std::vector<Bytes> floats = {std::as_bytes(of_all.empty() ? part_.residual : std::span(of_all))};
-  const std::vector<std::span<float>> of_codec = codec_memory();
-  for (const std::span<float> each : of_codec) floats.push_back(std::as_bytes(each));
   const Gossip* const gossip = mixed_.gossip();
-  Fragments* const parts = own_fragments();
-  const std::vector<std::span<float>> of_gossip = parts != nullptr ? parts->state_to_save() : gossip_memory();
-  for (const std::span<float> each : of_gossip) floats.push_back(std::as_bytes(each));
-  const SavedState::Header header{
+  return {
       .owner = SavedState::fingerprint({.name = plan.name(), .shape = plan.shape(), .codec = plan.registered_codec()}),
       .calls = state.progress.calls,
       .measured = state.measured,
@@ -174,40 +189,61 @@ auto Checkpoint::with_contents(Use use) const {
       .mixes = plan.progress().mixes,
       .rounds = mixed_.plan().progress().rounds,
       .mailbox = tensor_.mailbox() != nullptr ? tensor_.mailbox()->state() : Asynchronous::State(),
-      .residual_count = floats.front().size() / sizeof(float),
-      .codec_count = floats_in(of_codec),
-      .gossip_count = floats_in(of_gossip),
+      .residual_count = residual_floats(),
+      .codec_count = floats_in(codec_memory()),
+      .gossip_count = floats_in(gossip_to_save()),
       .gossip = gossip != nullptr ? gossip->state_fingerprint() : 0};
+}
+
+SavedState::Origin Checkpoint::origin() const {
+  const TensorState& state = part_.state;
+  const Gossip* const gossip = mixed_.gossip();
   // What the other ranks have yet to hear of a loaded state is saved, too. Gossip's memory is always this rank's own.
-  const Origin origin{.rank = gossip != nullptr ? team_.rank : state.residual_owner.value_or(team_.rank),
-                      .ranks = team_.size,
-                      .placement = plan.placement(),
-                      .share = part_.share.value_or(ElementRange{0, part_.elements.count}),
-                      .layout = state.resets_codec ? 0 : hash_of(state.codec().name()),
-                      .grouped = part_.share ? 1U : 0U,
-                      .residual_ranks = static_cast<std::uint32_t>(state.residual_ranks) & INT32_MAX,
-                      .feedback = feedback_of(state),
-                      .outer = gossip != nullptr ? outer_of(mixed_) : 0};
-  return use(header, origin, floats);
+  return {.rank = gossip != nullptr ? team_.rank : state.residual_owner.value_or(team_.rank),
+          .ranks = team_.size,
+          .placement = tensor_.plan().placement(),
+          .share = part_.share.value_or(ElementRange{0, part_.elements.count}),
+          .layout = state.resets_codec ? 0 : hash_of(state.codec().name()),
+          .grouped = part_.share ? 1U : 0U,
+          .residual_ranks = static_cast<std::uint32_t>(state.residual_ranks) & INT32_MAX,
+          .feedback = feedback_of(state),
+          .outer = gossip != nullptr ? outer_of(mixed_) : 0};
 }
 
 void Checkpoint::save(MutableBytes out) const {
-  with_contents([out](const auto&... contents) { SavedState::write(out, contents...); });
+  SavedState::write(out, header(), origin(), [this](ByteWriter& writer) {
+    write_residual(writer);
+    write_floats(codec_memory(), writer);
+    write_floats(gossip_to_save(), writer);
+  });
 }
 
 SavedState Checkpoint::snapshot(Snapshot& into) const {
-  return with_contents([&](const SavedState::Header& header, const Origin& origin, std::span<const Bytes> floats) {
-    into.take(tensor_.shape().bytes(), floats);
-    return SavedState(header, origin, into);
-  });
+  SavedState::Header taken = header();
+  taken.gossip_count = 0;
+  into.resize(tensor_.shape().bytes(), taken.residual_count + taken.codec_count);
+  ByteWriter writer(into.floats());
+  write_residual(writer);
+  write_floats(codec_memory(), writer);
+  return {taken, origin(), into};
+}
+
+void Checkpoint::add_gossip(SavedState& state, Snapshot& into) const {
+  const std::vector<std::span<float>> memory = gossip_to_save();
+  into.resize(0, floats_in(memory));
+  ByteWriter writer(into.floats());
+  write_floats(memory, writer);
+  state.set_gossip(into.floats());
 }
 
 SavedState Checkpoint::snapshot_for_others(Snapshot& into) const {
-  return with_contents([&](SavedState::Header header, const Origin& origin, std::span<const Bytes> floats) {
-    header.residual_count = 0;
-    into.take(0, floats.subspan(1));
-    return SavedState(header, origin, into);
-  });
+  SavedState::Header taken = header();
+  taken.residual_count = 0;
+  into.resize(0, taken.codec_count + taken.gossip_count);
+  ByteWriter writer(into.floats());
+  write_floats(codec_memory(), writer);
+  write_floats(gossip_to_save(), writer);
+  return {taken, origin(), into};
 }
 
 // ---- Loading --------------------------------------------------------------------------------------------------------

@@ -17,8 +17,11 @@ class Checkpoint {
   /// So many floats at the end of gossip's memory are of use to another rank.
   [[nodiscard]] std::size_t portable_floats() const;
   void save(MutableBytes out) const;
-  /// Takes a snapshot with room for the tensor's data. The returned state refers to the snapshot.
+  /// Takes a snapshot with room for the tensor's data, and without gossip's memory. The returned state refers to the
+  /// snapshot.
   [[nodiscard]] SavedState snapshot(Snapshot& into) const;
+  /// Completes such a state, which then refers to this second snapshot, too.
+  void add_gossip(SavedState& state, Snapshot& into) const;
   /// Takes only what another rank may need: neither the residual nor room for data.
   [[nodiscard]] SavedState snapshot_for_others(Snapshot& into) const;
   /// Restores a state, whoever has saved it and wherever the ranks were; see LoadedStates and CarriedResidual. Throws
@@ -33,8 +36,11 @@ class Checkpoint {
  private:
   using Origin = SavedState::Origin;
 
-  template <typename Use>
-  auto with_contents(Use use) const;
+  [[nodiscard]] SavedState::Header header() const;
+  [[nodiscard]] Origin origin() const;
+  [[nodiscard]] std::size_t residual_floats() const noexcept;
+  void write_residual(ByteWriter& writer) const;
+  [[nodiscard]] std::vector<std::span<float>> gossip_to_save() const;
   [[nodiscard]] bool saves_all_elements() const noexcept;
   [[nodiscard]] std::vector<std::span<float>> codec_memory() const;
   [[nodiscard]] std::vector<std::span<float>> gossip_memory() const;

@@ -21,6 +21,10 @@ class ModelExchange {
   /// One round: replaces the model, in the tensor's own type, by the method's mix of this model and those of
   /// other ranks. A flush differs only where the exchange takes outer steps itself.
   virtual Task run(Call& call, const CallData& model, MixStep step) = 0;
+  /// Whether the next run() takes MixMode::deferred. Such a run changes nothing of state().
+  [[nodiscard]] virtual bool can_defer() const noexcept { return false; }
+  /// Ends a deferred run() that has succeeded.
+  virtual void commit() {}
   /// Null if rounds are all-reduces.
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
   /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
@@ -62,6 +66,8 @@ class Gossip {
   /// Null without fragments= and late=.
   [[nodiscard]] Fragments* fragments() const noexcept;
   /// See ModelExchange.
+  [[nodiscard]] bool can_defer() const noexcept { return exchange_->can_defer(); }
+  void commit() { exchange_->commit(); }
   [[nodiscard]] Mixer* mixer() const noexcept { return exchange_->mixer(); }
   [[nodiscard]] MoveJournal* journal() const noexcept { return exchange_->journal(); }
   [[nodiscard]] std::optional<std::uint64_t> missing_since(int rank) const { return exchange_->missing_since(rank); }

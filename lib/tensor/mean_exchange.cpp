@@ -1,6 +1,7 @@
 #include "lib/tensor/mean_exchange.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/plan/sums/exact_sum.hpp"
@@ -32,7 +33,7 @@ MeanOfChanges::MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule)
       common_(plan.shape(), rule, {plan.matrices().arrays_in({0, plan.shape().count()})}),
       changes_(plan.shape().bytes()) {
   if (rule && rule->is_isotropic && !plan.matrices().empty()) isotropic_.emplace(plan);
-  if (rule && rule->is_adaptive && !changes_.empty())
+  if (rule && rule->is_adaptive && common_.count() > 0)
     own_moves_.emplace(plan, common_, ElementRange{0, common_.count()});
 }
 
@@ -43,50 +44,68 @@ std::vector<std::span<float>> MeanOfChanges::state() {
 }
 
 std::size_t MeanOfChanges::memory_bytes() const noexcept {
-  return common_.memory_bytes() + changes_.size() + (isotropic_ ? isotropic_->memory_bytes() : 0) +
+  return common_.memory_bytes() + changes_.bytes().size() + (isotropic_ ? isotropic_->memory_bytes() : 0) +
          (own_moves_ ? own_moves_->memory_bytes() : 0);
 }
 
 Task MeanOfChanges::run(Call& call, const CallData& model, MixStep step) {
-  const MutableBytes values(model.data, changes_.size());
-  const SumRequest request{
-      .data = changes_.data(), .op = Op::mean_of_changes, .flushes = step.flushes, .refusal = model.refusal};
-  Task work = common_.is_known() ? move(call, values, request, step) : begin(call, values, request);
-  co_await work;
-  const Stopwatch watch(call.time.decode);
-  common_.get({plan_.shape().dtype, values});
+  const MutableBytes values(model.data, plan_.shape().bytes());
+  // The first exchange of 16-bit floats needs the model twice.
+  const bool in_place = model.mode != MixMode::apart && common_.type() == common_.precision();
+  const SumRequest request{.data = in_place ? model.data : changes_.bytes().data(),
+                           .op = Op::mean_of_changes,
+                           .flushes = step.flushes,
+                           .refusal = model.refusal};
+  mean_.reset();
+  Task work = common_.is_known() ? find_mean(call, values, request, step) : begin(call, values, request);
+  try {
+    co_await work;
+  } catch (const Error& error) {
+    if (in_place && common_.is_known() && is_about_data(error)) common_.get({common_.type(), values});
+    throw;
+  }
+  const Stopwatch watch(call.time.reduce);
+  if (model.mode != MixMode::deferred) commit();
 }
 
-Task MeanOfChanges::begin(Call& call, Bytes model, SumRequest request) {
-  const DType type = plan_.shape().dtype;
+Task MeanOfChanges::begin(Call& call, MutableBytes model, SumRequest request) {
+  const DType type = common_.type();
   request.op = plan_.exact() ? Op::mean : Op::mean_of_models;
-  std::ranges::copy(model, changes_.begin());
+  if (request.data != model.data()) std::ranges::copy(model, request.data);
   request.transcript = journal_.next_transcript();
   co_await plan_.reduce(request);
-  journal_.move(std::nullopt, {type, changes_}, plan_);
-  if (type != common_.precision()) {
+  journal_.move(std::nullopt, {type, {request.data, model.size()}}, plan_);
+  if (type == common_.precision()) {
+    common_.get({type, model});
+  } else {
     // A sum of 16-bit floats is rounded in every hop, so that even equal models have another mean. The mean of the
     // models' distances from that mean corrects it.
     call.tag = plan_.next_tag();
-    co_await move(call, model, request, MixStep{.flushes = true});
+    co_await find_mean(call, model, request, MixStep{.flushes = true});
   }
   common_.mark_known();
 }
 
-Task MeanOfChanges::move(Call& call, Bytes model, SumRequest request, MixStep step) {
-  const CommonModel::Part changes{plan_.shape().dtype, changes_};
+Task MeanOfChanges::find_mean(Call& call, MutableBytes model, SumRequest request, MixStep step) {
+  const CommonModel::Part changes{common_.type(), {request.data, model.size()}};
   {
     const Stopwatch watch(call.time.encode);
     common_.find_moves(changes.type, model, changes);
   }
-  const bool adapts = own_moves_ && !step.flushes;
   request.transcript = journal_.next_transcript();
   Task mean = isotropic_ && !step.flushes ? isotropic_->run(request) : plan_.reduce(request);
-  if (adapts) mean = own_moves_->run_after(std::move(mean), changes, plan_.team().gossip.own_steps(step));
+  if (own_moves_ && !step.flushes)
+    mean = own_moves_->run_after(std::move(mean), changes, plan_.team().gossip.own_steps(step));
   co_await mean;
-  const Stopwatch watch(call.time.reduce);
-  journal_.move(step.flushes ? CommonModel::Step::flush : CommonModel::Step::outer, changes, plan_,
-                adapts ? &own_moves_->result() : nullptr);
+  mean_ = Mean{changes, model, step.flushes};
+}
+
+void MeanOfChanges::commit() {
+  const std::optional<Mean> mean = std::exchange(mean_, std::nullopt);
+  if (!mean) return;
+  journal_.move(mean->flushes ? CommonModel::Step::flush : CommonModel::Step::outer, mean->changes, plan_,
+                own_moves_ && !mean->flushes ? &own_moves_->result() : nullptr);
+  common_.get({common_.type(), mean->model});
 }
 
 GroupMean::Group::Group(Plan& plan, std::size_t size)

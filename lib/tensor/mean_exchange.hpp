@@ -34,18 +34,29 @@ class MeanOfChanges final : public ModelExchange {
  public:
   MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule);
   Task run(Call& call, const CallData& model, MixStep step) override;
+  /// Only under on_failure=shrink is the common model all of the state.
+  [[nodiscard]] bool can_defer() const noexcept override { return plan_.team().config.shrinks && common_.is_known(); }
+  void commit() override;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   [[nodiscard]] std::vector<std::span<float>> state() override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:
-  Task begin(Call& call, Bytes model, SumRequest request);
-  Task move(Call& call, Bytes model, SumRequest request, MixStep step);
+  /// A mean that has yet to move the common model.
+  struct Mean {
+    CommonModel::Part changes;
+    MutableBytes model;  ///< This array gets the new common model.
+    bool flushes;
+  };
+
+  Task begin(Call& call, MutableBytes model, SumRequest request);
+  Task find_mean(Call& call, MutableBytes model, SumRequest request, MixStep step);
 
   Plan& plan_;
   CommonModel common_;
   MoveJournal journal_{common_};
-  std::vector<std::byte> changes_;          // the caller's model stays as it is if the call fails
+  Buffer changes_;  // A mix in place never touches these pages.
+  std::optional<Mean> mean_;
   std::optional<IsotropicMean> isotropic_;  // It exists if the rule flattens, and the tensor has matrices.
   std::optional<OwnMovesSum> own_moves_;    // It exists if the rule is adaptive, and the tensor has elements.
 };

@@ -145,6 +145,7 @@ bool Member::commit_step() {
       node_->with([&](LocalNode& node) { node.member().give_up_view(now.view.number); });
     }
   }
+  training_.log.commit();
   transfer_.end_step(*node_, now, results_, *training_.comm);
   if (entered_ == now.view.number) training_.exchanged_between_steps.clear();
   return true;

@@ -84,9 +84,21 @@ void StepLog::save_states(const Communicator& comm) {
   for (TensorSlot* const slot : comm.tensors().registered()) {
     Copies& copies = copies_[slot];
     copies.state = Checkpoint(*slot->tensor).snapshot(copies.snapshot);
+    copies.lacks_gossip = true;
+    if (slot->can_defer_mix()) {
+      copies.of_gossip = Snapshot();
+    } else {
+      save_gossip(*slot);
+    }
     slot->tensor->plan().state().is_edited = false;
   }
   has_states_ = true;
+}
+
+void StepLog::save_gossip(const TensorSlot& slot) {
+  Copies& copies = copies_.at(&slot);
+  if (copies.lacks_gossip) Checkpoint(*slot.tensor).add_gossip(copies.state.value(), copies.of_gossip);
+  copies.lacks_gossip = false;
 }
 
 StepLog::Posted* StepLog::exchange_on(const TensorSlot& slot) {
@@ -159,6 +171,15 @@ void StepLog::for_tensors_of(Posted& call, FunctionRef<void(Posted&)> visit) {
   for (const AverageList::Entry& entry : call.average->list.entries) visit(*exchange_on(*entry.slot));
 }
 
+/// Newcomers need the journal before the commit, and a device gets its result when the call ends.
+void StepLog::prepare_mix(Exchange& mix) {
+  TensorSlot& slot = mix.slot;
+  mix.is_deferred =
+      slot.can_defer_mix() && !transcribes_ && slot.data.stays_on_host(mix.request.data, slot.tensor->shape().bytes());
+  if (!mix.is_deferred) save_gossip(slot);
+  if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_) journal->open();
+}
+
 void StepLog::start(Posted& call, Communicator::Form form) {
   TensorSlot& slot = call.wanted.slot;
   if (call.average && call.average->list.entries.front().slot != &slot) return;
@@ -176,8 +197,7 @@ void StepLog::start(Posted& call, Communicator::Form form) {
     call.wanted.request.snapshot = &copies_.at(&slot).snapshot;
   }
   const std::optional<Error> error = error_of([&] {
-    if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_ && call.wanted.is_mix)
-      journal->open();
+    if (call.wanted.is_mix) prepare_mix(call.wanted);
     call.average ? slot.comm->start(call.average->list, form) : slot.comm->start(call.wanted, form);
   });
   call.is_running = !error;
@@ -276,6 +296,7 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   transcribes_ = false;  // A new view has no followers yet.
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
+    save_gossip(*slot);
     carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
   }
   comm.change_team(std::move(team), carried);
@@ -288,9 +309,25 @@ void StepLog::restore() {
       call.average->is_refused = false;
       call.average->set_total(call.average->list.mine.weight);
     }
-    if (!call.has_input) continue;
-    const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();
-    call.wanted.slot.data.copy(call.wanted.request.data, input.data(), input.size());
+    restore_input(call);
+  }
+}
+
+void StepLog::restore_input(const Posted& call) {
+  if (!call.has_input) return;
+  const Bytes input = copies_.at(&call.wanted.slot).snapshot.data();
+  call.wanted.slot.data.copy(call.wanted.request.data, input.data(), input.size());
+}
+
+// goss_step_end does not say which call has failed, so a program takes the data of all calls.
+void StepLog::commit() {
+  for (const Posted& call : calls_) {
+    if (!call.wanted.is_mix || !call.wanted.slot.can_defer_mix()) continue;
+    if (call.error) {
+      restore_input(call);
+    } else if (call.wanted.is_deferred) {
+      call.wanted.slot.tensor->gossip()->commit();
+    }
   }
 }
 

@@ -12,6 +12,9 @@ namespace gossamer {
 
 /// The all-reduces, averages and mixes of one step, with all that it takes to make them again among other members:
 /// a Snapshot of each tensor has its input, and its state before the step's first exchange.
+///
+/// The common model of outer steps is the largest part of a state. A mix in place leaves that model alone until the
+/// members have committed the step. So the model is copied only if the members change, or if newcomers follow.
 class StepLog {
  public:
   /// What becomes of a call when it is posted.
@@ -47,6 +50,8 @@ class StepLog {
   void repeat();
   /// Puts the inputs back.
   void restore();
+  /// Ends the mixes in place, when all members have the step's results.
+  void commit();
 
   struct Results {
     Blob bytes;                  ///< the same on all ranks
@@ -85,16 +90,21 @@ class StepLog {
   /// Memory that is used again in each step.
   struct Copies {
     Snapshot snapshot;
-    std::optional<SavedState> state;  // It refers to the snapshot.
+    Snapshot of_gossip;
+    std::optional<SavedState> state;  // It refers to the snapshots.
+    bool lacks_gossip = false;        // The tensor still has gossip's memory of that state.
     bool replays = false;             // a transcript of this tensor has given its result
   };
 
   Posted* exchange_on(const TensorSlot& slot);
   void save_states(const Communicator& comm);
+  void save_gossip(const TensorSlot& slot);
+  void restore_input(const Posted& call);
   void expect_no_exchange(const TensorSlot& slot);
   void save_input(const Exchange& wanted);
   Posted& add_exchange(const Exchange& wanted, bool has_input);
   void for_tensors_of(Posted& call, FunctionRef<void(Posted&)> visit);
+  void prepare_mix(Exchange& mix);
   void start(Posted& call, Communicator::Form form);
   void finish(Posted& call, ProgramStream* stream);
   void end(Posted& call, const std::optional<Error>& error);

@@ -33,6 +33,14 @@ bool sums_by_hosts(const Plan& plan, const CodecChoice& codec) {
   return plan.board()->group().hosts > 1 || plan.team().config.node == Node::on || is_uncompressed(*codec.codec);
 }
 
+/// Memory limits the other work of a call, so threads=auto takes only a few cores. Flattening gains from all cores,
+/// and these are idle unless the program trains on under late=.
+std::size_t threads_to_flatten(const Team& team, std::size_t elements) noexcept {
+  constexpr std::size_t kElementsOfThread = std::size_t{1} << 18;  // Fewer are not worth the start of a thread.
+  if (team.config.threads > 0 || team.gossip.late > 0) return 1;
+  return std::min(team.cores.count / team.ranks_on_cores, elements / kElementsOfThread);
+}
+
 void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block) {
   const MutableBytes values(shard + block.offset * size_of(type), block.count() * size_of(type));
   if (type == DType::float32)
@@ -73,8 +81,9 @@ Task IsotropicMean::run(SumRequest request) {
   const MutableBytes given(changes, plan_.shape().bytes());
   std::byte* const values = staged_.empty() ? changes : reinterpret_cast<std::byte*>(staged_.data());
   stage_in(type, given.first(staged_.size() * size_of(type)), staged_);
+  // NaN fails the comparison, and staging leaves an infinite value above the limit.
   co_await plan_.compare_changes(
-      request, kernels::all_finite(type, given) && (!memory_ || kernels::max_abs(floats(values)) < kLargestChange));
+      request, memory_ ? kernels::max_abs(floats(values)) < kLargestChange : kernels::all_finite(type, given));
 
   const std::span<float> residual = take_residual(values);
   find_owners(values);
@@ -101,13 +110,13 @@ std::span<float> IsotropicMean::take_residual(std::byte* values) {
     const std::span<float> residual = plan_.residual().whole();
     const ElementRange own = shards_.of(plan_.team().rank);
     for (const ElementRange other : {ElementRange{0, own.offset}, {own.end(), residual.size() - own.end()}}) {
-      kernels::add(floats(values).subspan(other.offset, other.count), residual.subspan(other.offset, other.count));
-      std::ranges::fill(residual.subspan(other.offset, other.count), 0.0F);
+      kernels::move_added(residual.subspan(other.offset, other.count), 1,
+                          floats(values).subspan(other.offset, other.count));
     }
     return residual;
   }
   CarriedResidual& carried = plan_.state().carried;
-  if (!carried.empty()) carried.give(shards_.whole(), values);
+  if (!carried.empty()) carried.add_to(shards_.whole(), values);
   carried.clear();
   return {};
 }
@@ -152,11 +161,16 @@ Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residua
 // All blocks come before the first message. Owners that flattened between messages would wait for each other in turns.
 void IsotropicMean::flatten(std::byte* shard, std::span<float> residual) {
   const Stopwatch watch(plan_.call().time.reduce);
+  const Threads at_least(threads_to_flatten(plan_.team(), shards_.of(plan_.team().rank).count));
   share_work(blocks_.size(), [&](std::size_t i) { flatten_block(shards_.dtype(), shard, blocks_[i]); });
   // An owner encodes only results, so its residual is flat already. Flattening would blow that rounding up.
   const std::span<float> own = part_of(residual, plan_.team().rank);
-  kernels::add_scaled(DType::float32, {shard, own.size_bytes()}, std::as_bytes(own), 1.0 / plan_.team().size);
-  std::ranges::fill(own, 0.0F);
+  in_pieces(own.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t count) {
+    const std::span<float> piece = own.subspan(first, count);
+    kernels::add_scaled(DType::float32, {shard + first * sizeof(float), piece.size_bytes()}, std::as_bytes(piece),
+                        1.0 / plan_.team().size);
+    std::ranges::fill(piece, 0.0F);
+  });
 }
 
 // Under on_failure=shrink each new team has other shards, and the codecs begin anew.

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <cmath>
 #include <span>
+#include <utility>
 
 #include "tests/support/members.hpp"
 
@@ -132,6 +133,39 @@ TEST_CASE("while members leave, each late result is the mean over the members of
       CHECK(ends[2] == ends[3]);
       CHECK(distance(ends[2], streamed(late, sizes)) < each.second);
     }
+  }
+}
+
+/// Of four members, one leaves between steps, and one after its mix. The others then meet NaN once.
+Model survivors_model(const std::string& keys, bool in_place) {
+  const std::string config = shrinking(keys + " mixing=mean every=2");
+  ThreadGroup group(kCalls.size());
+  std::vector<Model> ends(kCalls.size());
+  run_ranks(kCalls.size(), [&](int rank) {
+    Process process(make_comm(group, rank, config), rank);
+    if (in_place) ok(goss_mix_in_place(process.tensor.get()), "goss_mix_in_place");
+    process.flush();
+    process.go_on_until(kCalls[static_cast<std::size_t>(rank)]);
+    if (rank == 0) return;
+    process.begin_step();
+    if (rank == 1) return process.mix_until_due();
+    train(process.model, rank, process.calls);
+    const float first = std::exchange(process.model[0], std::nanf(""));
+    process.mix_until_due(false);
+    expect(goss_step_end(process.comm.get()) == GOSS_ERR_NUMERIC, "NaN is taken");
+    process.model[0] = first;
+    process.go_on_until(process.calls + 2);
+    ends[static_cast<std::size_t>(rank)] = process.model;
+  });
+  expect(ends[2] == ends[3], "the members differ");
+  return ends[2];
+}
+
+TEST_CASE("while members leave, mixes in place have the bits of other mixes") {
+  for (const std::string keys : {"codec=int4 outer=adaptive node=off", "codec=int8 outer=iso node=2",
+                                 "codec=int8 outer=nesterov node=off", "outer=slowmo node=on"}) {
+    INFO(keys);
+    CHECK(survivors_model(keys, true) == survivors_model(keys, false));
   }
 }
 

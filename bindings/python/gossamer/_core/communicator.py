@@ -654,17 +654,13 @@ class Tensor(Closing):
 
     def save(self) -> bytes:
         """What the codec remembers, for a checkpoint. Each rank has its own."""
-        size = ctypes.c_size_t()
-        self._comm._check(library.goss_tensor_save(self._handle, None, 0, ctypes.byref(size)))
-        state = ctypes.create_string_buffer(size.value)
-        self._comm._check(library.goss_tensor_save(self._handle, state, size.value, ctypes.byref(size)))
-        return state.raw[: size.value]
+        return self._save(bytes)
 
     def load(self, state: bytes) -> None:
         """Restores what `save` has returned for the same name, type, shape and codec."""
         if state is None or isinstance(state, (str, int, Mapping)):
             refuse(f"state is {kind_of(state)}: pass the bytes that save() has returned")
-        status = library.goss_tensor_load(self._handle, bytes(state), len(state))
+        status = library.goss_tensor_load(self._handle, state if isinstance(state, bytes) else bytes(state), len(state))
         if status == Status.MISMATCH:  # No other rank has a part in it, so the words of the status would mislead.
             raise Error(Status.MISMATCH, library.goss_last_error().decode(errors="replace"))
         self._comm._check(status)
@@ -695,8 +691,19 @@ class Tensor(Closing):
         self._comm._check(library.goss_mix_ranges(self._handle, *found))
         return [range(offset, offset + count) for offset, count in found]
 
+    def _mix_in_place(self) -> None:
+        self._comm._check(library.goss_mix_in_place(self._handle))
+
+    def _save(self, room_for: Callable[[int], bytes]) -> bytes:
+        """The library writes right into the new bytes, which nobody else knows yet."""
+        size = ctypes.c_size_t()
+        self._comm._check(library.goss_tensor_save(self._handle, None, 0, ctypes.byref(size)))
+        state = room_for(size.value)
+        self._comm._check(library.goss_tensor_save(self._handle, state, size.value, ctypes.byref(size)))
+        return state if len(state) == size.value else state[: size.value]
+
     def _drop_residual(self) -> None:
-        zeros = (ctypes.c_float * self._form.elements)()
+        zeros = bytes(4 * self._form.elements)  # These pages take no memory, since nobody writes them.
         self._comm._check(library.goss_tensor_set_residual(self._handle, zeros))
 
     def _call(self, function: Callable[..., int], array: Any, *arguments: Any) -> None:

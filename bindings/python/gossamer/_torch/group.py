@@ -17,6 +17,7 @@ from .._core.groups import or_alone
 from .._core.report import Report
 from .gradient_member import GradientMember
 from .islands import unwrapped
+from .large_states import with_bytes
 from .member import Member
 from .module_weights import ModuleWeights
 from .optimisers import OneOrSeveral, Optimisers
@@ -145,7 +146,7 @@ class Group(Closing):
         """Restores what `state_dict` has returned, before `steps`. Any number of processes may load the same
         checkpoint; only the rank that has saved it takes its residuals. Founders that have loaded an older checkpoint,
         or none, get the newest one, with the module and the optimiser that belong to it."""
-        self._member.load_state_dict(state)
+        self._member.load_state_dict(with_bytes(state))
 
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""

@@ -8,20 +8,34 @@ from typing import Optional
 
 import torch
 
-from .._checks.replicas import gather_json, piece_length, pieces, real
+from .._checks.replicas import gather_json, real
 from .._core.communicator import Comm
 
 _NO_LIMITS = [-math.inf, math.inf]
 _LEAST_AT_LIMIT = 3  # weights of one parameter; training by itself hardly gives two float32 weights the same value
+_ROW = 1024  # weights
 
 
-def _limits_of(parameter: torch.Tensor, length: int) -> list[float]:
+def _end_of(values: torch.Tensor, highest: bool) -> tuple[torch.Tensor, torch.Tensor]:
+    """The highest or lowest of the flat values, and how often it occurs, if that is below _LEAST_AT_LIMIT. Counting is
+    slow, so only the rows that reach furthest are counted."""
+    end = torch.amax if highest else torch.amin
+    in_rows = len(values) - len(values) % _ROW
+    if in_rows > _LEAST_AT_LIMIT * _ROW:
+        rows = values[:in_rows].view(-1, _ROW)
+        ends = end(rows, 1).to(torch.promote_types(values.dtype, torch.float32))
+        furthest = rows.index_select(0, ends.topk(_LEAST_AT_LIMIT, largest=highest).indices)
+        values = torch.cat([furthest.view(-1), values[in_rows:]])
+    found = end(values, 0)
+    return found, (values == found).sum()
+
+
+def _limits_of(parameter: torch.Tensor) -> list[float]:
     """The lowest and the highest value. A side on which no weights pile up is infinite."""
-    values = real(parameter)
+    values = real(parameter).reshape(-1)
     if values.numel() <= _LEAST_AT_LIMIT:
         return _NO_LIMITS
-    ends = torch.stack([values.min(), values.max()])
-    at_ends = sum((piece == ends[:, None]).sum(1) for piece in pieces(parameter, length))
+    ends, at_ends = map(torch.stack, zip(_end_of(values, highest=False), _end_of(values, highest=True)))
     is_limit = (at_ends >= _LEAST_AT_LIMIT) & (ends[0] < ends[1])
     if values.element_size() == 2:  # So few values exist that weights pile up by themselves.
         is_limit &= ends == 0
@@ -43,8 +57,7 @@ class Limits:
 
     def see(self, parameters: Mapping[str, torch.Tensor]) -> None:
         """After a step of the program, and before the exchange."""
-        length = piece_length(parameters.values())
-        before, self._last = self._last, {name: _limits_of(each, length) for name, each in parameters.items()}
+        before, self._last = self._last, {name: _limits_of(each) for name, each in parameters.items()}
         limits = {name: _common([each, before[name]]) for name, each in self._last.items() if name in before}
         self._seen = {name: each for name, each in limits.items() if each != _NO_LIMITS} if before else None
 

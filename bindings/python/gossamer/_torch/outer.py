@@ -21,6 +21,7 @@ from .._training.news import tell_of_checkpoint
 from .._training.outer_steps import OuterSteps
 from .._training.turns import Turns
 from .islands import Island
+from .large_states import with_bytes
 from .module_weights import ModuleWeights
 from .optimisers import OneOrSeveral, Optimisers
 from .placement import device_of
@@ -172,7 +173,7 @@ class Outer(Closing):
         """Restores what `state_dict` has returned. Load the module after this object is made, too, in any order.
         All ranks load a state. Any number of ranks may load the same state."""
         self._island.reshard()
-        self._steps.load_state_dict(state)
+        self._steps.load_state_dict(with_bytes(state))
         self._hand_round([])
         if not self._island.is_parallel or torch.distributed.get_rank() == 0:  # Each shard has a rank 0 of its own.
             tell_of_checkpoint(self.comm, self.steps, self.comm.rank, socket.gethostname())

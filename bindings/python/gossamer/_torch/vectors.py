@@ -7,10 +7,11 @@ from typing import Optional
 
 import torch
 
-from .._checks.replicas import local, piece_length, real
+from .._checks.replicas import is_finite, local, piece_length, real
 from .._core.communicator import Comm
 from .._core.devices import await_device, host_memory
 from .buckets import real_form
+from .large_states import room_for_state
 from .placement import device_of
 
 _LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
@@ -76,7 +77,10 @@ class Vector:
         self._settle()
 
     def is_finite(self) -> bool:
-        return bool(self.values.isfinite().all())
+        return is_finite(self.values)
+
+    def save(self) -> bytes:
+        return self.tensor._save(room_for_state)
 
     def parts(self) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
         """Each parameter with its part of `values`, which has the parameter's real shape."""

@@ -41,6 +41,9 @@ class Vector(Protocol):
 
     def is_finite(self) -> bool: ...
 
+    def save(self) -> bytes:
+        """The tensor's state, for the framework's checkpoints."""
+
 
 class Weights(abc.ABC):
     """What outer steps need of a framework's model."""
@@ -307,7 +310,7 @@ class OuterSteps:
     def state_dict(self) -> dict[str, bytes]:
         """The keys are always the same, as torch.distributed.checkpoint needs them."""
         has_changed = self._weights.have_changed()
-        state = {each.tensor.name: b"" if has_changed else each.tensor.save() for each in self._vectors}
+        state = {each.tensor.name: b"" if has_changed else each.save() for each in self._vectors}
         about = {"begins_anew": has_changed or self.is_loaded, "steps": self.steps, "rank": self._comm.rank}
         return {**state, self._about_key(): json.dumps({**about, **self._weights.about()}).encode()}
 
@@ -347,6 +350,8 @@ class OuterSteps:
         for vector in self._vectors:
             vector.tensor.close()
         self._vectors = self._weights.register(self._comm)
+        for vector in self._vectors:
+            vector.tensor._mix_in_place()
 
     # ---- Inside an exchange ----------------------------------------------------------------------------------------
 
@@ -408,9 +413,18 @@ class OuterSteps:
         except Error as error:
             if error.status == Status.NUMERIC:  # the training may go on
                 self._comm._end_requests()
+                self._read_again([vector for vector, each in zip(self._vectors, requests) if each._error is not None])
                 if self._notes is not None:
                     self._notes.collect()
             raise
+
+    def _read_again(self, failed: Sequence[Vector]) -> None:
+        """A mix in place has used these vectors up. Fragments are mixed apart, and some may have their results."""
+        if not (self._is_in_fragments or self._weights.have_changed()):
+            for vector in failed:
+                if not vector.is_finite():
+                    vector.values[:] = 0
+                vector.read()
 
     def _checksum_to_compare(self, flushes: bool) -> Optional[int]:
         if flushes or self._comparisons == 0:

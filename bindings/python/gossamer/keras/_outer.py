@@ -67,6 +67,9 @@ class _Vector:
     def is_finite(self) -> bool:
         return bool(numpy.isfinite(self.values).all())
 
+    def save(self) -> bytes:
+        return self.tensor.save()
+
     def _parts(self) -> Iterator[tuple[Any, Any]]:
         return zip(self._weights.trained(), numpy.split(self.values, numpy.cumsum(self._sizes)[:-1]))
 

@@ -1,4 +1,4 @@
-// Makes eight typical calls for callgrind, which counts the instructions of each. The ranks are simulated: they share
+// Makes typical calls for callgrind, which counts the instructions of each. The ranks are simulated: they share
 // one thread and never spin, so the counts repeat.
 #include <valgrind/callgrind.h>
 
@@ -22,6 +22,7 @@ struct TypicalCall {
   std::array<std::size_t, 2> dims;
   const char* codec;
   bool is_gossip = false;
+  const char* config = "";
 };
 
 constexpr int kRanks = 4;
@@ -35,10 +36,12 @@ constexpr std::array kCalls = {
     TypicalCall{"topk", 1, {256, 1024}, "topk:ratio=0.01"},
     TypicalCall{"powersgd", 1, {256, 1024}, "powersgd:rank=4"},
     TypicalCall{"gossip", 1, {256, 1024}, "identity", true},
+    TypicalCall{"choco", 1, {256, 1024}, "int8", true, "mixing=choco"},
+    TypicalCall{"outer", 1, {256, 1024}, "int4", true, "mixing=mean outer=adaptive"},
 };
 
 void make(const TypicalCall& call, simulation::Rank& rank) {
-  const simulation::Comm comm = rank.connect("");
+  const simulation::Comm comm = rank.connect(call.config);
   goss_tensor* tensor = nullptr;
   check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 2, call.dims.data(), call.codec, &tensor));
   std::mt19937 random(static_cast<unsigned>(rank.number()));

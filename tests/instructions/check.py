@@ -17,7 +17,8 @@ def count(program):
     with tempfile.TemporaryDirectory() as folder:
         options = ["--tool=callgrind", "--quiet", "--instr-atstart=no", f"--callgrind-out-file={folder}/out"]
         subprocess.run(["valgrind", *options, program], check=True)
-        dumps = [path.read_text() for path in sorted(Path(folder).glob("out.*"))]
+        paths = sorted(Path(folder).glob("out.*"), key=lambda path: int(path.suffix[1:]))
+        dumps = [path.read_text() for path in paths]
     return {
         re.search(r"Client Request: (\S+)", dump)[1]: int(re.search(r"^totals: (\d+)", dump, re.MULTILINE)[1])
         for dump in dumps

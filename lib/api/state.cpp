@@ -22,6 +22,16 @@ void set_residual(Tensor& tensor, std::span<const float> values) {
   part.place_residual(std::as_bytes(values), 0, false);
 }
 
+/// Returns the slot of a tensor whose state is whole.
+TensorSlot& committed_slot(goss_tensor* tensor) {
+  TensorSlot& slot = slot_of(tensor);
+  slot.comm->tensors().expect_idle(slot);
+  if (slot.awaits_commit && slot.comm->is_in_step())
+    fail(Status::argument, "the mix in place of '", slot.tensor->name(),
+         "' ends with the step: call goss_step_end first");
+  return slot;
+}
+
 }  // namespace
 
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out) {
@@ -50,9 +60,8 @@ goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual)
 
 goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
+    TensorSlot& slot = committed_slot(tensor);
     required(bytes, "bytes");
-    slot.comm->tensors().expect_idle(slot);
     const Checkpoint checkpoint(*slot.tensor);
     const std::size_t needed = checkpoint.bytes();
     if (buffer != nullptr) {
@@ -69,7 +78,7 @@ goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity,
 
 goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes) {
   return guard([&] {
-    TensorSlot& slot = slot_of(tensor);
+    TensorSlot& slot = committed_slot(tensor);
     required(static_cast<const std::byte*>(buffer), "buffer");
     HostView view;
     slot.comm->load(slot, {view.open(const_cast<void*>(buffer), bytes), bytes});
@@ -77,7 +86,7 @@ goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t byt
 }
 
 goss_status goss_tensor_reset(goss_tensor* tensor) {
-  return guard([&] { Checkpoint(idle_tensor(tensor)).reset(); });
+  return guard([&] { Checkpoint(*committed_slot(tensor).tensor).reset(); });
 }
 
 goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments) {

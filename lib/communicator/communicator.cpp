@@ -57,11 +57,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
       fail(Status::peer, failure->sentence);
     throw;
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) {
-    // The carried state has the common model, which would otherwise be in memory three times.
-    if (slots[i]->can_defer_mix()) slots[i]->tensor->forget_gossip();
-    Checkpoint(*tensors[i]).restore(carried[i].state);
-  }
+  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.

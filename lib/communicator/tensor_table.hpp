@@ -33,10 +33,6 @@ struct TensorSlot {
   void close(Status status, ProgramStream* stream);
   /// For nonfinite=spread: if the ranks refuse the call for NaN or Inf, all of `result` becomes NaN instead.
   Task spread_nonfinite(MutableBytes result, Task call);
-  /// Whether the next mix may be MixMode::deferred.
-  [[nodiscard]] bool can_defer_mix() const noexcept {
-    return mix_mode == MixMode::in_place && tensor->gossip() != nullptr && tensor->gossip()->can_defer();
-  }
   [[nodiscard]] CoroutineHome& home() const noexcept { return tensor->home(); }
 
   Communicator* comm;
@@ -56,6 +52,7 @@ struct TensorSlot {
   bool has_warned_of_shape = false;
   PeriodClock::Reader period;
   MixMode mix_mode = MixMode::apart;
+  bool awaits_commit = false;  ///< The present step, or the last, has deferred a mix.
 
   // The next fields belong to the call under way.
   HostView data;   ///< The call writes its result here.

@@ -21,7 +21,7 @@ class ModelExchange {
   /// One round: replaces the model, in the tensor's own type, by the method's mix of this model and those of
   /// other ranks. A flush differs only where the exchange takes outer steps itself.
   virtual Task run(Call& call, const CallData& model, MixStep step) = 0;
-  /// Whether the next run() takes MixMode::deferred. Such a run changes nothing of state().
+  /// Whether the next run() takes MixMode::deferred. state() is then a single span, which that run leaves alone.
   [[nodiscard]] virtual bool can_defer() const noexcept { return false; }
   /// Ends a deferred run() that has succeeded.
   virtual void commit() {}

@@ -30,6 +30,7 @@ std::unique_ptr<Summation> make_sum(Plan& plan, const std::vector<RankDimension>
 
 MeanOfChanges::MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule)
     : plan_(plan),
+      outlasts_teams_(rule && plan.team().config.shrinks && plan.team().config.granularity == Granularity::tensor),
       common_(plan.shape(), rule, {plan.matrices().arrays_in({0, plan.shape().count()})}),
       changes_(plan.shape().bytes()) {
   if (rule && rule->is_isotropic && !plan.matrices().empty()) isotropic_.emplace(plan);

@@ -34,8 +34,7 @@ class MeanOfChanges final : public ModelExchange {
  public:
   MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule);
   Task run(Call& call, const CallData& model, MixStep step) override;
-  /// Only under on_failure=shrink is the common model all of the state.
-  [[nodiscard]] bool can_defer() const noexcept override { return plan_.team().config.shrinks && common_.is_known(); }
+  [[nodiscard]] bool can_defer() const noexcept override { return outlasts_teams_ && common_.is_known(); }
   void commit() override;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   [[nodiscard]] std::vector<std::span<float>> state() override;
@@ -53,6 +52,7 @@ class MeanOfChanges final : public ModelExchange {
   Task find_mean(Call& call, MutableBytes model, SumRequest request, MixStep step);
 
   Plan& plan_;
+  bool outlasts_teams_;  // The common model is all of the state, and the tensor has that model on every team.
   CommonModel common_;
   MoveJournal journal_{common_};
   Buffer changes_;  // A mix in place never touches these pages.

@@ -68,9 +68,15 @@ void add_part(std::uint64_t& checksum, Bytes values, std::size_t rank, std::size
   checksum = checksum_of(bytes_in(std::array{checksum, checksum_of(part)}));
 }
 
+bool can_defer(const TensorSlot& slot) noexcept {
+  const Gossip* const gossip = slot.tensor->gossip();
+  return slot.mix_mode == MixMode::in_place && gossip != nullptr && gossip->can_defer();
+}
+
 }  // namespace
 
 void StepLog::begin() {
+  for (const Posted& call : calls_) call.wanted.slot.awaits_commit = false;
   calls_.clear();
   exchanging_.clear();
   exchanges_ = 0;
@@ -85,7 +91,7 @@ void StepLog::save_states(const Communicator& comm) {
     Copies& copies = copies_[slot];
     copies.state = Checkpoint(*slot->tensor).snapshot(copies.snapshot);
     copies.lacks_gossip = true;
-    if (slot->can_defer_mix()) {
+    if (can_defer(*slot)) {
       copies.of_gossip = Snapshot();
     } else {
       save_gossip(*slot);
@@ -174,8 +180,8 @@ void StepLog::for_tensors_of(Posted& call, FunctionRef<void(Posted&)> visit) {
 /// Newcomers need the journal before the commit, and a device gets its result when the call ends.
 void StepLog::prepare_mix(Exchange& mix) {
   TensorSlot& slot = mix.slot;
-  mix.is_deferred =
-      slot.can_defer_mix() && !transcribes_ && slot.data.stays_on_host(mix.request.data, slot.tensor->shape().bytes());
+  slot.awaits_commit = mix.is_deferred =
+      can_defer(slot) && !transcribes_ && slot.data.stays_on_host(mix.request.data, slot.tensor->shape().bytes());
   if (!mix.is_deferred) save_gossip(slot);
   if (MoveJournal* const journal = slot.tensor->journal(); journal != nullptr && transcribes_) journal->open();
 }
@@ -296,8 +302,10 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
   transcribes_ = false;  // A new view has no followers yet.
   std::vector<CarriedTensor> carried;
   for (TensorSlot* const slot : comm.tensors().registered()) {
-    save_gossip(*slot);
-    carried.push_back({slot->tensor->plan().registered_codec(), copies_.at(slot).state.value()});
+    if (!can_defer(*slot)) save_gossip(*slot);
+    const Copies& copies = copies_.at(slot);
+    carried.push_back({slot->tensor->plan().registered_codec(), copies.state.value()});
+    if (copies.lacks_gossip) carried.back().state.set_gossip(std::as_bytes(slot->tensor->gossip()->state().front()));
   }
   comm.change_team(std::move(team), carried);
 }
@@ -322,12 +330,10 @@ void StepLog::restore_input(const Posted& call) {
 // goss_step_end does not say which call has failed, so a program takes the data of all calls.
 void StepLog::commit() {
   for (const Posted& call : calls_) {
-    if (!call.wanted.is_mix || !call.wanted.slot.can_defer_mix()) continue;
-    if (call.error) {
-      restore_input(call);
-    } else if (call.wanted.is_deferred) {
-      call.wanted.slot.tensor->gossip()->commit();
-    }
+    const TensorSlot& slot = call.wanted.slot;
+    if (!call.wanted.is_mix || slot.mix_mode == MixMode::apart) continue;
+    if (call.error && slot.tensor->fragments() == nullptr) restore_input(call);  // Some fragments may have results.
+    if (!call.error && call.wanted.is_deferred) slot.tensor->gossip()->commit();
   }
 }
 

@@ -14,7 +14,7 @@ namespace gossamer {
 /// a Snapshot of each tensor has its input, and its state before the step's first exchange.
 ///
 /// The common model of outer steps is the largest part of a state. A mix in place leaves that model alone until the
-/// members have committed the step. So the model is copied only if the members change, or if newcomers follow.
+/// members have committed the step. So the model is copied only if newcomers follow.
 class StepLog {
  public:
   /// What becomes of a call when it is posted.

@@ -169,6 +169,22 @@ TEST_CASE("while members leave, mixes in place have the bits of other mixes") {
   }
 }
 
+TEST_CASE("the state of a mix in place is out of reach until the step ends") {
+  ThreadGroup group(1);
+  Process process(make_comm(group, 0, shrinking("mixing=mean outer=nesterov")), 0);
+  ok(goss_mix_in_place(process.tensor.get()), "goss_mix_in_place");
+  process.flush();
+  process.begin_step();
+  process.mix_until_due();
+  CHECK(goss_tensor_reset(process.tensor.get()) == GOSS_ERR_ARGUMENT);
+  CHECK_THROWS(save(process.tensor.get()));
+  process.end_step();
+  const std::vector<std::byte> state = save(process.tensor.get());
+  process.begin_step();
+  CHECK(save(process.tensor.get()) == state);
+  process.end_step();
+}
+
 TEST_CASE("a state that is saved during a late exchange goes on with the bits of a communicator without members") {
   for (const std::string keys : {"codec=int4 outer=iso late=2", "codec=topk:ratio=0.1 outer=nesterov late=1",
                                  "codec=int8:rounding=stochastic granularity=model late=2"}) {

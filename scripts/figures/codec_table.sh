@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/figures/codec_table.sh
 # Records gradients of a short training of the surrogate example, measures on them the codecs that the tables of
-# docs/codecs.md and docs/contributing/papers.md name, and puts the results into these tables. Takes about a minute on two cores
+# docs/codecs.md and docs/measurements/checks.md name, and puts the results into these tables. Takes about a minute on two cores
 # once built. The measured rates are wrong if other programs are running.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
@@ -43,5 +43,5 @@ quietly codec-table.log "Recording gradients" mpirun.openmpi -n 4 "$bin/examples
 measure=("$bin/tools/gossamer" codecs --markdown)
 for rank in 0 1 2 3; do measure+=(--input "gradients.rank$rank"); done
 fill "$root/docs/codecs.md" measured
-fill "$root/docs/contributing/papers.md" headlines --at-least 1024
-echo "The tables are in docs/codecs.md and docs/contributing/papers.md"
+fill "$root/docs/measurements/checks.md" headlines --at-least 1024
+echo "The tables are in docs/codecs.md and docs/measurements/checks.md"

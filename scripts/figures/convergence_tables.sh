@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
 # scripts/figures/convergence_tables.sh [TABLE…]
-# Trains, and puts the results into docs/convergence/tables.md. Without names all tables, in an hour and a half on two
-# cores. With names: digits (half a minute), gossip (two minutes), text, surrogate (a quarter of an hour each),
+# Trains, and puts the results into the manual. Without names all tables, in an hour and a half on two cores.
+# With names: digits (half a minute), gossip (two minutes), text, surrogate (a quarter of an hour each),
 # surrogate_gossip (three quarters of an hour, as root).
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
-page=$root/docs/convergence/tables.md
 release=build/release
 surrogate=$release/examples/lammps_surrogate/lammps_surrogate
 declare -A commands=(
@@ -25,7 +24,8 @@ done
 
 build release
 for table in "${tables[@]}"; do
-  log=$logs/$table.md
+  log=$logs/$table.md page=docs/measurements/checks.md
+  [ "$table" != gossip ] || page=docs/measurements.md
   read -ra command <<< "${commands[$table]}"
   [ ! -t 1 ] || echo "Training: $table …"
   if ! "${command[@]}" > "$log"; then
@@ -33,6 +33,6 @@ for table in "${tables[@]}"; do
     exit 1
   fi
   { echo "\`${commands[$table]}\`, on $(nproc) cores ($(processor)):" | fold -s -w 120; echo; cat "$log"; } |
-    put_table "$page" "$table"
+    put_table "$root/$page" "$table"
+  echo "The table is in $page"
 done
-echo "The tables are in docs/convergence/tables.md"

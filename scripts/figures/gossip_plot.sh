@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # gossip_plot.sh [CONVERGENCE_GOSSIP]
-# Draws docs/img/gossip_training.svg: accuracy against bytes sent, while a classifier trains by all-reduces and by
+# Draws out/gossip_training.svg: accuracy against bytes sent, while a classifier trains by all-reduces and by
 # gossip. CONVERGENCE_GOSSIP is the program of the test convergence.gossip, by default that of the release preset. Needs
 # gnuplot (apt: gnuplot-nox). Takes half a minute.
 set -euo pipefail
@@ -16,9 +16,10 @@ curve() {
   awk -F'\t' -v m="$1" -v t="$2" -v c="$3" '$1 == m && $2 == t && $3 == c { print $4, $5 }' "$data"
 }
 
+mkdir -p out
 gnuplot <<PLOT
 set terminal svg size 840,520 font "sans-serif,13" background "white"
-set output "docs/img/gossip_training.svg"
+set output "out/gossip_training.svg"
 set logscale x
 set xrange [10:40000]
 set yrange [40:100]
@@ -58,8 +59,8 @@ plot \$dense with lines lw 2 lc "black" title "all-reduce", \
   \$average with lines lw 2 lc "#888888" title "average, ring", \
   \$base with lines lw 2 dt 2 lc "#888888" title "average, base:k=1", \
   \$choco30 with lines lw 2 lc "#08519c" title "choco, topk 30 %", \
-  \$choco10 with lines lw 2 lc "#3182bd" title "choco, topk 10 %", \
-  \$choco3 with lines lw 2 lc "#6baed6" title "choco, topk 3 %", \
-  \$choco1 with lines lw 2 lc "#9ecae1" title "choco, topk 1 %", \
+  \$choco10 with lines lw 2 lc "#31a354" title "choco, topk 10 %", \
+  \$choco3 with lines lw 2 lc "#9467bd" title "choco, topk 3 %", \
+  \$choco1 with lines lw 2 lc "#e377c2" title "choco, topk 1 %", \
   \$sign with lines lw 2 lc "#d95f0e" title "choco, efsign"
 PLOT

@@ -2,7 +2,7 @@
 # scripts/figures/ranks_table.sh [ranks|ideas|periods|speeds]
 # Trains many ranks in one process, and writes the results into the manual. Goes on where it was stopped; delete
 # build/trainings to begin anew.
-#   ranks   the table and the picture of docs/outer.md, by the library, in an hour and a half on one core (the default)
+#   ranks   a table and a picture of docs/measurements.md, by the library, in an hour and a half on one core (the default)
 #   ideas   the changes of the outer step in docs/contributing/outer_steps.md, simulated in a quarter of an hour
 #   periods every=1 to every=100 on the same page, by the library, in half an hour
 #   speeds  the weights of ranks of unequal speed on the same page, simulated in ten minutes

@@ -2,8 +2,8 @@
 # surrogate_gossip.sh [-s "SEED…"] [-r RATE] [PROGRAM]
 # Trains the LAMMPS surrogate by all-reduces and by every kind of gossip, once for each SEED [1 2 3]. The ranks are on
 # four hosts that netlab.sh emulates (as root), with links of RATE [100mbit]. Prints a table of
-# docs/convergence/tables.md, and draws docs/img/surrogate_gossip.svg from the first seed (gnuplot; apt: gnuplot-nox).
-# Takes a quarter of an hour for each seed. PROGRAM is lammps_surrogate, by default that of the release preset.
+# docs/measurements/checks.md. Takes a quarter of an hour for each seed.
+# PROGRAM is lammps_surrogate, by default that of the release preset.
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/../..")
 
@@ -19,9 +19,7 @@ done
 shift $((OPTIND - 1))
 program=$(realpath "${1:-$root/build/release/examples/lammps_surrogate/lammps_surrogate}")
 cd "$root"
-for tool in "$program" gnuplot; do
-  command -v "$tool" >/dev/null || { echo "surrogate_gossip: there is no $tool" >&2; exit 2; }
-done
+[ -x "$program" ] || { echo "surrogate_gossip: there is no $program" >&2; exit 2; }
 netlab=(scripts/labs/netlab.sh -l surrogate -s 10.79.0)
 
 # Each line: steps in an epoch; codecs, each of which makes a row of the table; configuration. The last two lines
@@ -94,46 +92,3 @@ awk -F '\t' '
         part[3] ~ /every=1000000/ ? "-" : sprintf("%.1f", dense / sent[key]), rmse[key] / n
     }
   }' "$folder/rows"
-
-# curve RUN CODEC TITLE LINE: prints gnuplot's element for codec number CODEC of a run. The csv has seven columns for
-# the epoch, and then six for each codec: the second is the error, the third bytes, the fourth seconds. The caller sets
-# `column` and `unit` of the x axis.
-curve() {
-  local first=$((7 + 6 * ($2 - 1)))
-  echo "'$folder/${seeds[0]}.$1.csv' skip 1 using (column($first + $column) / $unit):$((first + 2)) with lines lw 2 $4 title '$3'"
-}
-panel() {
-  echo "plot $(curve 1 1 'all-reduce' 'lc "black"'), \\"
-  echo "  $(curve 1 2 'all-reduce, topk 1 %' 'dt 2 lc "black"'), \\"
-  echo "  $(curve 5 1 'choco, topk 1 %' 'dt 2 lc "#3182bd"'), \\"
-  echo "  $(curve 6 1 'choco, topk 1 %, 2250 steps' 'lc "#3182bd"'), \\"
-  echo "  $(curve 7 1 'average' 'dt 2 lc "#888888"'), \\"
-  echo "  $(curve 8 1 'average, lazy' 'lc "#888888"'), \\"
-  echo "  $(curve 11 1 'mean every 4th step' 'dt 2 lc "#31a354"'), \\"
-  echo "  $(curve 12 1 'every 20th, Nesterov' 'lc "#31a354"'), \\"
-  echo "  $(curve 13 1 'push, pull' 'dt 2 lc "#d95f0e"'), \\"
-  echo "  $(curve 16 1 'push, pull, 4500 steps' 'lc "#d95f0e"')"
-}
-{
-  cat <<'PLOT'
-set terminal svg size 1160,440 font "sans-serif,12" background "white"
-set output "docs/img/surrogate_gossip.svg"
-set datafile separator ","
-set multiplot
-set size 0.39,1
-set logscale xy
-set format x "%g"
-set yrange [3:40]
-set ytics (3, 4, 5, 7, 10, 15, 20, 30, 40)
-set grid
-set ylabel "energy RMSE on held-out snapshots (meV/atom)"
-set xlabel "MB sent by a rank"
-set xrange [0.5:700]
-set key off
-PLOT
-  column=3 unit=1e6
-  panel
-  echo 'set size 0.61,1; set origin 0.39,0; set key outside right center; set xlabel "training (s)"; set xrange [0.05:60]'
-  column=4 unit=1
-  panel
-} | gnuplot

@@ -120,9 +120,9 @@ def compare_gradients(trainings: Trainings) -> None:
         return f"{model.loss(method):#.4g} ({rate:g}, {momentum})"
 
     models = [Comparison(model, OF_GRADIENTS, trainings) for model in MODELS]
-    put_table("codecs.md", "verdict", verdict(models, GRADIENTS))
+    put_table("measurements.md", "gradients", verdict(models, GRADIENTS))
     rows = [[method.name, *(cell(each, method) for each in models)] for method in (DENSE, *GRADIENTS, ALONE)]
-    put_table("convergence/tables.md", "three", [["", *MODELS], *rows])
+    put_table("measurements.md", "three", [["", *MODELS], *rows])
 
 
 def compare_outer_steps(trainings: Trainings) -> None:
@@ -131,7 +131,7 @@ def compare_outer_steps(trainings: Trainings) -> None:
     rows.append(["loss of dense Adam, which is 0 %", "1", *(f"{each.loss(DENSE):#.4g}" for each in models)])
     rows.append(["loss without exchange, which is 100 %", "", *(f"{each.loss(ALONE):#.4g}" for each in models)])
     rows.append(["learning rate", "", *(f"{each.tuned(DENSE).rate:g}" for each in models)])
-    put_table("outer.md", "verdict", rows)
+    put_table("measurements.md", "outer", rows)
     draw(models)
 
 

@@ -1,4 +1,4 @@
-"""Trains six models on 4, 16 and 64 ranks by the library, and writes the table and the picture of docs/outer.md.
+"""Trains six models on 4, 16 and 64 ranks by the library, and writes the table and the picture of the manual.
 
 scripts/figures/ranks_table.sh starts this script. Trainings in the record are not made again.
 """
@@ -150,7 +150,7 @@ def draw(models: dict[str, list[Comparison]]) -> None:
 def main() -> None:
     record = Record.from_command_line(__doc__)
     models = {name: [Comparison(task(n), record) for n in ranks] for name, (task, ranks) in MODELS.items()}
-    put_table("outer.md", "ranks", table(models))
+    put_table("measurements.md", "ranks", table(models))
     draw(models)
 
 

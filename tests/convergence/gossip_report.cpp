@@ -22,7 +22,7 @@ std::string same_bytes(const GossipResult& result) {
   return text;
 }
 
-/// For docs/convergence/tables.md.
+/// For docs/measurements.md.
 void print_markdown(const std::vector<GossipResult>& results) {
   std::vector<tools::Cells> table = {{"method", "codec", "fewer bytes", "accuracy (%), mean of the models",
                                       "worst rank's model", "mean, ranks with one or two digits each"}};

@@ -13,4 +13,7 @@ def put_table(page: str, name: str, rows: list[list[str]]) -> None:
     lines = ["| " + " | ".join(row) + " |" for row in rows]
     lines.insert(1, "|---|" + "---:|" * (len(rows[0]) - 1))
     between = rf"(?s)(?<=<!-- {name}: begin -->\n).*?(?=<!-- {name}: end -->)"
-    (DOCS / page).write_text(re.sub(between, "\n".join(lines) + "\n", (DOCS / page).read_text()))
+    text, places = re.subn(between, "\n".join(lines) + "\n", (DOCS / page).read_text())
+    if places != 1:
+        raise SystemExit(f"docs/{page} needs one place for the table '{name}', and has {places}")
+    (DOCS / page).write_text(text)

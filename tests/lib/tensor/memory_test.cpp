@@ -276,7 +276,7 @@ TEST_CASE("goss_comm_describe includes the residual in a tensor's memory") {
   });
 }
 
-TEST_CASE("goss_comm_describe counts as many copies for compressed gossip as docs/performance.md") {
+TEST_CASE("goss_comm_describe counts as many copies for compressed gossip as docs/measurements.md") {
   constexpr std::size_t kLong = 1 << 20;  // The messages then take less than a copy.
   for (const std::string method : {"choco", "choco-push-sum", "dcd", "deepsqueeze", "ecd"}) {
     ThreadGroup group(2);

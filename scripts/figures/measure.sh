@@ -1,0 +1,76 @@
+#!/usr/bin/env bash
+# scripts/figures/measure.sh [PART…]
+# Measures the release build, and writes the tables into docs/measurements.md. Needs root, and an idle machine.
+# Without a PART it measures these, in about ten minutes:
+#   machine      the processor and the versions
+#   rates        codecs on links of several rates, beside the predictions of `gossamer simulate` and `gossamer advise`
+#   hosts        ResNet-50's gradients on four hosts, beside Open MPI
+#   calls        reduce-scatter, all-gather, gossip and encryption
+#   priorities   training steps whose first layers go first, with their picture
+#   small        small calls between hosts, beside Open MPI
+#   ddp          training steps under DistributedDataParallel, beside PyTorch's hooks
+#   far          hosts with a long round trip and lost packets
+#   threads      the speed of codecs, with one thread and with two
+#   memory       the memory of codecs
+#   late         outer steps that run in the background
+#   straggler    gossip beside a slow rank
+#   scale        codecs on 64 simulated hosts
+# These parts take from minutes to hours, and run only if they are named:
+#   topologies   topologies on up to 4,096 simulated hosts
+#   gradients    three models under codecs
+#   outer        three models with outer steps
+#   ranks        outer steps on up to 64 ranks
+#   homes        a training whose hosts die and return
+# Afterwards read the sentences beside each new table: the script does not change them.
+# shellcheck source=scripts/environments.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
+
+usual=(machine rates hosts calls priorities small ddp far threads memory late straggler scale)
+long=(topologies gradients outer ranks homes)
+case ${1:-} in --help|-h) usage; exit ;; esac
+[ $# -gt 0 ] || set -- "${usual[@]}"
+for part in "$@"; do
+  printf '%s\n' "${usual[@]}" "${long[@]}" | grep -xF -e "$part" >/dev/null ||
+    { echo "There is no part '$part'. The parts are: ${usual[*]} ${long[*]}" >&2; exit 2; }
+done
+
+figures=$root/scripts/figures
+torch=torch==2.16.0
+export LD_LIBRARY_PATH=$root/build/release PYTHONPATH=$root/bindings/python
+
+# write NAME COMMAND…: shows the table that the command prints. Only a whole table goes into the page.
+write() {
+  "${@:2}" | tee "$logs/table-$1.md"
+  put_table "$root/docs/measurements.md" "$1" <"$logs/table-$1.md"
+}
+
+machine_table() {
+  printf '| part | is |\n|---|---|\n'
+  echo "| processor | $(nproc) cores of $(processor) |"
+  awk '$1 == "MemTotal:" { printf "| memory | %.0f GiB |\n", $2 / 2^20 }' /proc/meminfo
+  sed -n 's/^PRETTY_NAME="\(.*\)"/| system | \1 |/p' /etc/os-release
+  echo "| rivals | Open MPI $(mpirun.openmpi --version | sed -n '1s/.* //p'), PyTorch ${torch#*==} |"
+}
+
+# torch_python ARGUMENT…
+torch_python() {
+  local folder
+  folder=$(with_torch $torch) || return
+  "$folder/bin/python" -B "$@"
+}
+
+configure release
+quietly build-release.log Building cmake --build --preset release --target gossamer gossamer_command gossamer-perf-openmpi
+for part in "$@"; do
+  case $part in
+    machine) write machine machine_table ;;
+    ddp) write ddp torch_python "$figures/timing_tables.py" ddp ;;
+    scale) "$figures/scale_tables.sh" codecs ;;
+    topologies) "$figures/scale_tables.sh" topologies ;;
+    gradients) build release; torch_python tests/convergence/compare.py --gradients ;;
+    outer) build release; torch_python tests/convergence/compare.py ;;
+    ranks) "$figures/ranks_table.sh" ;;
+    homes) "$root/scripts/labs/homes.sh" ;;
+    *) write "$part" /usr/bin/python3 -B "$figures/timing_tables.py" "$part" ;;
+  esac
+done

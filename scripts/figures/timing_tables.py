@@ -1,0 +1,272 @@
+"""Measures one table of docs/measurements.md, and prints it. measure.sh builds the programs, and names the tables.
+
+build/logs/timings.log gets each command with its output.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import secrets
+import shlex
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[2]
+GOSSAMER = ROOT / "build/release/tools/gossamer"
+NETLAB = ROOT / "scripts/labs/netlab.sh", "-l", "figures", "-s", "10.77.42"
+PROGRAMS = ROOT / "scripts/labs/netlab"
+
+MILD_CODECS = "identity", "bf16", "int8"
+STRONG_CODECS = "int4", "topk:ratio=0.01", "powersgd:rank=4"
+RESNET = "--tensors resnet50"
+TCP_SHARE = 1448 / 1514  # of an Ethernet frame
+
+Rows = Iterator[list[str]]  # The first row has the headings.
+Launcher = tuple[object, ...]
+
+
+def output(*words: object) -> str:
+    command = [str(word) for word in words]
+    start = time.monotonic()
+    priority = ["chrt", "-r", "1"] if os.geteuid() == 0 else []  # Simulations need no root.
+    limited = ["timeout", "--foreground", "600", *priority, *command]
+    ended = subprocess.run(limited, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
+    with (ROOT / "build/logs/timings.log").open("a") as log:
+        print(f"$ {shlex.join(command)}  # {time.monotonic() - start:.1f} s\n{ended.stdout}", file=log)
+    if ended.returncode != 0:
+        sys.exit(f"{shlex.join(command)} failed with the exit code {ended.returncode}\n{ended.stdout}")
+    return ended.stdout
+
+
+@contextlib.contextmanager
+def emulated(count: int, links: str) -> Iterator[tuple[Launcher, Launcher]]:
+    """Makes hosts. Both launchers start a rank on each host, the second by Open MPI."""
+    output(*NETLAB, "up", count, *links.split())
+    try:
+        yield (*NETLAB, "run", count, "--"), (*NETLAB, "openmpi", count, "--")
+    finally:
+        output(*NETLAB, "down")
+
+
+def gossamer(options: str, launcher: Launcher = ()) -> dict[str, Any]:
+    return json.loads(output(*launcher, GOSSAMER, *shlex.split(options), "--json"))
+
+
+def perf(options: str, launcher: Launcher = ()) -> dict[str, Any]:
+    return gossamer(f"perf {options}", launcher)["results"][0]
+
+
+def in_turn(rivals: list[str], launcher: Launcher = ()) -> list[dict[str, Any]]:
+    """Runs `gossamer perf` with each rival's options in three rounds, and returns each rival's median run."""
+    rounds = [[perf(options, launcher) for options in rivals] for _ in range(3)]
+    return [sorted(runs, key=lambda run: run["median_seconds"])[1] for runs in zip(*rounds, strict=True)]
+
+
+def ms(seconds: float) -> str:
+    return f"{1e3 * seconds:.0f}"
+
+
+def link_seconds(result: dict[str, Any], gigabits: float) -> float:
+    return 8 * result["wire_bytes"] / (1e9 * gigabits * TCP_SHARE)
+
+
+def rates() -> Rows:
+    yield ["links", "ms", *(f"`{codec}`" for codec in MILD_CODECS), "choice"]
+    for gigabits in 2, 5, 10:
+        with emulated(2, f"{gigabits}gbit") as (plain, _):
+            results = in_turn([f"{RESNET} -n 3 -w 1 -c {codec}" for codec in MILD_CODECS], plain)
+        link = f"{gigabits * TCP_SHARE:.3f}gbit --latency 50 --ranks 2"
+        simulate = f"simulate --bandwidth {link} -b {results[0]['bytes']} --values never --codec-speed measured -c "
+        predictions = {
+            "`simulate`": [gossamer(simulate + " ".join(MILD_CODECS))["results"] for _ in range(3)],
+            "`advise`": [gossamer(f"advise --model resnet50 --link {link}")["codecs"] for _ in range(3)],
+        }
+        yield [f"{gigabits} Gbit/s", "measured", *with_choice([each["median_seconds"] for each in results])]
+        for name, runs in predictions.items():
+            medians = [statistics.median(run[i]["seconds"] for run in runs) for i in range(len(MILD_CODECS))]
+            yield ["", name, *with_choice(medians)]
+
+
+def with_choice(seconds: list[float]) -> list[str]:
+    """The cells of the mild codecs' times, and the codec that the rule of codec=auto takes for these times."""
+    choice = next(codec for codec, each in zip(MILD_CODECS, seconds, strict=True) if each <= 1.05 * min(seconds))
+    return [*map(ms, seconds), f"`{choice}`"]
+
+
+def hosts() -> Rows:
+    yield ["all-reduce", "ms", "floor, ms", "MB that a rank sends"]
+    with emulated(4, "1gbit") as (_, mpi):
+        for codec in *MILD_CODECS, *STRONG_CODECS:
+            has_rival = codec == "identity"
+            result = perf(f"{RESNET} -n 5 -w 1 -c {codec}" + " --against mpi" * has_rival, mpi)
+            floor = ms(link_seconds(result, 1))
+            if has_rival:
+                yield ["Open MPI", ms(result["rival_median_seconds"]), floor, ""]
+            yield [f"`{codec}`", ms(result["median_seconds"]), floor, f"{result['wire_bytes'] / 1e6:.1f}"]
+
+
+def calls() -> Rows:
+    yield ["ms for 16 MiB", "Gossamer", "floor", "Open MPI"]
+    cases = {
+        "all-reduce": "--against mpi",
+        "all-reduce, `encrypt=on`": "--config encrypt=on",
+        "all-reduce, `transport=ucx`": "--transport ucx",
+        "reduce-scatter": "-o reduce-scatter --against mpi",
+        "all-gather": "-o allgather --against mpi",
+        "a round of gossip on a ring": "-o mix -t ring",
+    }
+    with emulated(4, "1gbit") as (plain, mpi):
+        for name, options in cases.items():
+            has_rival = "--against" in options
+            secret = ("env", f"GOSSAMER_SECRET={secrets.token_hex()}") if "encrypt" in options else ()
+            result = perf(f"-b 16M -e 16M -n 5 -w 1 {options}", mpi if has_rival else plain + secret)
+            rival = ms(result["rival_median_seconds"]) if has_rival else ""
+            yield [name, ms(result["median_seconds"]), ms(link_seconds(result, 1)), rival]
+
+
+def priorities() -> Rows:
+    picture = shlex.quote(str(ROOT / "docs/img/training_step.svg"))
+    with emulated(4, "1gbit") as (plain, _):
+        result = gossamer(f"perf {RESNET} --step 1.2 -n 3 -w 1 --svg {picture}", plain)
+    yield ["order of the gradients", "ms for a step"]
+    yield ["first layers first, the default", ms(result["step_seconds"])]
+    yield ["in the order of the calls", ms(result["step_seconds_as_posted"])]
+
+
+def small() -> Rows:
+    with emulated(4, "1gbit") as (_, mpi):
+        results = gossamer("perf -d float64 -b 8 -e 32K -f 8 -n 31 --against mpi", mpi)["results"]
+    yield ["µs", *(f"{each['bytes']:,} B" for each in results)]
+    for name, key in ("Gossamer", "median_seconds"), ("Open MPI", "rival_median_seconds"):
+        yield [name, *(f"{1e6 * each[key]:.0f}" for each in results)]
+
+
+def ddp() -> Rows:
+    rows: dict[str, list[str]] = {"ms for a step": []}
+    for gigabits in 1, 10:
+        rows["ms for a step"].append(f"{gigabits} Gbit/s")
+        with emulated(2, f"{gigabits}gbit") as (plain, _):
+            for line in output(*plain, sys.executable, "-B", PROGRAMS / "ddp_steps.py").splitlines():
+                name, milliseconds = line.split("\t")
+                rows.setdefault(name, []).append(milliseconds)
+    return ([name, *cells] for name, cells in rows.items())
+
+
+def far() -> Rows:
+    yield ["all-reduce", "seconds", "floor"]
+    cases = {
+        "1 MiB": "-b 1M -e 1M -n 5 --against mpi",
+        "1 MiB, `transport=ucx`": "-b 1M -e 1M -n 3 --transport ucx",
+        "16 MiB": "-b 16M -e 16M -n 3",
+        "ResNet-50's gradients, `powersgd:rank=4`": f"{RESNET} -n 5 -c powersgd:rank=4",
+    }
+    with emulated(4, "100mbit --rtt 100ms --loss 0.1") as (plain, mpi):
+        for name, options in cases.items():
+            has_rival = "--against" in options
+            result = perf(f"-w 1 {options}", mpi if has_rival else plain)
+            floor = f"{link_seconds(result, 0.1) + 0.05:.2f}"
+            if has_rival:
+                yield [f"{name}, by Open MPI", f"{result['rival_median_seconds']:.2f}", floor]
+            yield [name, f"{result['median_seconds']:.2f}", floor]
+
+
+def threads() -> Rows:
+    yield ["GB of gradients in a second", "`threads=1`", "`threads=2`"]
+    for codec in "int8", *STRONG_CODECS:
+        results = [perf(f"--ranks 1 {RESNET} -n 15 -w 2 -c {codec} --config threads={count}") for count in (1, 2)]
+        yield [f"`{codec}`", *(f"{each['bytes'] / each['median_seconds'] / 1e9:.1f}" for each in results)]
+
+
+def perf_with_peak(options: str, launcher: Launcher = ()) -> tuple[dict[str, Any], float]:
+    """Also returns the most MiB that a process has held."""
+    with tempfile.NamedTemporaryFile("r") as peaks:
+        result = perf(options, (*launcher, "/usr/bin/time", "-a", "-o", peaks.name, "-f", "%M"))
+        return result, max(map(int, peaks)) / 1024
+
+
+def growth() -> Rows:
+    yield ["two hosts, 10 Gbit/s", "MiB of the tensor", "ms", "MiB of a process"]
+    with emulated(2, "10gbit") as (plain, _):
+        for codec in "identity", "int8", *STRONG_CODECS:
+            for size in 100, 1000:
+                result, peak = perf_with_peak(f"-b {size}M -e {size}M -n 3 -w 2 -c {codec}", plain)
+                yield [f"`{codec}`", str(size), ms(result["median_seconds"]), f"{peak:.0f}"]
+
+
+def memory() -> Rows:
+    def copies(codec: str) -> float:
+        return perf_with_peak(f"--inproc 2 -c {codec} --config node=off -b 32M -e 32M -n 1 -w 1")[1] / (2 * 32)
+
+    codecs = "bf16", "qsgd", "int8", "topk", "powersgd", "signum", "strom", "dgc", "variance"
+    uncompressed = copies("identity")
+    yield ["codec", *(f"`{codec}`" for codec in codecs)]
+    yield ["copies", *(f"{max(0, copies(codec) - uncompressed):.1f}" for codec in codecs)]
+
+
+def late() -> Rows:
+    advice = gossamer("advise --model 1e6 --step 0.05 --ranks 4 --link 10mbit")["outer_configuration"]
+    with emulated(4, "10mbit") as (plain, _):
+        seconds = float(output(*plain, sys.executable, "-B", PROGRAMS / "timings.py", "outer", advice).split()[0])
+    yield ["configuration", "seconds", "floor"]
+    yield [f"`{advice}`", f"{seconds:.1f}", f"{600 * 0.05:.1f}"]
+
+
+def straggler() -> Rows:
+    yield ["steps in a second", "without the slow rank", "with the slow rank"]
+    options = "--ranks 8 -t exponential --slow 10 --work 0.01 -b 16K -e 16K -n 3".split()
+    for name, op in ("`goss_mix`", "mix"), ("`goss_push`, `goss_pull`", "push"):
+        printed = output(GOSSAMER, "perf", "--op", op, *options)
+        (steps,) = re.findall(r"make (\S+) steps a second together, (\S+) while", printed)
+        yield [name, *(f"{float(each):.0f}" for each in steps)]
+
+
+def simulated_ms(options: str) -> list[str]:
+    return [f"{1e3 * each['seconds']:.3g}" for each in gossamer(f"simulate --values never {options}")["results"]]
+
+
+def simulated_topologies() -> Rows:
+    yield ["ranks", "1 MB: ring", "torus", "hypercube", "100 MB: ring", "torus", "hypercube"]
+    for side in 8, 16, 32, 64:
+        options = f"--ranks {side * side} -w 0 -b 1000000 100000000 -t"
+        # A ring of 4,096 ranks has 33 million messages in a call.
+        ring = simulated_ms(f"{options} ring") if side < 64 else ["-", "-"]
+        times = ring, simulated_ms(f"{options} torus:{side}x{side}"), simulated_ms(f"{options} hypercube")
+        yield [str(side * side), *(each[size] for size in (0, 1) for each in times)]
+
+
+def simulated_codecs() -> Rows:
+    codecs = " ".join(MILD_CODECS)
+    runs = [gossamer(f"simulate --ranks 2 -b 1M -c {codecs} --codec-speed measured")["results"] for _ in range(5)]
+    speeds = [statistics.median(run[i]["codec_bytes_per_second"] for run in runs) for i in range(len(MILD_CODECS))]
+    gigabytes = [f"{cores * each / 1e9:.1f}" for cores in (1, 8) for each in speeds]
+    yield ["ms", "one core: `identity`", "`bf16`", "`int8`", "eight cores: `identity`", "`bf16`", "`int8`"]
+    options = f"--ranks 64 -b 100000000 -c {codecs} {codecs} --codec-speed {' '.join(gigabytes)}"
+    for gigabits in 10, 25, 100:
+        yield [f"{gigabits} Gbit/s", *simulated_ms(f"{options} --bandwidth {gigabits}gbit")]
+    yield ["`--codec-speed`, GB/s", *gigabytes]
+
+
+def main() -> None:
+    makers = rates, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
+    tables = {each.__name__: each for each in (*makers, simulated_topologies, simulated_codecs)}
+    if len(sys.argv) != 2 or sys.argv[1] not in tables:
+        sys.exit(f"Name one table: {', '.join(tables)}")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The exception removes the hosts.
+    for number, cells in enumerate(tables[sys.argv[1]]()):
+        print("| " + " | ".join(cells) + " |", flush=True)
+        if number == 0:
+            print("|---|" + "---:|" * (len(cells) - 1))
+
+
+if __name__ == "__main__":
+    main()

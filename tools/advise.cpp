@@ -59,6 +59,7 @@ struct Machine {
   std::string reason;               ///< for this topology
   std::vector<Dimension> messages;  ///< the dimensions along which messages travel
   CodecCosts costs;
+  double transport_seconds_per_byte = 0;  ///< of a rank's processor, for the bytes that the rank sends
 };
 
 /// What a codec is predicted to come to in a training step.
@@ -130,6 +131,7 @@ Machine supposed_machine(const AdviseOptions& options) {
   Machine machine(links.text() + ", supposed", topology, costs_of_links(topology, links));
   measure_work((options.ranks + hosts - 1) / hosts, machine.costs);
   machine.ranks = options.ranks;
+  if (options.transport_speed > 0) machine.transport_seconds_per_byte = 1e-9 / options.transport_speed;
   // The sides of a torus must multiply to the number of ranks. So only auto can choose a torus for the hosts.
   if (hosts < options.ranks && machine.topology.starts_with("torus:")) machine.topology = "auto";
   machine.sharing = std::floor(static_cast<double>(options.ranks) / hosts);
@@ -206,6 +208,7 @@ Row predict(const std::string& codec, double work, const Model& model, const Mac
     const double sent = plan.bytes * machine.sharing;
     Load load{.bytes = static_cast<double>(shape.bytes()),
               .work_seconds = static_cast<double>(shape.count()) * (compressed ? work : machine.costs.work_seconds[0])};
+    load.work_seconds += plan.bytes * machine.transport_seconds_per_byte;
     if (compressed) load.payload_bytes = sent * network.payload_per_byte_sent;
     if (Codec* stepwise = plan.codec->stepwise(); compressed && stepwise != nullptr && sent > 0) {
       load.slack = static_cast<double>(stepwise->max_payload(shape.count())) / *load.payload_bytes;
@@ -287,6 +290,10 @@ void print_text(const AdviseOptions& options, const Machine& machine, const Advi
   std::printf(
       "  codec: of identity, bf16 and int8 the least compressed that takes at most 5 %% longer than the fastest\n");
   std::printf("or: topology=auto codec=auto, which measure and choose at the start of each run\n");
+  constexpr double kFastLink = 0.2;  // GB/s, from which on TCP takes a fair part of a core
+  if (options.link > kFastLink && options.transport_speed == 0) {
+    std::printf("supposed: messages cost the processor nothing; for TCP see --transport-speed\n");
+  }
   if (options.step_seconds > 0) print_outer(options, advice);
 }
 

@@ -12,6 +12,8 @@ struct AdviseOptions {
   int hosts = 0;            ///< to suppose, over which the ranks are spread in blocks; 0: one for each rank
   double link = 0;          ///< GB/s of each host's link to suppose; 0: links are measured
   double latency_us = 50;   ///< of these links
+  /// GB/s at which a rank's processor sends messages, while it receives as many. 0: messages cost it nothing.
+  double transport_speed = 0;
   bool json = false;
 };
 

@@ -180,6 +180,12 @@ void add_info(CLI::App& app, InfoOptions& options) {
       ->excludes(ranks);
 }
 
+CLI::Option* add_transport_speed(CLI::App& app, double& speed) {
+  return add_number(app, "--transport-speed", speed, rates("1mbit"),
+                    "rate at which a rank's processor sends and receives messages, such as 1GB/s under TCP. By default "
+                    "messages cost the processor nothing");
+}
+
 void add_advise(CLI::App& app, AdviseOptions& options) {
   app.add_option("-m,--model", options.model,
                  "whose gradients the ranks exchange: resnet50, or a number of weights such as 125M, 7B or 1.5e9")
@@ -198,6 +204,7 @@ void add_advise(CLI::App& app, AdviseOptions& options) {
       ->needs(link);
   add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "of these links")->needs(link);
   app.add_flag("--json", options.json, "one JSON object instead of text");
+  add_transport_speed(app, options.transport_speed)->needs(link);
 }
 
 void add_codecs(CLI::App& app, CodecsOptions& options) {
@@ -270,6 +277,7 @@ CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
                              "calls run in this process, in virtual time. Exits with 1 when ranks differ.");
   add_examples(app, {"gossamer simulate --ranks 256 --bandwidth 100Gbps --latency 2us --bytes 64KiB"});
   add_cluster(app, options);
+  add_transport_speed(app, options.transport_speed);
   app.option_defaults()->group("What is simulated");
   app.add_option("-o,--op", options.op, "an all-reduce, or a round of gossip")->check(one_of({"allreduce", "mix"}));
   app.add_option("-t,--topology", options.topology,

@@ -87,6 +87,7 @@ std::vector<Subject> subjects_of(const SimulateOptions& options, const Config& c
         fail(Status::argument, "--bytes ", bytes, " is not valid; a size is a multiple of 4, and at most 4G");
       }
       subjects.push_back({bytes, codecs[i], speed});
+      if (options.transport_speed > 0) subjects.back().transport_seconds_per_byte = 1e-9 / options.transport_speed;
     }
   }
   return subjects;

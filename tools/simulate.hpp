@@ -17,6 +17,8 @@ struct SimulateOptions {
   double latency_us = 2;
   double bandwidth = 12.5;  ///< In GB/s.
   double uplink = 0;        ///< In GB/s.
+  /// GB/s at which a rank's processor sends messages, while it receives as many. 0: messages cost it nothing.
+  double transport_speed = 0;
 
   std::string op = "allreduce";
   std::string topology;  ///< Empty: the library's default.

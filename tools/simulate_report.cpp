@@ -111,6 +111,9 @@ void print_simulation(const Experiment& experiment, const Outcome& outcome) {
     std::printf("# dry run: the real schedule, but messages carry only their lengths, and no value is computed\n");
   }
   if (subjects.front().codec_bytes_per_second == 0) std::printf("# arithmetic takes no time: see --codec-speed\n");
+  if (subjects.front().codec_bytes_per_second > 0 && subjects.front().transport_seconds_per_byte == 0) {
+    std::printf("# messages cost the processor nothing: for TCP see --transport-speed\n");
+  }
 }
 
 void print_simulation_json(const Experiment& experiment, const Outcome& outcome) {

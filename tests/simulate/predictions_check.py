@@ -123,5 +123,15 @@ class Predictions(unittest.TestCase):
                 seconds = simulated(spec, cluster(ranks, link, hosts), [size], *more)[0]
                 self.agree(row["seconds"], seconds, ranks, hosts, link, spec, row["codec"], speed)
 
+    def test_a_slow_transport_takes_the_time_of_the_bytes_that_are_sent(self) -> None:
+        for ranks, hosts in (2, 2), (8, 4):
+            both = ["--ranks", ranks, "--hosts", hosts, "--transport-speed", "1MB/s"]
+            advice = gossamer("advise", "--model", MIB, "--link", "100gbit", *both)
+            for row, payload in zip(advice["codecs"][:3], (4 * MIB, 2 * MIB, MIB), strict=True):
+                seconds = 2 * payload * (hosts - 1) / ranks / 1e6
+                more = ["--codec", row["codec"], "--codec-speed", 10, "--values", "never"]
+                self.agree(row["seconds"], seconds, "advise", ranks, row["codec"])
+                self.agree(simulated("ring", both, [4 * MIB], *more)[0], seconds, "simulate", ranks, row["codec"])
+
 
 unittest.main(argv=sys.argv[:1] + sys.argv[3:])

@@ -18,6 +18,8 @@ struct Subject {
   /// A rank's processor gets through so many bytes of the tensor in a second of a call. 0: arithmetic takes no time.
   double codec_bytes_per_second = 0;
   bool is_dry = false;  ///< See DryRun and obstacle_to_dry_run().
+  /// Besides the arithmetic, a rank's processor works so long for each byte of the messages that it receives.
+  double transport_seconds_per_byte = 0;
 };
 
 /// One communicator, and calls on one tensor after the other. All ranks begin each call at the same instant.

@@ -57,8 +57,9 @@ void SubjectCalls::call() {
   const auto bytes = static_cast<double>(subject_.bytes);
   const double share = bytes / static_cast<double>(sharers_);
   Station& station = rank_.station();
+  station.seconds_per_byte = subject_.transport_seconds_per_byte;
   if (subject_.codec_bytes_per_second > 0 && last_received_bytes_ > 0) {
-    station.seconds_per_byte = share / subject_.codec_bytes_per_second / last_received_bytes_;
+    station.seconds_per_byte += share / subject_.codec_bytes_per_second / last_received_bytes_;
   }
   const std::uint64_t received = station.counts.bytes_received;
   check(mixes_ ? goss_mix(tensor_.get(), values_.data()) : goss_allreduce(tensor_.get(), values_.data(), GOSS_MEAN));

@@ -245,7 +245,7 @@ double work_of_other(const std::string& codec, const Machine& machine) {
 
 std::string loss_text(const AdviseOptions& options, const Advice& advice) {
   constexpr std::uint64_t kUsual = OuterAdvice::kUsualEvery;
-  std::string text = sentence("models learn less from a step; docs/outer.md has how much for every=", kUsual);
+  std::string text = sentence("models learn less from a step; docs/measurements.md has how much for every=", kUsual);
   if (advice.outer->every <= kUsual) return text;
   const double longer = 100 * advice.outer_exchange.seconds / (kUsual * options.step_seconds);
   return sentence(text, "\n  untested: every=", advice.outer->every, " is beyond that table, and may lose much more. ",

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # scripts/figures/codec_table.sh
 # Records gradients of a short training of the surrogate example, measures on them the codecs that the tables of
-# docs/codecs.md and docs/measurements/checks.md name, and puts the results into these tables. Takes about a minute on two cores
-# once built. The measured rates are wrong if other programs are running.
+# docs/measurements/checks.md name, and puts the results into these tables. Takes about a minute once built.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
@@ -17,10 +16,9 @@ fill() {
   local codecs=()
   while read -r spec; do codecs+=(--codec "$spec"); done < <(sed -n 's/^|[^|`]*`\([^`]*\)`.*/\1/p' "$table")
   "${measure[@]}" "${@:3}" "${codecs[@]}" > "$measured"
-  awk -F ' *[|] *' -v OFS=' | ' -v processor="$(processor)" '
+  awk -F ' *[|] *' -v OFS=' | ' '
     /^\| codec/ { names = $0; gsub(/, large layers/, "", names); split(names, heading) }
     FNR == NR { for (i = 3; i < NF; ++i) value[$2, heading[i]] = $i; next }
-    /^On one core of: / { $0 = "On one core of: " processor "." }
     /^\|[^|`]*`/ {
       split($2, words, "`")
       spec = "`" words[2] "`"
@@ -42,6 +40,6 @@ quietly codec-table.log "Recording gradients" mpirun.openmpi -n 4 "$bin/examples
 
 measure=("$bin/tools/gossamer" codecs --markdown)
 for rank in 0 1 2 3; do measure+=(--input "gradients.rank$rank"); done
-fill "$root/docs/codecs.md" measured
+fill "$root/docs/measurements/checks.md" measured
 fill "$root/docs/measurements/checks.md" headlines --at-least 1024
-echo "The tables are in docs/codecs.md and docs/measurements/checks.md"
+echo "The tables are in docs/measurements/checks.md"

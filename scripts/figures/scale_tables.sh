@@ -2,7 +2,7 @@
 # scripts/figures/scale_tables.sh [topologies | codecs]
 # Writes the simulated tables of docs/measurements.md, by `gossamer simulate` of the release build. Without a name both.
 #   topologies   is the same on every machine, and takes some minutes
-#   codecs       goes by the speed of this machine's cores, which must be idle
+#   codecs       goes by the speed of this machine's cores, which must be idle, and by the page's speed of TCP
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 

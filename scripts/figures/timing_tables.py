@@ -80,27 +80,33 @@ def link_seconds(result: dict[str, Any], gigabits: float) -> float:
     return 8 * result["wire_bytes"] / (1e9 * gigabits * TCP_SHARE)
 
 
+def transport_speed() -> float:
+    """The GB/s of TCP on a core: of an uncompressed call without its additions, on links that are never full."""
+    with emulated(2, "30gbit") as (plain, _):
+        result = perf("-b 64M -e 64M -n 21 -w 2", plain)
+    return result["wire_bytes"] / (result["median_seconds"] - result["reduce_seconds"]) / 1e9
+
+
 def rates() -> Rows:
-    yield ["links", "ms", *(f"`{codec}`" for codec in MILD_CODECS), "choice"]
+    transport = f"--transport-speed {transport_speed():.2f}"
+    yield ["links", f"ms, with `{transport}`", *(f"`{codec}`" for codec in MILD_CODECS), "speed-up by `int8`"]
     for gigabits in 2, 5, 10:
         with emulated(2, f"{gigabits}gbit") as (plain, _):
-            results = in_turn([f"{RESNET} -n 3 -w 1 -c {codec}" for codec in MILD_CODECS], plain)
-        link = f"{gigabits * TCP_SHARE:.3f}gbit --latency 50 --ranks 2"
+            results = in_turn([f"{RESNET} -n 5 -w 1 -c {codec}" for codec in MILD_CODECS], plain)
+        link = f"{gigabits * TCP_SHARE:.3f}gbit --latency 50 --ranks 2 {transport}"
         simulate = f"simulate --bandwidth {link} -b {results[0]['bytes']} --values never --codec-speed measured -c "
         predictions = {
             "`simulate`": [gossamer(simulate + " ".join(MILD_CODECS))["results"] for _ in range(3)],
             "`advise`": [gossamer(f"advise --model resnet50 --link {link}")["codecs"] for _ in range(3)],
         }
-        yield [f"{gigabits} Gbit/s", "measured", *with_choice([each["median_seconds"] for each in results])]
+        yield [f"{gigabits} Gbit/s", "measured", *with_speedup([each["median_seconds"] for each in results])]
         for name, runs in predictions.items():
             medians = [statistics.median(run[i]["seconds"] for run in runs) for i in range(len(MILD_CODECS))]
-            yield ["", name, *with_choice(medians)]
+            yield ["", name, *with_speedup(medians)]
 
 
-def with_choice(seconds: list[float]) -> list[str]:
-    """The cells of the mild codecs' times, and the codec that the rule of codec=auto takes for these times."""
-    choice = next(codec for codec, each in zip(MILD_CODECS, seconds, strict=True) if each <= 1.05 * min(seconds))
-    return [*map(ms, seconds), f"`{choice}`"]
+def with_speedup(seconds: list[float]) -> list[str]:
+    return [*map(ms, seconds), f"{seconds[0] / seconds[-1]:.1f}"]
 
 
 def hosts() -> Rows:
@@ -145,7 +151,7 @@ def priorities() -> Rows:
 
 def small() -> Rows:
     with emulated(4, "1gbit") as (_, mpi):
-        results = gossamer("perf -d float64 -b 8 -e 32K -f 8 -n 31 --against mpi", mpi)["results"]
+        results = gossamer("perf -d float64 -b 8 -e 4K -f 8 -n 61 --against mpi", mpi)["results"]
     yield ["µs", *(f"{each['bytes']:,} B" for each in results)]
     for name, key in ("Gossamer", "median_seconds"), ("Open MPI", "rival_median_seconds"):
         yield [name, *(f"{1e6 * each[key]:.0f}" for each in results)]
@@ -231,7 +237,8 @@ def straggler() -> Rows:
 
 
 def simulated_ms(options: str) -> list[str]:
-    return [f"{1e3 * each['seconds']:.3g}" for each in gossamer(f"simulate --values never {options}")["results"]]
+    times = [each["seconds"] for each in gossamer(f"simulate --values never {options}")["results"]]
+    return [ms(each) if each >= 0.1 else f"{1e3 * each:.3g}" for each in times]
 
 
 def simulated_topologies() -> Rows:
@@ -248,12 +255,18 @@ def simulated_codecs() -> Rows:
     codecs = " ".join(MILD_CODECS)
     runs = [gossamer(f"simulate --ranks 2 -b 1M -c {codecs} --codec-speed measured")["results"] for _ in range(5)]
     speeds = [statistics.median(run[i]["codec_bytes_per_second"] for run in runs) for i in range(len(MILD_CODECS))]
-    gigabytes = [f"{cores * each / 1e9:.1f}" for cores in (1, 8) for each in speeds]
-    yield ["ms", "one core: `identity`", "`bf16`", "`int8`", "eight cores: `identity`", "`bf16`", "`int8`"]
-    options = f"--ranks 64 -b 100000000 -c {codecs} {codecs} --codec-speed {' '.join(gigabytes)}"
-    for gigabits in 10, 25, 100:
-        yield [f"{gigabits} Gbit/s", *simulated_ms(f"{options} --bandwidth {gigabits}gbit")]
-    yield ["`--codec-speed`, GB/s", *gigabytes]
+    (tcp,) = re.findall(r"ms, with `--transport-speed (\S+)`", (ROOT / "docs/measurements.md").read_text())
+    yield ["a host has", "links", *(f"`{codec}`, ms" for codec in MILD_CODECS)]
+    cases = [
+        ("one core, TCP", 1, f"--transport-speed {tcp}", (2, 10)),
+        ("one core, free messages", 1, "", (10, 25)),
+        ("eight cores, free messages", 8, "", (25, 100, 200)),
+    ]
+    for name, cores, transport, links in cases:
+        gigabytes = " ".join(f"{cores * each / 1e9:.2f}" for each in speeds)
+        options = f"--ranks 64 -b 100000000 -c {codecs} --codec-speed {gigabytes} {transport}"
+        for gigabits in links:
+            yield [name, f"{gigabits} Gbit/s", *simulated_ms(f"{options} --bandwidth {gigabits}gbit")]
 
 
 def main() -> None:

@@ -19,7 +19,7 @@ constexpr double kSomeLoss = 2;
 
 // The rates of signsgd, signum, dgc and sgc, refresh=20 of gradiveq and the size of sketch are the best of a few that
 // were tried on these test images. Methods that missed their point at first (kNotJudged) are among the limits in
-// docs/measurements/checks.md.
+// docs/reference/methods.md.
 
 // The least difference that shows on every seed.
 constexpr double kOneImage = 0.27;

@@ -18,6 +18,16 @@ using namespace gossamer;
 
 namespace {
 
+WaitLines wait_lines(std::string_view config) {
+  try {
+    const Config whole = Config::parse(config);
+    return {whole.log, whole.timeout_seconds};
+  } catch (const Error&) {
+    const EnvBootstrapOptions defaults;  // They do until build_team() throws the error again, on all ranks.
+    return {defaults.log, defaults.timeout_seconds};
+  }
+}
+
 /// Also works for an invalid configuration: its rank must still meet the others, so that all ranks report the mistake.
 EnvBootstrapOptions bootstrap_options(std::string_view config) {
   EnvBootstrapOptions options;
@@ -25,13 +35,9 @@ EnvBootstrapOptions bootstrap_options(std::string_view config) {
   options.port = Config::value_of("port", config);
   options.way = Config::value_of("bootstrap", config);
   options.secret = read_secret(Config::value_of("secret_file", config));
-  try {
-    const Config whole = Config::parse(config);
-    options.timeout_seconds = whole.timeout_seconds;
-    options.log = whole.log;
-  } catch (const Error&) {
-    // build_team() throws it again on all ranks. The defaults do until then.
-  }
+  const WaitLines lines = wait_lines(config);
+  options.timeout_seconds = lines.timeout_seconds;
+  options.log = lines.log;
   return options;
 }
 
@@ -180,7 +186,8 @@ goss_comm::~goss_comm() = default;
 goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
-    const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(required(bootstrap, "bootstrap"));
+    const std::unique_ptr<Bootstrap> ranks =
+        callback_bootstrap(required(bootstrap, "bootstrap"), wait_lines(text_of(config)));
     *comm = create_among(*ranks, text_of(config), MpiChoice(*ranks));
   });
 }
@@ -190,8 +197,9 @@ goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_me
   return guard([&] {
     required(comm, "comm");
     const goss_messages table = checked_table(required(messages, "messages"));
-    const std::unique_ptr<Bootstrap> ranks = callback_bootstrap(
-        required(bootstrap, "bootstrap"), [&table](int code) { return mpi::error_text(table, code); });
+    const std::unique_ptr<Bootstrap> ranks =
+        callback_bootstrap(required(bootstrap, "bootstrap"), wait_lines(text_of(config)),
+                           [&table](int code) { return mpi::error_text(table, code); });
     const MpiChoice mpi(*ranks, table, text_of(config), [] { return mpi_reason_of_host(); });
     *comm = create_among(*ranks, text_of(config), mpi);
   });

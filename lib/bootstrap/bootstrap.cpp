@@ -6,6 +6,7 @@
 #include "base/number.hpp"
 #include "base/philox.hpp"
 #include "lib/bootstrap/launcher_store.hpp"
+#include "lib/bootstrap/reminder.hpp"
 #include "lib/bootstrap/rendezvous.hpp"
 #include "lib/bootstrap/speakers.hpp"
 
@@ -14,8 +15,8 @@ namespace {
 
 class CallbackBootstrap final : public Bootstrap {
  public:
-  CallbackBootstrap(const goss_bootstrap& callback, std::function<std::string(int)> explain)
-      : callback_(callback), explain_(std::move(explain)) {
+  CallbackBootstrap(const goss_bootstrap& callback, WaitLines lines, std::function<std::string(int)> explain)
+      : callback_(callback), lines_(lines), explain_(std::move(explain)) {
     if (callback.size < 1 || callback.rank < 0 || callback.rank >= callback.size) {
       fail(Status::argument, "bootstrap says rank ", callback.rank, " of ", callback.size,
            "; size is at least 1 and rank is from 0 to size - 1");
@@ -27,6 +28,11 @@ class CallbackBootstrap final : public Bootstrap {
 
   std::vector<std::byte> allgather(Bytes mine) override {
     std::vector<std::byte> all(mine.size() * static_cast<std::size_t>(callback_.size));
+    const Reminder reminder(
+        log_of_waits(Log(rank(), lines_.log), rank(), size()), lines_.timeout_seconds,
+        sentence("all ", size(),
+                 " ranks to make the communicator, in the program's own all-gather, such as that of MPI ",
+                 "or torch.distributed. The timeout does not end this wait"));
     const int result = callback_.allgather(callback_.context, mine.data(), all.data(), mine.size());
     if (result != 0)
       fail(Status::system, "the bootstrap's allgather returned ", result, " instead of 0",
@@ -36,6 +42,7 @@ class CallbackBootstrap final : public Bootstrap {
 
  private:
   goss_bootstrap callback_;
+  WaitLines lines_;
   std::function<std::string(int)> explain_;
 };
 
@@ -124,8 +131,9 @@ Rendezvous rendezvous_of(const Launcher& launcher, int size, const EnvBootstrapO
 
 }  // namespace
 
-std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback, std::function<std::string(int)> explain) {
-  return std::make_unique<CallbackBootstrap>(callback, std::move(explain));
+std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback, WaitLines lines,
+                                              std::function<std::string(int)> explain) {
+  return std::make_unique<CallbackBootstrap>(callback, lines, std::move(explain));
 }
 
 std::string name_in_launcher_store(const EnvBootstrapOptions& options) {

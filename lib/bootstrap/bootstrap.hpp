@@ -49,10 +49,16 @@ class Bootstrap {
   std::shared_ptr<group::NodeListener> listener;
 };
 
+/// The keys of a configuration that shape the lines about a long wait. By default there are no lines.
+struct WaitLines {
+  LogLevel log = LogLevel::error;
+  double timeout_seconds = 0;
+};
+
 /// Exchanges blobs by the caller's function, which must stay callable as long as the Bootstrap lives.
 /// Throws `argument` for a rank outside 0 … size − 1 or a NULL function; allgather() throws `system` with the value
 /// that the function returned, and with the meaning that `explain` gives for that value.
-std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback,
+std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback, WaitLines lines = {},
                                               std::function<std::string(int)> explain = {});
 
 /// The keys of a configuration that env_bootstrap() heeds.

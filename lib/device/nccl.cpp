@@ -6,6 +6,7 @@
 
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "base/interruption.hpp"
 #include "base/start_thread.hpp"
 #include "lib/device/device_memory.hpp"
 
@@ -127,8 +128,9 @@ void Nccl::try_out() {
   stream_.mark();
   const Deadline deadline = Deadline::in(seconds_);
   while (!stream_.has_reached_mark()) {
-    if (!deadline.expired()) continue;
+    if (!deadline.expired() && !is_interrupted()) continue;
     abort();
+    expect_no_interruption();
     fail(Status::timeout, "NCCL has not summed a number over ", ranks, " GPUs within ", seconds_, " s");
   }
 }
@@ -137,8 +139,9 @@ void Nccl::try_out() {
 void Nccl::expect_done(int result, const char* function) {
   const Deadline deadline = Deadline::in(seconds_);
   while (result == kInProgress) {
-    if (deadline.expired()) {
+    if (deadline.expired() || is_interrupted()) {
       abort();
+      expect_no_interruption();
       fail(Status::timeout, "NCCL's ", function, " has waited ", seconds_, " s for other ranks");
     }
     std::this_thread::yield();

@@ -5,6 +5,7 @@
 
 #include "base/token.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
+#include "lib/bootstrap/reminder.hpp"
 #include "lib/bootstrap/secret_file.hpp"
 #include "lib/bootstrap/speakers.hpp"
 #include "lib/collectives/record_merge.hpp"
@@ -372,6 +373,9 @@ void TeamBuilder::connect_gpus() {
     if (group.digit == 0) id = Nccl::new_id();
   });
   all_or_none(bootstrap_, [&] {
+    const Reminder reminder(
+        log_of_waits(team_.log, team_.rank, team_.size), config_.timeout_seconds,
+        sentence("NCCL to connect the GPUs of ", group.size, " ranks: NCCL_DEBUG=INFO shows how far NCCL has come"));
     team_.nccl = std::make_unique<Nccl>(ids[static_cast<std::size_t>(group.peers.front())], me,
                                         kConnectingShare / 2 * config_.timeout_seconds);  // it waits twice at most
   });

@@ -551,6 +551,10 @@ void Engine::mind_long_waits(Clock::time_point now) {
   if (callers_ > 0 && (is_caller_interrupted || is_interrupted())) {
     return fail_all({rank(), Status::peer, sentence("rank ", rank(), " was interrupted in ", silence->call.title())});
   }
+  if (detector_ != nullptr) {
+    if (const std::optional<Failure> mismatch = name_check_.check(*silence, *detector_, now))
+      return fail_all(*mismatch);
+  }
   const auto whom = [&] {
     const std::uint64_t step = program_step_.load(std::memory_order_relaxed);
     const std::string where = silence->call.title() + (step == kNoStep ? "" : sentence(", step ", step));

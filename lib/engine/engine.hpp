@@ -20,6 +20,7 @@
 #include "lib/engine/backoff.hpp"
 #include "lib/engine/flight.hpp"
 #include "lib/engine/message_memory.hpp"
+#include "lib/engine/name_check.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
 #include "lib/engine/timeouts.hpp"
@@ -125,6 +126,8 @@ class Engine {
   void abort(const Failure& failure);
   /// The same for an error of this rank.
   void abort(const Error& own) noexcept;
+
+  [[nodiscard]] NameCheck& name_check() noexcept { return name_check_; }
 
   /// The lines about long waits name this step.
   void set_program_step(std::uint64_t step) noexcept { program_step_.store(step, std::memory_order_relaxed); }
@@ -269,6 +272,8 @@ class Engine {
   std::atomic<std::uint64_t> program_step_{kNoStep};
   std::atomic<bool> is_caller_interrupted_{false};  // That caller does not drive.
   std::atomic<bool> is_awaited_outside_{false};
+
+  NameCheck name_check_;
 
   // Only the driving thread uses these members.
   Job* to_start_ = nullptr;  // The oldest job is the first.

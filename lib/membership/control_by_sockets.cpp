@@ -59,7 +59,7 @@ class SocketConnection final : public ControlConnection {
 class SocketNetwork final : public ControlNetwork {
  public:
   SocketNetwork(int rank, std::string_view interface, const Secret& secret) : rank_(rank), secret_(secret) {
-    if (acceptor_.fd() < 0) fail(Status::system, "cannot listen for lifelines: ", errno_text(errno));
+    if (acceptor_.fd() < 0) fail(Status::system, "cannot listen for control connections: ", errno_text(errno));
     self_ = Contact::of_listener(acceptor_.port(), interface);
   }
 

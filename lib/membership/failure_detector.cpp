@@ -91,8 +91,8 @@ void FailureDetector::reach_all(std::span<const int> neighbours, std::span<const
     if (missing.empty() || (grace && grace->expired())) break;
     if (lacks_neighbour && deadline.expired()) {
       const std::string report = network_->report(*neighbour);
-      fail(Status::timeout, name_of(*neighbour), " did not answer rank ", rank_, "'s lifeline within ", timeout_seconds,
-           " s", report.empty() ? "" : ": " + report + cure(*neighbour));
+      fail(Status::timeout, name_of(*neighbour), " did not answer rank ", rank_, "'s control connection within ",
+           timeout_seconds, " s", report.empty() ? "" : ": " + report + cure(*neighbour));
     }
     wait_.mind([&] {
       return name_of(lacks_neighbour ? *neighbour : *missing.begin()) +
@@ -155,7 +155,7 @@ void FailureDetector::add_neighbour(Neighbour neighbour) {
   neighbour.connection->accept_up_to(control_wire::kLargestNews);
   epoll_event event{.events = EPOLLIN, .data = {.u64 = neighbours_.size()}};
   if (epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, neighbour.connection->fd(), &event) != 0) {
-    fail(Status::system, "cannot watch the lifeline to rank ", neighbour.rank, ": ", errno_text(errno));
+    fail(Status::system, "cannot watch the control connection to rank ", neighbour.rank, ": ", errno_text(errno));
   }
   neighbours_.push_back(std::move(neighbour));
   serve(neighbours_.back());  // The stream may have read more than the hello, of which epoll does not tell.
@@ -187,7 +187,7 @@ void FailureDetector::serve(Neighbour& neighbour) {
   } catch (const Error& error) {
     close(neighbour);
     take_failure({neighbour.rank, Status::corrupt,
-                  sentence(neighbour.name, " sent bytes on its lifeline that are no news: ", error.what())},
+                  sentence(neighbour.name, " sent bytes on its control connection that are no news: ", error.what())},
                  neighbour);
     return;
   }
@@ -212,6 +212,9 @@ void FailureDetector::read_frames(Neighbour& neighbour) {
       neighbour.farewell = Clock::now();
     } else if (frame->kind == control_wire::answer) {
       take_answer(frame->payload, neighbour);
+    } else if (frame->kind == control_wire::registration) {
+      const control_wire::Answer told = control_wire::decode_answer(frame->payload, size_);
+      registrations_[neighbour.rank] = {told.roll_call, told.call};
     } else if (frame->kind == control_wire::progress) {
       take_report(frame->payload, neighbour);
     } else if (frame->kind == control_wire::blob && neighbour.awaited != nullptr) {
@@ -268,6 +271,10 @@ void FailureDetector::take_answer(Bytes payload, const Neighbour& from) {
   if (answer.roll_call > roll_calls_) roll_.clear();
   roll_calls_ = answer.roll_call;
   if (roll_.emplace(answer.rank, answer.call).second) send_to_all(control_wire::answer, payload, &from);
+}
+
+void FailureDetector::tell_registration(std::uint32_t number, const std::string& title) {
+  send_to_all(control_wire::registration, control_wire::encode(control_wire::Answer{number, rank_, title}), nullptr);
 }
 
 void FailureDetector::send_to_all(std::uint32_t kind, Bytes payload, const Neighbour* except) {

@@ -96,6 +96,17 @@ class FailureDetector {
   void answer_roll(std::string_view call);
   /// The answers to the last roll call. If there are any, this rank should answer, too.
   [[nodiscard]] const Roll& roll() const noexcept { return roll_; }
+
+  /// A rank has waited for long in a registration. Registrations are numbered from 1.
+  struct LongRegistration {
+    std::uint32_t number = 0;
+    std::string title;
+  };
+  /// Tells the neighbours of such a registration. They do not pass that on.
+  void tell_registration(std::uint32_t number, const std::string& title);
+  /// What each neighbour has last told, by rank.
+  [[nodiscard]] const std::map<int, LongRegistration>& registrations() const noexcept { return registrations_; }
+
   [[nodiscard]] int size() const noexcept { return size_; }
   /// The network device by which this rank has reached a neighbour or spare, see local_device().
   [[nodiscard]] std::string device_to(int rank) const;
@@ -150,6 +161,7 @@ class FailureDetector {
   std::deque<Failure> news_;           // not yet returned by poll()
   std::uint32_t roll_calls_ = 0;       // begun so far, by any rank
   Roll roll_;
+  std::map<int, LongRegistration> registrations_;
   std::uint32_t reports_ = 0;  // of progress, by any rank
   std::optional<Clock::time_point> progress_;
 };

@@ -2,6 +2,9 @@
 // Ranks are processes, over UCX.
 #include <doctest/doctest.h>
 
+#include <future>
+
+#include "lib/engine/name_check.hpp"
 #include "tests/support/team_world.hpp"
 
 namespace gossamer::test::calls_failure_test {
@@ -22,6 +25,15 @@ void check_all_said(const std::vector<Outcome>& outcomes, goss_status status, co
   }
 }
 
+std::string try_to_register(const CommHandle& comm, const char* name) {
+  goss_tensor* tensor = nullptr;
+  return said(goss_tensor_create(comm.get(), name, GOSS_FLOAT32, 1, &kCount, "identity", &tensor));
+}
+
+void outwait_name_check() {
+  std::this_thread::sleep_for(NameCheck::kPatience + Seconds(0.6));
+}
+
 }  // namespace
 
 TEST_CASE("a rank in another call than the others is named with its call") {
@@ -38,13 +50,36 @@ TEST_CASE("a rank in another call than the others is named with its call") {
   }
 }
 
-TEST_CASE("ranks that register different names get MISMATCH, with both names") {
+TEST_CASE("ranks that register different names get MISMATCH with both names, whatever the timeout") {
+  const auto outcomes = run_processes(5, kHangSeconds, [&](int rank, ForkedRanks& team) {
+    return try_to_register(meet(team, rank, "timeout=100000"), rank == 4 ? "b" : "a");
+  });
+  check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 4 is in registration of 'b', rank ");
+}
+
+TEST_CASE("where other threads register, different names give MISMATCH at the timeout") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) {
     const CommHandle comm = meet(team, rank, "timeout=2");
-    goss_tensor* tensor = nullptr;
-    return said(goss_tensor_create(comm.get(), rank == 1 ? "b" : "a", GOSS_FLOAT32, 1, &kCount, "identity", &tensor));
+    return std::async(std::launch::async, [&] { return try_to_register(comm, rank == 1 ? "b" : "a"); }).get();
   });
   check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 1 is in registration of 'b', the others in registration of 'a'");
+}
+
+TEST_CASE("ranks may be late for one registration after the other, and late threads may register in another order") {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
+    const CommHandle comm = meet(team, rank, "timeout=100000");
+    for (const int late : {0, 1}) {
+      if (rank == late) outwait_name_check();
+      try_to_register(comm, late == 0 ? "first" : "second");
+    }
+    auto other_thread = std::async(std::launch::async, [&] {
+      outwait_name_check();
+      return try_to_register(comm, rank == 0 ? "b" : "a");
+    });
+    try_to_register(comm, rank == 0 ? "a" : "b");
+    return other_thread.get();
+  });
+  check_all_said(outcomes, GOSS_OK, "");
 }
 
 TEST_CASE("a rank that has left in order is named, long before the timeout") {

@@ -335,7 +335,7 @@ TEST_CASE("a rank that never connects is named, also on ranks that would wait lo
     return said;
   });
   const std::string expected =
-      sentence("4|rank 2 (host ", host_name(), ") did not answer rank 0's lifeline within 3 s");
+      sentence("4|rank 2 (host ", host_name(), ") did not answer rank 0's control connection within 3 s");
   CHECK(outcomes[0].said == expected);
   CHECK(outcomes[1].said == expected);
 }

@@ -22,6 +22,8 @@ inline constexpr unsigned kDigits = 1U << 11;  ///< The first digit of a key has
 GOSSAMER_KERNEL gossamer_hop(Format format, Hop work);
 GOSSAMER_KERNEL gossamer_place(Format format, Place work, std::uint32_t* not_finite);
 GOSSAMER_KERNEL gossamer_look(const float* values, std::size_t count, std::uint32_t* not_finite);
+GOSSAMER_KERNEL gossamer_largest_heads(const std::uint16_t* words, std::size_t count, std::size_t stride,
+                                       std::uint16_t* largest);
 GOSSAMER_KERNEL gossamer_widen(Halves from, float* to, std::uint32_t* not_finite);
 GOSSAMER_KERNEL gossamer_narrow(const float* from, Halves to);
 GOSSAMER_KERNEL gossamer_add_halves(AddHalves work);

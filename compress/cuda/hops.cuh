@@ -192,6 +192,22 @@ GOSSAMER_KERNEL gossamer_look(const float* values, std::size_t count, std::uint3
   });
 }
 
+GOSSAMER_KERNEL gossamer_largest_heads(const std::uint16_t* words, std::size_t count, std::size_t stride,
+                                       std::uint16_t* largest) {
+  __shared__ unsigned of_block;
+  if (threadIdx.x == 0) of_block = 0;
+  __syncthreads();
+  unsigned own = 0;
+  const std::size_t threads = std::size_t{gridDim.x} * kThreads;
+  for (std::size_t i = (std::size_t{blockIdx.x} * kThreads + threadIdx.x) * stride; i < count; i += threads * stride) {
+    const unsigned head = words[i] & 0x7fffU;
+    if (head > own) own = head;
+  }
+  atomicMax(&of_block, own);
+  __syncthreads();
+  if (threadIdx.x == 0) largest[blockIdx.x] = static_cast<std::uint16_t>(of_block);
+}
+
 GOSSAMER_KERNEL gossamer_widen(Halves from, float* to, std::uint32_t* not_finite) {
   Share(from.count).each([&](std::size_t i, float) {
     const float value = widened(from.format, from.data[i]);

@@ -1,8 +1,8 @@
 // Made by scripts/ptx.sh from these sources:
 // 19243212841b9b9d30ef3f77e51512fef2b53ceed343af45c8241cbd97bfee96  base/philox.hpp
 // 14984e4d625604034366a18c0e446d2e96b7b4e44871e7215aaf73ccb8e37ce2  compress/cuda/digits.cuh
-// 338fded50cd63440c00dde104364efddc11e67010079d44ea9469d42a562d7b2  compress/cuda/entries.hpp
-// dd1d83bc603bb2662c76b63e0a3cb4890367a3e3028d4ccd0e416d65370b2871  compress/cuda/hops.cuh
+// 7f374b3aab3d4d50f9e2c1e135bbf9e784f0448a7ff486d2b37fc1b10debfb19  compress/cuda/entries.hpp
+// 273a6ca933d1e1247b0454eafb162fec8743af8669d45e4a06f3c98b9799afe8  compress/cuda/hops.cuh
 // efa8f9f929c25af79580ba08032234a25a5cf68763955fbc4de57a70343472be  compress/cuda/kernels.cu
 // d65e2b18e9385d82764630aa9e962d625d9675143c112cb0c37b396c01db4645  compress/cuda/kernels.hpp
 // f95a34864b0113b6735e5c42281ab726aa14f4bf8f0715ad5079dfb52784494f  compress/cuda/largest.cuh
@@ -8198,6 +8198,65 @@ st.global.u32 [%rd1], %r28;
 $L__BB5_24:
 ret;
 }
+.visible .entry gossamer_largest_heads(
+.param .u64 gossamer_largest_heads_param_0,
+.param .u64 gossamer_largest_heads_param_1,
+.param .u64 gossamer_largest_heads_param_2,
+.param .u64 gossamer_largest_heads_param_3
+)
+.maxntid 256, 1, 1
+{
+.reg .pred %p<5>;
+.reg .b32 %r<17>;
+.reg .b64 %rd<22>;
+.shared .align 4 .u32 _ZZ22gossamer_largest_headsE8of_block;
+ld.param.u64 %rd7, [gossamer_largest_heads_param_0];
+ld.param.u64 %rd8, [gossamer_largest_heads_param_1];
+ld.param.u64 %rd9, [gossamer_largest_heads_param_2];
+ld.param.u64 %rd10, [gossamer_largest_heads_param_3];
+mov.u32 %r1, %tid.x;
+setp.ne.s32 %p1, %r1, 0;
+@%p1 bra $L__BB6_2;
+mov.u32 %r5, 0;
+st.shared.u32 [_ZZ22gossamer_largest_headsE8of_block], %r5;
+$L__BB6_2:
+bar.sync 0;
+mov.u32 %r7, %ctaid.x;
+cvt.u64.u32 %rd1, %r7;
+mul.wide.u32 %rd11, %r7, 256;
+cvt.u64.u32 %rd12, %r1;
+add.s64 %rd13, %rd11, %rd12;
+mul.lo.s64 %rd21, %rd13, %rd9;
+setp.ge.u64 %p2, %rd21, %rd8;
+mov.u32 %r16, 0;
+@%p2 bra $L__BB6_5;
+mov.u32 %r9, %nctaid.x;
+cvt.u64.u32 %rd14, %r9;
+mul.lo.s64 %rd15, %rd14, %rd9;
+shl.b64 %rd3, %rd15, 8;
+cvta.to.global.u64 %rd4, %rd7;
+$L__BB6_4:
+shl.b64 %rd16, %rd21, 1;
+add.s64 %rd17, %rd4, %rd16;
+ld.global.u16 %r10, [%rd17];
+and.b32 %r11, %r10, 32767;
+max.u32 %r16, %r16, %r11;
+add.s64 %rd21, %rd21, %rd3;
+setp.lt.u64 %p3, %rd21, %rd8;
+@%p3 bra $L__BB6_4;
+$L__BB6_5:
+mov.u32 %r12, _ZZ22gossamer_largest_headsE8of_block;
+atom.shared.max.u32 %r13, [%r12], %r16;
+bar.sync 0;
+@%p1 bra $L__BB6_7;
+ld.shared.u32 %r14, [_ZZ22gossamer_largest_headsE8of_block];
+cvta.to.global.u64 %rd18, %rd10;
+shl.b64 %rd19, %rd1, 1;
+add.s64 %rd20, %rd18, %rd19;
+st.global.u16 [%rd20], %r14;
+$L__BB6_7:
+ret;
+}
 .visible .entry gossamer_widen(
 .param .align 8 .b8 gossamer_widen_param_0[24],
 .param .u64 gossamer_widen_param_1,
@@ -8233,11 +8292,11 @@ add.s64 %rd4, %rd9, %rd15;
 cvta.to.global.u64 %rd16, %rd7;
 shl.b64 %rd17, %rd3, 2;
 add.s64 %rd5, %rd16, %rd17;
-@%p1 bra $L__BB6_25;
-bra.uni $L__BB6_1;
-$L__BB6_25:
+@%p1 bra $L__BB7_25;
+bra.uni $L__BB7_1;
+$L__BB7_25:
 setp.ge.u64 %p18, %rd3, %rd2;
-@%p18 bra $L__BB6_31;
+@%p18 bra $L__BB7_31;
 ld.global.u16 %rs1, [%rd4];
 cvt.u32.u16 %r78, %rs1;
 shl.b32 %r79, %r78, 16;
@@ -8245,9 +8304,9 @@ and.b32 %r1, %r79, -2147483648;
 and.b16 %rs2, %rs1, 32767;
 cvt.u32.u16 %r2, %rs2;
 setp.gt.u16 %p19, %rs2, 31743;
-@%p19 bra $L__BB6_28;
-bra.uni $L__BB6_27;
-$L__BB6_28:
+@%p19 bra $L__BB7_28;
+bra.uni $L__BB7_27;
+$L__BB7_28:
 and.b32 %r82, %r2, 1023;
 setp.eq.s32 %p20, %r82, 0;
 selp.b32 %r83, 0, 4194304, %p20;
@@ -8255,10 +8314,10 @@ shl.b32 %r84, %r2, 13;
 or.b32 %r85, %r84, %r1;
 or.b32 %r86, %r85, %r83;
 or.b32 %r194, %r86, 2139095040;
-bra.uni $L__BB6_29;
-$L__BB6_1:
+bra.uni $L__BB7_29;
+$L__BB7_1:
 setp.ge.u64 %p2, %rd3, %rd2;
-@%p2 bra $L__BB6_4;
+@%p2 bra $L__BB7_4;
 ld.global.u16 %r46, [%rd4];
 shl.b32 %r47, %r46, 16;
 mov.b32 %f1, %r47;
@@ -8267,13 +8326,13 @@ add.rn.f32 %f3, %f2, %f1;
 st.global.f32 [%rd5], %f3;
 and.b32 %r48, %r46, 32640;
 setp.ne.s32 %p3, %r48, 32640;
-@%p3 bra $L__BB6_4;
+@%p3 bra $L__BB7_4;
 mov.u32 %r49, 1;
 st.global.u32 [%rd1], %r49;
-$L__BB6_4:
+$L__BB7_4:
 add.s64 %rd18, %rd3, 32;
 setp.ge.u64 %p4, %rd18, %rd2;
-@%p4 bra $L__BB6_7;
+@%p4 bra $L__BB7_7;
 ld.global.u16 %r50, [%rd4+64];
 shl.b32 %r51, %r50, 16;
 mov.b32 %f4, %r51;
@@ -8282,13 +8341,13 @@ add.rn.f32 %f6, %f5, %f4;
 st.global.f32 [%rd5+128], %f6;
 and.b32 %r52, %r50, 32640;
 setp.ne.s32 %p5, %r52, 32640;
-@%p5 bra $L__BB6_7;
+@%p5 bra $L__BB7_7;
 mov.u32 %r53, 1;
 st.global.u32 [%rd1], %r53;
-$L__BB6_7:
+$L__BB7_7:
 add.s64 %rd19, %rd3, 64;
 setp.ge.u64 %p6, %rd19, %rd2;
-@%p6 bra $L__BB6_10;
+@%p6 bra $L__BB7_10;
 ld.global.u16 %r54, [%rd4+128];
 shl.b32 %r55, %r54, 16;
 mov.b32 %f7, %r55;
@@ -8297,13 +8356,13 @@ add.rn.f32 %f9, %f8, %f7;
 st.global.f32 [%rd5+256], %f9;
 and.b32 %r56, %r54, 32640;
 setp.ne.s32 %p7, %r56, 32640;
-@%p7 bra $L__BB6_10;
+@%p7 bra $L__BB7_10;
 mov.u32 %r57, 1;
 st.global.u32 [%rd1], %r57;
-$L__BB6_10:
+$L__BB7_10:
 add.s64 %rd20, %rd3, 96;
 setp.ge.u64 %p8, %rd20, %rd2;
-@%p8 bra $L__BB6_13;
+@%p8 bra $L__BB7_13;
 ld.global.u16 %r58, [%rd4+192];
 shl.b32 %r59, %r58, 16;
 mov.b32 %f10, %r59;
@@ -8312,13 +8371,13 @@ add.rn.f32 %f12, %f11, %f10;
 st.global.f32 [%rd5+384], %f12;
 and.b32 %r60, %r58, 32640;
 setp.ne.s32 %p9, %r60, 32640;
-@%p9 bra $L__BB6_13;
+@%p9 bra $L__BB7_13;
 mov.u32 %r61, 1;
 st.global.u32 [%rd1], %r61;
-$L__BB6_13:
+$L__BB7_13:
 add.s64 %rd21, %rd3, 128;
 setp.ge.u64 %p10, %rd21, %rd2;
-@%p10 bra $L__BB6_16;
+@%p10 bra $L__BB7_16;
 ld.global.u16 %r62, [%rd4+256];
 shl.b32 %r63, %r62, 16;
 mov.b32 %f13, %r63;
@@ -8327,13 +8386,13 @@ add.rn.f32 %f15, %f14, %f13;
 st.global.f32 [%rd5+512], %f15;
 and.b32 %r64, %r62, 32640;
 setp.ne.s32 %p11, %r64, 32640;
-@%p11 bra $L__BB6_16;
+@%p11 bra $L__BB7_16;
 mov.u32 %r65, 1;
 st.global.u32 [%rd1], %r65;
-$L__BB6_16:
+$L__BB7_16:
 add.s64 %rd22, %rd3, 160;
 setp.ge.u64 %p12, %rd22, %rd2;
-@%p12 bra $L__BB6_19;
+@%p12 bra $L__BB7_19;
 ld.global.u16 %r66, [%rd4+320];
 shl.b32 %r67, %r66, 16;
 mov.b32 %f16, %r67;
@@ -8342,13 +8401,13 @@ add.rn.f32 %f18, %f17, %f16;
 st.global.f32 [%rd5+640], %f18;
 and.b32 %r68, %r66, 32640;
 setp.ne.s32 %p13, %r68, 32640;
-@%p13 bra $L__BB6_19;
+@%p13 bra $L__BB7_19;
 mov.u32 %r69, 1;
 st.global.u32 [%rd1], %r69;
-$L__BB6_19:
+$L__BB7_19:
 add.s64 %rd23, %rd3, 192;
 setp.ge.u64 %p14, %rd23, %rd2;
-@%p14 bra $L__BB6_22;
+@%p14 bra $L__BB7_22;
 ld.global.u16 %r70, [%rd4+384];
 shl.b32 %r71, %r70, 16;
 mov.b32 %f19, %r71;
@@ -8357,13 +8416,13 @@ add.rn.f32 %f21, %f20, %f19;
 st.global.f32 [%rd5+768], %f21;
 and.b32 %r72, %r70, 32640;
 setp.ne.s32 %p15, %r72, 32640;
-@%p15 bra $L__BB6_22;
+@%p15 bra $L__BB7_22;
 mov.u32 %r73, 1;
 st.global.u32 [%rd1], %r73;
-$L__BB6_22:
+$L__BB7_22:
 add.s64 %rd24, %rd3, 224;
 setp.ge.u64 %p16, %rd24, %rd2;
-@%p16 bra $L__BB6_73;
+@%p16 bra $L__BB7_73;
 ld.global.u16 %r74, [%rd4+448];
 shl.b32 %r75, %r74, 16;
 mov.b32 %f22, %r75;
@@ -8372,30 +8431,30 @@ add.rn.f32 %f24, %f23, %f22;
 st.global.f32 [%rd5+896], %f24;
 and.b32 %r76, %r74, 32640;
 setp.ne.s32 %p17, %r76, 32640;
-@%p17 bra $L__BB6_73;
+@%p17 bra $L__BB7_73;
 mov.u32 %r77, 1;
 st.global.u32 [%rd1], %r77;
-bra.uni $L__BB6_73;
-$L__BB6_27:
+bra.uni $L__BB7_73;
+$L__BB7_27:
 shl.b32 %r80, %r2, 13;
 mov.b32 %f25, %r80;
 mul.rn.f32 %f26, %f25, 0f77800000;
 mov.b32 %r81, %f26;
 or.b32 %r194, %r1, %r81;
-$L__BB6_29:
+$L__BB7_29:
 mov.b32 %f27, %r194;
 mov.f32 %f28, 0f00000000;
 add.rn.f32 %f29, %f28, %f27;
 st.global.f32 [%rd5], %f29;
 and.b32 %r87, %r194, 2139095040;
 setp.ne.s32 %p21, %r87, 2139095040;
-@%p21 bra $L__BB6_31;
+@%p21 bra $L__BB7_31;
 mov.u32 %r88, 1;
 st.global.u32 [%rd1], %r88;
-$L__BB6_31:
+$L__BB7_31:
 or.b64 %rd32, %rd3, 32;
 setp.ge.u64 %p22, %rd32, %rd2;
-@%p22 bra $L__BB6_37;
+@%p22 bra $L__BB7_37;
 ld.global.u16 %rs3, [%rd4+64];
 cvt.u32.u16 %r93, %rs3;
 shl.b32 %r94, %r93, 16;
@@ -8403,9 +8462,9 @@ and.b32 %r6, %r94, -2147483648;
 and.b16 %rs4, %rs3, 32767;
 cvt.u32.u16 %r7, %rs4;
 setp.gt.u16 %p23, %rs4, 31743;
-@%p23 bra $L__BB6_34;
-bra.uni $L__BB6_33;
-$L__BB6_34:
+@%p23 bra $L__BB7_34;
+bra.uni $L__BB7_33;
+$L__BB7_34:
 and.b32 %r97, %r7, 1023;
 setp.eq.s32 %p24, %r97, 0;
 selp.b32 %r98, 0, 4194304, %p24;
@@ -8413,27 +8472,27 @@ shl.b32 %r99, %r7, 13;
 or.b32 %r100, %r99, %r6;
 or.b32 %r101, %r100, %r98;
 or.b32 %r195, %r101, 2139095040;
-bra.uni $L__BB6_35;
-$L__BB6_33:
+bra.uni $L__BB7_35;
+$L__BB7_33:
 shl.b32 %r95, %r7, 13;
 mov.b32 %f30, %r95;
 mul.rn.f32 %f31, %f30, 0f77800000;
 mov.b32 %r96, %f31;
 or.b32 %r195, %r6, %r96;
-$L__BB6_35:
+$L__BB7_35:
 mov.b32 %f32, %r195;
 mov.f32 %f33, 0f00000000;
 add.rn.f32 %f34, %f33, %f32;
 st.global.f32 [%rd5+128], %f34;
 and.b32 %r102, %r195, 2139095040;
 setp.ne.s32 %p25, %r102, 2139095040;
-@%p25 bra $L__BB6_37;
+@%p25 bra $L__BB7_37;
 mov.u32 %r103, 1;
 st.global.u32 [%rd1], %r103;
-$L__BB6_37:
+$L__BB7_37:
 or.b64 %rd40, %rd3, 64;
 setp.ge.u64 %p26, %rd40, %rd2;
-@%p26 bra $L__BB6_43;
+@%p26 bra $L__BB7_43;
 ld.global.u16 %rs5, [%rd4+128];
 cvt.u32.u16 %r108, %rs5;
 shl.b32 %r109, %r108, 16;
@@ -8441,9 +8500,9 @@ and.b32 %r11, %r109, -2147483648;
 and.b16 %rs6, %rs5, 32767;
 cvt.u32.u16 %r12, %rs6;
 setp.gt.u16 %p27, %rs6, 31743;
-@%p27 bra $L__BB6_40;
-bra.uni $L__BB6_39;
-$L__BB6_40:
+@%p27 bra $L__BB7_40;
+bra.uni $L__BB7_39;
+$L__BB7_40:
 and.b32 %r112, %r12, 1023;
 setp.eq.s32 %p28, %r112, 0;
 selp.b32 %r113, 0, 4194304, %p28;
@@ -8451,27 +8510,27 @@ shl.b32 %r114, %r12, 13;
 or.b32 %r115, %r114, %r11;
 or.b32 %r116, %r115, %r113;
 or.b32 %r196, %r116, 2139095040;
-bra.uni $L__BB6_41;
-$L__BB6_39:
+bra.uni $L__BB7_41;
+$L__BB7_39:
 shl.b32 %r110, %r12, 13;
 mov.b32 %f35, %r110;
 mul.rn.f32 %f36, %f35, 0f77800000;
 mov.b32 %r111, %f36;
 or.b32 %r196, %r11, %r111;
-$L__BB6_41:
+$L__BB7_41:
 mov.b32 %f37, %r196;
 mov.f32 %f38, 0f00000000;
 add.rn.f32 %f39, %f38, %f37;
 st.global.f32 [%rd5+256], %f39;
 and.b32 %r117, %r196, 2139095040;
 setp.ne.s32 %p29, %r117, 2139095040;
-@%p29 bra $L__BB6_43;
+@%p29 bra $L__BB7_43;
 mov.u32 %r118, 1;
 st.global.u32 [%rd1], %r118;
-$L__BB6_43:
+$L__BB7_43:
 or.b64 %rd48, %rd3, 96;
 setp.ge.u64 %p30, %rd48, %rd2;
-@%p30 bra $L__BB6_49;
+@%p30 bra $L__BB7_49;
 ld.global.u16 %rs7, [%rd4+192];
 cvt.u32.u16 %r123, %rs7;
 shl.b32 %r124, %r123, 16;
@@ -8479,9 +8538,9 @@ and.b32 %r16, %r124, -2147483648;
 and.b16 %rs8, %rs7, 32767;
 cvt.u32.u16 %r17, %rs8;
 setp.gt.u16 %p31, %rs8, 31743;
-@%p31 bra $L__BB6_46;
-bra.uni $L__BB6_45;
-$L__BB6_46:
+@%p31 bra $L__BB7_46;
+bra.uni $L__BB7_45;
+$L__BB7_46:
 and.b32 %r127, %r17, 1023;
 setp.eq.s32 %p32, %r127, 0;
 selp.b32 %r128, 0, 4194304, %p32;
@@ -8489,27 +8548,27 @@ shl.b32 %r129, %r17, 13;
 or.b32 %r130, %r129, %r16;
 or.b32 %r131, %r130, %r128;
 or.b32 %r197, %r131, 2139095040;
-bra.uni $L__BB6_47;
-$L__BB6_45:
+bra.uni $L__BB7_47;
+$L__BB7_45:
 shl.b32 %r125, %r17, 13;
 mov.b32 %f40, %r125;
 mul.rn.f32 %f41, %f40, 0f77800000;
 mov.b32 %r126, %f41;
 or.b32 %r197, %r16, %r126;
-$L__BB6_47:
+$L__BB7_47:
 mov.b32 %f42, %r197;
 mov.f32 %f43, 0f00000000;
 add.rn.f32 %f44, %f43, %f42;
 st.global.f32 [%rd5+384], %f44;
 and.b32 %r132, %r197, 2139095040;
 setp.ne.s32 %p33, %r132, 2139095040;
-@%p33 bra $L__BB6_49;
+@%p33 bra $L__BB7_49;
 mov.u32 %r133, 1;
 st.global.u32 [%rd1], %r133;
-$L__BB6_49:
+$L__BB7_49:
 or.b64 %rd56, %rd3, 128;
 setp.ge.u64 %p34, %rd56, %rd2;
-@%p34 bra $L__BB6_55;
+@%p34 bra $L__BB7_55;
 ld.global.u16 %rs9, [%rd4+256];
 cvt.u32.u16 %r138, %rs9;
 shl.b32 %r139, %r138, 16;
@@ -8517,9 +8576,9 @@ and.b32 %r21, %r139, -2147483648;
 and.b16 %rs10, %rs9, 32767;
 cvt.u32.u16 %r22, %rs10;
 setp.gt.u16 %p35, %rs10, 31743;
-@%p35 bra $L__BB6_52;
-bra.uni $L__BB6_51;
-$L__BB6_52:
+@%p35 bra $L__BB7_52;
+bra.uni $L__BB7_51;
+$L__BB7_52:
 and.b32 %r142, %r22, 1023;
 setp.eq.s32 %p36, %r142, 0;
 selp.b32 %r143, 0, 4194304, %p36;
@@ -8527,27 +8586,27 @@ shl.b32 %r144, %r22, 13;
 or.b32 %r145, %r144, %r21;
 or.b32 %r146, %r145, %r143;
 or.b32 %r198, %r146, 2139095040;
-bra.uni $L__BB6_53;
-$L__BB6_51:
+bra.uni $L__BB7_53;
+$L__BB7_51:
 shl.b32 %r140, %r22, 13;
 mov.b32 %f45, %r140;
 mul.rn.f32 %f46, %f45, 0f77800000;
 mov.b32 %r141, %f46;
 or.b32 %r198, %r21, %r141;
-$L__BB6_53:
+$L__BB7_53:
 mov.b32 %f47, %r198;
 mov.f32 %f48, 0f00000000;
 add.rn.f32 %f49, %f48, %f47;
 st.global.f32 [%rd5+512], %f49;
 and.b32 %r147, %r198, 2139095040;
 setp.ne.s32 %p37, %r147, 2139095040;
-@%p37 bra $L__BB6_55;
+@%p37 bra $L__BB7_55;
 mov.u32 %r148, 1;
 st.global.u32 [%rd1], %r148;
-$L__BB6_55:
+$L__BB7_55:
 or.b64 %rd64, %rd3, 160;
 setp.ge.u64 %p38, %rd64, %rd2;
-@%p38 bra $L__BB6_61;
+@%p38 bra $L__BB7_61;
 ld.global.u16 %rs11, [%rd4+320];
 cvt.u32.u16 %r153, %rs11;
 shl.b32 %r154, %r153, 16;
@@ -8555,9 +8614,9 @@ and.b32 %r26, %r154, -2147483648;
 and.b16 %rs12, %rs11, 32767;
 cvt.u32.u16 %r27, %rs12;
 setp.gt.u16 %p39, %rs12, 31743;
-@%p39 bra $L__BB6_58;
-bra.uni $L__BB6_57;
-$L__BB6_58:
+@%p39 bra $L__BB7_58;
+bra.uni $L__BB7_57;
+$L__BB7_58:
 and.b32 %r157, %r27, 1023;
 setp.eq.s32 %p40, %r157, 0;
 selp.b32 %r158, 0, 4194304, %p40;
@@ -8565,27 +8624,27 @@ shl.b32 %r159, %r27, 13;
 or.b32 %r160, %r159, %r26;
 or.b32 %r161, %r160, %r158;
 or.b32 %r199, %r161, 2139095040;
-bra.uni $L__BB6_59;
-$L__BB6_57:
+bra.uni $L__BB7_59;
+$L__BB7_57:
 shl.b32 %r155, %r27, 13;
 mov.b32 %f50, %r155;
 mul.rn.f32 %f51, %f50, 0f77800000;
 mov.b32 %r156, %f51;
 or.b32 %r199, %r26, %r156;
-$L__BB6_59:
+$L__BB7_59:
 mov.b32 %f52, %r199;
 mov.f32 %f53, 0f00000000;
 add.rn.f32 %f54, %f53, %f52;
 st.global.f32 [%rd5+640], %f54;
 and.b32 %r162, %r199, 2139095040;
 setp.ne.s32 %p41, %r162, 2139095040;
-@%p41 bra $L__BB6_61;
+@%p41 bra $L__BB7_61;
 mov.u32 %r163, 1;
 st.global.u32 [%rd1], %r163;
-$L__BB6_61:
+$L__BB7_61:
 or.b64 %rd72, %rd3, 192;
 setp.ge.u64 %p42, %rd72, %rd2;
-@%p42 bra $L__BB6_67;
+@%p42 bra $L__BB7_67;
 ld.global.u16 %rs13, [%rd4+384];
 cvt.u32.u16 %r168, %rs13;
 shl.b32 %r169, %r168, 16;
@@ -8593,9 +8652,9 @@ and.b32 %r31, %r169, -2147483648;
 and.b16 %rs14, %rs13, 32767;
 cvt.u32.u16 %r32, %rs14;
 setp.gt.u16 %p43, %rs14, 31743;
-@%p43 bra $L__BB6_64;
-bra.uni $L__BB6_63;
-$L__BB6_64:
+@%p43 bra $L__BB7_64;
+bra.uni $L__BB7_63;
+$L__BB7_64:
 and.b32 %r172, %r32, 1023;
 setp.eq.s32 %p44, %r172, 0;
 selp.b32 %r173, 0, 4194304, %p44;
@@ -8603,27 +8662,27 @@ shl.b32 %r174, %r32, 13;
 or.b32 %r175, %r174, %r31;
 or.b32 %r176, %r175, %r173;
 or.b32 %r200, %r176, 2139095040;
-bra.uni $L__BB6_65;
-$L__BB6_63:
+bra.uni $L__BB7_65;
+$L__BB7_63:
 shl.b32 %r170, %r32, 13;
 mov.b32 %f55, %r170;
 mul.rn.f32 %f56, %f55, 0f77800000;
 mov.b32 %r171, %f56;
 or.b32 %r200, %r31, %r171;
-$L__BB6_65:
+$L__BB7_65:
 mov.b32 %f57, %r200;
 mov.f32 %f58, 0f00000000;
 add.rn.f32 %f59, %f58, %f57;
 st.global.f32 [%rd5+768], %f59;
 and.b32 %r177, %r200, 2139095040;
 setp.ne.s32 %p45, %r177, 2139095040;
-@%p45 bra $L__BB6_67;
+@%p45 bra $L__BB7_67;
 mov.u32 %r178, 1;
 st.global.u32 [%rd1], %r178;
-$L__BB6_67:
+$L__BB7_67:
 or.b64 %rd80, %rd3, 224;
 setp.ge.u64 %p46, %rd80, %rd2;
-@%p46 bra $L__BB6_73;
+@%p46 bra $L__BB7_73;
 ld.global.u16 %rs15, [%rd4+448];
 cvt.u32.u16 %r183, %rs15;
 shl.b32 %r184, %r183, 16;
@@ -8631,9 +8690,9 @@ and.b32 %r36, %r184, -2147483648;
 and.b16 %rs16, %rs15, 32767;
 cvt.u32.u16 %r37, %rs16;
 setp.gt.u16 %p47, %rs16, 31743;
-@%p47 bra $L__BB6_70;
-bra.uni $L__BB6_69;
-$L__BB6_70:
+@%p47 bra $L__BB7_70;
+bra.uni $L__BB7_69;
+$L__BB7_70:
 and.b32 %r187, %r37, 1023;
 setp.eq.s32 %p48, %r187, 0;
 selp.b32 %r188, 0, 4194304, %p48;
@@ -8641,24 +8700,24 @@ shl.b32 %r189, %r37, 13;
 or.b32 %r190, %r189, %r36;
 or.b32 %r191, %r190, %r188;
 or.b32 %r201, %r191, 2139095040;
-bra.uni $L__BB6_71;
-$L__BB6_69:
+bra.uni $L__BB7_71;
+$L__BB7_69:
 shl.b32 %r185, %r37, 13;
 mov.b32 %f60, %r185;
 mul.rn.f32 %f61, %f60, 0f77800000;
 mov.b32 %r186, %f61;
 or.b32 %r201, %r36, %r186;
-$L__BB6_71:
+$L__BB7_71:
 mov.b32 %f62, %r201;
 mov.f32 %f63, 0f00000000;
 add.rn.f32 %f64, %f63, %f62;
 st.global.f32 [%rd5+896], %f64;
 and.b32 %r192, %r201, 2139095040;
 setp.ne.s32 %p49, %r192, 2139095040;
-@%p49 bra $L__BB6_73;
+@%p49 bra $L__BB7_73;
 mov.u32 %r193, 1;
 st.global.u32 [%rd1], %r193;
-$L__BB6_73:
+$L__BB7_73:
 ret;
 }
 .visible .entry gossamer_narrow(
@@ -8693,43 +8752,43 @@ shl.b64 %rd14, %rd2, 2;
 add.s64 %rd3, %rd7, %rd14;
 shl.b64 %rd15, %rd2, 1;
 add.s64 %rd4, %rd8, %rd15;
-@%p1 bra $L__BB7_33;
-bra.uni $L__BB7_1;
-$L__BB7_33:
+@%p1 bra $L__BB8_33;
+bra.uni $L__BB8_1;
+$L__BB8_33:
 setp.ge.u64 %p26, %rd2, %rd1;
-@%p26 bra $L__BB7_43;
+@%p26 bra $L__BB8_43;
 ld.global.f32 %f10, [%rd3];
 mov.b32 %r326, %f10;
 and.b32 %r166, %r326, 2139095040;
 setp.eq.s32 %p27, %r166, 2139095040;
-@%p27 bra $L__BB7_36;
+@%p27 bra $L__BB8_36;
 neg.f32 %f42, %f1;
 max.f32 %f43, %f10, %f42;
 min.f32 %f44, %f43, %f1;
 mov.b32 %r326, %f44;
-$L__BB7_36:
+$L__BB8_36:
 and.b32 %r28, %r326, 2147483647;
 setp.gt.u32 %p28, %r28, 2139095040;
-@%p28 bra $L__BB7_41;
-bra.uni $L__BB7_37;
-$L__BB7_41:
+@%p28 bra $L__BB8_41;
+bra.uni $L__BB8_37;
+$L__BB8_41:
 shr.u32 %r173, %r326, 13;
 and.b32 %r174, %r173, 511;
 or.b32 %r327, %r174, 32256;
-bra.uni $L__BB7_42;
-$L__BB7_1:
+bra.uni $L__BB8_42;
+$L__BB8_1:
 setp.ge.u64 %p2, %rd2, %rd1;
-@%p2 bra $L__BB7_5;
+@%p2 bra $L__BB8_5;
 ld.global.f32 %f2, [%rd3];
 mov.b32 %r318, %f2;
 and.b32 %r94, %r318, 2139095040;
 setp.eq.s32 %p3, %r94, 2139095040;
-@%p3 bra $L__BB7_4;
+@%p3 bra $L__BB8_4;
 neg.f32 %f18, %f1;
 max.f32 %f19, %f2, %f18;
 min.f32 %f20, %f19, %f1;
 mov.b32 %r318, %f20;
-$L__BB7_4:
+$L__BB8_4:
 and.b32 %r95, %r318, 2147483647;
 setp.gt.u32 %p4, %r95, 2139095040;
 shr.u32 %r96, %r318, 16;
@@ -8740,20 +8799,20 @@ add.s32 %r100, %r99, 32767;
 shr.u32 %r101, %r100, 16;
 selp.b32 %r102, %r97, %r101, %p4;
 st.global.u16 [%rd4], %r102;
-$L__BB7_5:
+$L__BB8_5:
 add.s64 %rd16, %rd2, 32;
 setp.ge.u64 %p5, %rd16, %rd1;
-@%p5 bra $L__BB7_9;
+@%p5 bra $L__BB8_9;
 ld.global.f32 %f3, [%rd3+128];
 mov.b32 %r319, %f3;
 and.b32 %r103, %r319, 2139095040;
 setp.eq.s32 %p6, %r103, 2139095040;
-@%p6 bra $L__BB7_8;
+@%p6 bra $L__BB8_8;
 neg.f32 %f21, %f1;
 max.f32 %f22, %f3, %f21;
 min.f32 %f23, %f22, %f1;
 mov.b32 %r319, %f23;
-$L__BB7_8:
+$L__BB8_8:
 and.b32 %r104, %r319, 2147483647;
 setp.gt.u32 %p7, %r104, 2139095040;
 shr.u32 %r105, %r319, 16;
@@ -8764,20 +8823,20 @@ add.s32 %r109, %r108, 32767;
 shr.u32 %r110, %r109, 16;
 selp.b32 %r111, %r106, %r110, %p7;
 st.global.u16 [%rd4+64], %r111;
-$L__BB7_9:
+$L__BB8_9:
 add.s64 %rd17, %rd2, 64;
 setp.ge.u64 %p8, %rd17, %rd1;
-@%p8 bra $L__BB7_13;
+@%p8 bra $L__BB8_13;
 ld.global.f32 %f4, [%rd3+256];
 mov.b32 %r320, %f4;
 and.b32 %r112, %r320, 2139095040;
 setp.eq.s32 %p9, %r112, 2139095040;
-@%p9 bra $L__BB7_12;
+@%p9 bra $L__BB8_12;
 neg.f32 %f24, %f1;
 max.f32 %f25, %f4, %f24;
 min.f32 %f26, %f25, %f1;
 mov.b32 %r320, %f26;
-$L__BB7_12:
+$L__BB8_12:
 and.b32 %r113, %r320, 2147483647;
 setp.gt.u32 %p10, %r113, 2139095040;
 shr.u32 %r114, %r320, 16;
@@ -8788,20 +8847,20 @@ add.s32 %r118, %r117, 32767;
 shr.u32 %r119, %r118, 16;
 selp.b32 %r120, %r115, %r119, %p10;
 st.global.u16 [%rd4+128], %r120;
-$L__BB7_13:
+$L__BB8_13:
 add.s64 %rd18, %rd2, 96;
 setp.ge.u64 %p11, %rd18, %rd1;
-@%p11 bra $L__BB7_17;
+@%p11 bra $L__BB8_17;
 ld.global.f32 %f5, [%rd3+384];
 mov.b32 %r321, %f5;
 and.b32 %r121, %r321, 2139095040;
 setp.eq.s32 %p12, %r121, 2139095040;
-@%p12 bra $L__BB7_16;
+@%p12 bra $L__BB8_16;
 neg.f32 %f27, %f1;
 max.f32 %f28, %f5, %f27;
 min.f32 %f29, %f28, %f1;
 mov.b32 %r321, %f29;
-$L__BB7_16:
+$L__BB8_16:
 and.b32 %r122, %r321, 2147483647;
 setp.gt.u32 %p13, %r122, 2139095040;
 shr.u32 %r123, %r321, 16;
@@ -8812,20 +8871,20 @@ add.s32 %r127, %r126, 32767;
 shr.u32 %r128, %r127, 16;
 selp.b32 %r129, %r124, %r128, %p13;
 st.global.u16 [%rd4+192], %r129;
-$L__BB7_17:
+$L__BB8_17:
 add.s64 %rd19, %rd2, 128;
 setp.ge.u64 %p14, %rd19, %rd1;
-@%p14 bra $L__BB7_21;
+@%p14 bra $L__BB8_21;
 ld.global.f32 %f6, [%rd3+512];
 mov.b32 %r322, %f6;
 and.b32 %r130, %r322, 2139095040;
 setp.eq.s32 %p15, %r130, 2139095040;
-@%p15 bra $L__BB7_20;
+@%p15 bra $L__BB8_20;
 neg.f32 %f30, %f1;
 max.f32 %f31, %f6, %f30;
 min.f32 %f32, %f31, %f1;
 mov.b32 %r322, %f32;
-$L__BB7_20:
+$L__BB8_20:
 and.b32 %r131, %r322, 2147483647;
 setp.gt.u32 %p16, %r131, 2139095040;
 shr.u32 %r132, %r322, 16;
@@ -8836,20 +8895,20 @@ add.s32 %r136, %r135, 32767;
 shr.u32 %r137, %r136, 16;
 selp.b32 %r138, %r133, %r137, %p16;
 st.global.u16 [%rd4+256], %r138;
-$L__BB7_21:
+$L__BB8_21:
 add.s64 %rd20, %rd2, 160;
 setp.ge.u64 %p17, %rd20, %rd1;
-@%p17 bra $L__BB7_25;
+@%p17 bra $L__BB8_25;
 ld.global.f32 %f7, [%rd3+640];
 mov.b32 %r323, %f7;
 and.b32 %r139, %r323, 2139095040;
 setp.eq.s32 %p18, %r139, 2139095040;
-@%p18 bra $L__BB7_24;
+@%p18 bra $L__BB8_24;
 neg.f32 %f33, %f1;
 max.f32 %f34, %f7, %f33;
 min.f32 %f35, %f34, %f1;
 mov.b32 %r323, %f35;
-$L__BB7_24:
+$L__BB8_24:
 and.b32 %r140, %r323, 2147483647;
 setp.gt.u32 %p19, %r140, 2139095040;
 shr.u32 %r141, %r323, 16;
@@ -8860,20 +8919,20 @@ add.s32 %r145, %r144, 32767;
 shr.u32 %r146, %r145, 16;
 selp.b32 %r147, %r142, %r146, %p19;
 st.global.u16 [%rd4+320], %r147;
-$L__BB7_25:
+$L__BB8_25:
 add.s64 %rd21, %rd2, 192;
 setp.ge.u64 %p20, %rd21, %rd1;
-@%p20 bra $L__BB7_29;
+@%p20 bra $L__BB8_29;
 ld.global.f32 %f8, [%rd3+768];
 mov.b32 %r324, %f8;
 and.b32 %r148, %r324, 2139095040;
 setp.eq.s32 %p21, %r148, 2139095040;
-@%p21 bra $L__BB7_28;
+@%p21 bra $L__BB8_28;
 neg.f32 %f36, %f1;
 max.f32 %f37, %f8, %f36;
 min.f32 %f38, %f37, %f1;
 mov.b32 %r324, %f38;
-$L__BB7_28:
+$L__BB8_28:
 and.b32 %r149, %r324, 2147483647;
 setp.gt.u32 %p22, %r149, 2139095040;
 shr.u32 %r150, %r324, 16;
@@ -8884,20 +8943,20 @@ add.s32 %r154, %r153, 32767;
 shr.u32 %r155, %r154, 16;
 selp.b32 %r156, %r151, %r155, %p22;
 st.global.u16 [%rd4+384], %r156;
-$L__BB7_29:
+$L__BB8_29:
 add.s64 %rd22, %rd2, 224;
 setp.ge.u64 %p23, %rd22, %rd1;
-@%p23 bra $L__BB7_113;
+@%p23 bra $L__BB8_113;
 ld.global.f32 %f9, [%rd3+896];
 mov.b32 %r325, %f9;
 and.b32 %r157, %r325, 2139095040;
 setp.eq.s32 %p24, %r157, 2139095040;
-@%p24 bra $L__BB7_32;
+@%p24 bra $L__BB8_32;
 neg.f32 %f39, %f1;
 max.f32 %f40, %f9, %f39;
 min.f32 %f41, %f40, %f1;
 mov.b32 %r325, %f41;
-$L__BB7_32:
+$L__BB8_32:
 and.b32 %r158, %r325, 2147483647;
 setp.gt.u32 %p25, %r158, 2139095040;
 shr.u32 %r159, %r325, 16;
@@ -8908,361 +8967,361 @@ add.s32 %r163, %r162, 32767;
 shr.u32 %r164, %r163, 16;
 selp.b32 %r165, %r160, %r164, %p25;
 st.global.u16 [%rd4+448], %r165;
-bra.uni $L__BB7_113;
-$L__BB7_37:
+bra.uni $L__BB8_113;
+$L__BB8_37:
 setp.gt.u32 %p29, %r28, 1199566847;
 mov.u32 %r327, 31744;
-@%p29 bra $L__BB7_42;
+@%p29 bra $L__BB8_42;
 setp.lt.u32 %p30, %r28, 947912704;
-@%p30 bra $L__BB7_40;
-bra.uni $L__BB7_39;
-$L__BB7_40:
+@%p30 bra $L__BB8_40;
+bra.uni $L__BB8_39;
+$L__BB8_40:
 mov.b32 %f45, %r28;
 add.rn.f32 %f46, %f45, 0f3F000000;
 mov.b32 %r172, %f46;
 add.s32 %r327, %r172, -1056964608;
-bra.uni $L__BB7_42;
-$L__BB7_39:
+bra.uni $L__BB8_42;
+$L__BB8_39:
 shr.u32 %r168, %r326, 13;
 and.b32 %r169, %r168, 1;
 add.s32 %r170, %r28, %r169;
 add.s32 %r171, %r170, -939520001;
 shr.u32 %r327, %r171, 13;
-$L__BB7_42:
+$L__BB8_42:
 shr.u32 %r175, %r326, 16;
 and.b32 %r176, %r175, 32768;
 or.b32 %r177, %r327, %r176;
 st.global.u16 [%rd4], %r177;
-$L__BB7_43:
+$L__BB8_43:
 or.b64 %rd29, %rd2, 32;
 setp.ge.u64 %p31, %rd29, %rd1;
-@%p31 bra $L__BB7_53;
+@%p31 bra $L__BB8_53;
 ld.global.f32 %f11, [%rd3+128];
 mov.b32 %r328, %f11;
 and.b32 %r186, %r328, 2139095040;
 setp.eq.s32 %p32, %r186, 2139095040;
-@%p32 bra $L__BB7_46;
+@%p32 bra $L__BB8_46;
 neg.f32 %f47, %f1;
 max.f32 %f48, %f11, %f47;
 min.f32 %f49, %f48, %f1;
 mov.b32 %r328, %f49;
-$L__BB7_46:
+$L__BB8_46:
 and.b32 %r36, %r328, 2147483647;
 setp.gt.u32 %p33, %r36, 2139095040;
-@%p33 bra $L__BB7_51;
-bra.uni $L__BB7_47;
-$L__BB7_51:
+@%p33 bra $L__BB8_51;
+bra.uni $L__BB8_47;
+$L__BB8_51:
 shr.u32 %r193, %r328, 13;
 and.b32 %r194, %r193, 511;
 or.b32 %r329, %r194, 32256;
-bra.uni $L__BB7_52;
-$L__BB7_47:
+bra.uni $L__BB8_52;
+$L__BB8_47:
 setp.gt.u32 %p34, %r36, 1199566847;
 mov.u32 %r329, 31744;
-@%p34 bra $L__BB7_52;
+@%p34 bra $L__BB8_52;
 setp.lt.u32 %p35, %r36, 947912704;
-@%p35 bra $L__BB7_50;
-bra.uni $L__BB7_49;
-$L__BB7_50:
+@%p35 bra $L__BB8_50;
+bra.uni $L__BB8_49;
+$L__BB8_50:
 mov.b32 %f50, %r36;
 add.rn.f32 %f51, %f50, 0f3F000000;
 mov.b32 %r192, %f51;
 add.s32 %r329, %r192, -1056964608;
-bra.uni $L__BB7_52;
-$L__BB7_49:
+bra.uni $L__BB8_52;
+$L__BB8_49:
 shr.u32 %r188, %r328, 13;
 and.b32 %r189, %r188, 1;
 add.s32 %r190, %r36, %r189;
 add.s32 %r191, %r190, -939520001;
 shr.u32 %r329, %r191, 13;
-$L__BB7_52:
+$L__BB8_52:
 shr.u32 %r195, %r328, 16;
 and.b32 %r196, %r195, 32768;
 or.b32 %r197, %r329, %r196;
 st.global.u16 [%rd4+64], %r197;
-$L__BB7_53:
+$L__BB8_53:
 or.b64 %rd45, %rd2, 64;
 setp.ge.u64 %p36, %rd45, %rd1;
-@%p36 bra $L__BB7_63;
+@%p36 bra $L__BB8_63;
 ld.global.f32 %f12, [%rd3+256];
 mov.b32 %r330, %f12;
 and.b32 %r206, %r330, 2139095040;
 setp.eq.s32 %p37, %r206, 2139095040;
-@%p37 bra $L__BB7_56;
+@%p37 bra $L__BB8_56;
 neg.f32 %f52, %f1;
 max.f32 %f53, %f12, %f52;
 min.f32 %f54, %f53, %f1;
 mov.b32 %r330, %f54;
-$L__BB7_56:
+$L__BB8_56:
 and.b32 %r44, %r330, 2147483647;
 setp.gt.u32 %p38, %r44, 2139095040;
-@%p38 bra $L__BB7_61;
-bra.uni $L__BB7_57;
-$L__BB7_61:
+@%p38 bra $L__BB8_61;
+bra.uni $L__BB8_57;
+$L__BB8_61:
 shr.u32 %r213, %r330, 13;
 and.b32 %r214, %r213, 511;
 or.b32 %r331, %r214, 32256;
-bra.uni $L__BB7_62;
-$L__BB7_57:
+bra.uni $L__BB8_62;
+$L__BB8_57:
 setp.gt.u32 %p39, %r44, 1199566847;
 mov.u32 %r331, 31744;
-@%p39 bra $L__BB7_62;
+@%p39 bra $L__BB8_62;
 setp.lt.u32 %p40, %r44, 947912704;
-@%p40 bra $L__BB7_60;
-bra.uni $L__BB7_59;
-$L__BB7_60:
+@%p40 bra $L__BB8_60;
+bra.uni $L__BB8_59;
+$L__BB8_60:
 mov.b32 %f55, %r44;
 add.rn.f32 %f56, %f55, 0f3F000000;
 mov.b32 %r212, %f56;
 add.s32 %r331, %r212, -1056964608;
-bra.uni $L__BB7_62;
-$L__BB7_59:
+bra.uni $L__BB8_62;
+$L__BB8_59:
 shr.u32 %r208, %r330, 13;
 and.b32 %r209, %r208, 1;
 add.s32 %r210, %r44, %r209;
 add.s32 %r211, %r210, -939520001;
 shr.u32 %r331, %r211, 13;
-$L__BB7_62:
+$L__BB8_62:
 shr.u32 %r215, %r330, 16;
 and.b32 %r216, %r215, 32768;
 or.b32 %r217, %r331, %r216;
 st.global.u16 [%rd4+128], %r217;
-$L__BB7_63:
+$L__BB8_63:
 or.b64 %rd61, %rd2, 96;
 setp.ge.u64 %p41, %rd61, %rd1;
-@%p41 bra $L__BB7_73;
+@%p41 bra $L__BB8_73;
 ld.global.f32 %f13, [%rd3+384];
 mov.b32 %r332, %f13;
 and.b32 %r226, %r332, 2139095040;
 setp.eq.s32 %p42, %r226, 2139095040;
-@%p42 bra $L__BB7_66;
+@%p42 bra $L__BB8_66;
 neg.f32 %f57, %f1;
 max.f32 %f58, %f13, %f57;
 min.f32 %f59, %f58, %f1;
 mov.b32 %r332, %f59;
-$L__BB7_66:
+$L__BB8_66:
 and.b32 %r52, %r332, 2147483647;
 setp.gt.u32 %p43, %r52, 2139095040;
-@%p43 bra $L__BB7_71;
-bra.uni $L__BB7_67;
-$L__BB7_71:
+@%p43 bra $L__BB8_71;
+bra.uni $L__BB8_67;
+$L__BB8_71:
 shr.u32 %r233, %r332, 13;
 and.b32 %r234, %r233, 511;
 or.b32 %r333, %r234, 32256;
-bra.uni $L__BB7_72;
-$L__BB7_67:
+bra.uni $L__BB8_72;
+$L__BB8_67:
 setp.gt.u32 %p44, %r52, 1199566847;
 mov.u32 %r333, 31744;
-@%p44 bra $L__BB7_72;
+@%p44 bra $L__BB8_72;
 setp.lt.u32 %p45, %r52, 947912704;
-@%p45 bra $L__BB7_70;
-bra.uni $L__BB7_69;
-$L__BB7_70:
+@%p45 bra $L__BB8_70;
+bra.uni $L__BB8_69;
+$L__BB8_70:
 mov.b32 %f60, %r52;
 add.rn.f32 %f61, %f60, 0f3F000000;
 mov.b32 %r232, %f61;
 add.s32 %r333, %r232, -1056964608;
-bra.uni $L__BB7_72;
-$L__BB7_69:
+bra.uni $L__BB8_72;
+$L__BB8_69:
 shr.u32 %r228, %r332, 13;
 and.b32 %r229, %r228, 1;
 add.s32 %r230, %r52, %r229;
 add.s32 %r231, %r230, -939520001;
 shr.u32 %r333, %r231, 13;
-$L__BB7_72:
+$L__BB8_72:
 shr.u32 %r235, %r332, 16;
 and.b32 %r236, %r235, 32768;
 or.b32 %r237, %r333, %r236;
 st.global.u16 [%rd4+192], %r237;
-$L__BB7_73:
+$L__BB8_73:
 or.b64 %rd77, %rd2, 128;
 setp.ge.u64 %p46, %rd77, %rd1;
-@%p46 bra $L__BB7_83;
+@%p46 bra $L__BB8_83;
 ld.global.f32 %f14, [%rd3+512];
 mov.b32 %r334, %f14;
 and.b32 %r246, %r334, 2139095040;
 setp.eq.s32 %p47, %r246, 2139095040;
-@%p47 bra $L__BB7_76;
+@%p47 bra $L__BB8_76;
 neg.f32 %f62, %f1;
 max.f32 %f63, %f14, %f62;
 min.f32 %f64, %f63, %f1;
 mov.b32 %r334, %f64;
-$L__BB7_76:
+$L__BB8_76:
 and.b32 %r60, %r334, 2147483647;
 setp.gt.u32 %p48, %r60, 2139095040;
-@%p48 bra $L__BB7_81;
-bra.uni $L__BB7_77;
-$L__BB7_81:
+@%p48 bra $L__BB8_81;
+bra.uni $L__BB8_77;
+$L__BB8_81:
 shr.u32 %r253, %r334, 13;
 and.b32 %r254, %r253, 511;
 or.b32 %r335, %r254, 32256;
-bra.uni $L__BB7_82;
-$L__BB7_77:
+bra.uni $L__BB8_82;
+$L__BB8_77:
 setp.gt.u32 %p49, %r60, 1199566847;
 mov.u32 %r335, 31744;
-@%p49 bra $L__BB7_82;
+@%p49 bra $L__BB8_82;
 setp.lt.u32 %p50, %r60, 947912704;
-@%p50 bra $L__BB7_80;
-bra.uni $L__BB7_79;
-$L__BB7_80:
+@%p50 bra $L__BB8_80;
+bra.uni $L__BB8_79;
+$L__BB8_80:
 mov.b32 %f65, %r60;
 add.rn.f32 %f66, %f65, 0f3F000000;
 mov.b32 %r252, %f66;
 add.s32 %r335, %r252, -1056964608;
-bra.uni $L__BB7_82;
-$L__BB7_79:
+bra.uni $L__BB8_82;
+$L__BB8_79:
 shr.u32 %r248, %r334, 13;
 and.b32 %r249, %r248, 1;
 add.s32 %r250, %r60, %r249;
 add.s32 %r251, %r250, -939520001;
 shr.u32 %r335, %r251, 13;
-$L__BB7_82:
+$L__BB8_82:
 shr.u32 %r255, %r334, 16;
 and.b32 %r256, %r255, 32768;
 or.b32 %r257, %r335, %r256;
 st.global.u16 [%rd4+256], %r257;
-$L__BB7_83:
+$L__BB8_83:
 or.b64 %rd93, %rd2, 160;
 setp.ge.u64 %p51, %rd93, %rd1;
-@%p51 bra $L__BB7_93;
+@%p51 bra $L__BB8_93;
 ld.global.f32 %f15, [%rd3+640];
 mov.b32 %r336, %f15;
 and.b32 %r266, %r336, 2139095040;
 setp.eq.s32 %p52, %r266, 2139095040;
-@%p52 bra $L__BB7_86;
+@%p52 bra $L__BB8_86;
 neg.f32 %f67, %f1;
 max.f32 %f68, %f15, %f67;
 min.f32 %f69, %f68, %f1;
 mov.b32 %r336, %f69;
-$L__BB7_86:
+$L__BB8_86:
 and.b32 %r68, %r336, 2147483647;
 setp.gt.u32 %p53, %r68, 2139095040;
-@%p53 bra $L__BB7_91;
-bra.uni $L__BB7_87;
-$L__BB7_91:
+@%p53 bra $L__BB8_91;
+bra.uni $L__BB8_87;
+$L__BB8_91:
 shr.u32 %r273, %r336, 13;
 and.b32 %r274, %r273, 511;
 or.b32 %r337, %r274, 32256;
-bra.uni $L__BB7_92;
-$L__BB7_87:
+bra.uni $L__BB8_92;
+$L__BB8_87:
 setp.gt.u32 %p54, %r68, 1199566847;
 mov.u32 %r337, 31744;
-@%p54 bra $L__BB7_92;
+@%p54 bra $L__BB8_92;
 setp.lt.u32 %p55, %r68, 947912704;
-@%p55 bra $L__BB7_90;
-bra.uni $L__BB7_89;
-$L__BB7_90:
+@%p55 bra $L__BB8_90;
+bra.uni $L__BB8_89;
+$L__BB8_90:
 mov.b32 %f70, %r68;
 add.rn.f32 %f71, %f70, 0f3F000000;
 mov.b32 %r272, %f71;
 add.s32 %r337, %r272, -1056964608;
-bra.uni $L__BB7_92;
-$L__BB7_89:
+bra.uni $L__BB8_92;
+$L__BB8_89:
 shr.u32 %r268, %r336, 13;
 and.b32 %r269, %r268, 1;
 add.s32 %r270, %r68, %r269;
 add.s32 %r271, %r270, -939520001;
 shr.u32 %r337, %r271, 13;
-$L__BB7_92:
+$L__BB8_92:
 shr.u32 %r275, %r336, 16;
 and.b32 %r276, %r275, 32768;
 or.b32 %r277, %r337, %r276;
 st.global.u16 [%rd4+320], %r277;
-$L__BB7_93:
+$L__BB8_93:
 or.b64 %rd109, %rd2, 192;
 setp.ge.u64 %p56, %rd109, %rd1;
-@%p56 bra $L__BB7_103;
+@%p56 bra $L__BB8_103;
 ld.global.f32 %f16, [%rd3+768];
 mov.b32 %r338, %f16;
 and.b32 %r286, %r338, 2139095040;
 setp.eq.s32 %p57, %r286, 2139095040;
-@%p57 bra $L__BB7_96;
+@%p57 bra $L__BB8_96;
 neg.f32 %f72, %f1;
 max.f32 %f73, %f16, %f72;
 min.f32 %f74, %f73, %f1;
 mov.b32 %r338, %f74;
-$L__BB7_96:
+$L__BB8_96:
 and.b32 %r76, %r338, 2147483647;
 setp.gt.u32 %p58, %r76, 2139095040;
-@%p58 bra $L__BB7_101;
-bra.uni $L__BB7_97;
-$L__BB7_101:
+@%p58 bra $L__BB8_101;
+bra.uni $L__BB8_97;
+$L__BB8_101:
 shr.u32 %r293, %r338, 13;
 and.b32 %r294, %r293, 511;
 or.b32 %r339, %r294, 32256;
-bra.uni $L__BB7_102;
-$L__BB7_97:
+bra.uni $L__BB8_102;
+$L__BB8_97:
 setp.gt.u32 %p59, %r76, 1199566847;
 mov.u32 %r339, 31744;
-@%p59 bra $L__BB7_102;
+@%p59 bra $L__BB8_102;
 setp.lt.u32 %p60, %r76, 947912704;
-@%p60 bra $L__BB7_100;
-bra.uni $L__BB7_99;
-$L__BB7_100:
+@%p60 bra $L__BB8_100;
+bra.uni $L__BB8_99;
+$L__BB8_100:
 mov.b32 %f75, %r76;
 add.rn.f32 %f76, %f75, 0f3F000000;
 mov.b32 %r292, %f76;
 add.s32 %r339, %r292, -1056964608;
-bra.uni $L__BB7_102;
-$L__BB7_99:
+bra.uni $L__BB8_102;
+$L__BB8_99:
 shr.u32 %r288, %r338, 13;
 and.b32 %r289, %r288, 1;
 add.s32 %r290, %r76, %r289;
 add.s32 %r291, %r290, -939520001;
 shr.u32 %r339, %r291, 13;
-$L__BB7_102:
+$L__BB8_102:
 shr.u32 %r295, %r338, 16;
 and.b32 %r296, %r295, 32768;
 or.b32 %r297, %r339, %r296;
 st.global.u16 [%rd4+384], %r297;
-$L__BB7_103:
+$L__BB8_103:
 or.b64 %rd125, %rd2, 224;
 setp.ge.u64 %p61, %rd125, %rd1;
-@%p61 bra $L__BB7_113;
+@%p61 bra $L__BB8_113;
 ld.global.f32 %f17, [%rd3+896];
 mov.b32 %r340, %f17;
 and.b32 %r306, %r340, 2139095040;
 setp.eq.s32 %p62, %r306, 2139095040;
-@%p62 bra $L__BB7_106;
+@%p62 bra $L__BB8_106;
 neg.f32 %f77, %f1;
 max.f32 %f78, %f17, %f77;
 min.f32 %f79, %f78, %f1;
 mov.b32 %r340, %f79;
-$L__BB7_106:
+$L__BB8_106:
 and.b32 %r84, %r340, 2147483647;
 setp.gt.u32 %p63, %r84, 2139095040;
-@%p63 bra $L__BB7_111;
-bra.uni $L__BB7_107;
-$L__BB7_111:
+@%p63 bra $L__BB8_111;
+bra.uni $L__BB8_107;
+$L__BB8_111:
 shr.u32 %r313, %r340, 13;
 and.b32 %r314, %r313, 511;
 or.b32 %r341, %r314, 32256;
-bra.uni $L__BB7_112;
-$L__BB7_107:
+bra.uni $L__BB8_112;
+$L__BB8_107:
 setp.gt.u32 %p64, %r84, 1199566847;
 mov.u32 %r341, 31744;
-@%p64 bra $L__BB7_112;
+@%p64 bra $L__BB8_112;
 setp.lt.u32 %p65, %r84, 947912704;
-@%p65 bra $L__BB7_110;
-bra.uni $L__BB7_109;
-$L__BB7_110:
+@%p65 bra $L__BB8_110;
+bra.uni $L__BB8_109;
+$L__BB8_110:
 mov.b32 %f80, %r84;
 add.rn.f32 %f81, %f80, 0f3F000000;
 mov.b32 %r312, %f81;
 add.s32 %r341, %r312, -1056964608;
-bra.uni $L__BB7_112;
-$L__BB7_109:
+bra.uni $L__BB8_112;
+$L__BB8_109:
 shr.u32 %r308, %r340, 13;
 and.b32 %r309, %r308, 1;
 add.s32 %r310, %r84, %r309;
 add.s32 %r311, %r310, -939520001;
 shr.u32 %r341, %r311, 13;
-$L__BB7_112:
+$L__BB8_112:
 shr.u32 %r315, %r340, 16;
 and.b32 %r316, %r315, 32768;
 or.b32 %r317, %r341, %r316;
 st.global.u16 [%rd4+448], %r317;
-$L__BB7_113:
+$L__BB8_113:
 ret;
 }
 .visible .entry gossamer_add_halves(
@@ -9296,25 +9355,25 @@ or.b64 %rd22, %rd19, %rd16;
 shl.b64 %rd20, %rd22, 1;
 add.s64 %rd24, %rd14, %rd20;
 add.s64 %rd23, %rd15, %rd20;
-$L__BB8_1:
+$L__BB9_1:
 setp.ge.u64 %p1, %rd22, %rd1;
-@%p1 bra $L__BB8_47;
+@%p1 bra $L__BB9_47;
 setp.eq.f32 %p2, %f1, 0f3F800000;
 ld.global.u16 %rs11, [%rd24];
-@%p2 bra $L__BB8_18;
+@%p2 bra $L__BB9_18;
 setp.eq.s32 %p3, %r1, 1;
-@%p3 bra $L__BB8_5;
-bra.uni $L__BB8_4;
-$L__BB8_5:
+@%p3 bra $L__BB9_5;
+bra.uni $L__BB9_4;
+$L__BB9_5:
 cvt.u32.u16 %r52, %rs11;
 shl.b32 %r53, %r52, 16;
 and.b32 %r4, %r53, -2147483648;
 and.b16 %rs7, %rs11, 32767;
 cvt.u32.u16 %r5, %rs7;
 setp.gt.u16 %p4, %rs7, 31743;
-@%p4 bra $L__BB8_7;
-bra.uni $L__BB8_6;
-$L__BB8_7:
+@%p4 bra $L__BB9_7;
+bra.uni $L__BB9_6;
+$L__BB9_7:
 and.b32 %r56, %r5, 1023;
 setp.eq.s32 %p5, %r56, 0;
 selp.b32 %r57, 0, 4194304, %p5;
@@ -9322,34 +9381,34 @@ shl.b32 %r58, %r5, 13;
 or.b32 %r59, %r58, %r4;
 or.b32 %r60, %r59, %r57;
 or.b32 %r128, %r60, 2139095040;
-bra.uni $L__BB8_8;
-$L__BB8_4:
+bra.uni $L__BB9_8;
+$L__BB9_4:
 cvt.u32.u16 %r51, %rs11;
 shl.b32 %r128, %r51, 16;
-bra.uni $L__BB8_8;
-$L__BB8_6:
+bra.uni $L__BB9_8;
+$L__BB9_6:
 shl.b32 %r54, %r5, 13;
 mov.b32 %f2, %r54;
 mul.rn.f32 %f3, %f2, 0f77800000;
 mov.b32 %r55, %f3;
 or.b32 %r128, %r4, %r55;
-$L__BB8_8:
+$L__BB9_8:
 mov.b32 %f4, %r128;
 mul.rn.f32 %f5, %f4, %f1;
 mov.b32 %r9, %f5;
-@%p3 bra $L__BB8_10;
-bra.uni $L__BB8_9;
-$L__BB8_10:
+@%p3 bra $L__BB9_10;
+bra.uni $L__BB9_9;
+$L__BB9_10:
 and.b32 %r11, %r9, 2147483647;
 setp.gt.u32 %p8, %r11, 2139095040;
-@%p8 bra $L__BB8_15;
-bra.uni $L__BB8_11;
-$L__BB8_15:
+@%p8 bra $L__BB9_15;
+bra.uni $L__BB9_11;
+$L__BB9_15:
 shr.u32 %r74, %r9, 13;
 and.b32 %r75, %r74, 511;
 or.b32 %r129, %r75, 32256;
-bra.uni $L__BB8_16;
-$L__BB8_9:
+bra.uni $L__BB9_16;
+$L__BB9_9:
 and.b32 %r61, %r9, 2147483647;
 setp.gt.u32 %p7, %r61, 2139095040;
 shr.u32 %r62, %r9, 16;
@@ -9359,48 +9418,48 @@ add.s32 %r65, %r9, %r64;
 add.s32 %r66, %r65, 32767;
 shr.u32 %r67, %r66, 16;
 selp.b32 %r130, %r63, %r67, %p7;
-bra.uni $L__BB8_17;
-$L__BB8_11:
+bra.uni $L__BB9_17;
+$L__BB9_11:
 setp.gt.u32 %p9, %r11, 1199566847;
 mov.u32 %r129, 31744;
-@%p9 bra $L__BB8_16;
+@%p9 bra $L__BB9_16;
 setp.lt.u32 %p10, %r11, 947912704;
-@%p10 bra $L__BB8_14;
-bra.uni $L__BB8_13;
-$L__BB8_14:
+@%p10 bra $L__BB9_14;
+bra.uni $L__BB9_13;
+$L__BB9_14:
 mov.b32 %f6, %r11;
 add.rn.f32 %f7, %f6, 0f3F000000;
 mov.b32 %r73, %f7;
 add.s32 %r129, %r73, -1056964608;
-bra.uni $L__BB8_16;
-$L__BB8_13:
+bra.uni $L__BB9_16;
+$L__BB9_13:
 shr.u32 %r69, %r9, 13;
 and.b32 %r70, %r69, 1;
 add.s32 %r71, %r11, %r70;
 add.s32 %r72, %r71, -939520001;
 shr.u32 %r129, %r72, 13;
-$L__BB8_16:
+$L__BB9_16:
 shr.u32 %r76, %r9, 16;
 and.b32 %r77, %r76, 32768;
 or.b32 %r130, %r129, %r77;
-$L__BB8_17:
+$L__BB9_17:
 cvt.u16.u32 %rs11, %r130;
-$L__BB8_18:
+$L__BB9_18:
 setp.eq.s64 %p11, %rd2, 0;
-@%p11 bra $L__BB8_39;
+@%p11 bra $L__BB9_39;
 setp.eq.s32 %p12, %r1, 1;
-@%p12 bra $L__BB8_21;
-bra.uni $L__BB8_20;
-$L__BB8_21:
+@%p12 bra $L__BB9_21;
+bra.uni $L__BB9_20;
+$L__BB9_21:
 cvt.u32.u16 %r79, %rs11;
 shl.b32 %r80, %r79, 16;
 and.b32 %r19, %r80, -2147483648;
 and.b16 %rs8, %rs11, 32767;
 cvt.u32.u16 %r20, %rs8;
 setp.gt.u16 %p13, %rs8, 31743;
-@%p13 bra $L__BB8_23;
-bra.uni $L__BB8_22;
-$L__BB8_23:
+@%p13 bra $L__BB9_23;
+bra.uni $L__BB9_22;
+$L__BB9_23:
 and.b32 %r83, %r20, 1023;
 setp.eq.s32 %p14, %r83, 0;
 selp.b32 %r84, 0, 4194304, %p14;
@@ -9408,31 +9467,31 @@ shl.b32 %r85, %r20, 13;
 or.b32 %r86, %r85, %r19;
 or.b32 %r87, %r86, %r84;
 or.b32 %r131, %r87, 2139095040;
-bra.uni $L__BB8_24;
-$L__BB8_20:
+bra.uni $L__BB9_24;
+$L__BB9_20:
 cvt.u32.u16 %r78, %rs11;
 shl.b32 %r131, %r78, 16;
-bra.uni $L__BB8_24;
-$L__BB8_22:
+bra.uni $L__BB9_24;
+$L__BB9_22:
 shl.b32 %r81, %r20, 13;
 mov.b32 %f8, %r81;
 mul.rn.f32 %f9, %f8, 0f77800000;
 mov.b32 %r82, %f9;
 or.b32 %r131, %r19, %r82;
-$L__BB8_24:
+$L__BB9_24:
 ld.global.u16 %rs4, [%rd23];
-@%p12 bra $L__BB8_26;
-bra.uni $L__BB8_25;
-$L__BB8_26:
+@%p12 bra $L__BB9_26;
+bra.uni $L__BB9_25;
+$L__BB9_26:
 cvt.u32.u16 %r89, %rs4;
 shl.b32 %r90, %r89, 16;
 and.b32 %r25, %r90, -2147483648;
 and.b16 %rs9, %rs4, 32767;
 cvt.u32.u16 %r26, %rs9;
 setp.gt.u16 %p16, %rs9, 31743;
-@%p16 bra $L__BB8_28;
-bra.uni $L__BB8_27;
-$L__BB8_28:
+@%p16 bra $L__BB9_28;
+bra.uni $L__BB9_27;
+$L__BB9_28:
 and.b32 %r93, %r26, 1023;
 setp.eq.s32 %p17, %r93, 0;
 selp.b32 %r94, 0, 4194304, %p17;
@@ -9440,35 +9499,35 @@ shl.b32 %r95, %r26, 13;
 or.b32 %r96, %r95, %r25;
 or.b32 %r97, %r96, %r94;
 or.b32 %r132, %r97, 2139095040;
-bra.uni $L__BB8_29;
-$L__BB8_25:
+bra.uni $L__BB9_29;
+$L__BB9_25:
 cvt.u32.u16 %r88, %rs4;
 shl.b32 %r132, %r88, 16;
-bra.uni $L__BB8_29;
-$L__BB8_27:
+bra.uni $L__BB9_29;
+$L__BB9_27:
 shl.b32 %r91, %r26, 13;
 mov.b32 %f10, %r91;
 mul.rn.f32 %f11, %f10, 0f77800000;
 mov.b32 %r92, %f11;
 or.b32 %r132, %r25, %r92;
-$L__BB8_29:
+$L__BB9_29:
 mov.b32 %f12, %r132;
 mov.b32 %f13, %r131;
 add.rn.f32 %f14, %f13, %f12;
 mov.b32 %r30, %f14;
-@%p12 bra $L__BB8_31;
-bra.uni $L__BB8_30;
-$L__BB8_31:
+@%p12 bra $L__BB9_31;
+bra.uni $L__BB9_30;
+$L__BB9_31:
 and.b32 %r32, %r30, 2147483647;
 setp.gt.u32 %p20, %r32, 2139095040;
-@%p20 bra $L__BB8_36;
-bra.uni $L__BB8_32;
-$L__BB8_36:
+@%p20 bra $L__BB9_36;
+bra.uni $L__BB9_32;
+$L__BB9_36:
 shr.u32 %r111, %r30, 13;
 and.b32 %r112, %r111, 511;
 or.b32 %r133, %r112, 32256;
-bra.uni $L__BB8_37;
-$L__BB8_30:
+bra.uni $L__BB9_37;
+$L__BB9_30:
 and.b32 %r98, %r30, 2147483647;
 setp.gt.u32 %p19, %r98, 2139095040;
 shr.u32 %r99, %r30, 16;
@@ -9478,49 +9537,49 @@ add.s32 %r102, %r30, %r101;
 add.s32 %r103, %r102, 32767;
 shr.u32 %r104, %r103, 16;
 selp.b32 %r134, %r100, %r104, %p19;
-bra.uni $L__BB8_38;
-$L__BB8_32:
+bra.uni $L__BB9_38;
+$L__BB9_32:
 setp.gt.u32 %p21, %r32, 1199566847;
 mov.u32 %r133, 31744;
-@%p21 bra $L__BB8_37;
+@%p21 bra $L__BB9_37;
 setp.lt.u32 %p22, %r32, 947912704;
-@%p22 bra $L__BB8_35;
-bra.uni $L__BB8_34;
-$L__BB8_35:
+@%p22 bra $L__BB9_35;
+bra.uni $L__BB9_34;
+$L__BB9_35:
 mov.b32 %f15, %r32;
 add.rn.f32 %f16, %f15, 0f3F000000;
 mov.b32 %r110, %f16;
 add.s32 %r133, %r110, -1056964608;
-bra.uni $L__BB8_37;
-$L__BB8_34:
+bra.uni $L__BB9_37;
+$L__BB9_34:
 shr.u32 %r106, %r30, 13;
 and.b32 %r107, %r106, 1;
 add.s32 %r108, %r32, %r107;
 add.s32 %r109, %r108, -939520001;
 shr.u32 %r133, %r109, 13;
-$L__BB8_37:
+$L__BB9_37:
 shr.u32 %r113, %r30, 16;
 and.b32 %r114, %r113, 32768;
 or.b32 %r134, %r133, %r114;
-$L__BB8_38:
+$L__BB9_38:
 cvt.u16.u32 %rs11, %r134;
-$L__BB8_39:
+$L__BB9_39:
 st.global.u16 [%rd24], %rs11;
 setp.eq.s64 %p23, %rd3, 0;
-@%p23 bra $L__BB8_47;
+@%p23 bra $L__BB9_47;
 setp.eq.s32 %p24, %r1, 1;
-@%p24 bra $L__BB8_42;
-bra.uni $L__BB8_41;
-$L__BB8_42:
+@%p24 bra $L__BB9_42;
+bra.uni $L__BB9_41;
+$L__BB9_42:
 cvt.u32.u16 %r116, %rs11;
 shl.b32 %r117, %r116, 16;
 and.b32 %r40, %r117, -2147483648;
 and.b16 %rs10, %rs11, 32767;
 cvt.u32.u16 %r41, %rs10;
 setp.gt.u16 %p25, %rs10, 31743;
-@%p25 bra $L__BB8_44;
-bra.uni $L__BB8_43;
-$L__BB8_44:
+@%p25 bra $L__BB9_44;
+bra.uni $L__BB9_43;
+$L__BB9_44:
 and.b32 %r120, %r41, 1023;
 setp.eq.s32 %p26, %r120, 0;
 selp.b32 %r121, 0, 4194304, %p26;
@@ -9528,31 +9587,31 @@ shl.b32 %r122, %r41, 13;
 or.b32 %r123, %r122, %r40;
 or.b32 %r124, %r123, %r121;
 or.b32 %r135, %r124, 2139095040;
-bra.uni $L__BB8_45;
-$L__BB8_41:
+bra.uni $L__BB9_45;
+$L__BB9_41:
 cvt.u32.u16 %r115, %rs11;
 shl.b32 %r135, %r115, 16;
-bra.uni $L__BB8_45;
-$L__BB8_43:
+bra.uni $L__BB9_45;
+$L__BB9_43:
 shl.b32 %r118, %r41, 13;
 mov.b32 %f17, %r118;
 mul.rn.f32 %f18, %f17, 0f77800000;
 mov.b32 %r119, %f18;
 or.b32 %r135, %r40, %r119;
-$L__BB8_45:
+$L__BB9_45:
 and.b32 %r125, %r135, 2139095040;
 setp.ne.s32 %p27, %r125, 2139095040;
-@%p27 bra $L__BB8_47;
+@%p27 bra $L__BB9_47;
 cvta.to.global.u64 %rd21, %rd3;
 mov.u32 %r126, 1;
 st.global.u32 [%rd21], %r126;
-$L__BB8_47:
+$L__BB9_47:
 add.s64 %rd24, %rd24, 64;
 add.s64 %rd23, %rd23, 64;
 add.s64 %rd22, %rd22, 32;
 add.s32 %r127, %r127, -1;
 setp.ne.s32 %p28, %r127, 0;
-@%p28 bra $L__BB8_1;
+@%p28 bra $L__BB9_1;
 ret;
 }
 .visible .entry gossamer_clear_counts(
@@ -9566,18 +9625,18 @@ ret;
 ld.param.u64 %rd4, [gossamer_clear_counts_param_0];
 mov.u32 %r5, %tid.x;
 setp.gt.u32 %p1, %r5, 2051;
-@%p1 bra $L__BB9_3;
+@%p1 bra $L__BB10_3;
 cvta.to.global.u64 %rd5, %rd4;
 mul.wide.u32 %rd6, %r5, 4;
 add.s64 %rd7, %rd5, %rd6;
-$L__BB9_2:
+$L__BB10_2:
 mov.u32 %r4, 0;
 st.global.u32 [%rd7], %r4;
 add.s64 %rd7, %rd7, 1024;
 add.s32 %r5, %r5, 256;
 setp.lt.u32 %p2, %r5, 2052;
-@%p2 bra $L__BB9_2;
-$L__BB9_3:
+@%p2 bra $L__BB10_2;
+$L__BB10_3:
 ret;
 }
 .visible .entry gossamer_add_residual(
@@ -9600,21 +9659,21 @@ mov.u32 %r2, %tid.x;
 cvt.u64.u32 %rd8, %r2;
 add.s64 %rd1, %rd7, %rd8;
 setp.ge.u64 %p1, %rd1, %rd6;
-@%p1 bra $L__BB10_4;
+@%p1 bra $L__BB11_4;
 cvta.to.global.u64 %rd9, %rd4;
 shl.b64 %rd10, %rd1, 2;
 add.s64 %rd3, %rd9, %rd10;
 ld.global.f32 %f7, [%rd3];
 setp.eq.s64 %p2, %rd5, 0;
-@%p2 bra $L__BB10_3;
+@%p2 bra $L__BB11_3;
 cvta.to.global.u64 %rd14, %rd5;
 add.s64 %rd16, %rd14, %rd10;
 ld.global.f32 %f5, [%rd16];
 add.rn.f32 %f7, %f7, %f5;
-$L__BB10_3:
+$L__BB11_3:
 mul.rn.f32 %f6, %f7, %f4;
 st.global.f32 [%rd3], %f6;
-$L__BB10_4:
+$L__BB11_4:
 ret;
 }
 .visible .entry gossamer_count_digits(
@@ -9636,26 +9695,26 @@ ld.param.u64 %rd9, [gossamer_count_digits_param_0+16];
 ld.param.u64 %rd7, [gossamer_count_digits_param_0];
 mov.u32 %r1, %tid.x;
 setp.ge.u32 %p1, %r1, %r17;
-@%p1 bra $L__BB11_3;
+@%p1 bra $L__BB12_3;
 shl.b32 %r18, %r1, 2;
 mov.u32 %r19, _ZZ21gossamer_count_digitsE4here;
 add.s32 %r38, %r19, %r18;
 mov.u32 %r39, %r1;
-$L__BB11_2:
+$L__BB12_2:
 mov.u32 %r20, 0;
 st.shared.u32 [%r38], %r20;
 add.s32 %r38, %r38, 1024;
 add.s32 %r39, %r39, 256;
 setp.lt.u32 %p2, %r39, %r17;
-@%p2 bra $L__BB11_2;
-$L__BB11_3:
+@%p2 bra $L__BB12_2;
+$L__BB12_3:
 bar.sync 0;
 mov.u32 %r21, %ctaid.x;
 mul.wide.u32 %rd11, %r21, 256;
 cvt.u64.u32 %rd12, %r1;
 add.s64 %rd23, %rd11, %rd12;
 setp.ge.u64 %p3, %rd23, %rd9;
-@%p3 bra $L__BB11_8;
+@%p3 bra $L__BB12_8;
 cvta.to.global.u64 %rd14, %rd10;
 ld.global.u32 %r7, [%rd14];
 mov.u32 %r22, %nctaid.x;
@@ -9664,46 +9723,46 @@ cvta.to.global.u64 %rd4, %rd7;
 shl.b32 %r25, %r17, %r16;
 neg.s32 %r26, %r25;
 mov.u32 %r31, _ZZ21gossamer_count_digitsE4here;
-$L__BB11_5:
+$L__BB12_5:
 shl.b64 %rd17, %rd23, 2;
 add.s64 %rd18, %rd4, %rd17;
 ld.global.u32 %r24, [%rd18];
 and.b32 %r8, %r24, 2147483647;
 and.b32 %r27, %r8, %r26;
 setp.ne.s32 %p4, %r27, %r7;
-@%p4 bra $L__BB11_7;
+@%p4 bra $L__BB12_7;
 shr.u32 %r28, %r8, %r16;
 rem.u32 %r29, %r28, %r17;
 shl.b32 %r30, %r29, 2;
 add.s32 %r32, %r31, %r30;
 atom.shared.add.u32 %r33, [%r32], 1;
-$L__BB11_7:
+$L__BB12_7:
 add.s64 %rd23, %rd23, %rd2;
 setp.lt.u64 %p5, %rd23, %rd9;
-@%p5 bra $L__BB11_5;
-$L__BB11_8:
+@%p5 bra $L__BB12_5;
+$L__BB12_8:
 mov.u32 %r41, %tid.x;
 setp.ge.u32 %p6, %r41, %r17;
 bar.sync 0;
-@%p6 bra $L__BB11_13;
+@%p6 bra $L__BB12_13;
 shl.b32 %r35, %r41, 2;
 mov.u32 %r36, _ZZ21gossamer_count_digitsE4here;
 add.s32 %r40, %r36, %r35;
 cvta.to.global.u64 %rd19, %rd10;
-$L__BB11_10:
+$L__BB12_10:
 ld.shared.u32 %r13, [%r40];
 setp.eq.s32 %p7, %r13, 0;
-@%p7 bra $L__BB11_12;
+@%p7 bra $L__BB12_12;
 mul.wide.u32 %rd20, %r41, 4;
 add.s64 %rd21, %rd19, %rd20;
 add.s64 %rd22, %rd21, 16;
 atom.global.add.u32 %r37, [%rd22], %r13;
-$L__BB11_12:
+$L__BB12_12:
 add.s32 %r41, %r41, 256;
 add.s32 %r40, %r40, 1024;
 setp.lt.u32 %p8, %r41, %r17;
-@%p8 bra $L__BB11_10;
-$L__BB11_13:
+@%p8 bra $L__BB12_10;
+$L__BB12_13:
 ret;
 }
 .visible .entry gossamer_find_digit(
@@ -9725,12 +9784,12 @@ shr.u32 %r1, %r53, 8;
 setp.eq.s32 %p1, %r1, 0;
 mov.u32 %r54, 0;
 mov.u32 %r189, %r54;
-@%p1 bra $L__BB12_7;
+@%p1 bra $L__BB13_7;
 add.s32 %r58, %r1, -1;
 setp.lt.u32 %p2, %r58, 3;
 mov.u32 %r184, 0;
 mov.u32 %r189, %r184;
-@%p2 bra $L__BB12_4;
+@%p2 bra $L__BB13_4;
 add.s32 %r61, %r53, -2;
 mov.u32 %r63, %tid.x;
 mul.lo.s32 %r64, %r1, %r63;
@@ -9738,7 +9797,7 @@ sub.s32 %r2, %r61, %r64;
 and.b32 %r65, %r1, 3;
 sub.s32 %r3, %r65, %r1;
 cvta.to.global.u64 %rd4, %rd3;
-$L__BB12_3:
+$L__BB13_3:
 sub.s32 %r66, %r2, %r184;
 add.s32 %r67, %r66, 1;
 mul.wide.u32 %rd5, %r67, 4;
@@ -9762,18 +9821,18 @@ add.s32 %r189, %r76, %r74;
 add.s32 %r184, %r184, 4;
 add.s32 %r77, %r3, %r184;
 setp.ne.s32 %p3, %r77, 0;
-@%p3 bra $L__BB12_3;
-$L__BB12_4:
+@%p3 bra $L__BB13_3;
+$L__BB13_4:
 and.b32 %r188, %r1, 3;
 setp.eq.s32 %p4, %r188, 0;
-@%p4 bra $L__BB12_7;
+@%p4 bra $L__BB13_7;
 add.s32 %r80, %r53, -1;
 mov.u32 %r82, %tid.x;
 mul.lo.s32 %r83, %r1, %r82;
 sub.s32 %r84, %r80, %r83;
 sub.s32 %r186, %r84, %r184;
 cvta.to.global.u64 %rd1, %rd3;
-$L__BB12_6:
+$L__BB13_6:
 .pragma "nounroll";
 mul.wide.u32 %rd13, %r186, 4;
 add.s64 %rd14, %rd1, %rd13;
@@ -9782,8 +9841,8 @@ add.s32 %r189, %r85, %r189;
 add.s32 %r186, %r186, -1;
 add.s32 %r188, %r188, -1;
 setp.ne.s32 %p5, %r188, 0;
-@%p5 bra $L__BB12_6;
-$L__BB12_7:
+@%p5 bra $L__BB13_6;
+$L__BB13_7:
 cvta.to.global.u64 %rd15, %rd3;
 ld.global.u32 %r20, [%rd15+4];
 mov.u32 %r86, %tid.x;
@@ -9815,13 +9874,13 @@ setp.lt.u32 %p15, %r87, 16;
 selp.b32 %r108, 0, %r107, %p15;
 add.s32 %r21, %r108, %r105;
 setp.ne.s32 %p16, %r87, 31;
-@%p16 bra $L__BB12_9;
+@%p16 bra $L__BB13_9;
 shr.u32 %r110, %r86, 3;
 and.b32 %r111, %r110, 536870908;
 mov.u32 %r112, _ZZN8gossamer4cuda10sum_beforeEjRjE5warps;
 add.s32 %r113, %r112, %r111;
 st.shared.u32 [%r113], %r21;
-$L__BB12_9:
+$L__BB13_9:
 bar.sync 0;
 shr.u32 %r116, %r86, 5;
 setp.eq.s32 %p18, %r116, 0;
@@ -9859,15 +9918,15 @@ bar.sync 0;
 sub.s32 %r140, %r20, %r189;
 add.s32 %r141, %r140, %r21;
 add.s32 %r194, %r141, %r139;
-@%p1 bra $L__BB12_26;
+@%p1 bra $L__BB13_26;
 add.s32 %r144, %r1, -1;
 setp.lt.u32 %p26, %r144, 3;
 mov.u32 %r193, 0;
-@%p26 bra $L__BB12_21;
+@%p26 bra $L__BB13_21;
 add.s32 %r146, %r53, -2;
 mul.lo.s32 %r149, %r1, %r86;
 sub.s32 %r190, %r146, %r149;
-$L__BB12_12:
+$L__BB13_12:
 add.s32 %r27, %r190, 1;
 mul.wide.u32 %rd17, %r27, 4;
 add.s64 %rd18, %rd15, %rd17;
@@ -9878,14 +9937,14 @@ add.s32 %r29, %r28, %r194;
 setp.lt.u32 %p27, %r29, %r51;
 setp.ge.u32 %p28, %r194, %r51;
 or.pred %p29, %p28, %p27;
-@%p29 bra $L__BB12_14;
+@%p29 bra $L__BB13_14;
 shl.b32 %r151, %r27, %r52;
 ld.global.u32 %r152, [%rd15];
 or.b32 %r153, %r152, %r151;
 st.global.u32 [%rd15], %r153;
 st.global.u32 [%rd15+4], %r194;
 st.global.u32 [%rd15+8], %r28;
-$L__BB12_14:
+$L__BB13_14:
 mul.wide.u32 %rd21, %r190, 4;
 add.s64 %rd22, %rd15, %rd21;
 ld.global.u32 %r30, [%rd22+16];
@@ -9894,14 +9953,14 @@ add.s32 %r31, %r30, %r29;
 setp.lt.u32 %p30, %r31, %r51;
 setp.ge.u32 %p31, %r29, %r51;
 or.pred %p32, %p31, %p30;
-@%p32 bra $L__BB12_16;
+@%p32 bra $L__BB13_16;
 shl.b32 %r155, %r190, %r52;
 ld.global.u32 %r156, [%rd15];
 or.b32 %r157, %r156, %r155;
 st.global.u32 [%rd15], %r157;
 st.global.u32 [%rd15+4], %r29;
 st.global.u32 [%rd15+8], %r30;
-$L__BB12_16:
+$L__BB13_16:
 add.s32 %r32, %r190, -1;
 mul.wide.u32 %rd25, %r32, 4;
 add.s64 %rd26, %rd15, %rd25;
@@ -9912,14 +9971,14 @@ add.s32 %r34, %r33, %r31;
 setp.lt.u32 %p33, %r34, %r51;
 setp.ge.u32 %p34, %r31, %r51;
 or.pred %p35, %p34, %p33;
-@%p35 bra $L__BB12_18;
+@%p35 bra $L__BB13_18;
 shl.b32 %r159, %r32, %r52;
 ld.global.u32 %r160, [%rd15];
 or.b32 %r161, %r160, %r159;
 st.global.u32 [%rd15], %r161;
 st.global.u32 [%rd15+4], %r31;
 st.global.u32 [%rd15+8], %r33;
-$L__BB12_18:
+$L__BB13_18:
 add.s32 %r35, %r190, -2;
 mul.wide.u32 %rd29, %r35, 4;
 add.s64 %rd30, %rd15, %rd29;
@@ -9929,30 +9988,30 @@ add.s32 %r194, %r36, %r34;
 setp.lt.u32 %p36, %r194, %r51;
 setp.ge.u32 %p37, %r34, %r51;
 or.pred %p38, %p37, %p36;
-@%p38 bra $L__BB12_20;
+@%p38 bra $L__BB13_20;
 shl.b32 %r163, %r35, %r52;
 ld.global.u32 %r164, [%rd15];
 or.b32 %r165, %r164, %r163;
 st.global.u32 [%rd15], %r165;
 st.global.u32 [%rd15+4], %r34;
 st.global.u32 [%rd15+8], %r36;
-$L__BB12_20:
+$L__BB13_20:
 add.s32 %r193, %r193, 4;
 add.s32 %r190, %r190, -4;
 and.b32 %r167, %r1, 3;
 sub.s32 %r168, %r167, %r1;
 add.s32 %r169, %r168, %r193;
 setp.ne.s32 %p39, %r169, 0;
-@%p39 bra $L__BB12_12;
-$L__BB12_21:
+@%p39 bra $L__BB13_12;
+$L__BB13_21:
 and.b32 %r197, %r1, 3;
 setp.eq.s32 %p40, %r197, 0;
-@%p40 bra $L__BB12_26;
+@%p40 bra $L__BB13_26;
 add.s32 %r172, %r53, -1;
 mul.lo.s32 %r175, %r1, %r86;
 sub.s32 %r176, %r172, %r175;
 sub.s32 %r195, %r176, %r193;
-$L__BB12_23:
+$L__BB13_23:
 .pragma "nounroll";
 mul.wide.u32 %rd32, %r195, 4;
 add.s64 %rd33, %rd15, %rd32;
@@ -9963,20 +10022,20 @@ add.s32 %r48, %r47, %r194;
 setp.lt.u32 %p41, %r48, %r51;
 setp.ge.u32 %p42, %r194, %r51;
 or.pred %p43, %p42, %p41;
-@%p43 bra $L__BB12_25;
+@%p43 bra $L__BB13_25;
 shl.b32 %r178, %r195, %r52;
 ld.global.u32 %r179, [%rd15];
 or.b32 %r180, %r179, %r178;
 st.global.u32 [%rd15], %r180;
 st.global.u32 [%rd15+4], %r194;
 st.global.u32 [%rd15+8], %r47;
-$L__BB12_25:
+$L__BB13_25:
 add.s32 %r197, %r197, -1;
 add.s32 %r195, %r195, -1;
 setp.ne.s32 %p44, %r197, 0;
 mov.u32 %r194, %r48;
-@%p44 bra $L__BB12_23;
-$L__BB12_26:
+@%p44 bra $L__BB13_23;
+$L__BB13_26:
 ret;
 }
 .visible .entry gossamer_count_found(
@@ -10009,10 +10068,10 @@ shl.b64 %rd12, %rd1, 2;
 add.s64 %rd3, %rd7, %rd12;
 mov.u32 %r129, 0;
 mov.u32 %r128, %r129;
-@%p1 bra $L__BB13_2;
+@%p1 bra $L__BB14_2;
 ld.global.u32 %r28, [%rd3];
 and.b32 %r128, %r28, 2147483647;
-$L__BB13_2:
+$L__BB14_2:
 setp.gt.u32 %p2, %r128, %r1;
 mov.u32 %r30, -1;
 vote.sync.ballot.b32 %r6, %p2, %r30;
@@ -10022,10 +10081,10 @@ and.pred %p6, %p5, %p4;
 vote.sync.ballot.b32 %r7, %p6, %r30;
 add.s64 %rd13, %rd1, 32;
 setp.ge.u64 %p8, %rd13, %rd2;
-@%p8 bra $L__BB13_4;
+@%p8 bra $L__BB14_4;
 ld.global.u32 %r31, [%rd3+128];
 and.b32 %r129, %r31, 2147483647;
-$L__BB13_4:
+$L__BB14_4:
 setp.gt.u32 %p9, %r129, %r1;
 vote.sync.ballot.b32 %r10, %p9, %r30;
 setp.eq.s32 %p11, %r129, %r1;
@@ -10035,10 +10094,10 @@ vote.sync.ballot.b32 %r11, %p13, %r30;
 add.s64 %rd14, %rd1, 64;
 setp.ge.u64 %p15, %rd14, %rd2;
 mov.u32 %r130, %r131;
-@%p15 bra $L__BB13_6;
+@%p15 bra $L__BB14_6;
 ld.global.u32 %r34, [%rd3+256];
 and.b32 %r130, %r34, 2147483647;
-$L__BB13_6:
+$L__BB14_6:
 setp.gt.u32 %p16, %r130, %r1;
 mov.u32 %r36, -1;
 vote.sync.ballot.b32 %r14, %p16, %r36;
@@ -10047,10 +10106,10 @@ and.pred %p20, %p5, %p18;
 vote.sync.ballot.b32 %r15, %p20, %r36;
 add.s64 %rd15, %rd1, 96;
 setp.ge.u64 %p22, %rd15, %rd2;
-@%p22 bra $L__BB13_8;
+@%p22 bra $L__BB14_8;
 ld.global.u32 %r37, [%rd3+384];
 and.b32 %r131, %r37, 2147483647;
-$L__BB13_8:
+$L__BB14_8:
 setp.gt.u32 %p23, %r131, %r1;
 vote.sync.ballot.b32 %r39, %p23, %r36;
 setp.eq.s32 %p25, %r131, %r1;
@@ -10094,9 +10153,9 @@ and.b32 %r68, %r67, 536870908;
 mov.u32 %r69, _ZZN8gossamer4cuda10sum_beforeEjRjE5warps;
 add.s32 %r20, %r69, %r68;
 setp.ne.s32 %p39, %r3, 31;
-@%p39 bra $L__BB13_10;
+@%p39 bra $L__BB14_10;
 st.shared.u32 [%r20], %r19;
-$L__BB13_10:
+$L__BB14_10:
 bar.sync 0;
 ld.shared.u32 %r72, [_ZZN8gossamer4cuda10sum_beforeEjRjE5warps+4];
 ld.shared.u32 %r73, [_ZZN8gossamer4cuda10sum_beforeEjRjE5warps];
@@ -10137,9 +10196,9 @@ add.s32 %r109, %r108, %r106;
 shfl.sync.up.b32 %r110|%p49, %r109, %r64, %r40, %r97;
 selp.b32 %r111, 0, %r110, %p38;
 add.s32 %r22, %r111, %r109;
-@%p39 bra $L__BB13_12;
+@%p39 bra $L__BB14_12;
 st.shared.u32 [%r20], %r22;
-$L__BB13_12:
+$L__BB14_12:
 bar.sync 0;
 ld.shared.u32 %r112, [_ZZN8gossamer4cuda10sum_beforeEjRjE5warps+4];
 ld.shared.u32 %r113, [_ZZN8gossamer4cuda10sum_beforeEjRjE5warps];
@@ -10158,7 +10217,7 @@ ld.shared.u32 %r125, [_ZZN8gossamer4cuda10sum_beforeEjRjE5warps+28];
 add.s32 %r23, %r125, %r124;
 bar.sync 0;
 setp.ne.s32 %p51, %r2, 0;
-@%p51 bra $L__BB13_14;
+@%p51 bra $L__BB14_14;
 mul.wide.u32 %rd17, %r25, 4;
 add.s64 %rd18, %rd6, %rd17;
 st.global.u32 [%rd18+8208], %r21;
@@ -10166,7 +10225,7 @@ mov.u32 %r127, %nctaid.x;
 mul.wide.u32 %rd19, %r127, 4;
 add.s64 %rd20, %rd18, %rd19;
 st.global.u32 [%rd20+8208], %r23;
-$L__BB13_14:
+$L__BB14_14:
 ret;
 }
 .visible .entry gossamer_add_up(
@@ -10181,7 +10240,7 @@ ret;
 ld.param.u64 %rd3, [gossamer_add_up_param_0];
 ld.param.u32 %r12, [gossamer_add_up_param_1];
 setp.eq.s32 %p1, %r12, 0;
-@%p1 bra $L__BB14_9;
+@%p1 bra $L__BB15_9;
 mov.u32 %r15, %tid.x;
 shr.u32 %r1, %r15, 5;
 mov.u32 %r16, %ctaid.x;
@@ -10190,7 +10249,7 @@ mov.u32 %r14, 0;
 cvta.to.global.u64 %rd6, %rd3;
 mov.u32 %r79, %r14;
 mov.u32 %r80, %r14;
-$L__BB14_2:
+$L__BB15_2:
 add.s32 %r4, %r79, %r15;
 setp.ge.u32 %p2, %r4, %r12;
 cvt.u64.u32 %rd4, %r4;
@@ -10198,9 +10257,9 @@ add.s64 %rd5, %rd1, %rd4;
 shl.b64 %rd7, %rd5, 2;
 add.s64 %rd2, %rd6, %rd7;
 mov.u32 %r81, %r14;
-@%p2 bra $L__BB14_4;
+@%p2 bra $L__BB15_4;
 ld.global.u32 %r81, [%rd2];
-$L__BB14_4:
+$L__BB15_4:
 and.b32 %r20, %r15, 31;
 setp.lt.u32 %p3, %r20, 16;
 mov.u32 %r21, 16;
@@ -10230,13 +10289,13 @@ add.s32 %r39, %r38, %r36;
 shfl.sync.up.b32 %r40|%p13, %r39, %r21, %r25, %r27;
 selp.b32 %r41, 0, %r40, %p3;
 add.s32 %r7, %r41, %r39;
-@%p8 bra $L__BB14_6;
+@%p8 bra $L__BB15_6;
 shr.u32 %r43, %r15, 3;
 and.b32 %r44, %r43, 536870908;
 mov.u32 %r45, _ZZN8gossamer4cuda10sum_beforeEjRjE5warps;
 add.s32 %r46, %r45, %r44;
 st.shared.u32 [%r46], %r7;
-$L__BB14_6:
+$L__BB15_6:
 setp.gt.u32 %p15, %r15, 255;
 setp.gt.u32 %p16, %r15, 223;
 setp.gt.u32 %p17, %r15, 191;
@@ -10277,17 +10336,17 @@ selp.b32 %r75, %r74, 0, %p15;
 add.s32 %r8, %r75, %r72;
 add.s32 %r9, %r74, %r73;
 bar.sync 0;
-@%p2 bra $L__BB14_8;
+@%p2 bra $L__BB15_8;
 sub.s32 %r76, %r80, %r81;
 add.s32 %r77, %r76, %r7;
 add.s32 %r78, %r77, %r8;
 st.global.u32 [%rd2], %r78;
-$L__BB14_8:
+$L__BB15_8:
 add.s32 %r80, %r9, %r80;
 add.s32 %r79, %r79, 256;
 setp.lt.u32 %p23, %r79, %r12;
-@%p23 bra $L__BB14_2;
-$L__BB14_9:
+@%p23 bra $L__BB15_2;
+$L__BB15_9:
 ret;
 }
 .visible .entry gossamer_take_found(
@@ -10325,10 +10384,10 @@ shl.b64 %rd20, %rd1, 2;
 add.s64 %rd3, %rd15, %rd20;
 mov.u32 %r307, 0;
 mov.u32 %r306, %r307;
-@%p1 bra $L__BB15_2;
+@%p1 bra $L__BB16_2;
 ld.global.u32 %r56, [%rd3];
 and.b32 %r306, %r56, 2147483647;
-$L__BB15_2:
+$L__BB16_2:
 setp.gt.u32 %p2, %r306, %r1;
 mov.u32 %r58, -1;
 vote.sync.ballot.b32 %r6, %p2, %r58;
@@ -10338,10 +10397,10 @@ and.pred %p6, %p5, %p4;
 vote.sync.ballot.b32 %r7, %p6, %r58;
 add.s64 %rd21, %rd1, 32;
 setp.ge.u64 %p8, %rd21, %rd8;
-@%p8 bra $L__BB15_4;
+@%p8 bra $L__BB16_4;
 ld.global.u32 %r59, [%rd3+128];
 and.b32 %r307, %r59, 2147483647;
-$L__BB15_4:
+$L__BB16_4:
 setp.gt.u32 %p9, %r307, %r1;
 vote.sync.ballot.b32 %r10, %p9, %r58;
 setp.eq.s32 %p11, %r307, %r1;
@@ -10351,10 +10410,10 @@ vote.sync.ballot.b32 %r11, %p13, %r58;
 add.s64 %rd22, %rd1, 64;
 setp.ge.u64 %p15, %rd22, %rd8;
 mov.u32 %r308, %r309;
-@%p15 bra $L__BB15_6;
+@%p15 bra $L__BB16_6;
 ld.global.u32 %r62, [%rd3+256];
 and.b32 %r308, %r62, 2147483647;
-$L__BB15_6:
+$L__BB16_6:
 setp.gt.u32 %p16, %r308, %r1;
 mov.u32 %r64, -1;
 vote.sync.ballot.b32 %r14, %p16, %r64;
@@ -10363,10 +10422,10 @@ and.pred %p20, %p5, %p18;
 vote.sync.ballot.b32 %r15, %p20, %r64;
 add.s64 %rd23, %rd1, 96;
 setp.ge.u64 %p22, %rd23, %rd8;
-@%p22 bra $L__BB15_8;
+@%p22 bra $L__BB16_8;
 ld.global.u32 %r65, [%rd3+384];
 and.b32 %r309, %r65, 2147483647;
-$L__BB15_8:
+$L__BB16_8:
 setp.gt.u32 %p23, %r309, %r1;
 vote.sync.ballot.b32 %r18, %p23, %r64;
 setp.eq.s32 %p25, %r309, %r1;
@@ -10411,14 +10470,14 @@ setp.lt.u32 %p39, %r3, 16;
 selp.b32 %r90, 0, %r89, %p39;
 add.s32 %r25, %r90, %r87;
 setp.ne.s32 %p40, %r3, 31;
-@%p40 bra $L__BB15_10;
+@%p40 bra $L__BB16_10;
 mov.u32 %r305, %tid.x;
 shr.u32 %r92, %r305, 3;
 and.b32 %r93, %r92, 536870908;
 mov.u32 %r94, _ZZN8gossamer4cuda10sum_beforeEjRjE5warps;
 add.s32 %r95, %r94, %r93;
 st.shared.u32 [%r95], %r25;
-$L__BB15_10:
+$L__BB16_10:
 mov.u32 %r304, %tid.x;
 bar.sync 0;
 shr.u32 %r103, %r304, 5;
@@ -10479,14 +10538,14 @@ add.s32 %r148, %r147, %r145;
 shfl.sync.up.b32 %r149|%p59, %r148, %r88, %r67, %r137;
 selp.b32 %r150, 0, %r149, %p39;
 add.s32 %r31, %r150, %r148;
-@%p40 bra $L__BB15_12;
+@%p40 bra $L__BB16_12;
 mov.u32 %r303, %tid.x;
 shr.u32 %r152, %r303, 3;
 and.b32 %r153, %r152, 536870908;
 mov.u32 %r154, _ZZN8gossamer4cuda10sum_beforeEjRjE5warps;
 add.s32 %r155, %r154, %r153;
 st.shared.u32 [%r155], %r31;
-$L__BB15_12:
+$L__BB16_12:
 ld.param.u64 %rd66, [gossamer_take_found_param_1];
 cvta.to.global.u64 %rd65, %rd66;
 mov.u32 %r288, %ctaid.x;
@@ -10545,7 +10604,7 @@ setp.eq.s32 %p72, %r204, 0;
 setp.ge.u32 %p73, %r35, %r20;
 or.pred %p74, %p73, %p72;
 and.pred %p75, %p71, %p74;
-@%p75 bra $L__BB15_14;
+@%p75 bra $L__BB16_14;
 mov.u32 %r302, %ctaid.x;
 min.u32 %r205, %r35, %r20;
 popc.b32 %r206, %r34;
@@ -10562,7 +10621,7 @@ ld.global.f32 %f2, [%rd3];
 add.s64 %rd36, %rd5, %rd34;
 st.global.f32 [%rd36], %f2;
 st.global.u32 [%rd3], %r158;
-$L__BB15_14:
+$L__BB16_14:
 popc.b32 %r290, %r7;
 popc.b32 %r289, %r6;
 add.s32 %r36, %r289, %r32;
@@ -10581,7 +10640,7 @@ setp.eq.s32 %p77, %r226, 0;
 setp.ge.u32 %p78, %r39, %r20;
 or.pred %p79, %p78, %p77;
 and.pred %p80, %p76, %p79;
-@%p80 bra $L__BB15_16;
+@%p80 bra $L__BB16_16;
 mov.u32 %r301, %ctaid.x;
 min.u32 %r227, %r39, %r20;
 popc.b32 %r228, %r37;
@@ -10600,7 +10659,7 @@ add.s64 %rd45, %rd5, %rd43;
 st.global.f32 [%rd45], %f3;
 mov.u32 %r237, 0;
 st.global.u32 [%rd3+128], %r237;
-$L__BB15_16:
+$L__BB16_16:
 popc.b32 %r292, %r11;
 popc.b32 %r291, %r10;
 add.s32 %r40, %r291, %r36;
@@ -10618,7 +10677,7 @@ setp.eq.s32 %p82, %r248, 0;
 setp.ge.u32 %p83, %r43, %r20;
 or.pred %p84, %p83, %p82;
 and.pred %p85, %p81, %p84;
-@%p85 bra $L__BB15_18;
+@%p85 bra $L__BB16_18;
 mov.u32 %r300, %ctaid.x;
 min.u32 %r249, %r43, %r20;
 popc.b32 %r250, %r41;
@@ -10637,7 +10696,7 @@ add.s64 %rd54, %rd5, %rd52;
 st.global.f32 [%rd54], %f4;
 mov.u32 %r259, 0;
 st.global.u32 [%rd3+256], %r259;
-$L__BB15_18:
+$L__BB16_18:
 popc.b32 %r294, %r15;
 popc.b32 %r293, %r14;
 add.s32 %r44, %r293, %r40;
@@ -10656,7 +10715,7 @@ setp.eq.s32 %p87, %r270, 0;
 setp.ge.u32 %p88, %r47, %r20;
 or.pred %p89, %p88, %p87;
 and.pred %p90, %p86, %p89;
-@%p90 bra $L__BB15_20;
+@%p90 bra $L__BB16_20;
 mov.u32 %r299, %ctaid.x;
 min.u32 %r271, %r47, %r20;
 popc.b32 %r272, %r45;
@@ -10675,7 +10734,7 @@ add.s64 %rd63, %rd5, %rd61;
 st.global.f32 [%rd63], %f5;
 mov.u32 %r281, 0;
 st.global.u32 [%rd3+384], %r281;
-$L__BB15_20:
+$L__BB16_20:
 popc.b32 %r298, %r19;
 popc.b32 %r297, %r18;
 mov.u32 %r296, %ctaid.x;
@@ -10686,13 +10745,13 @@ add.s32 %r283, %r296, 1;
 setp.ne.s32 %p91, %r283, %r194;
 setp.ne.s32 %p92, %r295, 255;
 or.pred %p93, %p92, %p91;
-@%p93 bra $L__BB15_22;
+@%p93 bra $L__BB16_22;
 ld.param.u64 %rd67, [gossamer_take_found_param_0+48];
 min.u32 %r286, %r49, %r20;
 add.s32 %r287, %r286, %r48;
 cvta.to.global.u64 %rd64, %rd67;
 st.global.u32 [%rd64], %r287;
-$L__BB15_22:
+$L__BB16_22:
 ret;
 }
 .visible .entry gossamer_keep_rest(
@@ -10715,21 +10774,21 @@ mov.u32 %r2, %tid.x;
 cvt.u64.u32 %rd7, %r2;
 add.s64 %rd8, %rd6, %rd7;
 setp.ge.u64 %p1, %rd8, %rd5;
-@%p1 bra $L__BB16_4;
+@%p1 bra $L__BB17_4;
 cvta.to.global.u64 %rd9, %rd3;
 shl.b64 %rd13, %rd8, 2;
 add.s64 %rd2, %rd9, %rd13;
 setp.eq.s64 %p2, %rd4, 0;
-@%p2 bra $L__BB16_3;
+@%p2 bra $L__BB17_3;
 ld.global.f32 %f2, [%rd2];
 mul.rn.f32 %f3, %f1, %f2;
 cvta.to.global.u64 %rd17, %rd4;
 add.s64 %rd19, %rd17, %rd13;
 st.global.f32 [%rd19], %f3;
-$L__BB16_3:
+$L__BB17_3:
 mov.u32 %r7, 0;
 st.global.u32 [%rd2], %r7;
-$L__BB16_4:
+$L__BB17_4:
 ret;
 }
 .visible .entry gossamer_put_entries(
@@ -10751,7 +10810,7 @@ mov.u32 %r2, %tid.x;
 cvt.u64.u32 %rd9, %r2;
 add.s64 %rd1, %rd8, %rd9;
 setp.ge.u64 %p1, %rd1, %rd7;
-@%p1 bra $L__BB17_2;
+@%p1 bra $L__BB18_2;
 cvta.to.global.u64 %rd10, %rd6;
 cvta.to.global.u64 %rd11, %rd5;
 cvta.to.global.u64 %rd12, %rd2;
@@ -10765,7 +10824,7 @@ ld.global.u32 %r3, [%rd15];
 mul.wide.u32 %rd16, %r3, 4;
 add.s64 %rd17, %rd12, %rd16;
 st.global.f32 [%rd17], %f4;
-$L__BB17_2:
+$L__BB18_2:
 ret;
 }
 .visible .entry gossamer_multiply_rows(
@@ -10799,12 +10858,12 @@ add.s64 %rd2, %rd32, %rd33;
 or.b64 %rd34, %rd2, %rd31;
 and.b64 %rd35, %rd34, -4294967296;
 setp.eq.s64 %p1, %rd35, 0;
-@%p1 bra $L__BB18_2;
+@%p1 bra $L__BB19_2;
 div.u64 %rd66, %rd2, %rd31;
 mul.lo.s64 %rd36, %rd66, %rd31;
 sub.s64 %rd67, %rd2, %rd36;
-bra.uni $L__BB18_3;
-$L__BB18_2:
+bra.uni $L__BB19_3;
+$L__BB19_2:
 cvt.u32.u64 %r4, %rd31;
 cvt.u32.u64 %r5, %rd2;
 div.u32 %r6, %r5, %r4;
@@ -10812,13 +10871,13 @@ mul.lo.s32 %r7, %r6, %r4;
 sub.s32 %r8, %r5, %r7;
 cvt.u64.u32 %rd66, %r6;
 cvt.u64.u32 %rd67, %r8;
-$L__BB18_3:
+$L__BB19_3:
 setp.ge.u64 %p2, %rd66, %rd23;
 mov.f32 %f86, 0f00000000;
 mov.f32 %f87, 0f00000000;
 mov.f32 %f88, 0f00000000;
 mov.f32 %f89, 0f00000000;
-@%p2 bra $L__BB18_15;
+@%p2 bra $L__BB19_15;
 and.b32 %r9, %r1, 31;
 cvt.u64.u32 %rd37, %r9;
 mul.lo.s64 %rd38, %rd67, %rd30;
@@ -10827,7 +10886,7 @@ setp.ge.u64 %p3, %rd68, %rd24;
 add.s64 %rd13, %rd38, %rd30;
 setp.ge.u64 %p4, %rd68, %rd13;
 or.pred %p5, %p3, %p4;
-@%p5 bra $L__BB18_15;
+@%p5 bra $L__BB19_15;
 mul.lo.s64 %rd39, %rd24, %rd29;
 add.s64 %rd40, %rd39, %rd24;
 add.s64 %rd15, %rd29, 2;
@@ -10839,51 +10898,51 @@ mov.f32 %f86, 0f00000000;
 mov.f32 %f87, %f86;
 mov.f32 %f88, %f86;
 mov.f32 %f89, %f86;
-$L__BB18_6:
+$L__BB19_6:
 mul.lo.s64 %rd41, %rd66, %rd24;
 add.s64 %rd42, %rd68, %rd41;
 shl.b64 %rd43, %rd42, 2;
 add.s64 %rd44, %rd19, %rd43;
 ld.global.f32 %f5, [%rd44];
 setp.le.u64 %p6, %rd26, %rd29;
-@%p6 bra $L__BB18_8;
+@%p6 bra $L__BB19_8;
 add.s64 %rd46, %rd39, %rd68;
 shl.b64 %rd47, %rd46, 2;
 add.s64 %rd48, %rd1, %rd47;
 ld.global.f32 %f34, [%rd48];
 fma.rn.f32 %f89, %f5, %f34, %f89;
-$L__BB18_8:
+$L__BB19_8:
 add.s64 %rd49, %rd29, 1;
 setp.ge.u64 %p7, %rd49, %rd26;
-@%p7 bra $L__BB18_10;
+@%p7 bra $L__BB19_10;
 add.s64 %rd52, %rd40, %rd68;
 shl.b64 %rd53, %rd52, 2;
 add.s64 %rd54, %rd1, %rd53;
 ld.global.f32 %f35, [%rd54];
 fma.rn.f32 %f88, %f5, %f35, %f88;
-$L__BB18_10:
+$L__BB19_10:
 setp.ge.u64 %p8, %rd15, %rd26;
-@%p8 bra $L__BB18_12;
+@%p8 bra $L__BB19_12;
 add.s64 %rd55, %rd16, %rd68;
 shl.b64 %rd56, %rd55, 2;
 add.s64 %rd57, %rd1, %rd56;
 ld.global.f32 %f36, [%rd57];
 fma.rn.f32 %f87, %f5, %f36, %f87;
-$L__BB18_12:
+$L__BB19_12:
 setp.ge.u64 %p9, %rd17, %rd26;
-@%p9 bra $L__BB18_14;
+@%p9 bra $L__BB19_14;
 add.s64 %rd58, %rd18, %rd68;
 shl.b64 %rd59, %rd58, 2;
 add.s64 %rd60, %rd1, %rd59;
 ld.global.f32 %f37, [%rd60];
 fma.rn.f32 %f86, %f5, %f37, %f86;
-$L__BB18_14:
+$L__BB19_14:
 add.s64 %rd68, %rd68, 32;
 setp.lt.u64 %p10, %rd68, %rd24;
 setp.lt.u64 %p11, %rd68, %rd13;
 and.pred %p12, %p10, %p11;
-@%p12 bra $L__BB18_6;
-$L__BB18_15:
+@%p12 bra $L__BB19_6;
+$L__BB19_15:
 mov.b32 %r10, %f89;
 mov.u32 %r11, 31;
 mov.u32 %r12, 16;
@@ -10974,7 +11033,7 @@ add.rn.f32 %f21, %f72, %f73;
 and.b32 %r58, %r1, 31;
 setp.ne.s32 %p33, %r58, 0;
 or.pred %p35, %p33, %p2;
-@%p35 bra $L__BB18_17;
+@%p35 bra $L__BB19_17;
 mul.lo.s64 %rd61, %rd67, %rd23;
 add.s64 %rd62, %rd61, %rd66;
 cvta.to.global.u64 %rd63, %rd28;
@@ -10984,7 +11043,7 @@ st.global.f32 [%rd65], %f18;
 st.global.f32 [%rd65+4], %f19;
 st.global.f32 [%rd65+8], %f20;
 st.global.f32 [%rd65+12], %f21;
-$L__BB18_17:
+$L__BB19_17:
 ret;
 }
 .visible .entry gossamer_multiply_columns(
@@ -11015,12 +11074,12 @@ mov.u32 %r1, %ctaid.x;
 cvt.u64.u32 %rd5, %r1;
 and.b64 %rd61, %rd4, 72057589742960640;
 setp.eq.s64 %p1, %rd61, 0;
-@%p1 bra $L__BB19_2;
+@%p1 bra $L__BB20_2;
 div.u64 %rd106, %rd5, %rd4;
 mul.lo.s64 %rd62, %rd106, %rd4;
 sub.s64 %rd107, %rd5, %rd62;
-bra.uni $L__BB19_3;
-$L__BB19_2:
+bra.uni $L__BB20_3;
+$L__BB20_2:
 cvt.u32.u64 %r2, %rd4;
 cvt.u32.u64 %r3, %rd5;
 div.u32 %r4, %r3, %r2;
@@ -11028,13 +11087,13 @@ mul.lo.s32 %r5, %r4, %r2;
 sub.s32 %r6, %r3, %r5;
 cvt.u64.u32 %rd106, %r4;
 cvt.u64.u32 %rd107, %r6;
-$L__BB19_3:
+$L__BB20_3:
 mov.u32 %r7, %tid.x;
 cvt.u64.u32 %rd63, %r7;
 shl.b64 %rd64, %rd107, 8;
 add.s64 %rd12, %rd64, %rd63;
 setp.ge.u64 %p2, %rd12, %rd52;
-@%p2 bra $L__BB19_52;
+@%p2 bra $L__BB20_52;
 mul.lo.s64 %rd110, %rd106, %rd58;
 setp.ge.u64 %p3, %rd110, %rd51;
 add.s64 %rd16, %rd110, %rd58;
@@ -11044,7 +11103,7 @@ or.pred %p5, %p3, %p4;
 mov.f32 %f112, %f113;
 mov.f32 %f111, %f113;
 mov.f32 %f110, %f113;
-@%p5 bra $L__BB19_51;
+@%p5 bra $L__BB20_51;
 neg.s64 %rd65, %rd58;
 sub.s64 %rd66, %rd110, %rd51;
 max.u64 %rd18, %rd66, %rd65;
@@ -11052,7 +11111,7 @@ neg.s64 %rd67, %rd18;
 and.b64 %rd109, %rd67, 3;
 setp.eq.s64 %p6, %rd109, 0;
 mov.f32 %f113, 0f00000000;
-@%p6 bra $L__BB19_16;
+@%p6 bra $L__BB20_16;
 mul.lo.s64 %rd68, %rd51, %rd57;
 add.s64 %rd20, %rd68, %rd51;
 add.s64 %rd21, %rd57, 2;
@@ -11062,7 +11121,7 @@ add.s64 %rd24, %rd22, %rd51;
 mov.f32 %f112, %f113;
 mov.f32 %f111, %f113;
 mov.f32 %f110, %f113;
-$L__BB19_7:
+$L__BB20_7:
 .pragma "nounroll";
 mul.lo.s64 %rd69, %rd110, %rd52;
 add.s64 %rd70, %rd69, %rd12;
@@ -11070,45 +11129,45 @@ shl.b64 %rd71, %rd70, 2;
 add.s64 %rd72, %rd1, %rd71;
 ld.global.f32 %f5, [%rd72];
 setp.le.u64 %p7, %rd54, %rd57;
-@%p7 bra $L__BB19_9;
+@%p7 bra $L__BB20_9;
 add.s64 %rd74, %rd68, %rd110;
 shl.b64 %rd75, %rd74, 2;
 add.s64 %rd76, %rd2, %rd75;
 ld.global.f32 %f74, [%rd76];
 fma.rn.f32 %f110, %f5, %f74, %f110;
-$L__BB19_9:
+$L__BB20_9:
 add.s64 %rd77, %rd57, 1;
 setp.ge.u64 %p8, %rd77, %rd54;
-@%p8 bra $L__BB19_11;
+@%p8 bra $L__BB20_11;
 add.s64 %rd78, %rd20, %rd110;
 shl.b64 %rd79, %rd78, 2;
 add.s64 %rd80, %rd2, %rd79;
 ld.global.f32 %f75, [%rd80];
 fma.rn.f32 %f111, %f5, %f75, %f111;
-$L__BB19_11:
+$L__BB20_11:
 setp.ge.u64 %p9, %rd21, %rd54;
-@%p9 bra $L__BB19_13;
+@%p9 bra $L__BB20_13;
 add.s64 %rd81, %rd22, %rd110;
 shl.b64 %rd82, %rd81, 2;
 add.s64 %rd83, %rd2, %rd82;
 ld.global.f32 %f76, [%rd83];
 fma.rn.f32 %f112, %f5, %f76, %f112;
-$L__BB19_13:
+$L__BB20_13:
 setp.ge.u64 %p10, %rd23, %rd54;
-@%p10 bra $L__BB19_15;
+@%p10 bra $L__BB20_15;
 add.s64 %rd84, %rd24, %rd110;
 shl.b64 %rd85, %rd84, 2;
 add.s64 %rd86, %rd2, %rd85;
 ld.global.f32 %f77, [%rd86];
 fma.rn.f32 %f113, %f5, %f77, %f113;
-$L__BB19_15:
+$L__BB20_15:
 add.s64 %rd110, %rd110, 1;
 add.s64 %rd109, %rd109, -1;
 setp.ne.s64 %p11, %rd109, 0;
-@%p11 bra $L__BB19_7;
-$L__BB19_16:
+@%p11 bra $L__BB20_7;
+$L__BB20_16:
 setp.gt.u64 %p12, %rd18, -4;
-@%p12 bra $L__BB19_51;
+@%p12 bra $L__BB20_51;
 mul.lo.s64 %rd30, %rd51, %rd57;
 add.s64 %rd31, %rd57, 1;
 add.s64 %rd32, %rd30, %rd51;
@@ -11122,101 +11181,101 @@ add.s64 %rd91, %rd89, %rd63;
 shl.b64 %rd92, %rd91, 2;
 add.s64 %rd112, %rd1, %rd92;
 shl.b64 %rd38, %rd52, 2;
-$L__BB19_18:
+$L__BB20_18:
 ld.global.f32 %f22, [%rd112];
 add.s64 %rd93, %rd30, %rd110;
 shl.b64 %rd94, %rd93, 2;
 add.s64 %rd41, %rd2, %rd94;
 setp.le.u64 %p13, %rd54, %rd57;
-@%p13 bra $L__BB19_20;
+@%p13 bra $L__BB20_20;
 ld.global.f32 %f78, [%rd41];
 fma.rn.f32 %f110, %f22, %f78, %f110;
-$L__BB19_20:
+$L__BB20_20:
 add.s64 %rd95, %rd32, %rd110;
 shl.b64 %rd96, %rd95, 2;
 add.s64 %rd42, %rd2, %rd96;
 setp.ge.u64 %p14, %rd31, %rd54;
-@%p14 bra $L__BB19_22;
+@%p14 bra $L__BB20_22;
 ld.global.f32 %f79, [%rd42];
 fma.rn.f32 %f111, %f22, %f79, %f111;
-$L__BB19_22:
+$L__BB20_22:
 add.s64 %rd97, %rd34, %rd110;
 shl.b64 %rd98, %rd97, 2;
 add.s64 %rd43, %rd2, %rd98;
 setp.ge.u64 %p15, %rd33, %rd54;
-@%p15 bra $L__BB19_24;
+@%p15 bra $L__BB20_24;
 ld.global.f32 %f80, [%rd43];
 fma.rn.f32 %f112, %f22, %f80, %f112;
-$L__BB19_24:
+$L__BB20_24:
 add.s64 %rd99, %rd36, %rd110;
 shl.b64 %rd100, %rd99, 2;
 add.s64 %rd44, %rd2, %rd100;
 setp.ge.u64 %p16, %rd35, %rd54;
-@%p16 bra $L__BB19_26;
+@%p16 bra $L__BB20_26;
 ld.global.f32 %f81, [%rd44];
 fma.rn.f32 %f113, %f22, %f81, %f113;
-$L__BB19_26:
+$L__BB20_26:
 add.s64 %rd45, %rd112, %rd38;
 ld.global.f32 %f31, [%rd45];
-@%p13 bra $L__BB19_28;
+@%p13 bra $L__BB20_28;
 ld.global.f32 %f82, [%rd41+4];
 fma.rn.f32 %f110, %f31, %f82, %f110;
-$L__BB19_28:
-@%p14 bra $L__BB19_30;
+$L__BB20_28:
+@%p14 bra $L__BB20_30;
 ld.global.f32 %f83, [%rd42+4];
 fma.rn.f32 %f111, %f31, %f83, %f111;
-$L__BB19_30:
-@%p15 bra $L__BB19_32;
+$L__BB20_30:
+@%p15 bra $L__BB20_32;
 ld.global.f32 %f84, [%rd43+4];
 fma.rn.f32 %f112, %f31, %f84, %f112;
-$L__BB19_32:
-@%p16 bra $L__BB19_34;
+$L__BB20_32:
+@%p16 bra $L__BB20_34;
 ld.global.f32 %f85, [%rd44+4];
 fma.rn.f32 %f113, %f31, %f85, %f113;
-$L__BB19_34:
+$L__BB20_34:
 add.s64 %rd46, %rd45, %rd38;
 ld.global.f32 %f40, [%rd46];
-@%p13 bra $L__BB19_36;
+@%p13 bra $L__BB20_36;
 ld.global.f32 %f86, [%rd41+8];
 fma.rn.f32 %f110, %f40, %f86, %f110;
-$L__BB19_36:
-@%p14 bra $L__BB19_38;
+$L__BB20_36:
+@%p14 bra $L__BB20_38;
 ld.global.f32 %f87, [%rd42+8];
 fma.rn.f32 %f111, %f40, %f87, %f111;
-$L__BB19_38:
-@%p15 bra $L__BB19_40;
+$L__BB20_38:
+@%p15 bra $L__BB20_40;
 ld.global.f32 %f88, [%rd43+8];
 fma.rn.f32 %f112, %f40, %f88, %f112;
-$L__BB19_40:
-@%p16 bra $L__BB19_42;
+$L__BB20_40:
+@%p16 bra $L__BB20_42;
 ld.global.f32 %f89, [%rd44+8];
 fma.rn.f32 %f113, %f40, %f89, %f113;
-$L__BB19_42:
+$L__BB20_42:
 add.s64 %rd47, %rd46, %rd38;
 ld.global.f32 %f49, [%rd47];
-@%p13 bra $L__BB19_44;
+@%p13 bra $L__BB20_44;
 ld.global.f32 %f90, [%rd41+12];
 fma.rn.f32 %f110, %f49, %f90, %f110;
-$L__BB19_44:
-@%p14 bra $L__BB19_46;
+$L__BB20_44:
+@%p14 bra $L__BB20_46;
 ld.global.f32 %f91, [%rd42+12];
 fma.rn.f32 %f111, %f49, %f91, %f111;
-$L__BB19_46:
-@%p15 bra $L__BB19_48;
+$L__BB20_46:
+@%p15 bra $L__BB20_48;
 ld.global.f32 %f92, [%rd43+12];
 fma.rn.f32 %f112, %f49, %f92, %f112;
-$L__BB19_48:
-@%p16 bra $L__BB19_50;
+$L__BB20_48:
+@%p16 bra $L__BB20_50;
 ld.global.f32 %f93, [%rd44+12];
 fma.rn.f32 %f113, %f49, %f93, %f113;
-$L__BB19_50:
+$L__BB20_50:
 add.s64 %rd110, %rd110, 4;
 setp.lt.u64 %p29, %rd110, %rd51;
 setp.lt.u64 %p30, %rd110, %rd16;
 and.pred %p31, %p29, %p30;
 add.s64 %rd112, %rd47, %rd38;
-@%p31 bra $L__BB19_18;
-$L__BB19_51:
+@%p31 bra $L__BB20_18;
+$L__BB20_51:
 mul.lo.s64 %rd101, %rd106, %rd52;
 add.s64 %rd102, %rd101, %rd12;
 cvta.to.global.u64 %rd103, %rd56;
@@ -11226,7 +11285,7 @@ st.global.f32 [%rd105], %f110;
 st.global.f32 [%rd105+4], %f111;
 st.global.f32 [%rd105+8], %f112;
 st.global.f32 [%rd105+12], %f113;
-$L__BB19_52:
+$L__BB20_52:
 ret;
 }
 .visible .entry gossamer_add_slices(
@@ -11263,23 +11322,23 @@ setp.ge.u64 %p2, %rd3, %rd2;
 add.s64 %rd5, %rd4, %rd31;
 setp.ge.u64 %p3, %rd5, %rd27;
 or.pred %p4, %p3, %p2;
-@%p4 bra $L__BB20_9;
+@%p4 bra $L__BB21_9;
 setp.eq.s64 %p5, %rd30, 0;
 mov.f32 %f24, 0f00000000;
-@%p5 bra $L__BB20_8;
+@%p5 bra $L__BB21_8;
 add.s64 %rd36, %rd30, -1;
 and.b64 %rd7, %rd30, 3;
 setp.lt.u64 %p6, %rd36, 3;
 mov.f32 %f24, 0f00000000;
 mov.u64 %rd58, 0;
-@%p6 bra $L__BB20_5;
+@%p6 bra $L__BB21_5;
 shl.b64 %rd8, %rd2, 4;
 shl.b64 %rd38, %rd3, 2;
 or.b64 %rd39, %rd38, %rd4;
 shl.b64 %rd40, %rd39, 2;
 add.s64 %rd56, %rd1, %rd40;
 sub.s64 %rd10, %rd7, %rd30;
-$L__BB20_4:
+$L__BB21_4:
 ld.global.f32 %f12, [%rd56];
 add.rn.f32 %f13, %f24, %f12;
 add.s64 %rd41, %rd56, %rd8;
@@ -11295,10 +11354,10 @@ add.rn.f32 %f24, %f17, %f18;
 add.s64 %rd58, %rd58, 4;
 add.s64 %rd44, %rd10, %rd58;
 setp.ne.s64 %p7, %rd44, 0;
-@%p7 bra $L__BB20_4;
-$L__BB20_5:
+@%p7 bra $L__BB21_4;
+$L__BB21_5:
 setp.eq.s64 %p8, %rd7, 0;
-@%p8 bra $L__BB20_8;
+@%p8 bra $L__BB21_8;
 mul.lo.s64 %rd45, %rd2, %rd58;
 shl.b64 %rd46, %rd45, 2;
 shl.b64 %rd47, %rd3, 2;
@@ -11308,22 +11367,22 @@ shl.b64 %rd50, %rd49, 2;
 add.s64 %rd60, %rd1, %rd50;
 shl.b64 %rd17, %rd2, 4;
 neg.s64 %rd59, %rd7;
-$L__BB20_7:
+$L__BB21_7:
 .pragma "nounroll";
 ld.global.f32 %f19, [%rd60];
 add.rn.f32 %f24, %f24, %f19;
 add.s64 %rd60, %rd60, %rd17;
 add.s64 %rd59, %rd59, 1;
 setp.ne.s64 %p9, %rd59, 0;
-@%p9 bra $L__BB20_7;
-$L__BB20_8:
+@%p9 bra $L__BB21_7;
+$L__BB21_8:
 mul.lo.s64 %rd51, %rd3, %rd27;
 add.s64 %rd52, %rd5, %rd51;
 cvta.to.global.u64 %rd53, %rd28;
 shl.b64 %rd54, %rd52, 2;
 add.s64 %rd55, %rd53, %rd54;
 st.global.f32 [%rd55], %f24;
-$L__BB20_9:
+$L__BB21_9:
 ret;
 }
 .visible .entry gossamer_place_values(
@@ -11365,12 +11424,12 @@ or.b64 %rd217, %rd128, %rd129;
 or.b64 %rd130, %rd217, %rd119;
 and.b64 %rd131, %rd130, -4294967296;
 setp.eq.s64 %p1, %rd131, 0;
-@%p1 bra $L__BB21_2;
+@%p1 bra $L__BB22_2;
 div.u64 %rd233, %rd217, %rd119;
 mul.lo.s64 %rd132, %rd233, %rd119;
 sub.s64 %rd232, %rd217, %rd132;
-bra.uni $L__BB21_3;
-$L__BB21_2:
+bra.uni $L__BB22_3;
+$L__BB22_2:
 cvt.u32.u64 %r5, %rd119;
 cvt.u32.u64 %r6, %rd217;
 div.u32 %r7, %r6, %r5;
@@ -11378,37 +11437,37 @@ mul.lo.s32 %r8, %r7, %r5;
 sub.s32 %r9, %r6, %r8;
 cvt.u64.u32 %rd233, %r7;
 cvt.u64.u32 %rd232, %r9;
-$L__BB21_3:
+$L__BB22_3:
 setp.ge.u64 %p2, %rd217, %rd118;
-@%p2 bra $L__BB21_46;
+@%p2 bra $L__BB22_46;
 or.b64 %rd133, %rd118, %rd119;
 and.b64 %rd134, %rd133, -4294967296;
 setp.eq.s64 %p3, %rd134, 0;
-@%p3 bra $L__BB21_6;
+@%p3 bra $L__BB22_6;
 div.u64 %rd215, %rd118, %rd119;
-bra.uni $L__BB21_7;
-$L__BB21_6:
+bra.uni $L__BB22_7;
+$L__BB22_6:
 cvt.u32.u64 %r10, %rd119;
 cvt.u32.u64 %r11, %rd118;
 div.u32 %r12, %r11, %r10;
 cvt.u64.u32 %rd215, %r12;
-$L__BB21_7:
+$L__BB22_7:
 add.s64 %rd24, %rd120, -1;
 setp.eq.s64 %p4, %rd117, 0;
-@%p4 bra $L__BB21_33;
+@%p4 bra $L__BB22_33;
 setp.eq.s64 %p5, %rd120, 0;
-@%p5 bra $L__BB21_28;
+@%p5 bra $L__BB22_28;
 and.b64 %rd25, %rd120, 3;
 sub.s64 %rd26, %rd120, %rd25;
 mov.u64 %rd135, 0;
 mov.u64 %rd216, %rd135;
-$L__BB21_10:
+$L__BB22_10:
 shl.b64 %rd137, %rd217, 2;
 add.s64 %rd31, %rd4, %rd137;
 ld.global.f32 %f102, [%rd31];
 setp.lt.u64 %p6, %rd24, 3;
 mov.u64 %rd224, %rd135;
-@%p6 bra $L__BB21_13;
+@%p6 bra $L__BB22_13;
 shl.b64 %rd139, %rd232, 2;
 add.s64 %rd222, %rd10, %rd139;
 shl.b64 %rd140, %rd233, 2;
@@ -11416,7 +11475,7 @@ add.s64 %rd223, %rd9, %rd140;
 shl.b64 %rd35, %rd215, 2;
 mov.u64 %rd224, 0;
 mov.u64 %rd221, %rd26;
-$L__BB21_12:
+$L__BB22_12:
 shl.b64 %rd212, %rd119, 2;
 ld.global.f32 %f30, [%rd223];
 neg.f32 %f31, %f30;
@@ -11445,10 +11504,10 @@ fma.rn.f32 %f102, %f44, %f43, %f41;
 add.s64 %rd224, %rd224, 4;
 add.s64 %rd221, %rd221, -4;
 setp.ne.s64 %p7, %rd221, 0;
-@%p7 bra $L__BB21_12;
-$L__BB21_13:
+@%p7 bra $L__BB22_12;
+$L__BB22_13:
 setp.eq.s64 %p8, %rd25, 0;
-@%p8 bra $L__BB21_17;
+@%p8 bra $L__BB22_17;
 setp.eq.s64 %p9, %rd25, 1;
 mul.lo.s64 %rd147, %rd224, %rd119;
 add.s64 %rd148, %rd147, %rd232;
@@ -11462,7 +11521,7 @@ ld.global.f32 %f45, [%rd46];
 neg.f32 %f46, %f45;
 ld.global.f32 %f47, [%rd45];
 fma.rn.f32 %f102, %f47, %f46, %f102;
-@%p9 bra $L__BB21_17;
+@%p9 bra $L__BB22_17;
 setp.eq.s64 %p10, %rd25, 2;
 shl.b64 %rd153, %rd215, 2;
 add.s64 %rd47, %rd46, %rd153;
@@ -11472,19 +11531,19 @@ shl.b64 %rd154, %rd119, 2;
 add.s64 %rd48, %rd45, %rd154;
 ld.global.f32 %f50, [%rd48];
 fma.rn.f32 %f102, %f50, %f49, %f102;
-@%p10 bra $L__BB21_17;
+@%p10 bra $L__BB22_17;
 add.s64 %rd156, %rd48, %rd154;
 add.s64 %rd158, %rd47, %rd153;
 ld.global.f32 %f51, [%rd158];
 neg.f32 %f52, %f51;
 ld.global.f32 %f53, [%rd156];
 fma.rn.f32 %f102, %f53, %f52, %f102;
-$L__BB21_17:
+$L__BB22_17:
 add.s64 %rd161, %rd6, %rd137;
 mov.u64 %rd229, 0;
 st.global.f32 [%rd161], %f102;
 mov.f32 %f106, 0f00000000;
-@%p6 bra $L__BB21_20;
+@%p6 bra $L__BB22_20;
 shl.b64 %rd163, %rd232, 2;
 add.s64 %rd227, %rd8, %rd163;
 shl.b64 %rd164, %rd233, 2;
@@ -11492,7 +11551,7 @@ add.s64 %rd228, %rd7, %rd164;
 shl.b64 %rd51, %rd119, 2;
 shl.b64 %rd52, %rd215, 2;
 mov.u64 %rd226, %rd26;
-$L__BB21_19:
+$L__BB22_19:
 ld.global.f32 %f57, [%rd228];
 ld.global.f32 %f58, [%rd227];
 fma.rn.f32 %f59, %f58, %f57, %f106;
@@ -11516,9 +11575,9 @@ fma.rn.f32 %f106, %f67, %f66, %f65;
 add.s64 %rd229, %rd229, 4;
 add.s64 %rd226, %rd226, -4;
 setp.ne.s64 %p12, %rd226, 0;
-@%p12 bra $L__BB21_19;
-$L__BB21_20:
-@%p8 bra $L__BB21_24;
+@%p12 bra $L__BB22_19;
+$L__BB22_20:
+@%p8 bra $L__BB22_24;
 setp.eq.s64 %p14, %rd25, 1;
 mul.lo.s64 %rd171, %rd229, %rd119;
 add.s64 %rd172, %rd171, %rd232;
@@ -11531,7 +11590,7 @@ add.s64 %rd63, %rd7, %rd176;
 ld.global.f32 %f68, [%rd63];
 ld.global.f32 %f69, [%rd62];
 fma.rn.f32 %f106, %f69, %f68, %f106;
-@%p14 bra $L__BB21_24;
+@%p14 bra $L__BB22_24;
 setp.eq.s64 %p15, %rd25, 2;
 shl.b64 %rd177, %rd215, 2;
 add.s64 %rd64, %rd63, %rd177;
@@ -11540,51 +11599,51 @@ shl.b64 %rd178, %rd119, 2;
 add.s64 %rd65, %rd62, %rd178;
 ld.global.f32 %f71, [%rd65];
 fma.rn.f32 %f106, %f71, %f70, %f106;
-@%p15 bra $L__BB21_24;
+@%p15 bra $L__BB22_24;
 add.s64 %rd180, %rd65, %rd178;
 add.s64 %rd182, %rd64, %rd177;
 ld.global.f32 %f72, [%rd182];
 ld.global.f32 %f73, [%rd180];
 fma.rn.f32 %f106, %f73, %f72, %f106;
-$L__BB21_24:
+$L__BB22_24:
 mul.rn.f32 %f74, %f106, %f28;
 st.global.f32 [%rd31], %f74;
 add.s64 %rd217, %rd217, 32;
 add.s64 %rd232, %rd232, 32;
 setp.lt.u64 %p16, %rd232, %rd119;
-@%p16 bra $L__BB21_27;
-$L__BB21_26:
+@%p16 bra $L__BB22_27;
+$L__BB22_26:
 add.s64 %rd233, %rd233, 1;
 sub.s64 %rd232, %rd232, %rd119;
 setp.ge.u64 %p17, %rd232, %rd119;
-@%p17 bra $L__BB21_26;
-$L__BB21_27:
+@%p17 bra $L__BB22_26;
+$L__BB22_27:
 add.s64 %rd216, %rd216, 1;
 setp.lt.u64 %p18, %rd216, 8;
 setp.lt.u64 %p19, %rd217, %rd118;
 and.pred %p20, %p19, %p18;
-@%p20 bra $L__BB21_10;
-bra.uni $L__BB21_46;
-$L__BB21_33:
+@%p20 bra $L__BB22_10;
+bra.uni $L__BB22_46;
+$L__BB22_33:
 and.b64 %rd84, %rd120, 3;
 sub.s64 %rd85, %rd120, %rd84;
 shl.b64 %rd86, %rd119, 2;
 shl.b64 %rd87, %rd215, 2;
 mov.u64 %rd239, 0;
-$L__BB21_34:
+$L__BB22_34:
 setp.eq.s64 %p26, %rd120, 0;
 mov.f32 %f110, 0f00000000;
-@%p26 bra $L__BB21_42;
+@%p26 bra $L__BB22_42;
 setp.lt.u64 %p27, %rd24, 3;
 mov.f32 %f110, 0f00000000;
 mov.u64 %rd247, 0;
-@%p27 bra $L__BB21_38;
+@%p27 bra $L__BB22_38;
 shl.b64 %rd190, %rd232, 2;
 add.s64 %rd245, %rd8, %rd190;
 shl.b64 %rd191, %rd233, 2;
 add.s64 %rd246, %rd7, %rd191;
 mov.u64 %rd244, %rd85;
-$L__BB21_37:
+$L__BB22_37:
 ld.global.f32 %f81, [%rd246];
 ld.global.f32 %f82, [%rd245];
 fma.rn.f32 %f83, %f82, %f81, %f110;
@@ -11608,10 +11667,10 @@ fma.rn.f32 %f110, %f91, %f90, %f89;
 add.s64 %rd247, %rd247, 4;
 add.s64 %rd244, %rd244, -4;
 setp.ne.s64 %p28, %rd244, 0;
-@%p28 bra $L__BB21_37;
-$L__BB21_38:
+@%p28 bra $L__BB22_37;
+$L__BB22_38:
 setp.eq.s64 %p29, %rd84, 0;
-@%p29 bra $L__BB21_42;
+@%p29 bra $L__BB22_42;
 setp.eq.s64 %p30, %rd84, 1;
 mul.lo.s64 %rd198, %rd247, %rd119;
 add.s64 %rd199, %rd198, %rd232;
@@ -11624,20 +11683,20 @@ add.s64 %rd104, %rd7, %rd203;
 ld.global.f32 %f92, [%rd104];
 ld.global.f32 %f93, [%rd103];
 fma.rn.f32 %f110, %f93, %f92, %f110;
-@%p30 bra $L__BB21_42;
+@%p30 bra $L__BB22_42;
 setp.eq.s64 %p31, %rd84, 2;
 add.s64 %rd105, %rd104, %rd87;
 ld.global.f32 %f94, [%rd105];
 add.s64 %rd106, %rd103, %rd86;
 ld.global.f32 %f95, [%rd106];
 fma.rn.f32 %f110, %f95, %f94, %f110;
-@%p31 bra $L__BB21_42;
+@%p31 bra $L__BB22_42;
 add.s64 %rd207, %rd106, %rd86;
 add.s64 %rd209, %rd105, %rd87;
 ld.global.f32 %f96, [%rd209];
 ld.global.f32 %f97, [%rd207];
 fma.rn.f32 %f110, %f97, %f96, %f110;
-$L__BB21_42:
+$L__BB22_42:
 shl.b64 %rd210, %rd217, 2;
 add.s64 %rd211, %rd4, %rd210;
 mul.rn.f32 %f98, %f110, %f28;
@@ -11645,24 +11704,24 @@ st.global.f32 [%rd211], %f98;
 add.s64 %rd217, %rd217, 32;
 add.s64 %rd232, %rd232, 32;
 setp.lt.u64 %p32, %rd232, %rd119;
-@%p32 bra $L__BB21_45;
-$L__BB21_44:
+@%p32 bra $L__BB22_45;
+$L__BB22_44:
 add.s64 %rd233, %rd233, 1;
 sub.s64 %rd232, %rd232, %rd119;
 setp.ge.u64 %p33, %rd232, %rd119;
-@%p33 bra $L__BB21_44;
-$L__BB21_45:
+@%p33 bra $L__BB22_44;
+$L__BB22_45:
 add.s64 %rd239, %rd239, 1;
 setp.lt.u64 %p34, %rd239, 8;
 setp.lt.u64 %p35, %rd217, %rd118;
 and.pred %p36, %p35, %p34;
-@%p36 bra $L__BB21_34;
-bra.uni $L__BB21_46;
-$L__BB21_28:
+@%p36 bra $L__BB22_34;
+bra.uni $L__BB22_46;
+$L__BB22_28:
 mov.f32 %f75, 0f00000000;
 mul.rn.f32 %f19, %f75, %f28;
 mov.u64 %rd234, 0;
-$L__BB21_29:
+$L__BB22_29:
 shl.b64 %rd184, %rd217, 2;
 add.s64 %rd185, %rd4, %rd184;
 ld.global.f32 %f76, [%rd185];
@@ -11672,18 +11731,18 @@ st.global.f32 [%rd185], %f19;
 add.s64 %rd217, %rd217, 32;
 add.s64 %rd232, %rd232, 32;
 setp.lt.u64 %p21, %rd232, %rd119;
-@%p21 bra $L__BB21_32;
-$L__BB21_31:
+@%p21 bra $L__BB22_32;
+$L__BB22_31:
 sub.s64 %rd232, %rd232, %rd119;
 setp.ge.u64 %p22, %rd232, %rd119;
-@%p22 bra $L__BB21_31;
-$L__BB21_32:
+@%p22 bra $L__BB22_31;
+$L__BB22_32:
 add.s64 %rd234, %rd234, 1;
 setp.lt.u64 %p23, %rd234, 8;
 setp.lt.u64 %p24, %rd217, %rd118;
 and.pred %p25, %p24, %p23;
-@%p25 bra $L__BB21_29;
-$L__BB21_46:
+@%p25 bra $L__BB22_29;
+$L__BB22_46:
 ret;
 }
 )ptx"

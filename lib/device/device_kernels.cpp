@@ -164,6 +164,13 @@ int DeviceKernels::look(cuda::Stream stream, const float* values, std::size_t co
   return Launches(*this, stream).add(GOSSAMER_ENTRY(look), blocks_for(count), values, count, not_finite);
 }
 
+int DeviceKernels::largest_heads(cuda::Stream stream, std::span<const std::uint16_t> words, std::size_t stride,
+                                 std::span<std::uint16_t> largest) const {
+  return Launches(*this, stream)
+      .add(GOSSAMER_ENTRY(largest_heads), blocks_for(largest.size(), 1), words.data(), words.size(), stride,
+           largest.data());
+}
+
 int DeviceKernels::widen(cuda::Stream stream, const cuda::Halves& from, float* to, std::uint32_t* not_finite) const {
   return Launches(*this, stream).add(GOSSAMER_ENTRY(widen), blocks_for(from.count), from, to, not_finite);
 }

@@ -25,6 +25,10 @@ class DeviceKernels {
   int place(cuda::Stream stream, cuda::Format format, const cuda::Place& work, std::uint32_t* not_finite) const;
   /// Sets `not_finite` to 1 if one of `count` values is NaN or infinite.
   int look(cuda::Stream stream, const float* values, std::size_t count, std::uint32_t* not_finite) const;
+  /// Looks at the words 0, stride, 2 · stride, … without their upper bits. Each number of `largest` gets the maximum of
+  /// a part of these words.
+  int largest_heads(cuda::Stream stream, std::span<const std::uint16_t> words, std::size_t stride,
+                    std::span<std::uint16_t> largest) const;
   /// These two do what stage_in() and stage_out() do. widen() also looks at the values.
   int widen(cuda::Stream stream, const cuda::Halves& from, float* to, std::uint32_t* not_finite) const;
   int narrow(cuda::Stream stream, const float* from, const cuda::Halves& to) const;

@@ -21,12 +21,6 @@ bool merges_on_board(const HostGroup& group) noexcept {
   return group.hosts > 1 && merges_records(group.hosts * group.ranks.size);
 }
 
-/// In a record the bits of the rank that no rank needs have the rank's magnitude.
-CallHeader with_magnitude(CallHeader header, Magnitude magnitude) noexcept {
-  header.rank = static_cast<std::int32_t>(Magnitudes::of(header.rank, magnitude).leader);
-  return header;
-}
-
 /// Takes the magnitude out of a record's header.
 Magnitudes take_magnitude(CallHeader& header) noexcept {
   Magnitudes own{.leader = static_cast<std::uint32_t>(header.rank)};
@@ -82,29 +76,38 @@ Task HeaderExchange::run(Call& call, CallHeader mine, Measured measured, Bytes d
   call.engine.expect_all_ranks(call);
   Task exchange = merge_ ? merge(call, mine, measured, data) : gather(call, mine, measured, data);
   co_await exchange;
-  magnitude_ = 0;
-  NormWatch* const watch = std::exchange(watch_, nullptr);
   if (!merge_) summarise_records();
-  call.all_joined();
-  compare(call.name(), mine);
-  if (watch == nullptr || summary_.magnitudes.smallest == 0) co_return;
-  if (const std::optional<Error> refusal = watch->judge(summary_.magnitudes, mine.op, call.name()))
-    throw Error(*refusal);
+  conclude(call, mine);
+}
+
+/// In a record the bits of the rank that no rank needs have the rank's magnitude.
+CallHeader HeaderExchange::with_magnitude(CallHeader mine) const noexcept {
+  mine.rank = static_cast<std::int32_t>(Magnitudes::of(mine.rank, magnitude_).leader);
+  return mine;
 }
 
 void HeaderExchange::take(Call& call, const CallHeader& mine, std::span<const CallHeader> all) {
   const Bytes bytes = std::as_bytes(all);
   records_.assign(bytes.begin(), bytes.end());
   summarise_records();
+  conclude(call, mine);
+}
+
+void HeaderExchange::conclude(Call& call, const CallHeader& mine) {
+  magnitude_ = 0;
+  NormWatch* const watch = std::exchange(watch_, nullptr);
   call.all_joined();
   compare(call.name(), mine);
+  if (watch == nullptr || summary_.magnitudes.smallest == 0) return;
+  if (const std::optional<Error> refusal = watch->judge(summary_.magnitudes, mine.op, call.name()))
+    throw Error(*refusal);
 }
 
 // ---- Gathering ------------------------------------------------------------------------------------------------------
 
 void HeaderExchange::write_record(MutableBytes out, const CallHeader& mine, const Measured& measured) const {
   ByteWriter writer(out);
-  writer.put(with_magnitude(mine, magnitude_));
+  writer.put(with_magnitude(mine));
   if (extras_.has_note) writer.put(note_);
   if (extras_.measures) writer.put(measured);
 }

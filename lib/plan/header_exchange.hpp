@@ -54,6 +54,8 @@ class HeaderExchange {
   /// The next record has this rank's magnitude. Unless `watch` is null, that run() lets it judge the call, and throws
   /// its refusal.
   void set_magnitude(Magnitude own, NormWatch* watch) noexcept { magnitude_ = own, watch_ = watch; }
+  /// This rank's header as it travels.
+  [[nodiscard]] CallHeader with_magnitude(CallHeader mine) const noexcept;
   /// Like run(), for the headers of all ranks that have come by other means. The records must have no extras.
   void take(Call& call, const CallHeader& mine, std::span<const CallHeader> all);
   [[nodiscard]] Extras extras() const noexcept { return extras_; }
@@ -83,6 +85,7 @@ class HeaderExchange {
   void summarise_records();
   Task merge(Call& call, CallHeader mine, Measured measured, Bytes data);
   void merge_into_own(const std::vector<const std::byte*>& all, const CallHeader& mine, std::size_t data_bytes);
+  void conclude(Call& call, const CallHeader& mine);
   void compare(std::string_view tensor, const CallHeader& mine) const;
   void expect_each_residual_once(std::string_view tensor) const;
 

@@ -21,8 +21,21 @@ inline constexpr int kMagnitudesPerOctave = 4;
 struct Sample {
   std::size_t count = SIZE_MAX;  ///< A shorter array is taken whole.
   std::uint64_t turn = 0;
+
+  /// The indices first, first + stride, … below `end`.
+  struct Indices {
+    std::size_t first;
+    std::size_t stride;
+    std::size_t end;
+  };
+  [[nodiscard]] Indices among(std::size_t elements) const noexcept;
+  /// The same for the elements' *heads*, in an array of 16-bit words. A head is the upper 16 bits of an element.
+  /// Without their signs, heads are ordered like the absolute values, and they have all bits of a Magnitude.
+  [[nodiscard]] Indices heads_in(DType type, std::size_t bytes) const noexcept;
 };
 [[nodiscard]] Magnitude magnitude_of(DType type, Bytes values, Sample sample) noexcept;
+/// `head` has no sign.
+[[nodiscard]] Magnitude magnitude_of_head(DType type, std::uint16_t head) noexcept;
 /// The mean of the squares, from a sample of at most a few thousand elements.
 [[nodiscard]] double mean_square_of(DType type, Bytes values) noexcept;
 

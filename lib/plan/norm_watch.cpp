@@ -8,23 +8,11 @@
 namespace gossamer {
 namespace {
 
-// A single call alarms only by a factor of a million: one batch can make a gradient a thousand times as large.
-constexpr int kBlowUp = 20 * kMagnitudesPerOctave;
-// A rank measures long before that. So when all ranks grow together, they learn it of each other.
-constexpr int kGrowth = kBlowUp / 2;
 // A factor of 32 alarms if it lasts. The gradients of ranks with unlike data differ by less.
 constexpr int kLead = 5 * kMagnitudesPerOctave;
 constexpr int kCallsInLead = 8;
 
 }  // namespace
-
-Magnitude NormWatch::measure(DType type, Bytes values, std::uint64_t call, bool is_due) const noexcept {
-  if (measures_all_) return magnitude_of(type, values, {});
-  const std::size_t share = values.size() / 8192;
-  if (is_due) return magnitude_of(type, values, {std::clamp<std::size_t>(share, 32, 256), call});
-  const Magnitude glance = magnitude_of(type, values, {std::clamp<std::size_t>(share, 1, 64), call});
-  return usual_ != 0 && glance >= usual_ + kGrowth ? magnitude_of(type, values, {}) : Magnitude{0};
-}
 
 std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_view tensor) {
   if (std::exchange(op_, op) != op) usual_ = 0;

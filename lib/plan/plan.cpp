@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "lib/collectives/gather_broadcast.hpp"
+#include "lib/plan/device/device_magnitude.hpp"
 #include "lib/plan/sharded/sharded_levels.hpp"
 #include "lib/plan/tensor_memory.hpp"
 
@@ -69,6 +70,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       residual_(state_, shape_, share(), local_ ? local_->gpu() : nullptr),
       network_(call_, state_, network_setup(spec.codec.dense_calls)) {
   if (local_) local_->stack_on(network_);
+  if (local_ && local_->gpu() != nullptr) prepare_magnitudes(*local_->gpu());
   MemorySum* const in_memory = local_ ? nullptr : network_.in_memory();
   // Ranks that share cores must not spin for each other.
   if (in_memory != nullptr && in_memory->summed_by_all() && team.engine->has_core()) at_once_ = in_memory;
@@ -169,10 +171,11 @@ Task Plan::sum_bucket_in_turn(std::byte* data, CallHeader header) {
 bool Plan::try_at_once(const SumRequest& request) {
   if (unregistered_) begin_unregistered(request.number);
   if (request.refusal || has_loaded() || (unregistered_ && !unregistered_->is_next())) return false;
-  const std::uint64_t number = collectives_;
-  if (!unregistered_ && (norm_watch_.is_due(number, true) ||
-                         norm_watch_.measure(shape_.dtype, {request.data, bytes_}, number, false) != 0)) {
-    return false;
+  if (!unregistered_) {
+    const NormWatch::Look look = norm_watch_.look_in(collectives_, true);
+    const auto of_sample = [&](Sample sample) { return magnitude_of(request, sample); };
+    if (look != NormWatch::Look::glance || norm_watch_.measure(look, collectives_, bytes_, of_sample) != 0)
+      return false;
   }
   const double mean = is_mean(request.op) ? 1.0 / team_.size : 1.0;
   bool is_finite = true;
@@ -196,13 +199,32 @@ Task Plan::reduce(SumRequest request) {
 /// The call has taken its tag. Calls without a tensor are not watched, since they may sum anything.
 void Plan::watch_norm(const SumRequest& request) {
   if (unregistered_ || !request.is_watched || team_.size == 1) return;
-  const Bytes values(request.data, request.device || request.refusal ? 0 : bytes_);
   const bool is_outer_step = request.op == Op::mean_of_changes;
-  if (is_outer_step) own_square_ = mean_square_of(shape_.dtype, values);
+  if (is_outer_step)
+    own_square_ = mean_square_of(shape_.dtype, {request.data, request.device || request.refusal ? 0 : bytes_});
   const std::uint64_t number = collectives_ - 1;
-  const bool is_due = is_outer_step || norm_watch_.is_due(number, sums_at_once());
-  (local_ ? local_->headers() : network_.headers())
-      .set_magnitude(norm_watch_.measure(shape_.dtype, values, number, is_due), &norm_watch_);
+  const NormWatch::Look look = is_outer_step ? NormWatch::Look::whole : norm_watch_.look_in(number, sums_at_once());
+  const Magnitude own =
+      norm_watch_.measure(look, number, bytes_, [&](Sample sample) { return magnitude_of(request, sample); });
+  (local_ ? local_->headers() : network_.headers()).set_magnitude(own, &norm_watch_);
+}
+
+Magnitude Plan::magnitude_of(const SumRequest& request, Sample sample) {
+  if (request.refusal) return 0;
+  const Bytes values(request.data, bytes_);
+  if (!request.device) return gossamer::magnitude_of(shape_.dtype, values, sample);
+  return device_magnitude_ ? device_magnitude_->of(shape_.dtype, values, sample) : Magnitude{0};
+}
+
+/// NCCL also sums on a device that cannot run the kernels. Such data are not watched.
+void Plan::prepare_magnitudes(const DeviceAllocation& place) {
+  if (unregistered_ || team_.size == 1 || (device_magnitude_ && device_magnitude_->place().shares_context(place)))
+    return;
+  try {
+    device_magnitude_ = std::make_unique<DeviceMagnitude>(place);
+  } catch (const Error&) {
+    device_magnitude_.reset();
+  }
 }
 
 Task Plan::sum_with_carried(SumRequest request) {
@@ -321,8 +343,6 @@ Task Plan::counted(Task body, DataRefusal refusal) {
 // ---- The two halves, for a sharded tensor ---------------------------------------------------------------------------
 
 Task Plan::reduce_scatter(const ShardArrays& arrays, Op op, const DataRefusal& refusal) {
-  if (team_.config.max_norm_ratio)
-    fail(Status::unsupported, "max_norm_ratio= cannot refuse a reduce-scatter: remove the key");
   call_.begin("reduce-scatter", next_tag());
   adapt_residual(op);
   return counted(sharded_->reduce_scatter(arrays, header_of({.op = op, .refusal = refusal})), refusal);
@@ -360,7 +380,10 @@ Task Plan::broadcast_from(std::byte* data, int root, Status refusal) {
 
 bool Plan::prepare_device(const DeviceAllocation& place) {
   if (sharded_ || team_.config.max_norm_ratio) return false;
-  return local_ ? local_->gpu() != nullptr : network_.prepare_device(place) && dense_calls() == 0;
+  if (local_) return local_->gpu() != nullptr;
+  if (!network_.prepare_device(place)) return false;
+  prepare_magnitudes(place);
+  return dense_calls() == 0;
 }
 
 std::optional<DeviceData> Plan::look_on_device(const std::byte* data, const DeviceAllocation& place) {
@@ -368,8 +391,13 @@ std::optional<DeviceData> Plan::look_on_device(const std::byte* data, const Devi
     team_.warn_of_copy(name(), shape_.count(), "max_norm_ratio= looks at the values in host memory");
     return std::nullopt;
   }
-  if (!local_)
-    return state_.carried.empty() && state_.residual_ranks == 0 ? network_.look_on_device(data, place) : std::nullopt;
+  if (!local_) {
+    if (!state_.carried.empty() || state_.residual_ranks != 0) return std::nullopt;
+    const std::optional<DeviceData> found = network_.look_on_device(data, place);
+    if (found && !StreamGate::any_is_closed())
+      prepare_magnitudes(place);  // CUDA allocates nothing while a stream waits.
+    return found;
+  }
   const DeviceAllocation* const gpu = local_->gpu();
   if (gpu == nullptr) team_.warn_of_shared_memory(name(), shape_.count());
   if (gpu != nullptr && !place.shares_context(*gpu)) {

@@ -13,6 +13,7 @@
 
 namespace gossamer {
 
+class DeviceMagnitude;
 class ShardedLevels;
 
 /// The running totals of a tensor's calls.
@@ -115,6 +116,8 @@ class Plan {
   /// The random streams of a gossip round.
   [[nodiscard]] const RandomStreams& random() const noexcept { return random_; }
   [[nodiscard]] NormWatch& norm_watch() noexcept { return norm_watch_; }
+  /// The magnitude of the request's data, which may be in device memory.
+  [[nodiscard]] Magnitude magnitude_of(const SumRequest& request, Sample sample);
   /// The mean square of this rank's changes in the last outer step.
   [[nodiscard]] double own_square() const noexcept { return own_square_; }
   /// The exchange by which the plan's calls begin. Calls that compare their headers by other means need its extras.
@@ -188,6 +191,7 @@ class Plan {
   void begin_unregistered(std::uint64_t number);
   [[nodiscard]] CallHeader header_of(const SumRequest& request) const noexcept;
   void watch_norm(const SumRequest& request);
+  void prepare_magnitudes(const DeviceAllocation& place);
   Task sum(const SumRequest& request);
   Task sum_with_carried(SumRequest request);
   Task sum_uploaded(SumRequest request);
@@ -223,6 +227,7 @@ class Plan {
   std::uint64_t collectives_ = 0;  // The plan has made so many collective calls.
   TensorTotals totals_;
   NormWatch norm_watch_{team_};
+  std::unique_ptr<DeviceMagnitude> device_magnitude_;  // It is null until data stay on a device that has the kernels.
   double own_square_ = 0;
 };
 

@@ -38,7 +38,7 @@ std::map<std::string, Kernel>& kernels() {
   // clang-format off
   static std::map<std::string, Kernel> all = {
       KERNEL(hop), KERNEL(place), KERNEL(look), KERNEL(widen), KERNEL(narrow), KERNEL(add_halves),
-      KERNEL(survey_tiles), KERNEL(round_values), KERNEL(place_sums),
+      KERNEL(largest_heads), KERNEL(survey_tiles), KERNEL(round_values), KERNEL(place_sums),
       KERNEL(clear_counts), KERNEL(add_residual), KERNEL(count_digits), KERNEL(find_digit), KERNEL(count_found),
       KERNEL(add_up), KERNEL(take_found), KERNEL(keep_rest), KERNEL(put_entries),
       KERNEL(multiply_rows), KERNEL(multiply_columns), KERNEL(add_slices), KERNEL(place_values)};

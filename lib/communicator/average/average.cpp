@@ -264,17 +264,20 @@ void Average::refuse_mistake(const CallHeader& header, const AverageNote& note) 
                           header.rank == header_.rank ? ": " + reason_ : "; its goss_last_error() says why"));
 }
 
-/// The largest magnitude of the list's tensors in host memory, without the rank's weight.
+/// The largest magnitude of the list's tensors, without the rank's weight.
 Magnitude Average::measure() const {
   if (list_.empty() || comm_.team().size == 1) return 0;
   const NormWatch& watch = list_.front().tensor().plan().norm_watch();
   const std::uint64_t number = items_.front().step;
-  const bool is_due = watch.is_due(number);
+  const NormWatch::Look look = watch.look_in(number);
   Magnitude largest = 0;
   for (const ListedTensor& each : list_) {
     // The tensors take turns at being glanced at.
-    if (!each.is_on_host() || !(is_due || &each == &list_[number % list_.size()])) continue;
-    largest = std::max(largest, watch.measure(each.dtype(), each.values(), number, is_due));
+    if (look == NormWatch::Look::glance && &each != &list_[number % list_.size()]) continue;
+    const auto of_sample = [&](Sample sample) {
+      return each.tensor().plan().magnitude_of(each.request(Op::mean), sample);
+    };
+    largest = std::max(largest, watch.measure(look, number, each.values().size(), of_sample));
   }
   return largest;
 }

@@ -26,7 +26,6 @@ class ListedTensor {
 
   /// The values are in host memory, unless the tensor's plan sums them on a device. Small tensors are in host memory.
   [[nodiscard]] MutableBytes values() const noexcept { return {values_, count_ * size_of(dtype())}; }
-  [[nodiscard]] bool is_on_host() const noexcept { return !device_; }
   [[nodiscard]] SumRequest request(Op op) const noexcept {
     return {.data = values_, .op = op, .device = found_, .transcript = transcript_};
   }

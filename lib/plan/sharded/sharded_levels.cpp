@@ -66,10 +66,22 @@ void ShardedLevels::find_owners(const ShardArrays& arrays) {
   std::ranges::transform(proxies_.owners(), values_.begin(), [&](int owner) { return part_of(arrays, owner).data(); });
 }
 
-/// All ranks look at the part of rank 0, which is the longest.
+/// Samples come from the longest part, which is the same on all ranks.
 void ShardedLevels::watch_norm(const ShardArrays& arrays) {
-  const std::uint64_t number = reduce_scatters_++;
-  headers_.set_magnitude(norm_watch_.measure(shards_.dtype(), part_of(arrays, 0), number, norm_watch_.is_due(number)),
+  Bytes longest;
+  for (int rank = 0; rank < team_.size; ++rank) {
+    if (shards_.bytes_of(rank) > longest.size()) longest = part_of(arrays, rank);
+  }
+  const auto of_sample = [&](Sample sample) {
+    if (sample.count != SIZE_MAX) return magnitude_of(shards_.dtype(), longest, sample);
+    Magnitude largest = 0;
+    for (int rank = 0; rank < team_.size; ++rank) {
+      largest = std::max(largest, magnitude_of(shards_.dtype(), part_of(arrays, rank), sample));
+    }
+    return largest;
+  };
+  const std::uint64_t number = reduce_scatters_;
+  headers_.set_magnitude(norm_watch_.measure(norm_watch_.look_in(number), number, longest.size(), of_sample),
                          &norm_watch_);
 }
 
@@ -81,7 +93,7 @@ Task ShardedLevels::compare(CallHeader header) {
 
 Task ShardedLevels::exchange_short(CallHeader header, FunctionRef<Bytes(int)> values_for) {
   ++state_.progress.calls;
-  co_await short_shards_->exchange(header, values_for);
+  co_await short_shards_->exchange(headers_.with_magnitude(header), values_for);
   headers_.take(call_, header, short_shards_->headers());
   state_.mark_told(headers_.any_resets_codec());
 }
@@ -100,12 +112,13 @@ Task ShardedLevels::reduce_scatter(ShardArrays given, CallHeader header) {
     }
     header.may_overflow = state_.shards || (team_.config.nonfinite_is_error && may_overflow(arrays));
   }
-  if (!short_shards_ && header.refusal == 0) watch_norm(arrays);
+  if (header.refusal == 0) watch_norm(arrays);
+  ++reduce_scatters_;
   bool finite = true;
   if (proxy_level_) co_await proxy_level_->prepare(arrays);
   if (short_shards_) {
     co_await sum_short(arrays, header, finite);
-  } else if (may_overlap()) {
+  } else if (may_overlap() && !team_.config.max_norm_ratio) {  // A refused call must not have written the shard.
     co_await side_by_side(call_, compare(header), sum(arrays, header.op, finite));
   } else {
     co_await compare(header);

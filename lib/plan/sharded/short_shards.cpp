@@ -17,7 +17,10 @@ bool ShortShards::suits(const Shards& shards) noexcept {
 }
 
 ShortShards::ShortShards(Call& call, const Shards& shards)
-    : exchange_(call), headers_(static_cast<std::size_t>(shards.ranks())), values_(headers_.size()) {
+    : rank_(call.engine.rank()),
+      exchange_(call),
+      headers_(static_cast<std::size_t>(shards.ranks())),
+      values_(headers_.size()) {
   const int ranks = shards.ranks();
   const std::size_t bytes = sizeof(CallHeader) + longest_bytes(shards);
   for (int distance = 1; distance < ranks; ++distance) {
@@ -27,8 +30,8 @@ ShortShards::ShortShards(Call& call, const Shards& shards)
 }
 
 Task ShortShards::exchange(CallHeader mine, FunctionRef<Bytes(int)> values_for) {
-  headers_[static_cast<std::size_t>(mine.rank)] = mine;
-  values_[static_cast<std::size_t>(mine.rank)] = values_for(mine.rank);
+  headers_[static_cast<std::size_t>(rank_)] = mine;
+  values_[static_cast<std::size_t>(rank_)] = values_for(rank_);
   const auto make = [&](std::size_t row, std::size_t, MutableBytes slot) {
     ByteWriter message(slot);
     message.put(mine);

@@ -30,6 +30,7 @@ class ShortShards {
   [[nodiscard]] CoroutineHome& home() noexcept { return exchange_.home(); }
 
  private:
+  int rank_;
   DirectExchange exchange_;
   std::vector<CallHeader> headers_;
   std::vector<Bytes> values_;  // They are by rank, and lie in the exchange's slots.

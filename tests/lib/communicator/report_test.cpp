@@ -1,6 +1,7 @@
 // Simulated ranks have exact times and rates, against which the report is held.
 #include <doctest/doctest.h>
 
+#include <climits>
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -24,9 +25,10 @@ struct Job {
   int steps = 20;
   std::function<double(int rank, int step)> seconds = [](int, int) { return 0.8; };
   std::function<float(int rank, int step)> scale = [](int, int) { return 1.0F; };
-  enum class Call { all_reduce, average, mix } call = Call::all_reduce;
+  enum class Call { all_reduce, average, mix, reduce_scatter } call = Call::all_reduce;
   bool has_barrier = false;
   double first_weight = 1;
+  int spike_from = INT_MAX;  // From this step on, the last value of rank 1 is 1e30.
 };
 
 struct Outcome {
@@ -45,7 +47,11 @@ Outcome run(const Job& job) {
   simulation::World(job.cluster).run([&](simulation::Rank& rank) {
     const simulation::Comm comm = rank.connect(job.config);
     goss_tensor* tensor = nullptr;
-    check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 1, &job.count, nullptr, &tensor));
+    const bool is_sharded = job.call == Job::Call::reduce_scatter;
+    std::vector<float> shard(job.count / static_cast<std::size_t>(job.cluster.ranks));
+    check(is_sharded
+              ? goss_tensor_create_sharded(comm.get(), "w", GOSS_FLOAT32, 1, &job.count, shard.size(), nullptr, &tensor)
+              : goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 1, &job.count, nullptr, &tensor));
     std::mt19937 random(static_cast<unsigned>(rank.number()));
     std::normal_distribution<float> normal;
     std::vector<float> values(job.count, 100);
@@ -54,10 +60,12 @@ Outcome run(const Job& job) {
       if (job.has_barrier) check(goss_barrier(comm.get()));
       const bool moves = job.call == Job::Call::mix;
       for (float& value : values) value = (moves ? value : 0) + job.scale(rank.number(), step) * normal(random);
-      const std::vector<float> before = values;
+      if (rank.number() == 1 && step >= job.spike_from) values.back() = 1e30F;
+      const std::pair before(values, shard);
       double weight = rank.number() == 0 ? job.first_weight : 1;
       void* const data = values.data();
-      const goss_status status = moves                            ? goss_mix(tensor, data)
+      const goss_status status = moves        ? goss_mix(tensor, data)
+                                 : is_sharded ? goss_reduce_scatter(tensor, data, 0, shard.data(), GOSS_MEAN)
                                  : job.call == Job::Call::average ? goss_average(1, &tensor, &data, &weight)
                                                                   : goss_allreduce(tensor, data, GOSS_MEAN);
       if (status != GOSS_ERR_NUMERIC) {
@@ -66,7 +74,7 @@ Outcome run(const Job& job) {
       }
       outcome.refused[static_cast<std::size_t>(rank.number())].push_back(step);
       outcome.error = goss_last_error();
-      CHECK(values == before);
+      CHECK((std::pair(values, shard) == before));
     }
     std::array<char, GOSS_REPORT_BYTES> text{};
     check(goss_comm_report(comm.get(), GOSS_JSON, text.data(), text.size()));
@@ -188,6 +196,34 @@ TEST_CASE("values that blow up in a single call warn, and max_norm_ratio refuses
         const Outcome refused = run(job);
         for (const std::vector<int>& steps : refused.refused) CHECK(steps == std::vector{22});
         CHECK(has(refused.error, "the input of rank 1 to 'w'"));
+      }
+    }
+  }
+}
+
+TEST_CASE("a single value that blows up is found in its outer step, and within 68 calls of other kinds") {
+  for (const Job::Call call : {Job::Call::all_reduce, Job::Call::average, Job::Call::reduce_scatter}) {
+    CAPTURE(call);
+    CHECK(has(run({.count = 1 << 14, .steps = 69, .call = call, .spike_from = 20}).warnings, "the values of rank 1 "));
+  }
+  const Job outer{.config = "mixing=mean outer=nesterov", .steps = 6, .call = Job::Call::mix, .spike_from = 5};
+  CHECK(has(run(outer).warnings, "the values of rank 1 "));
+}
+
+TEST_CASE("max_norm_ratio refuses a reduce-scatter for a single value, and leaves the shard as it was") {
+  for (const int ranks_per_host : {1, 2, 4}) {
+    for (const std::string codec : {"identity", "int8"}) {
+      for (const std::size_t count : {std::size_t{4096}, std::size_t{1} << 17}) {
+        INFO(ranks_per_host, " ranks on a host, ", codec, ", ", count, " values");
+        const Outcome outcome = run({.cluster = {.ranks = 4, .ranks_per_host = ranks_per_host},
+                                     .config = "max_norm_ratio=1000 codec=" + codec,
+                                     .count = count,
+                                     .steps = 4,
+                                     .scale = [](int rank, int step) { return rank == 2 && step == 1 ? 1e9F : 1.0F; },
+                                     .call = Job::Call::reduce_scatter,
+                                     .spike_from = 3});
+        for (const std::vector<int>& steps : outcome.refused) CHECK(steps == std::vector{1, 3});
+        CHECK(has(outcome.error, "the input of rank 1 to 'w'"));
       }
     }
   }

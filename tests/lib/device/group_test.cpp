@@ -10,8 +10,10 @@
 #include "lib/device/nccl.hpp"
 #include "lib/device/program_stream.hpp"
 #include "lib/host/shared_region.hpp"
+#include "lib/plan/device/device_magnitude.hpp"
 #include "tests/support/device_cases.hpp"
 #include "tests/support/paths.hpp"
+#include "tests/support/warnings.hpp"
 
 namespace gossamer::test::group_test {
 
@@ -442,6 +444,54 @@ TEST_CASE("an average weighs device memory where it is, and the residuals have w
       for (std::size_t i = 0; i < lost.size(); ++i) lost[i] += residuals[rank][i] / 4.0 - weights[rank] / 8 * given[i];
     }
     CHECK(std::abs(std::ranges::max(lost, {}, [](double each) { return std::abs(each); })) < 1e-5);
+  }
+}
+
+TEST_CASE("a GPU finds the same magnitudes as the processor") {
+  load_gpu();
+  cuda().set_context(nullptr);
+  DeviceMagnitude on_gpu(ProgramStream(nullptr, std::nullopt).place());
+  for (const std::size_t words : {4, 1000, 140'000}) {
+    // These bits are finite numbers of both signs in every type.
+    std::vector<std::uint16_t> bits(words);
+    for (std::size_t i = 0; i < words; ++i)
+      bits[i] = static_cast<std::uint16_t>(0x3900 + i * 7919 % 0x800 + i % 3 % 2 * 0x8000);
+    bits.back() = 0xC700;
+    Array<std::uint16_t> data(bits, true);
+    for (const DType type : {DType::float32, DType::float64, DType::float16, DType::bfloat16}) {
+      for (const Sample sample : {Sample{}, Sample{4, 5}, Sample{32, 1}}) {
+        const Magnitude wanted = magnitude_of(type, std::as_bytes(std::span(bits)), sample);
+        CHECK(wanted != 0);
+        CHECK(on_gpu.of(type, {reinterpret_cast<const std::byte*>(data.data()), 2 * words}, sample) == wanted);
+      }
+    }
+  }
+}
+
+TEST_CASE("a rank warns of values that blow up on its GPU") {
+  load_gpu();
+  fail_nccl_on();
+  for (const std::string config : {"node=off codec=int8", "topology=hierarchical:inside=nccl,local=2"}) {
+    for (const bool averages : {false, true}) {
+      INFO(config, averages ? ", average" : ", all-reduce");
+      constexpr std::size_t kCount = 40'000;
+      const CapturedStderr captured;
+      ThreadGroup threads(2);
+      run_ranks(2, [&](int rank) {
+        cuda().set_context(nullptr);
+        const CommHandle comm = make_comm(threads, rank, "transport=inproc " + config);
+        const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
+        for (const float value : {1.0F, rank == 1 ? 1e30F : 1.0F}) {
+          Array<float> array(std::vector(kCount, value), true);
+          goss_tensor* listed = tensor.get();
+          void* const data = array.data();
+          double weight = 1;
+          ok(averages ? goss_average(1, &listed, &data, &weight) : goss_allreduce(listed, data, GOSS_MEAN), "the call");
+        }
+      });
+      CHECK(captured.text().starts_with("gossamer[1] warn"));
+      CHECK(captured.text().find("the values of rank 1 ") != std::string::npos);
+    }
   }
 }
 

@@ -2,13 +2,17 @@
 
 import ctypes
 import os
+import signal
 import subprocess
 import sys
+import threading
+import time
 import unittest
 
 import torch
 import torch.distributed as dist
 from tests.forks import Job
+from tests.ranks import HANG_SECONDS
 
 IS_SIMULATED = hasattr(ctypes.CDLL(None), "fake_cuda_count")
 if IS_SIMULATED:
@@ -46,6 +50,28 @@ def on_ranks(size, work, *arguments):
         if isinstance(each, Exception):
             raise each
     return results
+
+
+def ends_by_ctrl_c(rank, backward, has_ended):
+    """Rank 0 alone calls `backward`, and gets SIGINT as soon as the pass has taken that signal over."""
+    if rank != 0:
+        return has_ended.wait(HANG_SECONDS)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    pythons = ctypes.pythonapi.PyOS_getsig(signal.SIGINT)
+
+    def press():
+        while ctypes.pythonapi.PyOS_getsig(signal.SIGINT) == pythons:
+            time.sleep(0.05)
+        os.kill(os.getpid(), signal.SIGINT)
+
+    threading.Thread(target=press, daemon=True).start()
+    try:
+        backward()
+    except KeyboardInterrupt:
+        return ctypes.pythonapi.PyOS_getsig(signal.SIGINT) == pythons
+    finally:
+        has_ended.set()
+    return False
 
 
 def contexts():

@@ -6,6 +6,7 @@ import unittest
 
 import torch
 import torch.distributed as dist
+from tests.forks import CONTEXT
 from torch.nn.parallel import DistributedDataParallel
 
 import gossamer.torch
@@ -15,6 +16,7 @@ from .machine import (
     IS_STAGED,
     Counts,
     contexts,
+    ends_by_ctrl_c,
     gpu_of,
     join,
     nccl_launches,
@@ -126,6 +128,17 @@ class Hook(unittest.TestCase):
     def test_gives_the_mean_with_nccl_inside_hosts(self):
         self.expect_means(4, f"codec=int8 {NCCL}", torch.bfloat16, 0.02, weighted=True)
 
+    def test_ctrl_c_ends_a_backward_pass_that_waits(self):
+        def train(rank, steps, has_ended):
+            join(rank)
+            ddp, _ = wrap(rank, "codec=int8")
+            for step in range(steps):
+                backward(ddp, rank, step)
+            return ends_by_ctrl_c(rank, ddp(inputs_of(rank, steps).cuda()).backward, has_ended)
+
+        for steps in 0, 3:  # The first pass waits in the comparison of the weights.
+            self.assertEqual(on_ranks(2, train, steps, CONTEXT.Event()), [True, True])
+
     @needs_gpus(2)
     def test_uses_only_the_gpu_of_the_parameters(self):
         def train(rank, sets_device):
@@ -156,6 +169,30 @@ class Hook(unittest.TestCase):
             orders = on_ranks(2, train, between)
             self.assertEqual(orders[0], orders[1])
             self.assertEqual(set(orders[0]), set(b"ab"))
+
+    @simulated_only
+    @nvidia_only
+    def test_a_rank_says_that_it_waits_for_nccl(self):
+        def connect(rank, reader, writer):
+            torch.cuda.set_device(rank)
+            dist.init_process_group("gloo")
+            lines = []
+            if rank == 0:
+                os.dup2(writer.fileno(), 2)
+
+            def allgather(mine):
+                blobs = [None, None]
+                dist.all_gather_object(blobs, mine)
+                if rank == 1 and b"fake-nccl" in blobs[0]:  # Rank 0 goes on alone with NCCL's id.
+                    lines.append(next(each for each in reader if "NCCL" in each))
+                return blobs
+
+            gossamer.Comm(f"{NCCL} timeout=120", (rank, 2, allgather)).close()
+            return "".join(lines)
+
+        ends = os.pipe()
+        with open(ends[0]) as reader, open(ends[1], "w") as writer:
+            self.assertIn("for NCCL to connect the GPUs of 2 ranks", on_ranks(2, connect, reader, writer)[1])
 
     @simulated_only
     def test_only_payloads_go_to_the_host_also_when_drift_is_checked(self):

@@ -11,7 +11,7 @@ from torch.distributed.fsdp import MixedPrecisionPolicy, fully_shard
 
 import gossamer.torch
 
-from .machine import IS_SIMULATED, Counts, contexts, join, needs_gpus, on_ranks, show
+from .machine import IS_SIMULATED, Counts, contexts, ends_by_ctrl_c, join, needs_gpus, on_ranks, show
 
 
 def network():
@@ -61,6 +61,14 @@ class Sharded(unittest.TestCase):
         ]:
             with self.subTest(arguments):
                 self.assertLess(max(on_ranks(4, error_of_gradients, *arguments)), allowed)
+
+    @needs_gpus(2)
+    def test_ctrl_c_ends_a_backward_pass_that_waits(self):
+        def train(rank, has_ended):
+            model, _ = sharded(rank, 2, "codec=int8")
+            return ends_by_ctrl_c(rank, loss_of(model, rank, 0, "cuda").backward, has_ended)
+
+        self.assertEqual(on_ranks(2, train, CONTEXT.Event()), [True, True])
 
     @needs_gpus(2)
     def test_the_backward_pass_waits_for_no_other_host_before_its_end(self):

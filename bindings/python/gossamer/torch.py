@@ -29,7 +29,8 @@ from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
 from ._core.report import Report
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
-from ._torch.finisher import Finisher
+from ._torch.ctrl_c import heeding_ctrl_c
+from ._torch.finisher import Finisher, result_of
 from ._torch.group import Group as Group
 from ._torch.launch_order import LaunchOrder, sums_by_nccl
 from ._torch.outer import Outer as Outer
@@ -153,7 +154,9 @@ class State(Closing):
         self._passes += 1
         if is_check_due(self._passes - 1):
             alike = {name: each for name, each in parameters.items() if id(each) in averaged}
-            for sentence in find_drift(self.comm, alike if is_in_backward() else None).values():
+            with heeding_ctrl_c():
+                drifts = find_drift(self.comm, alike if is_in_backward() else None)
+            for sentence in drifts.values():
                 return Error(
                     Status.MISMATCH,
                     f"{sentence}, and averaged gradients never bring them together. Load checkpoints on all ranks, and "
@@ -200,7 +203,7 @@ class State(Closing):
         ended = self._finisher.future(end, current_stream(buffer.device))
         if self._order is not None and self._order.must_wait_for(bucket):
             with contextlib.suppress(Exception):  # The end of the backward pass raises it.
-                ended.wait()
+                result_of(ended)
         return self._errors.watch(ended, bucket)
 
     def _start_means(

@@ -10,6 +10,7 @@ from typing import Any, Callable, NamedTuple, Optional
 import torch
 
 from .._core.devices import accelerator_of
+from .ctrl_c import wait_for
 
 
 def ends_within(future: torch.futures.Future[Any], seconds: Optional[float] = None) -> bool:
@@ -18,7 +19,15 @@ def ends_within(future: torch.futures.Future[Any], seconds: Optional[float] = No
         return True
     ended = threading.Event()
     future.add_done_callback(lambda _: ended.set())
+    if seconds is None:
+        wait_for(ended)
     return ended.wait(seconds)
+
+
+def result_of(future: torch.futures.Future[Any]) -> Any:
+    """Like `future.wait()`, but sees Ctrl-C."""
+    ends_within(future)
+    return future.wait()
 
 
 class _Call(NamedTuple):

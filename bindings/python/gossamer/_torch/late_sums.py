@@ -12,7 +12,7 @@ from typing import Any, Callable, Optional
 import torch
 
 from .._core.devices import accelerator_of, current_stream
-from .finisher import Finisher
+from .finisher import Finisher, result_of
 
 
 def factor_after_sum(unit: Any, hosts: Any, buffer: torch.Tensor) -> Optional[float]:
@@ -42,7 +42,7 @@ class LateSums:
         self._finisher = Finisher()
 
     def sum_now(self, buffer: torch.Tensor, reduce: Callable[[torch.Tensor], None]) -> None:
-        self._start(buffer, reduce).wait()
+        result_of(self._start(buffer, reduce))
 
     def sum_later(
         self, buffer: torch.Tensor, reduce: Callable[[torch.Tensor], None], add: Callable[[torch.Tensor], None]
@@ -55,7 +55,7 @@ class LateSums:
 
         def finish() -> None:
             try:
-                ended.wait()
+                result_of(ended)
             except Exception:
                 self._finisher.future(lambda: None).wait()  # The program may use the communicator after the error.
                 raise

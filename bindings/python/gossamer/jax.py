@@ -25,6 +25,7 @@ from ._core.communicator import Comm
 from ._core.errors import refuse
 from ._training import jax_call as _jax_call
 from ._training.means import Means, Review, form_of
+from ._core.news import tell_of_own_checkpoint
 from ._training.tensors import Tensors, codecs_by_name
 
 __all__ = ["Average", "broadcast"]
@@ -140,3 +141,4 @@ class Average(Tensors):
         jax.effects_barrier()
         super().load_state_dict(state)
         self._expect_all_loaded()
+        tell_of_own_checkpoint(self.comm)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import warnings
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Optional
@@ -18,6 +17,7 @@ from transformers import Trainer, TrainerCallback
 
 from ._core.config import expect_no_period
 from ._core.errors import refuse
+from ._core.news import warn_for_job
 from ._torch import outer
 from ._torch.islands import unwrapped
 
@@ -28,7 +28,7 @@ class Outer(TrainerCallback):
     """A callback by which the ranks take outer steps, instead of averaging their gradients in every step.
 
     The ranks flush before each evaluation, before each checkpoint and at the end. Each checkpoint gets the file
-    `gossamer_outer.pt`, and resumes on any number of ranks (docs/recipes.md).
+    `gossamer_outer.pt`, and resumes on any number of ranks (docs/python.md).
 
     Args:
         trainer: The Trainer that gets this callback.
@@ -97,7 +97,8 @@ class Outer(TrainerCallback):
         if all(each == b"1" for each in steps.comm.allgather(b"1" if file.is_file() else b"0")):
             steps.load_state_dict(torch.load(file, weights_only=True))
         else:
-            warnings.warn(f"gossamer: not all ranks find {file}, so the outer momentum begins anew", RuntimeWarning, 2)
+            text = f"gossamer: not all ranks find {file}, so the outer momentum begins anew"
+            warn_for_job(steps.comm, text, RuntimeWarning, 2)
 
     def _close(self) -> None:
         steps, self.outer = self.outer, None

@@ -100,7 +100,9 @@ class Lines(unittest.TestCase):
         founder = Job(self, 1)
         founder.start(0, MEMBER + "idle()").stdout.readline()
         step, call = "comm.step_begin(); comm.step_end()", "tensor.allreduce(data)"
+        by_own_means = "gossamer.Comm('timeout=1000', (0, 2, lambda _: idle()))"
         cases = {
+            "all 2 ranks to make the communicator, in the program's own": Job(self, 2).start(None, by_own_means),
             "ranks 1, 2 of 3 to arrive at 127.0.0.1:": Job(self, 3).start(0, PLAIN),
             "rank 0 at 127.0.0.1:": Job(self, 3).start(1, MEMBER),
             "a member of this job to answer at meet=127.0.0.1": Job(self, 1).start(None, MEMBER),
@@ -111,3 +113,8 @@ class Lines(unittest.TestCase):
         for whom, process in cases.items():
             line = next((each for each in process.stderr if "has waited" in each), "")
             self.assertIn(f" s (timeout=1000) for {whom}", line)
+
+    def test_under_a_launcher_one_rank_warns_of_what_all_ranks_find(self) -> None:
+        program = "from gossamer._core.news import warn_for_job; warn_for_job(comm, 'alike'); comm.barrier()"
+        ranks = Job(self, 3).start_all(f"os.environ['LOCAL_RANK'] = str(rank)\n{PLAIN}{program}")
+        self.assertEqual(["UserWarning: alike" in each.stderr.read() for each in ranks], [True, False, False])

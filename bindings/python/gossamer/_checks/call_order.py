@@ -21,11 +21,11 @@ import secrets
 import struct
 import threading
 import time
-import warnings
 import weakref
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Callable, NamedTuple, Optional
 
+from .._core.news import warn_for_job
 from .._core.communicator import Comm, _open_communicators
 from .._core.config import final_word
 from .._core.errors import Error, Status, refuse
@@ -344,7 +344,7 @@ def watch(comm: Comm) -> None:
         found = mine[min(common)] if common else _Watch(comm)
     except Error as error:
         text = f"ranks in different calls will wait until their timeout, since a further communicator failed: {error}"
-        warnings.warn(text, RuntimeWarning, stacklevel=2)
+        warn_for_job(comm, text, RuntimeWarning, stacklevel=2)
         return
     _watches.add(found)
     found.serve(comm)

@@ -8,14 +8,14 @@ import dataclasses
 import json
 import operator
 import socket
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
+from .._core.news import warn_for_job
 from .._checks.replicas import broadcast_state, find_drift, gather_json
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, PeerError, Status, refuse
-from .._training.news import tell_of_checkpoint
+from .._core.news import tell_of_checkpoint
 from .._training.notes import Note
 from .._training.outer_steps import OuterSteps
 from .._training.progress import KeptProgress, Progress
@@ -127,7 +127,8 @@ class Member(abc.ABC):
         newest, root_has_its_weights, _ = everybodys[root]
         resumes, all_resume = newest >= 0, all(theirs == newest >= 0 and whole for theirs, whole, _ in everybodys)
         if not root_has_its_weights:
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 "gossamer: the module has other weights than when the Group's state was saved, and the outer momentum "
                 "takes the difference for training. Load the module from the same checkpoint",
                 RuntimeWarning,
@@ -270,7 +271,7 @@ class Member(abc.ABC):
             self._leave()
             raise Error(Status.MISMATCH, f"after step {self._progress.steps - 1} {sentence}. {cure}")
         for sentence in found.values():
-            warnings.warn(f"gossamer: a member leaves, since {sentence}. {cure}", RuntimeWarning, stacklevel=2)
+            warn_for_job(self.comm, f"gossamer: a member leaves, since {sentence}. {cure}", RuntimeWarning, 2)
 
     def _change(self) -> Optional[str]:
         if self._count_parameter_groups() != self._parameter_groups:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import socket
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NoReturn, Optional
 
 import torch
 
+from .._core.news import warn_for_job
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
 from .._core.config import expect_no_period, final_word, with_outer_defaults
@@ -17,7 +16,7 @@ from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.groups import or_alone
 from .._core.report import Report
-from .._training.news import tell_of_checkpoint
+from .._core.news import tell_of_own_checkpoint
 from .._training.outer_steps import OuterSteps
 from .._training.turns import Turns
 from .islands import Island
@@ -111,16 +110,17 @@ class Outer(Closing):
         optimisers = Optimisers(optimizer)
         self._weights = ModuleWeights(island.module, optimisers, "Outer", local, island.shard)
         self._rewrites = Rewrites(island.module, optimisers)
+        quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
+        with self._on_device():
+            self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
         if self._rewrites.strangers():
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 "gossamer: the optimiser trains parameters that the module has not, so each rank trains them alone. If "
                 "all ranks are to share these parameters, make them parameters of the module",
                 RuntimeWarning,
                 stacklevel=2,
             )
-        quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
-        with self._on_device():
-            self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
         self._kept = TrainingState(self.comm, self._weights, (), keep) if keep else None
         self._steps = (OuterSteps if island.exchanges else _ReplicasSteps)(self.comm, self._weights)
         with self._exchanging():
@@ -175,7 +175,7 @@ class Outer(Closing):
         self._steps.load_state_dict(state)
         self._hand_round([])
         if not self._island.is_parallel or torch.distributed.get_rank() == 0:  # Each shard has a rank 0 of its own.
-            tell_of_checkpoint(self.comm, self.steps, self.comm.rank, socket.gethostname())
+            tell_of_own_checkpoint(self.comm, self.steps)
 
     def stats(self) -> Stats:
         """Bytes and times so far, on this rank."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import array
 import functools
-import warnings
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Optional
 
 import torch
 import torch.distributed as dist
 
+from .._core.news import warn_for_job
 from .._checks.call_order import RollCall
 from .._checks.replicas import EVERY_STEPS, difference, local, torch_checksums
 from .._core.arrays import View
@@ -232,11 +232,11 @@ class ShardedState(Tensors):
         self._check_premises(call)
         if sum(lengths) != buffer.numel():
             self._roll_call.answer(call)
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 f"some parameters that are sharded with '{first}' have no gradient, and FSDP does not say "
                 "which: all of them travel uncompressed. Shard the unused ones by themselves, or call "
                 "set_reduce_scatter_unused_params(True)",
-                stacklevel=1,
             )
             self.comm.allreduce(buffer, op, codec="identity")
             return

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import collections
 import hashlib
-import warnings
 import weakref
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import torch
 
+from .._core.news import warn_for_job
 from .._checks.call_order import first_disagreement
 from .._checks.replicas import EVERY_STEPS, difference, real, torch_checksums
 from .._core.arrays import View
@@ -156,10 +156,10 @@ class Gradients(Tensors):
         found = difference(names, [[each for name in names for each in note["checksums"][name]] for note in notes])
         if found:
             self._has_warned = True
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 f"{found}, and averaged gradients never bring them together: call "
                 "hvd.broadcast_parameters(model.state_dict(), root_rank=0), and give all ranks the same learning rate",
-                stacklevel=1,
             )
 
     def _register(self, trained: Sequence[Any]) -> None:

@@ -6,12 +6,12 @@ import collections
 import contextlib
 import sys
 import traceback
-import warnings
 from collections.abc import Iterable, Iterator
 from typing import Any, Optional
 
 import torch
 
+from .._core.news import warn_for_job
 from .._core.errors import refuse
 from ._compression import codec_of
 from ._job import Average, ProcessSet, Sum, global_process_set
@@ -56,10 +56,10 @@ class _Steps(Gradients):
 
     def _prepare_step(self) -> None:
         if self._are_averaged and not self._skips:
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 "optimizer.step() called without optimizer.skip_synchronize() context after optimizer.synchronize(): "
                 "the gradients are averaged twice",
-                stacklevel=1,
             )
         if self._skips and not self._are_averaged:
             refuse("skip_synchronize() is for a step after optimizer.synchronize(), which has not been called")

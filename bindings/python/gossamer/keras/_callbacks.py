@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import numbers
+import socket
 import sys
 import traceback
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Callable, Optional
 
 import keras
 import numpy
 
+from .._core.news import tell_of_checkpoint, warn_for_job
 from .._checks.call_order import answer_all
 from .._checks.replicas import checksums_of, difference, gather_json
 from .._core.communicator import Comm
@@ -103,6 +104,7 @@ class SameStart(keras.callbacks.Callback):
             self._compare_weights(False)
         else:
             self._broadcast()
+            self._tell_if_resumed()
 
     def on_epoch_begin(self, epoch: int, logs: Any = None) -> None:
         if self._is_first_batch and len(set(epochs := gather_json(self._comm, epoch))) > 1:
@@ -124,10 +126,10 @@ class SameStart(keras.callbacks.Callback):
     def on_epoch_end(self, epoch: int, logs: Any = None) -> None:
         for name, optimizer in self._plain.items():
             if self._plain_steps.pop(name, None) not in (None, _steps_of(optimizer)):
-                warnings.warn(
+                warn_for_job(
+                    self._comm,
                     f"the model's optimiser '{name}' averages nothing, so each rank trains its variables alone: pass "
                     "it through gossamer.keras.average or hvd.DistributedOptimizer, too",
-                    stacklevel=1,
                 )
 
     def on_train_end(self, logs: Any = None) -> None:
@@ -141,11 +143,19 @@ class SameStart(keras.callbacks.Callback):
         mine = [float(each) for array in arrays for each in checksums_of(array, numpy, numpy.arange)]
         found = difference([each.path for each in weights], gather_json(self._comm, mine))
         if found:
-            warnings.warn(
+            warn_for_job(
+                self._comm,
                 f"at the end of fit {found}. Put MeanMetrics before EarlyStopping, so that all ranks restore the same "
                 "epoch, and load weights on all ranks",
-                stacklevel=1,
             )
+
+    def _tell_if_resumed(self) -> None:
+        """An optimiser that has made steps, but has not averaged in this process, comes from a checkpoint."""
+        state = self._states[0]
+        mine = [0 if state._calls else _steps_of(state._optimizer), socket.gethostname()]
+        steps, host = gather_json(self._comm, mine)[self._root]
+        if steps > 0:
+            tell_of_checkpoint(self._comm, steps, self._root, host)
 
     def _compare_weights(self, compares: bool) -> None:
         for state in self._states:

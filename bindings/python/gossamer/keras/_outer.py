@@ -14,6 +14,7 @@ from .._core.communicator import Comm
 from .._core.config import expect_no_period, with_defaults, with_outer_defaults
 from .._core.errors import refuse
 from .._core.groups import Group, or_alone
+from .._core.news import tell_of_own_checkpoint
 from .._training.outer_steps import OuterSteps, Weights
 from .._training.tensors import Tensors
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
@@ -154,6 +155,7 @@ class _OuterState(Tensors):
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:
         if self.steps:
             self.steps.load_state_dict(state)
+            tell_of_own_checkpoint(self.comm, self.steps.steps)
         elif state:
             self.waiting.append(state)
 
@@ -239,7 +241,7 @@ class Outer(keras.callbacks.Callback):
         if not self.state.waiting:
             steps.start()
         while self.state.waiting:
-            steps.load_state_dict(self.state.waiting.pop(0))
+            self.state.load_state_dict(self.state.waiting.pop(0))
         self._rest()
 
     def _flush_if_ranks_differ(self) -> None:

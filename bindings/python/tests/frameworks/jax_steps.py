@@ -1,5 +1,7 @@
 """gossamer.jax on two ranks; under GOSSAMER_XLA=off by callbacks."""
 
+import contextlib
+import io
 import os
 import subprocess
 import sys
@@ -115,7 +117,9 @@ class Steps(unittest.TestCase):
     def test_a_checkpoint_resumes_to_the_bit(self):
         first, second = (Average(self.comm("codec=topk:ratio=0.05"), weights_of(0)) for _ in range(2))
         weights = jax.jit(stepper(first))(weights_of(0), samples(RANK))
-        second.load_state_dict(first.state_dict())
+        with contextlib.redirect_stderr(io.StringIO()) as said:
+            second.load_state_dict(first.state_dict())
+        self.assertIn(f"resumes from the checkpoint of rank {RANK} (host ", said.getvalue())
         numpy.testing.assert_array_equal(*(flat(stepper(each)(weights, samples(RANK))) for each in (first, second)))
 
     def test_keys_are_broadcast_and_other_trees_refused(self):

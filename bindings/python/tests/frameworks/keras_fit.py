@@ -1,5 +1,7 @@
 """gossamer.keras on two ranks, under the backend that KERAS_BACKEND names."""
 
+import contextlib
+import io
 import os
 import tempfile
 import unittest
@@ -142,8 +144,10 @@ class Gradients(Case):
         with state_of(average(loaded.optimizer, "codec=topk:ratio=0.05")) as state:
             of_earlier_versions = {"sample of the weights of call 0": b""}
             state.load_state_dict({**state_of(model.optimizer).state_dict(), **of_earlier_versions})
-            for each in model, loaded:
-                fit(each)
+            with contextlib.redirect_stderr(io.StringIO()) as said:
+                for each in model, loaded:
+                    fit(each)
+        self.assertEqual(said.getvalue().count("resumes at step "), 1)
         numpy.testing.assert_array_equal(flat(loaded), flat(model))
 
     def test_one_rank_has_loaded_a_checkpoint(self):
@@ -376,8 +380,10 @@ class OuterSteps(Case):
         fit(model, [outer])
         again.set_weights(model.get_weights())
         later.load_state_dict(outer.state.state_dict())
-        for each, callback in (model, outer), (again, later):
-            fit(each, [callback], epochs=2)
+        with contextlib.redirect_stderr(io.StringIO()) as said:
+            for each, callback in (model, outer), (again, later):
+                fit(each, [callback], epochs=2)
+        self.assertEqual(said.getvalue().count("resumes at step "), 1)
         numpy.testing.assert_array_equal(flat(again), flat(model))
 
     def test_bfloat16_weights_that_nobody_changes_come_to_rest(self):

@@ -61,13 +61,11 @@ namespace {
 const std::array kCodecs = {GOSSAMER_CODECS(GOSSAMER_CALL)};
 #undef GOSSAMER_CALL
 
-constexpr Key kReduce = {
-    "reduce", "steps",
-    "steps: sums are formed in every step; allgather: every rank's payload goes to every rank; auto: whichever sends "
-    "less"};
+constexpr Key kReduce = {"reduce", "steps",
+                         "how payloads are summed. steps: each hop forms a sum. allgather: every rank's payload goes "
+                         "to every rank. auto: the way that sends least"};
 
-constexpr Key kDenseCalls = {"dense_calls", "0",
-                             "how many all-reduces, from the first on, go uncompressed, 0 to 1000000000"};
+constexpr Key kDenseCalls = {"dense_calls", "0", "the first so many all-reduces go uncompressed, 0 to 1000000000"};
 
 Options options_for(const CodecEntry& entry, const Spec& spec) {
   return Options("codec " + std::string(entry.name), spec, keys_of(entry));
@@ -115,7 +113,8 @@ const CodecEntry& find_codec(std::string_view name) {
 
 std::vector<Key> keys_of(const CodecEntry& entry) {
   std::vector<Key> keys(entry.keys.begin(), entry.keys.end());
-  keys.push_back({"ef", entry.error_feedback ? "on" : "off", "error feedback: on or off"});
+  keys.push_back(
+      {"ef", entry.error_feedback ? "on" : "off", "whether error feedback keeps what the codec drops: on or off"});
   keys.push_back(kDenseCalls);
   const auto declared = [](const Key& key) { return key.name == kReduce.name; };
   if (std::none_of(keys.begin(), keys.end(), declared)) keys.push_back(kReduce);

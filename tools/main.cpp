@@ -47,25 +47,26 @@ void add_examples(CLI::App& app, std::initializer_list<const char*> commands) {
 
 void add_sizes(CLI::App& app, PerfOptions& options) {
   add_number(app, "-b,--begin", options.begin_bytes, sizes("1"),
-             "smallest size per rank; without it 4K, or --end if that is less")
+             "smallest size per rank. The default is 4K, or --end if that is less")
       ->group("Sizes");
   add_number(app, "-e,--end", options.end_bytes, sizes("1"),
-             "largest size per rank; without it 64M, or --begin if that is more")
+             "largest size per rank. The default is 64M, or --begin if that is more")
       ->group("Sizes");
   add_number(app, "-f,--factor", options.factor, counts(2, 1024), "ratio of each size to the one before")
       ->group("Sizes");
   app.add_option("--tensors", options.tensors,
-                 "instead of one tensor of each size: all gradients of a model in flight at once")
+                 "time all gradients of this model at once, instead of one tensor of each size")
       ->check(one_of({"resnet50"}))
       ->group("Sizes");
 }
 
 void add_subject(CLI::App& app, PerfOptions& options) {
   app.add_option("-c,--codec", options.codec_option,
-                 "codec spec, e.g. topk:ratio=0.01; without it that of --config, or identity")
+                 "codec spec, e.g. topk:ratio=0.01. The default is the codec of --config, or identity")
       ->group("What is timed");
   app.add_option("-t,--topology", options.topology, "topology spec, e.g. torus:2x2")->group("What is timed");
-  app.add_option("--transport", options.transport, "auto, ucx, tcp, mpi or inproc")->group("What is timed");
+  app.add_option("--transport", options.transport, "the transport: auto, ucx, tcp, mpi or inproc")
+      ->group("What is timed");
   app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"")->group("What is timed");
   add_choice(
       app, "-d,--dtype", options.dtype,
@@ -78,15 +79,15 @@ void add_subject(CLI::App& app, PerfOptions& options) {
                                                                 {"push", PerfOp::push},
                                                                 {"reduce-scatter", PerfOp::reduce_scatter},
                                                                 {"allgather", PerfOp::all_gather}};
-  add_choice(app, "-o,--op", options.op, ops,
-             "all-reduces that sum or take the mean; reduce-scatter or allgather, where the size is that of all "
-             "shards together; or gossip: mix, a round, beside the time that plain messages "
-             "of the same bytes take to and from the neighbours; push, a push and a pull")
+  add_choice(
+      app, "-o,--op", options.op, ops,
+      "the call. sum and mean are all-reduces. For reduce-scatter and allgather the size is that of all shards "
+      "together. mix is a round of gossip, shown beside plain messages of the same size. push is a push and a pull")
       ->group("What is timed");
   app.add_flag("--device", options.device,
-               "data in the memory of a GPU (CUDA), of which each rank of a host takes the next one")
+               "keep the data in GPU memory (CUDA). The ranks of a host take its GPUs in turn")
       ->group("What is timed");
-  app.add_flag("--alloc", options.alloc, "data in memory from goss_alloc, which ranks of a host sum in place")
+  app.add_flag("--alloc", options.alloc, "keep the data in memory from goss_alloc, which ranks of a host sum in place")
       ->excludes("--device")
       ->group("What is timed");
   add_seed(app, options.seed, "seed of the inputs")->group("What is timed");
@@ -96,12 +97,12 @@ void add_run(CLI::App& app, PerfOptions& options) {
   add_number(app, "-n,--iterations", options.iterations, counts(1, 1000000),
              "timed calls per size; for the number of ranks see --ranks")
       ->group("Run");
-  add_number(app, "-w,--warmup", options.warmup, counts(0, 1000000), "calls before those, not timed")->group("Run");
+  add_number(app, "-w,--warmup", options.warmup, counts(0, 1000000), "calls before the timed calls")->group("Run");
   auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, kMostLocalRanks),
                            "start this many processes here, without mpirun")
                     ->group("Run");
   auto* inproc = add_number(app, "--inproc", options.inproc, counts(1, kMostLocalRanks),
-                            "ranks as this many threads of one process")
+                            "run the ranks as this many threads of one process")
                      ->group("Run");
   auto* against = app.add_option("--against", options.against,
                                  "alternate with MPI_Allreduce of the mpirun that started this, and print the ratio")
@@ -109,14 +110,13 @@ void add_run(CLI::App& app, PerfOptions& options) {
                       ->group("Run");
   inproc->excludes(ranks)->excludes(against);
   ranks->excludes(against);
-  app.add_flag(
-         "--check", options.check,
-         "exit with 1 when ranks disagree, mass is lost or an error is above the codec's bound; of gossip, when a "
-         "round is not one of the mixing matrix or does not keep the sum")
+  app.add_flag("--check", options.check,
+               "exit with 1 if ranks disagree, mass is lost, or an error is above the codec's bound. A round of gossip "
+               "must follow the mixing matrix, and keep the sum")
       ->group("Run");
   auto* explain = app.add_flag("--explain", options.explain,
-                               "before each size: the ways in which this codec's payloads can be reduced, with the "
-                               "bytes predicted and measured for each, and the one that reduce=auto takes")
+                               "show the predicted and measured bytes of each way to sum this codec's payloads, and "
+                               "the choice of reduce=auto")
                       ->group("Run");
   auto* json =
       app.add_flag("--json", options.json, "one JSON object instead of the table")->excludes(explain)->group("Run");
@@ -124,27 +124,28 @@ void add_run(CLI::App& app, PerfOptions& options) {
     const double factor = parse_real(text).value_or(0);
     return factor >= 1 && factor <= 1e6 ? "" : "'" + text + "' is not valid; write a number from 1 to 1000000";
   };
-  auto* slow = app.add_option("--slow", options.slow,
-                              "instead of times: the steps per second of the other ranks while rank 0 works this many "
-                              "times longer, and while rank 0 does not, in alternating trials")
-                   ->type_name("NUMBER")
-                   ->default_str("")
-                   ->check(CLI::Validator(check_factor, "1 to 1000000"))
-                   ->excludes(app.get_option("--check"))
-                   ->excludes(json)
-                   ->excludes(explain)
-                   ->excludes(app.get_option("--alloc"))
-                   ->group("Run");
+  auto* slow =
+      app.add_option(
+             "--slow", options.slow,
+             "let rank 0 work this many times longer in every second trial, and show the other ranks' steps per second")
+          ->type_name("NUMBER")
+          ->default_str("")
+          ->check(CLI::Validator(check_factor, "1 to 1000000"))
+          ->excludes(app.get_option("--check"))
+          ->excludes(json)
+          ->excludes(explain)
+          ->excludes(app.get_option("--alloc"))
+          ->group("Run");
   add_number(app, "--work", options.work_seconds, seconds("1us", "1min"),
-             "for which a rank sleeps before each of those steps")
+             "time for which a rank sleeps before each step of --slow")
       ->needs(slow)
       ->group("Run");
 }
 
 void add_step(CLI::App& app, PerfOptions& options) {
   auto* step = add_number(app, "--step", options.step_seconds, seconds("1ms", "1h"),
-                          "instead of calls: training steps that compute for so long, and when each "
-                          "gradient is there: with the first layers' going first, and in the order of posting")
+                          "time training steps that compute for so long. Shows when each gradient arrives, with and "
+                          "without priority for the first layers")
                    ->needs(app.get_option("--tensors"))
                    ->group("Run");
   for (const char* other : {"--op", "--device", "--alloc", "--against", "--check", "--explain", "--slow"})
@@ -153,19 +154,18 @@ void add_step(CLI::App& app, PerfOptions& options) {
 }
 
 void add_info(CLI::App& app, InfoOptions& options) {
-  auto* name =
-      app.add_option("NAME", options.name,
-                     "instead: one codec, topology, gossip method, outer optimiser, transport or key, with its "
-                     "keys and defaults; or a whole list, such as codecs");
+  auto* name = app.add_option("NAME", options.name,
+                              "show only this codec, topology, gossip method, outer optimiser, transport or key. A "
+                              "name such as codecs shows a whole list");
   auto* all =
       app.add_flag("--all", options.all,
-                   "after this machine, all names with their keys; the default unless the output goes to a terminal")
+                   "also show all names with their keys. That is the default unless the output goes to a terminal")
           ->excludes(name);
   auto* json = app.add_flag("--json", options.json, "one JSON object instead of text");
   auto* topology =
       app.add_option("-t,--topology", options.topology,
-                     "instead: make a communicator of this topology, e.g. auto, and show its dimensions, the links "
-                     "it measured and why it chose. Ranks come from mpirun, torchrun, --ranks or --inproc")
+                     "make a communicator of this topology, such as auto, and show its dimensions, its measured links "
+                     "and the reason for its choice. Ranks come from mpirun, torchrun, --ranks or --inproc")
           ->type_name("SPEC")
           ->excludes(json)
           ->excludes(name)
@@ -175,17 +175,19 @@ void add_info(CLI::App& app, InfoOptions& options) {
   auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, kMostLocalRanks),
                            "start this many processes here, without mpirun")
                     ->needs(topology);
-  add_number(app, "--inproc", options.inproc, counts(1, kMostLocalRanks), "ranks as this many threads of one process")
+  add_number(app, "--inproc", options.inproc, counts(1, kMostLocalRanks),
+             "run the ranks as this many threads of one process")
       ->needs(topology)
       ->excludes(ranks);
 }
 
 void add_advise(CLI::App& app, AdviseOptions& options) {
-  app.add_option("-m,--model", options.model,
-                 "whose gradients the ranks exchange: resnet50, or a number of weights such as 125M, 7B or 1.5e9")
+  app.add_option(
+         "-m,--model", options.model,
+         "the model whose gradients the ranks exchange: resnet50, or a number of weights such as 125M, 7B or 1.5e9")
       ->required();
   add_number(app, "--step", options.step_seconds, seconds("1us", "1000000s"),
-             "for which a rank computes in a step: adds advice on outer steps");
+             "time for which a rank computes in a step. Adds advice on outer steps");
   auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, 65536),
                            "start this many processes here, without mpirun; with --link: suppose this many");
   OptionRange rates_with_unit = rates("1bit");
@@ -194,15 +196,16 @@ void add_advise(CLI::App& app, AdviseOptions& options) {
                           "suppose this rate of each host's link, e.g. 1gbit, instead of measuring between ranks")
                    ->needs(ranks);
   add_number(app, "--hosts", options.hosts, counts(1, 65536),
-             "suppose this many hosts; without it each rank has its own")
+             "suppose this many hosts. By default each rank has its own host")
       ->needs(link);
-  add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "of these links")->needs(link);
+  add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "latency of the supposed links")
+      ->needs(link);
   app.add_flag("--json", options.json, "one JSON object instead of text");
 }
 
 void add_codecs(CLI::App& app, CodecsOptions& options) {
   app.add_option("-c,--codec", options.codecs,
-                 "codec spec, e.g. topk:ratio=0.01; may be repeated. Without it: all, each with its defaults")
+                 "codec spec, e.g. topk:ratio=0.01. The option may be repeated. The default is all codecs")
       ->allow_extra_args(false);
   auto* input = app.add_option("-i,--input", options.inputs,
                                "gradients that lammps_surrogate --record wrote; repeat it for more ranks")
@@ -211,7 +214,7 @@ void add_codecs(CLI::App& app, CodecsOptions& options) {
   add_number(app, "--at-least", options.at_least, OptionRange{Quantity::count, "0", "1P"},
              "leave out recorded tensors with fewer elements")
       ->needs(input);
-  add_number(app, "--count", options.count, elements("4G"), "instead of --input: so many normal values, as a matrix")
+  add_number(app, "--count", options.count, elements("4G"), "measure on a matrix of so many normal values")
       ->excludes(input);
   add_number(app, "--ranks", options.ranks, counts(1, 65536),
              "ranks of the ring for which the ratio of bytes sent is predicted");
@@ -236,15 +239,17 @@ void add_graph(CLI::App& app, TopologyOptions& options) {
 
 void add_topology(CLI::App& app, TopologyOptions& options) {
   add_graph(app, options);
-  app.add_option("--compare", options.compare, "several specs, or all: by predicted time, best first")
+  app.add_option("--compare", options.compare,
+                 "rank these specs by their predicted time. The word all stands for every topology")
       ->type_name("SPEC");
   auto* bytes = add_number(app, "-b,--bytes", options.bytes, sizes("0"), "size of a payload; 0: see --count");
   add_number(app, "--count", options.count, elements("256M"), "values in the tensor that --codec encodes")
       ->excludes(bytes);
   app.add_option("-c,--codec", options.codec, "codec whose payload is sent, e.g. topk:ratio=0.01")->excludes(bytes);
   add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"),
-             "of a message; with --hosts, between hosts");
-  add_number(app, "--bandwidth", options.bandwidth, rates("1bit"), "of a rank's link; with --hosts, of a host's");
+             "latency of a message. With --hosts, the latency between hosts");
+  add_number(app, "--bandwidth", options.bandwidth, rates("1bit"),
+             "rate of a rank's link. With --hosts, the rate of a host's link");
   app.add_flag("--json", options.json, "one JSON object instead of text");
 }
 
@@ -254,13 +259,14 @@ void add_cluster(CLI::App& app, SimulateOptions& options) {
   app.option_defaults()->group("Cluster");
   add_number(app, "--ranks", options.ranks, up_to_most_ranks, "number of ranks");
   add_number(app, "--hosts", options.hosts, up_to_most_ranks,
-             "number of hosts, with as many ranks on each; without it each rank has its own");
-  add_number(app, "--latency", options.latency_us, microseconds("10ns", "1s"), "of a message between hosts");
-  add_number(app, "--bandwidth", options.bandwidth, link, "of each host's link, each way");
+             "number of hosts, which have equally many ranks. By default each rank has its own host");
+  add_number(app, "--latency", options.latency_us, microseconds("10ns", "1s"), "latency of a message between hosts");
+  add_number(app, "--bandwidth", options.bandwidth, link, "rate of each host's link, each way");
   auto* racks =
-      add_number(app, "--racks", options.racks, up_to_most_ranks, "number of racks, with as many hosts in each");
-  racks->needs(add_number(app, "--uplink", options.uplink, link, "of each rack's link to the other racks, each way")
-                   ->needs(racks));
+      add_number(app, "--racks", options.racks, up_to_most_ranks, "number of racks, which have equally many hosts");
+  racks->needs(
+      add_number(app, "--uplink", options.uplink, link, "rate of each rack's link to the other racks, each way")
+          ->needs(racks));
 }
 
 CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
@@ -273,25 +279,25 @@ CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
   app.option_defaults()->group("What is simulated");
   app.add_option("-o,--op", options.op, "an all-reduce, or a round of gossip")->check(one_of({"allreduce", "mix"}));
   app.add_option("-t,--topology", options.topology,
-                 "topology spec, e.g. torus:64x64; without it the library's default");
+                 "topology spec, e.g. torus:64x64. The default is the library's choice");
   app.add_option("-c,--codec", options.codecs, "one or more codec specs, e.g. identity int8");
   add_number(app, "-b,--bytes", options.bytes, sizes("0"),
-             "one or more sizes of a float32 tensor, of at most 4G; without it 8 and 1M");
+             "one or more sizes of a float32 tensor, of at most 4G. The default is 8 and 1M");
   app.add_option(
       "--codec-speed", options.codec_speeds,
-      "rate, such as 2GB/s, at which a rank's processor gets through the tensor in a call, or the word "
-      "measured, for one core of this machine; one value, or one for each codec; without it arithmetic takes no time");
+      "rate at which a rank's processor gets through the tensor in a call, such as 2GB/s. The word measured takes one "
+      "core of this machine. Give one value, or a value for each codec. By default arithmetic takes no time");
   app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"");
   app.option_defaults()->group("Run");
   add_number(app, "-n,--iterations", options.iterations, counts(1, 1000000),
              "timed calls, of which the mean is shown; for the number of ranks see --ranks");
-  add_number(app, "-w,--warmup", options.warmup, counts(0, 1000000), "calls before those, not timed");
+  add_number(app, "-w,--warmup", options.warmup, counts(0, 1000000), "calls before the timed calls");
   app.add_option("--values", options.values,
-                 "whether ranks compute with real values; never is a dry run, in which messages carry only their "
-                 "lengths; auto takes a dry run, where possible, if all tensors together have more than 1 GiB")
+                 "whether ranks compute with real values. never: a dry run, in which messages carry only their "
+                 "lengths. auto: a dry run, where possible, if all tensors together have more than 1 GiB")
       ->check(one_of({"auto", "always", "never"}));
   add_number(app, "--memory", options.memory_bytes, sizes("0"),
-             "that the simulation may take; 0: half of this machine's");
+             "memory that the simulation may take. 0: half of this machine's memory");
   app.add_flag("--json", options.json, "one JSON object instead of the table");
   return &app;
 }
@@ -333,9 +339,8 @@ const CLI::App* add_codecs_command(CLI::App& app, CodecsOptions& options) {
 }
 
 const CLI::App* add_topology_command(CLI::App& app, TopologyOptions& options) {
-  CLI::App* topology = app.add_subcommand("topology",
-                                          "Show what a topology comes to for so many ranks: spectral gap, degrees, "
-                                          "rounds, predicted times; draw it; or compare several.");
+  CLI::App* topology = app.add_subcommand(
+      "topology", "Show, draw or compare topologies: spectral gap, degrees, rounds and predicted times.");
   topology->option_defaults()->always_capture_default();
   add_topology(*topology, options);
   add_examples(*topology, {"gossamer topology torus:4x4 --ranks 16 --bandwidth 10Gbps",

@@ -7,8 +7,8 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kLpcKeys = {
-    Key{"bits", "4", "bits of a code, -2^(bits-1) to 2^(bits-1) - 1, 2 to 8"},
-    Key{"clip", "0.5", "share of the largest |x| that the codes reach to, above 0 to 1; 1 clips nothing"},
+    Key{"bits", "4", "the bits of a code, 2 to 8. Codes go from -2^(bits-1) to 2^(bits-1) - 1"},
+    Key{"clip", "0.5", "the codes cover this share of the largest magnitude, in (0, 1]. 1 clips nothing"},
 };
 
 /// The clipped lattice of LPC-SVRG (Yu, Wu, Huang, "Exploring fast and communication-efficient algorithms in

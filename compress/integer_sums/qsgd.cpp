@@ -7,11 +7,12 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kQsgdKeys = {
-    Key{"bits", "4", "bits of a code: 2^(bits-1) - 1 levels of each sign, 2 to 8"},
-    Key{"bucket", "512", "values that share a norm, 1 to 1048576; 0: the whole tensor"},
+    Key{"bits", "4", "the bits of a code, 2 to 8. Each sign has 2^(bits-1) - 1 levels"},
+    Key{"bucket", "512", "so many values share a norm, 1 to 1048576. 0: the whole tensor"},
     Key{"norm", "max", "what scales a bucket: max, the largest |x|, or l2, as in the paper's analysis"},
     Key{"coding", "auto",
-        "how codes are written: planes, equally long; elias, where shorter; auto, where elias is half as long"},
+        "how codes are written. planes: all codes are equally long. elias: Elias codes where they are shorter. auto: "
+        "Elias codes where they are half as long"},
 };
 
 /// QSGD (Alistarh et al., "QSGD: communication-efficient SGD via gradient quantization and encoding", NeurIPS 2017).

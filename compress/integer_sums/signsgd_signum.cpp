@@ -140,7 +140,7 @@ class Signum final : public SignVote {
 };
 
 constexpr std::array kSignumKeys = {
-    Key{"momentum", "0.9", "share of the mean so far in the new one, 0 to 0.9999; 0 is signsgd"},
+    Key{"momentum", "0.9", "the momentum factor, 0 to 0.9999. 0 gives signsgd"},
 };
 
 }  // namespace

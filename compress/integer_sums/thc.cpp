@@ -133,7 +133,7 @@ class Thc final : public SharedScaleSum {
 };
 
 constexpr std::array kThcKeys = {
-    Key{"bits", "4", "2^bits values that a code can take, 2 to 4; sums are of integers up to 2 (2^bits - 1)"},
+    Key{"bits", "4", "the bits of a code, 2 to 4. A code stands for an integer of at most 2 (2^bits - 1)"},
 };
 
 }  // namespace

@@ -191,8 +191,9 @@ void SpectralAtomo::accumulate(Bytes payload, float scale, Chunk out) const {
 }
 
 constexpr std::array kAtomoKeys = {
-    Key{"budget", "0.05", "share of the atoms that is sent on average, in (0, 1]; at least one of a chunk (a block)"},
-    Key{"basis", "entry", "what atoms are: entry, single values, or svd, singular triplets of blocks of 32 rows"},
+    Key{"budget", "0.05",
+        "this share of the atoms is sent on average, in (0, 1]. Each chunk or block sends at least one atom"},
+    Key{"basis", "entry", "what an atom is. entry: a single value. svd: a singular triplet of a block of 32 rows"},
 };
 
 std::unique_ptr<TensorCodec> make_atomo(const Options& options, const Shape& shape) {

@@ -117,7 +117,7 @@ void GradiVeq::renew_basis(std::span<const float> sum, const StepContext& contex
 constexpr std::array kGradiveqKeys = {
     Key{"slice", "64", "values in a slice, 2 to 4096"},
     Key{"dims", "8", "values that are sent for a slice, 1 to `slice`"},
-    Key{"refresh", "100", "every so many calls exchange the tensor as it is and renew the basis, 1 to 1048576"},
+    Key{"refresh", "100", "with refresh=N each Nth call goes uncompressed, and renews the basis. 1 to 1048576"},
     kWireKey,
 };
 

@@ -113,7 +113,7 @@ constexpr std::array kGradzipKeys = {
     low_rank::kRankKey,
     kWireKey,
     Key{"lambda", "1e-4",
-        "weight of the factors' lengths beside the error, 1e-9 to 1; relative to columns of length 1"},
+        "the penalty on the factors' lengths, 1e-9 to 1. The penalty is relative to columns of length 1"},
 };
 
 std::unique_ptr<TensorCodec> make_gradzip(const Options& options, const Shape& shape) {

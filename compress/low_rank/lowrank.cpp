@@ -120,7 +120,8 @@ void LowRank::accumulate(Bytes payload, float scale, Chunk out) const {
 }
 
 constexpr std::array kLowrankKeys = {
-    Key{"rank", "4", "rank of each chunk's approximation, at least 1; chunks that it would not shorten go as they are"},
+    Key{"rank", "4",
+        "the matrix rank of each chunk's approximation, at least 1. A chunk that would not shrink goes uncompressed"},
     low_rank::kStartKey,
 };
 

@@ -9,9 +9,10 @@ namespace gossamer::low_rank {
 /// The size of a tensor seen as a matrix: the first dimension by the product of the others.
 Sides sides_of(const Shape& shape) noexcept;
 
-inline constexpr Key kRankKey = {"rank", "4", "rank of the approximation: from 1 to the smaller side of the matrix"};
-inline constexpr Key kStartKey = {"start", "warm",
-                                  "each call's subspace: warm, from the call before, or fresh, drawn anew"};
+inline constexpr Key kRankKey = {"rank", "4",
+                                 "the matrix rank of the approximation: from 1 to the smaller side of the matrix"};
+inline constexpr Key kStartKey = {
+    "start", "warm", "where a call's subspace comes from. warm: from the call before. fresh: from random numbers"};
 
 /// The value of the key `rank`, at most the smaller side; 0 for an empty matrix.
 std::size_t rank_of(const Options& options, Sides sides);

@@ -124,10 +124,10 @@ constexpr std::array kPowersgdKeys = {
     low_rank::kRankKey,
     kWireKey,
     low_rank::kStartKey,
-    Key{"iterations", "1", "power iterations per call, each two rounds: 1 to 3"},
-    Key{"half", "off", "on: calls take turns at the two factors and send one each"},
+    Key{"iterations", "1", "the power iterations in a call, 1 to 3. An iteration takes two all-reduces"},
+    Key{"half", "off", "whether a call sends only one of the two factors, in turn: on or off"},
     Key{"plus", "0",
-        "every so many calls exchange the tensor as it is and take their subspace from it, to 1048576; 0: none"},
+        "with plus=N each Nth call goes uncompressed, and renews the subspace. At most 1048576. 0: no such calls"},
 };
 
 std::unique_ptr<TensorCodec> make_powersgd(const Options& options, const Shape& shape) {

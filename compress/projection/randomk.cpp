@@ -8,7 +8,9 @@ namespace {
 
 constexpr std::array kRandomkKeys = {
     Key{"ratio", "0.01", "share of the elements that is chosen, in (0, 1]"},
-    Key{"scaled", "off", "on: values times elements / chosen elements, for an unbiased sum; needs ef=on or ef=off"},
+    Key{"scaled", "off",
+        "whether values are divided by the chosen share, for a sum without bias: on or off. With scaled=on you must "
+        "also set ef="},
     kWireKey,
 };
 

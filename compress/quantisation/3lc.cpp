@@ -15,7 +15,8 @@ namespace {
 using ternary::kGroup;
 
 constexpr std::array kThreeLcKeys = {
-    Key{"sparsity", "1.0", "the scale is this many times the largest magnitude, 1 to 1.99: more become zero"},
+    Key{"sparsity", "1.0",
+        "the scale is so many times the largest magnitude, 1 to 1.99. A larger scale gives more zeros"},
 };
 
 constexpr double kMostSparse = 1.99;  // from 2 on, the largest value would become zero, too
@@ -113,7 +114,7 @@ class ThreeLc final : public DenseCodec {
 
 CodecEntry three_lc_entry() noexcept {
   return {.name = "3lc",
-          .summary = "-1, 0 or 1 times the largest value, five to a byte, runs of zeros shortened",
+          .summary = "-1, 0 or 1 times the largest value. A byte holds five values, and runs of zeros are shortened",
           .error_feedback = true,
           .error = 1,
           .keys = kThreeLcKeys,

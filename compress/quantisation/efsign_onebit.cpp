@@ -10,10 +10,10 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kEfsignKeys = {
-    Key{"block", "0", "values that share one scale, 0 to 1048576; 0: all values of a chunk"},
+    Key{"block", "0", "so many values share one scale, 0 to 1048576. 0: all values of a chunk"},
 };
 constexpr std::array kOnebitKeys = {
-    Key{"block", "0", "values that share two means, 0 to 1048576; 0: all values of a chunk"},
+    Key{"block", "0", "so many values share two means, 0 to 1048576. 0: all values of a chunk"},
 };
 
 /// EF-SignSGD (Karimireddy et al., "Error feedback fixes SignSGD and other gradient compression schemes", ICML 2019):
@@ -94,7 +94,7 @@ std::unique_ptr<TensorCodec> make(const Options& options, const Shape&) {
 
 CodecEntry efsign_entry() noexcept {
   return {.name = "efsign",
-          .summary = "one bit per value and their mean magnitude",
+          .summary = "one bit per value, and the mean magnitude of the values",
           .error_feedback = true,
           .error = 1,
           .keys = kEfsignKeys,

@@ -31,7 +31,7 @@ class Cast final : public DenseCodec {
 
 CodecEntry fp16_entry() noexcept {
   return {.name = "fp16",
-          .summary = "float16, to nearest even; |x| > 65504 becomes 65504, never infinity",
+          .summary = "float16, rounded to the nearest even. Larger values become 65504, and never infinity",
           .error_feedback = false,
           .error = 0x1p-11,
           .make = [](const Options&, const Shape&) -> std::unique_ptr<TensorCodec> {
@@ -41,7 +41,7 @@ CodecEntry fp16_entry() noexcept {
 
 CodecEntry bf16_entry() noexcept {
   return {.name = "bf16",
-          .summary = "bfloat16, to nearest even; finite values stay finite",
+          .summary = "bfloat16, rounded to the nearest even. Finite values stay finite",
           .error_feedback = false,
           .error = 0x1p-8,
           .make = [](const Options&, const Shape&) -> std::unique_ptr<TensorCodec> {

@@ -12,7 +12,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kFp8Keys = {
-    Key{"format", "e4m3", "e4m3 (finer) or e5m2 (wider)"},
+    Key{"format", "e4m3", "the format: e4m3 is finer, and e5m2 has the wider range"},
 };
 
 /// Payload: u64 count, i16 exponent of the scale, u16 mantissa bits of the format, one byte per value.

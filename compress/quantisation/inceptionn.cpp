@@ -10,7 +10,8 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kInceptionnKeys = {
-    Key{"bound", "10", "magnitudes below 2^-bound become zero, others are off by at most half of that; 2 to 12"},
+    Key{"bound", "10",
+        "magnitudes below 2^-bound become zero. Other values are off by at most half of that limit. 2 to 12"},
 };
 
 /// INCEPTIONN (Li et al., "A network-centric hardware/algorithm co-design to accelerate distributed training of deep
@@ -55,7 +56,7 @@ class Inceptionn final : public DenseCodec {
 
 CodecEntry inceptionn_entry() noexcept {
   return {.name = "inceptionn",
-          .summary = "no, one, two or four bytes for a value, by its exponent; the error has a fixed bound",
+          .summary = "0, 1, 2 or 4 bytes for a value, by its exponent. The error has a fixed bound",
           .error_feedback = false,
           .error = 0.25,  // with the coarsest bound, values below a quarter become zero
           .keys = kInceptionnKeys,

@@ -9,7 +9,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kInt4Keys = {
-    Key{"block", "256", "values that share one scale, a multiple of 64 up to 1048576"},
+    Key{"block", "256", "so many values share one scale, a multiple of 64 up to 1048576"},
 };
 
 /// Payload: u64 count, u32 block, one float scale per block, the codes of compress/kernels/int4.hpp.

@@ -11,10 +11,11 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kInt8Keys = {
-    Key{"block", "256", "values that share one scale, 1 to 1048576"},
-    Key{"rounding", "nearest", "nearest or stochastic (unbiased)"},
+    Key{"block", "256", "so many values share one scale, 1 to 1048576"},
+    Key{"rounding", "nearest", "the rounding: nearest, or stochastic, which has no bias"},
     Key{"reduce", "steps",
-        "steps: hops add values and encode again; integer: ranks share scales and hops add codes; or allgather, auto"},
+        "how payloads are summed. steps: each hop adds values and encodes them again. integer: the ranks share scales, "
+        "and each hop adds codes. allgather and auto work, too"},
 };
 
 /// Payload: u64 count, u32 block, one float scale per block, one byte per value.

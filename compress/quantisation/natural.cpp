@@ -13,7 +13,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kNaturalKeys = {
-    Key{"bits", "9", "9 (every power of two) or 8 (the upper 127 of a chunk)"},
+    Key{"bits", "9", "the bits of a value. 9: every power of two. 8: the upper 127 powers of a chunk"},
 };
 
 /// Natural compression (Horváth et al., "Natural compression for distributed deep learning", MSML 2022).
@@ -78,7 +78,7 @@ class Natural final : public DenseCodec {
 
 CodecEntry natural_entry() noexcept {
   return {.name = "natural",
-          .summary = "powers of two, rounded to at random: sign and exponent of each value",
+          .summary = "the sign and the exponent of each value, after random rounding to a power of two",
           .error_feedback = false,
           .error = 1,  // variance at most x^2 / 8 on average, and at most x^2 for any one value
           .keys = kNaturalKeys,

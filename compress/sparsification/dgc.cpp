@@ -75,11 +75,10 @@ class DgcSelection final : public Selection {
 constexpr Key kDgcKeys[] = {
     {"ratio", "0.001", "share of the elements that is kept, in (0, 1]; 1 is momentum SGD, uncompressed"},
     {"momentum", "0.9", "momentum factor, 0 to 0.9999"},
-    {"clip", "0",
-     "largest norm of the tensor's gradient, which each of n ranks clips to 1/sqrt(n) of it; 0 clips nothing"},
-    {"nesterov", "off", "momentum after Nesterov: on or off"},
+    {"clip", "0", "the largest norm of the gradient. Each of n ranks clips to clip / sqrt(n). 0 clips nothing"},
+    {"nesterov", "off", "whether the momentum is Nesterov's: on or off"},
     {"masking", "on", "elements that are sent lose their momentum: on or off"},
-    {"warmup", "0", "calls in which the share falls from a quarter to ratio, 0 to 1000000000"},
+    {"warmup", "0", "the kept share falls from a quarter to the ratio during so many calls, 0 to 1000000000"},
     kValuesKey,
     kIndicesKey,
 };

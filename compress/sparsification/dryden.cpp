@@ -187,7 +187,7 @@ class Dryden final : public MergeableCodec {
 };
 
 constexpr Key kDrydenKeys[] = {
-    {"ratio", "0.01", "share of the positive values that is sent, and of the negative ones, in (0, 0.5]"},
+    {"ratio", "0.01", "this share of the values of each sign is sent, in (0, 0.5]"},
     kIndicesKey,
 };
 
@@ -195,7 +195,7 @@ constexpr Key kDrydenKeys[] = {
 
 CodecEntry dryden_entry() noexcept {
   return {.name = "dryden",
-          .summary = "the largest positive values as their mean, the largest negative ones as theirs, with positions",
+          .summary = "the positions of the largest positive and negative values, and a mean for each sign",
           .error_feedback = true,
           .error = 1,
           .keys = kDrydenKeys,

@@ -18,7 +18,9 @@ std::unique_ptr<TensorCodec> make_gtopk(const Options& options, const Shape&) {
 
 CodecEntry gtopk_entry() noexcept {
   return {.name = "gtopk",
-          .summary = "the largest values of every partial sum with their positions: as many at the end as at the start",
+          .summary =
+              "the largest values of every partial sum, with their positions. The result has as many values as one "
+              "rank's choice",
           .error_feedback = true,
           .error = 1,
           .keys = kGtopkKeys,

@@ -9,7 +9,9 @@ namespace {
 /// (SignTop_k).
 constexpr Key kQsparseKeys[] = {
     kRatioKey,
-    {"values", "levels", "how values are written: levels (multiples of the largest / levels) or sign (and the mean)"},
+    {"values", "levels",
+     "how values are written. levels: as evenly spaced levels up to the largest value. sign: as signs, with the mean "
+     "magnitude"},
     {"levels", "7", "levels above zero, 1 to 127; a value takes 1 + ceil(log2(levels + 1)) bits"},
     kIndicesKey,
     merge_key("union"),

@@ -9,7 +9,7 @@ namespace {
 /// become 0 in it.
 constexpr Key kSgcKeys[] = {
     kRatioKey,
-    {"momentum", "0.9", "factor by which what is not sent decays in each call, 0 to 0.9999"},
+    {"momentum", "0.9", "unsent values decay by this factor in each call, 0 to 0.9999"},
     kValuesKey,
     kIndicesKey,
 };

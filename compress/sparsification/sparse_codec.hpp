@@ -14,12 +14,13 @@ namespace gossamer {
 inline constexpr Key kRatioKey = {"ratio", "0.01", "share of the elements that is kept, in (0, 1]"};
 inline constexpr Key kValuesKey = {
     "values", "fp32",
-    "how values are written: fp32, fp16, bf16, int8 (a scale per 256), log4 (powers of two) or sign (and the mean "
-    "magnitude); sums of merge=union: fp32"};
+    "how values are written: fp32, fp16, bf16, int8 (a scale for 256 values), log4 (powers of two) or sign (with the "
+    "mean magnitude). Under merge=union sums travel as fp32"};
 inline constexpr Key kIndicesKey = {"indices", "auto",
                                     "how positions are written: raw, bitpack, golomb, bitmap or auto (the smallest)"};
 constexpr Key merge_key(std::string_view fallback) noexcept {
-  return {"merge", fallback, "partial sums: union (every rank's choice, exact) or reselect (the largest of each sum)"};
+  return {"merge", fallback,
+          "what a partial sum keeps. union: all that any rank has chosen. reselect: the largest values of the sum"};
 }
 inline constexpr Alternative kMergeAlternatives[] = {{"union", "merge", "union"}, {"reselect", "merge", "reselect"}};
 

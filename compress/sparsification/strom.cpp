@@ -77,7 +77,7 @@ class Strom final : public MergeableCodec {
 };
 
 constexpr Key kStromKeys[] = {
-    {"tau", "0.01", "values beyond it are sent as plus or minus tau, in the units of the input; 1e-30 to 1e30"},
+    {"tau", "0.01", "values beyond tau are sent as plus or minus tau, in the units of the input; 1e-30 to 1e30"},
     kIndicesKey,
 };
 

@@ -45,13 +45,14 @@ std::unique_ptr<TensorCodec> make_threshold(const Options& options, const Shape&
 }  // namespace
 
 CodecEntry threshold_entry() noexcept {
-  return {.name = "threshold",
-          .summary = "the values beyond a fixed magnitude with their positions; what is kept back stays below it",
-          .error_feedback = true,
-          .error = 1,
-          .keys = kThresholdKeys,
-          .alternatives = kThresholdAlternatives,
-          .make = make_threshold};
+  return {
+      .name = "threshold",
+      .summary = "the values beyond a fixed magnitude, with their positions. The residual stays below that magnitude",
+      .error_feedback = true,
+      .error = 1,
+      .keys = kThresholdKeys,
+      .alternatives = kThresholdAlternatives,
+      .make = make_threshold};
 }
 
 }  // namespace gossamer

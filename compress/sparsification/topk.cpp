@@ -70,7 +70,7 @@ std::unique_ptr<TensorCodec> make_topk(const Options& options, const Shape&) {
 
 CodecEntry topk_entry() noexcept {
   return {.name = "topk",
-          .summary = "the largest values of the tensor with their positions; unions of ranks' choices, or chosen anew",
+          .summary = "the largest values of the tensor, with their positions",
           .error_feedback = true,
           .error = 1,
           .keys = kTopkKeys,

@@ -79,7 +79,7 @@ class Variance final : public SparseUnion, public TakesSecondMoments {
 
 constexpr Key kVarianceKeys[] = {
     {"alpha", "1", "a value is sent once its square exceeds this many times its variance, 0 to 1000000"},
-    {"zeta", "0.999", "factor by which the variance of what is not sent decays in each call, 0 to 1"},
+    {"zeta", "0.999", "the variance of unsent values decays by this factor in each call, 0 to 1"},
     kValuesKey,
     kIndicesKey,
 };

@@ -43,9 +43,9 @@ class ProportionalSelection final : public Selection {
 
 constexpr Key kWangniKeys[] = {
     {"ratio", "0.01", "expected share of the elements that is kept, in (0, 1]"},
-    {"values", "fp32", "how values are written: fp32, fp16 or bf16; sums of merge=union: fp32"},
+    {"values", "fp32", "how values are written: fp32, fp16 or bf16. Under merge=union sums travel as fp32"},
     kIndicesKey,
-    {"merge", "union", "partial sums: union (every rank's choice, exact) or reselect (each sum at random anew)"},
+    {"merge", "union", "what a partial sum keeps. union: all that any rank has chosen. reselect: a new random choice"},
 };
 
 std::unique_ptr<TensorCodec> make_wangni(const Options& options, const Shape&) {

@@ -19,98 +19,111 @@ constexpr std::array<std::string_view, 3> kNodes = {"auto", "on", "off"};
 constexpr std::array<std::string_view, 2> kCaches = {"auto", "off"};
 constexpr std::array<std::string_view, 3> kEncryptWords = {"", " encrypt=on", " encrypt=off"};
 
+// The eight common keys come first, and the others follow by topic.
 constexpr std::array kKeys = {
-    Key{"topology", "",
-        "who exchanges with whom, e.g. torus:4x8; empty: ring, but a torus for all-reduces between more than 32 "
-        "hosts"},
-    Key{"shortcuts", "auto",
-        "of small calls between hosts, whatever the topology: near, a hypercube; far, direct exchanges; auto, by the "
-        "round trip; off: only neighbours connect"},
-    Key{"weights", "auto",
-        "of the edges in a gossip round: auto, metropolis, uniform, out-uniform, max-degree, laplacian, lazy, given"},
-    Key{"codec", "identity", "codec of tensors that name none, e.g. topk:ratio=0.01; auto chooses by links and cores"},
-    Key{"mixing", "average", "what goss_mix does with the neighbours' models, e.g. choco:gamma=auto"},
-    Key{"every", "1", "calls of goss_mix for one exchange, an integer from 1; in the others nothing is sent"},
-    Key{"every_from", "0", "calls of goss_mix that all exchange before every= counts (post-local); an integer from 0"},
-    Key{"period", "none",
-        "seconds that a rank has for every= steps; a slower rank leaves out the rest, so that no rank waits longer. "
-        "Above 0, to 1000000, or none"},
-    Key{"fragments", "1",
-        "under mixing=mean: parts of a model that are exchanged in turn, each once in every= calls; 1 to 64"},
-    Key{"late", "0",
-        "under mixing=mean: calls of goss_mix during which an exchange goes on before its result is applied; 0 to "
-        "every / fragments"},
-    Key{"staleness", "none",
-        "pushes by which a rank may be ahead of those whose messages it receives: goss_pull waits for them; an integer "
-        "from 0, or none"},
-    Key{"outer", "none",
-        "optimiser whose steps are exchanges: none, adaptive, iso, nesterov, slowmo, bmuf, e.g. slowmo:beta=0.5"},
-    Key{"transport", "auto", "auto, ucx, tcp or mpi for processes, inproc for ranks that are threads of one process"},
-    Key{"timeout", "30", "seconds without an answer from a peer after which a call fails; above 0, to 1000000"},
+    Key{"codec", "identity",
+        "The codec of every tensor that names no codec, such as int8 or topk:ratio=0.01. auto chooses by the measured "
+        "links and cores."},
+    Key{"every", "1",
+        "With every=N only each Nth call of goss_mix exchanges, and the other calls count local steps. An integer from "
+        "1. All-reduces and goss_push ignore this key."},
+    Key{"timeout", "30",
+        "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000."},
     Key{"on_failure", "fail",
-        "fail: a rank's death ends the communicator; continue: goss_mix, goss_push and goss_pull go on among the "
-        "others; shrink: steps (goss_step_begin) go on among the others, and processes may join"},
-    Key{"meet", "",
-        "under on_failure=shrink: where processes look for the group, as node1,node[2-4]:29600, or a file: your "
-        "own list, or a new file that members rewrite; empty: MASTER_ADDR and Slurm's nodes"},
-    Key{"patience", "0.1",
-        "under on_failure=shrink: seconds without a heartbeat after which a member is left out, 0.01 to 3600; more "
-        "on busy hosts and bad links"},
-    Key{"quorum", "half",
-        "under on_failure=shrink: who may go on; majority: more than half of the members; half: also exactly half, if "
-        "closed connections prove the others dead"},
+        "Fault tolerance. fail: a rank's death ends the communicator. continue: gossip goes on among the survivors. "
+        "shrink: steps go on among the survivors, and processes may join."},
     Key{"secret_file", "",
-        "of mode 0600, with a text from which the key of all TCP connections is derived; empty: GOSSAMER_SECRET, if "
-        "that is set"},
-    Key{"encrypt", "auto",
-        "TLS for data: auto, if there is a secret and the data go by tcp; on, always, so no RDMA, UCX or MPI between "
-        "hosts; off, never"},
-    Key{"seed", "0", "of stochastic rounding, random indices, warm starts and random graphs; an integer from 0"},
-    Key{"progress", "thread", "thread: calls advance by themselves; polling: only inside goss_ calls"},
-    Key{"nonfinite", "error",
-        "NaN or Inf in the input: error refuses the call on every rank; pass lets uncompressed tensors carry it; "
-        "spread makes the whole result of an all-reduce NaN on every rank, which mixed-precision training skips"},
-    Key{"max_norm_ratio", "none",
-        "an all-reduce or outer step is refused, as for NaN, if the largest value of one rank is more than so many "
-        "times "
-        "that of the other ranks; above 2; none: such a rank only warns"},
-    Key{"min_compress", "1024", "elements below which a tensor stays uncompressed; an integer from 0"},
-    Key{"message_kib", "256",
-        "KiB of the messages in which large tensors are all-reduced, 4 to 65536; the longer, the fewer kernels a GPU "
-        "runs"},
-    Key{"granularity", "tensor",
-        "what travels as one: tensor; bundle: all tensors of up to 4096 float32 elements that go uncompressed; model: "
-        "all tensors with the same lossy codec. Calls on the tensors of a bundle or model end together"},
-    Key{"node", "auto",
-        "how ranks of one host sum: on, exactly in shared memory, and only sums are compressed and sent to other "
-        "hosts; "
-        "off, as if each had a host of its own; auto, in shared memory what goes uncompressed and, where there are "
-        "several hosts, what is compressed; a number K, as on, but at most K ranks together"},
-    Key{"caches", "auto",
-        "which ranks of a host sum first, before their sums are summed: auto, those that share a cache, where the host "
-        "has more than 16 ranks; off, none; a number K, each K ranks"},
-    Key{"threads", "auto",
-        "threads that compress large tensors, the driving one included, 1 to 1024; auto: the cores that the host has "
-        "for each of its ranks, 8 at most"},
-    Key{"device", "auto",
-        "data in device memory (CUDA): auto takes them; host, too, but plans for data in host memory; off refuses them "
-        "on every rank"},
-    Key{"log", "warn", "what goes to stderr: error, warn, info, debug"},
-    Key{"trace", "",
-        "file for a timeline of all calls, one per rank (FILE.RANK.json, Chrome trace format); empty: none"},
+        "A file of mode 0600 with the job's secret. If empty, the secret is the text in GOSSAMER_SECRET."},
+    Key{"interface", "",
+        "The network device or RDMA port, such as eth0, ib0 or mlx5_0:1. If empty, the RDMA ports that work, or else "
+        "the device over which the ranks have met."},
     Key{"report", "off",
-        "where rank 0 writes a report when the communicator is destroyed: stderr, or a file; JSON if the file's name "
-        "ends in .json; off"},
+        "Where rank 0 writes the report when the communicator is destroyed: stderr, a file, or off. A file whose name "
+        "ends in .json gets JSON."},
+    Key{"log", "warn", "What goes to stderr: error, warn, info or debug."},
+    Key{"topology", "",
+        "Which ranks exchange messages, such as torus:4x8. If empty, a ring, but a torus for all-reduces between more "
+        "than 32 hosts."},
+    Key{"shortcuts", "auto",
+        "The route of small calls between hosts, under any topology. near: a hypercube. far: direct exchanges. auto: "
+        "the round trip decides. off: only neighbours connect."},
+    Key{"node", "auto",
+        "Which tensors the ranks of a host first sum in shared memory. on: all tensors. off: no tensor. auto: "
+        "uncompressed tensors, and with several hosts also compressed tensors. A number K is like on, with at most K "
+        "ranks in a sum."},
+    Key{"caches", "auto",
+        "How a host with many ranks splits its sum. auto: above 16 ranks, the ranks that share a cache sum first. off: "
+        "no split. With a number K, each K ranks sum first."},
+    Key{"transport", "auto", "What carries the messages: auto, ucx, tcp or mpi. inproc is for ranks that are threads."},
+    Key{"min_compress", "1024", "Tensors with fewer elements stay uncompressed. An integer from 0."},
+    Key{"seed", "0", "The seed for random rounding, random indices, warm starts and random graphs. An integer from 0."},
+    Key{"granularity", "tensor",
+        "Which tensors travel together. tensor: each tensor alone. bundle: all uncompressed tensors of up to 4096 "
+        "float32 elements. model: all tensors with the same lossy codec. Calls on such tensors end together, so start "
+        "all of these calls before you wait."},
+    Key{"threads", "auto",
+        "How many threads compress a large tensor, 1 to 1024. The thread that moves the messages counts, too. auto: "
+        "the rank's share of the cores, but at most 8."},
+    Key{"progress", "thread",
+        "Who advances the calls. thread: a thread of the library. polling: only the program, inside goss_ functions."},
+    Key{"device", "auto",
+        "What happens to data in GPU memory. auto: such data are accepted. host: they are accepted, but the library "
+        "plans for host memory. off: they are an error on every rank."},
+    Key{"message_kib", "256",
+        "The size in KiB of a large tensor's messages, 4 to 65536. Larger messages need fewer kernel launches on a "
+        "GPU."},
+    Key{"nonfinite", "error",
+        "What NaN or Inf in an input does. error: every rank gets an error. pass: uncompressed tensors may carry such "
+        "values. spread: the result of an all-reduce is NaN on all ranks, so that a loss scaler skips the step."},
+    Key{"max_norm_ratio", "none",
+        "A sum or outer step is refused, as for NaN, if one rank's largest value is more than so many times that of "
+        "the other ranks. A number above 2. none: such a rank only warns."},
+    Key{"trace", "",
+        "With trace=FILE each rank writes a timeline of its calls to FILE.RANK.json, in Chrome's trace format."},
+    Key{"outer", "none",
+        "The outer optimiser, which takes a step at each exchange of goss_mix: none, adaptive, iso, nesterov, slowmo "
+        "or bmuf."},
+    Key{"every_from", "0",
+        "With every_from=T each of the first T calls of goss_mix exchanges, and every= applies after these calls. An "
+        "integer from 0."},
+    Key{"period", "none",
+        "A rank has so many seconds for every= local steps. A slower rank leaves out the rest. Above 0, and at most "
+        "1000000."},
+    Key{"fragments", "1",
+        "Under mixing=mean the model is cut into so many parts, 1 to 64. The parts are exchanged in turn, each once in "
+        "every= calls."},
+    Key{"late", "0",
+        "Under mixing=mean an exchange runs in the background, and its result is applied so many calls of goss_mix "
+        "later. At most every= divided by fragments=."},
+    Key{"mixing", "average", "The gossip method of goss_mix, such as mean or choco:gamma=auto."},
+    Key{"weights", "auto",
+        "The rule for the weights of a gossip graph's edges: auto, metropolis, uniform, out-uniform, max-degree, "
+        "laplacian, lazy or given."},
+    Key{"staleness", "none",
+        "In asynchronous gossip, goss_pull waits if this rank is more than so many pushes ahead of a rank that sends "
+        "to it. An integer from 0."},
+    Key{"meet", "",
+        "Under on_failure=shrink a process looks for the group at these hosts, such as node1,node[2-4]:29600. A file "
+        "may stand here, too: your own list of hosts, or a new file that the members write. If empty, MASTER_ADDR and "
+        "Slurm's nodes."},
+    Key{"patience", "0.1",
+        "Under on_failure=shrink a member that sends no heartbeat for so many seconds is left out. 0.01 to 3600. Busy "
+        "hosts and bad links need more than the default."},
+    Key{"quorum", "half",
+        "How many members can go on under on_failure=shrink. majority: more than half. half: also exactly half, if "
+        "closed connections prove the other members dead."},
+    Key{"encrypt", "auto",
+        "Whether data go by TLS. auto: if there is a secret and the data go by TCP. on: always, which rules out RDMA, "
+        "UCX and MPI between hosts. off: never."},
     Key{"job", "",
-        "name of the job where ranks meet by environment variables: ranks of another are turned away; empty: as "
-        "torchrun, Slurm or mpirun call it"},
+        "The job's name in goss_comm_create_env. Ranks of another job are turned away. If empty, the name that "
+        "torchrun, Slurm or mpirun gives the job."},
     Key{"bootstrap", "auto",
-        "how ranks meet by environment variables: pmix and pmi, by the launcher (Open MPI; MPICH); tcp, at "
-        "MASTER_ADDR; auto: tcp if MASTER_ADDR or RANK is set, else by the launcher"},
+        "How ranks meet in goss_comm_create_env. tcp: at MASTER_ADDR. pmix: through Open MPI's launcher. pmi: through "
+        "MPICH's launcher. auto: tcp if MASTER_ADDR or RANK is set, and otherwise through the launcher."},
     Key{"port", "",
-        "on which rank 0 listens where ranks meet by environment variables; empty: MASTER_PORT, under torchrun one "
-        "that follows from it"},
-    Key{"interface", "", "network device or RDMA port to use, e.g. eth0 or mlx5_0:1; empty: the library's choice"},
+        "The port on which rank 0 listens in goss_comm_create_env. If empty, MASTER_PORT, or under torchrun a port "
+        "that is derived from MASTER_PORT."},
 };
 
 constexpr std::string_view kBlanks = " \t\r\n";

@@ -128,8 +128,7 @@ constexpr std::array kRules = {
          "topology={topology} sums each tensor by itself: it takes granularity=tensor only"},
     Rule{Refused::communicator, "mixing=pairwise", "staleness=",
          [](const Combination& given) { return given.config.staleness && method_is<PairwiseAverages>(given); },
-         "staleness={staleness} is of push-sum; mixing={method} has no need of it: nobody is asked for more than one "
-         "exchange at a time"},
+         "staleness={staleness} is for push-sum, and mixing={method} needs no such bound: leave staleness= out"},
     Rule{Refused::alloc, "on_failure=shrink", "shared arrays",
          [](const Combination& given) { return given.config.shrinks; },
          "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there"},

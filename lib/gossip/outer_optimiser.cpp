@@ -10,12 +10,12 @@ constexpr double kHighestRate = 100;
 
 constexpr std::array kSlowMoKeys = {
     Key{"alpha", "1", "rate of the outer step, in (0, 100]"},
-    Key{"beta", "0.5", "slow momentum, 0 to 0.9999; less on few ranks"},
+    Key{"beta", "0.5", "the slow momentum, 0 to 0.9999. Take less on few ranks"},
 };
 constexpr std::array kBmufKeys = {
     Key{"zeta", "1", "rate of a block, in (0, 100]"},
     Key{"eta", "auto", "block momentum, 0 to 0.9999; auto: 1 - 1/n"},
-    Key{"nesterov", "off", "on: look ahead"},
+    Key{"nesterov", "off", "whether the momentum is Nesterov's: on or off"},
 };
 constexpr std::array kNesterovKeys = {
     Key{"rate", "0.7", "rate of the outer step, in (0, 100]"},

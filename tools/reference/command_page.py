@@ -48,7 +48,7 @@ def prose(text: str) -> str:
 
 def row(left: str, description: str, facts: str = "") -> list[str]:
     names, _, kind = left.removesuffix(" ...").partition(" ")
-    value, default, meaning = TYPES.get(kind, kind.lower()), "", [prose(description) + "."]
+    value, default, meaning = TYPES.get(kind, kind.lower()), "", [prose(markup.sentence(description, ["openmpi"]))]
     for fact in filter(None, facts[1:-1].split("; ")):
         if fact.startswith("one of "):
             value = quoted(fact.removeprefix("one of ").split(", "))

@@ -1,6 +1,5 @@
 """Markdown that reads the same on a git host and on the site, for pages in docs/reference/."""
 
-import collections
 import re
 import textwrap
 from collections.abc import Container, Iterable, Sequence
@@ -55,16 +54,3 @@ def code(text: str, language: str, what: str) -> str:
 
 def anchor(heading: str) -> str:
     return "#" + re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
-
-
-class Anchors:
-    """The anchors of a page's headings, in their order. A heading that comes again gets a number."""
-
-    def __init__(self) -> None:
-        self._seen: collections.Counter[str] = collections.Counter()
-
-    def new(self, heading: str) -> str:
-        plain = anchor(heading)
-        before = self._seen[plain]
-        self._seen[plain] += 1
-        return f"{plain}-{before}" if before else plain

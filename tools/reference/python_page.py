@@ -12,21 +12,23 @@ from python_sources import Definition, Function, Package
 MODULES = ["gossamer", *(f"gossamer.{each}" for each in ("torch", "transformers", "lightning", "keras", "jax"))]
 STAND_INS = ["gossamer.horovod.torch", "gossamer.horovod.keras"]  # Horovod's own manual explains their names.
 LONGEST_SIGNATURE = 80  # A longer line would not fit the site's column.
+LONGEST_ROW = 320  # A method with a longer docstring gets a section of its own.
+#: These names come first in their modules. The other names follow in alphabetical order.
+MAIN = ["Comm", "Tensor", "Request", "ShardedTensor", "average", "State", "hook", "Outer", "Group", "Stats", "Report"]
+MADE_BY_LIBRARY = {"Tensor", "ShardedTensor", "Request", "Report"}  # Users never call their constructors.
 
 INTRODUCTION = """This page lists the public classes and functions of the package `gossamer`.
-[Which interface to take](../reference.md#which-interface-to-take) compares them, and
-[Python and PyTorch](../python.md) shows them in use. Every `config` is a text of
-[configuration keys](specs.md#configuration)."""
+[The guide](../python.md) shows them in use. Every `config` is a text of [keys](specs.md#keys)."""
 
 
-def parameters(function: Function) -> list[str]:
+def parameters(function: Function, with_types: bool = True) -> list[str]:
     """As the source has them, without `self`."""
 
     def one(argument: ast.arg, default: ast.expr | None = None, stars: str = "") -> str:
-        text = stars + ast.unparse(argument)
+        text = stars + (ast.unparse(argument) if with_types else argument.arg)
         if default is None:
             return text
-        return text + (" = " if argument.annotation else "=") + ast.unparse(default).replace("'", '"')
+        return text + (" = " if argument.annotation and with_types else "=") + ast.unparse(default).replace("'", '"')
 
     given = function.args
     positional = [*given.posonlyargs, *given.args]
@@ -40,9 +42,13 @@ def parameters(function: Function) -> list[str]:
     return [re.sub(r"\b_\w+\.", "", each) for each in listed]  # Users do not see the private modules.
 
 
+def is_property(function: Function) -> bool:
+    return any(ast.unparse(each) == "property" for each in function.decorator_list)
+
+
 def signature(name: str, function: Function) -> str:
     result = ast.unparse(function.returns) if function.returns else "None"
-    if any(ast.unparse(each) == "property" for each in function.decorator_list):
+    if is_property(function):
         return f"{name}: {result}"
     end = ")" if result == "None" else f") -> {result}"
     listed = parameters(function)
@@ -68,23 +74,35 @@ def fields(definition: Definition) -> Iterator[str]:
         yield markup.paragraph(", ".join(field for field, _ in rows) + ".")
 
 
+def method_parts(owner: str, methods: dict[str, Function]) -> Iterator[str]:
+    """A table of the methods with a short docstring, and a section for each other method."""
+    rows, sections = [], []
+    for name, function in methods.items():
+        call = f"`{name}`" if is_property(function) else f"`{name}({', '.join(parameters(function, False))})`"
+        text = ast.get_docstring(function) or ""
+        if len(text) <= LONGEST_ROW and not any(each.startswith("- ") for each in docstrings.parts(function, function)):
+            rows.append([call, markup.escaped(text)])
+        else:
+            sections += [f"#### {owner}.{markup.escaped(name)}", *function_parts(name, function)]
+    if rows:
+        yield markup.table(["method", "what it does"], rows)
+    yield from sections
+
+
 def class_parts(name: str, definition: Definition, package: Package) -> Iterator[str]:
     assert isinstance(definition.node, ast.ClassDef)
     methods = package.methods(definition)
     constructor = methods.get("__init__")
-    if constructor:
+    if constructor and name not in MADE_BY_LIBRARY:
         yield markup.code(signature(name, constructor), "python", "a signature")
     yield from docstrings.parts(definition.node, constructor)
     bases = package.public_bases(definition)
     if bases:
         yield markup.paragraph(f"A subclass of {' and '.join(f'`{base}`' for base in bases)}.")
     yield from fields(definition)
-    for method, function in methods.items():
-        is_public = method == "__call__" or not method.startswith("_")
-        is_for_framework = bases and not ast.get_docstring(function)  # such as a callback's on_train_begin
-        if is_public and not is_for_framework:
-            yield f"#### {name}.{markup.escaped(method)}"
-            yield from function_parts(method, function)
+    public = {key: each for key, each in methods.items() if key == "__call__" or not key.startswith("_")}
+    # A method without a docstring is for a framework, such as a callback's on_train_begin.
+    yield from method_parts(name, {key: each for key, each in public.items() if ast.get_docstring(each) or not bases})
 
 
 def module_parts(module: str, package: Package) -> Iterator[str]:
@@ -94,6 +112,7 @@ def module_parts(module: str, package: Package) -> Iterator[str]:
     if module in STAND_INS:
         yield markup.paragraph(f"The module has these of Horovod's names: {', '.join(f'`{x}`' for x in public)}.")
         return
+    public = {name: public[name] for name in [*MAIN, *public] if name in public}
     links = (f"[`{name}`]({markup.anchor(f'{module}.{name}')})" for name in public)
     yield markup.paragraph(f"The module has {', '.join(links)}.")
     for name, definition in public.items():

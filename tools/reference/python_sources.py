@@ -48,17 +48,20 @@ class Package:
         return {each: self._find(module, each) for each in sorted(self._public_names(module))}
 
     def methods(self, definition: Definition) -> dict[str, Function]:
-        """The methods of a class, with those that it inherits within the package."""
+        """The methods of a class, with those that it inherits from bases that are not public."""
         found = {node.name: node for node in definition.node.body if isinstance(node, Function)}
-        for _, base in self._bases(definition):
-            for name, inherited in self.methods(base).items() if base else ():
+        for base_name, base in self._bases(definition):
+            for name, inherited in self.methods(base).items() if base and not self._is_public(base_name) else ():
                 if name not in found or (name != "__init__" and not ast.get_docstring(found[name])):
                     found[name] = inherited
         return found
 
     def public_bases(self, definition: Definition) -> list[str]:
-        """The bases of a class that a user can name: those of other packages, and the package's own exceptions."""
-        return [name for name, base in self._bases(definition) if base is None or name.endswith("Error")]
+        """The bases of a class that a user can name: those of other packages, and the package's public classes."""
+        return [name for name, base in self._bases(definition) if base is None or self._is_public(name)]
+
+    def _is_public(self, name: str) -> bool:
+        return name in self._public_names(self.module("gossamer"))
 
     def _bases(self, definition: Definition) -> list[tuple[str, Definition | None]]:
         assert isinstance(definition.node, ast.ClassDef)

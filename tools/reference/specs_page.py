@@ -1,7 +1,9 @@
 """The page of all specs and keys, from the registries as `gossamer info --json` prints them."""
 
+import itertools
 import json
 import pathlib
+import re
 import subprocess
 from collections.abc import Iterator
 from typing import Any, NamedTuple
@@ -15,27 +17,60 @@ class Registry(NamedTuple):
     introduction: str
 
 
-INTRODUCTION = """This page lists everything that a configuration can name, with each key's default and valid values.
-`gossamer info --all` prints the same for the version that you have installed.
+INTRODUCTION = """This page lists everything that a configuration can name, with defaults and valid values.
+`gossamer info --all` prints the same for the version that you have installed. n is the number of ranks.
 
 A *configuration* is a text of `key=value` words with blanks between them. Some of its values are *specs*. A spec is a
-name, which may be followed by a colon and keys of its own, with commas between them:
+name, which may be followed by a colon and *options*, with commas between them:
 
 ```config
 codec=topk:ratio=0.05,values=fp16 topology=hypercube timeout=60
 ```"""
 
-CONFIGURATION = """The environment variable `GOSSAMER_<KEY>` overrides the same key in a program's configuration.
-[Configuration](../configuration.md) says which keys must be the same on all ranks."""
+KEYS = """Most jobs need only the first eight keys. The environment variable `GOSSAMER_<KEY>` overrides a key of the
+program's [configuration](../configuration.md)."""
+
+AFTER_KEYS = """If ranks differ in a key that is marked "yes", they get `GOSS_ERR_MISMATCH`, which names that key.
+Ranks that differ in `job`, `bootstrap` or `port` do not find each other at all."""
+
+#: Whether a key must be the same on all ranks, where the answer is not "yes". See Config::common().
+SAMENESS = {
+    "no": "timeout secret_file interface log threads progress device trace meet",
+    "whether it is set": "report",
+}
+
+#: The page of the guide that explains a key.
+PAGES = {
+    "codecs": "codec min_compress",
+    "outer": "every outer every_from period fragments late",
+    "errors": "timeout report log nonfinite max_norm_ratio trace",
+    "members": "on_failure meet patience quorum",
+    "security": "secret_file encrypt",
+    "transports": "interface transport",
+    "topologies": "topology shortcuts node caches",
+    "c_api": "granularity threads progress",
+    "gpu": "device message_kib",
+    "gossip": "mixing weights staleness",
+    "cluster": "job bootstrap port",
+}
+
+#: The registry lists the codecs by family. A family begins with this codec.
+FAMILIES = {
+    "identity": "Quantisation",
+    "terngrad": "Integer sums",
+    "topk": "Sparsification",
+    "randomk": "Projection",
+    "powersgd": "Low rank",
+}
 
 RULES_HEADING = "Features that do not go together"
 RULES = """Two keys that can never work together make `goss_comm_create` fail with `GOSS_ERR_ARGUMENT`. The other rules
 refuse only one kind of call, with `GOSS_ERR_UNSUPPORTED`, and the same tensor still takes the other calls. A refused
-call sends nothing and changes nothing. In the messages, a word in braces stands for your value."""
+call sends nothing and changes nothing."""
 
 REGISTRIES = [
     Registry(
-        "codecs", "Codecs", "`codec=` takes these specs, or [`auto`](../auto.md). [Codecs](../codecs.md) compares them."
+        "codecs", "Codecs", "`codec=` takes these specs, or `auto`. [Codecs](../codecs.md) compares them."
     ),
     Registry(
         "topologies", "Topologies", "`topology=` takes these specs. [Topologies](../topologies.md) compares them."
@@ -52,17 +87,32 @@ REGISTRIES = [
 Entry = dict[str, Any]
 Key = dict[str, str]
 
+# A key with its value, a spec, a function or a variable; or a value that begins a sentence, as in "off: never".
+CODE = re.compile(
+    r"\b(?:\w+:)?\w+=(?:[\w.+]*\w)?|\bgoss_\w*|\b[A-Z]+_[A-Z_]+|(?<=\. )(?:[a-z]+\b|\d+(?=:))",
+)
 
-def key_table(keys: list[Key]) -> str:
-    rows = [
-        [f"`{key['key']}`", f"`{key['default']}`" if key["default"] else "empty", markup.escaped(key["meaning"])]
-        for key in keys
+
+def prose(text: str) -> str:
+    return markup.escaped(CODE.sub(r"`\g<0>`", text))
+
+
+def label_of(key: str, table: dict[str, str]) -> str | None:
+    return next((label for label, keys in table.items() if key in keys.split()), None)
+
+
+def key_row(key: Key) -> list[str]:
+    name, page = f"`{key['key']}`", label_of(key["key"], PAGES)
+    return [
+        f"[{name}](../{page}.md)" if page else name,
+        f"`{key['default']}`" if key["default"] else "empty",
+        prose(key["meaning"]),
+        label_of(key["key"], SAMENESS) or "yes",
     ]
-    return markup.table(["key", "default", "meaning and valid values"], rows)
 
 
-def common_keys(entries: list[Entry]) -> list[Key]:
-    """The keys that all entries have, each with the default and meaning that most of them give it."""
+def common_options(entries: list[Entry]) -> list[Key]:
+    """The options that all entries have, each with the default and meaning that most entries give it."""
     common = []
     for name in (key["key"] for key in entries[0]["keys"]):
         variants = [key for entry in entries for key in entry["keys"] if key["key"] == name]
@@ -76,41 +126,55 @@ def name_of(entry: Entry) -> str:
     return entry["name"].partition(":")[0].partition("[")[0]
 
 
-def registry_parts(registry: Registry, entries: list[Entry], anchors: markup.Anchors) -> Iterator[str]:
+def with_default(option: Key) -> str:
+    return f"`{option['key']}={option['default']}`"
+
+
+def family_parts(entries: list[Entry], common: list[Key]) -> Iterator[str]:
+    """A table of specs, and a table of their options. Specs that share an option share its row."""
+    names = [name_of(entry) for entry in entries]
+    specs = []
+    users: dict[tuple[str, str], list[str]] = {}  # by an option's name and meaning
+    for name, entry in zip(names, entries, strict=True):
+        own = [option for option in entry["keys"] if option not in common]
+        form = re.sub(r"\[:\w+=.*", "", entry["name"])
+        specs.append([f"`{form}`", prose(markup.sentence(entry["summary"], names)), " ".join(map(with_default, own))])
+        for option in own:
+            if all(option["meaning"] != each["meaning"] for each in common):
+                users.setdefault((option["key"], option["meaning"]), []).append(f"`{name}`")
+    yield markup.table(["spec", "meaning", "options with their defaults"], specs)
+    rows = ([f"`{key}`", ", ".join(users[key, text]), prose(markup.sentence(text))] for key, text in sorted(users))
+    yield markup.table(["option", "of", "meaning"], rows)
+
+
+def registry_parts(registry: Registry, entries: list[Entry]) -> Iterator[str]:
     yield f"## {registry.heading}"
     yield registry.introduction
-    names = [name_of(entry) for entry in entries]
-    yield markup.paragraph(", ".join(f"[`{name}`]({anchors.new(name)})" for name in names) + ".")
-    common = common_keys(entries)
+    common = common_options(entries)
     if common:
-        yield "Each of them has the following keys. A table below repeats such a key where it differs."
-        yield key_table(common)
-    for entry in entries:
-        yield f"### {name_of(entry)}"
-        form = "" if name_of(entry) == entry["name"] else f" Write it as `{entry['name']}`."
-        yield markup.paragraph(markup.escaped(markup.sentence(entry["summary"], names)) + form)
-        if own := [key for key in entry["keys"] if key not in common]:
-            yield key_table(own)
-
-
-def rule_table(rules: list[dict[str, str]]) -> str:
-    texts = ("first", "second", "message")
-    rows = [[f"`{rule['refuses']}`", *(markup.escaped(rule[key]) for key in texts)] for rule in rules]
-    return markup.table(["refused call", "feature", "other feature", "message"], rows)
+        yield "All of these specs have the following options. The tables below repeat such an option where it differs."
+        rows = ([with_default(each), prose(markup.sentence(each["meaning"]))] for each in common)
+        yield markup.table(["option with its default", "meaning"], rows)
+    starts = [i for i, entry in enumerate(entries) if i == 0 or entry["name"] in FAMILIES]
+    for start, end in itertools.pairwise([*starts, len(entries)]):
+        if family := FAMILIES.get(entries[start]["name"]):
+            yield f"### {family}"
+        yield from family_parts(entries[start:end], common)
 
 
 def parts(gossamer: pathlib.Path) -> Iterator[str]:
     info = json.loads(subprocess.run([gossamer, "info", "--json"], check=True, stdout=subprocess.PIPE).stdout)
     yield "# Specs and keys"
     yield INTRODUCTION
-    headings = ["Configuration", *(registry.heading for registry in REGISTRIES), RULES_HEADING]
+    headings = ["Keys", *(registry.heading for registry in REGISTRIES), RULES_HEADING]
     yield "\n".join(f"- [{heading}]({markup.anchor(heading)})" for heading in headings)
-    yield "## Configuration"
-    yield CONFIGURATION
-    yield key_table(info["configuration"])
-    anchors = markup.Anchors()
+    yield "## Keys"
+    yield KEYS
+    yield markup.table(["key", "default", "meaning", "same on all ranks"], map(key_row, info["configuration"]))
+    yield AFTER_KEYS
     for registry in REGISTRIES:
-        yield from registry_parts(registry, info[registry.member], anchors)
+        yield from registry_parts(registry, info[registry.member])
     yield f"## {RULES_HEADING}"
-    yield markup.paragraph(RULES.replace("\n", " "))
-    yield rule_table(info["rules"])
+    yield markup.paragraph(RULES)
+    rules = ([f"`{rule['refuses']}`", prose(rule["first"]), prose(rule["second"])] for rule in info["rules"])
+    yield markup.table(["refused call", "feature", "other feature"], rules)

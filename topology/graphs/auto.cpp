@@ -15,7 +15,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kAutoKeys = {
-    Key{"bytes", "1048576", "of the all-reduces to choose for, as their payloads are sent; an integer from 1"},
+    Key{"bytes", "1048576", "the choice is for all-reduces of so many bytes after compression. An integer from 1"},
 };
 
 constexpr std::size_t kMostComplete = 64;    // most ranks for which `complete` is a candidate
@@ -136,12 +136,13 @@ bool always(const Options& /*options*/) {
 }  // namespace
 
 TopologyEntry automatic_entry() noexcept {
-  return {.name = "auto",
-          .summary = "the product with the least predicted time of an all-reduce, by links measured at the start",
-          .form = "auto[:bytes=N]",
-          .keys = kAutoKeys,
-          .make = automatic,
-          .wants_links = always};
+  return {
+      .name = "auto",
+      .summary = "the topology with the least predicted time for an all-reduce. The links are measured at the start",
+      .form = "auto[:bytes=N]",
+      .keys = kAutoKeys,
+      .make = automatic,
+      .wants_links = always};
 }
 
 }  // namespace gossamer

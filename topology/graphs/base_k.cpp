@@ -20,7 +20,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kBaseKKeys = {
-    Key{"k", "1", "peers per round, at most: an integer from 1; more peers, fewer rounds"},
+    Key{"k", "1", "a rank has at most so many neighbours in a round. An integer from 1"},
 };
 
 using Nodes = std::span<const std::size_t>;
@@ -165,7 +165,9 @@ GossipGraph base_k_graph(const Options& options, const Layout& layout) {
 
 TopologyEntry base_k_entry() noexcept {
   return {.name = "base",
-          .summary = "gossip with at most k peers a round: exact after 2 log n / log(k+1) + 2 rounds or less, any n",
+          .summary =
+              "gossip with at most k neighbours in a round. For any n, the mean is exact after at most 2 log n / "
+              "log(k+1) + 2 rounds",
           .form = "base[:k=K]",
           .keys = kBaseKKeys,
           .make = base_k_graph};

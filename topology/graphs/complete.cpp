@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::array kCompleteKeys = {
     Key{"chunks", "equal",
-        "equal; measured: links are measured first, and ranks own chunks in proportion to their rates"},
+        "the sizes of the ranks' chunks. equal: all alike. measured: in proportion to the measured rates of the links"},
 };
 
 bool has_measured_chunks(const Options& options) {
@@ -27,7 +27,7 @@ ProductGraph complete(const Options& options, const Layout& layout) {
 
 TopologyEntry complete_entry() noexcept {
   return {.name = "complete",
-          .summary = "everybody exchanges with everybody in two steps",
+          .summary = "each rank exchanges with all other ranks, in two hops",
           .form = "complete",
           .keys = kCompleteKeys,
           .make = complete,

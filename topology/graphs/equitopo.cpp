@@ -15,9 +15,9 @@ constexpr std::array kEquitopoKeys = {
         "D (directed, all shifts at once), U (undirected, all at once), OD (directed, one shift a round), OU "
         "(undirected, one peer a round)"},
     Key{"M", "0",
-        "random shifts, an integer from 1; 0: 4 ln n, rounded up, with which a round about halves disagreement"},
+        "the number of random shifts. 0: 4 ln n, rounded up. A round then about halves the ranks' differences"},
     Key{"eta", "0.5", "share of the exchange in a round of OD and OU: a number in (0, 1]"},
-    Key{"rounds", "0", "rounds of OD and OU until they repeat, an integer from 1; 0: M"},
+    Key{"rounds", "0", "the rounds of OD and OU repeat after so many rounds. 0: after M rounds"},
 };
 
 // Size and weights of the graph that the options ask for.
@@ -101,7 +101,7 @@ GossipGraph equitopo(const Options& options, const Layout& layout) {
 
 TopologyEntry equitopo_entry() noexcept {
   return {.name = "equitopo",
-          .summary = "gossip: random shifts of all ranks; the gap does not shrink as ranks are added",
+          .summary = "gossip: random shifts of all ranks. The spectral gap does not shrink as ranks are added",
           .form = "equitopo[:variant=D|U|OD|OU,...]",
           .keys = kEquitopoKeys,
           .make = equitopo};

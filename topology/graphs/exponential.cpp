@@ -17,7 +17,7 @@ GossipGraph exponential(const Options& /*options*/, const Layout& layout) {
 
 TopologyEntry exponential_entry() noexcept {
   return {.name = "exponential",
-          .summary = "gossip: everybody sends to the ranks 1, 2, 4, 8, ... further on",
+          .summary = "gossip: each rank sends to the ranks 1, 2, 4, 8, ... further on",
           .form = "exponential",
           .make = exponential};
 }

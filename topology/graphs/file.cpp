@@ -18,7 +18,8 @@ namespace {
 
 constexpr std::array kFileKeys = {
     Key{"directed", "off",
-        "on: an edge 'i j' lets rank i send to rank j only; off: both ways, unless the file says that it is directed"},
+        "whether edges have a direction. on: the edge 'i j' only lets rank i send to rank j. off: edges go both ways, "
+        "unless the file declares a directed graph"},
 };
 
 // Reads a rank, written 3, n3 as programs that write GraphML do, or 3.0 as those do that take it for a real number.

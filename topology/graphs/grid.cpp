@@ -22,7 +22,7 @@ GossipGraph grid(const Options& options, const Layout& layout) {
 
 TopologyEntry grid_entry() noexcept {
   return {.name = "grid",
-          .summary = "gossip: a torus that is cut open; without a shape, the one nearest to a square",
+          .summary = "gossip: a torus that is cut open. The default shape is the nearest to a square",
           .form = "grid[:AxB[xC...]]",
           .takes_items = true,
           .make = grid};

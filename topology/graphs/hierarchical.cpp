@@ -10,8 +10,10 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kHierarchicalKeys = {
-    Key{"local", "0", "ranks of a group, an integer from 1 that divides n; 0: those of a host, the same on all hosts"},
-    Key{"inside", "ring", "how the ranks of a group sum: ring, or nccl for data on GPUs"},
+    Key{"local", "0",
+        "the ranks of an inner ring: a divisor of the number of ranks. 0: the ranks of a host, of which all hosts must "
+        "have equally many"},
+    Key{"inside", "ring", "how the ranks of an inner ring sum: ring, or nccl for data on GPUs"},
 };
 
 [[noreturn]] void refuse_uneven(const Layout& layout) {

@@ -16,7 +16,7 @@ ProductGraph hypercube(const Options& /*options*/, const Layout& layout) {
 
 TopologyEntry hypercube_entry() noexcept {
   return {.name = "hypercube",
-          .summary = "a ring for each prime factor of the number of ranks: fewest steps",
+          .summary = "a ring for each prime factor of the number of ranks, which takes few hops",
           .form = "hypercube",
           .make = hypercube};
 }

@@ -8,7 +8,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kMatchingKeys = {
-    Key{"rounds", "0", "matchings until they repeat, an integer from 1; 0: twice log2 n, rounded up"},
+    Key{"rounds", "0", "the partners repeat after so many rounds. 0: twice log2 n, rounded up"},
 };
 
 // In each round the ranks are paired at random; if their number is odd, one stays alone. As in randomised gossip: Boyd,
@@ -32,7 +32,7 @@ GossipGraph matching(const Options& options, const Layout& layout) {
 
 TopologyEntry matching_entry() noexcept {
   return {.name = "matching",
-          .summary = "gossip: in each round everybody averages with one other, drawn at random",
+          .summary = "gossip: in each round each rank averages with one random partner",
           .form = "matching[:rounds=R]",
           .keys = kMatchingKeys,
           .make = matching};

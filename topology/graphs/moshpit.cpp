@@ -20,7 +20,9 @@ GossipGraph moshpit(const Options& options, const Layout& layout) {
 
 TopologyEntry moshpit_entry() noexcept {
   return {.name = "moshpit",
-          .summary = "gossip: in round t groups along one axis of a grid average; exact after a round for each axis",
+          .summary =
+              "gossip: in each round the ranks along one axis of a grid average. The mean is exact after a round for "
+              "each axis",
           .form = "moshpit:AxB[xC...]",
           .takes_items = true,
           .make = moshpit};

@@ -18,7 +18,9 @@ GossipGraph one_peer_exponential(const Options& /*options*/, const Layout& layou
 
 TopologyEntry one_peer_exponential_entry() noexcept {
   return {.name = "one-peer-exponential",
-          .summary = "gossip: in round t everybody sends to the rank 2^t further on; exact after log2 n if n = 2^k",
+          .summary =
+              "gossip: in round t each rank sends to the rank 2^t further on. If n is a power of two, the mean is "
+              "exact after log2 n rounds",
           .form = "one-peer-exponential",
           .make = one_peer_exponential};
 }

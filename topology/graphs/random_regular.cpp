@@ -77,7 +77,7 @@ GossipGraph random_regular(const Options& options, const Layout& layout) {
 
 TopologyEntry random_regular_entry() noexcept {
   return {.name = "random-regular",
-          .summary = "gossip: a random graph in which everybody has as many neighbours",
+          .summary = "gossip: a random graph in which all ranks have equally many neighbours",
           .form = "random-regular[:degree=D]",
           .keys = kRandomRegularKeys,
           .make = random_regular};

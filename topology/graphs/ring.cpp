@@ -11,8 +11,8 @@ namespace {
 
 constexpr std::array kRingKeys = {
     Key{"order", "hosts",
-        "hosts: by host, NUMA node and rank; measured: links are measured first, and costly ones avoided; to 2048 "
-        "ranks"},
+        "the order of the ranks. hosts: by host, NUMA node and rank. measured: the ring avoids links that a "
+        "measurement finds slow, for at most 2048 ranks"},
 };
 
 ProductGraph by_measured_links(const Layout& layout) {
@@ -37,7 +37,7 @@ ProductGraph ring(const Options& options, const Layout& layout) {
 
 TopologyEntry ring_entry() noexcept {
   return {.name = "ring",
-          .summary = "one ring of all ranks: two neighbours, least memory, most steps",
+          .summary = "one ring of all ranks. A ring needs two neighbours and the least memory, but the most hops",
           .form = "ring[:order=measured]",
           .keys = kRingKeys,
           .make = ring,

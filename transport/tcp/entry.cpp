@@ -10,7 +10,7 @@ std::unique_ptr<Endpoint> open_tcp(const Options& options, const EndpointContext
 }  // namespace
 
 TransportEntry tcp_entry() noexcept {
-  return {"tcp", "TCP connections of the library's own, several to neighbours far away", tcp::Settings::keys(),
+  return {"tcp", "the library's own TCP connections. A far neighbour gets several connections", tcp::Settings::keys(),
           open_tcp, false};
 }
 

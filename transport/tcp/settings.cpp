@@ -20,8 +20,8 @@ namespace {
 
 constexpr std::array kKeys = {
     Key{"connections", "auto",
-        "TCP connections to each neighbour, 1 to 64; auto: 1, and for long transfers or after losses one for each 5 ms "
-        "of the round trip, at most 16"},
+        "the connections to each neighbour, 1 to 64. auto: one connection at first. Long transfers and losses raise "
+        "that to one for each 5 ms of the round trip, and at most 16"},
     Key{"congestion", "auto",
         "congestion control, as in net.ipv4.tcp_available_congestion_control; auto: bbr for round trips from 4 ms on, "
         "if the system offers it, else the system's"},

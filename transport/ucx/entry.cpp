@@ -8,11 +8,11 @@ namespace {
 
 constexpr std::array kUcxKeys = {
     Key{"tls", "auto",
-        "UCX's transports, joined by '+' (tls=self+tcp); auto: UCX_TLS if set, else shared memory within a host and "
-        "the network between hosts"},
+        "UCX's transports, joined as in tls=self+tcp. auto: UCX_TLS if that is set, or else shared memory within a "
+        "host and the network between hosts"},
     Key{"cma", "off",
-        "single-copy reads from a neighbour's memory within a host, under tls=auto: on or off; faster on some "
-        "machines, but UCX ends the process when the neighbour dies"},
+        "whether ranks of a host read each other's memory under tls=auto: on or off. That is faster on some machines, "
+        "but UCX ends the process when a neighbour dies"},
 };
 
 std::unique_ptr<Endpoint> open_ucx(const Options& options, const EndpointContext& context) {

@@ -46,10 +46,10 @@ def _names(function: str) -> list[str]:
 
 
 def codecs() -> list[str]:
-    """The codecs that a spec can name."""
+    """Returns the names of all codecs."""
     return _names("goss_codec_name")
 
 
 def topologies() -> list[str]:
-    """The topologies that a configuration can name."""
+    """Returns the names of all topologies."""
     return _names("goss_topology_name")

@@ -23,9 +23,9 @@ from ._checks.call_order import RollCall, first_disagreement, watch_own_calls
 from ._checks.replicas import checksums_of
 from ._core.communicator import Comm
 from ._core.errors import refuse
+from ._core.news import tell_of_own_checkpoint
 from ._training import jax_call as _jax_call
 from ._training.means import Means, Review, form_of
-from ._core.news import tell_of_own_checkpoint
 from ._training.tensors import Tensors, codecs_by_name
 
 __all__ = ["Average", "broadcast"]
@@ -132,7 +132,7 @@ class Average(Tensors):
         return leaves
 
     def state_dict(self) -> dict[str, bytes]:
-        """What the codecs remember on this rank after all steps so far, for a checkpoint: each rank saves its own."""
+        """Returns what the codecs remember on this rank after all steps so far. Each rank saves its own state."""
         jax.effects_barrier()
         return super().state_dict()
 

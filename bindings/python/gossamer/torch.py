@@ -3,8 +3,8 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
-Or, without DistributedDataParallel, local steps with an exchange now and then: see `Outer`. With ranks that die and
-join: see `Group`. For models that `fully_shard` has sharded: see `ShardedState`.
+`Outer` takes local steps with an exchange now and then, in place of DistributedDataParallel. `Group` goes on when ranks
+die and join. `ShardedState` is for models that `fully_shard` has sharded.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
@@ -110,7 +110,7 @@ class State(Closing):
         self._weight = as_weight(weight)
 
     def state_dict(self) -> dict[str, bytes]:
-        """What the codecs remember on this rank, for a checkpoint: each rank saves its own."""
+        """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
         return {tensor.name: tensor.save() for tensor in self._tensors.values()}
 
     def load_state_dict(self, state: dict[str, bytes]) -> None:
@@ -122,15 +122,15 @@ class State(Closing):
             tensor.load(state[tensor.name])
 
     def stats(self) -> Stats:
-        """Bytes and times so far, on this rank."""
+        """Returns this rank's `Stats` so far."""
         return self.comm.stats()
 
     def report(self) -> Report:
-        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        """Returns the `Report` of the job so far. All ranks call this together."""
         return self.comm.report()
 
     def close(self) -> None:
-        """After the last step."""
+        """Closes the communicator, after the last step."""
         self._finisher.close()
         self.comm.close()
 
@@ -252,8 +252,9 @@ def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Te
 
 
 def ddp_class(config: str = "", *, codecs: Optional[Mapping[str, str]] = None) -> type:
-    """A DistributedDataParallel that has the hook, and its State as `gossamer`: for programs that wrap their model
-    themselves (docs/recipes.md). For a model in host memory it ignores device_ids and output_device."""
+    """Returns a subclass of DistributedDataParallel that has the hook, for programs that wrap their model themselves
+    (docs/python.md). The attribute `gossamer` is the `State`. For a model in host memory the class ignores device_ids
+    and output_device."""
 
     class DistributedDataParallel(torch.nn.parallel.DistributedDataParallel):
         def __init__(

@@ -148,7 +148,7 @@ GossipMethod average_method() noexcept {
 
 GossipMethod push_sum_method() noexcept {
   return {.name = "push-sum",
-          .summary = "the same with weights that travel along: the mean on directed graphs, uncompressed (SGP)",
+          .summary = "the uncompressed mean on directed graphs, by push-sum weights that travel with the models (SGP)",
           .keys = {},
           .graph = {.sums = Stochastic::columns},
           .kind = NeighbourRounds{.make = make<PushSum>, .own_type = true, .survives = true, .wants_even_hosts = true}};

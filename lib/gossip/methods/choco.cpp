@@ -7,7 +7,8 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kChocoKeys = {
-    Key{"gamma", "auto", "consensus step size in (0, 1], or auto: measured in the first round, halved on divergence"},
+    Key{"gamma", "auto",
+        "the consensus step size, in (0, 1]. auto: the first round measures the step size, and divergence halves it"},
 };
 
 std::unique_ptr<Mixer> make_choco(const Options& options, const MixerSetup& setup) {

@@ -60,7 +60,7 @@ std::unique_ptr<Mixer> make_choco_push_sum(const Options& options, const MixerSe
 
 GossipMethod choco_push_sum_method() noexcept {
   return {.name = "choco-push-sum",
-          .summary = "the same with weights that travel along: any codec on directed graphs",
+          .summary = "choco with push-sum weights, for any codec on directed graphs",
           .keys = Choco::keys(),
           .graph = {.sums = Stochastic::columns, .constant = true},
           .kind = NeighbourRounds{

@@ -8,7 +8,8 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kDeepsqueezeKeys = {
-    Key{"eta", "auto", "consensus step size in (0, 1], or auto: measured in the first round, halved on divergence"},
+    Key{"eta", "auto",
+        "the consensus step size, in (0, 1]. auto: the first round measures the step size, and divergence halves it"},
 };
 
 /// DeepSqueeze (Tang, Lian, Qiu, Yuan, Zhang, Zhang, Liu, "DeepSqueeze: decentralization meets error-compensated

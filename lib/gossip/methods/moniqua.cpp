@@ -10,8 +10,10 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kMoniquaKeys = {
-    Key{"theta", "1", "no value differs by more between neighbours, 1e-30 to 1e30; beyond it the result is wrong"},
-    Key{"bits", "8", "for each value, 1 to 16"},
+    Key{"theta", "1",
+        "the bound on the difference between neighbours' values, 1e-30 to 1e30. A larger difference gives a wrong "
+        "result"},
+    Key{"bits", "8", "the bits of a value, 1 to 16"},
 };
 constexpr std::size_t kChunk = 65536;  // values in a message
 
@@ -105,7 +107,9 @@ std::unique_ptr<Mixer> make_moniqua(const Options& options, const MixerSetup& se
 
 GossipMethod moniqua_method() noexcept {
   return {.name = "moniqua",
-          .summary = "values modulo what neighbours differ by, a few bits each; no codec, no memory (Moniqua)",
+          .summary =
+              "a few bits of each value, modulo a bound on the neighbours' difference. Needs no codec and no memory "
+              "(Moniqua)",
           .keys = kMoniquaKeys,
           .graph = {.sums = Stochastic::both},
           .kind = NeighbourRounds{.make = make_moniqua, .survives = true}};

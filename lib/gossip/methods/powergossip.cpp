@@ -13,8 +13,9 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kPowergossipKeys = {
-    Key{"rank", "1", "of what two neighbours learn of their difference in an iteration, from 1"},
-    Key{"iterations", "1", "of a round, 1 to 64; each is a message, which waits for the neighbours' before it"},
+    Key{"rank", "1", "the matrix rank of the approximated difference, from 1"},
+    Key{"iterations", "1",
+        "the power iterations in a round, 1 to 64. Each iteration waits for a message of each neighbour"},
 };
 
 /// PowerGossip (Vogels, Karimireddy, Jaggi, "Practical low-rank communication compression in decentralized deep

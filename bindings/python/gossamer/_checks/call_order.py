@@ -25,10 +25,10 @@ import weakref
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Callable, NamedTuple, Optional
 
-from .._core.news import warn_for_job
 from .._core.communicator import Comm, _open_communicators
 from .._core.config import final_word
 from .._core.errors import Error, Status, refuse
+from .._core.news import warn_for_job
 from .._core.requests import Request
 
 # ---- Channels --------------------------------------------------------------------------------------------------------

@@ -35,26 +35,26 @@ _open_communicators: dict[Comm, None] = {}
 class Stats(NamedTuple):
     """What calls have sent and how long they took, on this rank. Times are in seconds."""
 
-    calls: int
-    dense_bytes: int  # size of the arrays
-    bytes_sent: int
-    bytes_received: int
-    seconds: float
-    encode_seconds: float
-    reduce_seconds: float
-    decode_seconds: float
-    wait_seconds: float
-    residual_norm: float
-    device_seconds: float
+    calls: int  # The number of calls.
+    dense_bytes: int  # The size of the arrays, summed over the calls.
+    bytes_sent: int  # The bytes sent, with headers and with what goes through shared memory.
+    bytes_received: int  # The bytes received, counted in the same way.
+    seconds: float  # The time from the start of each call to its end. The other times are its parts.
+    encode_seconds: float  # The time for encoding.
+    reduce_seconds: float  # The time for adding payloads.
+    decode_seconds: float  # The time for decoding.
+    wait_seconds: float  # The time spent waiting for messages and for other calls.
+    residual_norm: float  # The L2 norm of the residual after the last call.
+    device_seconds: float  # The time in which a GPU worked on data in its memory.
 
 
 class Step(NamedTuple):
-    """Of a group whose members come and go."""
+    """A step of a training whose members come and go."""
 
-    number: int
-    batch: int  # that no other rank and no other step gets
-    rank: int  # -1: this process catches up, and its own data do not count
-    size: int
+    number: int  # The number of the step.
+    batch: int  # The number of a batch that no other rank and no other step gets.
+    rank: int  # This process's rank. With -1 the process catches up, and its own data do not count.
+    size: int  # The number of members.
 
 
 def _stats(comm: Comm, function: Any, handle: ctypes.c_void_p) -> Stats:
@@ -139,7 +139,7 @@ def even_rows(rows: int, ranks: int) -> list[int]:
 
 
 class Comm(Closing):
-    """Ranks that average arrays.
+    """A communicator: the ranks that average arrays, and their connections.
 
     config: settings as text, "codec=int8 topology=ring"; see docs/configuration.md. GOSSAMER_<KEY> in the environment
     overrides a key.
@@ -191,9 +191,10 @@ class Comm(Closing):
         dtype: str = "float32",
         codec: Optional[str] = None,
     ) -> Tensor:
-        """Registers a tensor, on all ranks: by an array that is like it, or by shape and dtype.
+        """Registers a tensor on all ranks. Pass an array as `like`, or else `shape` and `dtype`.
 
-        codec: "powersgd:rank=4"; None: the communicator's. Later calls on the tensor take arrays of its type and shape.
+        Later calls take arrays of the tensor's type and size. An array of another shape gets a warning, unless the
+        array or the tensor is flat. `codec` is a spec, or None for the communicator's codec.
         """
         text = _name(name)  # first, since the name and the array may have changed places
         form = View(0, dtype, _shape(shape)) if like is None else form_like(like)
@@ -213,8 +214,8 @@ class Comm(Closing):
         return tensor
 
     def tensors(self, likes: Mapping[str, Any], *, codec: Optional[str] = None) -> dict[str, Tensor]:
-        """Registers a tensor for each array, by its name: all at once, which between distant hosts takes no longer than
-        one. The arrays are the same on all ranks, and in the same order."""
+        """Registers a tensor for each named array, in the time of a single registration. All ranks pass the same names,
+        shapes and types, in the same order."""
         if not hasattr(likes, "items"):
             refuse(f"likes is {kind_of(likes)}: pass a dict of arrays by their names")
         return self._register({name: (form_like(like), codec) for name, like in likes.items()})
@@ -229,7 +230,7 @@ class Comm(Closing):
         rows: Optional[int] = None,
         codec: Optional[str] = None,
     ) -> ShardedTensor:
-        """Registers a tensor of which each rank owns some rows, on all ranks and in the same order (docs/shards.md).
+        """Registers a tensor of which each rank owns some rows, on all ranks and in the same order.
 
         like, shape, dtype: describe the whole tensor.
         rows: this rank owns so many rows, after those of the ranks before it. None: the rows are divided evenly, and
@@ -289,7 +290,7 @@ class Comm(Closing):
         All ranks list the same tensors in the same order, and make these calls and `allreduce` in the same order
         (docs/average.md). Within a step the returned sum is not final: take `iaverage` if you need the sum there.
 
-        tensors: one for each array, with any types and codecs.
+        tensors: a tensor for each array, with any types and codecs.
         weight: this rank's weight, such as its number of samples. With weight 0 its arrays may hold anything.
         """
         tensors, arrays = self._lists(tensors, arrays)
@@ -302,8 +303,8 @@ class Comm(Closing):
         return total.value
 
     def iaverage(self, tensors: Iterable[Tensor], arrays: Iterable[Any], weight: float = 1) -> Request:
-        """`average` that returns at once. The request's `wait` returns the sum of the weights. Within a step, that sum
-        is final if `wait` is called after `step_end`."""
+        """Starts `average`, and returns a `Request`. The request's `wait` returns the sum of the weights. Within a
+        step, that sum is final if `wait` is called after `step_end`."""
         tensors, arrays = self._lists(tensors, arrays)
         places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
         handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers([each.address for each in places])
@@ -316,7 +317,7 @@ class Comm(Closing):
         return request
 
     def allreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Any:
-        """An all-reduce without a tensor: in the array itself, or in `out`. Returns where the result is.
+        """All-reduces an array without a tensor, in place or into `out`. Returns the array with the result.
 
         All ranks must make these calls in the same order. Codecs remember nothing between them.
 
@@ -339,7 +340,7 @@ class Comm(Closing):
         return target
 
     def iallreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Request:
-        """`allreduce` that returns at once. Any number may be under way."""
+        """Starts `allreduce`, and returns a `Request`. Any number of these calls may be under way."""
         target = array if out is None else out
         source, result = self._pair(array, target)
         request = Request(self, target)
@@ -359,7 +360,7 @@ class Comm(Closing):
         return request
 
     def broadcast(self, array: Any, root: int = 0) -> Any:
-        """The array of rank `root`, of any type, in the array itself on all ranks. Returns it.
+        """Fills an array of any type with the values of rank `root`, and returns the array.
 
         All ranks make these calls, `allgather` and `barrier` in the same order.
         """
@@ -369,7 +370,7 @@ class Comm(Closing):
         return array
 
     def allgather(self, data: Any) -> list[bytes]:
-        """The bytes of all ranks, by rank. data: bytes, or another buffer; each rank's has its own size."""
+        """Returns the bytes of all ranks, by rank. `data` is any buffer, and its size may differ between ranks."""
         mine = memoryview(data).tobytes()
         sizes = (ctypes.c_size_t * self.size)()
         with self._blocking_call("comm.allgather()"):
@@ -380,9 +381,9 @@ class Comm(Closing):
         return [memoryview(gathered)[end - size : end].tobytes() for size, end in zip(sizes, ends)]
 
     def zeros(self, shape: int | Sequence[int], dtype: str = "float32") -> Any:
-        """A NumPy array in memory that the ranks of a host share: they all-reduce it without copies.
+        """Returns a NumPy array in shared memory, which the ranks of a host all-reduce without copies.
 
-        All ranks make it together. `torch.from_numpy` makes a tensor of it, in the same memory.
+        All ranks call this together. `torch.from_numpy` gives PyTorch the same memory.
         """
         import numpy
 
@@ -401,8 +402,8 @@ class Comm(Closing):
             library.goss_free(self._handle, memory)
 
     def keep(self, name: str, array: Any) -> None:
-        """Under on_failure=shrink (docs/members.md): an array of any type that all members have alike between steps.
-        A newcomer's is filled from theirs."""
+        """Names an array of any type that all members have alike between steps, under `on_failure=shrink`
+        (docs/members.md). A newcomer's array gets the members' values."""
         if is_staged_tensor(array):
             copier, size = copier_of(flat_memory(array)), array.numel() * array.element_size()
             check(library.goss_comm_keep_by(self._handle, _name(name), size, copier, None))
@@ -412,7 +413,7 @@ class Comm(Closing):
         self._kept[name], self._copiers[name] = array, copier
 
     def step_begin(self) -> Step:
-        """Blocks a newcomer until it has all that is kept."""
+        """Begins a step, and returns its `Step`. A newcomer blocks until all kept arrays have arrived."""
         step = _library.Step()
         self._check(library.goss_step_begin(self._handle, ctypes.byref(step)))
         self._in_step = []
@@ -421,7 +422,7 @@ class Comm(Closing):
 
     def step_end(self) -> None:
         """Blocks until all members have the results of the step's calls, which may be used only then. `rank` and `size`
-        tell of those who have made them; the rank is -1 if this process was not among them."""
+        describe the members that have made the calls. The rank is -1 if this process was not among these members."""
         self._end_requests()
         status = library.goss_step_end(self._handle)
         arrays, self._in_step = self._in_step, None
@@ -441,29 +442,29 @@ class Comm(Closing):
             self._check(library.goss_barrier(self._handle))
 
     def failed(self) -> list[int]:
-        """The ranks that are known to have failed."""
+        """Returns the ranks that are known to have failed."""
         ranks = (ctypes.c_int * self.size)()
         count = ctypes.c_int()
         check(library.goss_comm_failed(self._handle, ranks, self.size, ctypes.byref(count)))
         return list(ranks[: count.value])
 
     def describe(self) -> str:
-        """The configuration and the choices in use, in several lines."""
+        """Returns the configuration and the library's choices, in several lines."""
         text = ctypes.create_string_buffer(1 << 16)
         self._check(library.goss_comm_describe(self._handle, text, len(text)))
         return text.value.decode(errors="replace")
 
     def config_value(self, key: str) -> str:
-        """The value of a key of the configuration: from the environment, from `config`, or the key's default."""
+        """Returns the value of a key: from the environment, from `config`, or the key's default."""
         text = c_text("key", key, "codec")
         return read_value(lambda *room: library.goss_comm_config_value(self._handle, text, *room))
 
     def stats(self) -> Stats:
-        """Summed over all tensors."""
+        """Returns this rank's `Stats`, summed over all tensors."""
         return _stats(self, library.goss_comm_stats, self._handle)
 
     def report(self) -> Report:
-        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        """Returns the `Report` of the job so far. All ranks call this together."""
         return report_of(self._handle)
 
     def close(self) -> None:
@@ -557,9 +558,9 @@ class Comm(Closing):
 
 
 class Tensor(Closing):
-    """A named array that all ranks have, with its codec and what that remembers between calls: see `Comm.tensor`.
+    """A named array that all ranks have, with its codec and the codec's state: see `Comm.tensor`.
 
-    All calls work in place and return the array. One call at a time.
+    All calls work in place and return the array. A tensor takes one call at a time.
     """
 
     def __init__(self, comm: Comm, name: str, form: View) -> None:
@@ -577,12 +578,12 @@ class Tensor(Closing):
         return self._handle.value
 
     def allreduce(self, array: Any, op: str = "sum") -> Any:
-        """The sum or mean over all ranks, compressed by the tensor's codec."""
+        """Replaces the array by the sum or mean over all ranks, compressed by the tensor's codec."""
         self._call(library.goss_allreduce, array, _op(op))
         return array
 
     def iallreduce(self, array: Any, op: str = "sum") -> Request:
-        """`allreduce` that returns at once."""
+        """Starts `allreduce`, and returns a `Request`."""
         request = Request(self._comm, array, self)
         place = self._place(array)
         request._places = [place]
@@ -590,17 +591,17 @@ class Tensor(Closing):
         return self._comm._posted(request, status)
 
     def broadcast(self, array: Any, root: int = 0) -> Any:
-        """The array of rank `root`, exact, on all ranks."""
+        """Gives all ranks the exact values of rank `root`."""
         self._call(library.goss_broadcast, array, root)
         return array
 
     def mix(self, array: Any) -> Any:
-        """One gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""
+        """Makes one gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""
         self._call(library.goss_mix, array)
         return array
 
     def imix(self, array: Any) -> Request:
-        """`mix` that returns at once."""
+        """Starts `mix`, and returns a `Request`."""
         request = Request(self._comm, array, self)
         place = self._place(array)
         request._places = [place]
@@ -608,7 +609,7 @@ class Tensor(Closing):
         return self._comm._posted(request, status)
 
     def flush_next_mix(self) -> None:
-        """The next mix is no step, but exchanges the whole model at once (docs/outer.md). On all ranks."""
+        """Lets the next mix exchange the whole model, without counting a step (docs/outer.md). All ranks call this."""
         self._comm._check(library.goss_mix_flush(self._handle))
 
     def mix_is_due(self) -> bool:
@@ -618,7 +619,8 @@ class Tensor(Closing):
         return bool(due.value)
 
     def mix_steps(self) -> int:
-        """The steps that mixes have counted. Under `period=` these include the steps that this rank has left out."""
+        """Returns the steps that mixes have counted. Under `period=` these include the steps that this rank has left
+        out."""
         steps = ctypes.c_uint64()
         self._comm._check(library.goss_mix_steps(self._handle, ctypes.byref(steps)))
         return steps.value
@@ -634,7 +636,7 @@ class Tensor(Closing):
         return messages.value
 
     def weight(self) -> float:
-        """This rank's push-sum weight."""
+        """Returns this rank's push-sum weight."""
         weight = ctypes.c_double()
         self._comm._check(library.goss_tensor_weight(self._handle, ctypes.byref(weight)))
         return weight.value
@@ -653,7 +655,7 @@ class Tensor(Closing):
         self._comm._check(library.goss_tensor_set_residual(self._handle, place.address))
 
     def save(self) -> bytes:
-        """What the codec remembers, for a checkpoint. Each rank has its own."""
+        """Returns what the codec remembers, for a checkpoint. Each rank has its own state."""
         size = ctypes.c_size_t()
         self._comm._check(library.goss_tensor_save(self._handle, None, 0, ctypes.byref(size)))
         state = ctypes.create_string_buffer(size.value)
@@ -670,16 +672,16 @@ class Tensor(Closing):
         self._comm._check(status)
 
     def reset(self) -> None:
-        """Forgets what the codec remembers. On all ranks."""
+        """Forgets what the codec remembers. All ranks call this."""
         self._comm._check(library.goss_tensor_reset(self._handle))
 
     def set_priority(self, priority: int) -> None:
-        """Of the all-reduces under way, those of the largest priority send first, and of equal ones the tensor that was
-        registered first. 0 at the start; ranks may differ."""
+        """The all-reduce with the largest priority sends first. Among equal priorities the order of registration
+        decides. The priority is 0 at first, and may differ between ranks."""
         self._comm._check(library.goss_tensor_set_priority(self._handle, priority))
 
     def stats(self) -> Stats:
-        """Of this tensor's calls."""
+        """Returns the `Stats` of this tensor's calls on this rank."""
         return _stats(self._comm, library.goss_tensor_stats, self._handle)
 
     def close(self) -> None:
@@ -734,7 +736,8 @@ class ShardedTensor(Tensor):
 
     In all calls `data` has the rows of all ranks, and `shard` has this rank's rows, in `shard_shape`. The shard may be
     this rank's own rows in `data`. `stride` is the number of elements from the start of one rank's rows in `data` to
-    the start of the next rank's rows. With stride 0 the rows follow each other.
+    the start of the next rank's rows. With stride 0 the rows follow each other. A sharded tensor refuses the
+    all-reduces, broadcasts and gossip of `Tensor`, with the status UNSUPPORTED.
     """
 
     def __init__(self, comm: Comm, name: str, form: View, rows: int) -> None:
@@ -749,7 +752,7 @@ class ShardedTensor(Tensor):
         return shard
 
     def ireduce_scatter(self, data: Any, shard: Any, op: str = "sum", *, stride: int = 0) -> Request:
-        """`reduce_scatter` that returns at once."""
+        """Starts `reduce_scatter`, and returns a `Request`."""
         request = Request(self._comm, shard, self)
         whole, own = self._places(data, shard, stride, gathers=False)
         request._export, request._places = (data, whole), [own]
@@ -764,7 +767,7 @@ class ShardedTensor(Tensor):
         return data
 
     def iallgather(self, shard: Any, data: Any, *, stride: int = 0) -> Request:
-        """`allgather` that returns at once."""
+        """Starts `allgather`, and returns a `Request`."""
         request = Request(self._comm, data, self)
         whole, own = self._places(data, shard, stride, gathers=True)
         request._export, request._places = (shard, own), [whole]

@@ -12,7 +12,7 @@ from .signals import interruptions, raise_interruption
 
 
 class Status(enum.IntEnum):
-    """goss_status"""
+    """How a call has ended. The values are those of `goss_status` in C."""
 
     OK = 0
     ARGUMENT = 1
@@ -28,7 +28,7 @@ class Status(enum.IntEnum):
 
 
 class Error(RuntimeError):
-    """A call has failed. `status` says how, the text what to do."""
+    """A call has failed. `status` says how, and the text says what to do."""
 
     def __init__(self, status: Status, text: str) -> None:
         super().__init__(text)
@@ -39,11 +39,11 @@ class Error(RuntimeError):
 
 
 class ArgumentError(Error, ValueError):
-    """A mistake of the caller's: nothing has changed."""
+    """The caller has made a mistake. The call has changed nothing."""
 
 
 class PeerError(Error):
-    """Another rank has failed. `ranks`: those known to have failed."""
+    """Another rank has failed. `ranks` lists the ranks that are known to have failed."""
 
     def __init__(self, status: Status, text: str, ranks: Sequence[int] = ()) -> None:
         super().__init__(status, text)

@@ -14,7 +14,8 @@ _BYTES = 4096  # GOSS_REPORT_BYTES
 
 
 class Report(dict[str, Any]):
-    """A dict for loggers, with the keys of the report's JSON. `print(report)` shows the report as text."""
+    """What the exchange has cost, the slowest rank and link, and advice. The dict has the keys of the report's JSON,
+    for loggers. `print(report)` shows the report as text."""
 
     _text = ""
 

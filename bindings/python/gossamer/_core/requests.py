@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 class Request:
     """A call under way. Until `wait` has returned, the array belongs to the call.
 
-    Ends by `wait()`, by `await request`, or with its communicator, which keeps the array until then.
+    A request ends by `wait()`, by `await request`, or with its communicator. The array stays alive until then.
     """
 
     def __init__(self, comm: Comm, array: Any, *tensors: Any) -> None:
@@ -58,9 +58,9 @@ class Request:
         return self._ended
 
     def tell(self, function: Callable[[], object]) -> None:
-        """Calls `function()` once when the call has ended, on a thread of the library's, or now, if it has ended.
+        """Calls `function()` on a thread of the library when the call ends, or at once if the call has ended.
 
-        It must return soon and use no communicator: it should wake somebody up who calls `wait`.
+        The function must return soon, and must use no communicator. Let it wake a thread that calls `wait`.
         """
         with self._lock:
             if not self._ended:

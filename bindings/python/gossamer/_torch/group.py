@@ -136,23 +136,23 @@ class Group(Closing):
         self._member.reset()
 
     def state_dict(self) -> dict[str, bytes]:
-        """The numbers of the next step and batch, what the codecs remember, and under `every=` the common model with
-        its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser. One
-        member's checkpoint is enough."""
+        """Returns the numbers of the next step and batch, what the codecs remember, and under `every=` the common model
+        with its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser.
+        One member's checkpoint is enough."""
         return self._member.state_dict()
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:
         """Restores what `state_dict` has returned, before `steps`. Any number of processes may load the same
         checkpoint; only the rank that has saved it takes its residuals. Founders that have loaded an older checkpoint,
-        or none, get the newest one, with the module and the optimiser that belong to it."""
+        or none, get the newest checkpoint, with its module and optimiser."""
         self._member.load_state_dict(state)
 
     def stats(self) -> Stats:
-        """Bytes and times so far, on this rank."""
+        """Returns this rank's `Stats` so far."""
         return self.comm.stats()
 
     def report(self) -> Report:
-        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        """Returns the `Report` of the job so far. All ranks call this together."""
         return self.comm.report()
 
     def close(self) -> None:

@@ -11,11 +11,10 @@ import socket
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
-from .._core.news import warn_for_job
 from .._checks.replicas import broadcast_state, find_drift, gather_json
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, PeerError, Status, refuse
-from .._core.news import tell_of_checkpoint
+from .._core.news import tell_of_checkpoint, warn_for_job
 from .._training.notes import Note
 from .._training.outer_steps import OuterSteps
 from .._training.progress import KeptProgress, Progress

@@ -8,15 +8,14 @@ from typing import Any, NoReturn, Optional
 
 import torch
 
-from .._core.news import warn_for_job
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
 from .._core.config import expect_no_period, final_word, with_outer_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.groups import or_alone
+from .._core.news import tell_of_own_checkpoint, warn_for_job
 from .._core.report import Report
-from .._core.news import tell_of_own_checkpoint
 from .._training.outer_steps import OuterSteps
 from .._training.turns import Turns
 from .islands import Island
@@ -163,8 +162,8 @@ class Outer(Closing):
         self._steps.reset()
 
     def state_dict(self) -> dict[str, bytes]:
-        """The common model, its momentum and this rank's residuals. Save it with the module. After a flush the state
-        of one rank is enough, or under FSDP2 the states of one island."""
+        """Returns the common model, its momentum and this rank's residuals. Save that state with the module. After a
+        flush the state of one rank is enough, or under FSDP2 the states of one island."""
         self._island.reshard()
         return self._steps.state_dict()
 
@@ -178,11 +177,11 @@ class Outer(Closing):
             tell_of_own_checkpoint(self.comm, self.steps)
 
     def stats(self) -> Stats:
-        """Bytes and times so far, on this rank."""
+        """Returns this rank's `Stats` so far."""
         return self.comm.stats()
 
     def report(self) -> Report:
-        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        """Returns the `Report` of the job so far. All ranks call this together."""
         return self.comm.report()
 
     def close(self) -> None:

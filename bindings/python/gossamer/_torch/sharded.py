@@ -10,13 +10,13 @@ from typing import Any, NamedTuple, Optional
 import torch
 import torch.distributed as dist
 
-from .._core.news import warn_for_job
 from .._checks.call_order import RollCall
 from .._checks.replicas import EVERY_STEPS, difference, local, torch_checksums
 from .._core.arrays import View
 from .._core.communicator import Tensor
 from .._core.config import with_defaults
 from .._core.errors import refuse
+from .._core.news import warn_for_job
 from .._training.tensors import SMALL, Tensors, codecs_by_name
 from .buckets import is_in_backward
 from .late_sums import LateSums, factor_after_sum

@@ -29,7 +29,7 @@ class Tensors(Closing):
         self._loaded: dict[str, list[bytes]] = {}  # for tensors that are not registered
 
     def state_dict(self) -> dict[str, bytes]:
-        """What the codecs remember on this rank, for a checkpoint: each rank saves its own."""
+        """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
         waiting = {name: states[0] for name, states in self._loaded.items()}
         return {**waiting, **{name: tensor.save() for name, tensor in self._tensors.items()}}
 
@@ -42,11 +42,11 @@ class Tensors(Closing):
                 self._loaded.setdefault(name, []).append(saved)
 
     def stats(self) -> Stats:
-        """Bytes and times so far, on this rank."""
+        """Returns this rank's `Stats` so far."""
         return self.comm.stats()
 
     def close(self) -> None:
-        """After the last step."""
+        """Closes the communicator, after the last step."""
         self.comm.close()
 
     def __getstate__(self) -> NoReturn:

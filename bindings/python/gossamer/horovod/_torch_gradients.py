@@ -10,11 +10,11 @@ from typing import Any, NamedTuple
 
 import torch
 
-from .._core.news import warn_for_job
 from .._checks.call_order import first_disagreement
 from .._checks.replicas import EVERY_STEPS, difference, real, torch_checksums
 from .._core.arrays import View
 from .._core.errors import refuse
+from .._core.news import warn_for_job
 from .._core.requests import Request
 from .._torch.buckets import real_form
 from .._torch.small import reduce_together

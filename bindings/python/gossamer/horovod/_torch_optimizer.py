@@ -11,8 +11,8 @@ from typing import Any, Optional
 
 import torch
 
-from .._core.news import warn_for_job
 from .._core.errors import refuse
+from .._core.news import warn_for_job
 from ._compression import codec_of
 from ._job import Average, ProcessSet, Sum, global_process_set
 from ._torch_gradients import Gradients, Settings

@@ -12,11 +12,11 @@ from typing import Any, Callable, Optional
 import keras
 import numpy
 
-from .._core.news import tell_of_checkpoint, warn_for_job
 from .._checks.call_order import answer_all
 from .._checks.replicas import checksums_of, difference, gather_json
 from .._core.communicator import Comm
 from .._core.errors import refuse
+from .._core.news import tell_of_checkpoint, warn_for_job
 from ._optimizer import State, is_averaged, optimizers_of, states_of
 
 

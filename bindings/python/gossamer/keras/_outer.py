@@ -228,7 +228,7 @@ class Outer(keras.callbacks.Callback):
             self.state.steps.reset()
 
     def state_dict(self) -> dict[str, bytes]:
-        """The common model, its momentum and this rank's residuals. Each rank saves its own, with its own model."""
+        """Returns the common model, its momentum and this rank's residuals. Each rank saves its own state and model."""
         return self.state.state_dict()
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:

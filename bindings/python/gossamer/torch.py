@@ -3,8 +3,8 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
-Or, without DistributedDataParallel, local steps with an exchange now and then: see `Outer`. With ranks that die and
-join: see `Group`. For models that `fully_shard` has sharded: see `ShardedState`.
+`Outer` takes local steps with an exchange now and then, in place of DistributedDataParallel. `Group` goes on when ranks
+die and join. `ShardedState` is for models that `fully_shard` has sharded.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
@@ -29,7 +29,8 @@ from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
 from ._core.report import Report
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
-from ._torch.finisher import Finisher
+from ._torch.ctrl_c import heeding_ctrl_c
+from ._torch.finisher import Finisher, result_of
 from ._torch.group import Group as Group
 from ._torch.launch_order import LaunchOrder, sums_by_nccl
 from ._torch.outer import Outer as Outer
@@ -109,7 +110,7 @@ class State(Closing):
         self._weight = as_weight(weight)
 
     def state_dict(self) -> dict[str, bytes]:
-        """What the codecs remember on this rank, for a checkpoint: each rank saves its own."""
+        """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
         return {tensor.name: tensor.save() for tensor in self._tensors.values()}
 
     def load_state_dict(self, state: dict[str, bytes]) -> None:
@@ -121,15 +122,15 @@ class State(Closing):
             tensor.load(state[tensor.name])
 
     def stats(self) -> Stats:
-        """Bytes and times so far, on this rank."""
+        """Returns this rank's `Stats` so far."""
         return self.comm.stats()
 
     def report(self) -> Report:
-        """What the exchange has cost so far, the slowest rank and link, and advice. All ranks must call it."""
+        """Returns the `Report` of the job so far. All ranks call this together."""
         return self.comm.report()
 
     def close(self) -> None:
-        """After the last step."""
+        """Closes the communicator, after the last step."""
         self._finisher.close()
         self.comm.close()
 
@@ -153,7 +154,9 @@ class State(Closing):
         self._passes += 1
         if is_check_due(self._passes - 1):
             alike = {name: each for name, each in parameters.items() if id(each) in averaged}
-            for sentence in find_drift(self.comm, alike if is_in_backward() else None).values():
+            with heeding_ctrl_c():
+                drifts = find_drift(self.comm, alike if is_in_backward() else None)
+            for sentence in drifts.values():
                 return Error(
                     Status.MISMATCH,
                     f"{sentence}, and averaged gradients never bring them together. Load checkpoints on all ranks, and "
@@ -200,7 +203,7 @@ class State(Closing):
         ended = self._finisher.future(end, current_stream(buffer.device))
         if self._order is not None and self._order.must_wait_for(bucket):
             with contextlib.suppress(Exception):  # The end of the backward pass raises it.
-                ended.wait()
+                result_of(ended)
         return self._errors.watch(ended, bucket)
 
     def _start_means(
@@ -249,8 +252,9 @@ def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Te
 
 
 def ddp_class(config: str = "", *, codecs: Optional[Mapping[str, str]] = None) -> type:
-    """A DistributedDataParallel that has the hook, and its State as `gossamer`: for programs that wrap their model
-    themselves (docs/recipes.md). For a model in host memory it ignores device_ids and output_device."""
+    """Returns a subclass of DistributedDataParallel that has the hook, for programs that wrap their model themselves
+    (docs/python.md). The attribute `gossamer` is the `State`. For a model in host memory the class ignores device_ids
+    and output_device."""
 
     class DistributedDataParallel(torch.nn.parallel.DistributedDataParallel):
         def __init__(

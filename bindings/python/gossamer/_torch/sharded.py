@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import array
 import functools
-import warnings
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Optional
 
@@ -17,6 +16,7 @@ from .._core.arrays import View
 from .._core.communicator import Tensor
 from .._core.config import with_defaults
 from .._core.errors import refuse
+from .._core.news import warn_for_job
 from .._training.tensors import SMALL, Tensors, codecs_by_name
 from .buckets import is_in_backward
 from .late_sums import LateSums, factor_after_sum
@@ -232,11 +232,11 @@ class ShardedState(Tensors):
         self._check_premises(call)
         if sum(lengths) != buffer.numel():
             self._roll_call.answer(call)
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 f"some parameters that are sharded with '{first}' have no gradient, and FSDP does not say "
                 "which: all of them travel uncompressed. Shard the unused ones by themselves, or call "
                 "set_reduce_scatter_unused_params(True)",
-                stacklevel=1,
             )
             self.comm.allreduce(buffer, op, codec="identity")
             return

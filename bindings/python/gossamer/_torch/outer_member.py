@@ -8,6 +8,7 @@ from typing import Any, Optional
 
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, Status
+from .._core.news import warn_for_job
 from .._training.outer_steps import OuterSteps
 from .._training.progress import Progress
 from .member import Member
@@ -150,7 +151,8 @@ class OuterMember(Member):
                 if shares_buffers:
                     self._finish_flush()
         if lacks_weights:
-            warnings.warn(
+            warn_for_job(
+                self.comm,
                 "gossamer: the members have changed while loaded weights were handed round, so the training goes on "
                 "from a mean of loaded and other weights. Load the weights again",
                 RuntimeWarning,

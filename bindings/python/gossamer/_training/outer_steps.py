@@ -12,6 +12,7 @@ from typing import Any, Optional, Protocol
 from .._checks.replicas import expect_same_layout, gather_json
 from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, Status, refuse
+from .._core.news import warn_for_job
 from .notes import Note, Notes, Tally
 
 _ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
@@ -441,7 +442,8 @@ class OuterSteps:
             self._last_checksum = self._weights.checksum()
         if tally.are_alike and tally.notes.ranks > 1 and not (tally.notes.loaded or tally.notes.sick):
             self._weights.expect_no_averaging()
-            warnings.warn(
+            warn_for_job(
+                self._comm,
                 "gossamer: all ranks have made the same local steps, so outer steps gain nothing from the other ranks. "
                 "Give each rank data of its own, and do not average the gradients",
                 RuntimeWarning,

@@ -8,7 +8,7 @@ project = "Gossamer"
 extensions = ["myst_parser"]
 source_suffix = {".md": "markdown", ".h": "markdown"}
 root_doc = "README"
-include_patterns = ["README.md", "CHANGELOG.md", "docs/**", "examples/*/README.md", "bindings/python/README.md"]
+include_patterns = ["README.md", "CHANGELOG.md", "docs/**", "examples/*/README.md"]
 include_patterns += ["include/gossamer/*.h"]
 exclude_patterns = [".git", "build", "out"]
 myst_heading_anchors = 4  # links to headings work as on a git host
@@ -24,21 +24,21 @@ html_show_copyright = False
 
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
-    "Start": ["docs/start", "docs/install", "docs/cluster"],
-    "Tutorials": ["docs/tutorials/simulation", "docs/tutorials/slow_network"],
-    "Use": [
-        "docs/python", "docs/outer_scripts", "docs/shards", "docs/sharded", "docs/keras", "docs/horovod",
-        "docs/recipes", "The Python package <bindings/python/README>", "docs/c_api", "docs/average", "docs/cpp",
+    "Guide: begin": ["docs/start", "docs/install", "docs/tutorials/simulation", "docs/tutorials/slow_network"],
+    "Guide: your program": [
+        "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/average", "docs/c_api", "docs/cpp",
         "docs/fortran", "docs/mpi_programs", "docs/gpu",
     ],
-    "Choose": [
-        "docs/outer", "docs/auto", "docs/codecs", "docs/topologies", "docs/gossip", "docs/members", "docs/transports",
-        "docs/configuration",
+    "Guide: your method": ["docs/codecs", "docs/outer", "docs/members", "docs/topologies", "docs/gossip"],
+    "Guide: your job": [
+        "docs/configuration", "docs/cluster", "docs/transports", "docs/security", "docs/errors", "docs/limitations",
     ],
-    "Run": ["docs/slow_or_stuck", "docs/errors", "docs/threads", "docs/security", "docs/limitations"],
-    "Measured": ["docs/performance", "docs/scale", "docs/convergence", "examples/lammps_surrogate/README"],
-    "Reference": ["docs/reference", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "CHANGELOG"],
-    "Develop": ["docs/algorithms", "docs/contributing"],
+    "Reference": [
+        "docs/reference/specs", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "docs/reference/python",
+        "docs/reference/command", "docs/reference/methods", "docs/reference/details", "CHANGELOG",
+    ],
+    "Measurements": ["docs/measurements", "examples/lammps_surrogate/README"],
+    "For contributors": ["docs/contributing"],
 }
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # topology_figures.sh [GOSSAMER]
-# Draws docs/img/topology_*.svg, and writes the table of topologies in docs/topologies.md. GOSSAMER is the gossamer
+# Draws docs/img/topology_*.svg, and writes the table on the page of gossip graphs. GOSSAMER is the gossamer
 # command, by default that of the release preset. Needs Graphviz (apt: graphviz). Takes seconds.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -40,7 +40,7 @@ row() {
     }'
 }
 
-page=docs/topologies.md
+page=docs/reference/methods/gossip_graphs.md
 {
   sed '/^<!-- table: begin -->$/q' "$page"
   echo '| 64 ranks | graphs in turn | peers | connections | gap | rounds |'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/labs/recipes.sh [lightning] [mace] [deepmd]
 # Trains with the programs of examples/recipes on one host, and on four with links of 100 Mbit/s, with the same samples
-# in a step. Prints their errors and seconds, for docs/recipes.md. Installs them into ~/.cache/gossamer. Needs root.
+# in a step. Prints their errors and seconds. Installs them into ~/.cache/gossamer. Needs root.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 

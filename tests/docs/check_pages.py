@@ -16,7 +16,7 @@ import tables
 from pages import FRAGMENTS, NUMBER, SOURCES, SUFFIXES, Block, Page, all_pages, read_page
 from shell import Failed, Shell
 
-NOT_LINKED = {"README.md"}
+NOT_LINKED = {"README.md", "bindings/python/README.md"}  # the front pages of the repository and of the wheel
 
 
 def same(expected: str, printed: str, varying: typing.Container[str]) -> bool:

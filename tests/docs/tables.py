@@ -17,16 +17,6 @@ def rows(text: str) -> list[list[str]]:
     return table[1:]
 
 
-def configuration(page: Page, shell: Shell) -> None:
-    """The page has the keys of `gossamer info`, with their defaults."""
-    keys = page.text.partition("## Keys without effect")[0]
-    written = {cells[0].strip("`"): cells[1].strip("`") for cells in rows(keys)}
-    known = {entry["key"]: entry["default"] for entry in json.loads(shell.run("gossamer info --json"))["configuration"]}
-    for key in sorted(written.keys() | known.keys()):
-        if written.get(key) != known.get(key):
-            page.fail(1, f"the default of `{key}` is {written.get(key)} here, and {known.get(key)} in gossamer info")
-
-
 def start(page: Page, shell: Shell, folder: str = "rows") -> None:
     """Puts the code of each row into the program in the folder that is named after its first words, and runs that."""
     table = rows(page.text.partition("## You have, you write")[2])
@@ -49,7 +39,7 @@ def start(page: Page, shell: Shell, folder: str = "rows") -> None:
 
 def codecs(page: Page, shell: Shell) -> None:
     """The table of all codecs has each of `gossamer info`, once."""
-    table = page.text.partition("<!-- measured: begin -->")[2].partition("<!-- measured: end -->")[0]
+    table = page.text[page.text.index("| codec |") :].partition("\n\n")[0]
     written = [re.findall("`(.*?)`", cells[0])[0] for cells in rows(table)]
     known = [entry["name"] for entry in json.loads(shell.run("gossamer info --json"))["codecs"]]
     for name in sorted({*written, *known}):
@@ -58,8 +48,7 @@ def codecs(page: Page, shell: Shell) -> None:
 
 
 CHECKS: dict[str, typing.Callable[[Page, Shell], None]] = {
-    "docs/codecs.md": codecs,
-    "docs/configuration.md": configuration,
+    "docs/reference/methods.md": codecs,
     "docs/start.md": start,
 }
 

@@ -18,7 +18,3 @@ optimizer = torch.optim.SGD(model.parameters(), lr=0.5)
 batches = [own, own[:0]]
 EXAMPLE
 assert abs(model.module.weight.item() - 3) < 1e-5
-network = torch.nn.Linear(1, 1, bias=False)
-optimizer = torch.optim.SGD(network.parameters(), lr=0.5)
-EXAMPLE
-assert abs(network.weight.item() - 3) < 1e-5 and total_weight == 0

@@ -78,7 +78,7 @@ def reference(name, header):
 
 def read_source(app, page, source):
     if page == root_doc:
-        source[0] += "".join(toctree(pages, f":caption: {caption}") for caption, pages in contents.items())
+        source[0] += "".join(toctree(pages, f':caption: "{caption}"') for caption, pages in contents.items())
     elif page.startswith("include/"):
         source[0] = reference(page.removeprefix("include/") + ".h", source[0])
     elif any(other.startswith(page + "/") for other in app.env.found_docs):

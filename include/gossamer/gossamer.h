@@ -19,7 +19,7 @@
  *
  * PEER, TIMEOUT and SYSTEM mean that the communicator has failed. So do CORRUPT for a damaged message, and MISMATCH
  * when ranks make different calls on a tensor. Every pending and later call on a failed communicator returns the same
- * status at once, on every rank (docs/errors.md).
+ * status at once, on every rank (docs/reference/details/diagnostics.md).
  *
  * Two settings give fault tolerance. Under on_failure=continue the death of a rank fails only the calls that need all
  * ranks: the survivors can go on with goss_mix, goss_push and goss_pull (docs/gossip.md). Under on_failure=shrink the
@@ -296,9 +296,9 @@ GOSS_API goss_status goss_tensor_create_all(goss_comm* comm, int count, const go
 GOSS_API goss_status goss_tensor_create_packed(goss_comm* comm, const char* name, goss_dtype dtype, int count,
                                                const size_t* sides, const char* codec, goss_tensor** tensor);
 
-/* Registers a sharded tensor, for goss_reduce_scatter or goss_allgather (docs/shards.md). `dims` are those of the whole
- * tensor. This rank owns `rows` consecutive rows of dims[0], after the rows of the ranks before it. `rows` may differ
- * between ranks, and may be 0. Gradients and weights are two tensors.
+/* Registers a sharded tensor, for goss_reduce_scatter or goss_allgather (docs/average.md). `dims` are those of the
+ * whole tensor. This rank owns `rows` consecutive rows of dims[0], after the rows of the ranks before it. `rows` may
+ * differ between ranks, and may be 0. Gradients and weights are two tensors.
  *
  * Collective and blocking, in the same order as goss_tensor_create_all. The first such call connects all hosts with
  * each other, whatever the topology.
@@ -504,7 +504,7 @@ GOSS_API goss_status goss_tensor_wait(goss_tensor* tensor);
  * weight.
  *
  * If several hosts have several ranks each, the ranks of a host first take their mean in shared memory, and the graph
- * connects hosts (docs/topologies/hosts.md). The ranks of a host then wait for each other, and get MISMATCH if their
+ * connects hosts (docs/topologies.md). The ranks of a host then wait for each other, and get MISMATCH if their
  * calls differ. node=off turns this off.
  *
  * Under mixing=mean with fragments= or late=, an exchange continues in the library's memory after the call has
@@ -567,7 +567,7 @@ GOSS_API goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read
 GOSS_API goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
 
 /* Sends this rank's model to its neighbours without waiting for them: asynchronous gossip
- * (docs/gossip/asynchronous.md). `data` is not changed.
+ * (docs/gossip.md). `data` is not changed.
  *
  * The default method is push-sum, which needs a mixing matrix whose columns sum to 1. Each out-neighbour gets a share
  * of this rank's model and of its weight, so this rank's weight shrinks. If a neighbour has not yet taken its last

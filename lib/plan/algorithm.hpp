@@ -7,7 +7,7 @@
 
 namespace gossamer {
 
-/// The ways to sum an array. docs/algorithms.md describes each.
+/// The ways to sum an array. docs/contributing/algorithms.md describes each.
 enum class Algorithm {
   shards,         ///< ShardedLevels
   combination,    ///< ExactReduction

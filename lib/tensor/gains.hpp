@@ -16,10 +16,11 @@ struct OwnMoves {
   std::vector<double> squares{};  ///< For each array of the fragment: the mean over the ranks of |x − a|².
 };
 
-/// The sizes of the steps of outer=adaptive; docs/outer.md has the formulas. Each array of the model has a *gain*,
-/// which grows while the ranks go on in the direction of the momentum, and shrinks when they turn back. The ranks'
-/// disagreement bounds the gain and the momentum: where all ranks move alike, their mean needs no help. The
-/// array's own length bounds the gain, too: a step that is as long as the weights wrecks what they have learnt.
+/// The sizes of the steps of outer=adaptive; docs/reference/methods/outer_steps.md has the formulas. Each array of the
+/// model has a *gain*, which grows while the ranks go on in the direction of the momentum, and shrinks when they turn
+/// back. The ranks' disagreement bounds the gain and the momentum: where all ranks move alike, their mean needs no
+/// help. The array's own length bounds the gain, too: a step that is as long as the weights wrecks what they have
+/// learnt.
 ///
 /// The arithmetic is exactly rounded and has a fixed order, so all processors get the same bits.
 class Gains {

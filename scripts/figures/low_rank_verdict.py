@@ -2,7 +2,7 @@
 
 python3 scripts/figures/low_rank_verdict.py
 
-Prints the table on which the verdict of docs/codecs/low_rank.md rests. Needs NumPy and the package gossamer.
+Prints the table on which the verdict of docs/reference/methods/low_rank.md rests. Needs NumPy and the package gossamer.
 """
 
 from __future__ import annotations

@@ -27,7 +27,8 @@ void limit_plainly(std::vector<double>& q, std::span<const double> given, LineOf
   for (std::size_t k = 0; k < q.size(); ++k) q[k] *= q[k] == 0 ? 0 : std::sqrt(after[line_of(k)] / before[line_of(k)]);
 }
 
-/// Flattens the spectrum of a row-major matrix by the formulas of docs/outer.md, in float64 and without any tricks.
+/// Flattens the spectrum of a row-major matrix by the formulas of docs/reference/methods/outer_steps.md, in float64 and
+/// without any tricks.
 inline void flatten_plainly(std::span<double> matrix, std::size_t columns) {
   using Rows = std::vector<std::vector<double>>;
   const double norm = std::sqrt(std::inner_product(matrix.begin(), matrix.end(), matrix.begin(), 0.0));

@@ -326,7 +326,7 @@ def with_mean_gradients(script, plan):
 
 
 class OuterOracle:
-    """The formulas of docs/outer.md, in float64."""
+    """The formulas of docs/reference/methods/outer_steps.md, in float64."""
 
     def __init__(self, script):
         self.script = script

@@ -41,7 +41,7 @@ def _newton_schulz(matrix: torch.Tensor) -> torch.Tensor:
 
 
 class OuterSteps(Exchange):
-    """docs/outer.md has the formulas. Subclasses change one method each."""
+    """docs/reference/methods/outer_steps.md has the formulas. Subclasses change one method each."""
 
     has_one_model = False
 

@@ -1,4 +1,4 @@
-// Bytes that a call sends, exactly, against the formulas of docs/codecs and docs/algorithms.md.
+// Bytes that a call sends, exactly, against the formulas of docs/reference/methods and docs/contributing/algorithms.md.
 #include <doctest/doctest.h>
 
 #include <cmath>

@@ -42,7 +42,7 @@ double dot(const Doubles& left, const Doubles& right) {
   return std::inner_product(left.begin(), left.end(), right.begin(), 0.0);
 }
 
-/// The formulas of docs/outer.md, for a model whose weights all begin with the value `start`.
+/// The formulas of docs/reference/methods/outer_steps.md, for a model whose weights all begin with the value `start`.
 class Oracle {
  public:
   explicit Oracle(Sides model, std::size_t fragments = 1, double start = 0)

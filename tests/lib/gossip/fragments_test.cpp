@@ -85,7 +85,8 @@ struct Model {
   std::vector<TensorHandle> tensors;
 };
 
-/// Element `i` of 6 on three ranks, by the formulas of docs/outer.md: every=6 fragments=3, rate 0.8, momentum 0.5.
+/// Element `i` of 6 on three ranks, by the formulas of docs/reference/methods/outer_steps.md: every=6 fragments=3, rate
+/// 0.8, momentum 0.5.
 std::array<double, 3> by_the_page(std::size_t i, int late, int steps) {
   std::array<double, 3> x{};
   std::array<double, 3> sent{};

@@ -15,7 +15,7 @@
 namespace gossamer::test::outer_steps::isotropic_test {
 namespace {
 
-/// The formulas of docs/outer.md, for a model that begins with zeros.
+/// The formulas of docs/reference/methods/outer_steps.md, for a model that begins with zeros.
 struct Oracle {
   Sides model;
   double rate = 1.5;

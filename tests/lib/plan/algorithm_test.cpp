@@ -1,4 +1,5 @@
-// The choice of an all-reduce's algorithm. The oracle is the table in docs/algorithms.md, with the manual's limits.
+// The choice of an all-reduce's algorithm. The oracle is the table in docs/contributing/algorithms.md, with the
+// manual's limits.
 #include "lib/plan/algorithm.hpp"
 
 #include <doctest/doctest.h>

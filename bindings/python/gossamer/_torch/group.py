@@ -30,7 +30,7 @@ from .selection import expect_known
 class Group(Closing):
     """Ranks that go on training when some of them die, and that let newcomers join.
 
-    Use it in place of DistributedDataParallel where machines come and go (docs/python.md, docs/members.md)::
+    Use it in place of DistributedDataParallel where machines come and go (docs/members.md)::
 
         with gossamer.torch.Group(model, optimizer, "codec=int8") as group:
             for step in group.steps(10_000):

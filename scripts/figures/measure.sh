@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # scripts/figures/measure.sh [PART…]
 # Measures the release build, and writes the tables into docs/measurements.md. Needs root, and an idle machine.
-# Without a PART it measures these, in about ten minutes:
+# Without a PART it measures these, in about twenty minutes:
 #   machine      the processor and the versions
 #   rates        codecs on links of several rates, beside the predictions of `gossamer simulate` and `gossamer advise`
+#   local        two ranks of one host, beside Open MPI, MPICH and Intel MPI
+#   alloc        the same ranks with data from goss_alloc
 #   hosts        ResNet-50's gradients on four hosts, beside Open MPI
 #   calls        reduce-scatter, all-gather, gossip and encryption
 #   priorities   training steps whose first layers go first, with their picture
@@ -12,6 +14,7 @@
 #   far          hosts with a long round trip and lost packets
 #   threads      the speed of codecs, with one thread and with two
 #   memory       the memory of codecs
+#   exchange     the time and memory of an outer exchange, beside a plain DiLoCo
 #   late         outer steps that run in the background
 #   straggler    gossip beside a slow rank
 #   scale        codecs on 64 simulated hosts
@@ -25,7 +28,7 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-usual=(machine rates hosts calls priorities small ddp far threads memory late straggler scale)
+usual=(machine rates local alloc hosts calls priorities small ddp far threads memory exchange late straggler scale)
 long=(topologies gradients outer ranks homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
@@ -65,6 +68,7 @@ for part in "$@"; do
   case $part in
     machine) write machine machine_table ;;
     ddp) write ddp torch_python "$figures/timing_tables.py" ddp ;;
+    exchange) write exchange "$figures/outer_exchange.sh" ;;
     scale) "$figures/scale_tables.sh" codecs ;;
     topologies) "$figures/scale_tables.sh" topologies ;;
     gradients) build release; torch_python tests/convergence/compare.py --gradients ;;

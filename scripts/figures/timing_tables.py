@@ -105,6 +105,27 @@ def rates() -> Rows:
             yield ["", name, *with_speedup(medians)]
 
 
+def local() -> Rows:
+    """Each MPI races Gossamer in a run of its own. The table has the worst of Gossamer's three ratios."""
+    with tempfile.TemporaryDirectory() as prefix:
+        Path(prefix, "include").symlink_to(ROOT / "include")
+        Path(prefix, "lib").symlink_to(ROOT / "build/release")
+        races = output(ROOT / "scripts/figures/small_calls.sh", prefix, "one").split("== ")[1:]
+    lines = [[line.split() for line in race.splitlines() if re.fullmatch(r"[ \d.]+", line)] for race in races]
+    yield ["bytes", *["Open MPI", "MPICH", "Intel MPI"][: len(races)], "Gossamer", "speed-up over the fastest MPI"]
+    for runs in zip(*lines, strict=True):
+        times = [*(float(run[1]) for run in runs), statistics.median(float(run[2]) for run in runs)]
+        cells = [f"{each:.{1 if each < 100 else 0}f}" for each in times]
+        yield [f"{int(runs[0][0]):,}", *cells, f"{min(float(run[3]) for run in runs):.2f}"]
+
+
+def alloc() -> Rows:
+    yield ["µs for data from", "`malloc`", "`goss_alloc`"]
+    for size in "64K", "1M", "16M":
+        results = in_turn([f"--ranks 2 -b {size} -e {size} -n 30 {option}" for option in ("", "--alloc")])
+        yield [f"{size[:-1]} {size[-1]}iB", *(f"{1e6 * each['median_seconds']:.0f}" for each in results)]
+
+
 def with_speedup(seconds: list[float]) -> list[str]:
     return [*map(ms, seconds), f"{seconds[0] / seconds[-1]:.1f}"]
 
@@ -270,7 +291,7 @@ def simulated_codecs() -> Rows:
 
 
 def main() -> None:
-    makers = rates, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
+    makers = rates, local, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
     tables = {each.__name__: each for each in (*makers, simulated_topologies, simulated_codecs)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")

@@ -21,7 +21,7 @@ trap '"${lab[@]}" down' EXIT
 
 # row HOSTS RANKS THREADS MILLIONS WAY [KEY]
 row() {
-  local rank=(env "OMP_NUM_THREADS=$3" GLOO_SOCKET_IFNAME=eth0 timeout 600 chrt -r 1
+  local rank=(env "OMP_NUM_THREADS=$3" GLOO_SOCKET_IFNAME=eth0 TORCH_CPP_LOG_LEVEL=ERROR timeout 600 chrt -r 1
     "$python" -B "$root/scripts/figures/outer_exchange.py" "$4e6" "$5" "threads=$3 log=error ${6:-}")
   printf '| %s | %s | %s | %s | %s | ' "$5${6:+, \`$6\`}" "$4" "$1" "$2" "$3"
   if [ "$1" = "$2" ]; then

@@ -143,12 +143,18 @@ Model survivors_model(const std::string& keys, bool in_place) {
   std::vector<Model> ends(kCalls.size());
   run_ranks(kCalls.size(), [&](int rank) {
     Process process(make_comm(group, rank, config), rank);
+    const TensorHandle of_loss = make_tensor(process.comm.get(), "loss", {1}, "identity");
     if (in_place) ok(goss_mix_in_place(process.tensor.get()), "goss_mix_in_place");
     process.flush();
-    process.go_on_until(kCalls[static_cast<std::size_t>(rank)]);
+    process.go_on_until(rank == 0 ? 4 : 6);
     if (rank == 0) return;
     process.begin_step();
-    if (rank == 1) return process.mix_until_due();
+    process.mix_until_due();
+    if (rank == 1) return;
+    float loss = 0;  // This sum cannot end without the member that has left, so the others repeat the mix.
+    ok(goss_allreduce(of_loss.get(), &loss, GOSS_SUM), "goss_allreduce");
+    process.end_step();
+    process.begin_step();
     train(process.model, rank, process.calls);
     const float first = std::exchange(process.model[0], std::nanf(""));
     process.mix_until_due(false);

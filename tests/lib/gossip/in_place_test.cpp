@@ -26,6 +26,7 @@ TEST_CASE("ranks that mix in place get the bits of ranks that do not") {
                                  "outer=nesterov codec=topk:ratio=0.1 transport=tcp", "outer=none",
                                  "codec=int8 fragments=2 late=1", "codec=int8 granularity=model"}) {
     for (const goss_dtype dtype : {GOSS_FLOAT32, GOSS_FLOAT64, GOSS_FLOAT16, GOSS_BFLOAT16}) {
+      if (keys.ends_with("model") && size_of(static_cast<DType>(dtype)) == 2) continue;  // goss_mix refuses that.
       for (const int ranks : {1, 4}) {
         INFO(keys, ", type ", dtype, ", ", ranks, " ranks");
         const std::string config = keys + " every=2";

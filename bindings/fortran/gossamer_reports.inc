@@ -65,7 +65,7 @@
     end interface
     buffer = c_null_char
     status = c_comm_report(comm, format, buffer, len(buffer, c_size_t))
-    text = buffer(:index(buffer, c_null_char) - 1)
+    allocate (text, source=buffer(:index(buffer, c_null_char) - 1))
   end function
 
   recursive integer(c_int) function goss_comm_stats(comm, stats) result(status)

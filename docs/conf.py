@@ -24,7 +24,10 @@ html_show_copyright = False
 
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
-    "Guide: begin": ["docs/start", "docs/install", "docs/tutorials/simulation", "docs/tutorials/slow_network"],
+    "Guide: begin": [
+        "docs/start", "docs/install", "docs/tutorials/simulation", "docs/tutorials/slow_network",
+        "examples/lammps_surrogate/README",
+    ],
     "Guide: your program": [
         "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/average", "docs/c_api", "docs/cpp",
         "docs/fortran", "docs/mpi_programs", "docs/gpu",
@@ -37,7 +40,7 @@ contents = {
         "docs/reference/specs", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "docs/reference/python",
         "docs/reference/command", "docs/reference/methods", "docs/reference/details", "CHANGELOG",
     ],
-    "Measurements": ["docs/measurements", "examples/lammps_surrogate/README"],
+    "Measurements": ["docs/measurements"],
     "For contributors": ["docs/contributing"],
 }
 

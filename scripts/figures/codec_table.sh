@@ -1,11 +1,28 @@
 #!/usr/bin/env bash
 # scripts/figures/codec_table.sh
-# Records gradients of a short training of the surrogate example, measures on them the codecs that the tables of
-# docs/measurements/checks.md name, and puts the results into these tables. Takes about a minute once built.
+# Records gradients of a short training of the surrogate example, and measures codecs on them. Fills the table of all
+# codecs in docs/measurements.md, and prints the ratios beside those of the papers. Takes about a minute once built.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in '') ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
+
+# Each entry is a codec, and the ratio that its paper reports.
+papers=(
+  "natural 3.56" "terngrad 20" "qsgd:bits=3 10.7" "qsgd:bits=5 6.4" "qsgd:bits=7 4.6" "thc 8" "signsgd 32" "efsign 32"
+  "onebit 32" "dettmers8 4" "fp8 4" "3lc 39" "3lc:sparsity=1.9 107" "inceptionn 15" "aji 100" "dgc 270–600" "stc 1150"
+  "strom 1000" "gtopk –" "oktopk –" "sketchml –" "sketch 40" "powersgd:rank=1 243" "powersgd:rank=2 136"
+  "powersgd:rank=4 72" "gradiveq –"
+)
+
+empty_table_of_papers() {
+  local entry
+  echo '# Codecs against their papers'
+  echo '<!-- headlines: begin -->'
+  printf '| codec | paper | ratio, large layers | ring of 8, large layers |\n|---|---:|---:|---:|\n'
+  for entry in "${papers[@]}"; do echo "| \`${entry% *}\` | ${entry#* } | ? | ? |"; done
+  echo '<!-- headlines: end -->'
+}
 
 # fill PAGE NAME OPTION…: measures the codecs of the page's table of that name. The codec of a row is the first `word` in
 # it. A column that has a heading of `gossamer codecs --markdown` gets what was measured, except for cells with a dash.
@@ -40,6 +57,8 @@ quietly codec-table.log "Recording gradients" mpirun.openmpi -n 4 "$bin/examples
 
 measure=("$bin/tools/gossamer" codecs --markdown)
 for rank in 0 1 2 3; do measure+=(--input "gradients.rank$rank"); done
-fill "$root/docs/measurements/checks.md" measured
-fill "$root/docs/measurements/checks.md" headlines --at-least 1024
-echo "The tables are in docs/measurements/checks.md"
+fill "$root/docs/measurements.md" measured
+empty_table_of_papers > papers.md
+fill papers.md headlines --at-least 1024
+grep '^|' papers.md
+echo "The table of all codecs is in docs/measurements.md"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # scripts/figures/convergence_tables.sh [TABLE…]
-# Trains, and puts the results into the manual. Without names all tables, in an hour and a half on two cores.
+# Trains, and prints the results as tables. Without names all tables, in an hour and a half on two cores.
 # With names: digits (half a minute), gossip (two minutes), text, surrogate (a quarter of an hour each),
-# surrogate_gossip (three quarters of an hour, as root).
+# surrogate_gossip (three quarters of an hour, as root). Some rows of gossip also go into docs/measurements.md.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
@@ -22,17 +22,26 @@ for table in "${tables[@]}"; do
   [ -n "${commands[$table]:-}" ] || { echo "There is no table '$table': ${!commands[*]}" >&2; exit 2; }
 done
 
+page=$root/docs/measurements.md
+
+# rows_of_manual FILE: prints the rows whose method and codec stand in the manual's table of gossip.
+rows_of_manual() {
+  sed -n '/^<!-- gossip: begin -->$/,/^<!-- gossip: end -->$/p' "$page" |
+    awk -F '|' 'FNR == NR { wanted[$2, $3]; next } NF > 1 && ($2, $3) in wanted' - "$1"
+}
+
 build release
 for table in "${tables[@]}"; do
-  log=$logs/$table.md page=docs/measurements/checks.md
-  [ "$table" != gossip ] || page=docs/measurements.md
+  log=$logs/$table.md
   read -ra command <<< "${commands[$table]}"
   [ ! -t 1 ] || echo "Training: $table …"
   if ! "${command[@]}" > "$log"; then
     echo "${commands[$table]} failed; its output is in $log"
     exit 1
   fi
-  { echo "\`${commands[$table]}\`, on $(nproc) cores ($(processor)):" | fold -s -w 120; echo; cat "$log"; } |
-    put_table "$root/$page" "$table"
-  echo "The table is in $page"
+  cat "$log"
+  if [ "$table" = gossip ]; then
+    rows=$(rows_of_manual "$log")
+    put_table "$page" gossip <<< "$rows"
+  fi
 done

@@ -23,13 +23,16 @@
 #   gradients    three models under codecs
 #   outer        three models with outer steps
 #   ranks        outer steps on up to 64 ranks
+#   periods      outer steps with every=1 to every=100
+#   ratios       the bytes and errors of all codecs
+#   gossip       a classifier that trains by gossip
 #   homes        a training whose hosts die and return
 # Afterwards read the sentences beside each new table: the script does not change them.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 usual=(machine rates local alloc hosts calls priorities small ddp far threads memory exchange late straggler scale)
-long=(topologies gradients outer ranks homes)
+long=(topologies gradients outer ranks periods ratios gossip homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
 for part in "$@"; do
@@ -73,7 +76,9 @@ for part in "$@"; do
     topologies) "$figures/scale_tables.sh" topologies ;;
     gradients) build release; torch_python tests/convergence/compare.py --gradients ;;
     outer) build release; torch_python tests/convergence/compare.py ;;
-    ranks) "$figures/ranks_table.sh" ;;
+    ranks|periods) "$figures/ranks_table.sh" "$part" ;;
+    ratios) "$figures/codec_table.sh" ;;
+    gossip) "$figures/convergence_tables.sh" gossip ;;
     homes) "$root/scripts/labs/homes.sh" ;;
     *) write "$part" /usr/bin/python3 -B "$figures/timing_tables.py" "$part" ;;
   esac

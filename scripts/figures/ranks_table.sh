@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # scripts/figures/ranks_table.sh [ranks|ideas|periods|speeds]
-# Trains many ranks in one process, and writes the results into the manual. Goes on where it was stopped; delete
+# Trains many ranks in one process, and makes a table of the results. Goes on where it was stopped; delete
 # build/trainings to begin anew.
 #   ranks   a table and a picture of docs/measurements.md, by the library, in an hour and a half on one core (the default)
-#   ideas   the changes of the outer step in docs/contributing/outer_steps.md, simulated in a quarter of an hour
-#   periods every=1 to every=100 on the same page, by the library, in half an hour
-#   speeds  the weights of ranks of unequal speed on the same page, simulated in ten minutes
+#   ideas   prints variants of the outer step, simulated in a quarter of an hour
+#   periods every=1 to every=100 in docs/measurements.md, by the library, in half an hour
+#   speeds  prints ways to weigh ranks of unequal speed, simulated in ten minutes
 # "ranks" needs Debian's package dataset-fashion-mnist, and downloads timm/resnet18.a1_in1k from huggingface.co.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"

@@ -2,7 +2,7 @@
 # surrogate_gossip.sh [-s "SEED…"] [-r RATE] [PROGRAM]
 # Trains the LAMMPS surrogate by all-reduces and by every kind of gossip, once for each SEED [1 2 3]. The ranks are on
 # four hosts that netlab.sh emulates (as root), with links of RATE [100mbit]. Prints a table of
-# docs/measurements/checks.md. Takes a quarter of an hour for each seed.
+# bytes and errors. Takes a quarter of an hour for each seed.
 # PROGRAM is lammps_surrogate, by default that of the release preset.
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/../..")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # text_plot.sh [CONVERGENCE_TEXT]
-# Draws docs/img/text_training.svg: the loss of a language model against steps, under some codecs, with and without the
+# Draws out/text_training.svg: the loss of a language model against steps, under some codecs, with and without the
 # optimiser's momentum. CONVERGENCE_TEXT is the program of the test convergence.text, by default that of the release
 # preset. Needs gnuplot (apt: gnuplot-nox). Takes two minutes.
 set -euo pipefail
@@ -24,9 +24,10 @@ curve efsign_momentum efsign 0.01 --momentum optimiser
 curve topk topk:ratio=0.01 0.045
 curve topk_momentum topk:ratio=0.01 0.02 --momentum optimiser
 
+mkdir -p out
 gnuplot <<PLOT
 set terminal svg size 840,520 font "sans-serif,13" background "white"
-set output "docs/img/text_training.svg"
+set output "out/text_training.svg"
 set xlabel "step"
 set ylabel "validation loss (nats per character)"
 set yrange [1.2:3]

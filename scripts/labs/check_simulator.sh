@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/labs/check_simulator.sh hosts | simgrid
-# Compares `gossamer simulate` of the release build with other runs of the same calls, and writes the table into
-# docs/measurements/checks.md. Exit status 1 if a time differs by more than 10 %.
+# Compares `gossamer simulate` of the release build with other runs of the same calls, and prints a table.
+# docs/measurements.md quotes the largest difference. Exit status 1 if a time differs by more than 10 %.
 #   hosts     with TCP between 4 to 32 emulated hosts, whose links are so slow that two cores suffice; needs root
 #   simgrid   with SimGrid's SMPI, which simulates 256 hosts under transport=mpi
 # shellcheck source=scripts/common.sh
@@ -113,6 +113,5 @@ if [ ! -x "$gossamer" ] || [ ! -e "$built/libgossamer.so" ]; then
   echo "Build first: cmake --preset release && cmake --build --preset release --target gossamer gossamer_command" >&2
   exit 2
 fi
-"$1_table" | tee "$work/table"
-put_table "$root/docs/measurements/checks.md" "$1" <"$work/table"
+"$1_table"
 [ ! -e "$work/failed" ]

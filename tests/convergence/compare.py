@@ -12,7 +12,7 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-from pages import DOCS, SEEDS, put_table
+from pages import DOCS, SEEDS, markdown, put_table
 from trainings import MODELS, TUNING_SEEDS, Outcome, Training, Trainings
 
 
@@ -122,7 +122,7 @@ def compare_gradients(trainings: Trainings) -> None:
     models = [Comparison(model, OF_GRADIENTS, trainings) for model in MODELS]
     put_table("measurements.md", "gradients", verdict(models, GRADIENTS))
     rows = [[method.name, *(cell(each, method) for each in models)] for method in (DENSE, *GRADIENTS, ALONE)]
-    put_table("measurements.md", "three", [["", *MODELS], *rows])
+    print(markdown([["", *MODELS], *rows]))
 
 
 def compare_outer_steps(trainings: Trainings) -> None:

@@ -1,4 +1,4 @@
-"""Tries changes of the outer step in the simulation, and writes their table into the contributors' page.
+"""Tries changes of the outer step in the simulation, and prints their table.
 
 The trials take a quarter of an hour. Trainings in the record are not made again.
 """
@@ -9,7 +9,7 @@ import functools
 import math
 
 import torch
-from pages import SEEDS, put_table
+from pages import SEEDS, markdown
 from ranks.simulation import MOMENTUM, PULL, OuterSteps
 from ranks.small_tasks import FewRows, Labels, LikeData, Squares, Subdomains
 from ranks.text_task import Attention
@@ -166,7 +166,7 @@ def main() -> None:
         return [f"{each:.2f}" if each < 100 else "diverges" for each in ratios]
 
     rows = [["task, ranks", *tasks], ["`outer=adaptive`", *cells(OuterSteps)]]
-    put_table("contributing/outer_steps.md", "ideas", rows + [[str(idea.__doc__), *cells(idea)] for idea in IDEAS])
+    print(markdown(rows + [[str(idea.__doc__), *cells(idea)] for idea in IDEAS]))
 
 
 if __name__ == "__main__":

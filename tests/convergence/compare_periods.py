@@ -1,4 +1,4 @@
-"""Trains the small tasks by the library at periods from 1 to 100, and writes their table into the contributors' page.
+"""Trains the small tasks by the library at periods from 1 to 100, and writes their table into the manual.
 
 Trainings in the record are not made again.
 """
@@ -42,7 +42,7 @@ def main() -> None:
         return rounded(record.result(lambda: error(task, every), *names, every) / dense)
 
     rows = [[name, *(cell(task, every) for every in PERIODS)] for name, task in tasks.items()]
-    put_table("contributing/outer_steps.md", "periods", [["task, ranks; `every`", *map(str, PERIODS)], *rows])
+    put_table("measurements.md", "periods", [["task, ranks; `every`", *map(str, PERIODS)], *rows])
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import copy
 import functools
 
 import torch
-from pages import SEEDS, put_table
+from pages import SEEDS, markdown
 from ranks.simulation import OuterSteps
 from ranks.small_tasks import Labels, LikeData, Subdomains
 from ranks.text_task import Attention
@@ -71,7 +71,7 @@ def main() -> None:
         return error(task, speeds, power) / error(waiting, (1,) * len(speeds), 0)
 
     rows = [[name, *(f"{ratio(*case, power):.2f}" for case in cases.values())] for name, power in POWERS.items()]
-    put_table("contributing/outer_steps.md", "speeds", [["the ranks' moves", *cases], *rows])
+    print(markdown([["the ranks' moves", *cases], *rows]))
 
 
 if __name__ == "__main__":

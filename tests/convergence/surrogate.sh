@@ -3,7 +3,7 @@
 # Checks that the surrogate potential of a LAMMPS simulation learns under codecs as well as without. Trains it for three
 # seeds, and prints the error of the energy on held-out snapshots, mean over the seeds, beside that of dense training.
 # Fails when a codec's error exceeds that of dense training by more than its limit. --all: prints every codec of the
-# library, and judges none. --markdown: prints the table of docs/measurements/checks.md.
+# library, and judges none. --markdown: prints the results as a table.
 set -euo pipefail
 
 seeds=(1 2 3)

@@ -101,5 +101,5 @@ def nccl_launches():
 
 
 def show(what, figure):
-    """A figure for docs/gpu.md."""
+    """A figure for docs/measurements.md."""
     print(f"\n  {what}: {figure}", file=sys.stderr, flush=True)

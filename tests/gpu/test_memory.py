@@ -1,4 +1,4 @@
-"""The memory that each class needs beside the training's own, in bytes for a weight. docs/gpu.md has the figures."""
+"""The memory that each class needs beside the training's own, in bytes for a weight. See docs/measurements.md."""
 
 import ctypes
 import pathlib

@@ -1,5 +1,7 @@
 #include "base/start_thread.hpp"
 
+#include <pthread.h>
+
 #include <system_error>
 
 #include "base/error.hpp"
@@ -8,7 +10,10 @@ namespace gossamer {
 
 std::jthread start_thread(std::string_view purpose, std::function<void()> work) {
   try {
-    return std::jthread(std::move(work));
+    return std::jthread([work = std::move(work)] {
+      pthread_setname_np(pthread_self(), kThreadName);
+      work();
+    });
   } catch (const std::system_error& error) {
     fail(Status::system, "cannot start a thread ", purpose, ": ", error.code().message(),
          ". Raise the limit on tasks: ulimit -u, or the cgroup's pids.max (docker --pids-limit, systemd's TasksMax)");

@@ -6,6 +6,9 @@
 
 namespace gossamer {
 
+/// The system knows the library's threads by this name.
+inline constexpr const char* kThreadName = "libgossamer";
+
 /// Starts every thread of the library. `purpose` continues the words "cannot start a thread". Throws `system`.
 [[nodiscard]] std::jthread start_thread(std::string_view purpose, std::function<void()> work);
 

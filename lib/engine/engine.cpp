@@ -560,10 +560,11 @@ void Engine::mind_long_waits(Clock::time_point now) {
     const std::string where = silence->call.title() + (step == kNoStep ? "" : sentence(", step ", step));
     const int peer = silence->peer;
     if (!is_other_rank(peer)) return "work of its own, such as a further call, in " + where;
-    return sentence(detector_ != nullptr ? detector_->name_of(peer) : sentence("rank ", peer), " in ", where,
-                    silence->call.awaits_ranks()
-                        ? ": that rank is late, or waits for a rank that is late"
-                        : ": all ranks are in the call, so a link is slow or a rank has stopped");
+    const char* why = "that rank is late, or waits for a rank that is late";
+    if (!silence->call.awaits_ranks()) why = "all ranks are in the call, so a link is slow or a rank has stopped";
+    if (is_named_registration(where)) why = "a rank is late, or registers another name";
+    return sentence(detector_ != nullptr ? detector_->name_of(peer) : sentence("rank ", peer), " in ", where, ": ",
+                    why);
   };
   long_wait_.begin(silence->since);
   long_wait_.remind(whom, now);

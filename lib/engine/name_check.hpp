@@ -1,8 +1,10 @@
 #pragma once
 
+#include <sys/types.h>
+
 #include <atomic>
 #include <optional>
-#include <thread>
+#include <string>
 
 #include "lib/engine/timeouts.hpp"
 
@@ -12,7 +14,7 @@ namespace gossamer {
 ///
 /// Such ranks wait for each other. That is no mistake if other threads go on to register the missing names. So a rank
 /// takes part only while one thread works *alone*: that thread has made the communicator and all registrations, and the
-/// process has gained no thread since. When such a rank has waited for some seconds, it tells its neighbours the number
+/// program's other threads are parked. When such a rank has waited for some seconds, it tells its neighbours the number
 /// and the name of its registration. A neighbour in the same state compares them with its own.
 class NameCheck {
  public:
@@ -27,12 +29,11 @@ class NameCheck {
                                              Clock::time_point now);
 
  private:
-  std::thread::id creator_;
-  std::ptrdiff_t threads_at_start_ = 0;
-  // Order of memory: the seq_cst store of true publishes the two fields above. The count publishes no data.
-  std::atomic<bool> is_alone_ = false;
+  // Order of memory: both numbers are seq_cst, and publish no data.
+  std::atomic<pid_t> creator_ = 0;  // It is 0 once another thread has registered a tensor.
   std::atomic<std::uint32_t> registrations_ = 0;
-  std::uint32_t told_ = 0;  // The neighbours have last heard of the registration with this number.
+  std::optional<std::string> parked_;  // The last check has taken this snapshot.
+  std::uint32_t told_ = 0;             // The neighbours have last heard of the registration with this number.
 };
 
 /// Whether a call with this title registers a tensor by its name.

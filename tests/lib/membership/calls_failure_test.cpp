@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include <future>
+#include <mutex>
 
 #include "lib/engine/name_check.hpp"
 #include "tests/support/team_world.hpp"
@@ -31,7 +32,7 @@ std::string try_to_register(const CommHandle& comm, const char* name) {
 }
 
 void outwait_name_check() {
-  std::this_thread::sleep_for(NameCheck::kPatience + Seconds(0.6));
+  std::this_thread::sleep_for(NameCheck::kPatience + Seconds(1));
 }
 
 }  // namespace
@@ -52,7 +53,12 @@ TEST_CASE("a rank in another call than the others is named with its call") {
 
 TEST_CASE("ranks that register different names get MISMATCH with both names, whatever the timeout") {
   const auto outcomes = run_processes(5, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    return try_to_register(meet(team, rank, "timeout=100000"), rank == 4 ? "b" : "a");
+    std::mutex work;
+    work.lock();
+    const std::jthread idle_thread([&] { const std::scoped_lock lock(work); });
+    std::string outcome = try_to_register(meet(team, rank, "timeout=100000"), rank == 4 ? "b" : "a");
+    work.unlock();
+    return outcome;
   });
   check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 4 is in registration of 'b', rank ");
 }
@@ -78,6 +84,22 @@ TEST_CASE("ranks may be late for one registration after the other, and late thre
     });
     try_to_register(comm, rank == 0 ? "a" : "b");
     return other_thread.get();
+  });
+  check_all_said(outcomes, GOSS_OK, "");
+}
+
+TEST_CASE("a thread that is older than the communicator may register the missing name late") {
+  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
+    std::promise<const CommHandle*> made;
+    auto older_thread = std::async(std::launch::async, [&] {
+      const CommHandle& comm = *made.get_future().get();
+      outwait_name_check();
+      return try_to_register(comm, rank == 0 ? "b" : "a");
+    });
+    const CommHandle comm = meet(team, rank, "timeout=100000");
+    made.set_value(&comm);
+    try_to_register(comm, rank == 0 ? "a" : "b");
+    return older_thread.get();
   });
   check_all_said(outcomes, GOSS_OK, "");
 }

@@ -204,9 +204,9 @@ def _with_fingerprints(tensors: Mapping[str, torch.Tensor]) -> dict[str, list[An
 
 
 def is_finite(tensor: torch.Tensor) -> bool:
-    """Unlike `isfinite`, this needs no memory for each element."""
+    """Unlike `isfinite`, this needs no memory for each element. A sum takes a single pass, but may overflow."""
     values = real(tensor)
-    return values.numel() == 0 or bool(values.min().isfinite() & values.max().isfinite())
+    return bool(values.sum().isfinite()) or bool(values.min().isfinite() & values.max().isfinite())
 
 
 def is_check_due(step: int) -> bool:

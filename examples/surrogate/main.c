@@ -44,7 +44,7 @@ static Trainer* start_trainer(void) {
   if (trainers == MPI_COMM_NULL) return NULL;
 
   Trainer* trainer = allocate(sizeof *trainer);
-  check(goss_comm_create_mpi(trainers, "topology=ring codec=int8", &trainer->comm));
+  check(goss_comm_create_mpi(trainers, "codec=int8", &trainer->comm));
   MPI_Comm_free(&trainers);
 
   network_start(&trainer->network);

@@ -89,7 +89,7 @@ Key = dict[str, str]
 
 # A key with its value, a spec, a function or a variable; or a value that begins a sentence, as in "off: never".
 CODE = re.compile(
-    r"\b(?:\w+:)?\w+=(?:[\w.+]*\w)?|\bgoss_\w*|\b[A-Z]+_[A-Z_]+|(?<=\. )(?:[a-z]+\b|\d+(?=:))",
+    r"\b(?:\w+:)?\w+=(?:[\w.+]*\w)?|\bgoss_\w*|\b[A-Z]+_[A-Z_]+|(?<=[^.]\. )(?:[a-z]+\b|\d+(?=:))",
 )
 
 

@@ -21,7 +21,7 @@ class Outer(DDPStrategy):
     """A strategy by which the ranks take outer steps, instead of averaging their gradients in every step.
 
     A batch counts as one step if any optimiser has made a step in it. The ranks flush before each validation, before
-    each checkpoint and at the end. A checkpoint resumes on any number of ranks (docs/python.md).
+    each checkpoint and at the end. A checkpoint resumes on any number of ranks (docs/outer.md).
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.

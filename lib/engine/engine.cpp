@@ -551,7 +551,7 @@ void Engine::mind_long_waits(Clock::time_point now) {
   if (callers_ > 0 && (is_caller_interrupted || is_interrupted())) {
     return fail_all({rank(), Status::peer, sentence("rank ", rank(), " was interrupted in ", silence->call.title())});
   }
-  if (detector_ != nullptr) {
+  if (detector_ != nullptr && active_jobs_ <= 1) {  // The end of another call may wake a parked thread.
     if (const std::optional<Failure> mismatch = name_check_.check(*silence, *detector_, now))
       return fail_all(*mismatch);
   }

@@ -12,7 +12,7 @@
 namespace gossamer {
 namespace {
 
-/// Whether Gossamer or UCX has started the thread. Such a thread runs no code of the program.
+/// Whether Gossamer or UCX has started the thread. Such a thread registers no tensor of the program.
 bool serves_library(const std::filesystem::path& task) {
   std::string name;
   std::getline(std::ifstream(task / "comm"), name);

@@ -3,14 +3,14 @@
 # Builds for aarch64 with Debian's cross compiler, and runs the tests under QEMU. That takes Linux 6.7 or later. Parts:
 #   kernels  the tests of the codecs, under NEON and under SVE with 256 and 512 bits (this is quick)
 #   mixed    jobs with ranks on x86-64 and on aarch64, which must agree
-#   1 2 3    a third of the quick tests, but for those in Python, and those that compile or count instructions
+#   1 to 6   a sixth of the quick tests, but for those in Python, and those that compile or count instructions
 # The default is all parts. Prints a row of a Markdown table for each. Exit status 1 if one has failed.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in
   quick) set -- kernels ;;
-  '') set -- kernels mixed 1 2 3 ;;
+  '') set -- kernels mixed {1..6} ;;
   -*) usage; exit 2 ;;
 esac
 
@@ -55,7 +55,7 @@ check() {
       emulated max,pauth=off,sve-default-vector-length=32 /usr/bin/python3 -B "$root/tests/compat/mixed_processors.py" \
         "$root/build/release/libgossamer.so" "$sysroot/usr/bin/python3" "$out/libgossamer.so"
       ;;
-    [123]) run_tests neoverse-n1 -LE "$left_out" -E "^($not_emulated)\$" -I "$1,,3" ;;
+    [1-6]) run_tests neoverse-n1 -LE "$left_out" -E "^($not_emulated)\$" -I "$1,,6" ;;
     *) usage >&2; exit 2 ;;
   esac
 }

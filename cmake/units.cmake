@@ -37,9 +37,9 @@ function(gossamer_precompile target)
   gossamer_allow_precompiled_headers(${target})
 endfunction()
 
-# The target takes the precompiled headers of `owner`. Only GCC can read them under another level of optimisation.
+# The target takes the precompiled headers of `owner`. Only GCC up to 12 reads them under another optimisation.
 function(gossamer_reuse_headers target owner)
-  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL GNU OR CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
     return()
   endif()
   target_precompile_headers(${target} REUSE_FROM ${owner})

@@ -73,7 +73,10 @@ up() {
   read_links "$count" --rate "$rate" "$@"
   [ "$racks" = 0 ] || ! wants_switch || die "up: hosts in racks have no delay, jitter or loss"
   [ -z "$(namespaces)" ] || die "lab $lab is up already; netlab.sh -l $lab down ends it"
-  ip netns add "$(switch)" 2>/dev/null || die "this machine does not allow network namespaces" 77
+  if ! ip netns add "$(switch)" 2>/dev/null; then
+    ip netns delete "$(switch)" 2>/dev/null || true  # The failure may leave the name behind.
+    die "this machine does not allow network namespaces" 77
+  fi
   trap down EXIT
   rm -rf "$folder"
   mkdir -m 700 "$folder"

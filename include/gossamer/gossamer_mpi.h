@@ -17,6 +17,7 @@ static inline int goss_mpi_allgather_(void* context, const void* mine, void* all
 /* The channel of a goss_messages. */
 typedef struct goss_mpi_channel_ {
   MPI_Comm comm;
+  MPI_Comm self; /* MPI_COMM_SELF tells apart the ranks that share a process under SimGrid. */
 #ifdef MPI_SESSION_NULL
   MPI_Session session; /* from which `comm` derives; MPI_SESSION_NULL after MPI_Init */
 #endif
@@ -30,7 +31,8 @@ typedef struct goss_mpi_channel_ {
 typedef struct goss_mpi_channels_ {
   goss_mpi_channel_* newest;
   int has_attribute;
-  int owner; /* the id of the process that has set the exit handler, or 0 */
+  MPI_Comm self; /* which has got the last attribute */
+  int owner;     /* the id of the process that has set the exit handler, or 0 */
   /* Order of memory: this lock is taken with acquire and given up with release, which orders the other fields. */
   char is_locked;
 } goss_mpi_channels_;
@@ -45,13 +47,19 @@ static inline void goss_mpi_unlock_(goss_mpi_channels_* channels) {
   __atomic_clear(&channels->is_locked, __ATOMIC_RELEASE);
 }
 
+static inline goss_mpi_channel_** goss_mpi_first_own_(goss_mpi_channel_** place) {
+  while (*place && (*place)->self != MPI_COMM_SELF) place = &(*place)->older;
+  return place;
+}
+
 static inline void goss_mpi_end_all_(void) {
   for (;;) {
     goss_mpi_channels_* const channels = goss_mpi_lock_();
-    goss_mpi_channel_* const newest = channels->newest;
+    goss_mpi_channel_** const place = goss_mpi_first_own_(&channels->newest);
+    goss_mpi_channel_* const newest = *place;
     void (*const end)(void*) = newest ? newest->end : NULL;
     void* const library = newest ? newest->library : NULL;
-    if (newest) channels->newest = newest->older;
+    if (newest) *place = newest->older;
     goss_mpi_unlock_(channels);
     if (!end) return;
     end(library);
@@ -77,9 +85,10 @@ static inline int goss_mpi_on_finalize_(MPI_Comm self, int key, void* attribute,
 
 static inline void goss_mpi_end_at_finalize_(goss_mpi_channel_* channel) {
   goss_mpi_channels_* const channels = goss_mpi_lock_with_(channel);
-  const int had_attribute = channels->has_attribute;
+  const int had_attribute = channels->has_attribute && channels->self == channel->self;
   int key;
   channels->has_attribute = 1;
+  channels->self = channel->self;
   goss_mpi_unlock_(channels);
   if (had_attribute) return;
   MPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, goss_mpi_on_finalize_, &key, NULL);
@@ -154,6 +163,7 @@ static inline int goss_mpi_open_(void* context, void (*end)(void*), void* librar
   goss_mpi_channel_* const channel = (goss_mpi_channel_*)malloc(sizeof *channel);
   int code;
   if (!channel) return MPI_ERR_NO_MEM;
+  channel->self = MPI_COMM_SELF;
   channel->end = end;
   channel->library = library;
   code = goss_mpi_connect_(*(MPI_Comm*)context, channel);

@@ -14,6 +14,7 @@
 #   far          hosts with a long round trip and lost packets
 #   threads      the speed of codecs, with one thread and with two
 #   memory       the memory of codecs
+#   footprint    the memory of a process
 #   exchange     the time and memory of an outer exchange, beside a plain DiLoCo
 #   late         outer steps that run in the background
 #   straggler    gossip beside a slow rank
@@ -26,13 +27,18 @@
 #   periods      outer steps with every=1 to every=100
 #   ratios       the bytes and errors of all codecs
 #   gossip       a classifier that trains by gossip
+#   picture      the error of a training over its seconds, on three networks
+#   gpu          the memory of the classes on a simulated GPU
+#   unequal      outer steps with ranks of unequal speed
+#   churn        the time that failures and newcomers cost
+#   simulator    simulated times beside real times, and beside SimGrid's
 #   homes        a training whose hosts die and return
 # Afterwards read the sentences beside each new table: the script does not change them.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-usual=(machine rates local alloc hosts calls priorities small ddp far threads memory exchange late straggler scale)
-long=(topologies gradients outer ranks periods ratios gossip homes)
+usual=(machine rates local alloc hosts calls priorities small ddp far threads memory footprint exchange late straggler scale)
+long=(topologies gradients outer ranks periods ratios gossip picture gpu unequal churn simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
 for part in "$@"; do
@@ -70,7 +76,8 @@ quietly build-release.log Building cmake --build --preset release --target gossa
 for part in "$@"; do
   case $part in
     machine) write machine machine_table ;;
-    ddp) write ddp torch_python "$figures/timing_tables.py" ddp ;;
+    ddp|unequal) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
+    churn) build release members_worker; write churn /usr/bin/python3 -B "$figures/timing_tables.py" churn ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;
     scale) "$figures/scale_tables.sh" codecs ;;
     topologies) "$figures/scale_tables.sh" topologies ;;
@@ -79,6 +86,7 @@ for part in "$@"; do
     ranks|periods) "$figures/ranks_table.sh" "$part" ;;
     ratios) "$figures/codec_table.sh" ;;
     gossip) "$figures/convergence_tables.sh" gossip ;;
+    picture) "$figures/picture_links.sh" ;;
     homes) "$root/scripts/labs/homes.sh" ;;
     *) write "$part" /usr/bin/python3 -B "$figures/timing_tables.py" "$part" ;;
   esac

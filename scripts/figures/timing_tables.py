@@ -5,12 +5,14 @@ build/logs/timings.log gets each command with its output.
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 import json
 import os
 import re
 import secrets
 import shlex
+import shutil
 import signal
 import statistics
 import subprocess
@@ -35,17 +37,21 @@ Rows = Iterator[list[str]]  # The first row has the headings.
 Launcher = tuple[object, ...]
 
 
-def output(*words: object) -> str:
+def output(*words: object, is_timed: bool = True) -> str:
     command = [str(word) for word in words]
     start = time.monotonic()
     priority = ["chrt", "-r", "1"] if os.geteuid() == 0 else []  # Simulations need no root.
-    limited = ["timeout", "--foreground", "600", *priority, *command]
+    limited = ["timeout", "--foreground", "600", *priority, *command] if is_timed else command
     ended = subprocess.run(limited, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
     with (ROOT / "build/logs/timings.log").open("a") as log:
         print(f"$ {shlex.join(command)}  # {time.monotonic() - start:.1f} s\n{ended.stdout}", file=log)
     if ended.returncode != 0:
         sys.exit(f"{shlex.join(command)} failed with the exit code {ended.returncode}\n{ended.stdout}")
     return ended.stdout
+
+
+def matches(pattern: str, text: str) -> list[Any]:
+    return re.findall(pattern, text) or sys.exit(f"Nothing matches {pattern} in this output:\n{text}")
 
 
 @contextlib.contextmanager
@@ -240,6 +246,58 @@ def memory() -> Rows:
     yield ["copies", *(f"{max(0, copies(codec) - uncompressed):.1f}" for codec in codecs)]
 
 
+def footprint() -> Rows:
+    _, mebibytes = perf_with_peak("--inproc 1 -b 4 -e 4")
+    before = most = shutil.disk_usage("/dev/shm").used
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        job = pool.submit(output, GOSSAMER, *shlex.split("perf --ranks 2 --transport ucx"))
+        while concurrent.futures.wait([job], timeout=0.01).not_done:
+            most = max(most, shutil.disk_usage("/dev/shm").used)
+        job.result()
+    yield ["memory", "MiB"]
+    yield ["a whole process with a tiny tensor", f"{mebibytes:.0f}"]
+    yield ["in `/dev/shm`, for each of two ranks", f"{(most - before) / 2 / 2**20:.1f}"]
+
+
+def gpu() -> Rows:
+    counted = output(ROOT / "scripts/gpu_check.sh", "--rehearse", "memory", is_timed=False)
+    yield ["class", "type", "on the GPU", "on the host", "of that, pinned"]
+    for way, dtype, figures in matches(r"(\S+), torch\.(\w+): bytes on the device.*: (\[.*\])", counted):
+        device, pinned, host = json.loads(figures)
+        yield [f"`{way}`", dtype, f"{device:.1f}", f"{host:.0f}", f"{pinned:.0f}"]
+
+
+def unequal() -> Rows:
+    lines = output(sys.executable, "-B", ROOT / "tests/convergence/unequal_speeds.py")
+    yield ["", "counted steps", "seconds", "error", "each rank's share of the time in its steps"]
+    for config, *cells in matches(r"(\S+): (\d+) steps, (\S+) s, error (\S+), busy (.*)", lines):
+        yield [f"`{config}`", *cells]
+
+
+def churn() -> Rows:
+    report = output(sys.executable, "-B", ROOT / "tests/members/churn.py", "--minutes", 4)
+    yield ["", "seconds"]
+    for name, pattern in [
+        ("a usual step", r"one of all takes (\S+) s"),
+        ("lost by a killed member, median", r"kill: costs (\S+) s"),
+        ("lost by a newcomer, median", r"newcomer: costs (\S+) s"),
+        ("lost by any event, median", r"an event costs (\S+) s"),
+        ("lost by the worst event", r"an event costs .*, (\S+) s at most"),
+    ]:
+        yield [name, f"{float(matches(pattern, report)[0]):.2f}"]
+
+
+def simulator() -> Rows:
+    yield ["compared with", "largest difference"]
+    for kind, other in [
+        ("hosts", "real calls between 4 to 32 emulated hosts, at 25 to 100 Mbit/s"),
+        ("simgrid", "SimGrid's SMPI with 256 hosts, at 10 and 100 Gbit/s"),
+    ]:
+        table = output(ROOT / "scripts/labs/check_simulator.sh", kind, is_timed=False)
+        largest = max(map(float, matches(r"[+-](\S+) %", table)))
+        yield [other, f"{largest:.1f} %"]
+
+
 def late() -> Rows:
     advice = gossamer("advise --model 1e6 --step 0.05 --ranks 4 --link 10mbit")["outer_configuration"]
     with emulated(4, "10mbit") as (plain, _):
@@ -292,7 +350,8 @@ def simulated_codecs() -> Rows:
 
 def main() -> None:
     makers = rates, local, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
-    tables = {each.__name__: each for each in (*makers, simulated_topologies, simulated_codecs)}
+    further = footprint, gpu, unequal, churn, simulator, simulated_topologies, simulated_codecs
+    tables = {each.__name__: each for each in (*makers, *further)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The exception removes the hosts.

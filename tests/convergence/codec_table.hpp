@@ -9,7 +9,7 @@
 
 namespace gossamer::convergence {
 
-/// A table of docs/measurements/checks.md: a row for each codec, and a column for each kind of optimiser.
+/// The table has a row for each codec, and a column for each kind of optimiser.
 class CodecTable {
  public:
   explicit CodecTable(const std::vector<std::string>& optimisers) : rows_{{"codec", "fewer bytes"}} {

@@ -12,7 +12,7 @@
 #include "tests/convergence/statistics.hpp"
 
 /// Checks that a classifier learns under every codec of the library as well as without compression. See
-/// docs/measurements/checks.md.
+/// docs/contributing/checks.md.
 namespace gossamer::convergence {
 namespace {
 

@@ -14,7 +14,7 @@
 #include "tests/convergence/statistics.hpp"
 #include "tests/convergence/text_report.hpp"
 
-/// Measures how much a language model loses under codecs. See docs/measurements/checks.md.
+/// Measures how much a language model loses under codecs. See docs/contributing/checks.md.
 namespace gossamer::convergence {
 namespace {
 
@@ -151,7 +151,7 @@ void add_options(CLI::App& app, Arguments& arguments) {
       ->excludes(codec);
   app.add_option("--seeds", arguments.seeds, "trainings with different weights and batches, for a mean")
       ->check(CLI::PositiveNumber);
-  app.add_flag("--markdown", arguments.markdown, "the best rate of each, as in docs/measurements/checks.md");
+  app.add_flag("--markdown", arguments.markdown, "the best rate of each, as a Markdown table");
   app.add_option("--curves", arguments.curves, "for the loss at 20 times of each training")->type_name("FILE");
 }
 

@@ -10,7 +10,7 @@ namespace gossamer::convergence {
 /// A way to train the language model, and how good the result has to be.
 struct TextMethod {
   TextRecipe recipe;
-  bool tested = false;  ///< run by ctest, with one seed; false: only for docs/measurements/checks.md
+  bool tested = false;  ///< run by ctest, with one seed; false: only for docs/contributing/checks.md
   double may_lose = 0;  ///< if tested: most loss, in percent of the gain by exchange
 };
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/error.hpp"
-#include "base/number.hpp"
 #include "base/quantity.hpp"
 #include "topology/all_reduce_prediction.hpp"
 
@@ -21,7 +20,7 @@ std::string name_and_time(std::size_t candidate, const PredictedSeconds& seconds
 std::string CodecCosts::work_text() const {
   std::string text;
   for (std::size_t i = 0; i < kCandidates.size(); ++i) {
-    text += sentence(i == 0 ? "" : ", ", kCandidates[i].codec, ' ', general(work_seconds[i] * 1e9, 2));
+    text += sentence(i == 0 ? "" : ", ", kCandidates[i].codec, ' ', without_exponent(work_seconds[i] * 1e9, 2));
   }
   return text + " ns for each element";
 }

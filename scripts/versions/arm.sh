@@ -36,8 +36,8 @@ emulated() {
 
 run_tests() { emulated "$1" ctest --test-dir "$out" -j $((2 * $(nproc))) --output-on-failure --no-tests=error "${@:2}"; }
 
-# These tests need what the emulation lacks: seccomp, a second user, a compiler, or the speed of a real processor.
-not_emulated='no_memfd_process_test|token_process_test|seeds_test|loading|tools[.]advise'
+# These tests need what the emulation lacks: seccomp, a second user, TCP's counters, a compiler, or a real speed.
+not_emulated='(no_memfd|token|users|tree)_process_test|seeds_test|job_identity_test|loading|tools[.]advise'
 
 # The tests of the codecs take each instruction set that the processor has.
 check() {

@@ -125,10 +125,10 @@ class Predictions(unittest.TestCase):
 
     def test_a_slow_transport_takes_the_time_of_the_bytes_that_are_sent(self) -> None:
         for ranks, hosts in (2, 2), (8, 4):
-            both = ["--ranks", ranks, "--hosts", hosts, "--transport-speed", "1MB/s"]
+            both = ["--ranks", ranks, "--hosts", hosts, "--transport-speed", "1mbit"]  # far slower than any codec
             advice = gossamer("advise", "--model", MIB, "--link", "100gbit", *both)
             for row, payload in zip(advice["codecs"][:3], (4 * MIB, 2 * MIB, MIB), strict=True):
-                seconds = 2 * payload * (hosts - 1) / ranks / 1e6
+                seconds = 2 * payload * (hosts - 1) / ranks / (1e6 / 8)
                 more = ["--codec", row["codec"], "--codec-speed", 10, "--values", "never"]
                 self.agree(row["seconds"], seconds, "advise", ranks, row["codec"])
                 self.agree(simulated("ring", both, [4 * MIB], *more)[0], seconds, "simulate", ranks, row["codec"])

@@ -34,8 +34,9 @@ std::string settings_of_process() {
 TEST_CASE("ucx: a program that traps floating-point exceptions opens endpoints, and keeps its traps") {
   CHECK_NOTHROW(run_processes(2, [](World& world) {
     const Traps traps;
+    const int trapped = fegetexcept();  // Most ARM processors cannot trap.
     world.open("ucx");
-    expect(fegetexcept() == Traps::kExceptions, "the traps have changed");
+    expect(fegetexcept() == trapped, "the traps have changed");
     world.close();
   }));
 }

@@ -141,7 +141,9 @@ class SlowNetwork(unittest.TestCase):
         ada.wait_for_words("goes on with 3 of 4 members")
         cleo.send(signal.SIGCONT)
         cleo.wait_for_words("is back")
+        bob.send(signal.SIGSTOP)  # Bob might else go on before the kernel has closed the last of ada's connections.
         ada.kill()
+        bob.send(signal.SIGCONT)
         said = ada.log.read_text()
         bob.wait_for_words("has died")
         ada = self.start(0, ENDLESS)

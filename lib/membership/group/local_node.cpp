@@ -35,7 +35,7 @@ void LocalNode::receive(NodeId from, Bytes bytes) {
 
 void LocalNode::notice(NodeId other, Reach reach) {
   if (reach != Reach::alive) member_.pending_joins_.erase(other);
-  if (reach == Reach::dead && node_.ballots.view().rank_of(other) >= 0) have_died_.insert(other);
+  if (reach == Reach::dead) have_died_.insert(other);  // The proof may come after the view has changed.
   if (!have_left_.contains(other)) node_.ballots.notice(other, reach);
 }
 

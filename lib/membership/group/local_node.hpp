@@ -91,7 +91,7 @@ class LocalNode {
   bool has_left_ = false;
   StepProgress progress_;
   NodeIds have_left_;
-  NodeIds have_died_;                        // These nodes were members then.
+  NodeIds have_died_;
   std::map<NodeId, StepProgress> unmissed_;  // These nodes of have_left_ do not count as dead yet.
 };
 

@@ -73,7 +73,9 @@ up() {
   read_links "$count" --rate "$rate" "$@"
   [ "$racks" = 0 ] || ! wants_switch || die "up: hosts in racks have no delay, jitter or loss"
   [ -z "$(namespaces)" ] || die "lab $lab is up already; netlab.sh -l $lab down ends it"
-  if ! ip netns add "$(switch)" 2>/dev/null; then
+  local refusal
+  if ! refusal=$(LC_ALL=C ip netns add "$(switch)" 2>&1); then
+    [[ $refusal != *"File exists"* ]] || die "another run is starting the lab $lab; choose another name by -l"
     ip netns delete "$(switch)" 2>/dev/null || true  # The failure may leave the name behind.
     die "this machine does not allow network namespaces" 77
   fi

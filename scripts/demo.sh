@@ -22,6 +22,8 @@ case ${1:-} in
     ;;
 esac
 
+needs=--quick
+"$root/scripts/install_deps.sh" $needs openmpi-bin libopenmpi-dev liblammps-dev lammps-data gnuplot-nox
 build release lammps_surrogate
 program=$root/build/release/examples/lammps_surrogate/lammps_surrogate
 out=$root/out/demo${rate:+-$rate}

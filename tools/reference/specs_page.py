@@ -39,19 +39,23 @@ SAMENESS = {
     "whether it is set": "report",
 }
 
-#: The page of the guide that explains a key.
+#: The page that explains a key.
 PAGES = {
     "codecs": "codec min_compress",
     "outer": "every outer every_from period fragments late",
-    "errors": "timeout report log nonfinite max_norm_ratio trace",
+    "errors": "timeout log nonfinite max_norm_ratio trace",
+    "start": "report",
     "members": "on_failure meet patience quorum",
     "security": "secret_file encrypt",
     "transports": "interface transport",
-    "topologies": "topology shortcuts node caches",
-    "c_api": "granularity threads progress",
+    "topologies": "topology node",
+    "reference/methods/topologies": "shortcuts caches",
+    "c_api": "granularity",
+    "reference/details/threads": "threads progress",
     "gpu": "device message_kib",
     "gossip": "mixing weights staleness",
-    "cluster": "job bootstrap port",
+    "cluster": "bootstrap",
+    "reference/details/groups": "job port",
 }
 
 #: The registry lists the codecs by family. A family begins with this codec.

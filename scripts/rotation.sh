@@ -48,15 +48,15 @@ labelled() { ctest --preset release -N -L "$1" | sed -n 's/^ *Test *#[0-9]*: //p
 
 configure release
 echo "Turn $turn"
-in_turn "scripts/test.sh rest -I @,,6" {1..6}
+in_turn "scripts/test.sh rest -I @,,8" {1..8}
 # shellcheck disable=SC2046  # a list of names
-in_turn "scripts/test.sh long -R '^@$'" $(labelled 'long|convergence')
+in_every_second_turn 1 "scripts/test.sh long -R '^@$'" $(labelled 'long|convergence')
 rdma=()
 for name in $(labelled rdma); do
   [ "$name" = rdma.essentials ] || rdma+=("system ${name#rdma.}")
   rdma+=("newest ${name#rdma.}")
 done
-in_turn "scripts/versions/rdma.sh @" "${rdma[@]}"
+in_every_second_turn 0 "scripts/versions/rdma.sh @" "${rdma[@]}"
 in_turn "scripts/versions/@" torch.sh\ quick "frameworks.sh quick "{sharded,keras-tensorflow,trainers} \
   ucx.sh\ {quick,1.14.1.post2,1.15.0.post2} torch.sh\ 2.0.1 "frameworks.sh quick "{horovod,jax} \
   ucx.sh\ {1.16.0.post2,1.17.0.post1,1.18.1} torch.sh\ 2.9.1 "frameworks.sh quick "{keras-jax,oldest} \

@@ -60,7 +60,7 @@ provide_dependencies() {
   provide_tools "$2/programs"
   if name=$(command -v ucx_info); then PKG_CONFIG_PATH+=:${name%/*}/../lib/pkgconfig; fi
 
-  has_package hwloc 2.1 || libraries+=(libhwloc)
+  has_package hwloc 2.1 || libraries+=(libhwloc libxml2-devel)  # pkg-config wants libxml2 for hwloc.
   has_package libhwy 1.0.3 || libraries+=(libhwy)
   has_package pugixml 1.11 || libraries+=(pugixml)
   if [ ${#libraries[@]} -gt 0 ]; then

@@ -67,6 +67,6 @@ in_every_second_turn 0 "scripts/test.sh @" "asan "{1..3}/6 tsan "asan "{4..6}/6 
 in_every_second_turn 1 "scripts/@" \
   "gpu_check.sh --rehearse "{hook,outer,"simulation arrays sharded",memory,scripts,libtorch,staged} "ptx.sh --check" \
   "versions/arm.sh "{kernels,mixed,{1..6}} "versions/compilers.sh "{gcc-11,gcc-newest,clang,icpx}{,/no-pch} \
-  "packaging/wheel.sh --for "{x86_64,aarch64} "labs/check_simulator.sh simgrid"
+  "packaging/wheel.sh --for "{x86_64,aarch64} "labs/check_simulator.sh simgrid" versions/conda_libraries.sh
 in_turn "scripts/lint.sh --part @ 16" {0..15}
 exit $failed

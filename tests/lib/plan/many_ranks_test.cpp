@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/contact.hpp"
+#include "net/open_files.hpp"
 #include "tests/support/world.hpp"
 
 namespace gossamer::test::many_ranks_test {
@@ -190,6 +191,8 @@ struct Counted {
 
 TEST_CASE("many ranks tell all others little but their host's name and addresses") {
   constexpr int kRanks = 65;
+  // Each rank makes room only for its own connections, but these ranks share the limit of one process.
+  make_room_for_files(std::size_t{32} * kRanks, "this test");
   const std::size_t of_host = Contact::of_listener(0, "").short_blob().size();
   ThreadGroup group(kRanks, 300);
   run_ranks(

@@ -11,6 +11,7 @@ option(GOSSAMER_BUILD_TOOLS "Build the gossamer command" ${PROJECT_IS_TOP_LEVEL}
 option(GOSSAMER_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_BUILD_BINDINGS "Build the adapters to MPI programs" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_WERROR "Treat warnings as errors" OFF)
+option(GOSSAMER_ASSERTIONS "Check the invariants of the library also in an optimised build" OFF)
 set(GOSSAMER_SANITIZE "" CACHE STRING "Sanitizers to build with: address,undefined or thread")
 
 if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)

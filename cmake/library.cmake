@@ -12,6 +12,10 @@ if(GOSSAMER_SANITIZE)
   string(APPEND unused_targets "|HWY_SSE4|HWY_AVX3|HWY_AVX3_DL")  # the tests of the optimised build run these
 endif()
 target_compile_definitions(gossamer_internals INTERFACE "HWY_DISABLED_TARGETS=(${unused_targets})")
+if(GOSSAMER_ASSERTIONS)
+  # Eigen and Boost would check each index, which changes the speed.
+  target_compile_options(gossamer_internals INTERFACE -UNDEBUG -DEIGEN_NO_DEBUG -DBOOST_DISABLE_ASSERTS)
+endif()
 
 set(GOSSAMER_STANDARD_HEADERS algorithm array atomic chrono cmath cstring deque functional map memory mutex numeric
   optional span string vector)

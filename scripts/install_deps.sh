@@ -13,7 +13,7 @@ library=(
 mpi=(openmpi-bin libopenmpi-dev gfortran)                      # mpicc, mpifort, mpirun; the adapter to MPI programs
 quick=(
   doctest-dev nlohmann-json3-dev liblapack-dev locales         # libraries and locales of the tests
-  make gfortran help2man                                       # projects that use the library; the man pages
+  make gfortran help2man git                                   # projects that use the library; man pages; checks.py
   python3 iproute2 graphviz valgrind                           # scripts, emulated hosts, files of graphs, instructions
 )
 developers=(

@@ -11,6 +11,6 @@ require_tool shellcheck
 tools=$(with_packages ruff==0.17.8 mypy==2.5.0)
 failed=0
 "$tools/bin/ruff" check --quiet . || failed=1
-"$tools/bin/mypy" --no-error-summary bindings/python/gossamer bindings/python/gossamer_torch scripts/{lint,times,units}.py || failed=1
+"$tools/bin/mypy" --no-error-summary bindings/python/gossamer bindings/python/gossamer_torch scripts/{checks,lint,times,units}.py || failed=1
 git ls-files '*.sh' .ci/run scripts/labs/rdmalab | xargs shellcheck --severity=warning || failed=1
 exit $failed

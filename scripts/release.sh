@@ -2,7 +2,8 @@
 # scripts/release.sh [FOLDER]
 # Builds all packages of the last commit in a clean clone, tries each, and collects them in FOLDER (default:
 # build/release-packages) with their checksums: the source package, the wheels for x86-64 and aarch64, the Debian
-# packages and the conda package. Publishes nothing: docs/contributing.md says how. Needs Debian 12, and micromamba.
+# packages and the conda package. Publishes nothing: docs/contributing.md says how. Refuses while a long check of
+# scripts/checks.py is stale. Needs Debian 12, and micromamba.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
@@ -16,6 +17,7 @@ clone=$root/build/release-clone
 rm -rf "$clone"
 git clone --quiet "$root" "$clone"
 cd "$clone"
+scripts/checks.py --verify
 for processor in x86_64 aarch64; do scripts/packaging/wheel.sh --for $processor "$folder"; done
 scripts/packaging/package.sh
 scripts/packaging/conda.sh

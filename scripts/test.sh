@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# scripts/test.sh [quick|rest|long|rdma|unit|full|release|debug|asan|tsan] [ctest arguments…]
+# scripts/test.sh [quick|core|rest|long|rdma|unit|full|release|debug|asan|tsan] [ctest arguments…]
 # Installs missing packages, builds, and runs tests:
 #   release     all tests of the optimised build (the default)
 #   quick       the same without those that are slow, run under MPI, need PyTorch or much memory, or train
-#   rest        those that quick leaves out, but for the long ones and those over RDMA
+#   core        those that every .ci/run adds to quick: PyTorch's classes, released checkpoints, pairs of features
+#   rest        those that quick and core leave out, but for the long ones and those over RDMA
 #   long        those that take a minute and more, or train
 #   rdma        those over emulated RDMA
 #   unit        builds gossamer_tests alone, and runs its tests: scripts/test.sh unit -R topk
 #   full        the same with every codec under every topology and size
 #   debug       all tests of the unoptimised build
-#   asan, tsan  tests within one process, under the address and undefined-behaviour, or the thread sanitizer;
-#               scripts/test.sh asan 2/6 builds and runs only the second sixth of their files
+#   asan, tsan  the library's tests, with threads and with processes, under the address and undefined-behaviour, or the
+#               thread sanitizer; scripts/test.sh asan 2/6 runs only the second sixth of them
 # Prints a summary, and for failed tests their output and how to run them again.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
@@ -20,23 +21,22 @@ what=${1:-release}
 preset=$what
 selection=()
 target=
-options=()
 case $what in
   quick) preset=release target=quick needs=--quick selection=(-LE 'slow|mpi|large|long|convergence|rdma') ;;
-  rest) preset=release selection=(-L 'slow|mpi|large' -LE 'long|convergence') ;;
+  core) preset=release target=quick selection=(-L core -L slow) ;;
+  rest) preset=release selection=(-L 'slow|mpi|large' -LE 'core|long|convergence') ;;
   long) preset=release selection=(-L 'long|convergence') ;;
   rdma) preset=release selection=(-L rdma) ;;
   unit) preset=release target=gossamer_tests selection=(-L unit) ;;
   full) preset=release ;;
   asan|tsan)
-    options=(-DGOSSAMER_TEST_PART=)
-    if [[ ${1:-} =~ ^[0-9]+/[0-9]+$ ]]; then options=("-DGOSSAMER_TEST_PART=$1") && shift; fi
+    if [[ ${1:-} =~ ^[0-9]+/[0-9]+$ ]]; then selection=(-I "${1/\//,,}") && shift; fi
     ;;
   release|debug) ;;
   --help|-h) usage; exit ;;
   *) usage >&2; exit 2 ;;
 esac
-build "$preset" "$target" "${options[@]}"
+build "$preset" "$target"
 
 # Every test sets its own configuration: the user's must not change it.
 # shellcheck disable=SC2086  # a list of names
@@ -47,14 +47,22 @@ log=$logs/test-$preset.log
 # Two slots for each core: see tests/schedule.cmake.
 arguments=(--preset "$preset" --no-label-summary -j $((2 * $(nproc))) "${selection[@]}")
 [ ! -t 1 ] || echo "Testing (log: build/logs/test-$preset.log) …"
-if ctest "${arguments[@]}" "$@" >"$log" 2>&1; then
-  tail -n 4 "$log" | grep -v '^$'
-  exit 0
-fi
+rm -f "$logs/$preset".report.*
+code=0
+ctest "${arguments[@]}" "$@" >"$log" 2>&1 || code=1
 
-# The output of what failed comes after its "***" line and before the next "Start" or result line.
-sed -n '/\*\*\*/,/^ *\(Start *[0-9]*:\|[0-9]*\/[0-9]* Test\)/p' "$log" | tail -n 200
-echo "== $preset: some tests failed; all output is in ${log#"$root"/}"
-echo "Again, only those: ctest --preset $preset --rerun-failed --output-on-failure"
-sed -n '/tests passed,/,$p' "$log" | grep -v '^Errors while\|^$'
-exit 1
+# A sanitizer's report fails the run even if no test has noticed.
+for report in "$logs/$preset".report.*; do
+  [ -e "$report" ] || continue
+  echo "== A sanitizer has written ${report#"$root"/}"
+  head -n 40 "$report"
+  code=1
+done
+if [ $code != 0 ]; then
+  # The output of what failed comes after its "***" line and before the next "Start" or result line.
+  sed -n '/\*\*\*/,/^ *\(Start *[0-9]*:\|[0-9]*\/[0-9]* Test\)/p' "$log" | tail -n 200
+  echo "== $preset: some tests failed; all output is in ${log#"$root"/}"
+  echo "Again, only those: ctest --preset $preset --rerun-failed --output-on-failure"
+fi
+sed -n '/tests passed,/,$p' "$log" | grep -v '^Errors while\|^$' || tail -n 4 "$log"
+exit $code

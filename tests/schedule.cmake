@@ -9,7 +9,11 @@ string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test errors_te
 string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.].* laws_mpi[.].* every_topology[.].*
   members[.]churn rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
-# A minute and more each: .ci/run takes them in turn.
+# Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs.
+string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|waits)"
+  released.* pairs.*)
+
+# A minute and more each.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
   "laws_mpi[.](mpich|abi)[.]n[34]" laws_mpi[.]openmpi[.]n8 members[.]churn members[.]every_.*
   python[.]pytorch_own)
@@ -21,6 +25,9 @@ foreach(name ${names})
   endif()
   if(name MATCHES "^(${long})$")
     set_property(TEST ${name} APPEND PROPERTY LABELS long)
+  endif()
+  if(name MATCHES "^(${core})$")
+    set_property(TEST ${name} APPEND PROPERTY LABELS core)
   endif()
   get_test_property(${name} TIMEOUT deadline)
   if(deadline AND CMAKE_CROSSCOMPILING)  # An emulator runs the test.
@@ -50,3 +57,10 @@ foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
     add_dependencies(quick ${targets})
   endif()
 endforeach()
+
+# What the presets asan and tsan build.
+add_custom_target(sanitized)
+add_dependencies(sanitized gossamer_tests failure_hosts laws_far members_worker)
+if(TARGET members_worker_refused)
+  add_dependencies(sanitized members_worker_refused)
+endif()

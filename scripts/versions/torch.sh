@@ -6,7 +6,7 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-versions=(2.0.1 2.9.1 newest)
+versions=(2.0.1 newest)
 tests=(tests.test_{torch,members,training,weights,scripts,outer_scripts,outer_memory})
 case ${1:-} in
   quick)

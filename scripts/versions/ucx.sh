@@ -8,7 +8,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 quick=${1:-}
-versions=(system 1.14.1.post2 1.15.0.post2 1.16.0.post2 1.17.0.post1 1.18.1 1.19.0 1.20.0 1.20.1 1.21.0 newest)
+versions=(system 1.17.0.post1 1.18.1 1.19.0 1.20.1 1.21.0 newest)  # transport/ucx/ branches at each
 selection=(--source-file='*/transport_ucx_test.cpp,*/settings_ucx_test.cpp')
 if [ "$quick" = quick ]; then
   versions=(system newest)

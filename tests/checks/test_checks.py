@@ -1,0 +1,103 @@
+"""scripts/checks.py, in a repository of its own whose checks only say that they have run."""
+
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+SOURCES = pathlib.Path(__file__).resolve().parents[2]
+
+
+class Checks(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.root = pathlib.Path(folder.name)
+        (self.root / "scripts/checks").mkdir(parents=True)
+        shutil.copy(SOURCES / "scripts/checks.py", self.root / "scripts")
+        self.git("init")
+        self.set_list("a 1 code echo ran a", "b 30 all echo ran b", "c 1 code echo ran c")
+
+    def git(self, *arguments):
+        settings = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
+        subprocess.run(["git", *settings, *arguments], cwd=self.root, check=True, capture_output=True)
+
+    def commit(self, name, text="changed"):
+        (self.root / name).write_bytes(text.encode())
+        self.git("add", "--all")
+        self.git("commit", "-m", "a change")
+
+    def set_list(self, *lines):
+        self.commit("scripts/checks/list.txt", "\n".join(lines))
+
+    def call(self, *arguments):
+        command = [sys.executable, "-B", self.root / "scripts/checks.py", *arguments]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120)
+
+    def ran(self, *arguments, code=0):
+        result = self.call(*arguments)
+        self.assertEqual(result.returncode, code, result)
+        return "".join(line[4:] for line in result.stdout.splitlines() if line.startswith("ran "))
+
+    def test_a_check_runs_once_for_each_change_of_what_it_reads(self):
+        self.assertEqual(self.ran(), "abc")
+        self.assertEqual(self.ran(), "")
+        self.commit("README.md")
+        self.assertEqual(self.ran(), "b")
+        self.commit("code.cpp")
+        self.assertEqual(self.ran(), "acb")
+
+    def test_each_check_gets_its_turn_however_short_the_runs_are(self):
+        self.assertEqual(self.ran("--minutes", "10"), "a")
+        self.commit("code.cpp")
+        self.assertEqual(self.ran("--minutes", "10"), "bca")
+        self.commit("more.cpp")
+        self.assertEqual(self.ran("--minutes=-3"), "")
+
+    def test_a_failed_check_stays_first_and_stops_no_other(self):
+        self.set_list("a 1 code echo ran a; false", "b 1 code echo ran b")
+        self.assertEqual(self.ran(code=1), "ab")
+        self.assertEqual(self.ran(code=1), "a")
+
+    def test_a_run_that_was_killed_goes_on(self):
+        self.set_list("a 1 code echo ran a", "b 1 code echo ran b; ! mkdir .git/once || kill -9 $PPID")
+        self.ran(code=-9)
+        self.assertEqual(self.ran(), "b")
+
+    def test_no_pass_counts_with_uncommitted_changes_or_skipped_tests(self):
+        (self.root / "new.cpp").touch()
+        self.assertEqual(self.ran("a"), "a")
+        self.assertEqual(self.ran("--verify", "a", code=1), "")
+        self.set_list(r"a 1 code echo ran a; printf '\t 12 - far (Skipped)\n'", "b 1 code echo ran b; echo x >new.cpp")
+        self.assertEqual(self.ran() + self.ran(), "abab")
+
+    def test_verify_names_the_stale_checks_and_runs_none(self):
+        self.ran()
+        self.commit(".gitignore", "")  # and the record
+        self.assertIn("a b c.", self.call("--verify").stderr)
+        self.ran()
+        self.git("commit", "--all", "-m", "the record")
+        self.assertEqual(self.ran("--verify"), "")
+        self.commit("scripts/checks/passed.txt", "a 0123456789ab 5")
+        self.assertIn("b c a.", self.call("--verify").stderr)
+
+    def test_a_list_as_editors_save_it_is_read_and_a_mistake_is_named(self):
+        self.set_list("\ufeff# a comment\r", "\r", "  a\t1\tcode  echo ran a \r")
+        self.assertEqual(self.ran(), "a")
+        self.set_list("a 1 code true", "b 1 cod true")
+        self.assertIn("list.txt, line 2: 'b 1 cod true'", self.call().stderr)
+        self.set_list("a 1 code true")
+        self.assertIn("no check b", self.call("b").stderr)
+
+    def test_the_commands_of_the_real_list_exist(self):
+        self.set_list((SOURCES / "scripts/checks/list.txt").read_text())
+        rows = self.call("--list").stdout.splitlines()[:-1]
+        self.assertTrue(rows)
+        for row in rows:
+            self.assertTrue(shutil.which(SOURCES / row.split(" min  ")[1].split()[0]), row)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -15,6 +15,7 @@
 #include <gossamer/gossamer.h>
 
 #include <cstddef>
+#include <exception>
 #include <iterator>
 #include <memory>
 #include <stdexcept>
@@ -135,8 +136,8 @@ class Item;
 
 /// A call in flight. The call's data must outlive the request, so declare the data first.
 ///
-/// Assigning to a request waits for the call. Destroying a request waits as goss_abandon does. Both drop the call's
-/// error. Only wait() and test() report errors.
+/// Destroying a request, or assigning to it, waits for the call and drops the call's error. Only wait() and test()
+/// report errors. A request that an exception destroys waits as goss_abandon does.
 class [[nodiscard]] Request {
  public:
   /// Makes a request that has ended.
@@ -178,10 +179,11 @@ class [[nodiscard]] Request {
     Call() = default;
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
-    ~Call() { (void)goss_abandon(&handle); }
+    ~Call() { (void)(std::uncaught_exceptions() > exceptions_at_start ? goss_abandon(&handle) : goss_wait(&handle)); }
 
     std::vector<std::shared_ptr<void>> kept_alive;
     goss_request* handle = nullptr;
+    int exceptions_at_start = std::uncaught_exceptions();
     bool is_average = false;
     double weight = 0;
   };

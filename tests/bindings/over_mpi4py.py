@@ -75,7 +75,7 @@ elif ending == "finally":
     ranks.Barrier()
     left = gossamer.Comm("timeout=100000", ranks)
     if ranks.rank == 0:
-        left.iallreduce(own)  # The end of the program abandons this call.
+        left.iallreduce(own)  # The end of the program waits for this call, until rank 1 leaves.
     else:
         atexit.register(time.sleep, 6)
 elif ending == "raise":

@@ -812,5 +812,4 @@ def _close_all() -> None:
     # A program that ends by an exception must not say farewell: the other ranks are to hear that it has failed.
     if getattr(sys, "last_type", None) is None:
         for comm in reversed(list(_open_communicators)):
-            comm._abandon_requests()
             comm.close()

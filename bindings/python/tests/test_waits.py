@@ -91,6 +91,42 @@ class CtrlC(unittest.TestCase):
         )
         self.assertEqual(first.stdout.readline(), "4.0\n")
 
+    def test_arrives_once_at_the_descriptor_by_which_asyncio_runs_its_handlers(self) -> None:
+        first, _ = Job(self, 2).start_all(
+            f"{PLAIN}import time\n"
+            "heard, told = os.pipe2(os.O_NONBLOCK)\n"
+            "signal.set_wakeup_fd(told)\n"
+            "signal.signal(signal.SIGINT, lambda *_: None)\n"
+            "time.sleep(1.5) if rank else soon()\n"
+            "comm.barrier()\n"
+            "rank or print(list(os.read(heard, 100)), flush=True)"
+        )
+        self.assertEqual(first.stdout.readline(), f"[{signal.SIGINT.value}]\n")
+
+    def test_twice_in_a_backward_pass_on_another_thread_is_one_interruption(self) -> None:
+        process = Job(self, 1).start(
+            None,
+            "from gossamer._torch import ctrl_c\n"
+            "ctrl_c._holds_up_main_thread = lambda: True\n"
+            "watch = ctrl_c._CtrlC()\n"
+            "assert not watch.has_come()\n"
+            "signal.raise_signal(signal.SIGINT); signal.raise_signal(signal.SIGINT)\n"
+            "assert watch.has_come()\n"
+            "watch.end()",
+        )
+        self.expect_interrupted(process)
+
+
+class Endings(unittest.TestCase):
+    def test_the_end_of_a_program_waits_for_a_rank_that_is_later_than_an_exception_allows(self) -> None:
+        _, late = Job(self, 2).start_all(
+            f"{PLAIN}import time\n"
+            "time.sleep(6 * rank)\n"
+            "request = tensor.iallreduce(data)\n"
+            "rank and print(request.wait()[0], flush=True)"
+        )
+        self.assertEqual(late.stdout.readline(), "2.0\n")
+
 
 class Lines(unittest.TestCase):
     def test_each_long_wait_says_for_whom_it_waits(self) -> None:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import _signal
 import atexit
 import ctypes
-import functools
+import itertools
 import operator
 import signal
 import threading
-from typing import Callable
 
 from .library import Interrupt, library
 
@@ -16,26 +16,22 @@ from .library import Interrupt, library
 interruptions: list[BaseException] = []
 
 
-_GO_ON, _END = (0).__int__, (1).__int__
-_SEND_AGAIN = functools.partial(getattr(ctypes.CDLL(None), "raise"), signal.SIGINT)  # It returns 0.
+class _Answers(dict[int, int]):
+    """From whether SIGINT has come to whether the wait ends."""
 
-
-class _Answers(dict[int, Callable[[], int]]):
-    """From whether SIGINT has come to a function of C that says whether the wait ends.
-
-    A handler of the program may use the communicator, for example to save a checkpoint. So its signal stays pending
-    until the call has ended."""
-
-    def __missing__(self, _has_come: int) -> Callable[[], int]:
-        if signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
-            return _SEND_AGAIN
+    def __missing__(self, _has_come: int) -> int:
         interruptions.append(KeyboardInterrupt())
-        return _END
+        return 1
 
 
-# Until SIGINT comes, this function runs no line of Python. Any such line would run the handlers of other signals.
-_answers = map(_Answers({0: _GO_ON}).__getitem__, iter(ctypes.pythonapi.PyOS_InterruptOccurred, None))
-_is_asked = Interrupt(map(operator.methodcaller("__call__"), _answers).__next__)
+# Until SIGINT comes, `_is_asked` runs no line of Python, since any such line would run the handlers of signals. So it
+# is made of iterators of C. A look at SIGINT takes the signal away. A handler of the program may use the communicator,
+# for example to save a checkpoint. So under such a handler nothing looks, and the signal waits for the call's end.
+_handlers = map(_signal.getsignal, itertools.repeat(signal.SIGINT))
+_are_default = map(operator.is_, _handlers, itertools.repeat(signal.default_int_handler))
+_looks = map({True: ctypes.pythonapi.PyOS_InterruptOccurred, False: (0).__int__}.__getitem__, _are_default)
+_have_come = map(operator.methodcaller("__call__"), _looks)
+_is_asked = Interrupt(map(_Answers({0: 0}).__getitem__, _have_come).__next__)
 
 
 def _is_main_thread() -> bool:

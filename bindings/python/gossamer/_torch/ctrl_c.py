@@ -20,11 +20,11 @@ from .._core.library import Interrupt, library
 
 _SECONDS = 0.1  # A waiting thread looks so often for Ctrl-C.
 
-_libc = ctypes.CDLL(None)
-_Setter = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int, ctypes.c_void_p)
-_set_handler = _Setter(("PyOS_setsig", ctypes.pythonapi))
+_set_handler = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int, ctypes.c_void_p)(("PyOS_setsig", ctypes.pythonapi))
 _get_handler = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int)(("PyOS_getsig", ctypes.pythonapi))
-_DOES_NOTHING = ctypes.cast(_libc.abs, ctypes.c_void_p)  # A handler must be a function of C.
+# A handler must be a function of C. This one replaces itself by SIG_IGN, which any thread can see. A second Ctrl-C
+# then does nothing, while the first is on its way to the program.
+_IGNORES_FURTHER = ctypes.cast(ctypes.CDLL(None).sigignore, ctypes.c_void_p)
 _taken = threading.Lock()
 
 
@@ -42,17 +42,16 @@ class _CtrlC:
 
     def has_come(self) -> bool:
         if self._pythons_handler is not None:
-            return _get_handler(signal.SIGINT) is None
+            return _get_handler(signal.SIGINT) == signal.SIG_IGN
         is_default = signal.getsignal(signal.SIGINT) is signal.default_int_handler
         if is_default and _holds_up_main_thread() and _taken.acquire(blocking=False):
-            # The kernel removes a handler of this kind when the signal comes, and any thread can see that.
-            self._pythons_handler = _Setter(("sysv_signal", _libc))(signal.SIGINT, _DOES_NOTHING) or 0
+            self._pythons_handler = _set_handler(signal.SIGINT, _IGNORES_FURTHER) or 0
         return False
 
     def end(self) -> None:
         """Gives SIGINT back to Python. Raises KeyboardInterrupt if the signal has come."""
         if self._pythons_handler is not None:
-            has_come = _set_handler(signal.SIGINT, self._pythons_handler) is None
+            has_come = _set_handler(signal.SIGINT, self._pythons_handler) == signal.SIG_IGN
             _taken.release()
             if has_come:
                 raise KeyboardInterrupt from None

@@ -102,6 +102,10 @@ GOSS_API goss_status goss_refuse(const char* words);
 typedef int (*goss_interrupt)(void);
 GOSS_API void goss_set_interrupt(goss_interrupt is_asked);
 
+/* Names a folder with UCX's libraries, for a process that finds no other UCX. Bindings for other languages use this for
+ * a UCX in a package of their language. Loads nothing, and has no effect once a communicator has looked for UCX. */
+GOSS_API goss_status goss_set_ucx_fallback(const char* folder);
+
 /* Return the name of the codec, topology or transport with this index, in static storage. Indices start at 0. The
  * result is NULL for an index that does not exist. */
 GOSS_API const char* goss_codec_name(int index);

@@ -1,6 +1,7 @@
 // What adapters to other languages need: their arrays have a type, which they compare with the tensor's.
 #include "base/interruption.hpp"
 #include "lib/api/guard.hpp"
+#include "transport/ucx/loader.hpp"
 
 using namespace gossamer;
 
@@ -15,6 +16,10 @@ size_t goss_tensor_count(const goss_tensor* tensor) {
 
 void goss_set_interrupt(goss_interrupt is_asked) {
   set_interruption(is_asked);
+}
+
+goss_status goss_set_ucx_fallback(const char* folder) {
+  return guard([&] { ucx::set_fallback_folder(&required(folder, "folder")); });
 }
 
 goss_status goss_refuse(const char* words) {

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <mutex>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/sentence.hpp"
@@ -22,7 +23,8 @@ namespace {
 /// Each library needs those before it. Libraries of different versions crash with each other.
 constexpr std::array kUcxParts = {"libucm.so.0", "libucs.so.0", "libuct.so.0", "libucp.so.0"};
 
-std::mutex environ_mutex;  // GuestVariables holds this mutex, so that variables() never sees the other list.
+std::mutex environ_mutex;     // GuestVariables holds this mutex, so that variables() never sees the other list.
+std::string fallback_folder;  // guarded by environ_mutex
 
 /// UCX reads these variables while it is loaded, and only then. Hooks on munmap() do not stack: UCX's hooks would
 /// replace those by which an MPI or libfabric empties its cache of registrations, and the program's own messages would
@@ -118,12 +120,8 @@ std::string mixture() {
   return {};
 }
 
-}  // namespace
-
-LoadedUcx load_ucx() {
-  const CDefaults defaults;
-  const GuestVariables guest;
-  std::string folder = chosen_folder();
+/// Returns the handle of libucp, or null. An empty folder leaves the choice to the loader.
+void* open_parts(std::string folder) {
   void* handle = nullptr;
   // By their names alone the loader might find libucp in one folder, and the libraries that it needs in another.
   for (const char* const part : kUcxParts) {
@@ -131,6 +129,21 @@ LoadedUcx load_ucx() {
     handle = ::dlopen(by_name ? part : sentence(folder, "/", part).c_str(), RTLD_LAZY | RTLD_LOCAL);
     if (folder.empty() && part != kUcxParts.back()) folder = folder_of_loaded(part);
   }
+  return handle;
+}
+
+}  // namespace
+
+void set_fallback_folder(std::string folder) {
+  const std::lock_guard lock(environ_mutex);
+  fallback_folder = std::move(folder);
+}
+
+LoadedUcx load_ucx() {
+  const CDefaults defaults;
+  const GuestVariables guest;
+  void* handle = open_parts(chosen_folder());
+  if (handle == nullptr && !fallback_folder.empty()) handle = open_parts(fallback_folder);
   if (handle != nullptr) return {handle, mixture()};
   return {nullptr, sentence("UCX cannot be loaded (", ::dlerror(),
                             "); install UCX (Debian: libucx0), or add its folder to LD_LIBRARY_PATH")};

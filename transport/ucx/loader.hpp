@@ -14,6 +14,9 @@ struct LoadedUcx {
 /// To be called once.
 LoadedUcx load_ucx();
 
+/// load_ucx() takes the UCX in this folder if it finds no other.
+void set_fallback_folder(std::string folder);
+
 /// The UCX_* variables of the program, each with a final NUL.
 std::string variables();
 

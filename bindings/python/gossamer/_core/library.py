@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import ctypes.util
 import importlib.util
 import os
 import re
 from pathlib import Path
+
+from .conda import load_newer_dependencies
 
 INTERFACE = "0.1"  # the version in the library's file name
 _PACKED = Path(__file__).parents[1] / "lib"  # where a wheel has the library
@@ -19,6 +20,7 @@ const char* goss_status_string(goss_status status);
 const char* goss_last_error(void);
 goss_status goss_refuse(const char* words);
 void goss_set_interrupt(goss_interrupt is_asked);
+goss_status goss_set_ucx_fallback(const char* folder);
 const char* goss_codec_name(int index);
 const char* goss_topology_name(int index);
 const char* goss_transport_name(int index);
@@ -199,22 +201,17 @@ def _candidates() -> list[str]:
     return [str(packed)] if packed.exists() else [name]
 
 
-def _load_ucx_of_wheel() -> None:
-    """Loads the UCX of the wheel libucx-cu12 if the system has none. The library looks for UCX when it is loaded."""
-    if importlib.util.find_spec("libucx") is None:
-        return
-    try:
-        ctypes.CDLL("libucp.so.0")
-    except OSError:
-        with contextlib.suppress(Exception):  # The library works without UCX.
-            importlib.import_module("libucx").load_library()
+def _offer_ucx_of_wheel(library: ctypes.CDLL) -> None:
+    """Names the UCX of the wheel libucx-cu12. Only the library can load a UCX without hooks on munmap."""
+    package = importlib.util.find_spec("libucx")
+    if package is not None and package.origin is not None:
+        library.goss_set_ucx_fallback(os.fsencode(Path(package.origin).with_name("lib")))
 
 
 def _load() -> ctypes.CDLL:
-    if Path(_candidates()[0]).parent == _PACKED:  # Another library finds its own UCX.
-        _load_ucx_of_wheel()
     reasons = []
     for path in _candidates():
+        load_newer_dependencies(path)
         try:
             library = ctypes.CDLL(path)
         except OSError as error:
@@ -224,6 +221,8 @@ def _load() -> ctypes.CDLL:
             function = getattr(library, name)
             function.restype = ctypes.c_char_p if result == "const char*" else _ctype(result)
             function.argtypes = [_ctype(parameter) for parameter in parameters]
+        if Path(path).parent == _PACKED:  # Another library finds its own UCX.
+            _offer_ucx_of_wheel(library)
         return library
     raise ImportError(
         f"no libgossamer.so.{INTERFACE}: {'; '.join(reasons)}. Install the library, or set GOSSAMER_LIBRARY to its path"

@@ -23,6 +23,7 @@ import gossamer_torch
 from ._checks.replicas import expect_all_or_none_weighted, find_drift, is_check_due
 from ._core.arrays import View
 from ._core.closing import Closing
+from ._core.communicator import Comm  # noqa: F401 (programs import it from here)
 from ._core.communicator import Stats, Tensor, as_weight
 from ._core.config import with_defaults
 from ._core.devices import current_stream

@@ -529,6 +529,16 @@ class Pickles(unittest.TestCase):
         for kind in gossamer.Step, gossamer.Stats, gossamer.Status, *kinds:  # as torch.load looks for allowed classes
             self.assertIn(f"{kind.__module__}\n{kind.__name__}\n".encode(), written)
 
+    def test_of_classes_that_have_moved_load(self) -> None:
+        for module, kind in {
+            "_members": gossamer.torch.Group,
+            "_outer": gossamer.torch.Outer,
+            "_requests": gossamer.Request,
+            "_sharded": gossamer.torch.ShardedState,
+            "torch": gossamer.Comm,
+        }.items():
+            self.assertIs(pickle.loads(f"cgossamer.{module}\n{kind.__name__}\n.".encode()), kind)
+
 
 class TensorsTogether(unittest.TestCase):
     def test_are_those_of_their_arrays(self) -> None:

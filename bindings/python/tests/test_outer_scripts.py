@@ -6,6 +6,7 @@ import os
 import re
 import tempfile
 import time
+import types
 from pathlib import Path
 
 import torch
@@ -362,21 +363,82 @@ class Checkpoints(Case):
         first, *others = self.results(Job(1, work))[0]
         self.assertEqual(others, [first, first])
 
-    def test_of_earlier_versions_open_also_with_layers_that_are_local_now(self):
-        def work(rank):
+    def test_of_earlier_versions_go_on_exchanging_what_only_the_ignore_list_names(self):
+        def work(rank, local):
             model = pair()
             with Outer(model, f"every=2 {PLAIN}") as outer:
                 state = {name: each for name, each in outer.state_dict().items() if name.startswith("parameters")}
             model._ddp_params_and_buffers_to_ignore = ["1.weight"]
-            with Outer(model, f"every=2 {PLAIN}") as outer:
-                outer.load_state_dict(state)
-                for _ in range(4):
-                    for each in model.parameters():
-                        each.data += 2 * rank
-                    outer.step()
+            for _ in "the earlier state", "a state of the resumed run":
+                with Outer(model, f"every=2 {PLAIN}", local=local) as outer:
+                    outer.load_state_dict(state)
+                    for _ in range(2):
+                        for each in model.parameters():
+                            each.data += 2 * rank
+                        outer.step()
+                    state = outer.state_dict()
             return stacked(model)[:, 0, 0].tolist()
 
-        self.assertEqual(self.results(Job(2, work)), [[4, 0], [4, 8]])
+        self.assertEqual(self.results(Job(2, work, [])), [[4, 4], [4, 4]])
+        self.assertEqual(self.results(Job(2, work, ["1"])), [[4, 0], [4, 8]])
+
+    def test_of_an_earlier_group_with_an_ignore_list_resume_midway_also_if_one_founder_has_loaded(self):
+        def work(rank, config, saved_at):
+            def train(model, group, stop):
+                for step in group.steps(12):
+                    for each in model.parameters():
+                        each.data += 1
+                    if step.number + 1 == stop:
+                        return copy.deepcopy(model.state_dict()), group.state_dict()
+
+            model = pair()
+            with Group(model, sgd(model), config) as group:
+                weights, state = train(model, group, saved_at)
+            model = pair()
+            model._ddp_params_and_buffers_to_ignore = ["1.weight"]
+            with Group(model, sgd(model), config) as group:
+                if rank == 1:
+                    model.load_state_dict(weights)
+                    group.load_state_dict({name: each for name, each in state.items() if not name.startswith("about")})
+                train(model, group, None)
+            return stacked(model)[:, 0, 0].tolist()
+
+        for more, saved_at in ("", 5), ("", 8), ("fragments=2 late=1", 5):
+            results = self.results(Job(2, work, f"every=4 {PLAIN} {MEMBERS} {more}", saved_at))
+            self.assertEqual(results, [[12, 12], [12, 12]])
+
+    def test_between_an_unfreezing_and_the_next_exchange_pickle_no_empty_bytes(self):
+        """Since PyTorch 2.6, `torch.load` refuses these."""
+
+        def work():
+            model = pair()
+            model[0].requires_grad_(False)
+            with Outer(model, f"every=4 {PLAIN}") as outer:
+                model[0].requires_grad_(True)
+                outer.step()
+                state = outer.state_dict()
+                earlier = {name: b"" if name.startswith("parameters") else each for name, each in state.items()}
+                for each in state, earlier:
+                    outer.load_state_dict(each)
+                return all(state.values()), outer.steps
+
+        self.assertEqual(Fork(work).result(), (True, 1))
+
+
+class Wrappers(Case):
+    def test_the_optimiser_in_a_wrapper_without_groups_is_healed(self):
+        def work():
+            model = square()
+            inner = torch.optim.SGD(model.parameters(), 0.1, momentum=0.9)
+            wrapper = types.SimpleNamespace(step=inner.step, state=inner.state)
+            with Outer(model, f"every=1 {PLAIN}", optimizer=wrapper) as outer:
+                for gradient in float("nan"), -10:
+                    model.weight.grad = torch.full_like(model.weight, gradient)
+                    wrapper.step()
+                    outer.step()
+            return stacked(model)
+
+        self.expect_close(Fork(work).result(), torch.tensor(1.0))
 
 
 class Alone(Case):

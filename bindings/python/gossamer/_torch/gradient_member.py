@@ -63,6 +63,12 @@ class GradientMember(Member):
         super()._restore(state)
         self._is_uncounted = False  # No exchange is left over from the step in which the state was saved.
 
+    def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
+        return [name for name in self._weights.trained_alone() if name in saved]
+
+    def _without(self, saved: Mapping[str, bytes], names: Sequence[str]) -> dict[str, bytes]:
+        return {name: each for name, each in saved.items() if name not in names}
+
     def _steps_within(self, step: Step) -> Iterator[Step]:
         yield self._give(step, 0)
         if self._is_uncounted:

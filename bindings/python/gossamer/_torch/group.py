@@ -15,6 +15,7 @@ from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
 from .._core.groups import or_alone
 from .._core.report import Report
+from .earlier_keys import accept_earlier_keys
 from .gradient_member import GradientMember
 from .islands import unwrapped
 from .large_states import with_bytes
@@ -140,6 +141,7 @@ class Group(Closing):
         """Returns the numbers of the next step and batch, what the codecs remember, and under `every=` the common model
         with its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser.
         One member's checkpoint is enough."""
+        accept_earlier_keys()
         return self._member.state_dict()
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:

@@ -84,7 +84,7 @@ class Island:
         named = [*self.module.named_parameters(), *self.module.named_buffers()] if self._replicas else []
         tensors: Mapping[str, torch.Tensor] = shared_among(self.module, self._local, named)
         for name in tensors if names is None or not tensors else names:
-            if has_values(tensors[name]):
+            if name in tensors and has_values(tensors[name]):
                 self._broadcast(real(tensors[name]))
 
     def _broadcast(self, values: torch.Tensor) -> None:

@@ -11,7 +11,7 @@ import socket
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
-from .._checks.replicas import broadcast_state, find_drift, gather_json
+from .._checks.replicas import broadcast_state, find_drift, gather_json, share_tensors
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, PeerError, Status, refuse
 from .._core.news import tell_of_checkpoint, warn_for_job
@@ -102,6 +102,15 @@ class Member(abc.ABC):
         """Called when the founders agree on their state and progress. resumes: whether these are a checkpoint's."""
 
     @abc.abstractmethod
+    def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
+        """The local parameters that these states of tensors include, as those of earlier versions do. A Group cannot go
+        on exchanging such parameters, since a newcomer could not know what the members' checkpoint says."""
+
+    @abc.abstractmethod
+    def _without(self, saved: Mapping[str, bytes], names: Sequence[str]) -> dict[str, bytes]:
+        """What is left of these states without the parameters of these names."""
+
+    @abc.abstractmethod
     def _steps_within(self, step: Step) -> Iterator[Step]:
         """Yields the program's steps that belong to this step of the library, and ends the library's step."""
 
@@ -120,7 +129,7 @@ class Member(abc.ABC):
         self._expect_same_parameters()
         is_loaded = self._was_loaded_before_start()
         saved_at = -1 if self._resumed is None else self._progress.steps
-        has_its_weights = self._resumed_checksum is None or self._resumed_checksum == self._weights.saved_checksum()
+        has_its_weights = self._resumed_checksum is None or self._weights.has_checksum(self._resumed_checksum)
         everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
         root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
         newest, root_has_its_weights, _ = everybodys[root]
@@ -137,6 +146,7 @@ class Member(abc.ABC):
             state = broadcast_state(self.comm, self._resumed or {}, root)
             if saved_at != newest:
                 self._restore(state)
+            self._share_once_averaged(state, root)
         if all_resume:
             self._share_midway(root)
         else:
@@ -154,6 +164,13 @@ class Member(abc.ABC):
         self._note, self._resumed = Note(), None
         self._start(resumes)
 
+    def _share_once_averaged(self, state: Mapping[str, bytes], root: int) -> None:
+        """Founders without the checkpoint get the local parameters that its run has averaged."""
+        trained = self._weights.selection.trained()
+        if names := self._local_in(state):
+            with self._rewrites.writing():
+                share_tensors(self.comm, {name: trained[name] for name in names}, root)
+
     def _was_loaded_before_start(self) -> bool:
         return self._weights.were_loaded() or bool(self._note.loaded)
 
@@ -165,6 +182,16 @@ class Member(abc.ABC):
         is_own, is_uncounted = progress.pop("rank") == self.rank, progress.pop("is_uncounted")
         self._resumed_checksum = progress.pop("checksum", None)
         saved = {name: each for name, each in state.items() if name != _PROGRESS}
+        if names := self._local_in(saved):
+            warn_for_job(
+                self.comm,
+                f"gossamer: the checkpoint is of a run that averaged '{names[0]}', which each member of this Group "
+                "trains alone. Any outer steps begin anew, without momentum. To go on as before, take the parameter "
+                "out of local= and of the module's _ddp_params_and_buffers_to_ignore",
+                RuntimeWarning,
+                stacklevel=4,
+            )
+            saved = self._without(saved, names)
         self._exchanges.forget()  # the residuals of several states would add up
         self._exchanges.load_state_dict(saved, with_residuals=is_own)
         self._is_uncounted = is_uncounted

@@ -30,6 +30,8 @@ from .optimisers import Optimisers, living
 from .selection import Selection, Tensors
 from .vectors import Vector, is_stack, vectors_of
 
+VECTORS = "parameters"  # begins the names of the tensors of outer steps
+
 
 class _LoadHook:
     """Shows `see` each parameter that `load_state_dict` is about to write into one module, with its new values."""
@@ -85,7 +87,7 @@ class ModuleWeights(Weights):
         if self._splits_stacks is None:  # A newcomer to a Group could not know what the members' checkpoint says.
             self._splits_stacks = self._taker == "Outer" and comm.config_value("outer").startswith("adaptive")
         self._has_other_sides = False
-        name, parameters = f"parameters {self.shard}".strip(), list(self.parameters.values())
+        name, parameters = f"{VECTORS} {self.shard}".strip(), list(self.parameters.values())
         vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
         self.selection.watch_frozen()
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
@@ -122,12 +124,14 @@ class ModuleWeights(Weights):
         self.selection.keep_only([*active, *(name for theirs in frozen for name in theirs)])
 
     def about(self) -> dict[str, Any]:
-        return {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
+        about = {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
+        return {**about, "takes_ignored": True} if self.selection.takes_ignored else about
 
     def resume(self, about: Mapping[str, Any]) -> None:
         if self._taker == "Outer":
-            trained = [name for name, each in self.module.named_parameters() if each.requires_grad]
-            self.selection.keep_only(about.get("names", trained))
+            # The versions that saved nothing about the weights exchanged all trained parameters. Their runs go on so.
+            self.selection.takes_ignored = about.get("takes_ignored", not about)
+            self.selection.keep_only(about.get("names", self.selection.trained()))
             did_split, self._splits_stacks = self._splits_stacks, about.get("splits_stacks", False)
             self._has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
         self._rests = {}
@@ -150,6 +154,14 @@ class ModuleWeights(Weights):
     def saved_checksum(self) -> int:
         """The checksum that a saved state has. It copies the weights to the host."""
         return checksum(map(bytes_of, self.parameters.values()))
+
+    def has_checksum(self, saved: int) -> bool:
+        """Earlier versions have saved the checksum of all trained parameters, with the local ones."""
+        return saved == self.saved_checksum() or saved == checksum(map(bytes_of, self.selection.trained().values()))
+
+    def trained_alone(self) -> list[str]:
+        """The names of the local parameters that require gradients."""
+        return [name for name in self.selection.trained() if name not in self.parameters]
 
     def buffers(self) -> Tensors:
         return self.selection.shared(each for each in self.module.named_buffers() if has_values(each[1]))

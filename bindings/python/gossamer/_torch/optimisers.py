@@ -23,6 +23,11 @@ def parameters_of(optimiser: torch.optim.Optimizer) -> list[torch.Tensor]:
     return [each for group in optimiser.param_groups for each in group["params"]]
 
 
+def hides_its_groups(optimiser: object) -> bool:
+    """Whether this is a wrapper without `param_groups`. Only a search finds the optimiser inside."""
+    return not hasattr(optimiser, "param_groups") and (hasattr(optimiser, "step") or hasattr(optimiser, "state"))
+
+
 class Optimisers:
     """Those that the program has named, and those that a search has found since."""
 

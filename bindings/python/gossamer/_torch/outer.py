@@ -18,10 +18,11 @@ from .._core.news import tell_of_own_checkpoint, warn_for_job
 from .._core.report import Report
 from .._training.outer_steps import OuterSteps
 from .._training.turns import Turns
+from .earlier_keys import accept_earlier_keys
 from .islands import Island
 from .large_states import with_bytes
 from .module_weights import ModuleWeights
-from .optimisers import OneOrSeveral, Optimisers
+from .optimisers import OneOrSeveral, Optimisers, hides_its_groups
 from .placement import device_of
 from .rewrites import Rewrites
 from .selection import expect_known
@@ -107,7 +108,7 @@ class Outer(Closing):
             expect_no_period(config, "DistributedDataParallel and FSDP2")
             if keep:
                 refuse("keep= is not for islands: make the moving average a frozen layer of the module")
-        optimisers = Optimisers(optimizer)
+        optimisers = Optimisers(None if hides_its_groups(optimizer) else optimizer)
         self._weights = ModuleWeights(island.module, optimisers, "Outer", local, island.shard)
         self._rewrites = Rewrites(island.module, optimisers)
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
@@ -165,6 +166,7 @@ class Outer(Closing):
     def state_dict(self) -> dict[str, bytes]:
         """Returns the common model, its momentum and this rank's residuals. Save that state with the module. After a
         flush the state of one rank is enough, or under FSDP2 the states of one island."""
+        accept_earlier_keys()
         self._island.reshard()
         return self._steps.state_dict()
 

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Optional
 
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, Status
 from .._core.news import warn_for_job
-from .._training.outer_steps import OuterSteps
+from .._training.outer_steps import ABOUT, BEGINS_ANEW, OuterSteps
 from .._training.progress import Progress
 from .member import Member
-from .module_weights import ModuleWeights
+from .module_weights import VECTORS, ModuleWeights
 from .rewrites import Rewrites
 
 
@@ -60,6 +60,13 @@ class OuterMember(Member):
 
     def _saved_progress(self) -> dict[str, int]:
         return {**super()._saved_progress(), "checksum": self._weights.saved_checksum()}
+
+    def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
+        has_all_trained = ABOUT not in saved and any(name.startswith(VECTORS) for name in saved)
+        return self._weights.trained_alone() if has_all_trained else []
+
+    def _without(self, saved: Mapping[str, bytes], names: Sequence[str]) -> dict[str, bytes]:
+        return {BEGINS_ANEW: b""}  # The common model is one tensor, which cannot be taken apart.
 
     def _is_at_end(self) -> bool:
         owes_exchange = self._is_uncounted or self._progress.local_steps == Progress.BEGINS_ANEW

@@ -28,12 +28,14 @@ def _is_within(name: str, part: str) -> bool:
     return name == part or name.startswith(f"{part}.")
 
 
+def _is_named(name: str, local: Sequence[str]) -> bool:
+    return any(_is_within(name, own) for own in local)
+
+
 def shared_among(module: torch.nn.Module, local: Sequence[str], named: Iterable[tuple[str, torch.Tensor]]) -> Tensors:
     """Leaves out what stays each rank's own. local: the names of parameters, buffers and layers."""
     ignored = {name.lstrip(".") for name in getattr(module, "_ddp_params_and_buffers_to_ignore", ())}
-    return {
-        name: each for name, each in named if name not in ignored and not any(_is_within(name, own) for own in local)
-    }
+    return {name: each for name, each in named if name not in ignored and not _is_named(name, local)}
 
 
 class Selection:
@@ -44,6 +46,7 @@ class Selection:
     def __init__(self, module: torch.nn.Module, local: Sequence[str]) -> None:
         self._module = module
         self._local = local
+        self.takes_ignored = False  #: whether trained parameters are selected although DDP's ignore list names them
         self._staying: Tensors = {}  # They are selected even while they are frozen.
         self._watched: dict[int, tuple[torch.Tensor, Any]] = {}  # frozen parameters with their hooks, by their ids
         self._with_gradients: set[int] = set()  # Their ids, if they have had a gradient since the last look.
@@ -64,11 +67,18 @@ class Selection:
     def local(self) -> list[torch.Tensor]:
         """The parameters and buffers that stay this rank's own."""
         named = [*self._module.named_parameters(), *self._module.named_buffers()]
-        shared = self.shared(named)
+        shared = {**self.shared(named), **self.parameters}
         return [each for name, each in named if name not in shared]
 
+    def trained(self) -> Tensors:
+        """All parameters that require gradients, with the local ones."""
+        return {name: each for name, each in self._module.named_parameters() if each.requires_grad}
+
     def wanted(self) -> Tensors:
-        trained = self.shared(each for each in self._module.named_parameters() if each[1].requires_grad)
+        if self.takes_ignored:
+            trained = {name: each for name, each in self.trained().items() if not _is_named(name, self._local)}
+        else:
+            trained = self.shared(self.trained().items())
         named = self._module.named_parameters()
         return {name: each for name, each in named if name in trained or self._staying.get(name) is each}
 

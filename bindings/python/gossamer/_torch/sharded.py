@@ -17,8 +17,10 @@ from .._core.communicator import Tensor
 from .._core.config import with_defaults
 from .._core.errors import refuse
 from .._core.news import warn_for_job
+from .._core.pickles import NO_STATE, is_state
 from .._training.tensors import SMALL, Tensors, codecs_by_name
 from .buckets import is_in_backward
+from .earlier_keys import with_earlier_key
 from .late_sums import LateSums, factor_after_sum
 from .launch_order import sums_by_nccl
 from .placement import comm_for, make_room
@@ -122,7 +124,7 @@ class ShardedState(Tensors):
         if self._residuals:
             refuse("load_residuals() takes effect in the next step, and only then state_dict() has these residuals")
         saved = super().state_dict()
-        return {self._key: {shard.name: saved.get(shard.name, b"") for shard in self._large_shards()}}
+        return {self._key: {shard.name: saved.get(shard.name, NO_STATE) for shard in self._large_shards()}}
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Restores what `state_dict` has returned on this rank."""
@@ -133,14 +135,14 @@ class ShardedState(Tensors):
             )
         for shard in self._large_shards():
             _entry_for(state[self._key], shard.name)
-        super().load_state_dict({name: saved for name, saved in state[self._key].items() if saved})
+        super().load_state_dict({name: saved for name, saved in state[self._key].items() if is_state(saved)})
 
     def residuals(self, *, wrapper_names: bool = False) -> dict[str, Any]:
         """Returns the mean of the hosts' residuals, as DTensors that are sharded like the parameters. These load on any
         number of ranks. All ranks call this together: it all-reduces the residuals, uncompressed.
 
         wrapper_names: False names the residuals as the model's checkpoint names the parameters. True names them as
-        named_parameters() does, with `_checkpoint_wrapped_module` and `_orig_mod`, to load a checkpoint with such keys.
+        named_parameters() does, with `_checkpoint_wrapped_module` and `_orig_mod`.
         """
         from torch.distributed.tensor import DTensor
 
@@ -154,9 +156,9 @@ class ShardedState(Tensors):
                 self.comm.allreduce(self._tensors[shard.name].residual(padded), "mean", codec="identity")
             like = shard.parameter
             own = shard.without_padding(padded).to(like.device).contiguous()
-            found[shard.name if wrapper_names else shard.plain_name] = DTensor.from_local(
-                own, like.device_mesh, like.placements, shape=like.shape, stride=like.stride()
-            )
+            whole = DTensor.from_local(own, like.device_mesh, like.placements, shape=like.shape, stride=like.stride())
+            name = shard.name if wrapper_names else shard.plain_name
+            found[name] = whole if name == shard.name else with_earlier_key(whole, shard.name)
         return found
 
     def load_residuals(self, residuals: Mapping[str, Any]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import abc
 import json
 import math
+import struct
 import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional, Protocol
@@ -13,15 +14,23 @@ from .._checks.replicas import expect_same_layout, gather_json
 from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, Status, refuse
 from .._core.news import warn_for_job
+from .._core.pickles import NO_STATE, is_state
 from .notes import Note, Notes, Tally
 
-_ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
-_BEGINS_ANEW = "begins anew"  # States without _ABOUT have this key between a change of weights and the next exchange.
+ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
+BEGINS_ANEW = "begins anew"  # States without ABOUT have this key between a change of weights and the next exchange.
+IS_COMMON = "common to all ranks"  # States without ABOUT get this key when a distributed checkpoint is loaded.
 _MOST_SICK_EXCHANGES = 10  # in a row; a rank that is not healed by then never will be
 _MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
 _SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
 _SAME_CALLS = "All ranks must take equally many steps, flush in the same step, and load checkpoints of one step"
 _AT_MULTIPLES = "Under period= end the loop and flush only when `steps` is a multiple of every="
+
+
+def _saver_of(saved: bytes) -> int:
+    """The rank that has saved a tensor's state without ABOUT. Such states have the format GOSSTSR4, in which that rank
+    follows the header (lib/state/saved_state.hpp)."""
+    return struct.unpack_from("=104xi", saved)[0]
 
 
 class Vector(Protocol):
@@ -311,7 +320,7 @@ class OuterSteps:
     def state_dict(self) -> dict[str, bytes]:
         """The keys are always the same, as torch.distributed.checkpoint needs them."""
         has_changed = self._weights.have_changed()
-        state = {each.tensor.name: b"" if has_changed else each.save() for each in self._vectors}
+        state = {each.tensor.name: NO_STATE if has_changed else each.save() for each in self._vectors}
         about = {"begins_anew": has_changed or self.is_loaded, "steps": self.steps, "rank": self._comm.rank}
         return {**state, self._about_key(): json.dumps({**about, **self._weights.about()}).encode()}
 
@@ -321,12 +330,10 @@ class OuterSteps:
         if self._weights.have_changed():
             self._register()
         tensors = {vector.tensor.name: vector.tensor for vector in self._vectors}
-        saved = [name for name in state if state[name] and name != self._about_key()]
-        begins_anew = about.get("begins_anew", _BEGINS_ANEW in state)
+        saved = [name for name in state if is_state(state[name]) and name != self._about_key()]
+        begins_anew = about.get("begins_anew", BEGINS_ANEW in state)
         if sorted(saved) != sorted(tensors) and (saved or not begins_anew):
             refuse(f"the checkpoint has {', '.join(saved) or 'nothing'}, and the model has {', '.join(tensors)}")
-        # Several ranks may load the same state, whose residuals must count once.
-        with_residuals &= about.get("rank", self._comm.rank) % self._comm.size == self._comm.rank
         for name in saved:
             try:
                 tensors[name].load(state[name])
@@ -334,7 +341,10 @@ class OuterSteps:
                 if error.status != Status.MISMATCH:
                     raise
                 raise Error(error.status, f"{error}. {_SAME_LAYERS}") from None
-            if not (with_residuals or self._is_in_fragments):  # fragments take no other rank's residuals
+            # Several ranks may load the same state, whose residuals must count once.
+            saver = _saver_of(state[name]) if IS_COMMON in state else about.get("rank", self._comm.rank)
+            keeps_residuals = with_residuals and saver % self._comm.size == self._comm.rank
+            if not (keeps_residuals or self._is_in_fragments):  # fragments take no other rank's residuals
                 tensors[name]._drop_residual()
         self.adopt()
         self._is_loaded = begins_anew
@@ -344,7 +354,7 @@ class OuterSteps:
         self._comparisons = 0
 
     def _about_key(self) -> str:
-        return f"{_ABOUT} {self._weights.shard}".strip()
+        return f"{ABOUT} {self._weights.shard}".strip()
 
     def _register(self) -> None:
         expect_same_layout(self._comm, self._weights.layout())

@@ -1,5 +1,6 @@
 """ShardedState on two hosts of two ranks, against PyTorch's own hybrid sharding."""
 
+import io
 import shutil
 import tempfile
 import unittest
@@ -176,8 +177,20 @@ class Cases:
             net(torch.ones(128, requires_grad=True)).sum().backward()
             self.assertEqual(list(state.residuals()), list(get_model_state_dict(net)))
             self.assertTrue(state.residuals()["0.weight"].to_local().any())
-            state.load_residuals({raw: state.residuals(wrapper_names=True)[raw] * 0})
-            self.assertFalse(state.residuals()["0.weight"].to_local().any())
+            folder, saved = self.folder(), state.residuals(wrapper_names=True)
+            dcp.save({"residuals": saved}, checkpoint_id=folder)
+            state.load_residuals({raw: saved[raw] * 0})
+            loaded = state.residuals()
+            self.assertFalse(loaded["0.weight"].to_local().any())
+            dcp.load({"residuals": loaded}, checkpoint_id=folder)
+            state.load_residuals(loaded)
+            self.assertTrue(torch.equal(state.residuals()["0.weight"].to_local(), saved[raw].to_local()))
+
+    def test_a_state_before_the_first_step_loads_with_weights_only(self):
+        state, file = self.training("codec=int8").state, io.BytesIO()
+        torch.save(state.state_dict(), file)
+        file.seek(0)
+        state.load_state_dict(torch.load(file, weights_only=True))
 
     def test_unused_parameters(self):
         with self.assertWarnsRegex(UserWarning, "no gradient"):

@@ -403,11 +403,12 @@ typedef struct goss_samples {
  * mine->weight, and GOSS_SUM adds the arrays as they are. The arrays and the loss of a rank with weight 0 do not count.
  *
  * `mine` is only read. NULL stands for the weight 1 and the loss 0. *all gets the sum of the weights and the weighted
- * mean of the losses, which is never compressed. `all` may be NULL.
+ * mean of the losses, which is never compressed. `all` may be NULL. If all weights are 0, that loss is +Inf under
+ * empty_loss=inf. Otherwise the loss is 0, which a test for convergence would accept.
  *
  * `model` is any number that tells the program's models apart, since each model has its own residuals. The library
  * registers tensors when it first meets a list with this number and these types and shapes, and keeps the tensors until
- * goss_comm_destroy. The arrays may move between calls.
+ * goss_free_lists or goss_comm_destroy. The arrays may move between calls.
  *
  * Collective and blocking. The rule for the order of calls and the errors are those of goss_average, but `count` may be
  * 0. Arrays that overlap give ARGUMENT on all ranks. Within a step the call gives UNSUPPORTED: pass the tensors of
@@ -422,6 +423,40 @@ GOSS_API goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count
  * local. Errors: those of goss_tensor_create_all. */
 GOSS_API goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
                                             goss_tensor** tensors);
+
+/* How an array of a goss_list travels. */
+typedef enum goss_array_mode {
+  GOSS_ARRAY_BY_CODEC = 0, /* by the communicator's codec */
+  GOSS_ARRAY_EXACT = 1,    /* uncompressed, whatever the configuration or GOSSAMER_CODEC says */
+  GOSS_ARRAY_ABSENT = 2    /* not at all: the entry is not read, and only its place in the list counts */
+} goss_array_mode;
+
+/* A list of arrays, with a mode for each array. */
+typedef struct goss_list {
+  size_t struct_size; /* the caller sets it to sizeof(goss_list): later versions only append */
+  int model;
+  int count;
+  const goss_array* arrays;
+  const goss_array_mode* modes; /* NULL stands for GOSS_ARRAY_BY_CODEC in every place */
+} goss_list;
+
+/* Like goss_allreduce_arrays and goss_tensors_of_arrays, for arrays with modes. Other modes on another rank give
+ * MISMATCH on all ranks. A list in which other arrays are exact is another list, with its own tensors.
+ *
+ * An absent array has no tensor, and goss_tensors_of_list gives NULL in its place. The other arrays have the tensors
+ * of the list without the absent arrays, and the tensors' names count only these arrays. */
+GOSS_API goss_status goss_allreduce_list(goss_comm* comm, const goss_list* list, goss_op op, const goss_samples* mine,
+                                         goss_samples* all);
+GOSS_API goss_status goss_tensors_of_list(goss_comm* comm, const goss_list* list, goss_tensor** tensors);
+
+/* Destroys the tensors of all lists of this model, with their residuals. Handles to these tensors must not be used
+ * again. A later call with such a list registers the list anew. A model without lists is no error.
+ *
+ * Local, but all ranks must free a list before they use that list again: otherwise they get MISMATCH.
+ *
+ * Errors: ARGUMENT (a call on one of the tensors is in flight, or the first goss_step_begin has been called). Nothing
+ * is freed then. */
+GOSS_API goss_status goss_free_lists(goss_comm* comm, int model);
 
 /* Replace data[i] by the weighted mean over all ranks, for `count` tensors of one communicator in one call
  * (docs/average.md). The tensors may have any types and codecs. Small uncompressed tensors travel as one message.

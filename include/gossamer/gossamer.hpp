@@ -116,6 +116,14 @@ class Array {
                                        std::to_string(rows) + " x " + std::to_string(columns));
   }
 
+  /// The same array, which a Comm's calls leave uncompressed. A Tensor has its own codec, and refuses such an array.
+  [[nodiscard]] Array exact() const noexcept {
+    Array marked = *this;
+    marked.is_exact_ = true;
+    return marked;
+  }
+
+  [[nodiscard]] bool is_exact() const noexcept { return is_exact_; }
   [[nodiscard]] void* data() const noexcept { return data_; }
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   [[nodiscard]] goss_dtype dtype() const noexcept { return dtype_; }
@@ -127,6 +135,7 @@ class Array {
   void* data_;
   std::size_t count_;
   goss_dtype dtype_;
+  bool is_exact_ = false;
   std::size_t rows_ = 1;
 };
 
@@ -284,6 +293,9 @@ class Tensor {
   /// Returns the address of data that fit this tensor.
   [[nodiscard]] void* fitting(Array data) const {
     if (!handle_) throw Error(GOSS_ERR_ARGUMENT, "the tensor is empty or was moved from: make one by Comm::tensor");
+    if (data.is_exact()) {
+      throw Error(GOSS_ERR_ARGUMENT, "'" + name_ + "' takes no exact() array: give the tensor the codec \"identity\"");
+    }
     const auto dtype = static_cast<goss_dtype>(goss_tensor_dtype(get()));
     const std::size_t count = goss_tensor_count(get());
     if (data.dtype() == dtype && data.count() == count) {
@@ -455,15 +467,14 @@ class Comm {
                                 int model = 0) const {
     const goss_samples mine{weight, loss};
     goss_samples all{};
-    check(goss_allreduce_arrays(get(), model, static_cast<int>(arrays.size()), described(arrays).data(), op, &mine,
-                                &all));
+    with_list(arrays, model, [&](const goss_list* list) { return goss_allreduce_list(get(), list, op, &mine, &all); });
     return all;
   }
 
   /// goss_tensors_of_arrays.
   [[nodiscard]] std::vector<Tensor> tensors_of_arrays(const std::vector<Array>& arrays, int model = 0) const {
     std::vector<goss_tensor*> found(arrays.size());
-    check(goss_tensors_of_arrays(get(), model, static_cast<int>(found.size()), described(arrays).data(), found.data()));
+    with_list(arrays, model, [&](const goss_list* list) { return goss_tensors_of_list(get(), list, found.data()); });
     std::vector<Tensor> shared;
     shared.reserve(found.size());
     for (goss_tensor* const tensor : found) {
@@ -472,15 +483,17 @@ class Comm {
     return shared;
   }
 
+  /// goss_free_lists. The model's tensors from tensors_of_arrays() may then only be destroyed.
+  void free_lists(int model = 0) const { check(goss_free_lists(get(), model)); }
+
   /// goss_comm_allreduce and goss_comm_iallreduce, in place.
   void allreduce(Array data, goss_op op, const std::string& codec = "") const {
-    check(goss_comm_allreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op,
-                              detail::spec_or_null(codec)));
+    check(goss_comm_allreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op, spec_for(data, codec)));
   }
   Request iallreduce(Array data, goss_op op, const std::string& codec = "") const {
     Request request({handle_});
-    check(goss_comm_iallreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op,
-                               detail::spec_or_null(codec), &request.call_->handle));
+    check(goss_comm_iallreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op, spec_for(data, codec),
+                               &request.call_->handle));
     return request;
   }
 
@@ -521,11 +534,22 @@ class Comm {
   }
 
  private:
-  static std::vector<goss_array> described(const std::vector<Array>& arrays) {
-    std::vector<goss_array> list;
-    list.reserve(arrays.size());
-    for (const Array& each : arrays) list.push_back({each.data(), each.dtype(), each.rows(), each.columns()});
-    return list;
+  static const char* spec_for(const Array& data, const std::string& codec) noexcept {
+    return data.is_exact() ? "identity" : detail::spec_or_null(codec);
+  }
+
+  template <typename Call>
+  static void with_list(const std::vector<Array>& arrays, int model, const Call& call) {
+    std::vector<goss_array> entries;
+    std::vector<goss_array_mode> modes;
+    entries.reserve(arrays.size());
+    modes.reserve(arrays.size());
+    for (const Array& each : arrays) {
+      entries.push_back({each.data(), each.dtype(), each.rows(), each.columns()});
+      modes.push_back(each.is_exact() ? GOSS_ARRAY_EXACT : GOSS_ARRAY_BY_CODEC);
+    }
+    const goss_list list{sizeof list, model, static_cast<int>(entries.size()), entries.data(), modes.data()};
+    check(call(&list));
   }
 
   [[nodiscard]] Tensor owning(goss_tensor* made, const std::string& name) const {

@@ -1,5 +1,6 @@
 // Means and sums of a list of plain arrays.
 #include <algorithm>
+#include <cmath>
 #include <cstring>
 
 #include "lib/api/calls.hpp"
@@ -9,33 +10,63 @@ using namespace gossamer;
 
 namespace {
 
+/// Callers may have put any number into an enum.
+template <typename Enum>
+std::underlying_type_t<Enum> number_in(const Enum& field) noexcept {
+  std::underlying_type_t<Enum> number{};
+  std::memcpy(&number, &field, sizeof number);
+  return number;
+}
+
 /// A single column is a vector, too.
-ArrayLists::ArrayShape shape_of_array(const goss_array& array) {
-  std::underlying_type_t<goss_dtype> number{};  // Callers may have put any number there.
-  std::memcpy(&number, &array.dtype, sizeof number);
-  const auto dtype = static_cast<std::uint64_t>(dtype_of(static_cast<goss_dtype>(number)));
+ArrayLists::ArrayShape shape_of_array(const goss_array& array, bool is_exact) {
+  const auto dtype = static_cast<std::uint32_t>(dtype_of(static_cast<goss_dtype>(number_in(array.dtype))));
   if (array.rows > 0 && array.columns > kMostElements / array.rows) {
     fail(Status::argument, array.rows, " rows of ", array.columns, " elements are too many");
   }
-  if (array.rows <= 1 || array.columns <= 1) return {dtype, 1, array.rows * array.columns};
-  return {dtype, array.rows, array.columns};
+  if (array.rows <= 1 || array.columns <= 1) return {dtype, is_exact, 1, array.rows * array.columns};
+  return {dtype, is_exact, array.rows, array.columns};
+}
+
+goss_array_mode mode_in(const goss_list& list, int place) {
+  if (list.modes == nullptr) return GOSS_ARRAY_BY_CODEC;
+  const auto number = number_in(list.modes[place]);
+  if (number > GOSS_ARRAY_ABSENT) {
+    fail(Status::argument, "mode ", static_cast<int>(number),
+         " is none of GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_EXACT and GOSS_ARRAY_ABSENT");
+  }
+  return static_cast<goss_array_mode>(number);
+}
+
+ArrayLists::Description description_of(const goss_list* given) {
+  const goss_list& list = required(given, "list");
+  if (list.struct_size < sizeof list) {
+    fail(Status::argument, "list->struct_size is ", list.struct_size, "; set it to sizeof(goss_list)");
+  }
+  if (list.count < 0) fail(Status::argument, "count is ", list.count);
+  if (list.count > 0) required(list.arrays, "arrays");
+  ArrayLists::Description found{.model = list.model};
+  found.shapes.reserve(static_cast<std::size_t>(list.count));
+  for (int place = 0; place < list.count; ++place) {
+    const std::optional<Error> error = error_of([&] {
+      const goss_array_mode mode = mode_in(list, place);
+      if (mode == GOSS_ARRAY_ABSENT) return;
+      found.shapes.push_back(shape_of_array(list.arrays[place], mode == GOSS_ARRAY_EXACT));
+      if (list.modes != nullptr) found.places.push_back(place);
+    });
+    if (error) fail(error->status(), "arrays[", place, "]: ", error->what());
+  }
+  if (!found.places.empty() && found.places.back() + 1 == std::ssize(found.places)) found.places.clear();
+  return found;
 }
 
 /// Registers the tensors if the list is new.
-std::span<TensorSlot* const> slots_of_arrays(goss_comm& comm, int model, int count, const goss_array* arrays) {
-  if (count < 0) fail(Status::argument, "count is ", count);
-  if (count == 0) return {};
-  required(arrays, "arrays");
-  std::vector<ArrayLists::ArrayShape> shapes(static_cast<std::size_t>(count));
-  for (std::size_t i = 0; i < shapes.size(); ++i) {
-    if (const std::optional<Error> error = error_of([&] { shapes[i] = shape_of_array(arrays[i]); })) {
-      fail(error->status(), "arrays[", i, "]: ", error->what());
-    }
-  }
-  std::span<TensorSlot* const> slots = comm.array_lists.find(model, shapes);
+std::span<TensorSlot* const> slots_of_list(goss_comm& comm, const ArrayLists::Description& list) {
+  if (list.shapes.empty()) return {};
+  std::span<TensorSlot* const> slots = comm.array_lists.find(list);
   if (!slots.empty()) return slots;
   comm.communicator->expect_not_begun("goss_tensors_of_arrays for each list of arrays");
-  slots = comm.array_lists.add(*comm.communicator, model, shapes);
+  slots = comm.array_lists.add(*comm.communicator, list);
   for (TensorSlot* const slot : slots) handle_of(*slot, comm);
   return slots;
 }
@@ -54,44 +85,84 @@ const TensorSlot* find_overlap(std::vector<AverageList::Entry> entries) {
   return nullptr;
 }
 
+void reduce_arrays(goss_comm& comm, const goss_list* list, AverageList call) {
+  Communicator& communicator = *comm.communicator;
+  const ArrayLists::Description description = description_of(list);
+  const std::span<TensorSlot* const> slots = slots_of_list(comm, description);
+  comm.idle_keys->note(Use::list);
+  if (slots.empty()) return Average(communicator).make_without_tensors(call);
+  call.entries.reserve(slots.size());
+  for (TensorSlot* const slot : slots) {
+    slot->tensor->expect_allowed(Refused::all_reduce);
+    note_call(*slot, Use::all_reduce);
+    const goss_array& array = list->arrays[description.place_of(call.entries.size())];
+    call.entries.push_back({slot, static_cast<std::byte*>(array.data)});
+  }
+  if (communicator.team().rank == 0) comm.array_lists.watch_sharing(slots, description, call.entries.front().data);
+  call.places = description.places;
+  call.overlapping = find_overlap(call.entries);
+  communicator.post(call, Communicator::Form::blocking);
+  communicator.wait(*slots.front());
+}
+
+/// NaN would end a loop such as `while (loss > tolerance)`, and that comparison would trap.
+double loss_without_samples(goss_comm& comm) {
+  const Team& team = comm.communicator->team();
+  if (team.config.empty_loss == EmptyLoss::warn && team.rank == 0 && !comm.has_warned_of_loss.exchange(true)) {
+    team.log.warn("goss_allreduce_arrays: no rank has samples, so the mean loss is 0, which may pass for convergence. ",
+                  "Set empty_loss=inf to get an infinite loss, or empty_loss=zero to spare this warning");
+  }
+  return team.config.empty_loss == EmptyLoss::inf ? HUGE_VAL : 0;
+}
+
 }  // namespace
 
-goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
-                                  const goss_samples* mine, goss_samples* all) {
+goss_status goss_allreduce_list(goss_comm* comm, const goss_list* list, goss_op op, const goss_samples* mine,
+                                goss_samples* all) {
   return guard([&] {
-    Communicator& communicator = comm_of(comm);
-    if (communicator.is_in_step()) {
+    if (comm_of(comm).is_in_step()) {
       fail(Status::unsupported, "goss_allreduce_arrays cannot be part of a step: get the tensors by ",
            "goss_tensors_of_arrays before the first goss_step_begin, and pass them to goss_average");
     }
-    AverageList list{.entries = {},
-                     .mine = mine == nullptr ? Samples() : Samples{mine->weight, mine->loss},
-                     .total = all == nullptr ? nullptr : &all->weight,
-                     .of_arrays = true,
-                     .op = op_of(op),
-                     .loss = all == nullptr ? nullptr : &all->loss};
-    const std::span<TensorSlot* const> slots = slots_of_arrays(*comm, model, count, arrays);
-    if (slots.empty()) return Average(communicator).make_without_tensors(list);
-    list.entries.reserve(slots.size());
-    for (TensorSlot* const slot : slots) {
-      slot->tensor->expect_allowed(Refused::all_reduce);
-      note_call(*slot, Use::all_reduce);
-      list.entries.push_back({slot, static_cast<std::byte*>(arrays[list.entries.size()].data)});
+    reduce_arrays(*comm, list,
+                  {.entries = {},
+                   .mine = mine == nullptr ? Samples() : Samples{mine->weight, mine->loss},
+                   .total = all == nullptr ? nullptr : &all->weight,
+                   .of_arrays = true,
+                   .op = op_of(op),
+                   .loss = all == nullptr ? nullptr : &all->loss});
+    if (all != nullptr && all->weight == 0) all->loss = loss_without_samples(*comm);
+  });
+}
+
+goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
+                                  const goss_samples* mine, goss_samples* all) {
+  const goss_list list{sizeof list, model, count, arrays, nullptr};
+  return goss_allreduce_list(comm, &list, op, mine, all);
+}
+
+goss_status goss_tensors_of_list(goss_comm* comm, const goss_list* list, goss_tensor** tensors) {
+  return guard([&] {
+    comm_of(comm);
+    const ArrayLists::Description description = description_of(list);
+    if (list->count > 0) required(tensors, "tensors");
+    const std::span<TensorSlot* const> slots = slots_of_list(*comm, description);
+    std::fill_n(tensors, list->count, nullptr);
+    for (std::size_t i = 0; i < slots.size(); ++i) {
+      tensors[description.place_of(i)] = reinterpret_cast<goss_tensor*>(slots[i]);
     }
-    if (model == 0 && communicator.team().rank == 0) comm->array_lists.note_address(slots, arrays->data);
-    list.overlapping = find_overlap(list.entries);
-    communicator.post(list, Communicator::Form::blocking);
-    communicator.wait(*slots.front());
   });
 }
 
 goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
                                    goss_tensor** tensors) {
+  const goss_list list{sizeof list, model, count, arrays, nullptr};
+  return goss_tensors_of_list(comm, &list, tensors);
+}
+
+goss_status goss_free_lists(goss_comm* comm, int model) {
   return guard([&] {
-    comm_of(comm);
-    if (count > 0) required(tensors, "tensors");
-    for (TensorSlot* const slot : slots_of_arrays(*comm, model, count, arrays)) {
-      *tensors++ = reinterpret_cast<goss_tensor*>(slot);
-    }
+    comm_of(comm).expect_not_begun("goss_free_lists");
+    comm->array_lists.free(model);
   });
 }

@@ -17,8 +17,9 @@ struct goss_comm {
       steps;  ///< null unless on_failure=shrink; gives the communicator a team for each view
   std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
   gossamer::ArrayLists array_lists;
-  // Order of memory: this flag only chooses who warns, and needs no order.
+  // Order of memory: these flags only choose who warns, and need no order.
   std::atomic<bool> has_warned_of_codec = false;
+  std::atomic<bool> has_warned_of_loss = false;
 };
 
 /// The boundary between C callers and the library. No exception passes it: functions return a status instead, and

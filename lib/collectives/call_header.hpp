@@ -70,7 +70,7 @@ struct CallHeader {
   bool needs_headers : 1 = false;  ///< Only the tensors' own headers can tell whether the rank's values are finite.
   bool has_loaded : 1 = false;     ///< A tensor has a loaded state that only an all-reduce by its own plan applies.
   Op op : 2 = Op::sum;
-  bool may_overflow : 1 = false;  ///< The rank cannot rule out that a reduce-scatter gives NaN or Inf.
+  bool may_overflow : 1 = false;  ///< The rank cannot rule out NaN or Inf in a reduce-scatter or a bucket.
   bool is_unchanged : 1 = false;  ///< The rank's shard is the same as in the last all-gather.
   bool is_isotropic : 1 = false;  ///< The all-reduce is an IsotropicMean.
   Reduction reduction : 3 = Reduction::sum;

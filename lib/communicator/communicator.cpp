@@ -114,6 +114,7 @@ void Communicator::destroy_tensor(TensorSlot& slot) {
   slot.job.task = Task();
   slot.tensor->end_gossip();
   registrar_->free_name(slot.tensor->name());
+  if (slot.array) registrar_->free_buckets(*slot.array);
   // Failed calls of other tensors must end first, since they abort the work of NCCL for which freeing would wait.
   if (team_->engine->has_failed()) team_->engine->progress();
   dispose(tensors_.remove(slot));

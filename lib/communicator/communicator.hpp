@@ -47,6 +47,7 @@ struct AverageList {
   double* loss = nullptr;                     ///< Unless this pointer is null, it gets the mean of the losses.
   const TensorSlot* overlapping = nullptr;    ///< This tensor shares memory with another tensor of the list.
   std::span<const Registration> announced{};  ///< An empty list compares these tensors, which do not exist yet.
+  std::span<const int> places{};              ///< The tensors' places in the program's list. Empty means 0, 1, 2, …
 };
 
 /// What the averages of a communicator know of each other, to notice a weight that the program does not set anew.

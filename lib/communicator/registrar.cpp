@@ -31,6 +31,10 @@ Shards shards_for(TeamCall& call, const Registration& wanted) {
   return shards;
 }
 
+std::string name_of_bucket(const ArrayPlace& list, const std::string& codec) {
+  return list.name() + " by " + codec;
+}
+
 /// The first tensor that is larger than the memory gets a refusal, of which the other ranks hear.
 std::optional<Error> refuse_too_large(std::span<Registration> wanted) {
   for (Registration& each : wanted) {
@@ -85,6 +89,15 @@ void Registrar::add_name(const std::string& name) {
 void Registrar::free_name(const std::string& name) {
   const std::lock_guard lock(mutex_);
   for (const std::string& each : names_of(name)) names_.erase(Tag::id_of(each));
+}
+
+void Registrar::free_buckets(const ArrayPlace& list) {
+  const std::string start = name_of_bucket(list, "");
+  const std::lock_guard lock(mutex_);
+  auto bucket = buckets_.lower_bound(start);
+  for (; bucket != buckets_.end() && bucket->first.starts_with(start); bucket = buckets_.erase(bucket)) {
+    for (const std::string& each : names_of(bucket->first)) names_.erase(Tag::id_of(each));
+  }
 }
 
 // ---- Registered tensors ---------------------------------------------------------------------------------------------
@@ -175,7 +188,7 @@ bool Registrar::belongs_in_bucket(const Registration& wanted, const std::string&
 /// call blocks. The caller has locked mutex_.
 void Registrar::join_bucket(const PlanSpec& spec, const std::optional<ArrayPlace>& array, Tensor::Role& role) {
   const std::string& codec = spec.codec.spec;
-  const std::string name = array                 ? array->name() + " by " + codec
+  const std::string name = array                 ? name_of_bucket(*array, codec)
                            : codec == "identity" ? "the bundle"
                                                  : "model of " + codec;
   std::shared_ptr<Bucket>& bucket = buckets_[name];

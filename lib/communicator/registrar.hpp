@@ -31,6 +31,8 @@ class Registrar {
   /// and frees all names if it throws.
   void take_name(Registration& wanted);
   void free_name(const std::string& name);
+  /// Forgets the buckets of a list of arrays. A bucket then ends with its last tensor.
+  void free_buckets(const ArrayPlace& list);
   /// Collective. Makes all tensors or, if it throws, none. `are_alike` says that the ranks need not compare their
   /// tensors.
   std::vector<std::unique_ptr<Tensor>> make_tensors(TeamCall& call, std::span<Registration> wanted,

@@ -15,6 +15,7 @@ namespace gossamer {
 struct ArrayPlace {
   int model = 0;
   std::uint64_t shapes = 0;  ///< This is a hash of the types and shapes of all arrays in the list.
+  bool is_exact = false;     ///< The program has asked that this tensor's array stay uncompressed.
 
   /// Saved states depend on these words.
   [[nodiscard]] std::string name() const { return sentence("model ", model, ", list ", shapes % 100'000'000); }

@@ -17,6 +17,9 @@ namespace gossamer {
 /// Which tensors travel as one vector: none, small uncompressed ones, or all with the same lossy codec.
 enum class Granularity { tensor, bundle, model };
 
+/// The mean loss of a list call in which no rank has samples.
+enum class EmptyLoss { warn, zero, inf };
+
 /// Whether ranks that share memory sum there, and compress only what they exchange with other hosts.
 enum class Node {
   automatic,  ///< values that go uncompressed; compressed ones if there are several hosts
@@ -63,6 +66,7 @@ struct Config {
   bool nonfinite_is_error = true;  ///< not nonfinite=pass
   bool spreads_nonfinite = false;  ///< nonfinite=spread: an all-reduce gives NaN instead of the error
   std::optional<double> max_norm_ratio;
+  EmptyLoss empty_loss = EmptyLoss::warn;
   std::size_t min_compress = 1024;
   std::size_t message_bytes = 256 * 1024;
   Granularity granularity = Granularity::tensor;

@@ -20,6 +20,7 @@ enum class Use : unsigned {
   common_codec,  ///< compression of a tensor that names no codec
   own_codec,     ///< a tensor names a codec other than identity
   shapes,        ///< a tensor has several dims, or is packed
+  list,          ///< goss_allreduce_arrays
 };
 
 /// Finds the keys of a configuration that have no effect, and names each in one warning. Some keys contradict others,

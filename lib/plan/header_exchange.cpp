@@ -23,10 +23,9 @@ bool merges_on_board(const HostGroup& group) noexcept {
 
 /// Takes the magnitude out of a record's header.
 Magnitudes take_magnitude(CallHeader& header) noexcept {
-  Magnitudes own{.leader = static_cast<std::uint32_t>(header.rank)};
-  own.smallest = own.largest();
-  header.rank = own.rank_of_largest();
-  return own;
+  const Magnitudes packed{.leader = static_cast<std::uint32_t>(header.rank)};
+  header.rank = packed.rank_of_largest();
+  return Magnitudes::of(header.rank, packed.largest());
 }
 
 }  // namespace

@@ -37,16 +37,17 @@ struct HeaderSummary {
   CallHeader header;  ///< This is the header of one of the ranks.
   Measured measured;  ///< `own` is the sum over the ranks.
   /// So many ranks have measured. On a host with more ranks than other hosts, some ranks have no share to measure.
-  std::uint32_t measuring : 28 = 0;
+  std::uint32_t measuring : 27 = 0;
   /// The ranks make the same call, and report neither a refusal, nor NaN, nor a residual of another rank.
   std::uint32_t is_plain : 1 = 1;
   std::uint32_t are_weights_alike : 1 = 1;
-  std::uint32_t needs_headers : 1 = 0;  ///< This field and the next say whether any rank's header has the flag.
+  std::uint32_t needs_headers : 1 = 0;  ///< This field and the next two say whether any rank's header has the flag.
   std::uint32_t has_loaded : 1 = 0;
+  std::uint32_t may_overflow : 1 = 0;
   double total_weight = 0;
-  double weight = 0;  ///< This is the weight of one of the ranks.
-  double loss = 0;    ///< This is the weighted mean.
-  Magnitudes magnitudes{};
+  double weight = 0;        ///< This is the largest weight of a rank.
+  double loss = 0;          ///< This is the weighted mean.
+  Magnitudes magnitudes{};  ///< In a mean, each rank is discounted by its weight's ratio to the largest weight.
 };
 
 }  // namespace gossamer

@@ -42,21 +42,37 @@ struct Sample {
 /// What the magnitudes of any number of ranks say together. The order in which ranks are added does not matter.
 struct Magnitudes {
   static Magnitudes of(int rank, Magnitude own) noexcept {
-    return {static_cast<std::uint32_t>(own) << kRankBits | static_cast<std::uint32_t>(rank), 0, own};
+    return {static_cast<std::uint32_t>(own) << kRankBits | static_cast<std::uint32_t>(rank), own & kMost, 0,
+            own & kMost};
   }
   void add(const Magnitudes& other) noexcept {
     if (other.smallest == 0) return;
-    second = std::max({second, other.second, std::min(largest(), other.largest())});
-    smallest = smallest == 0 ? other.smallest : std::min(smallest, other.smallest);
+    second = std::max<std::uint32_t>({second, other.second, std::min<std::uint32_t>(first, other.first)}) & kMost;
+    first = std::max<std::uint32_t>(first, other.first) & kMost;
+    smallest =
+        (smallest == 0 ? std::uint32_t{other.smallest} : std::min<std::uint32_t>(smallest, other.smallest)) & kMost;
     leader = std::max(leader, other.leader);
+  }
+  /// Lowers largest(), for ranks that weigh less in a mean than other ranks. The ranks' own magnitudes stay, since
+  /// light ranks with usual values must not make the values of a heavy rank seem large.
+  void discount(int steps) noexcept {
+    if (smallest != 0) leader -= static_cast<std::uint32_t>(std::min(steps, largest() - 1)) << kRankBits;
+  }
+  /// The same ranks, none of which exceeds largest().
+  [[nodiscard]] Magnitudes capped() const noexcept {
+    const auto cap = [this](std::uint32_t magnitude) { return std::min<std::uint32_t>(magnitude, largest()); };
+    return {leader, cap(first) & kMost, cap(second) & kMost, cap(smallest) & kMost};
   }
   [[nodiscard]] Magnitude largest() const noexcept { return static_cast<Magnitude>(leader >> kRankBits); }
   [[nodiscard]] int rank_of_largest() const noexcept { return static_cast<int>(leader & ((1U << kRankBits) - 1)); }
 
   static constexpr int kRankBits = 32 - kMagnitudeBits;
-  std::uint32_t leader = 0;  ///< The largest magnitude, followed by its rank.
-  Magnitude second = 0;
-  Magnitude smallest = 0;  ///< of those that are not 0
+  static constexpr std::uint32_t kMost = (1U << kMagnitudeBits) - 1;
+  std::uint32_t leader = 0;  ///< The largest magnitude after discount(), followed by its rank.
+  // The next three magnitudes have no discount.
+  std::uint32_t first : kMagnitudeBits = 0;
+  std::uint32_t second : kMagnitudeBits = 0;
+  std::uint32_t smallest : 32 - 2 * kMagnitudeBits = 0;  ///< of those that are not 0; its width leaves no padding
 };
 
 }  // namespace gossamer

@@ -17,7 +17,8 @@ constexpr int kCallsInLead = 8;
 std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_view tensor) {
   if (std::exchange(op_, op) != op) usual_ = 0;
   // If even the smallest values have grown, all ranks have changed together.
-  const Magnitude others = std::max(usual_ != 0 ? usual_ : all.second, all.second != 0 ? all.smallest : Magnitude{0});
+  const auto others =
+      static_cast<Magnitude>(std::max<int>(usual_ != 0 ? usual_ : all.second, all.second != 0 ? all.smallest : 0));
   if (others == 0) return std::nullopt;
   const double times = norm_of(all.largest()) / norm_of(others);
   if (measures_all_ && times > *team_.config.max_norm_ratio) {
@@ -30,7 +31,7 @@ std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_
   if (all.largest() >= others + kBlowUp) {
     if (all.rank_of_largest() == team_.rank) warn(times, tensor, "");
   } else if (all.second != 0) {
-    usual_ = std::max(all.second, static_cast<Magnitude>(std::max<int>(usual_, 1) - 1));
+    usual_ = static_cast<Magnitude>(std::max<int>(all.second, usual_ - 1));
     watch_own_lead(all, tensor);
   }
   return std::nullopt;

@@ -95,6 +95,26 @@ void reduces_plain_arrays(const goss::Comm& comm) {
   }
 }
 
+void keeps_arrays_exact_and_frees_lists(const goss::Comm& comm) {
+  const auto stats_of_list = [&](const goss::Array& array) {
+    goss_stats stats{};
+    stats.struct_size = sizeof stats;
+    goss::check(goss_tensor_stats(comm.tensors_of_arrays({array}, 5)[0].get(), &stats));
+    return stats;
+  };
+  Doubles thirds(4000, 1.0 / 3);
+  const goss::Array exact = goss::Array(thirds).exact();
+  comm.allreduce_arrays({exact}, GOSS_SUM, 1, 0, 5);
+  expect(std::abs(thirds[7] - 1) < 1e-15, "an exact sum in a list");
+  expect(stats_of_list(exact).calls == 1 && stats_of_list(thirds).calls == 0, "that exact arrays have their own list");
+  comm.allreduce(exact, GOSS_SUM, "topk:ratio=0.01");
+  expect(std::abs(thirds[3000] - 3) < 1e-14, "an exact sum without a tensor");
+  expect_error(GOSS_ERR_ARGUMENT, "exact()",
+               [&] { comm.tensor("thirds", GOSS_FLOAT64, {4000}).allreduce(exact, GOSS_SUM); });
+  comm.free_lists(5);
+  expect(stats_of_list(exact).calls == 0, "that a freed list begins anew");
+}
+
 void reduces_without_a_tensor(const goss::Comm& comm) {
   const Doubles cells(static_cast<std::size_t>(comm.rank()));
   expect(comm.allreduce(cells.size(), GOSS_SUM) == 3, "a sum of sizes");
@@ -196,6 +216,7 @@ int main(int argc, char** /*argv*/) {
   expect(comm.size() == 3, "three ranks");
   averages_by_weight(comm);
   reduces_plain_arrays(comm);
+  keeps_arrays_exact_and_frees_lists(comm);
   reduces_without_a_tensor(comm);
   refuses_data_that_do_not_fit(comm);
   resumes_with_the_same_bits(comm);

@@ -37,6 +37,7 @@ Ranks that differ in `job`, `bootstrap` or `port` do not find each other at all.
 SAMENESS = {
     "no": "timeout secret_file interface log threads progress device trace meet",
     "whether it is set": "report",
+    "whether it is `inf`": "empty_loss",
 }
 
 #: The page that explains a key.
@@ -45,6 +46,7 @@ PAGES = {
     "outer": "every outer every_from period fragments late",
     "errors": "timeout log nonfinite max_norm_ratio trace",
     "start": "report",
+    "average": "empty_loss",
     "members": "on_failure meet patience quorum",
     "security": "secret_file encrypt",
     "transports": "interface transport",

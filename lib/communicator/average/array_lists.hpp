@@ -15,9 +15,21 @@ class ArrayLists {
  public:
   /// A vector has one row. Saved states depend on the bytes of this struct.
   struct ArrayShape {
-    std::uint64_t dtype = 0;
+    std::uint32_t dtype = 0;
+    std::uint32_t is_exact = 0;
     std::uint64_t rows = 1;
     std::uint64_t columns = 0;
+  };
+  /// A list of the program, without its absent arrays. Saved states depend on the tensors' names, which say nothing of
+  /// the places. So lists that differ only in their places have the same tensors.
+  struct Description {
+    int model = 0;
+    std::vector<ArrayShape> shapes{};
+    std::vector<int> places{};  ///< See AverageList.
+
+    [[nodiscard]] std::size_t place_of(std::size_t array) const noexcept {
+      return places.empty() ? array : static_cast<std::size_t>(places[array]);
+    }
   };
 
   ArrayLists() = default;
@@ -25,17 +37,21 @@ class ArrayLists {
   ~ArrayLists();
   ArrayLists(ArrayLists&&) = delete;
 
-  /// The span is empty if the list is new, and otherwise stays valid as long as this object.
-  [[nodiscard]] std::span<TensorSlot* const> find(int model, std::span<const ArrayShape> shapes);
+  /// The span is empty if the list is new, and otherwise stays valid until the list is freed.
+  [[nodiscard]] std::span<TensorSlot* const> find(const Description& list);
   /// Collective. Registers the tensors of a new list, which is not empty.
-  std::span<TensorSlot* const> add(Communicator& comm, int model, std::span<const ArrayShape> shapes);
-  /// Warns once if a list of model 0 returns to its first address after another one: two lists may share residuals.
-  void note_address(std::span<TensorSlot* const> list, const void* address);
+  std::span<TensorSlot* const> add(Communicator& comm, const Description& list);
+  /// Destroys the tensors of all lists of a model. Throws `argument`, and destroys nothing, if a tensor is busy.
+  void free(int model);
+  /// Warns once if different arrays may share the residuals of `slots`. `address` is that of the first array.
+  void watch_sharing(std::span<TensorSlot* const> slots, const Description& list, const void* address);
 
  private:
-  struct Addresses {
-    const void* first;
-    bool has_left = false;
+  /// How the program has passed a list in its first call.
+  struct FirstCall {
+    const void* address;
+    std::vector<int> places;
+    bool has_left_address = false;
   };
 
   void warn_of_growth(const Log& log, int model);
@@ -43,7 +59,7 @@ class ArrayLists {
   std::mutex mutex_;                                                         // This mutex guards the next fields.
   std::map<std::pair<int, std::uint64_t>, std::vector<TensorSlot*>> lists_;  // The key has the fields of ArrayPlace.
   bool has_warned_ = false;
-  std::map<const TensorSlot*, Addresses> addresses_;  // The key is a list's first tensor.
+  std::map<const TensorSlot*, FirstCall> first_calls_;  // The key is a list's first tensor.
   bool has_warned_of_sharing_ = false;
 };
 

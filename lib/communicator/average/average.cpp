@@ -19,6 +19,7 @@ Task Average::start(const AverageList& list) {
                        .reduction = Reduction::bucket};
   note_ = {list.mine.weight, list.mine.loss};
   announced_ = list.announced;
+  places_ = list.places;
   total_ = list.total;
   loss_ = list.loss;
   has_passed_total_ = note_.weight == last_total_ || note_.weight == comm_.passed_totals().last;
@@ -62,7 +63,7 @@ void Average::note_mistake(Mistake mistake, const TensorSlot& culprit, Status st
 void Average::describe_call() {
   const std::size_t last_length = items_.size();
   items_.clear();
-  for (const Registration& each : announced_) items_.push_back({Tag::id_of(each.name), 0});
+  for (const Registration& each : announced_) items_.push_back({Tag::id_of(each.name), ListPlace::kAnnounced});
   for (ListedTensor& each : list_) {
     if (const std::optional<Error> error = error_of([&] { each.open(); })) {
       if (header_.refusal == 0) reason_ = error->what();
@@ -72,18 +73,21 @@ void Average::describe_call() {
     items_.push_back({own.id(), static_cast<std::uint32_t>(own.progress().calls)});
     header_.has_loaded |= own.has_loaded();
   }
-  const std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(items_.data()), std::span(items_).size_bytes());
+  std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(items_.data()), std::span(items_).size_bytes());
+  hash = fnv1a(reinterpret_cast<const char*>(places_.data()), places_.size_bytes(), hash);
   header_.step = static_cast<std::uint32_t>(hash ^ hash >> 32);
-  header_.argument = static_cast<std::int32_t>(items_.size());
+  header_.argument = places_.empty() ? static_cast<std::int32_t>(items_.size()) : places_.back() + 1;
   if (title_.empty() || items_.size() != last_length || of_arrays_ != header_.of_arrays) make_title();
 }
 
+/// A list of arrays goes by its own name, since C and Fortran give its first array different numbers.
 void Average::make_title() {
   of_arrays_ = header_.of_arrays;
   title_ = function();
   if (items_.empty()) return;
-  title_ += sentence(" of '", list_.empty() ? announced_.front().name : list_.front().tensor().name(), "'");
-  if (items_.size() > 1) title_ += sentence(" and ", items_.size() - 1, " more");
+  const std::optional<ArrayPlace>& array = first_array();
+  title_ += sentence(" of '", array ? array->name() : list_.front().tensor().name(), "'");
+  if (!array && items_.size() > 1) title_ += sentence(" and ", items_.size() - 1, " more");
 }
 
 void Average::end(FunctionRef<void(TensorSlot&)> end_call) {
@@ -135,7 +139,7 @@ Task Average::run() {
     if (findings_.total == 0) {
       for (ListedTensor& each : list_) each.scale(0);
     } else {
-      const bool has_results = is_finite && !findings_.has_loaded &&
+      const bool has_results = is_finite && !findings_.has_loaded && !findings_.may_overflow &&
                                (header_.of_sums ? bucket_.fits(list_) : bucket_.divide(findings_.total));
       if (has_results) take_bucket();
       co_await sum_each(has_results);
@@ -161,7 +165,7 @@ Task Average::sum_bucket(bool& is_finite) {
     header_.is_finite = verdict != ListedTensor::Verdict::not_finite;
     if (!header_.is_finite && !comm_.team().config.spreads_nonfinite) note_.blame({items_[i].id});
   }
-  bucket_.pack(list_, !counts ? 0 : header_.of_sums ? 1 : note_.weight);
+  header_.may_overflow = !bucket_.pack(list_, !counts ? 0 : header_.of_sums ? 1 : note_.weight, comm_.team().size);
   try {
     const SumRequest request{.data = bucket_.values().data(), .number = number_};
     co_await plan().sum_bucket(title_, request, header_, note_, counts ? measure() : Magnitude{0});
@@ -181,6 +185,7 @@ void Average::read_notes() {
   findings_.loss = all.total_weight > 0 ? all.loss : 0;
   findings_.are_alike = all.are_weights_alike != 0;
   findings_.has_loaded = all.has_loaded != 0;
+  findings_.may_overflow = all.may_overflow != 0;
   findings_.needs_headers = all.needs_headers != 0 || findings_.has_loaded;
   for (int i = 0; all.is_plain == 0 && i < comm_.team().size; ++i) {
     const CallHeader header = headers.header(i);
@@ -264,7 +269,7 @@ void Average::refuse_mistake(const CallHeader& header, const AverageNote& note) 
                           header.rank == header_.rank ? ": " + reason_ : "; its goss_last_error() says why"));
 }
 
-/// The largest magnitude of the list's tensors, without the rank's weight.
+/// The largest magnitude of the list's tensors. The HeaderSummary applies the rank's weight.
 Magnitude Average::measure() const {
   if (list_.empty() || comm_.team().size == 1) return 0;
   const NormWatch& watch = list_.front().tensor().plan().norm_watch();
@@ -291,7 +296,9 @@ std::optional<Error> Average::judge_values() const {
   const Magnitudes& all = plan().headers().summary().magnitudes;
   if (all.smallest == 0) return std::nullopt;
   Tensor& first = list_.front().tensor();
-  return first.plan().norm_watch().judge(all, Op::mean, list_.size() > 1 ? first.name() + ", …" : first.name());
+  const std::optional<ArrayPlace>& array = first_array();
+  const std::string name = array ? array->name() : list_.size() > 1 ? first.name() + ", …" : first.name();
+  return first.plan().norm_watch().judge(all.capped(), Op::mean, name);
 }
 
 /// Tensors that travel together may be in several lists. They must all come to their Bucket, and fail there together.
@@ -316,10 +323,11 @@ Task Average::refuse_lists() {
   MessageVector<ListPlace> all(team.owners.size() * longest, team.engine->memory());
   ListPlace* const own = &all[own_record(team.dimensions) * longest];
   for (std::size_t i = 0; i < items_.size(); ++i) {
-    own[i] = list_.empty() ? ListPlace::of(announced_[i].shape, announced_[i].array)
-                           : ListPlace::of(list_[i].tensor().shape(), list_[i].slot().array);
-    own[i].id = items_[i].id;
-    own[i].step = items_[i].step;
+    ListPlace& place = own[places_.empty() ? i : static_cast<std::size_t>(places_[i])];
+    place = list_.empty() ? ListPlace::of(announced_[i].shape, announced_[i].array)
+                          : ListPlace::of(list_[i].tensor().shape(), list_[i].slot().array);
+    place.id = items_[i].id;
+    place.step = items_[i].step;
   }
   const Records records{std::as_writable_bytes(std::span(all)), longest * sizeof(ListPlace)};
   co_await gather_records(plan().call(), team.dimensions, Phase::broadcast, records);

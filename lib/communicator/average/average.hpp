@@ -45,13 +45,17 @@ class Average : public CoroutineHome {
     bool lists_differ = false;
     bool needs_headers = false;
     bool has_loaded = false;
-    int nonfinite = -1;  // This rank has NaN or Inf, in the tensor with the next id.
+    bool may_overflow = false;  // A rank has left its values out of the bucket.
+    int nonfinite = -1;         // This rank has NaN or Inf, in the tensor with the next id.
     std::uint32_t nonfinite_id = 0;
   };
 
   void take_tensors(const AverageList& list);
   void describe_call();
   void make_title();
+  [[nodiscard]] const std::optional<ArrayPlace>& first_array() const noexcept {
+    return list_.empty() ? announced_.front().array : list_.front().slot().array;
+  }
   void note_mistake(AverageNote::Mistake mistake, const TensorSlot& culprit, Status status);
   void watch_weight();
   Task run();
@@ -79,6 +83,7 @@ class Average : public CoroutineHome {
   std::vector<ListedTensor> list_;  // No tensor is here twice.
   std::vector<Item> items_;         // These describe the list.
   std::span<const Registration> announced_;
+  std::span<const int> places_;  // See AverageList.
   bool of_arrays_ = false;
   double* total_ = nullptr;
   double* loss_ = nullptr;

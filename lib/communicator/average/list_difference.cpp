@@ -13,7 +13,7 @@ struct RankPlace {
     if (!is_array()) return is_missing() ? "missing" : "a tensor of goss_average";
     const ListPlace::Array& array = place.array;
     return sentence(array.rows == 1 ? "" : sentence(array.rows, " x "), array.columns, " ",
-                    name_of(static_cast<DType>(array.dtype & 3)));
+                    name_of(static_cast<DType>(array.dtype & 3)), array.is_exact != 0 ? " (exact)" : "");
   }
   [[nodiscard]] std::string tensor_in_words(const TensorTable& tensors) const {
     if (is_missing()) return "missing";
@@ -33,6 +33,11 @@ std::string difference_of_arrays(std::size_t position, const RankPlace& a, const
 
 std::string difference_of_tensors(std::size_t position, const RankPlace& a, const RankPlace& b,
                                   const TensorTable& tensors) {
+  if (a.place.id == b.place.id && std::max(a.place.step, b.place.step) == ListPlace::kAnnounced) {
+    const bool is_first = a.place.step == ListPlace::kAnnounced;
+    return sentence("rank ", is_first ? a.rank : b.rank, " has freed this list of model ", a.place.array.model,
+                    ", and rank ", is_first ? b.rank : a.rank, " has not: call goss_free_lists on all ranks");
+  }
   if (a.place.id == b.place.id) {
     return sentence("on ", a.tensor_in_words(tensors), " rank ", a.rank, " is at call ", a.place.step, ", rank ",
                     b.rank, " at ", b.place.step, ": load states of one step");
@@ -47,7 +52,7 @@ std::string difference_of_tensors(std::size_t position, const RankPlace& a, cons
 ListPlace ListPlace::of(const Shape& shape, const std::optional<ArrayPlace>& array) noexcept {
   if (!array) return {};
   return {.array = {shape.dims.size() > 1 ? shape.dims.front() : 1, shape.dims.back(),
-                    static_cast<std::int32_t>(shape.dtype), array->model}};
+                    static_cast<std::int16_t>(shape.dtype), array->is_exact, array->model}};
 }
 
 /// The arrays come first, since a single array of another shape gives all tensors of the list other names.

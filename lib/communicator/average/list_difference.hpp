@@ -13,14 +13,18 @@ struct ListPlace {
   struct Array {
     std::uint64_t rows = 0;
     std::uint64_t columns = 0;
-    std::int32_t dtype = -1;
+    std::int16_t dtype = -1;
+    std::int16_t is_exact = 0;
     std::int32_t model = 0;
     bool operator==(const Array&) const = default;
   };
+  /// The step of a tensor that the rank is about to register.
+  static constexpr std::uint32_t kAnnounced = UINT32_MAX;
+
   /// Leaves `id` and `step` to the caller.
   static ListPlace of(const Shape& shape, const std::optional<ArrayPlace>& array) noexcept;
 
-  std::uint32_t id = Tag::kFirstUnregistered;  ///< No tensor has this id, so the rank's list is shorter.
+  std::uint32_t id = Tag::kFirstUnregistered;  ///< No tensor has this id, so the rank's list lacks this place.
   std::uint32_t step = 0;
   Array array{};
   bool operator==(const ListPlace&) const = default;

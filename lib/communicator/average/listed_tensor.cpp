@@ -2,6 +2,7 @@
 
 #include <cmath>
 
+#include "compress/kernels/float_range.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/collectives/device_reducer.hpp"
 
@@ -53,7 +54,7 @@ ListedTensor::Verdict ListedTensor::look() const noexcept {
   if (!is_exact && dtype() == DType::float32) {
     const float largest = kernels::max_abs({reinterpret_cast<const float*>(values_), count_});
     if (!std::isfinite(largest)) return Verdict::not_finite;
-    return std::isfinite(2 * largest * static_cast<float>(tensor().team().size)) ? Verdict::finite : Verdict::unknown;
+    return fits_float(2.0 * tensor().team().size * static_cast<double>(largest)) ? Verdict::finite : Verdict::unknown;
   }
   if (!kernels::all_finite(dtype(), values())) return Verdict::not_finite;
   return is_exact || dtype() == DType::float64 ? Verdict::finite : Verdict::unknown;

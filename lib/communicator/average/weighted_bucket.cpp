@@ -1,6 +1,8 @@
 #include "lib/communicator/average/weighted_bucket.hpp"
 
 #include <algorithm>
+#include <bit>
+#include <cfloat>
 #include <cmath>
 
 #include "lib/tensor/convert.hpp"
@@ -31,6 +33,26 @@ bool are_in_range(Bytes values, DType narrow) noexcept {
   return std::ranges::none_of(wide, [=](Wide value) { return std::abs(value) > largest; });
 }
 
+/// NaN counts as larger than Inf. Floats without their signs have the order of their bits.
+double largest_of(DType dtype, Bytes values) noexcept {
+  if (dtype == DType::float32) {
+    return static_cast<double>(
+        kernels::max_abs({reinterpret_cast<const float*>(values.data()), values.size() / sizeof(float)}));
+  }
+  std::int64_t largest = 0;
+  for (const double value : std::span(reinterpret_cast<const double*>(values.data()), values.size() / sizeof(double))) {
+    largest = std::max(largest, std::bit_cast<std::int64_t>(value) & INT64_MAX);
+  }
+  return std::bit_cast<double>(largest);
+}
+
+/// Whether so many ranks can add such values times a weight above 1. An overflow would stop a program that traps
+/// floating-point exceptions, so the answer must come before the products.
+bool can_weigh(DType dtype, Bytes values, double weight, int ranks) noexcept {
+  const double most = dtype == DType::float64 ? DBL_MAX : static_cast<double>(FLT_MAX);
+  return weight <= kMostTotalWeight && std::islessequal(largest_of(dtype, values), most / (2.0 * ranks) / weight);
+}
+
 }  // namespace
 
 void WeightedBucket::lay_out(std::span<const ListedTensor> list) {
@@ -44,21 +66,19 @@ void WeightedBucket::lay_out(std::span<const ListedTensor> list) {
   if (count_ * size_of(dtype_) > memory_.bytes().size()) memory_.resize(count_ * size_of(dtype_));
 }
 
-void WeightedBucket::pack(std::span<const ListedTensor> list, double weight) {
-  if (weight == 0) {
-    std::ranges::fill(values(), std::byte{0});
-    return;
+bool WeightedBucket::pack(std::span<const ListedTensor> list, double weight, int ranks) {
+  if (weight > 0) {
+    for_small_tensors(list, dtype_, values(), [&](const ListedTensor& each, MutableBytes part) {
+      convert_values(each.dtype(), each.values(), dtype_, part);
+    });
   }
-  std::vector<const std::byte*> summand(1);
-  for_small_tensors(list, dtype_, values(), [&](const ListedTensor& each, MutableBytes part) {
-    if (each.dtype() == dtype_) {
-      summand.front() = each.values().data();
-      kernels::sum(dtype_, summand, weight, part, nullptr);
-      return;
-    }
-    convert_values(each.dtype(), each.values(), dtype_, part);
-    if (weight != 1) kernels::rescale(dtype_, part, weight);
-  });
+  const bool is_safe = weight <= 1 || can_weigh(dtype_, values(), weight, ranks);
+  if (weight == 0 || !is_safe) {
+    std::ranges::fill(values(), std::byte{0});
+  } else if (weight != 1) {
+    kernels::rescale(dtype_, values(), weight);
+  }
+  return is_safe;
 }
 
 bool WeightedBucket::divide(double total) noexcept {

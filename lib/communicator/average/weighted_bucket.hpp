@@ -12,8 +12,9 @@ class WeightedBucket {
  public:
   /// Makes room for the small tensors of the list. The other functions take the same list.
   void lay_out(std::span<const ListedTensor> list);
-  /// The vector becomes the tensors' values times `weight`. With weight 0 the tensors are not read.
-  void pack(std::span<const ListedTensor> list, double weight);
+  /// The vector becomes the tensors' values times `weight`. With weight 0 the tensors are not read. If the weight
+  /// could make the sum over so many ranks overflow, the vector becomes 0 instead, and the function returns false.
+  [[nodiscard]] bool pack(std::span<const ListedTensor> list, double weight, int ranks);
   /// Divides the vector by the sum of the weights. Returns whether the vector then has the means: products with a
   /// weight that is very large or very small may have left the range of their type.
   [[nodiscard]] bool divide(double total) noexcept;

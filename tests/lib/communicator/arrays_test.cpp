@@ -33,11 +33,16 @@ struct List {
   static double loss_of(int rank) { return 1 + (rank + 1) * 1e-10; }
   [[nodiscard]] int count() const { return static_cast<int>(arrays.size()); }
   goss_status reduce(goss_comm* comm, goss_op op, int model = 0) {
-    return goss_allreduce_arrays(comm, model, count(), arrays.data(), op, &mine, &all);
+    if (modes.empty()) return goss_allreduce_arrays(comm, model, count(), arrays.data(), op, &mine, &all);
+    const goss_list list{sizeof list, model, count(), arrays.data(), modes.data()};
+    return goss_allreduce_list(comm, &list, op, &mine, &all);
   }
   [[nodiscard]] std::vector<goss_tensor*> tensors(goss_comm* comm, int model = 0) const {
     std::vector<goss_tensor*> found(arrays.size());
-    ok(goss_tensors_of_arrays(comm, model, count(), arrays.data(), found.data()), "goss_tensors_of_arrays");
+    const goss_list list{sizeof list, model, count(), arrays.data(), modes.data()};
+    ok(modes.empty() ? goss_tensors_of_arrays(comm, model, count(), arrays.data(), found.data())
+                     : goss_tensors_of_list(comm, &list, found.data()),
+       "the tensors of a list");
     return found;
   }
   [[nodiscard]] std::vector<std::vector<std::byte>> bytes() const {
@@ -47,6 +52,7 @@ struct List {
   }
 
   Shapes arrays;
+  std::vector<goss_array_mode> modes;
   std::vector<TypedValues> values;
   goss_samples mine;
   goss_samples all{-1, -1};
@@ -288,6 +294,13 @@ TEST_CASE("one rank's mistake with arrays is named on all ranks, whether the lis
       {GOSS_ERR_MISMATCH,
        {"rank 0 asks for means and rank 2 for sums"},
        [](List& list, goss_comm* comm) { return list.reduce(comm, GOSS_SUM); }},
+      {GOSS_ERR_MISMATCH, {"arrays[0] is 40 float32 on rank 0 and 40 float32 (exact) on rank 2"}, after([](List& list) {
+         list.modes = {GOSS_ARRAY_EXACT, GOSS_ARRAY_BY_CODEC};
+       })},
+      {GOSS_ERR_MISMATCH, {"arrays[1] is 40 x 50 float32 on rank 0 and missing on rank 2"}, after([](List& list) {
+         list.arrays.push_back(list.arrays[1]);
+         list.modes = {GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_ABSENT, GOSS_ARRAY_BY_CODEC};
+       })},
       {GOSS_ERR_ARGUMENT, {"weight of rank 2 is -1"}, after([](List& list) { list.mine.weight = -1; })},
       {GOSS_ERR_ARGUMENT, {"rank 2", "'array 1 of model 0"}, after([](List& list) { list.arrays[1].data = nullptr; })},
       {GOSS_ERR_ARGUMENT, {"on rank 2 'array 0 of model 0", "shares memory"}, after([](List& list) {
@@ -328,6 +341,13 @@ TEST_CASE("wrong descriptions of arrays are refused at once") {
     fails(reduce(1, &wrong[2], GOSS_SUM), GOSS_ERR_ARGUMENT, {"arrays[0]", "too many"}, "an overflow");
     fails(goss_tensors_of_arrays(comm, 0, 1, kLayer.data(), nullptr), GOSS_ERR_ARGUMENT, {"tensors is NULL"},
           "no room");
+    const auto unknown = static_cast<goss_array_mode>(3);
+    goss_list list{sizeof list, 0, 1, kLayer.data(), &unknown};
+    fails(goss_allreduce_list(comm, &list, GOSS_SUM, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"arrays[0]: mode 3"},
+          "a mode");
+    list.struct_size = 0;
+    fails(goss_allreduce_list(comm, &list, GOSS_SUM, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"struct_size"}, "no size");
+    fails(goss_tensors_of_list(comm, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"list is NULL"}, "NULL");
   });
 }
 
@@ -382,6 +402,163 @@ TEST_CASE("two layers that would share residuals under the default model give on
   CHECK(warnings("identity", 0, 0) == 0);
 }
 
+TEST_CASE("an exact array keeps the digits of float64 beside a compressed array, wherever the codec comes from") {
+  const auto expect_exact = [](const std::string& config) {
+    on_ranks(4, "transport=inproc " + config, [](int rank, goss_comm* comm) {
+      for (const std::size_t side : {40U, 130U}) {  // The small matrix travels with the weights.
+        const Shapes shapes(2, {nullptr, GOSS_FLOAT64, side, side});
+        for (const goss_op op : {GOSS_SUM, GOSS_MEAN}) {
+          List list(shapes, rank, 0, unequal(4)[static_cast<std::size_t>(rank)]);
+          list.modes = {GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_EXACT};
+          ok(list.reduce(comm, op, 1 + op), "goss_allreduce_list");
+          const auto wanted = plain_results(shapes, unequal(4), 0, op);
+          std::array<double, 2> errors{};
+          for (std::size_t i = 0; i < 2 * side * side; ++i) {
+            errors[i % 2] = std::max(errors[i % 2], std::abs(list.values[i % 2][i / 2] - wanted[i % 2][i / 2]));
+          }
+          expect(errors[0] > 1e-4 && errors[1] < 1e-14, "the errors are ", errors[0], " and ", errors[1]);
+        }
+      }
+    });
+  };
+  for (const char* way : {"node=off", "node=2", "node=off granularity=model"})
+    expect_exact(sentence(way, " codec=int8"));
+  const EnvironmentVariable codec("GOSSAMER_CODEC", "bf16");
+  expect_exact("node=off codec=identity");
+}
+
+TEST_CASE("absent arrays change no tensor, and arrays that change their places under a codec give one warning") {
+  for (const bool moves : {false, true}) {
+    const CapturedStderr captured;
+    on_ranks(2, kHosts + "codec=int8", [&](int rank, goss_comm* comm) {
+      for (int call = 0; call < 4; ++call) {
+        List list({kLayer[1], kLayer[1], kLayer[1]}, rank, call);
+        const std::size_t place = moves && call % 2 == 1 ? 2 : 1;
+        list.modes.assign(3, GOSS_ARRAY_ABSENT);
+        list.modes[place] = GOSS_ARRAY_BY_CODEC;
+        const auto before = list.bytes();
+        ok(list.reduce(comm, GOSS_SUM, 3), "goss_allreduce_list");
+        std::vector<goss_tensor*> wanted(3);
+        wanted[place] = List({kLayer[1]}, rank, 0).tensors(comm, 3).front();
+        expect(list.tensors(comm, 3) == wanted, "the list has other tensors");
+        for (std::size_t i = 0; i < 3; ++i) expect((list.bytes()[i] != before[i]) == (i == place), "array ", i);
+      }
+    });
+    CHECK(occurrences(captured.text(), "at other places") == (moves ? 1 : 0));
+  }
+}
+
+TEST_CASE("without any samples the loss is what empty_loss= says") {
+  for (const std::string setting : {"", "empty_loss=zero", "empty_loss=inf"}) {
+    const CapturedStderr captured;
+    on_ranks(3, kHosts + setting, [&](int rank, goss_comm* comm) {
+      for (const Shapes& shapes : {kLayer, Shapes()}) {
+        List list(shapes, rank, 0, 0);
+        ok(list.reduce(comm, GOSS_MEAN), "goss_allreduce_arrays");
+        expect(list.all.weight == 0 && list.all.loss == (setting.ends_with("inf") ? HUGE_VAL : 0), list.all.loss);
+        expect_exact_call(comm, shapes, unequal(3), GOSS_MEAN);
+      }
+    });
+    CHECK(occurrences(captured.text(), "may pass for convergence") == (setting.empty() ? 1 : 0));
+  }
+}
+
+TEST_CASE("a freed list begins anew with the bits of its first call, and other models keep their residuals") {
+  for (const char* way : {"node=off", "node=2", "node=off granularity=model"}) {
+    on_ranks(4, sentence("transport=inproc codec=topk:ratio=0.1 ", way), [](int rank, goss_comm* comm) {
+      const auto result_of = [&](int model) {
+        List list({kLayer[1], kLayer[1], kLayer[0]}, rank, 0);
+        ok(list.reduce(comm, GOSS_MEAN, model), "goss_allreduce_arrays");
+        return list.bytes();
+      };
+      const auto first = result_of(1);
+      expect(result_of(1) != first && result_of(10) == first, "the residuals have no effect");
+      for (int round = 0; round < 3; ++round) {
+        ok(goss_free_lists(comm, 1), "goss_free_lists");
+        ok(goss_free_lists(comm, 1), "a model without lists");
+        expect(describe(comm).find("of model 1,") == std::string::npos, describe(comm));
+        expect(result_of(1) == first, "round ", round, " has other bits");
+      }
+      expect(result_of(10) != first, "another model has lost its residuals");
+    });
+  }
+}
+
+TEST_CASE("a growing list that is freed gives no warning") {
+  const CapturedStderr captured;
+  on_ranks(2, kWays[0], [](int, goss_comm* comm) {
+    for (std::size_t side = 1; side < 40; ++side) {
+      expect_exact_call(comm, {{nullptr, GOSS_FLOAT64, side, side}}, {1, 2}, GOSS_SUM);
+      ok(goss_free_lists(comm, 0), "goss_free_lists");
+    }
+  });
+  CHECK(captured.text().empty());
+}
+
+TEST_CASE("a list that only one rank has freed is a mismatch, and a busy list is not freed") {
+  on_ranks(3, kHosts, [](int rank, goss_comm* comm) {
+    List list(kLayer, rank, 0);
+    static_cast<void>(list.tensors(comm));
+    if (rank == 1) ok(goss_free_lists(comm, 0), "goss_free_lists");
+    fails(list.reduce(comm, GOSS_MEAN), GOSS_ERR_MISMATCH, {"rank 1 has freed", "rank 0 has not"}, "one rank");
+    ok(goss_free_lists(comm, 0), "goss_free_lists");
+    goss_request* request = nullptr;
+    ok(goss_iallreduce(list.tensors(comm)[1], list.arrays[1].data, GOSS_SUM, &request), "goss_iallreduce");
+    fails(goss_free_lists(comm, 0), GOSS_ERR_ARGUMENT, {"under way"}, "a busy tensor");
+    ok(goss_wait(&request), "goss_wait");
+    expect_exact_call(comm, kLayer, unequal(3), GOSS_MEAN);
+  });
+}
+
+TEST_CASE("a rank is blamed for large values only as far as its weight lets them into the mean") {
+  struct Outlier {
+    double scale;   // of rank 1's values
+    double weight;  // of rank 1, where the other ranks have 1
+    goss_op op;
+    bool is_blamed;
+  };
+  const std::vector<Outlier> outliers = {{1e3, 1, GOSS_MEAN, true},      {1e3, 1e-4, GOSS_MEAN, false},
+                                         {1e9, 1e-10, GOSS_MEAN, false}, {1e7, 1e-4, GOSS_MEAN, true},
+                                         {1, 1e4, GOSS_MEAN, false},     {1e3, 1e4, GOSS_MEAN, true},
+                                         {1e3, 1e-4, GOSS_SUM, true}};
+  for (const int ranks : {2, 3, 66}) {  // More than 64 ranks merge their headers.
+    for (const bool refuses : {false, true}) {
+      for (const Outlier& outlier : outliers) {
+        if (ranks > 3 && !(refuses && outlier.weight == 1e-4)) continue;
+        INFO("values times ", outlier.scale, " with the weight ", outlier.weight, ", op ", outlier.op);
+        const CapturedStderr captured;
+        on_ranks(ranks, kHosts + (refuses ? "max_norm_ratio=50" : ""), [&](int rank, goss_comm* comm) {
+          for (int call = 0; call < (refuses ? 2 : 20); ++call) {
+            const double unit = call % 2 == 0 ? 3e4 : 1e-5;  // Only the ratios of the weights count.
+            List list({kLayer[0]}, rank, call, unit * (rank == 1 ? outlier.weight : 1));
+            for (std::size_t i = 0; rank == 1 && i < 40; ++i) list.values[0].set(i, outlier.scale * list.values[0][i]);
+            const goss_status status = list.reduce(comm, outlier.op);
+            if (refuses && outlier.is_blamed) {
+              fails(status, GOSS_ERR_NUMERIC, {"the input of rank 1 to 'model 0, list"}, "large values");
+            } else {
+              ok(status, "goss_allreduce_arrays");
+            }
+          }
+        });
+        CHECK(occurrences(captured.text(), "decide the mean") == (outlier.is_blamed && !refuses ? 1 : 0));
+      }
+    }
+  }
+}
+
+TEST_CASE("a light rank with the largest values hides no heavy rank that blows up") {
+  on_ranks(4, kHosts + "max_norm_ratio=50", [](int rank, goss_comm* comm) {
+    for (const float of_rank_1 : {1.0F, 1e3F}) {
+      float value = rank == 3 ? 1e6F : rank == 1 ? of_rank_1 : 1;
+      const goss_array array{&value, GOSS_FLOAT32, 1, 1};
+      const goss_samples mine{rank == 3 ? 1e-8 : 1, 0};
+      const goss_status status = goss_allreduce_arrays(comm, 0, 1, &array, GOSS_MEAN, &mine, nullptr);
+      of_rank_1 == 1 ? ok(status, "a light rank")
+                     : fails(status, GOSS_ERR_NUMERIC, {"input of rank 1"}, "a heavy rank");
+    }
+  });
+}
+
 TEST_CASE("a new list does not disturb another thread's barriers and registrations") {
   on_ranks(3, kWays[0], [](int, goss_comm* comm) {
     run_ranks(2, [&](int thread) {
@@ -416,6 +593,7 @@ TEST_CASE("a step refuses a list of arrays by name, and takes the list's tensors
     if (rank == 2) return;
     List list(kLayer, rank, 0);
     fails(list.reduce(comm.get(), GOSS_MEAN, 2), GOSS_ERR_ARGUMENT, {"before the first goss_step_begin"}, "a new list");
+    fails(goss_free_lists(comm.get(), 1), GOSS_ERR_ARGUMENT, {"before the first goss_step_begin"}, "goss_free_lists");
     ok(list.reduce(comm.get(), GOSS_MEAN, 1), "a known list between steps");
     expect(list.all.weight == 2, "the total is ", list.all.weight);
   });

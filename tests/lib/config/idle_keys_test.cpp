@@ -52,6 +52,7 @@ std::vector<IdleCase> idle_cases() {
           {"on_failure=continue", "", {all_reduce}, "", {push}},
           {"on_failure=shrink", "", {all_reduce}, "", {all_reduce, step}},
           {"nonfinite=spread", "", {mix}, "", {all_reduce}},
+          {"empty_loss=inf", "", {all_reduce}, "", {all_reduce, list}},
           {"granularity=bundle", "", {push}, "", {all_reduce}},
           {"granularity=model", "", {all_reduce}, "", {all_reduce, compression}},
           {"message_kib=64", "", {push}, "", {all_reduce}},

@@ -50,4 +50,32 @@ TEST_CASE("no all-reduce raises a floating-point exception") {
   }
 }
 
+TEST_CASE("no weight of a mean raises a floating-point exception") {
+  const Traps traps;
+  for (const std::string config : {"node=off", "node=on", "node=off codec=int8 min_compress=0"}) {
+    INFO(config);
+    ThreadGroup group(3);
+    run_ranks(3, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc " + config);
+      const auto expect_mean = [&]<typename Real>(Real unit, double weight, goss_dtype dtype) {
+        std::vector<Real> values(40, unit * static_cast<Real>(rank + 1));
+        const goss_array array{values.data(), dtype, 1, values.size()};
+        const goss_samples mine{rank == 1 ? weight / 2 : weight, 1.0 + rank};
+        goss_samples all{};
+        ok(goss_allreduce_arrays(comm.get(), 1, 1, &array, GOSS_MEAN, &mine, &all), "goss_allreduce_arrays");
+        const auto mean = static_cast<double>(values.back() / unit);
+        expect(std::abs(mean - 2) < 0.05 && std::abs(all.loss - 2) < 1e-12, "weight ", weight, ": the mean is ", mean);
+        ok(goss_free_lists(comm.get(), 1), "goss_free_lists");
+      };
+      for (const double weight : {1e-300, 3.0, 1e8, 6e27, 1e29, 1e38, 1e39, 1e300, 7e307}) {
+        for (const float unit : {1.0F, 1e10F, 1e30F}) expect_mean(unit, weight, GOSS_FLOAT32);
+        expect_mean(config.ends_with("=0") ? 1e30 : 1e300, weight, GOSS_FLOAT64);
+      }
+      const goss_samples too_much{1e308, 1.0 + rank};
+      fails(goss_allreduce_arrays(comm.get(), 0, 0, nullptr, GOSS_MEAN, &too_much, nullptr), GOSS_ERR_ARGUMENT,
+            {"too large for a double"}, "weights without a sum");
+    });
+  }
+}
+
 }  // namespace gossamer::test::traps_test

@@ -64,6 +64,12 @@ module gossamer
     integer(c_int) :: dtype, padding
     integer(c_size_t) :: rows, columns
   end type
+  type, bind(c) :: c_list
+    integer(c_size_t) :: struct_size
+    integer(c_int) :: model, count
+    type(c_ptr) :: arrays, modes
+  end type
+  integer(c_int), parameter :: GOSS_ARRAY_BY_CODEC = 0, GOSS_ARRAY_EXACT = 1, GOSS_ARRAY_ABSENT = 2
   type, public, bind(c) :: goss_samples
     real(c_double) :: weight = 1, loss = 0
   end type
@@ -98,7 +104,7 @@ module gossamer
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
   public :: goss_mix_due, goss_mix_steps
-  public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_or_stop
+  public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_free_lists, goss_or_stop
   public :: goss_comm_describe, goss_comm_report, goss_comm_stats, goss_tensor_stats
 
   interface
@@ -498,6 +504,7 @@ contains
   include 'gossamer_bytes.inc'
   include 'gossamer_shards.inc'
   include 'gossamer_long_integers.inc'
+  include 'gossamer_counting.inc'
   include 'gossamer_reports.inc'
   include 'gossamer_arrays.inc'
 

@@ -31,6 +31,7 @@
     integer(c_size_t) :: capacity
     integer(c_size_t), allocatable :: sizes(:)
     integer(c_int8_t), target :: nothing
+    logical :: has_room
     interface
       integer(c_int) function c_comm_allgather(comm, mine, bytes, all, capacity, sizes) bind(c, name="goss_comm_allgather")
         import
@@ -44,7 +45,9 @@
     status = expect_size(mine)
     place = c_null_ptr
     capacity = 0
-    if (status == GOSS_OK .and. present(all)) then
+    has_room = present(all)
+    if (has_room) has_room = c_associated(c_loc(all)) ! gfortran takes an array that is not allocated for present.
+    if (status == GOSS_OK .and. has_room) then
       status = expect_size(all)
       if (status /= GOSS_OK) return
       capacity = bytes_of(all)

@@ -3,7 +3,7 @@
   ! goss_allreduce_arrays takes a list of entries, or the arrays themselves. Arguments need no `target`, and cannot move
   ! before the call. A generic name cannot tell type(*) from a list, so the first array has a type.
 
-  recursive subroutine allreduce_list(comm, arrays, op, mine, all, model, status)
+  recursive subroutine allreduce_list(comm, arrays, op, mine, all, model, status, exact)
     type(goss_comm), intent(in) :: comm
     type(goss_array), intent(in) :: arrays(:)
     integer(c_int), intent(in), optional :: op
@@ -11,6 +11,7 @@
     type(goss_samples), intent(inout), optional :: all
     integer, intent(in), optional :: model
     integer(c_int), intent(out), optional :: status
+    integer, intent(in), optional :: exact(:)
     character(200), allocatable :: flaws(:) ! An automatic array might take the memory that is_freed looks for.
     character(200) :: flaw
     integer :: i
@@ -21,95 +22,157 @@
     allocate (flaws(size(arrays)))
     flaws(:) = ""
     if (i <= size(arrays)) flaws(i) = flaw
-    call report(allreduce_entries(comm, arrays, flaws, op, mine, all, model), status)
+    call report(allreduce_entries(comm, arrays, flaws, size(arrays), op, mine, all, model, exact), status)
   end subroutine
 
   recursive subroutine allreduce_from_float32(comm, a1, a2, a3, a4, a5, a6, a7, a8, a9, a10, a11, a12, a13, a14, &
-                                              a15, a16, op, mine, all, model, status)
+                                              a15, a16, op, mine, all, model, status, exact)
     real(c_float), intent(inout), target :: a1(..)
     include 'gossamer_arguments.inc'
   end subroutine
 
   recursive subroutine allreduce_from_float64(comm, a1, a2, a3, a4, a5, a6, a7, a8, a9, a10, a11, a12, a13, a14, &
-                                              a15, a16, op, mine, all, model, status)
+                                              a15, a16, op, mine, all, model, status, exact)
     real(c_double), intent(inout), target :: a1(..)
     include 'gossamer_arguments.inc'
   end subroutine
 
-  recursive subroutine append(data, arrays, flaws, count)
+  ! Puts an argument at its place in the call, after the place `last`. An array that is not allocated keeps its place,
+  ! or the ranks could average different arrays with each other.
+  recursive subroutine put(data, place, arrays, flaws, last)
     type(*), target :: data(..)
+    integer, intent(in) :: place
     type(goss_array), intent(inout) :: arrays(:)
     character(*), intent(inout) :: flaws(:)
-    integer, intent(inout) :: count
+    integer, intent(inout) :: last
     character(10) :: name
     if (.not. c_associated(c_loc(data))) return ! gfortran takes an array that is not allocated for present.
+    arrays(last + 1:place) = goss_array()
+    flaws(last + 1:place) = ""
+    last = place
     name = type_of(describe(data))
-    count = count + 1
-    arrays(count) = entry_of(data, merge(GOSS_FLOAT64, GOSS_FLOAT32, name == "real(8)"))
-    arrays(count)%count = count_of(data)
-    flaws(count) = flaw_of(arrays(count))
-    if (name(:4) /= "real") flaws(count) = "is neither real(4) nor real(8): pass only such arrays, and write op=, " // &
-                                           "mine=, all=, model= and status= before the other arguments"
+    arrays(place) = entry_of(data, merge(GOSS_FLOAT64, GOSS_FLOAT32, name == "real(8)"))
+    arrays(place)%count = count_of(data)
+    flaws(place) = flaw_of(arrays(place))
+    if (name(:4) /= "real") flaws(place) = "is neither real(4) nor real(8): pass only such arrays, and write op=, " // &
+                                           "mine=, all=, model=, status= and exact= before the other arguments"
   end subroutine
 
+  ! An entry without memory and without a flaw is absent.
+  !
   ! The other ranks must not wait for a rank whose list has a flaw, so that rank still makes the call, with NULL for its
   ! arrays. That call fails on all ranks, and changes nothing.
-  recursive integer(c_int) function allreduce_entries(comm, arrays, flaws, op, mine, all, model) result(status)
+  recursive integer(c_int) function allreduce_entries(comm, arrays, flaws, places, op, mine, all, model, exact) &
+    result(status)
     type(goss_comm), intent(in) :: comm
     type(goss_array), intent(in) :: arrays(:)
     character(*), intent(in) :: flaws(:)
+    integer, intent(in) :: places ! that `exact` may name, since the last arguments may not be allocated
     integer(c_int), intent(in), optional :: op
     type(goss_samples), intent(in), optional :: mine
     type(goss_samples), intent(inout), optional :: all
-    integer, intent(in), optional :: model
-    type(c_array) :: list(size(arrays))
+    integer, intent(in), optional :: model, exact(:)
+    type(c_array), target :: entries(size(arrays))
+    integer(c_int), target :: modes(size(arrays))
+    type(c_list) :: list
+    character(200) :: words
     integer(c_int) :: chosen
     integer :: i, wrong
     interface
-      integer(c_int) function c_allreduce_arrays(comm, model, count, arrays, op, mine, all) &
-        bind(c, name="goss_allreduce_arrays")
+      integer(c_int) function c_allreduce_list(comm, list, op, mine, all) bind(c, name="goss_allreduce_list")
         import
         type(goss_comm), value :: comm
-        integer(c_int), value :: model, count, op
-        type(c_array) :: arrays(*) ! not intent(in), from which a compiler may conclude that the data stay as they are
+        type(c_list) :: list ! not intent(in), from which a compiler may conclude that the data stay as they are
+        integer(c_int), value :: op
         type(goss_samples), intent(in), optional :: mine
         type(goss_samples), intent(inout), optional :: all
       end function
     end interface
     chosen = GOSS_MEAN
     if (present(op)) chosen = op
+    call make_list(arrays, model, exact, entries, modes, list)
     wrong = 0
     do i = size(arrays), 1, -1
-      list(i) = c_array_of(arrays(i))
       if (flaws(i) /= "") wrong = i
+      if (.not. arrays(i)%exists .and. wrong /= i) modes(i) = GOSS_ARRAY_ABSENT
     end do
-    if (wrong > 0) list%data = c_null_ptr
-    status = c_allreduce_arrays(comm, number_of(model), size(list, kind=c_int), list, chosen, mine, all)
+    words = flaw_of_exact(exact, places)
+    if (wrong > 0 .or. words /= "") entries%data = c_null_ptr
+    status = c_allreduce_list(comm, list, chosen, mine, all)
+    if (status /= GOSS_OK) call name_places_in_error(pack([(i, i=1, size(modes))], modes /= GOSS_ARRAY_ABSENT))
+    if (words /= "") status = refuse(words)
     if (wrong > 0) status = refuse_entry(wrong, flaws(wrong))
   end function
 
-  recursive integer(c_int) function goss_tensors_of_arrays(comm, arrays, tensors, model) result(status)
+  recursive integer(c_int) function goss_tensors_of_arrays(comm, arrays, tensors, model, exact) result(status)
     type(goss_comm), intent(in) :: comm
     type(goss_array), intent(in) :: arrays(:)
     type(goss_tensor), allocatable, intent(out) :: tensors(:)
-    integer, intent(in), optional :: model
-    type(c_array) :: list(size(arrays))
-    integer :: i
+    integer, intent(in), optional :: model, exact(:)
+    type(c_array), target :: entries(size(arrays))
+    integer(c_int), target :: modes(size(arrays))
+    type(c_list) :: list
+    character(200) :: words
     interface
-      integer(c_int) function c_tensors_of_arrays(comm, model, count, arrays, tensors) &
-        bind(c, name="goss_tensors_of_arrays")
+      integer(c_int) function c_tensors_of_list(comm, list, tensors) bind(c, name="goss_tensors_of_list")
         import
         type(goss_comm), value :: comm
-        integer(c_int), value :: model, count
-        type(c_array), intent(in) :: arrays(*)
+        type(c_list), intent(in) :: list
         type(goss_tensor), intent(inout) :: tensors(*)
       end function
     end interface
     allocate (tensors(size(arrays)))
+    call make_list(arrays, model, exact, entries, modes, list)
+    status = c_tensors_of_list(comm, list, tensors)
+    words = flaw_of_exact(exact, size(arrays))
+    if (words /= "") status = refuse(words)
+  end function
+
+  recursive integer(c_int) function goss_free_lists(comm, model) result(status)
+    type(goss_comm), intent(in) :: comm
+    integer, intent(in), optional :: model
+    interface
+      integer(c_int) function c_free_lists(comm, model) bind(c, name="goss_free_lists")
+        import
+        type(goss_comm), value :: comm
+        integer(c_int), value :: model
+      end function
+    end interface
+    status = c_free_lists(comm, number_of(model))
+  end function
+
+  ! `list` points to `entries` and `modes`.
+  recursive subroutine make_list(arrays, model, exact, entries, modes, list)
+    type(goss_array), intent(in) :: arrays(:)
+    integer, intent(in), optional :: model, exact(:)
+    type(c_array), intent(out), target :: entries(:)
+    integer(c_int), intent(out), target :: modes(:)
+    type(c_list), intent(out) :: list
+    integer :: i
+    list = c_list(0, number_of(model), size(arrays, kind=c_int), c_null_ptr, c_null_ptr)
+    list%struct_size = c_sizeof(list)
+    if (size(arrays) == 0) return
+    list%arrays = c_loc(entries(1))
+    list%modes = c_loc(modes(1))
+    modes(:) = GOSS_ARRAY_BY_CODEC
     do i = 1, size(arrays)
-      list(i) = c_array_of(arrays(i))
+      entries(i) = c_array_of(arrays(i))
+      if (.not. present(exact)) cycle
+      if (any(exact == i)) modes(i) = GOSS_ARRAY_EXACT
     end do
-    status = c_tensors_of_arrays(comm, number_of(model), size(list, kind=c_int), list, tensors)
+  end subroutine
+
+  ! Says why `exact` does not fit a call with so many places, or returns "".
+  recursive character(200) function flaw_of_exact(exact, places) result(words)
+    integer, intent(in), optional :: exact(:)
+    integer, intent(in) :: places
+    integer :: i
+    words = ""
+    if (.not. present(exact)) return
+    do i = size(exact), 1, -1
+      if (exact(i) >= 1 .and. exact(i) <= places) cycle
+      write (words, "(a, i0, a, i0)") "exact= names array ", exact(i), ": give places of arrays, from 1 to ", places
+    end do
   end function
 
   ! The last index counts the rows, unless it is the only index.

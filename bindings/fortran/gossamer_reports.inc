@@ -2,8 +2,9 @@
 
   ! What the last failure on this thread was, and what to do.
   recursive function goss_last_error() result(text)
-    character(c_strlen(c_last_error())) :: text
-    call copy_text(c_last_error(), text)
+    character(length_from_one(c_last_error())) :: text
+    integer :: length
+    call copy_from_one(c_last_error(), text, length)
   end function
 
   recursive function goss_version() result(text)
@@ -25,7 +26,8 @@
     type(goss_comm), intent(in) :: comm
     character(:), allocatable, intent(out) :: text
     character(kind=c_char), allocatable, target :: buffer(:)
-    integer(c_size_t) :: capacity, length
+    integer(c_size_t) :: capacity
+    integer :: length
     type(c_ptr) :: string
     interface
       integer(c_int) function c_comm_describe(comm, text, capacity) bind(c, name="goss_comm_describe")
@@ -44,9 +46,9 @@
       capacity = 4 * capacity
     end do
     string = c_loc(buffer) ! As an argument, gfortran would give this address a hidden length.
-    length = c_strlen(string)
+    length = length_from_one(string)
     allocate (character(length) :: text)
-    call copy_text(string, text)
+    call copy_from_one(string, text, length)
   end function
 
   recursive integer(c_int) function goss_comm_report(comm, format, text) result(status)

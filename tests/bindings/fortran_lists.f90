@@ -12,6 +12,7 @@ program fortran_lists
   type(goss_comm) :: comm
   real(c_float) :: kernel(2, 3, 4)
   real(c_double) :: bias(5), scale
+  real, allocatable :: lacking(:) ! is never allocated
   integer :: rank
 
   call goss_or_stop(goss_comm_create_env("timeout=20", comm))
@@ -24,11 +25,17 @@ program fortran_lists
   call sixteen_arrays()
   call layers_in_a_loop()
   call mistakes()
+  call arrays_that_are_not_allocated()
+  call numbers_in_messages()
   call default_integers()
   call goss_comm_destroy(comm)
-  call goss_or_stop(goss_comm_create_env("timeout=20 node=off codec=topk:ratio=0.1 min_compress=0", comm))
+  call goss_or_stop(goss_comm_create_env("timeout=20 node=off codec=topk:ratio=0.1 min_compress=0 empty_loss=inf", &
+                                         comm))
   call models()
   call exact_sums()
+  call exact_arrays()
+  call freed_lists()
+  call no_samples()
   call reports()
   call goss_comm_destroy(comm)
 contains
@@ -135,6 +142,61 @@ contains
     call expect(status == GOSS_ERR_ARGUMENT .and. index(goss_last_error(), "array(*)") > 0, goss_last_error())
   end subroutine
 
+  subroutine arrays_that_are_not_allocated()
+    real(c_float), allocatable, save :: hydrogen(:), oxygen(:)
+    integer(c_size_t), allocatable :: counts(:)
+    integer(c_int) :: status
+    integer :: round
+    do round = 1, 2 ! The list is new, and then known.
+      if (rank == 1) allocate (oxygen(3), source=100._c_float)
+      if (rank /= 1) allocate (hydrogen(3), source=1._c_float)
+      call goss_allreduce_arrays(comm, scale, hydrogen, oxygen, status=status)
+      call expect(status == GOSS_ERR_MISMATCH, "hydrogen is averaged with oxygen")
+      call expect_words("array 2 of the list is 3 float32 on rank 0 and missing on rank 1")
+      if (rank /= 1) call move_alloc(hydrogen, oxygen)
+      call goss_allreduce_arrays(comm, scale, hydrogen, oxygen)
+      call expect(all(nint(oxygen) == 34), "the mean of an array after an array that all ranks lack")
+      deallocate (oxygen)
+    end do
+    call goss_or_stop(goss_comm_allgather(comm, bias(:rank), hydrogen, counts))
+    call expect(all(counts == [0, 1, 2]), "the counts beside an array that is not allocated")
+  end subroutine
+
+  subroutine numbers_in_messages()
+    real(c_double), target :: t(2, 11)
+    type(goss_tensor), allocatable :: tensors(:)
+    type(goss_tensor) :: own(1)
+    character(:), allocatable :: text
+    integer(c_int) :: status
+    integer :: i
+    t = 0
+    if (rank == 2) t(1, 10) = ieee_value(t(1, 10), ieee_quiet_nan)
+    call goss_allreduce_arrays(comm, [(goss_array(t(:, i)), i=1, 11)], status=status)
+    call expect_words("rank 2 to 'array 10 of the list of model 0, ")
+    call goss_or_stop(goss_tensors_of_arrays(comm, [(goss_array(t(:, i)), i=1, 11)], tensors))
+    status = goss_average(tensors, [(goss_array(t(:, i)), i=1, 11)])
+    call expect_words("rank 2 to 'array 10 of the list of model 0, ")
+    call goss_or_stop(goss_comm_describe(comm, text))
+    call expect(index(text, "'array 11 of the list") > 0 .and. index(text, "'array 0") == 0, text)
+    call goss_allreduce_arrays(comm, bias, lacking, t(:, 10), status=status)
+    call expect_words("rank 2 to 'array 3 of the list of model 0, ")
+    call goss_allreduce_arrays(comm, bias, lacking, t(1, :), status=status)
+    call expect_words("array 3 of the list is a section with holes")
+    call goss_allreduce_arrays(comm, scale, bias(:1 + rank), status=status)
+    call expect_words("array 2 of the list is 1 float64 on rank 0")
+    status = goss_average(tensors([1, 2 + rank]), [goss_array(t(:, 1)), goss_array(t(:, 2))])
+    call expect_words("tensor 2 of the list is 'array 2 of the list")
+    call goss_or_stop(goss_tensor_create(comm, "arrays[0]", GOSS_FLOAT64, [2], own(1)))
+    status = goss_average(own, [goss_array(t(:, 10))])
+    call expect_words("rank 2 to 'arrays[0]' has NaN")
+    call goss_tensor_destroy(own(1))
+  end subroutine
+
+  subroutine expect_words(words)
+    character(*), intent(in) :: words
+    call expect(index(goss_last_error(), words) > 0, goss_last_error() // " lacks: " // words)
+  end subroutine
+
   ! These have 8 bytes under -fdefault-integer-8.
   subroutine default_integers()
     type(goss_tensor) :: tensor, sharded, several(1)
@@ -187,6 +249,41 @@ contains
     call expect(all(nint(bins) == [(3 * i, i=1, size(bins))]), "a sum without a codec is not exact")
     call goss_or_stop(goss_comm_allreduce(comm, bins, GOSS_SUM, codec=""))
     call expect(any(nint(bins) == 0), "the communicator's codec has dropped nothing")
+  end subroutine
+
+  subroutine exact_arrays()
+    real(c_double), target :: lossy(2000), bins(2000)
+    type(goss_tensor), allocatable :: tensors(:)
+    type(goss_stats) :: stats
+    integer(c_int) :: status
+    integer :: i
+    bins = [(i, i=1, size(bins))]
+    lossy = bins
+    call goss_allreduce_arrays(comm, lossy, lacking, bins, op=GOSS_SUM, exact=[3])
+    call expect(all(nint(bins) == [(3 * i, i=1, size(bins))]), "an exact array is not exact")
+    call expect(any(nint(lossy) == 0), "the array beside an exact array is not compressed")
+    call goss_allreduce_arrays(comm, [goss_array(lossy), goss_array(bins)], exact=[2], model=0)
+    call goss_or_stop(goss_tensors_of_arrays(comm, [goss_array(lossy), goss_array(bins)], tensors, exact=[2]))
+    call goss_or_stop(goss_tensor_stats(tensors(2), stats))
+    call expect(stats%calls == 2, "an array that is not allocated gives the other arrays other tensors")
+    call goss_allreduce_arrays(comm, lossy, bins, exact=[2, merge(0, 2, rank == 1)], status=status)
+    call expect_refusal(status, "exact= names array 0")
+  end subroutine
+
+  subroutine freed_lists()
+    character(:), allocatable :: text
+    call goss_or_stop(goss_free_lists(comm, model=7))
+    call goss_or_stop(goss_comm_describe(comm, text))
+    call expect(index(text, "of model 7") == 0 .and. index(text, "of model 0") > 0, text)
+    call goss_or_stop(goss_free_lists(comm))
+    call goss_or_stop(goss_comm_describe(comm, text))
+    call expect(index(text, "of model 0") == 0, text)
+  end subroutine
+
+  subroutine no_samples()
+    type(goss_samples) :: everybodys
+    call goss_allreduce_arrays(comm, bias, mine=goss_samples(0, 0), all=everybodys)
+    call expect(everybodys%loss > huge(everybodys%loss), "no samples give a finite loss")
   end subroutine
 
   subroutine reports()

@@ -31,6 +31,9 @@ program fortran_traps
     call goss_tensor_destroy(layer)
     i = i + 1
   end do
+  gradient = 1e10
+  call goss_allreduce_arrays(comm, gradient, mine=goss_samples(1d30, 0))
+  if (any(abs(gradient - 1e10) > 1e4)) error stop "a large weight changes the mean"
   if (i < 10) error stop "there are more codecs"
   call goss_comm_destroy(comm)
 contains

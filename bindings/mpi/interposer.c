@@ -4,6 +4,7 @@
  *
  * The program stays as it is. docs/mpi_programs.md has the variables. There is one such library for each flavour. */
 #include <sched.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -37,15 +38,19 @@ typedef struct {
   const void* caller;
 } Call;
 
-/* Whether GOSSAMER_PMPI_CALLER names the caller on all ranks. */
-static int is_wanted(const Call* call, const char* caller) {
+/* NULL if GOSSAMER_PMPI_CALLER names the caller on all ranks, or is not set; else the reason for the report. */
+static const char* objection_to_caller(const Call* call) {
+  if (settings.caller[0] == '\0') return NULL;
+  const char* caller = file_of(call->caller);
   const int matches = strstr(caller, settings.caller) != NULL;
-  if (settings.caller[0] == '\0' || is_common(call->comm, (unsigned long)matches)) return matches;
+  if (is_common(call->comm, (unsigned long)matches)) {
+    return matches ? NULL : "GOSSAMER_PMPI_CALLER does not match the caller";
+  }
   fprintf(stderr,
           "gossamer: a sum of %zu elements comes from '%s' here, and from files that GOSSAMER_PMPI_CALLER=%s "
           "%s on other ranks: it is left to MPI\n",
           call->count, caller, settings.caller, matches ? "does not match" : "matches");
-  return 0;
+  return "GOSSAMER_PMPI_CALLER matches the caller on some ranks only";
 }
 
 /* Makes the sum. Meanwhile MPI moves the program's other messages, as it would in MPI_Allreduce: another rank may have
@@ -68,27 +73,56 @@ static int sum(const Call* call, const Ranks* ranks, goss_dtype dtype) {
   return MPI_ERR_OTHER;
 }
 
-/* Returns 1 if the sum has been made here, with what MPI_Allreduce returns in *code; 0 if it is for MPI. What it goes
- * by is the same on all ranks. */
-static int take(const Call* call, int* code) {
-  Ranks* ranks;
+/* Notes why MPI makes a sum. Returns 0. */
+__attribute__((format(printf, 2, 3))) static int leave(Outcome* outcome, const char* format, ...) {
+  va_list values;
+  if (!is_report_wanted()) return 0;
+  va_start(values, format);
+  vsnprintf(outcome->why, sizeof outcome->why, format, values);
+  va_end(values);
+  return 0;
+}
+
+static int leave_for_type(Outcome* outcome, MPI_Datatype type) {
+  char name[MPI_MAX_OBJECT_NAME] = "";
+  int length = 0;
+  if (is_report_wanted() && type != MPI_DATATYPE_NULL) PMPI(Type_get_name)(type, name, &length);
+  return leave(outcome, "the type is %s, and not float or double", length > 0 ? name : "derived");
+}
+
+/* Like take(), and fills the outcome. What it goes by is the same on all ranks. */
+static int try_sum(const Call* call, int* code, Outcome* outcome) {
   int size = 0;
-  if (!has_own_flavour()) return 0;
-  if (call->count == 0 || call->op != MPI_SUM || !is_float(call->type) || call->comm == MPI_COMM_NULL) return 0;
-  ranks = ranks_of(call->comm);
-  if (ranks == NULL) return 0;
+  if (call->count == 0) return leave(outcome, "there are no elements");
+  if (call->op != MPI_SUM) return leave(outcome, "the operation is not MPI_SUM");
+  if (!is_float(call->type)) return leave_for_type(outcome, call->type);
+  Ranks* ranks = ranks_of(call->comm);
+  if (ranks == NULL) return leave(outcome, "the call is not between MPI_Init and MPI_Finalize");
+  if (ranks->objection != NULL) return leave(outcome, "%s", ranks->objection);
   PMPI(Type_size)(call->type, &size); /* an MPI may be built with MPI_REAL of 8 bytes */
-  if ((size != 4 && size != 8) || call->count < ranks->min_bytes / (size_t)size) return 0;
-  Row row = {.count = call->count, .calls = 1};
-  snprintf(row.caller, sizeof row.caller, "%s", file_of(call->caller));
-  row.taken = is_wanted(call, file_of(call->caller)) && can_sum(ranks, call->comm, call->count * (size_t)size);
-  if (row.taken) {
-    const double start = PMPI(Wtime)();
-    *code = sum(call, ranks, size == 4 ? GOSS_FLOAT32 : GOSS_FLOAT64);
-    row.seconds = PMPI(Wtime)() - start;
+  if (size != 4 && size != 8) return leave_for_type(outcome, call->type);
+  if (call->count < ranks->min_bytes / (size_t)size) {
+    return leave(outcome, "the sum has less than %zu bytes (GOSSAMER_PMPI_MIN)", ranks->min_bytes);
   }
-  add_to_report(&row);
-  return row.taken;
+
+  outcome->is_large = 1;
+  const char* objection = objection_to_caller(call);
+  if (objection == NULL) objection = prepare_sum(ranks, call->comm, call->count * (size_t)size);
+  if (objection != NULL) return leave(outcome, "%s", objection);
+  const double start = PMPI(Wtime)();
+  *code = sum(call, ranks, size == 4 ? GOSS_FLOAT32 : GOSS_FLOAT64);
+  outcome->seconds = PMPI(Wtime)() - start;
+  return 1;
+}
+
+/* Returns 1 if the sum has been made here, with what MPI_Allreduce returns in *code; 0 if it is for MPI. */
+static int take(const Call* call, int* code) {
+  Outcome outcome = {0};
+  int ranks = 0;
+  if (!has_own_flavour() || call->comm == MPI_COMM_NULL) return 0;
+  const int taken = try_sum(call, code, &outcome);
+  if (is_report_wanted() && is_reporter(call->comm, &ranks)) add_to_report(call->caller, ranks, call->count, &outcome);
+  return taken;
 }
 
 #define NEXT(function) FUNCTION(next_function, function)
@@ -131,45 +165,59 @@ GOSS_API int MPI_Allreduce_c(const void* in, void* out, MPI_Count count, MPI_Dat
 }
 #endif
 
-#ifdef OPEN_MPI
-/* Open MPI's Fortran functions call this name. Calls from anywhere else are meant for MPI itself. */
+/* The Fortran functions of Open MPI and of some relatives of MPICH call the names with P. Calls from anywhere else are
+ * meant for MPI itself. */
 GOSS_API int PMPI_Allreduce(const void* in, void* out, int count, MPI_Datatype type, MPI_Op op, MPI_Comm comm) {
   const Call call = {in, out, (size_t)(count < 0 ? 0 : count), type, op, comm, caller_or(NULL)};
   int code = MPI_SUCCESS;
   return call.caller != NULL && take(&call, &code) ? code : NEXT(PMPI_Allreduce)(in, out, count, type, op, comm);
 }
+
+#if MPI_VERSION >= 4
+GOSS_API int PMPI_Allreduce_c(const void* in, void* out, MPI_Count count, MPI_Datatype type, MPI_Op op, MPI_Comm comm) {
+  const Call call = {in, out, (size_t)(count < 0 ? 0 : count), type, op, comm, caller_or(NULL)};
+  int code = MPI_SUCCESS;
+  if (call.caller != NULL && take(&call, &code)) return code;
+  return FUNCTION(next_or_older, PMPI_Allreduce_c)(in, out, count, type, op, comm);
+}
 #endif
 
 /* MPI's own Fortran function converts the arguments, and calls a function above. So only the caller is noted here. */
-#define FORTRAN_ALLREDUCE(name)                                                                          \
+#define FORTRAN_ALLREDUCE(name)                                                                         \
   GOSS_API void name(void* in, void* out, void* count, void* type, void* op, void* comm, void* error) { \
-    fortran_caller = __builtin_return_address(0);                                                        \
-    NEXT(name)(in, out, count, type, op, comm, error);                                                   \
-    fortran_caller = NULL;                                                                               \
+    fortran_caller = __builtin_return_address(0);                                                       \
+    NEXT(name)(in, out, count, type, op, comm, error);                                                  \
+    fortran_caller = NULL;                                                                              \
   }
 FORTRAN_ALLREDUCE(mpi_allreduce_)
 FORTRAN_ALLREDUCE(mpi_allreduce_f08_)
 FORTRAN_ALLREDUCE(mpi_allreduce_f08ts_)
+FORTRAN_ALLREDUCE(mpi_allreduce_f08ts_large_)
 
 static void look_for_profiler(void) {
   static const char* const kNames[] = {"MPI_Allreduce", "mpi_allreduce_", "mpi_allreduce_f08_", "mpi_allreduce_f08ts_"};
   for (size_t i = 0; i < sizeof kNames / sizeof *kNames; ++i) {
     const char* file = file_that_hides(kNames[i]);
     if (file == NULL) continue;
-    PMPI(Comm_rank)(MPI_COMM_WORLD, &rank_of_world);
     report_hidden(kNames[i], file);
     return;
   }
 }
 
+static void after_init(void) {
+  PMPI(Comm_rank)(MPI_COMM_WORLD, &rank_of_world);
+  begin_report();
+  look_for_profiler();
+}
+
 /* The wrong flavour is refused before the program has computed anything. Profilers and Open MPI's Fortran functions
  * call the names with P. */
-#define INIT(function, parameters, ...)                             \
-  GOSS_API int function parameters {                                \
-    const int is_mpi = has_own_flavour();                           \
-    const int code = NEXT(function)(__VA_ARGS__);                   \
-    if (is_mpi && code == MPI_SUCCESS) look_for_profiler();         \
-    return code;                                                    \
+#define INIT(function, parameters, ...)              \
+  GOSS_API int function parameters {                 \
+    const int is_mpi = has_own_flavour();            \
+    const int code = NEXT(function)(__VA_ARGS__);    \
+    if (is_mpi && code == MPI_SUCCESS) after_init(); \
+    return code;                                     \
   }
 INIT(MPI_Init, (int* count, char*** words), count, words)
 INIT(PMPI_Init, (int* count, char*** words), count, words)

@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <limits.h>
 #include <pthread.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -94,12 +93,6 @@ static unsigned long hash_of(const void* data, size_t bytes) {
   return hash;
 }
 
-static int holds_everywhere(MPI_Comm comm, int condition) {
-  int all = condition != 0;
-  PMPI(Allreduce)(MPI_IN_PLACE, &all, 1, MPI_INT, MPI_MIN, comm);
-  return all;
-}
-
 /* What ranks compare when they first meet. */
 enum { SETTINGS, HOST, THREADS, GPU_DEVICE, NUMBER, FACTS };
 
@@ -157,10 +150,12 @@ static Ranks* meet(MPI_Comm comm) {
   int is_same[FACTS], inter = 0, size = 0, level = MPI_THREAD_SINGLE;
   Ranks *ranks = calloc(1, sizeof *ranks), *known;
   if (ranks == NULL) abort();
-  ranks->min_bytes = SIZE_MAX;
   PMPI(Comm_test_inter)(comm, &inter);
   PMPI(Comm_size)(comm, &size);
-  if (inter || size == 1) return ranks;
+  if (inter || size == 1) {
+    ranks->objection = inter ? "the communicator is an intercommunicator" : "the communicator has one rank";
+    return ranks;
+  }
   PMPI(Query_thread)(&level);
   facts[SETTINGS] = hash_of(&settings, sizeof settings);
   facts[HOST] = hash_of_host();
@@ -173,8 +168,10 @@ static Ranks* meet(MPI_Comm comm) {
             "gossamer: GOSSAMER_PMPI_MIN, GOSSAMER_PMPI_CALLER or GOSSAMER_CODEC differ between ranks (here %s): "
             "all sums are left to MPI\n",
             settings.caller);
+    ranks->objection = "the ranks have different settings";
     return ranks;
   }
+  ranks->objection = objection_to_settings;
   ranks->min_bytes = settings.min_bytes > 0 ? settings.min_bytes : least_bytes(size, is_same[HOST]);
   ranks->price = settings.min_bytes > 0 ? 0 : kPrice;
   ranks->number = facts[NUMBER];
@@ -271,14 +268,30 @@ static void connect_ranks(Ranks* ranks, MPI_Comm mpi_comm) {
   pthread_mutex_unlock(&mutex);
 }
 
-/* Whether this rank can make another communicator, and these ranks have earned it. */
-static int can_connect(const Ranks* ranks) {
-  int can;
+/* What keeps ranks from connecting. Of different obstacles the ranks name the last. */
+enum { NO_OBSTACLE, NOT_EARNED, FEW_DESCRIPTORS, FAILED };
+
+/* What keeps this rank from making another communicator for these ranks. */
+static int own_obstacle(const Ranks* ranks) {
+  int obstacle = NO_OBSTACLE;
   pthread_mutex_lock(&mutex);
-  can = (settings.min_bytes > 0 || ranks->bytes / kPrice > connected) && !has_failed && has_descriptors();
-  if (can && !load_gossamer()) has_failed = 1, can = 0;
+  if (has_failed) {
+    obstacle = FAILED;
+  } else if (settings.min_bytes == 0 && ranks->bytes / kPrice <= connected) {
+    obstacle = NOT_EARNED;
+  } else if (!has_descriptors()) {
+    obstacle = FEW_DESCRIPTORS;
+  } else if (!load_gossamer()) {
+    has_failed = 1, obstacle = FAILED;
+  }
   pthread_mutex_unlock(&mutex);
-  return can;
+  return obstacle;
+}
+
+static const char* in_words(int obstacle) {
+  if (obstacle == FAILED) return "connecting has failed, for the reason that a rank has printed";
+  if (obstacle == FEW_DESCRIPTORS) return "a rank has too few file descriptors (ulimit -n)";
+  return "the sums do not pay for connecting yet (GOSSAMER_PMPI_MIN)";
 }
 
 /* Whether any rank may have its arrays on a GPU of AMD or Intel. Collective. */
@@ -289,12 +302,46 @@ static int may_use_gpu(Ranks* ranks, MPI_Comm comm) {
   return ranks->gpu_library != 0;
 }
 
-int can_sum(Ranks* ranks, MPI_Comm comm, size_t bytes) {
-  if (ranks->gpu_library != 0) return 0;
-  if (ranks->comm != NULL) return !ranks->has_gpu_device || !may_use_gpu(ranks, comm);
+const char* prepare_sum(Ranks* ranks, MPI_Comm comm, size_t bytes) {
+  static const char kGpu[] = "the arrays may be on a GPU";
+  if (ranks->gpu_library != 0) return kGpu;
+  if (ranks->comm != NULL) return ranks->has_gpu_device && may_use_gpu(ranks, comm) ? kGpu : NULL;
   ranks->bytes += bytes;
-  if (ranks->bytes < ranks->price || may_use_gpu(ranks, comm)) return 0;
-  if (holds_everywhere(comm, can_connect(ranks))) connect_ranks(ranks, comm);
+  if (ranks->bytes < ranks->price) return in_words(ranks->obstacle);
+  if (may_use_gpu(ranks, comm)) return kGpu;
+  const int own = own_obstacle(ranks);
+  PMPI(Allreduce)(&own, &ranks->obstacle, 1, MPI_INT, MPI_MAX, comm);
   ranks->price = 2 * ranks->bytes;
-  return ranks->comm != NULL;
+  if (ranks->obstacle == NO_OBSTACLE) {
+    connect_ranks(ranks, comm);
+    if (ranks->comm != NULL) return NULL;
+    ranks->obstacle = FAILED;
+  }
+  return in_words(ranks->obstacle);
+}
+
+static int has_rank_0_of_world(MPI_Comm comm) {
+  MPI_Group world, group;
+  const int zero = 0;
+  int rank = MPI_UNDEFINED;
+  PMPI(Comm_group)(MPI_COMM_WORLD, &world);
+  PMPI(Comm_group)(comm, &group);
+  PMPI(Group_translate_ranks)(world, 1, &zero, group, &rank);
+  PMPI(Group_free)(&group);
+  PMPI(Group_free)(&world);
+  return rank != MPI_UNDEFINED;
+}
+
+int is_reporter(MPI_Comm comm, int* size) {
+  int initialized = 0, finalized = 0, rank = -1, rank_in_world = -1, size_of_world = 0;
+  PMPI(Initialized)(&initialized);
+  PMPI(Finalized)(&finalized);
+  if (PMPI(Comm_rank)(comm, &rank) != MPI_SUCCESS) return 0;
+  PMPI(Comm_size)(comm, size);
+  if (!initialized || finalized) return rank == 0;
+  PMPI(Comm_rank)(MPI_COMM_WORLD, &rank_in_world);
+  if (rank_in_world != 0) return rank == 0 && !has_rank_0_of_world(comm);
+  PMPI(Comm_size)(MPI_COMM_WORLD, &size_of_world);
+  if (*size == size_of_world) *size = 0;
+  return 1;
 }

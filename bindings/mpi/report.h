@@ -1,25 +1,30 @@
-/* The table that GOSSAMER_PMPI_REPORT asks for: who sums how much, and by whom. */
+/* The tables that GOSSAMER_PMPI_REPORT asks for: who sums how much, by whom, and why. A process prints its own rows
+ * when it ends. The report sends no message, so it needs neither MPI_Finalize nor the variable on all ranks. */
 #ifndef GOSSAMER_PMPI_REPORT_H
 #define GOSSAMER_PMPI_REPORT_H
 
 #include <stddef.h>
 
-/* Large sums of `count` elements that one library or program has called for. */
+/* What has become of one MPI_Allreduce. */
 typedef struct {
-  char caller[64];
-  size_t count;
-  int taken; /* by Gossamer, else by MPI */
-  long calls;
-  double seconds;
-} Row;
+  int is_large;   /* a sum of floats that has the size for Gossamer */
+  char why[128];  /* MPI has made it; empty if Gossamer has */
+  double seconds; /* that Gossamer took */
+} Outcome;
 
-/* Adds the calls and the seconds to those of the same caller, count and way. Thread-safe. */
-void add_to_report(const Row* calls);
+/* Whether a report is asked for. Thread-safe, as are all functions here. */
+int is_report_wanted(void);
 
-/* Lets the report say that sums were left to MPI because a rank has loaded this library. Thread-safe. */
+/* Says that MPI has started in this process. Rank 0 then reports even if it sees no sum. */
+void begin_report(void);
+
+/* Adds a call that the code at `caller` has made. `ranks` is the size of the communicator; 0 if that has all ranks. */
+void add_to_report(const void* caller, int ranks, size_t count, const Outcome* outcome);
+
+/* Lets the report say that sums were left to MPI because a rank has loaded this library. */
 void report_gpu_library(const char* name);
 
-/* Lets the report say that `file` has a function of this name, which hides this library's function. Thread-safe. */
+/* Lets the report say that `file` has a function of this name, which hides this library's function. */
 void report_hidden(const char* name, const char* file);
 
 #endif

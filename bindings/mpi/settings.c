@@ -8,6 +8,7 @@
 #include "symbols.h"
 
 Settings settings;
+const char* objection_to_settings;
 int rank_of_world;
 
 static void say(const char* words) {
@@ -32,6 +33,7 @@ void read_settings(void) {
   if (end != NULL && (end == smallest || *end != '\0')) {
     say("GOSSAMER_PMPI_MIN is no number of bytes: all sums are left to MPI");
     settings.min_bytes = SIZE_MAX;
+    objection_to_settings = "GOSSAMER_PMPI_MIN is no number";
   }
   copy_variable(settings.caller, sizeof settings.caller, "GOSSAMER_PMPI_CALLER");
   copy_variable(settings.codec, sizeof settings.codec, "GOSSAMER_CODEC");
@@ -39,5 +41,6 @@ void read_settings(void) {
     say("GOSSAMER_CODEC would change sums of the whole program: set GOSSAMER_PMPI_CALLER to a part of the name of the "
         "library or program whose sums may be compressed. Until then all sums are left to MPI");
     settings.min_bytes = SIZE_MAX;
+    objection_to_settings = "GOSSAMER_CODEC is set without GOSSAMER_PMPI_CALLER";
   }
 }

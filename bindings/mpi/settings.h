@@ -12,6 +12,7 @@ typedef struct {
 } Settings;
 
 extern Settings settings;
+extern const char* objection_to_settings; /* why this rank's settings leave all sums to MPI; or NULL */
 extern int rank_of_world;
 
 /* To be called once MPI runs. */

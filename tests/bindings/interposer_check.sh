@@ -110,6 +110,7 @@ expect_taken 0 "a caller that does not match"
 run 2 "$work/c" GOSSAMER_CODEC=int8
 expect_taken 0 "compressed without a caller"
 grep -q "set GOSSAMER_PMPI_CALLER" "$work/report"
+expect_said " GOSSAMER_CODEC is set without"
 
 echo "== profilers"
 "$cc" -O1 -DOWN_ALLREDUCE "$here/sums.c" -o "$work/own"
@@ -139,6 +140,7 @@ for name in libamdhip64.so.6 libhsa-runtime64.so.1 libze_loader.so.1; do
   launch 2 "$work/habits gpu sum sum" GOSSAMER_PMPI_MIN=0 "GPU_LIBRARY=$work/$name"
   expect_taken 0 "with $name on one rank"
   expect_said "a rank has loaded ${name%%.*}.*left to MPI"
+  expect_said "MPI  because the arrays may be on a GPU"
 done
 for device in kfd dri/renderD128; do
   rm -rf "$work/root" && mkdir -p "$work/root/dev/dri" && touch "$work/root/dev/$device"
@@ -153,13 +155,16 @@ on_rank_1 settings "export GOSSAMER_PMPI_MIN=2000000"
 run 2 "$work/settings"
 expect_taken 0 "with different settings"
 grep -q "differ between ranks" "$work/report"
+expect_said " the ranks have different settings"
 on_rank_1 topology "export GOSSAMER_TOPOLOGY=nonsense"
 run 2 "$work/topology"
 expect_taken 0 "with a configuration that one rank refuses"
 grep -q "nonsense.*sums are left to MPI" "$work/report"
+expect_said "MPI  because connecting has failed"
 on_rank_1 descriptors "ulimit -n 40"
 run 2 "$work/descriptors"
 expect_taken 0 "with too few descriptors on one rank"
+expect_said "MPI  because a rank has too few file descriptors"
 
 echo "== what programs do"
 # habits WANTED MIN CASE…: so many sums are Gossamer's, of MIN bytes and more.
@@ -168,6 +173,7 @@ habits() {
   [ "$1" = any ] || expect_taken "$1" "${*:3}"
 }
 habits 7 0 late freed forked inter empty real8
+grep -q " the communicator is an intercommunicator" "$work/report"
 habits any 100000 many
 habits any 100000 threads
 # A session of Intel MPI also starts MPI_COMM_WORLD.

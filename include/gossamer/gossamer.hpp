@@ -396,7 +396,8 @@ class Comm {
   template <typename MpiComm, typename = std::enable_if_t<std::is_scalar_v<MpiComm>>>
   explicit Comm(MpiComm mpi_comm, const std::string& config = "") {
     static_assert(detail::kIsMpiComm<MpiComm>,
-                  "pass an MPI_Comm and include <gossamer/gossamer_mpi.h>, or call goss::Comm::from_env without MPI");
+                  "pass an MPI_Comm and include <gossamer/gossamer_mpi.h>, or call goss::Comm::from_env without MPI. "
+                  "For a goss_comm* call goss::Comm::adopt or goss::Comm::borrow");
     goss_comm* made = nullptr;
     check(goss_comm_create_mpi(mpi_comm, config.c_str(), &made));
     handle_.reset(made, goss_comm_destroy);
@@ -413,9 +414,17 @@ class Comm {
   [[nodiscard]] static Comm from_env(const std::string& config = "") {
     goss_comm* made = nullptr;
     check(goss_comm_create_env(config.c_str(), &made));
-    Comm comm;
-    comm.handle_.reset(made, goss_comm_destroy);
-    return comm;
+    return adopt(made);
+  }
+
+  /// Takes over a communicator that C or Fortran has made. The result destroys that communicator, so the caller must
+  /// not. Throws ARGUMENT for a null pointer.
+  [[nodiscard]] static Comm adopt(goss_comm* made) { return holding(made, goss_comm_destroy); }
+
+  /// Uses a communicator that stays its owner's. The owner may destroy it only after the result, and after the tensors
+  /// and requests that were made from the result. Throws ARGUMENT for a null pointer.
+  [[nodiscard]] static Comm borrow(goss_comm* made) {
+    return holding(made, [](goss_comm* /*made*/) {});
   }
 
   /// Makes an empty handle, like one that was moved from.
@@ -534,6 +543,13 @@ class Comm {
   }
 
  private:
+  static Comm holding(goss_comm* made, void (*end)(goss_comm*)) {
+    if (made == nullptr) throw Error(GOSS_ERR_ARGUMENT, "the communicator is null: make it first by goss_comm_create");
+    Comm comm;
+    comm.handle_.reset(made, end);
+    return comm;
+  }
+
   static const char* spec_for(const Array& data, const std::string& codec) noexcept {
     return data.is_exact() ? "identity" : detail::spec_or_null(codec);
   }

@@ -185,6 +185,15 @@ void mixes_when_due(const goss::Comm& comm) {
   expect(model == Doubles(6, 6), "the mean in the second step");
 }
 
+/// A second goss_comm_destroy of the owner's communicator would crash the later tests.
+void borrows(const goss::Comm& owner) {
+  expect_error(GOSS_ERR_ARGUMENT, "null", [] { (void)goss::Comm::borrow(nullptr); });
+  expect_error(GOSS_ERR_ARGUMENT, "null", [] { (void)goss::Comm::adopt(nullptr); });
+  Doubles ones(2, 1);
+  goss::Comm::borrow(owner.get()).tensor("borrowed", GOSS_FLOAT64, {2}).allreduce(ones, GOSS_SUM);
+  expect(ones == Doubles(2, 3) && owner.allreduce(1, GOSS_SUM) == 3, "that the owner keeps its communicator");
+}
+
 void ends_in_any_order(goss::Comm comm) {
   Doubles sum(1000, comm.rank());
   Doubles mean(1000, 3 * comm.rank());
@@ -221,6 +230,7 @@ int main(int argc, char** /*argv*/) {
   refuses_data_that_do_not_fit(comm);
   resumes_with_the_same_bits(comm);
   mixes_when_due(comm);
+  borrows(comm);
   comm.barrier();
   expect(comm.stats().bytes_sent > 0, "statistics");
   ends_in_any_order(std::move(comm));

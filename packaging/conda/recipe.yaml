@@ -47,5 +47,7 @@ tests:
 
 about:
   summary: Compressed averaging of gradients between ranks, without a master
-  license: BSD-3-Clause
-  license_file: LICENSE
+  license: BSD-3-Clause AND Apache-2.0 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND MIT AND MPL-2.0
+  license_file:
+    - LICENSE
+    - licenses/

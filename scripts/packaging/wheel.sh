@@ -28,9 +28,9 @@ fi
 export CC=${compiler}gcc CXX=${compiler}g++ AR=${compiler}ar RANLIB=${compiler}ranlib
 
 # build_dependencies FOLDER NAME SOURCES COMPILER: static libraries, and the headers of Debian's packages without
-# Debian's glibc. The licences of all that the wheel will contain go to FOLDER/licences.
+# Debian's glibc.
 build_dependencies() (
-  mkdir -p "$1"/{include,lib/pkgconfig,share/cmake,licences,objects} && cd "$1/objects" || exit
+  mkdir -p "$1"/{include,lib/pkgconfig,share/cmake,objects} && cd "$1/objects" || exit
   export CFLAGS='-O2 -fPIC' CXXFLAGS='-O2 -fPIC'
   cp -a "$3/hwloc" . && cd hwloc && ./configure --host "$processor-linux-gnu" --prefix "$1" --enable-static \
     --disable-{shared,io,libxml2,cairo,libudev} && make -j "$(nproc)" -C hwloc install && make -C include install &&
@@ -46,9 +46,6 @@ build_dependencies() (
     printf 'Name: %s\nDescription: headers\nVersion: %s\nCflags: -I%s\n' $name "$(pkg-config --modversion $name)" \
       "$1/include" >"$1/lib/pkgconfig/$name.pc"
   done
-  cp "$3/hwloc/COPYING" "$1/licences/hwloc" && cp "$3/highway/LICENSE" "$1/licences/highway" &&
-    cp "$3/pugixml/LICENSE.md" "$1/licences/pugixml" || exit
-  for name in eigen3 cli11 ucx; do cp "/usr/share/doc/lib$name-dev/copyright" "$1/licences/$name" || exit; done
   rm -rf "$1/objects"
 )
 
@@ -86,9 +83,7 @@ if [ -n "$toolchain" ]; then
   quietly wheel-repair.log "Tagging" "$tools/bin/python" -m wheel tags --remove \
     --platform-tag "manylinux_2_28_$processor" "$raw"/repaired/*.whl
 fi
-quietly wheel-licences.log "Unpacking" "$tools/bin/python" -m wheel unpack -d "$raw/unpacked" "$raw"/repaired/*.whl
-cp "$dependencies"/licences/* "$raw"/unpacked/*/*.dist-info/licenses
-quietly wheel-licences.log "Adding licences" "$tools/bin/python" -m wheel pack -d "$folder" "$raw"/unpacked/*
+cp "$raw"/repaired/*.whl "$folder"
 wheel=$folder/$(basename "$raw"/repaired/*.whl)
 
 quietly wheel-check.log "Trying the wheel" "$root/tests/install/wheel_check.sh" "$wheel" "$processor" "$toolchain"

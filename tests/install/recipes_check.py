@@ -1,4 +1,7 @@
-"""recipes_check.py CMakeCache.txt: the recipes below packaging/ have the version and the options of CMakeLists.txt."""
+"""recipes_check.py CMakeCache.txt: the recipes below packaging/ have the version and the options of CMakeLists.txt.
+
+The recipes also have the licences of all dependencies, and leave out the assertions.
+"""
 
 import re
 import sys
@@ -32,5 +35,23 @@ compile(spack, "spack/package.py", "exec")
 variants = set(re.findall(r'\bvariant\("(\w+)"', spack))
 used = set(re.findall(r'define_from_variant\("\w+", "(\w+)"\)', spack)) | set(re.findall(r'"[+~](\w+)"', spack))
 wrong += [f"spack/package.py uses the variant {name} without declaring it" for name in sorted(used - variants)]
+
+root = packaging.parent
+for name in ("debian/rules", "conda/recipe.yaml", "spack/package.py", "../pyproject.toml", "../scripts/install.sh",
+             "../scripts/packaging/wheel.sh"):
+    if re.search("GOSSAMER_ASSERTIONS|--preset|(configure|build) release", (packaging / name).read_text()):
+        wrong.append(f"{name} builds with assertions")
+
+notice = (root / "licenses/NOTICE.txt").read_text().splitlines()
+projects, licences, texts, *_ = zip(*[map(str.strip, line.split("|")) for line in notice if "https://" in line])
+wrong += [f"licenses/{text} is missing" for text in texts if not (root / "licenses" / text).is_file()]
+found = re.findall(r"(?:pkg_check_modules|find_package)\((\w+)", (root / "cmake/dependencies.cmake").read_text())
+for name in sorted({*found, "XLA"} - {"PkgConfig", "Threads"}):
+    if name.lower().removesuffix("3") not in " ".join(projects).lower():
+        wrong.append(f"licenses/NOTICE.txt lacks {name}")
+for name in ("conda/recipe.yaml", "../pyproject.toml"):
+    expression = re.search(r'^ *license(?::| =) "?([^"\n]*)', (packaging / name).read_text(), re.MULTILINE)[1]
+    if set(expression.split(" AND ")) != {"BSD-3-Clause", *licences}:
+        wrong.append(f"{name} declares {expression}, but licenses/NOTICE.txt has {sorted(set(licences))}")
 
 sys.exit("\n".join(wrong) or 0)

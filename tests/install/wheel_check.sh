@@ -3,11 +3,15 @@
 # Fortran. TOOLCHAIN is a folder with conda-forge's compiler and glibc 2.28, under whose loader programs then also run.
 set -euo pipefail
 wheel=$1 processor=$2 toolchain=${3:-}
+root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 unset PYTHONPATH GOSSAMER_LIBRARY CC CXX
 /usr/bin/python3 -m venv env
+
+env/bin/python -m zipfile -e "$wheel" unpacked
+diff -r "$root/licenses" unpacked/*.dist-info/licenses/licenses
 
 # on_two_ranks COMMAND…
 on_two_ranks() {

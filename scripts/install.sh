@@ -23,15 +23,10 @@ options=()
 provide_dependencies "$prefix/dependencies" "$root/build/install-tools"
 use_ccache  # which a fresh machine has only now
 cd "$root"
-# With the options of the tests' build, ccache has the objects for that build, too. Those options make warnings errors,
-# which is safe only with the compiler whose warnings are known.
-werror=OFF
-if [ -z "${CXX:-}${CXXFLAGS:-}${CC:-}${CFLAGS:-}${options[*]}" ] &&
-  [ "$(c++ -dumpfullversion -dumpversion) $(uname -m)" = "12.2.0 x86_64" ]; then werror=ON; fi
 jobs=${CMAKE_BUILD_PARALLEL_LEVEL:-$(env -u OMP_NUM_THREADS nproc)}  # more jobs than cores only cost time
 echo "Building (log: build/logs/install.log) …"
 quietly configure-install.log "Configuring" cmake --fresh -S . -B build/install -G Ninja -DCMAKE_BUILD_TYPE=Release \
-  -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_WERROR=$werror -DCMAKE_INSTALL_LIBDIR=lib "${options[@]}"
+  -DBUILD_TESTING=OFF -DGOSSAMER_BUILD_EXAMPLES=OFF -DCMAKE_INSTALL_LIBDIR=lib "${options[@]}"
 quietly install.log "Building" cmake --build build/install -j "$jobs"
 quietly install.log "Installing" cmake --install build/install --prefix "$prefix"
 sed -n 's/^-- \(Programs with MPI\|UCX is left out\)/\1/p' "$logs/configure-install.log"

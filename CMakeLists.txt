@@ -4,12 +4,15 @@ project(gossamer VERSION 0.1.0 LANGUAGES C CXX
 
 if(PROJECT_IS_TOP_LEVEL)
   include(CTest)  # for its option BUILD_TESTING
+else()
+  set(CMAKE_MODULE_PATH "")  # The host's modules would hide CMake's own, such as FindThreads.
 endif()
 include(CMakeDependentOption)
 cmake_dependent_option(GOSSAMER_BUILD_TESTS "Build the tests" ${PROJECT_IS_TOP_LEVEL} BUILD_TESTING OFF)
 option(GOSSAMER_BUILD_TOOLS "Build the gossamer command" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_BUILD_BINDINGS "Build the adapters to MPI programs" ${PROJECT_IS_TOP_LEVEL})
+option(GOSSAMER_INSTALL "Add the rules that install Gossamer" ON)
 option(GOSSAMER_WERROR "Treat warnings as errors" OFF)
 option(GOSSAMER_ASSERTIONS "Check the invariants of the library also in an optimised build" OFF)
 set(GOSSAMER_SANITIZE "" CACHE STRING "Sanitizers to build with: address,undefined or thread")
@@ -28,42 +31,53 @@ set(CMAKE_VISIBILITY_INLINES_HIDDEN ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
-list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
+set(static OFF)
+if(DEFINED BUILD_SHARED_LIBS AND NOT BUILD_SHARED_LIBS AND NOT SKBUILD)
+  set(static ON)
+  if(GOSSAMER_BUILD_TESTS)
+    message(STATUS "The tests are left out: they need BUILD_SHARED_LIBS on or unset")
+    set(GOSSAMER_BUILD_TESTS OFF)
+  endif()
+endif()
+
 include(GNUInstallDirs)
 list(PREPEND CMAKE_INSTALL_RPATH "$ORIGIN/../${CMAKE_INSTALL_LIBDIR}")  # An administrator may have set further folders.
-include(dependencies)
-include(floating_point)
-include(warnings)
+include(cmake/dependencies.cmake)
+include(cmake/floating_point.cmake)
+include(cmake/warnings.cmake)
 if(GOSSAMER_BUILD_TESTS OR GOSSAMER_BUILD_TOOLS OR GOSSAMER_BUILD_EXAMPLES OR GOSSAMER_BUILD_BINDINGS)
-  include(mpi_flavours)  # the library itself needs no MPI
+  include(cmake/mpi_flavours.cmake)  # the library itself needs no MPI
 endif()
 
-include(units)
-include(library)
+include(cmake/units.cmake)
+include(cmake/library.cmake)
 
-# What users link: nothing but goss_* visible, and no dependency in its interface.
-add_library(gossamer SHARED)
-add_library(gossamer::gossamer ALIAS gossamer)
+# What users link: nothing but goss_* visible, and no header of a dependency in its interface.
 # Until 1.0 a minor version may change the interface: what the SONAME, the symbols' version and the CMake package say.
 set(interface ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
-configure_file(cmake/exports.map.in exports.map @ONLY)
-set_target_properties(gossamer PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${interface}
-  LINK_DEPENDS ${PROJECT_BINARY_DIR}/exports.map)
-if(SKBUILD)
-  set_target_properties(gossamer PROPERTIES VERSION ${interface})  # a wheel has no symbolic links
+set(public_headers $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
+set(shared_library gossamer)
+if(static)
+  include(cmake/static_library.cmake)
+  # Python and the preloaded library open the shared library at run time, and XLA's call must use Python's copy.
+  set(shared_library "")
+  if(GOSSAMER_BUILD_BINDINGS OR GOSSAMER_XLA STREQUAL "ON")
+    set(shared_library gossamer_shared)
+  endif()
 endif()
-target_include_directories(gossamer INTERFACE
-  $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
-target_link_libraries(gossamer PRIVATE ${gossamer_parts} gossamer_internals)
-target_link_options(gossamer PRIVATE
-  LINKER:--version-script=${PROJECT_BINARY_DIR}/exports.map LINKER:--as-needed)
+if(shared_library)
+  include(cmake/shared_library.cmake)
+endif()
+add_library(gossamer::gossamer ALIAS gossamer)
 
-include(gossamer-fortran)
+include(cmake/gossamer-fortran.cmake)
 gossamer_declare_fortran(${PROJECT_SOURCE_DIR}/bindings/fortran)
 
-include(cuda_kernels)
-include(xla_call)
-include(install_rules)
+include(cmake/cuda_kernels.cmake)
+include(cmake/xla_call.cmake)
+if(GOSSAMER_INSTALL)
+  include(cmake/install_rules.cmake)
+endif()
 
 if(GOSSAMER_BUILD_BINDINGS)
   add_subdirectory(bindings)

@@ -18,6 +18,17 @@ function(gossamer_declare_fortran sources)
   endif()
 endfunction()
 
+# gossamer_bundle_fortran(<library> <folder>): for a library of the project that links gossamer::fortran, and is
+# installed. The library gets the modules' objects, and the compiled modules are installed to the folder.
+function(gossamer_bundle_fortran library folder)
+  set(modules gossamer_fortran_modules)
+  target_sources(${library} PRIVATE "$<$<TARGET_EXISTS:${modules}>:$<TARGET_OBJECTS:${modules}>>")
+  foreach(name gossamer gossamer_mpi gossamer_mpi_sessions)
+    install(FILES "$<$<TARGET_EXISTS:${modules}>:$<TARGET_PROPERTY:${modules},Fortran_MODULE_DIRECTORY>/${name}.mod>"
+      DESTINATION "${folder}" OPTIONAL)
+  endforeach()
+endfunction()
+
 function(gossamer_finish_fortran)
   get_directory_property(parent PARENT_DIRECTORY)
   if(parent)
@@ -51,6 +62,7 @@ function(gossamer_add_fortran_library)
   if(CMAKE_Fortran_COMPILER_ID STREQUAL "GNU")
     # These come after the project's flags, which may ask for an older standard or make errors of warnings.
     target_compile_options(${library} PRIVATE -std=gnu -ffree-line-length-none -w)
+    gossamer_allow_coarrays(${library})
   endif()
 
   # Another directory may have found MPI. Its target is not visible here, but its results are in the cache.
@@ -65,6 +77,20 @@ function(gossamer_add_fortran_library)
     endif()
   endif()
   set_property(TARGET gossamer::fortran PROPERTY INTERFACE_LINK_LIBRARIES ${library} gossamer::gossamer)
+endfunction()
+
+# Under -fcoarray gfortran adds hidden components to a type that lacks them. A module of the project that was compiled
+# with that flag would then disagree with Gossamer's modules. So these always have the components. A flag that all of
+# the project has stays in force, also if a wrapper such as caf adds it.
+function(gossamer_allow_coarrays library)
+  set(probe "${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/gossamer_coarrays")
+  file(WRITE "${probe}.f90" "subroutine probe()\n  sync all\nend subroutine\n")
+  set(CMAKE_TRY_COMPILE_TARGET_TYPE STATIC_LIBRARY)
+  set(CMAKE_TRY_COMPILE_CONFIGURATION "${CMAKE_BUILD_TYPE}")
+  try_compile(GOSSAMER_HAS_COARRAYS "${probe}" "${probe}.f90")
+  if(NOT GOSSAMER_HAS_COARRAYS)
+    target_compile_options(${library} BEFORE PRIVATE -fcoarray=single)  # before the options of the directory
+  endif()
 endfunction()
 
 # Where no library can be defined, each target that links gossamer::fortran compiles the modules itself.

@@ -1,4 +1,5 @@
-# Installation: headers, Fortran modules, library, CMake package, pkg-config file. gossamer_core stays in the build tree.
+# Installation: headers, Fortran modules, library, licences, CMake package, pkg-config file. gossamer_core stays in the
+# build tree.
 include(CMakePackageConfigHelpers)
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/gossamer)
 
@@ -10,7 +11,15 @@ if(SKBUILD)  # A wheel has no symbolic links. A script tells the linker the libr
   install(FILES ${PROJECT_BINARY_DIR}/package/libgossamer.so DESTINATION ${CMAKE_INSTALL_LIBDIR})
 endif()
 install(TARGETS gossamer EXPORT gossamer_targets
-  LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library ${link_name})
+  LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library ${link_name}
+  ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT development)
+if(TARGET gossamer_shared)  # Without the name libgossamer.so, -lgossamer means the static library.
+  install(TARGETS gossamer_shared LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library NAMELINK_SKIP)
+endif()
+if(NOT SKBUILD)  # A wheel has the licences in its metadata.
+  file(GLOB licences CONFIGURE_DEPENDS licenses/*)
+  install(FILES LICENSE ${licences} DESTINATION ${CMAKE_INSTALL_DATAROOTDIR}/licenses/gossamer COMPONENT library)
+endif()
 install(DIRECTORY include/gossamer DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} FILES_MATCHING PATTERN "*.h" PATTERN "*.hpp")
 install(EXPORT gossamer_targets NAMESPACE gossamer:: FILE gossamer-targets.cmake DESTINATION ${package_dir})
 install(DIRECTORY bindings/fortran DESTINATION ${CMAKE_INSTALL_DATADIR}/gossamer)
@@ -23,5 +32,12 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/package/gossamer-config.cmake cmake/go
 
 # The prefix is relative to the .pc file, so that the installed tree may move.
 file(RELATIVE_PATH prefix_from_pc /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
+set(pc_requires "")
+set(pc_libraries gossamer)
+if(static)
+  set(pc_requires "hwloc libhwy pugixml")
+  list(APPEND pc_libraries ${system_libraries})
+endif()
+list(JOIN pc_libraries " -l" pc_libraries)
 configure_file(cmake/gossamer.pc.in gossamer.pc @ONLY)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/gossamer.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)

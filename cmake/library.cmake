@@ -1,4 +1,4 @@
-# The objects of the library: compiled once, and packed both into libgossamer.so and into gossamer_core. They are
+# The objects of the library: compiled once, and packed both into libgossamer and into gossamer_core. They are
 # compiled in parts, since the parts differ in their options and in their precompiled headers.
 
 # What every source that sees the library's internals is compiled with.

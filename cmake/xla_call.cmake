@@ -2,7 +2,7 @@
 # be built, which both bring, and links nothing of theirs.
 set(GOSSAMER_XLA AUTO CACHE STRING "Build the custom call for XLA: ON, OFF, or AUTO for where Python has JAX or TensorFlow")
 set_property(CACHE GOSSAMER_XLA PROPERTY STRINGS AUTO ON OFF)
-if(GOSSAMER_XLA STREQUAL "OFF")
+if(GOSSAMER_XLA STREQUAL "OFF" OR NOT shared_library)
   return()
 endif()
 
@@ -26,8 +26,10 @@ endif()
 
 add_library(gossamer_xla MODULE bindings/xla/average.cpp)
 target_include_directories(gossamer_xla SYSTEM PRIVATE ${GOSSAMER_XLA_INCLUDE_DIR})
-target_link_libraries(gossamer_xla PRIVATE gossamer gossamer_warnings)
+target_link_libraries(gossamer_xla PRIVATE ${shared_library} gossamer_warnings)
 target_link_options(gossamer_xla PRIVATE LINKER:--version-script=${PROJECT_SOURCE_DIR}/bindings/xla/exports.map)
 # Under -Wpedantic GCC refuses XLA's header, whose members have the names of their types.
 set_property(SOURCE bindings/xla/average.cpp PROPERTY COMPILE_OPTIONS -Wno-pedantic)
-install(TARGETS gossamer_xla LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library)
+if(GOSSAMER_INSTALL)
+  install(TARGETS gossamer_xla LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library)
+endif()

@@ -160,13 +160,24 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME exports COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/check_exports.sh
     $<TARGET_FILE:gossamer> ${PROJECT_SOURCE_DIR}/include/gossamer/gossamer.h)
   add_test(NAME consumer COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/consumer/check.sh ${PROJECT_BINARY_DIR})
-  set_tests_properties(exports consumer PROPERTIES LABELS install TIMEOUT 120)
+  add_test(NAME fetch_content.configure
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/fetch_content/configure_check.sh ${PROJECT_SOURCE_DIR})
+  set_tests_properties(exports consumer fetch_content.configure PROPERTIES LABELS install TIMEOUT 120)
+  # Each Fortran project takes seconds to configure and compiles the modules, so each has a deadline of its own.
+  foreach(case strict found_first mpi_below all_below fortran_below installed coarrays_in_library coarrays_by_wrapper
+      with_cpp)
+    add_test(NAME consumer.fortran.${case}
+      COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/consumer/fortran/check.sh ${PROJECT_BINARY_DIR} ${case})
+    set_tests_properties(consumer.fortran.${case} PROPERTIES LABELS install TIMEOUT 120)
+  endforeach()
   add_test(NAME fetch_content COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/fetch_content/check.sh)
   set_tests_properties(fetch_content PROPERTIES LABELS "install;slow" TIMEOUT 900)
   add_test(NAME recipes COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/install/recipes_check.py
     ${PROJECT_BINARY_DIR}/CMakeCache.txt)
   set_tests_properties(recipes PROPERTIES LABELS install TIMEOUT 60)
   if(MPICC_openmpi AND MPICC_mpich)
+    add_test(NAME static COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/static_check.sh)
+    set_tests_properties(static PROPERTIES LABELS "install;slow" TIMEOUT 1800)
     add_test(NAME configure COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/configure_check.sh ${PROJECT_SOURCE_DIR})
     set_tests_properties(configure PROPERTIES LABELS install TIMEOUT 120)
   endif()
@@ -207,8 +218,10 @@ if(GOSSAMER_BUILD_BINDINGS AND GOSSAMER_BUILD_TOOLS AND MPICC_openmpi AND MPICC_
     list(REMOVE_ITEM others ${flavour})
     add_test(NAME wrong_preload.${flavour} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/wrong_preload_check.sh
       $<TARGET_FILE:gossamer_command> ${flavour} ${others})
-    set_tests_properties(interposer.${flavour} wrong_preload.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 900
-      ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
+    add_test(NAME interposer.report.${flavour} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bindings/report_check.sh
+      ${flavour} $<TARGET_FILE:gossamer_pmpi.${flavour}>)
+    set_tests_properties(interposer.${flavour} interposer.report.${flavour} wrong_preload.${flavour} PROPERTIES
+      LABELS "mpi;${flavour}" TIMEOUT 900 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   endforeach()
 endif()
 

@@ -16,11 +16,4 @@ target_link_libraries(consumer_cpp PRIVATE gossamer::gossamer)
 add_executable(consumer_cpp17 ../cpp17.cpp)
 set_target_properties(consumer_cpp17 PROPERTIES CXX_STANDARD 17 CXX_STANDARD_REQUIRED ON CXX_EXTENSIONS OFF)
 target_compile_definitions(consumer_cpp17 PRIVATE USE_ENV _GLIBCXX_USE_CXX11_ABI=0)
-target_compile_options(consumer_cpp17 PRIVATE -O0)
 target_link_libraries(consumer_cpp17 PRIVATE gossamer::gossamer)
-
-# The Fortran modules, compiled here.
-enable_language(Fortran)
-find_package(MPI REQUIRED COMPONENTS Fortran)
-add_executable(consumer_fortran consumer.f90)
-target_link_libraries(consumer_fortran PRIVATE gossamer::fortran MPI::MPI_Fortran)

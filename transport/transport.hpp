@@ -148,8 +148,9 @@ struct EndpointContext {
   bool shares_memory = true;   ///< ranks of one host may open each other's files
   /// The network devices by which the ranks of this host have reached other hosts. Empty: any.
   std::vector<std::string> devices = {};
-  bool any_wants_ucx = false;   ///< some rank has a Site::reason_for_ucx
-  double timeout_seconds = 30;  ///< for which a peer may stall
+  bool any_wants_ucx = false;                     ///< some rank has a Site::reason_for_ucx
+  double timeout_seconds = 30;                    ///< for which a peer may be out of reach
+  double call_timeout_seconds = timeout_seconds;  ///< for which a peer that lives may stall
   RdmaPlan rdma = {};
   Secret secret = {};  ///< If set, tcp encrypts its connections. No other transport can.
                        /// Unless this is null, tcp borrows its connections here, and opens no port.

@@ -182,6 +182,8 @@ typedef struct goss_messages {
  * can call into the object at its end. If any rank calls goss_comm_create instead, no rank takes transport=mpi.
  * Collective and blocking.
  *
+ * Unless `timeout` is set, the communicator's calls wait 30 minutes for a rank that lives.
+ *
  * Errors: those of goss_comm_create, and SYSTEM (`open` has failed). */
 GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages,
                                            const char* config, goss_comm** comm);

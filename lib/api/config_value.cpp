@@ -41,6 +41,9 @@ std::string value_in_force(const Config& config, const Key& key) {
   for (const auto& [name, number] : integers) {
     if (name == key.name) return std::to_string(number);
   }
+  if (key.name == "timeout" && config.call_timeout_seconds != config.timeout_seconds) {
+    return general(config.call_timeout_seconds, 15);
+  }
   if (key.name == "progress") return config.progress_thread ? "thread" : "polling";  // MPI may forbid the thread.
   const auto setting = config.changed.find(key.name);
   return setting == config.changed.end() ? std::string(key.fallback) : as_plain_number(key.name, setting->second.value);

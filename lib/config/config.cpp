@@ -28,7 +28,9 @@ constexpr std::array kKeys = {
         "With every=N only each Nth call of goss_mix exchanges, and the other calls count local steps. An integer from "
         "1. All-reduces and goss_push ignore this key."},
     Key{"timeout", "30",
-        "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000."},
+        "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000. In a "
+        "communicator "
+        "from MPI without this key, a rank that lives gets 1800 seconds."},
     Key{"on_failure", "fail",
         "Fault tolerance. fail: a rank's death ends the communicator. continue: gossip goes on among the survivors. "
         "shrink: steps go on among the survivors, and processes may join."},
@@ -304,6 +306,7 @@ Config Config::parse(std::string_view text) {
   config.is_isotropic = outer == "iso" || outer == "adaptive";
   config.transport = options.text("transport");
   config.timeout_seconds = seconds_of_key(options, "timeout", 0, 1e6);
+  config.call_timeout_seconds = config.timeout_seconds;
   read_failures(options, config);
   config.seed = static_cast<std::uint64_t>(options.integer("seed", 0, INT64_MAX));
   config.progress_thread = options.choice("progress", {"thread", "polling"}) == 0;

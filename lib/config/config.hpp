@@ -53,6 +53,9 @@ struct Config {
   std::optional<std::uint64_t> staleness;  ///< nothing: goss_pull does not wait
   std::string transport;
   double timeout_seconds = 30;
+  /// Calls wait so long for a rank that lives. This is `timeout_seconds`, except in a communicator from MPI without
+  /// timeout=: see MpiChoice::configuration().
+  double call_timeout_seconds = 30;
   bool survives = false;  ///< on_failure=continue: gossip goes on without failed ranks
   bool shrinks = false;   ///< on_failure=shrink: steps go on among the members of a group
   std::string meet;

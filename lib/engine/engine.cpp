@@ -62,7 +62,7 @@ Engine::Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detec
       detector_(detector),
       options_(options),
       schedule_(std::chrono::duration_cast<Clock::duration>(Seconds(kPatience * options.timeout_seconds))),
-      timeouts_(options.rank, options.timeout_seconds, detector, waiting_) {
+      timeouts_(options.rank, options.call_timeout_seconds, detector, waiting_) {
   if (VirtualTime::active() != nullptr) return;  // A simulated rank has no descriptors and no threads.
   epoll_ = Fd(checked(epoll_create1(EPOLL_CLOEXEC), "epoll_create1"));
   options_.sleeper->add_to(epoll_.get());

@@ -74,6 +74,7 @@ class Engine {
   struct Options {
     int rank = 0;
     double timeout_seconds = 30;
+    double call_timeout_seconds = timeout_seconds;  ///< See Config::call_timeout_seconds.
     bool progress_thread = true;
     bool shares_host = true;     ///< a neighbour is on this host: its messages come within microseconds
     bool has_core = false;       ///< this host has a core for each of its ranks
@@ -292,7 +293,7 @@ class Engine {
   Clock::time_point last_check_{};  // check_peers() last did its work then.
   std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.
   Timeouts timeouts_;
-  LongWait long_wait_{options_.log, options_.timeout_seconds};
+  LongWait long_wait_{options_.log, options_.call_timeout_seconds};
   Clock::time_point last_minded_{};  // mind_long_waits() last did its work then.
   Backoff backoff_{options_.shares_host, options_.has_core};
 

@@ -115,6 +115,7 @@ Connections Wiring::connect(Listener listener) {
                    .interface = without_rdma_ports(config_.interface),
                    .survives = config_.survives || config_.shrinks,
                    .timeout_seconds = config_.timeout_seconds,
+                   .call_timeout_seconds = config_.call_timeout_seconds,
                    .secret = config_.encrypt == Encrypt::off ? Secret() : config_.secret,
                    .streams = bootstrap_.listener ? bootstrap_.listener->streams() : nullptr};
   if (bootstrap_.carrier) {

@@ -58,6 +58,14 @@ std::string mpi_remark_on(MpiReason reason) {
   return reason == MpiReason::named ? "" : sentence(", since ", kReasons[static_cast<std::size_t>(reason)]);
 }
 
+/// MPI programs expect a call to wait for a rank that computes, and PyTorch waits for 30 minutes.
+Config parse_for_mpi(std::string_view text) {
+  constexpr double kCallTimeoutSeconds = 30 * 60;
+  Config config = Config::parse(text);
+  if (Config::value_of("timeout", text).empty()) config.call_timeout_seconds = kCallTimeoutSeconds;
+  return config;
+}
+
 constexpr std::string_view kWhyPolling =
     "progress=polling, since messages go by MPI, whose thread level is below MPI_THREAD_MULTIPLE";
 
@@ -78,8 +86,8 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
     : is_offered_(true) {
   double timeout_seconds = 0;
   const std::vector<MpiVote> votes = all_or_none<MpiVote>(bootstrap, [&](MpiVote& mine) {
-    const Config parsed = Config::parse(config);
-    timeout_seconds = parsed.timeout_seconds;
+    const Config parsed = parse_for_mpi(config);
+    timeout_seconds = parsed.call_timeout_seconds;
     mine.allows_own_threads = messages.threads == GOSS_THREAD_MULTIPLE && messages.is_simulated == 0;
     mine.has_progress = messages.progress != nullptr && messages.is_simulated == 0 && bootstrap.size() > 1;
     const bool needs_threads = messages.needs_threads != 0 || (!parsed.prefers_host_memory && CudaDriver::is_loaded());
@@ -106,7 +114,7 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
 }
 
 Config MpiChoice::configuration(std::string_view text, int rank) const {
-  Config config = Config::parse(text);
+  Config config = is_offered_ ? parse_for_mpi(text) : Config::parse(text);
   if (const Spec transport = Spec::parse(config.transport); transport.name == "mpi") {
     static_cast<void>(Options("transport mpi", transport, {}));  // It refuses all keys.
     if (!is_offered_) {

@@ -30,8 +30,8 @@ class MpiChoice {
   MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::string_view config,
             FunctionRef<MpiReason()> of_host);
 
-  /// Parses the configuration, and leaves out the threads that MPI does not allow. Throws `argument` as Config::parse()
-  /// does, and for transport=mpi if the caller offers no MPI.
+  /// Parses the configuration, leaves out the threads that MPI does not allow, and gives late ranks of an MPI program
+  /// more time. Throws `argument` as Config::parse() does, and for transport=mpi if the caller offers no MPI.
   [[nodiscard]] Config configuration(std::string_view text, int rank) const;
 
  private:

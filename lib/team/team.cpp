@@ -149,9 +149,9 @@ std::vector<int> Team::neighbours() const {
 }
 
 std::string Team::describe() const {
-  std::string text =
-      sentence("gossamer ", goss_version(), ", rank ", rank, " of ", size, "\n", "config: ", config.common(),
-               " timeout=", config.timeout_seconds, " progress=", config.progress_thread ? "thread" : "polling", "\n");
+  std::string text = sentence("gossamer ", goss_version(), ", rank ", rank, " of ", size, "\n",
+                              "config: ", config.common(), " timeout=", config.call_timeout_seconds,
+                              " progress=", config.progress_thread ? "thread" : "polling", "\n");
   text += "topology: " + topology->spec();
   for (const Dimension& dimension : topology->dimensions()) text += " " + dimension.describe();
   text += sentence(", spectral gap ", topology->spectral_gap());

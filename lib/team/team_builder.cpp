@@ -333,6 +333,7 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
   const Engine::Options options{
       .rank = team_.rank,
       .timeout_seconds = config_.timeout_seconds,
+      .call_timeout_seconds = config_.call_timeout_seconds,
       .progress_thread = config_.progress_thread,
       .shares_host = std::ranges::any_of(neighbours, [this](int other) { return team_.is_on_this_host(other); }),
       .has_core = team_.ranks_on_cores <= team_.cores.count,

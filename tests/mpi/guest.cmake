@@ -14,6 +14,10 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   add_mpi_test(guest.ends ${flavour} 2 ${program} single halo_in_step late_rank order_of_starts abandon departure reasons)
   add_mpi_test(guest.gossip ${flavour} 3 ${program} multiple gossip_at_finalize)
 
+  add_mpi_program(guest_late mpi/guest_late.c ${flavour})
+  target_include_directories(guest_late.${flavour} PRIVATE ${PROJECT_SOURCE_DIR})
+  add_mpi_test(guest.late ${flavour} 2 $<TARGET_FILE:guest_late.${flavour}>)
+
   if(TARGET MPI::MPI_C)
     get_target_property(folders MPI::MPI_C INTERFACE_INCLUDE_DIRECTORIES)
   else()

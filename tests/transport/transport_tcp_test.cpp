@@ -1,4 +1,6 @@
 #include <doctest/doctest.h>
+#include <linux/filter.h>
+#include <sys/socket.h>
 
 #include <cstdlib>
 #include <deque>
@@ -312,6 +314,46 @@ TEST_CASE("tcp: the last message of a rank that has left may come behind the lat
     CHECK(receive.status == Status::peer);
   }
   CHECK(receive.state == Transfer::State::done);
+}
+
+/// All packets that come for this process's TCP connections are lost from now on.
+void drop_all_packets() {
+  sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+  const sock_fprog filter{1, &drop};
+  for (int fd = STDERR_FILENO + 1; fd < 1024; ++fd) {
+    int protocol = 0;
+    socklen_t length = sizeof protocol;
+    if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &length) != 0 || protocol != IPPROTO_TCP) continue;
+    REQUIRE(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) == 0);
+  }
+}
+
+TEST_CASE("where calls wait long for a late rank, tcp still gives up on a rank that is out of reach") {
+  constexpr double kTimeoutSeconds = 1;
+  const TransportEntry& entry = find_transport("tcp");
+  Pair pair;
+  for (const int rank : {0, 1}) {
+    const EndpointContext context{
+        .rank = rank, .size = 2, .interface = "", .timeout_seconds = kTimeoutSeconds, .call_timeout_seconds = 1800};
+    (rank == 0 ? pair.zero : pair.one) = entry.open(Options("transport tcp", {}, entry.keys), context);
+  }
+  pair.zero->connect(1, pair.one->address(), true);
+  pair.one->connect(0, pair.zero->address(), true);
+  pair.exchange(100);
+
+  constexpr std::size_t kMoreThanBuffers = std::size_t{32} << 20;
+  conformance::Outgoing out(kMoreThanBuffers, 1);
+  conformance::Incoming in(kMoreThanBuffers);
+  pair.zero->send(1, 8, out.buffer, out.transfer);
+  for (const Deadline late = Deadline::in(3 * kTimeoutSeconds); !late.expired(); usleep(1000)) pair.zero->progress();
+  pair.one->receive(0, 8, in.buffer, in.transfer);
+  pair.complete(in.transfer, "the receive of a late rank");
+  pair.complete(out.transfer, "the send to a late rank");
+
+  drop_all_packets();
+  pair.zero->send(1, 9, out.buffer, out.transfer);
+  pair.progress_until([&] { return usleep(1000), out.transfer.state == Transfer::State::done; }, "the loss");
+  CHECK(out.transfer.status == Status::peer);
 }
 
 TEST_CASE("tcp says how ranks are connected") {

@@ -52,6 +52,7 @@ TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
       events_(::epoll_create1(EPOLL_CLOEXEC)),
       source_(source_for(context, settings_)),
       peers_(static_cast<std::size_t>(context.size)) {
+  if (context.call_timeout_seconds > context.timeout_seconds) fatal_stall_.emplace(context.timeout_seconds);
   if (!events_.valid()) fail(Status::system, "transport tcp: no descriptor for events: ", errno_text(errno));
   for (const pollfd& each : source_->waits_for()) watch(each.fd, kReadable, kHandshake);
 }
@@ -232,13 +233,13 @@ bool TcpEndpoint::progress() {
     fail_broken();
     moved = true;
   }
-  if (!moved) report_stalls();
+  if (!moved) check_stalls();
   return moved;
 }
 
 /// A router or a firewall that has forgotten a connection may drop its packets without a word. TCP would repeat them
 /// for a quarter of an hour. TCP_USER_TIMEOUT is no cure, since it also ends connections to a rank that computes.
-void TcpEndpoint::report_stalls() {
+void TcpEndpoint::check_stalls() {
   constexpr std::chrono::milliseconds kInterval{250};
   const Clock::time_point now = Clock::now();
   if (now < next_stall_check_) return;
@@ -248,6 +249,9 @@ void TcpEndpoint::report_stalls() {
     Clock::duration stall{};
     for (const auto& stream : peer->streams) stall = std::max(stall, stream->stall(now));
     if (stall > longest_stall_) source_->note_stall(peer->rank, stall);
+    if (fatal_stall_ && stall > *fatal_stall_) {
+      refuse(*peer, Error(Status::peer, sentence("its host has taken no packet for ", fatal_stall_->count(), " s")));
+    }
   }
 }
 
@@ -273,8 +277,8 @@ bool TcpEndpoint::read(Peer& peer, Stream& stream) {
   return moved;
 }
 
-/// The peer has sent bytes that no rank sends, or for which there is no memory. The calls will only say that the peer
-/// is lost, so the log says why.
+/// The peer is out of reach, or has sent bytes that no rank sends, or for which there is no memory. The calls will only
+/// say that the peer is lost, so the log says why.
 void TcpEndpoint::refuse(Peer& peer, const std::exception& error) {
   if (peer.broken) return;
   peer.broken = any_broken_ = true;

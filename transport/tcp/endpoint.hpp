@@ -66,7 +66,7 @@ class TcpEndpoint final : public Endpoint {
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);
   void refuse(Peer& peer, const std::exception& error);
-  void report_stalls();
+  void check_stalls();
   bool flush(Peer& peer);
   bool flush_waiting();
   void watch(Peer& peer);
@@ -79,6 +79,8 @@ class TcpEndpoint final : public Endpoint {
   int rank_;
   Settings settings_;
   Seconds longest_stall_;  ///< The source hears of longer stalls.
+  /// A longer stall loses the peer. Empty if the calls' timeout comes as soon.
+  std::optional<Seconds> fatal_stall_;
   Clock::time_point next_stall_check_{};
   Fd events_;
   std::unique_ptr<StreamSource> source_;

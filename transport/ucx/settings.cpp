@@ -210,13 +210,13 @@ void suggest_defaults(const Settings& settings, Configuration& configuration) {
 }
 
 /// UCX must not give up on a rank that stalls before `timeout` does, but must report a lost link well before.
-void suggest_patience(double timeout_seconds, Configuration& configuration) {
+void suggest_patience(const EndpointContext& context, Configuration& configuration) {
   const auto milliseconds = [](double seconds) { return sentence(static_cast<std::int64_t>(1000 * seconds), "ms"); };
   // The peer's software acknowledges datagrams.
-  const std::string datagrams = milliseconds(2 * std::min(timeout_seconds, 1e6));
+  const std::string datagrams = milliseconds(2 * std::min(context.call_timeout_seconds, 1e6));
   configuration.suggest({"UD_TIMEOUT", datagrams.c_str(), {"30000000.00us", "300000000.00us"}});
   // The adapter tries a packet seven times. A rank that is cut off waits that long twice: see LinkCheck.
-  const std::string packets = milliseconds(std::clamp(timeout_seconds / 32, 0.1, 1.0));
+  const std::string packets = milliseconds(std::clamp(context.timeout_seconds / 32, 0.1, 1.0));
   configuration.suggest({"RC_TIMEOUT", packets.c_str(), {"1000000.00us"}});
 }
 
@@ -261,7 +261,7 @@ Settings make_rdma_settings(const EndpointContext& context) {
   configuration.set("NET_DEVICES", settings.devices);
   configuration.suggest("WARN_INVALID_CONFIG", "n");
   for (const Setting& setting : kRdma) configuration.suggest(setting);
-  suggest_patience(context.timeout_seconds, configuration);
+  suggest_patience(context, configuration);
   if (is_at_least(1, 18)) configuration.suggest(kAnyRoute);
   if (context.rdma.copies) {
     // UCX 1.13 ends the process when it cannot register a buffer.

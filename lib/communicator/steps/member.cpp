@@ -207,7 +207,7 @@ void Member::begin_wait(const GroupStatus& now) {
 /// Says that this member has all sums, and waits until all have, or the view ends.
 void Member::await_commit(const GroupStatus& now) {
   constexpr double kProgressSeconds = 0.05;
-  const double timeout = training_.config.timeout_seconds;
+  const double timeout = training_.config.call_timeout_seconds;
   const auto is_over = [&](LocalNode& node) { return !node.member().can_commit(now); };
   const StateTransfer::Moment moment{
       .step = now.step,

@@ -46,7 +46,7 @@ class Member {
   StateTransfer transfer_;
   StepLog::Results results_;  // They are those of this step, while newcomers follow.
   std::string last_error_;
-  LongWait for_members_{Log(0), training_.config.timeout_seconds};  // A slow member delays every step.
+  LongWait for_members_{Log(0), training_.config.call_timeout_seconds};  // A slow member delays every step.
 };
 
 }  // namespace gossamer

@@ -29,6 +29,7 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Jo
                .interface = config.interface,
                .patience_seconds = config.patience_seconds,
                .timeout_seconds = config.timeout_seconds,
+               .call_timeout_seconds = config.call_timeout_seconds,
                .idle_hook = config.idle_hook},
       state_(Searching{std::make_unique<group::NodeThread>(options_)}) {}
 

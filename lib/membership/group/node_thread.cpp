@@ -218,7 +218,7 @@ void NodeThread::send_chunk(const NodeIds& newcomers, SnapshotChunk chunk) {
 std::unique_ptr<Bootstrap> NodeThread::bootstrap(std::uint64_t view, ViewEntry& entry) {
   return look([&](LocalNode& node) {
     if (node.member().status().view.number != view) fail(Status::peer, "the members have changed");
-    return std::make_unique<ViewBootstrap>(*this, node, options_.timeout_seconds, entry);
+    return std::make_unique<ViewBootstrap>(*this, node, options_.call_timeout_seconds, entry);
   });
 }
 

@@ -29,6 +29,7 @@ class NodeThread {
     std::string interface;
     double patience_seconds;
     double timeout_seconds;
+    double call_timeout_seconds = timeout_seconds;  ///< The members wait so long for a member that lives.
     IdleHook idle_hook{};
   };
 

@@ -4,7 +4,7 @@
 # parts run unless some are named:
 #   kernels  compares the kernels' bits with the processor's, and prints a table of their speeds. It needs an NVIDIA GPU
 #            and g++ 11 or later, but no nvcc.
-#   arrays hook outer sharded scripts libtorch
+#   arrays streams hook outer sharded scripts libtorch
 #            run the programs of tests/gpu. They need PyTorch in $PYTHON (python3), and the library in
 #            $GOSSAMER_LIBRARY, or what it takes to build it.
 # --rehearse does the same without a GPU, on a simulated one, whose times mean nothing. It has further parts:
@@ -14,7 +14,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 
 simulated=
 [ "${1:-}" != --rehearse ] || { simulated=yes; shift; }
-all=(kernels arrays hook outer sharded scripts libtorch ${simulated:+simulation memory staged})
+all=(kernels arrays streams hook outer sharded scripts libtorch ${simulated:+simulation memory staged})
 for part in "$@"; do
   case $part in --help|-h) usage; exit ;; esac
   [[ " ${all[*]} " == *" $part "* ]] || { usage >&2; exit 2; }

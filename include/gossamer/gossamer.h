@@ -374,10 +374,12 @@ GOSS_API goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op
  * memory. The other ranks may call goss_allreduce instead.
  *
  * Returns at once, even if earlier calls on the tensor have not ended: the calls are made in order. The exception is a
- * tensor's first call, which allocates memory and therefore waits for the earlier calls on all tensors.
+ * tensor's first call, which allocates memory. It waits for the earlier calls on all tensors of the communicator, and
+ * for those of the calling thread on other communicators. If CUDA loads kernels lazily, as it does since 12.2 without
+ * CUDA_MODULE_LOADING=EAGER, every call returns only when its all-reduce has ended.
  *
- * If the all-reduce fails after this function has returned, all bytes of `data` become 0xFF. That is NaN, so no rank
- * goes on with its own gradient by mistake. goss_tensor_wait returns the reason.
+ * If the all-reduce itself fails, all bytes of `data` become 0xFF. That is NaN, so no rank goes on with its own
+ * gradient by mistake. goss_tensor_wait returns the reason.
  *
  * Errors of this function leave `data` unchanged:
  * - ARGUMENT: the stream belongs to another device than `data`. The call fails on the other ranks too.

@@ -16,6 +16,8 @@ Communicator::Communicator(std::unique_ptr<Team> team)
 
 Communicator::~Communicator() {
   stream_calls_.stop();
+  const auto is_on_device = [](const TensorSlot* slot) { return slot->data.allocation().has_value(); };
+  if (std::ranges::any_of(tensors_.registered(), is_on_device)) stream_calls_.await_calls_of_thread();
   for (TensorSlot* const slot : tensors_.registered()) slot->tensor->end_gossip();
   team_->disconnect();
 }
@@ -122,6 +124,7 @@ void Communicator::destroy_tensor(TensorSlot& slot) {
 
 void Communicator::dispose(std::unique_ptr<TensorSlot> slot) {
   const bool may_have_device_memory = slot->is_registered || slot->data.allocation();
+  if (slot->data.allocation()) stream_calls_.await_calls_of_thread();
   if (may_have_device_memory) stream_calls_.while_idle([&] { slot.reset(); });
 }
 

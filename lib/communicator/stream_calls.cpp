@@ -6,9 +6,15 @@
 #include <vector>
 
 #include "base/start_thread.hpp"
+#include "lib/bootstrap/speakers.hpp"
 #include "lib/communicator/communicator.hpp"
 
 namespace gossamer {
+
+const StreamCalls::Count& StreamCalls::gates_of_thread() {
+  thread_local const Count kGates = std::make_shared<std::atomic<long>>(0);
+  return kGates;
+}
 
 void StreamCalls::stop() {
   {
@@ -35,21 +41,35 @@ void StreamCalls::put(TensorSlot& slot, const ProgramArray& data, const ProgramA
     prepare(slot, queue, program, memory, {data.bytes, input.bytes});
     call.reached = std::make_unique<DeviceEvent>(program.place());
     program.record(*call.reached);
-    if (program.is_blocking()) call.hold = std::make_unique<DefaultStreamHold>();
-    queue.gate->close(program);
+    if (!CudaDriver::get().loads_lazily()) {
+      if (program.is_blocking()) call.hold = std::make_unique<DefaultStreamHold>();
+      queue.gate->close(program);
+      call.gates = gates_of_thread();
+      ++*call.gates;
+    }
   } catch (const Error& error) {
     call.reached.reset();
     call.hold.reset();
     call.refusal = DataRefusal(error);
   }
   const DataRefusal refusal = call.refusal;
+  const bool stream_waits = call.gates != nullptr;
   ++slot.on_streams;
   std::unique_lock lock(mutex_);
   queue.calls.push_back(std::move(call));
   changed_.notify_all();
-  if (!refusal) return;
+  if (stream_waits) return;
+  if (!refusal) warn_of_lazy_loading();
   await_end(queue, lock);  // after which the program may use the tensor without a stream
-  throw Error(refusal.error());
+  if (refusal) throw Error(refusal.error());
+}
+
+void StreamCalls::warn_of_lazy_loading() {
+  const Team& team = comm_.team();
+  if (std::exchange(has_warned_, true)) return;
+  speakers_log(team.log, team.rank == 0, team.size)
+      .warn("calls on CUDA streams block until they have ended, since CUDA loads kernels lazily, and a kernel's first ",
+            "launch behind a waiting stream would deadlock. With CUDA_MODULE_LOADING=EAGER they return at once");
 }
 
 StreamCalls::Queue& StreamCalls::queue_of(TensorSlot& slot) {
@@ -66,6 +86,7 @@ void StreamCalls::prepare(TensorSlot& slot, Queue& queue, const ProgramStream& s
                              sizes.data <= queue.reserved.data && sizes.input <= queue.reserved.input;
     if (queue.gate && (!data || is_prepared)) return;
   }
+  await_calls_of_thread();
   while_idle([&] {
     if (!queue.gate) queue.gate.emplace(stream.place());
     if (!data) return slot.tensor->plan().prepare_host();
@@ -87,6 +108,13 @@ void StreamCalls::while_idle(FunctionRef<void()> work) {
     comm_.team().config.idle_hook.wait(changed_, lock);
   }
   work();
+}
+
+void StreamCalls::await_calls_of_thread() {
+  while (*gates_of_thread() > 0) {
+    comm_.team().config.idle_hook();
+    std::this_thread::sleep_for(IdleHook::kInterval);
+  }
 }
 
 void StreamCalls::wait(TensorSlot& slot) {
@@ -170,6 +198,7 @@ bool StreamCalls::advance(TensorSlot& slot, Queue& queue) {
 void StreamCalls::end(TensorSlot& slot, Queue& queue, const std::optional<Error>& failure) {
   const Call& call = queue.calls.front();
   const bool on_stream = call.reached != nullptr;
+  const Count gates = call.gates;
   if (failure && on_stream) {
     try {
       slot.data.spoil(call.data);
@@ -184,7 +213,10 @@ void StreamCalls::end(TensorSlot& slot, Queue& queue, const std::optional<Error>
     if (failure && on_stream && !queue.failure) queue.failure = failure;
     queue.calls.pop_front();
     --slot.on_streams;  // before the stream goes on, after which the program may use the tensor
-    if (on_stream) queue.gate->open();
+    if (gates) {
+      queue.gate->open();
+      --*gates;
+    }
   }
   changed_.notify_all();
 }

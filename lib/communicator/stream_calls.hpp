@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <list>
@@ -24,6 +25,9 @@ struct TensorSlot;
 /// the stream waits for the call's end. The calls on one tensor run one after the other. A thread looks after them, so
 /// that nothing else waits. That thread allocates no device or pinned memory, and gives the program's streams no work:
 /// either could mean to wait for a stream that waits for the thread.
+///
+/// If CUDA loads kernels lazily, the program's next launch could mean the same. The caller then waits for the call's
+/// end, and no stream does.
 class StreamCalls {
  public:
   explicit StreamCalls(Communicator& comm) noexcept : comm_(comm) {}
@@ -42,18 +46,27 @@ class StreamCalls {
   /// used for work that allocates or frees device or pinned memory. CUDA may then wait for all streams, also for those
   /// that wait for a call, and keep the call from the device meanwhile.
   void while_idle(FunctionRef<void()> work);
+  /// Waits until no stream waits for a call that this thread has put, on any communicator. The calls of other threads
+  /// may be those of other ranks, which wait for this rank.
+  void await_calls_of_thread();
   /// Returns when the calls on a tensor have ended, and forgets the tensor.
   void forget(TensorSlot& slot);
   /// Returns when the calls on a tensor have ended. The next call prepares the plan anew. A failure stays for wait().
   void forget_plan(TensorSlot& slot);
 
  private:
+  // Order of memory: such a count publishes no data, and needs no order.
+  using Count = std::shared_ptr<std::atomic<long>>;
+  /// The number of gates that the calling thread has closed, and that are not open yet.
+  static const Count& gates_of_thread();
+
   struct Call {
     ProgramArray data;
     std::function<void(const DataRefusal&)> start;
     std::unique_ptr<DeviceEvent> reached;     ///< by the stream; null if the call is not on it
     DataRefusal refusal;                      ///< why the call is not on the stream
     std::unique_ptr<DefaultStreamHold> hold;  ///< null unless the stream is a blocking one
+    Count gates;                              ///< of the thread that has closed the gate; null if no stream waits
     bool started = false;
   };
   /// The bytes of a call's two arrays.
@@ -72,6 +85,7 @@ class StreamCalls {
   Queue& queue_of(TensorSlot& slot);
   void prepare(TensorSlot& slot, Queue& queue, const ProgramStream& stream, const std::optional<DeviceAllocation>& data,
                Sizes sizes);
+  void warn_of_lazy_loading();
   void await_end(const Queue& queue, std::unique_lock<std::mutex>& lock);
   // The thread's.
   void work();
@@ -83,6 +97,7 @@ class StreamCalls {
   std::condition_variable changed_;  // the number of calls
   std::map<TensorSlot*, Queue> queues_;
   bool stopping_ = false;
+  bool has_warned_ = false;
   std::jthread thread_;  // since the first call
 };
 

@@ -70,7 +70,15 @@ const CudaDriver& CudaDriver::get() {
 }
 
 CudaDriver::CudaDriver()
-    : await_value_(reinterpret_cast<decltype(await_value_)>(dlsym(loaded_driver(), "cuStreamWaitValue32_v2"))) {}
+    : await_value_(reinterpret_cast<decltype(await_value_)>(dlsym(loaded_driver(), "cuStreamWaitValue32_v2"))),
+      get_loading_mode_(
+          reinterpret_cast<decltype(get_loading_mode_)>(dlsym(loaded_driver(), "cuModuleGetLoadingMode"))) {}
+
+bool CudaDriver::loads_lazily() const noexcept {
+  constexpr int kEager = 1;  // CU_MODULE_EAGER_LOADING
+  int mode = 0;
+  return get_loading_mode_ != nullptr && (get_loading_mode_(&mode) != 0 || mode != kEager);
+}
 
 void* CudaDriver::find_function(const std::string& symbol) {
   static void* const library = recent_driver();

@@ -35,6 +35,10 @@ class CudaDriver {
   /// The driver that the program has loaded. Throws `unsupported` if it is older than CUDA 11.0 or lacks a function.
   static const CudaDriver& get();
 
+  /// Whether the driver loads a kernel at its first launch, as by default since CUDA 12.2. Such a launch may wait for
+  /// all streams, and keep the other threads from the device meanwhile.
+  [[nodiscard]] bool loads_lazily() const noexcept;
+
   /// The device allocation that contains `address`. Empty for host, pinned and managed memory, which the processor can
   /// access, and for addresses that the driver does not know.
   [[nodiscard]] std::optional<DeviceAllocation> find(const void* address) const;
@@ -136,6 +140,7 @@ class CudaDriver {
   Function<int*> get_device_{"cuCtxGetDevice"};
   Function<void*, int*> is_capturing_{"cuStreamIsCapturing"};
   Result (*await_value_)(void*, unsigned long long, unsigned, unsigned) = nullptr;  // null before CUDA 11.7
+  Result (*get_loading_mode_)(int*) = nullptr;                                      // the same
 };
 
 }  // namespace gossamer

@@ -14,6 +14,7 @@ from torch.utils._pytree import tree_map
 cuda = ctypes.CDLL(None)
 _address, _size = ctypes.c_void_p, ctypes.c_size_t
 cuda.fake_cuda_read.argtypes = cuda.fake_cuda_write.argtypes = _address, _address, _address, _size
+cuda.fake_cuda_load_kernel.argtypes = (_address,)
 cuda.fake_cuda_count_copy.argtypes = _address, _size, ctypes.c_int
 cuda.cudaMemcpyAsync.argtypes = _address, _address, _size, ctypes.c_int, _address
 cuda.memcmp.argtypes = _address, _address, _size
@@ -68,6 +69,7 @@ def _on_processor(operator, name):
     takes_numbers = torch._C._should_allow_numbers_as_tensors(name.partition(".")[0])
 
     def run(*arguments, **named):
+        cuda.fake_cuda_load_kernel(id(operator))
         operands, devices = {}, []
 
         def down(value):

@@ -134,6 +134,16 @@ void fake_cuda_set_contexts_lost(int lost) {
 void fake_cuda_set_allocations_wait(int wait) {
   machine().allocations_wait = wait != 0;
 }
+void fake_cuda_set_lazy_loading(int is_lazy) {
+  const Lock lock(machine().mutex);
+  machine().loads_lazily = is_lazy != 0;
+}
+/// CUDA waits for all streams. To wait for the other streams here would only hide the waits that a program forgets.
+void fake_cuda_load_kernel(const void* kernel) {
+  const Lock lock(machine().mutex);
+  if (!machine().loaded_kernels.insert(kernel).second || !machine().loads_lazily) return;
+  repeat(after_streams([](const Stream& each) { return each.awaits_host; }));
+}
 void fake_cuda_set_connections(int connections) {
   machine().hardware_queues = static_cast<std::size_t>(connections);
 }
@@ -143,6 +153,7 @@ void fake_cuda_set_stream(void* stream, int device, int capturing) {
   static_cast<Stream*>(stream)->capturing = capturing != 0;
 }
 int fake_cuda_enqueue(void* stream, void (*function)(void*), const void* arguments, std::size_t bytes) {
+  fake_cuda_load_kernel(reinterpret_cast<const void*>(function));
   std::vector<void*> words(bytes / sizeof(void*) + 1);
   std::memcpy(static_cast<void*>(words.data()), arguments, bytes);
   for (void*& word : words) word = machine().reach(word);
@@ -215,6 +226,11 @@ int cuInit(unsigned) {
 }
 int cuDriverGetVersion(int* version) {
   *version = machine().version;
+  return kSuccess;
+}
+int cuModuleGetLoadingMode(int* mode) {
+  const Lock lock(machine().mutex);
+  *mode = machine().loads_lazily ? 2 : 1;
   return kSuccess;
 }
 int cuGetErrorString(int error, const char** words) {
@@ -420,6 +436,7 @@ int cuStreamSynchronize(void* stream) {
 /// What follows on the stream waits until the number is `value` or larger.
 int cuStreamWaitValue32_v2(void* stream, std::uint32_t* number, std::uint32_t value, unsigned) {
   return with_stream(stream, [=](Stream& its) {
+    its.awaits_host = true;
     its.give({[=] {
       return static_cast<std::int32_t>(std::atomic_ref(*number).load(std::memory_order_acquire) - value) >= 0;
     }});

@@ -88,6 +88,8 @@ std::size_t Machine::emptiest_hardware_queue(int gpu) const {
 // ---- Memory ---------------------------------------------------------------------------------------------------------
 
 Machine::Machine() : addresses_(reserve(kDeviceAddresses)), storage_(reserve(0)), next_(kGap) {
+  const char* const loading = std::getenv("CUDA_MODULE_LOADING");
+  loads_lazily = loading == nullptr || std::strcmp(loading, "EAGER") != 0;
   for (std::size_t gpu = 0; gpu < kMostGpus; ++gpu) streams.push_back({.gpu = static_cast<int>(gpu)});
 }
 

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,7 @@
 ///   FAKE_CUDA_OWN         other processes have all GPUs but this one, as under the compute mode EXCLUSIVE_PROCESS
 ///   FAKE_CUDA_BYTES       the memory of each GPU (2^33)
 ///   FAKE_CUDA_CAPABILITY  the compute capability, as 75 for 7.5 (90)
+///   CUDA_MODULE_LOADING   unless this is EAGER, a kernel is loaded at its first launch: see fake_cuda_load_kernel
 namespace fake_cuda {
 
 // Values of CUresult.
@@ -50,6 +52,7 @@ struct Stream {
   bool with_default = false;       ///< The default stream waits for this stream.
   bool capturing = false;          ///< a CUDA graph
   bool destroyed = false;
+  bool awaits_host = false;  ///< The stream has been given a cuStreamWaitValue32.
   std::deque<Operation> queue{};
   std::size_t done = 0;         ///< operations
   std::size_t last_opaque = 0;  ///< So many operations must be done before the rest are mere writes.
@@ -105,6 +108,8 @@ struct Machine {
   std::size_t hardware_queues = 8;  ///< CUDA_DEVICE_MAX_CONNECTIONS
   int version = 13020;
   bool allocations_wait = false;
+  bool loads_lazily;
+  std::set<const void*> loaded_kernels;
 
  private:
   char* addresses_;

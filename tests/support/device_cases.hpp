@@ -29,6 +29,7 @@ struct FakeCuda {
     find("fake_cuda_copy_late", copy_late);
     find("fake_cuda_set_version", set_version);
     find("fake_cuda_set_allocations_wait", set_allocations_wait);
+    find("fake_cuda_set_lazy_loading", set_lazy_loading);
     find("fake_cuda_set_contexts_lost", set_contexts_lost);
     find("fake_cuda_set_connections", set_connections);
     find("fake_cuda_set_stream", set_stream);
@@ -39,7 +40,8 @@ struct FakeCuda {
     find("cuStreamSynchronize", synchronise);
     find("cuStreamWaitValue32_v2", await_value);
     find("fake_cuda_count", count);
-    free(allocate(1));  // The program now has a context.
+    set_lazy_loading(0);  // Calls on streams then return at once.
+    free(allocate(1));    // The program now has a context.
   }
   decltype(&fake_cuda_allocate) allocate = nullptr;
   decltype(&fake_cuda_free) free = nullptr;
@@ -47,6 +49,7 @@ struct FakeCuda {
   decltype(&fake_cuda_copy_late) copy_late = nullptr;
   decltype(&fake_cuda_set_version) set_version = nullptr;
   decltype(&fake_cuda_set_allocations_wait) set_allocations_wait = nullptr;
+  decltype(&fake_cuda_set_lazy_loading) set_lazy_loading = nullptr;
   decltype(&fake_cuda_set_contexts_lost) set_contexts_lost = nullptr;
   decltype(&fake_cuda_set_connections) set_connections = nullptr;
   decltype(&fake_cuda_set_stream) set_stream = nullptr;

@@ -16,6 +16,11 @@ void fake_cuda_set_version(int version);
 /// Whether allocating and freeing memory waits for all streams, and no other thread can use the device meanwhile, as
 /// CUDA may have it.
 void fake_cuda_set_allocations_wait(int wait);
+/// Whether a kernel is loaded at its first launch. At first CUDA_MODULE_LOADING decides.
+void fake_cuda_set_lazy_loading(int is_lazy);
+/// What each launch does first. Under lazy loading the first launch of a kernel waits for the streams that wait for the
+/// host, and no other thread can use the device meanwhile.
+void fake_cuda_load_kernel(const void* kernel);
 /// While contexts are lost, no thread can enter a context, as after the program has destroyed its contexts.
 void fake_cuda_set_contexts_lost(int lost);
 /// CUDA_DEVICE_MAX_CONNECTIONS, 32 at most: for new streams.

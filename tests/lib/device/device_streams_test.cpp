@@ -2,9 +2,11 @@
 #include <atomic>
 #include <cmath>
 #include <limits>
+#include <thread>
 
 #include "tests/support/device_cases.hpp"
 #include "tests/support/members.hpp"
+#include "tests/support/warnings.hpp"
 
 namespace gossamer::test::device_streams_test {
 namespace {
@@ -368,6 +370,67 @@ TEST_CASE("streams go on though CUDA waits for them whenever memory is allocated
       cuda().set_stream(stream.handle(), 0, 0);
       ok(goss_tensor_wait(tensor.get()), codec);
     }
+  });
+  cuda().set_allocations_wait(0);
+}
+
+TEST_CASE("under lazy loading a kernel may have its first launch behind an all-reduce, and one line names the cure") {
+  load_gpu();
+  cuda().set_lazy_loading(1);
+  const CapturedStderr log;
+  ThreadGroup group(1);
+  run_ranks(1, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, kConfig);
+    const TensorHandle tensor = make_tensor(comm.get(), "w", kDims, "int8");
+    Stream stream;
+    Array<float> bad(gradient(1, 0, 0), true);
+    Array<float> data(std::vector<float>(kCount, 1.0F), true);
+    ok(goss_allreduce_on(tensor.get(), data.data(), GOSS_SUM, stream.handle()), "the first step");
+    const int unused = 0;
+    const auto new_kernel = [](void* /*arguments*/) {};
+    expect(cuda().enqueue(stream.handle(), new_kernel, &unused, sizeof unused) == 0, "the launch fails");
+    ok(goss_allreduce_on(tensor.get(), bad.data(), GOSS_SUM, stream.handle()), "a call that fails later");
+    fails(goss_tensor_wait(tensor.get()), GOSS_ERR_NUMERIC, {"rank 0"}, "the second step");
+    expect(data.values() == std::vector<float>(kCount, 1.0F) && all_nan(bad.values()), "the results are wrong");
+  });
+  cuda().set_lazy_loading(0);
+  const std::string text = log.text();
+  CHECK(text.find("CUDA_MODULE_LOADING=EAGER") != std::string::npos);
+  CHECK(text.find("CUDA_MODULE_LOADING") == text.rfind("CUDA_MODULE_LOADING"));
+}
+
+TEST_CASE("a communicator neither allocates nor frees while a stream waits for another communicator") {
+  load_gpu();
+  cuda().set_allocations_wait(1);
+  ThreadGroup group(1);
+  run_ranks(1, [&](int rank) {
+    const CommHandle first = make_comm(group, rank, kConfig);
+    const TensorHandle busy = make_tensor(first.get(), "w", kDims, "int8");
+    CommHandle second = make_comm(group, rank, kConfig);
+    TensorHandle destroyed = make_tensor(second.get(), "destroyed", kDims, "int8");
+    goss_tensor* const left = make_tensor(second.get(), "left to the communicator", kDims, "int8").release();
+    Stream stream;
+    Array<float> data(std::vector<float>(kCount, 1.0F), true);
+    const auto sum = [&](goss_tensor* tensor) {
+      ok(goss_allreduce_on(tensor, data.data(), GOSS_SUM, stream.handle()), "goss_allreduce_on");
+    };
+    const auto while_stream_waits = [&](const std::function<void()>& work) {
+      std::uint32_t begin = 0;
+      stream.await(begin);
+      sum(busy.get());
+      const std::jthread later([&begin] {
+        std::this_thread::sleep_for(std::chrono::milliseconds(50));
+        std::atomic_ref(begin).store(1);
+      });
+      work();
+      stream.synchronise();
+    };
+    sum(busy.get());
+    sum(left);
+    while_stream_waits([&] { sum(destroyed.get()); });
+    while_stream_waits([&] { destroyed.reset(); });
+    while_stream_waits([&] { second.reset(); });
+    ok(goss_tensor_wait(busy.get()), "all calls");
   });
   cuda().set_allocations_wait(0);
 }

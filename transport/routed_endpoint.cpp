@@ -57,6 +57,10 @@ void RoutedEndpoint::halt() noexcept {
   for (Endpoint* const endpoint : used_) endpoint->halt();
 }
 
+bool RoutedEndpoint::reads_peers_memory() const noexcept {
+  return std::ranges::any_of(used_, &Endpoint::reads_peers_memory);
+}
+
 Received RoutedEndpoint::received_from(int peer) const noexcept {
   const Endpoint* const endpoint = find(peer);
   return endpoint == nullptr ? Received() : endpoint->received_from(peer);

@@ -102,6 +102,9 @@ class Endpoint {
   /// and waits for no peer. Then only abandon(), describe() and the destructor are called. For endpoints that touch no
   /// buffer after abandon() there is nothing to do.
   virtual void halt() noexcept {}
+  /// Whether a receive may read the sender's memory even after the sender has halted. The sender's program may have
+  /// changed that memory by then. The answer stays the same from the last connect() on.
+  [[nodiscard]] virtual bool reads_peers_memory() const noexcept { return false; }
   /// Shows that a long message is on its way. Zeros for a rank that is not connected, and from endpoints that see whole
   /// messages only.
   [[nodiscard]] virtual Received received_from(int /*peer*/) const noexcept { return {}; }

@@ -87,6 +87,7 @@ Engine::~Engine() {
 void Engine::switch_to(Endpoint& endpoint) {
   watch(epoll_, endpoint.event_fd());
   endpoint_ = &endpoint;
+  reads_peers_memory_ = endpoint.reads_peers_memory();
 }
 
 // ---- Jobs ----------------------------------------------------------------------------------------------------------
@@ -602,6 +603,7 @@ void Engine::on_failure(const Failure& failure) {
 
 void Engine::mark_failed(const Failure& failure) {
   if (failed(failure.rank)) return;
+  options_.before_calls_fail();
   {
     const Lock lock(mutex_);
     failures_.push_back(failure);
@@ -617,6 +619,7 @@ void Engine::mark_failed(const Failure& failure) {
 
 /// All waits end, or the function throws before it has changed anything.
 void Engine::fail_all(const Failure& failure) {
+  options_.before_calls_fail();
   {
     const Lock lock(mutex_);
     assert(fatal_failure_.has_value() == has_failed_);

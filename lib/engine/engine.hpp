@@ -84,6 +84,8 @@ class Engine {
     std::size_t threads = 1;                                         ///< So many threads share the work of codecs.
     IdleHook idle_hook{};
     Log log{0, LogLevel::error};  ///< It takes the lines about long waits.
+    /// Runs before any call ends because the communicator or another rank has failed. It must not throw.
+    std::function<void()> before_calls_fail = [] {};
   };
   /// The first three arguments outlive the engine. `detector` is null where ranks are threads of one process.
   Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options);
@@ -286,6 +288,7 @@ class Engine {
   Schedule schedule_;
   WorkBatch batch_{options_.threads};
   bool is_batching_ = true;
+  bool reads_peers_memory_ = endpoint_->reads_peers_memory();
   std::size_t parallel_tasks_ = 0;
   bool halted_ = false;             // The endpoint has halted, since the communicator has failed.
   bool sends_may_wait_ = false;     // A send has been allowed to wait for the end of this turn.

@@ -42,6 +42,8 @@ std::optional<std::size_t> Wait::conclude() {
   leave_list();
   const bool ended = transfer_.state != Transfer::State::pending;
   if (ended && transfer_.status != Status::ok) engine_.on_failure(failure_of_transfer());
+  // A sender announces its failure before its program can change the bytes that this rank has read.
+  if (engine_.reads_peers_memory_ && engine_.detector_ != nullptr) engine_.read_detector();
   const bool waited_for_peer = waiter_ && !transfer_.may_wait;
   if (ended && transfer_.status == Status::ok && waited_for_peer) engine_.timeouts_.on_answer(transfer_.peer, call_);
   if (engine_.has_failed_.load(std::memory_order_relaxed)) {

@@ -179,6 +179,11 @@ Task HostBoard::begin_step(Call& call, std::size_t step, Places readers) {
   return reach(call, stage_ended(kLast, readers, first_step_ + step + 1 - layout_.slots));
 }
 
+Task HostBoard::await_failure(Call& call) {
+  constexpr std::uint64_t kNever = UINT64_MAX;
+  return wait(call, stage_ended(kLast, all().subspan(*ranks_.withdrawn(), 1), kNever));
+}
+
 void HostBoard::end_stage(std::size_t stage, std::size_t step) noexcept {
   end_unawaited_stage(stage, step);
   if (group().caches.size() > 1) return ranks_.wake_sleepers();  // Ranks then wait for some of the others only.

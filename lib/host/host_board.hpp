@@ -103,6 +103,10 @@ class HostBoard final : private ProgressHandler {
   [[nodiscard]] bool may_begin_step(std::size_t step) const noexcept {
     return first_step_ + step + 1 <= read_by_all_ + layout_.slots;
   }
+  /// Between a stage's reads and end_stage(): whether the reads were valid. If not, the rank must await_failure().
+  [[nodiscard]] bool are_reads_valid() const noexcept { return !ranks_.withdrawn(); }
+  /// Waits until this rank hears why another rank has withdrawn, and throws that failure.
+  Task await_failure(Call& call);
   /// Says that this rank has ended the stage, and wakes those who wait for it.
   void end_stage(std::size_t stage, std::size_t step) noexcept;
   /// The same where nobody can wait for it.

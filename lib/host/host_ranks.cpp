@@ -7,7 +7,7 @@ namespace gossamer {
 HostRanks::HostRanks(HostGroup group, std::shared_ptr<Sleeper> sleeper, const SharedArrays& arrays)
     : group_(std::move(group)), sleeper_(std::move(sleeper)), arrays_(arrays) {
   if (group_.ranks.digit != 0) return;
-  region_ = std::make_unique<SharedRegion>(group_.ranks.size * sizeof(Asleep));
+  region_ = std::make_unique<SharedRegion>(region_bytes());
   bell_.emplace();
 }
 
@@ -18,14 +18,18 @@ HostRanks::Contact HostRanks::contact() const noexcept {
 void HostRanks::join(const std::vector<Contact>& contacts) {
   if (!region_) {
     const Contact& first = contacts[static_cast<std::size_t>(group_.ranks.peers.front())];
-    region_ = std::make_unique<SharedRegion>(first.memory, group_.ranks.size * sizeof(Asleep));
+    region_ = std::make_unique<SharedRegion>(first.memory, region_bytes());
     bell_.emplace(first.bell);
   }
   sleeper_->show_in(asleep(group_.ranks.digit), bell_->descriptor());
 }
 
+std::size_t HostRanks::region_bytes() const noexcept {
+  return sizeof(Withdrawn) + group_.ranks.size * sizeof(Asleep);
+}
+
 std::atomic<bool>& HostRanks::asleep(std::size_t place) const noexcept {
-  return reinterpret_cast<Asleep*>(region_->data())[place].flag;
+  return reinterpret_cast<Asleep*>(region_->data() + sizeof(Withdrawn))[place].flag;
 }
 
 void HostRanks::wake_sleepers() noexcept {
@@ -35,6 +39,11 @@ void HostRanks::wake_sleepers() noexcept {
     if (place != group_.ranks.digit) any |= Sleeper::claim(asleep(place));
   }
   if (any) bell_->ring();
+}
+
+void HostRanks::withdraw() noexcept {
+  withdrawn_number().store(group_.ranks.digit + 1, std::memory_order_relaxed);
+  std::atomic_thread_fence(std::memory_order_release);
 }
 
 }  // namespace gossamer

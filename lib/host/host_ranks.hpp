@@ -35,6 +35,16 @@ class HostRanks {
   /// To be called after each store that others may wait for.
   void wake_sleepers() noexcept;
 
+  /// Says that this rank's calls fail. Its program may then change the arrays, and its later calls the slots, which a
+  /// slower rank has yet to read.
+  void withdraw() noexcept;
+  /// The place of a rank that has withdrawn. If there is none, all that this rank has read of the others is valid.
+  [[nodiscard]] std::optional<std::size_t> withdrawn() const noexcept {
+    std::atomic_thread_fence(std::memory_order_acquire);
+    const std::size_t number = withdrawn_number().load(std::memory_order_relaxed);
+    return number == 0 ? std::nullopt : std::optional(number - 1);
+  }
+
  private:
   // Order of memory: Sleeper has the argument for this flag. Where HostBoard::wake_for() leaves the waking to the last
   // rank, every rank has a seq_cst fence after its store. The rank whose fence is last sees all stores. It also sees
@@ -42,12 +52,21 @@ class HostRanks {
   struct alignas(64) Asleep {
     std::atomic<bool> flag;
   };
+  // Order of memory: a release fence keeps a rank's later writes behind its store to `number`. A reader has an acquire
+  // fence between its reads and its load of `number`. So a reader that has read a changed byte sees the store.
+  struct alignas(64) Withdrawn {
+    std::atomic<std::size_t> number;  ///< the place plus 1; 0: no rank has withdrawn
+  };
+  [[nodiscard]] std::size_t region_bytes() const noexcept;
   [[nodiscard]] std::atomic<bool>& asleep(std::size_t place) const noexcept;
+  [[nodiscard]] std::atomic<std::size_t>& withdrawn_number() const noexcept {
+    return reinterpret_cast<Withdrawn*>(region_->data())->number;
+  }
 
   HostGroup group_;
   std::shared_ptr<Sleeper> sleeper_;
   const SharedArrays& arrays_;
-  std::unique_ptr<SharedRegion> region_;  // an Asleep for each rank
+  std::unique_ptr<SharedRegion> region_;  // a Withdrawn, and then an Asleep for each rank
   std::optional<HostBell> bell_;
 };
 

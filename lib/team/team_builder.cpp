@@ -342,7 +342,10 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .sleeper = team_.sleeper,
       .threads = threads,
       .idle_hook = config_.idle_hook,
-      .log = log_of_waits(team_.log, team_.rank, team_.size)};
+      .log = log_of_waits(team_.log, team_.rank, team_.size),
+      .before_calls_fail = [host = team_.host.get()] {
+        if (host != nullptr) host->withdraw();
+      }};
   team_.engine = std::make_unique<Engine>(team_.message_memory, *team_.endpoint, team_.failure_detector.get(), options);
 }
 

@@ -292,6 +292,10 @@ void UcxEndpoint::peer_failed(void* argument, ucp_ep_h /*ep*/, ucs_status_t /*st
   peer.owner->any_failure_unreported_ = peer.owner->is_check_due_ = true;
 }
 
+bool UcxEndpoint::reads_peers_memory() const noexcept {
+  return includes_single_copy(settings_.tls);
+}
+
 std::optional<int> UcxEndpoint::take_lost_peer() noexcept {
   for (std::size_t rank = 0; any_loss_ && rank < peers_.size(); ++rank) {
     Peer* const peer = peers_[rank].get();

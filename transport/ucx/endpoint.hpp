@@ -32,6 +32,7 @@ class UcxEndpoint final : public Endpoint {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override;
+  [[nodiscard]] bool reads_peers_memory() const noexcept override;
   std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] OwnLink link() const noexcept override { return link_check_.link(); }
   void forget(int peer) noexcept override { link_check_.forget(peer); }

@@ -170,6 +170,7 @@ Task MemorySum::run(Call& call, const Plan& plan) {
         const Stopwatch watch(call.time.*stage.clock);
         (this->*stage.work)(step);
       }
+      if (!board_->are_reads_valid()) co_await board_->await_failure(call);
       board_->end_stage(i + 1 < stages.size() ? i : HostBoard::kLast, step);
     }
   }
@@ -383,6 +384,7 @@ void MemorySum::copy(Bytes values, std::byte* to) const noexcept {
 // Order of memory: the board's gather() puts the programs' writes to their arrays before the first stage. The ends of
 // stages order the accesses of different stages. kSettle awaits all ranks, so their accesses happen before the call
 // returns. After a reduce-scatter a rank touches only its own share, until all_gather() has awaited all ranks.
+// A call that fails awaits nobody: see HostRanks::withdraw().
 
 bool MemorySum::sum_arrays(Places from, std::size_t sharer, double scale, std::byte* out,
                            std::span<const std::size_t> also) {

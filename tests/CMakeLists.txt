@@ -634,7 +634,7 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   target_link_libraries(rdma_worker PRIVATE gossamer gossamer_warnings)
   add_executable(rdma_conformance rdma/conformance.cpp)
   target_link_libraries(rdma_conformance PRIVATE test_main gossamer_core)
-  foreach(name Essentials Conformance Sums Programs Mpi Libfabric Rails Choice Stalls Cuts Memory)
+  foreach(name Essentials Conformance Sums Programs Mpi Pages Libfabric Rails Choice Stalls Cuts Memory)
     string(TOLOWER rdma.${name} test)
     add_test(NAME ${test} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/rdma/test_rdma.py ${name})
     set_tests_properties(${test} PROPERTIES LABELS rdma TIMEOUT 1200 SKIP_RETURN_CODE 77

@@ -37,8 +37,10 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
 endforeach()
 
 if(TARGET mpi_openmpi)
-  add_mpi_program(fresh_pages rdma/fresh_pages.c openmpi)  # for rdma.libfabric
-  target_include_directories(fresh_pages.openmpi PRIVATE ${PROJECT_SOURCE_DIR})
+  foreach(name fresh_pages fresh_pages_at_finalize)  # for rdma.libfabric and rdma.pages
+    add_mpi_program(${name} rdma/${name}.c openmpi)
+    target_include_directories(${name}.openmpi PRIVATE ${PROJECT_SOURCE_DIR})
+  endforeach()
 endif()
 
 if(UCX_FOUND)

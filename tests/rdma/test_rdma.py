@@ -181,6 +181,40 @@ class Mpi(LabTest):
         self.succeed_under_open_mpi("transport_mpi.openmpi", "funneled", "conformance", "finalize")
 
 
+class Pages(LabTest):
+    """Free, allocate, sum. Open MPI promises to tell UCX of each munmap(), and stops when it closes its own UCX."""
+
+    hosts = 2
+
+    def assert_sums(self, before, after, **settings):
+        """`before` and `after` MPI_Finalize, UCX's cache must be "blind" or "not blind"; "" stands for either."""
+        modules = {"plm_rsh_agent": "lab ssh", "mpi_yield_when_idle": "1", "btl": "self,tcp", "osc": "^ucx", **settings}
+        launch = ["lab", "on", "1", "--", "mpirun.openmpi", "--allow-run-as-root"]
+        launch += ["--host", "h1,h2", "--bind-to", "none"]
+        launch += [word for name, value in modules.items() for word in ("--mca", name, value)]
+        self.ranks = [Rank([*launch, str(BUILD / "tests/fresh_pages_at_finalize.openmpi")], {})]
+        self.addCleanup(self.ranks[0].end)
+        self.assert_codes([0])
+        self.assert_says(self.ranks[0], f"before: 0 wrong, {before}")
+        self.assert_says(self.ranks[0], f"after: 0 wrong, {after}")
+
+    def test_open_mpi_takes_ucx(self):
+        self.assert_sums("not blind", "blind", pml="ucx", pml_ucx_tls="any", pml_ucx_devices="any")
+
+    def test_open_mpi_takes_ucx_and_leaves_it_the_hooks(self):
+        ucx = {"pml": "ucx", "pml_ucx_tls": "any", "pml_ucx_devices": "any"}
+        self.assert_sums("", "", **ucx, opal_common_ucx_opal_mem_hooks="0")
+
+    def test_open_mpi_looks_at_ucx_and_takes_tcp(self):
+        self.assert_sums("blind", "blind", pml="^cm")
+
+    def test_open_mpi_keeps_ucx_for_windows_only(self):
+        self.assert_sums("", "", pml="ob1", osc="ucx")
+
+    def test_open_mpi_loads_no_ucx(self):
+        self.assert_sums("not blind", "not blind", pml="ob1")
+
+
 class Libfabric(LabTest):
     """Open MPI over libfabric has a cache of registrations, which UCX's hooks on munmap() would leave stale."""
 

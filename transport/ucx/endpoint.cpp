@@ -120,6 +120,7 @@ UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()>
          "; ucx_info -d lists the transports of this machine");
   }
   try {
+    if (settings_.registers_buffers) cache_guard_.emplace();
     open_worker();
   } catch (...) {
     release();
@@ -236,6 +237,7 @@ void UcxEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
     std::ranges::copy(data, copy);
     data = {copy, data.size()};
   }
+  if (cache_guard_) cache_guard_->before_transfer(data);
   void* const request = api().ucp_tag_send_nbx(to.ep, data.data(), data.size(), tag, &params);
   if (UCS_PTR_IS_PTR(request)) {
     operation.request = request;
@@ -258,6 +260,7 @@ void UcxEndpoint::receive(int peer, std::uint64_t tag, MutableBytes buffer, Tran
   ucp_request_param_t params{};
   fill(params, operation);
   params.cb.recv = &UcxEndpoint::receive_done;
+  if (cache_guard_) cache_guard_->before_transfer(buffer);
   void* const request = api().ucp_tag_recv_nbx(worker_, buffer.data(), buffer.size(), tag, ~ucp_tag_t{0}, &params);
   if (!UCS_PTR_IS_PTR(request)) {
     const Status status = outcome_of(UCS_PTR_STATUS(request));
@@ -334,6 +337,7 @@ void UcxEndpoint::fail_pending() noexcept {
 
 bool UcxEndpoint::deliver_completed() noexcept {
   if (!operations_.any_completed()) return false;
+  if (cache_guard_) cache_guard_->after_transfers();
   while (Operation* const operation = operations_.take_completed()) {
     if (operation->transfer != nullptr) {
       if (operation->target != nullptr) std::memcpy(operation->target, operation->copy.get(), operation->bytes);
@@ -377,9 +381,12 @@ bool UcxEndpoint::arm() {
 
 std::string UcxEndpoint::describe() const {
   const std::lock_guard lock(description_mutex_);
+  const bool is_blind = cache_guard_ && cache_guard_->is_cache_blind();
   return sentence("transport ucx: UCX ", api().ucp_get_version_string(), ", TLS ", settings_.tls,
                   settings_.devices.empty() ? "" : ", devices " + settings_.devices,
-                  "\n  settings: ", settings_.suggestions, '\n', worker_ == nullptr ? last_routes_ : routes());
+                  "\n  settings: ", settings_.suggestions, '\n',
+                  is_blind ? "  no cache of registrations, since UCX is not told of munmap\n" : "",
+                  worker_ == nullptr ? last_routes_ : routes());
 }
 
 /// Says in a line for each peer how this rank reaches it.

@@ -2,11 +2,13 @@
 
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/deadline.hpp"
 #include "base/function_ref.hpp"
+#include "transport/ucx/cache_guard.hpp"
 #include "transport/ucx/library.hpp"
 #include "transport/ucx/link_check.hpp"
 #include "transport/ucx/operation.hpp"
@@ -85,6 +87,7 @@ class UcxEndpoint final : public Endpoint {
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null when not connected
   OperationPool operations_;
   LinkCheck link_check_;
+  std::optional<CacheGuard> cache_guard_;  ///< empty unless UCX may register buffers
   bool any_failure_unreported_ = false;
   bool is_check_due_ = false;             ///< a peer has failed since check_link()
   bool any_loss_ = false;                 ///< that take_lost_peer() may not have returned yet

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <ucm/api/ucm.h>
 #include <ucp/api/ucp.h>
 #include <ucs/config/parser.h>
 #include <ucs/debug/log_def.h>
@@ -11,6 +12,9 @@
 namespace gossamer::ucx {
 
 #define GOSSAMER_UCX_SYMBOLS(X)       \
+  X(ucm_set_event_handler)            \
+  X(ucm_unset_event_handler)          \
+  X(ucm_vm_munmap)                    \
   X(ucp_cleanup)                      \
   X(ucp_config_modify)                \
   X(ucp_config_read)                  \

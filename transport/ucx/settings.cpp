@@ -239,6 +239,7 @@ Settings make_settings(const Options& options, const EndpointContext& context) {
   if (!rdma_ports().empty()) settings.tls = without_rdma(settings.tls);
   configuration.set("TLS", settings.tls);
   settings.shared_memory = includes_shared_memory(settings.tls);
+  settings.registers_buffers = includes_single_copy(settings.tls);  // for knem and xpmem
   // All senders on a host write into one queue of the receiver. A sender that dies after reserving a place in the
   // queue, but before filling it, leaves a gap at which the receiver waits for ever, though others go on sending.
   if (context.survives && settings.shared_memory) {
@@ -257,6 +258,7 @@ Settings make_rdma_settings(const EndpointContext& context) {
   settings.purpose = Purpose::rdma;
   settings.tls = RdmaTransports(context.rdma.tls).text();
   settings.devices = joined(context.rdma.ports);
+  settings.registers_buffers = !context.rdma.copies;
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", settings.devices);
   configuration.suggest("WARN_INVALID_CONFIG", "n");

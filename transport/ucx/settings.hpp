@@ -18,6 +18,7 @@ struct Settings {
   std::string devices;      ///< the value of UCX_NET_DEVICES in use; empty: UCX's choice
   std::string suggestions;  ///< "KEY=value KEY=value": what the library has chosen besides
   bool shared_memory;       ///< `tls` includes transports by memory that ranks of a host share
+  bool registers_buffers;   ///< UCX may register the buffers of transfers
   ucp_config_t* config;     ///< the caller releases it
 };
 

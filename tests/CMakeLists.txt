@@ -208,6 +208,15 @@ if(NOT GOSSAMER_SANITIZE)
     ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
 endif()
 
+# All pairs of features.
+if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
+  foreach(part calls torch)
+    add_test(NAME pairs.${part} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pairs/check.py ${part})
+    set_tests_properties(pairs.${part} PROPERTIES LABELS "pairs;python;slow" TIMEOUT 1200 SKIP_RETURN_CODE 77
+      ENVIRONMENT GOSSAMER_BUILD=${PROJECT_BINARY_DIR})
+  endforeach()
+endif()
+
 # Fortran, and unmodified MPI programs.
 if(GOSSAMER_BUILD_BINDINGS AND GOSSAMER_BUILD_TOOLS AND MPICC_openmpi AND MPICC_mpich)
   include(bindings/fortran.cmake)

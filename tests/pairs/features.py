@@ -88,6 +88,7 @@ SPECS = {
     "topology=file": "file:{input}/ring{ranks}.txt",
     "topology=random-regular": "random-regular:degree=2",
     "topology=small-world": "small-world:k=2,p=0.3",
+    "outer=nesterov": "nesterov:rate=1,momentum=0.75",
     "mixing=moniqua": "moniqua:theta=4,bits=12",
     "mixing=powergossip": "powergossip:rank=8",
     **{

@@ -6,10 +6,10 @@
 
 #include "tests/support/c99_check.h"
 
-enum { COUNT = 1 << 17, ROUNDS = 3 };
+enum { COUNT = 1 << 19, ROUNDS = 3 };
 
 /* Returns how many values were wrong. */
-static int sum_new_arrays(goss_comm* comm, const char* when) {
+static int sum_new_arrays(goss_comm* comm, goss_tensor* tensor, const char* when) {
   static float* values;
   static int round;
   char text[4000];
@@ -18,7 +18,7 @@ static int sum_new_arrays(goss_comm* comm, const char* when) {
     values = mmap(values, COUNT * sizeof *values, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     ++round;
     for (int i = 0; i < COUNT; ++i) values[i] = (float)round;
-    OK(goss_comm_allreduce(comm, values, values, COUNT, GOSS_FLOAT32, GOSS_SUM, NULL));
+    OK(goss_allreduce(tensor, values, GOSS_SUM));
     for (int i = 0; i < COUNT; ++i) wrong += values[i] != (float)(round * size);
     munmap(values, COUNT * sizeof *values);
   }
@@ -31,15 +31,18 @@ static int sum_new_arrays(goss_comm* comm, const char* when) {
 }
 
 int main(int argc, char** argv) {
+  const size_t count = COUNT;
   goss_comm* comm = NULL;
+  goss_tensor* tensor = NULL;
   int wrong = 0;
   MPI_Init(&argc, &argv);
   MPI_Comm_rank(MPI_COMM_WORLD, &rank);
   MPI_Comm_size(MPI_COMM_WORLD, &size);
   OK(goss_comm_create_mpi(MPI_COMM_WORLD, "", &comm));
-  wrong += sum_new_arrays(comm, "before");
+  OK(goss_tensor_create(comm, "field", GOSS_FLOAT32, 1, &count, NULL, &tensor));
+  wrong += sum_new_arrays(comm, tensor, "before");
   MPI_Finalize();
-  wrong += sum_new_arrays(comm, "after");
+  wrong += sum_new_arrays(comm, tensor, "after");
   goss_comm_destroy(comm);
   return wrong > 0;
 }

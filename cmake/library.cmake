@@ -44,9 +44,10 @@ macro(gossamer_take_units part name pattern files)
   gossamer_sources(${part} SOURCES ${taken} UNIT ${name} FILES ${files})
 endmacro()
 
-# Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours'.
+# Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours', and
+# the fuzzer replaces spare_memory.cpp.
 gossamer_part(gossamer_singles)
-gossamer_take("/(sums|inner_product|gains|common_model|matrix_kernels|small_eigen|spectrum|round_trip)[.]cpp$")
+gossamer_take("/(sums|inner_product|gains|common_model|matrix_kernels|small_eigen|spectrum|round_trip|spare_memory)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
   gossamer_take("/nccl[.]cpp$")  # GCC 14.3 and 16.2 crash on this source within its unit
@@ -130,6 +131,10 @@ target_compile_options(gossamer_calls PRIVATE
   "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-funswitch-loops;-fvect-cost-model=dynamic>>")
 gossamer_reuse_headers(gossamer_setup gossamer_calls)
 target_compile_options(gossamer_setup PRIVATE $<$<CONFIG:Release>:-Og>)
+if(GOSSAMER_SANITIZE MATCHES fuzzer)  # Optimising the instrumented coroutines would take longer than the fuzzing.
+  target_compile_options(gossamer_calls PRIVATE -O0)
+  target_compile_options(gossamer_setup PRIVATE -O0)
+endif()
 
 # Of a template that several objects have, the linker keeps the first copy. So the least optimised parts come last.
 list(REMOVE_ITEM gossamer_parts gossamer_graphs gossamer_cold)

@@ -24,7 +24,7 @@ const gossamer::test::fuzz::Parser* chosen = nullptr;
 
 }  // namespace
 
-/// Writes the parser's example into the folder of inputs, which is the last argument.
+/// Writes the parser's examples into the folder of inputs, which is the last argument.
 extern "C" int LLVMFuzzerInitialize(const int* count, char*** arguments) {
   const char* const name = std::getenv("PARSER");
   for (const auto& parser : gossamer::test::fuzz::parsers()) {
@@ -32,9 +32,11 @@ extern "C" int LLVMFuzzerInitialize(const int* count, char*** arguments) {
     if (name != nullptr && parser.name == name) chosen = &parser;
   }
   if (chosen == nullptr) std::_Exit(name == nullptr ? 0 : 2);
-  const gossamer::test::fuzz::Input example = chosen->example();
-  std::ofstream(std::string((*arguments)[*count - 1]) + "/example", std::ios::binary)
-      .write(reinterpret_cast<const char*>(example.data()), std::ssize(example));
+  int number = 0;
+  for (const gossamer::test::fuzz::Input& example : chosen->examples()) {
+    std::ofstream(gossamer::sentence((*arguments)[*count - 1], "/example", ++number), std::ios::binary)
+        .write(reinterpret_cast<const char*>(example.data()), std::ssize(example));
+  }
   return 0;
 }
 

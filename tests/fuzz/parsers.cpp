@@ -11,20 +11,11 @@
 #include "lib/membership/group/local_node.hpp"
 #include "tests/fuzz/processes.hpp"
 #include "tests/fuzz/script.hpp"
+#include "tests/fuzz/user_inputs.hpp"
 #include "transport/tcp/stream.hpp"
 
 namespace gossamer::test::fuzz {
 namespace {
-
-/// Errors are the right answer to bad bytes.
-template <typename Work>
-void tolerate_errors(const Work& work) {
-  try {
-    work();
-  } catch (const Error& error) {
-    promise(error.status() != Status::ok, "an error has a status");
-  }
-}
 
 // ---- Frames, news and contacts -------------------------------------------------------------------------------------
 
@@ -379,18 +370,26 @@ Input envelopes_of(bool is_founder) {
   return script;
 }
 
+template <Input (*Example)()>
+std::vector<Input> only() {
+  return {Example()};
+}
+
 constexpr std::array kParsers = {
-    Parser{"frames", read_frames, two_frames},
-    Parser{"news", read_news, some_news},
-    Parser{"segments", read_segments, some_segments},
-    Parser{"arrivals", read_arrivals, some_arrivals},
-    Parser{"blobs", read_blobs, some_blobs},
-    Parser{"results", read_results, some_results},
-    Parser{"hellos", read_hellos, a_hello},
-    Parser{"planes", read_planes, some_planes},
-    Parser{"line", read_link, a_long_frame},
-    Parser{"member", read_envelopes, [] { return envelopes_of(true); }},
-    Parser{"newcomer", read_envelopes, [] { return envelopes_of(false); }},
+    Parser{"frames", read_frames, only<two_frames>},
+    Parser{"news", read_news, only<some_news>},
+    Parser{"segments", read_segments, only<some_segments>},
+    Parser{"arrivals", read_arrivals, only<some_arrivals>},
+    Parser{"blobs", read_blobs, only<some_blobs>},
+    Parser{"results", read_results, only<some_results>},
+    Parser{"hellos", read_hellos, only<a_hello>},
+    Parser{"planes", read_planes, only<some_planes>},
+    Parser{"line", read_link, only<a_long_frame>},
+    Parser{"member", read_envelopes, [] { return std::vector<Input>{envelopes_of(true)}; }},
+    Parser{"newcomer", read_envelopes, [] { return std::vector<Input>{envelopes_of(false)}; }},
+    Parser{"configuration", read_configuration, some_configurations},
+    Parser{"graph", read_graph, some_graphs},
+    Parser{"state", read_state, some_states},
 };
 
 }  // namespace

@@ -10,13 +10,14 @@ namespace gossamer::test::fuzz {
 
 using Input = std::vector<std::byte>;
 
-/// Something that reads what other processes send. No parser dials an address that its input names.
+/// Something that reads what other processes send, or what users write and save. No parser dials an address, or opens a
+/// file, that its input names.
 struct Parser {
   std::string_view name;
   /// Returns for any input. Throws std::logic_error if the parser has broken one of its promises.
   void (*read)(Bytes input);
-  /// An input that honest processes could send.
-  Input (*example)();
+  /// Inputs that honest processes could send, or users write.
+  std::vector<Input> (*examples)();
 };
 
 std::span<const Parser> parsers();

@@ -1,5 +1,4 @@
-// The parsers of what other processes send, on seeded mutations of honest inputs, and on what scripts/labs/fuzz.sh has
-// found.
+// The parsers on seeded mutations of honest inputs, and on what scripts/labs/fuzz.sh has found.
 #include "tests/fuzz/parsers.hpp"
 
 #include <doctest/doctest.h>
@@ -31,13 +30,13 @@ struct Newcomer {
 TEST_CASE("every parser keeps its promises on an honest input, and on mutations of that input") {
   constexpr unsigned kSeeds = 200;
   for (const fuzz::Parser& parser : fuzz::parsers()) {
-    const fuzz::Input example = parser.example();
+    const std::vector<fuzz::Input> examples = parser.examples();
     CAPTURE(std::string(parser.name));
-    parser.read(example);
+    for (const fuzz::Input& example : examples) parser.read(example);
     for (unsigned seed = 0; seed < kSeeds; ++seed) {
       CAPTURE(seed);
       std::mt19937 random(seed);
-      fuzz::Input input = example;
+      fuzz::Input input = examples[seed % examples.size()];
       for (unsigned i = 0; i <= seed % 3; ++i) {
         input[random() % input.size()] = static_cast<std::byte>(random() % (seed % 2 == 0 ? 4 : 256));
       }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <stdexcept>
 
+#include "base/error.hpp"
 #include "tests/fuzz/parsers.hpp"
 
 /// Most inputs are scripts: a list of moves, so that a fuzzer need not guess the framing.
@@ -35,6 +36,17 @@ inline void add_move(Input& script, unsigned who, unsigned kind, Bytes payload =
 
 inline void promise(bool is_kept, const char* what) {
   if (!is_kept) throw std::logic_error(what);
+}
+
+/// Errors are the right answer to bad bytes.
+template <typename Work>
+void tolerate_errors(const Work& work) {
+  try {
+    work();
+  } catch (const Error& error) {
+    promise(error.status() != Status::ok, "an error has a status");
+    promise(error.status() != Status::internal, error.what());
+  }
 }
 
 }  // namespace gossamer::test::fuzz

@@ -1,0 +1,170 @@
+#include "tests/fuzz/user_inputs.hpp"
+
+#include <array>
+#include <cmath>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <numeric>
+#include <set>
+
+#include "compress/codec.hpp"
+#include "lib/config/config.hpp"
+#include "lib/state/saved_state.hpp"
+#include "tests/compat/released_states.hpp"
+#include "tests/fuzz/script.hpp"
+#include "tests/support/paths.hpp"
+#include "tests/topology/temporary_graph.hpp"
+#include "tools/simulate/world.hpp"
+#include "topology/topology.hpp"
+
+namespace gossamer::test::fuzz {
+namespace {
+
+std::string as_text(Bytes input) {
+  return {reinterpret_cast<const char*>(input.data()), input.size()};
+}
+
+Input as_input(std::string_view text) {
+  const Bytes bytes = std::as_bytes(std::span(text));
+  return {bytes.begin(), bytes.end()};
+}
+
+/// Whether a communicator would use files, sockets or the terminal.
+bool reaches_outside(const Config& config) {
+  const auto is_set = [&](const char* key) { return config.changed.contains(key); };
+  return std::ranges::any_of(std::array{"trace", "report", "secret_file", "transport", "log"}, is_set) ||
+         config.topology.find("file") != std::string::npos;
+}
+
+void average_a_tensor(simulation::Rank& rank, const std::string& config) {
+  constexpr std::array<std::size_t, 2> kDims = {8, 12};
+  const simulation::Comm comm = rank.connect(config);
+  goss_tensor* made = nullptr;
+  simulation::check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 2, kDims.data(), nullptr, &made));
+  const TensorHandle tensor(made);
+  std::array<float, kDims[0] * kDims[1]> values{};
+  std::iota(values.begin(), values.end(), static_cast<float>(rank.number()));
+  tolerate_errors([&] { simulation::check(goss_allreduce(tensor.get(), values.data(), GOSS_MEAN)); });
+  for (int round = 0; round < 3; ++round) simulation::check(goss_mix(tensor.get(), values.data()));
+}
+
+constexpr std::array<std::string_view, 7> kGraphEndings = {".txt",  ".dot",     ".gml",  ".sif",
+                                                           ".gexf", ".graphml", ".xgmml"};
+
+Input graph_input(std::string_view ending, std::string_view text) {
+  const auto number = std::ranges::find(kGraphEndings, ending == ".gv" ? ".dot" : ending) - kGraphEndings.begin();
+  return as_input(static_cast<char>(number % std::ssize(kGraphEndings)) + std::string(text));
+}
+
+void expect_mixing_matrix(const Topology& graph) {
+  for (int rank = 0; rank < graph.size(); ++rank) {
+    const Neighbourhood around = graph.at(rank, 0);
+    double sum = around.self_weight;
+    for (const Edge& edge : around.in) {
+      promise(edge.rank >= 0 && edge.rank < graph.size() && edge.rank != rank, "neighbours are other ranks");
+      promise(edge.weight >= 0 && edge.weight <= 1, "weights are from 0 to 1");
+      sum += edge.weight;
+    }
+    promise(!graph.row_stochastic() || std::abs(sum - 1) < 1e-3, "a stochastic row sums to 1");
+  }
+}
+
+/// The cases that need no host names, which only root can give to threads.
+std::vector<ReleasedCase>& cases_with_states() {
+  static std::vector<ReleasedCase> cases = [] {
+    std::vector<ReleasedCase> all = cases_to_release();
+    std::erase_if(all, [](const ReleasedCase& each) { return each.hosts > 1; });
+    return all;
+  }();
+  return cases;
+}
+
+/// A move's `who` and `kind` are the offset of its payload. A move without a payload makes the offset the state's end.
+void change_state(Input& state, const std::vector<Move>& moves) {
+  state.resize(state.size() - sizeof(std::uint64_t));
+  for (const Move& move : moves) {
+    const std::size_t offset = move.who + (std::size_t{move.kind} << 8U);
+    const std::size_t end = offset + move.payload.size();
+    state.resize(move.payload.empty() ? end : std::max(end, state.size()));
+    std::ranges::copy(move.payload, state.begin() + static_cast<std::ptrdiff_t>(offset));
+  }
+  append(state, checksum_of(state));
+}
+
+}  // namespace
+
+void read_configuration(Bytes input) {
+  const std::string text = as_text(input);
+  tolerate_errors([&] {
+    if (reaches_outside(Config::parse(text))) return;
+    simulation::World({.ranks = 4}).run([&](simulation::Rank& rank) { average_a_tensor(rank, text + " log=error"); });
+  });
+}
+
+std::vector<Input> some_configurations() {
+  std::vector<Input> texts;
+  const auto add_specs = [&](std::string_view before, const auto& entries) {
+    for (const auto& entry : entries) {
+      std::string text = sentence("min_compress=0 ", before, entry.name);
+      texts.push_back(as_input(text));
+      for (const Key& key : entry.keys) texts.push_back(as_input(sentence(text, ':', key.name, '=', key.fallback)));
+    }
+  };
+  add_specs("codec=", codecs());
+  add_specs("topology=", topologies());
+  for (const Key& key : config_keys()) texts.push_back(as_input(sentence(key.name, "='", key.fallback, "'")));
+  for (const ReleasedCase& each : cases_to_release()) {
+    if (each.call == "mix") texts.push_back(as_input(sentence("min_compress=0 codec=", each.codec, ' ', each.config)));
+  }
+  return texts;
+}
+
+void read_graph(Bytes input) {
+  if (input.empty()) return;
+  const std::string_view ending = kGraphEndings[std::to_integer<std::size_t>(input[0]) % kGraphEndings.size()];
+  const TemporaryGraph file{std::string(ending), as_text(input.subspan(1))};
+  tolerate_errors([&] { expect_mixing_matrix(Topology::from_spec(file.spec(), std::vector<Place>(4))); });
+}
+
+std::vector<Input> some_graphs() {
+  std::vector<Input> files = {graph_input(".sif", "0 link 1 2\n2 link 3\n"),
+                              graph_input(".txt", "0 1 0.25\n1 2 0.5\n2 3 0.25\n")};
+  const std::filesystem::recursive_directory_iterator folder(source_path("tests/topology/graph_files"));
+  for (const std::filesystem::path& path : std::set<std::filesystem::path>(begin(folder), end(folder))) {
+    if (std::filesystem::is_directory(path)) continue;
+    std::ifstream file(path, std::ios::binary);
+    files.push_back(graph_input(path.extension().string(), std::string(std::istreambuf_iterator<char>(file), {})));
+  }
+  return files;
+}
+
+void read_state(Bytes input) {
+  if (input.empty()) return;
+  ReleasedCase& honest = cases_with_states()[std::to_integer<std::size_t>(input[0]) % cases_with_states().size()];
+  if (honest.states.empty()) run_released(honest, "log=error");
+  ReleasedCase changed = honest;
+  for (Input& state : changed.states) change_state(state, moves_in(input.subspan(1)));
+  try {
+    run_released(changed, "log=error");
+  } catch (const std::runtime_error& error) {
+    promise(changed.states != honest.states, error.what());
+    for (const goss_status status : {GOSS_ERR_INTERNAL, GOSS_ERR_MEMORY, GOSS_ERR_TIMEOUT}) {
+      promise(
+          std::string_view(error.what()).find(sentence(": ", goss_status_string(status), ": ")) == std::string::npos,
+          error.what());
+    }
+  }
+}
+
+std::vector<Input> some_states() {
+  std::vector<Input> scripts;
+  for (std::size_t number = 0; number < cases_with_states().size(); ++number) {
+    Input& script = scripts.emplace_back(1, static_cast<std::byte>(number));
+    add_move(script, offsetof(SavedState::Header, calls), 0, bytes_in(std::uint64_t{3}));
+    add_move(script, sizeof(SavedState::Header) + offsetof(SavedState::Origin, ranks), 0, bytes_in(std::int32_t{2}));
+  }
+  return scripts;
+}
+
+}  // namespace gossamer::test::fuzz

@@ -131,7 +131,7 @@ target_compile_options(gossamer_calls PRIVATE
   "$<$<CONFIG:Release>:-O2;$<$<CXX_COMPILER_ID:GNU>:-ftree-vectorize;-funswitch-loops;-fvect-cost-model=dynamic>>")
 gossamer_reuse_headers(gossamer_setup gossamer_calls)
 target_compile_options(gossamer_setup PRIVATE $<$<CONFIG:Release>:-Og>)
-if(GOSSAMER_SANITIZE MATCHES fuzzer)  # Optimising the instrumented coroutines would take longer than the fuzzing.
+if(GOSSAMER_SANITIZE MATCHES fuzzer)  # These parts have the largest coroutines, and few parsers.
   target_compile_options(gossamer_calls PRIVATE -O0)
   target_compile_options(gossamer_setup PRIVATE -O0)
 endif()

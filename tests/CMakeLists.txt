@@ -24,27 +24,18 @@ string(JOIN "|" slow abandon adaptive alloc ballots bootstrap calls_failure code
 
 # Unit and conformance tests: every *_test.cpp goes into gossamer_tests; ctest runs that program once per file.
 file(GLOB_RECURSE test_sources CONFIGURE_DEPENDS *_test.cpp)
-# Tests over UCX or with processes of their own cannot run under the sanitizers (UCX is not instrumented), and
-# layers_test reads the sources and expects every test in the executable. The tests with traps are about optimised code.
 set(across_processes "(ucx|process|kill|failure)")
 if(GOSSAMER_SANITIZE)
-  list(FILTER test_sources EXCLUDE REGEX "(${across_processes}|layers|traps)[^/]*[.]cpp$")
+  # layers_test expects every test in the executable, and the tests with traps are about optimised code. No sanitizer
+  # runs under the ulimit -v of limits_process_test.
+  list(FILTER test_sources EXCLUDE REGEX "(layers|traps|limits_process)[^/]*[.]cpp$")
 endif()
 if(GOSSAMER_SANITIZE STREQUAL "thread")
-  # The thread sanitizer makes the other tests take hours, and those are about arithmetic.
-  list(FILTER test_sources INCLUDE REGEX
-    "/(device_streams|fragments|helping_threads|members|state|transport_inproc|log|push|staleness|pairwise|outer_optimiser|requests|shards)_test[.]cpp$")
-endif()
-set(GOSSAMER_TEST_PART "" CACHE STRING "K/N builds only every Nth file of unit tests, from file number K on")
-if(GOSSAMER_TEST_PART MATCHES "^([1-9][0-9]*)/([1-9][0-9]*)$")
-  list(LENGTH test_sources count)
-  set(part "")
-  foreach(number RANGE ${CMAKE_MATCH_1} ${count} ${CMAKE_MATCH_2})
-    list(APPEND part -${number})
-  endforeach()
-  list(GET test_sources ${part} test_sources)
-elseif(GOSSAMER_TEST_PART)
-  message(FATAL_ERROR "GOSSAMER_TEST_PART is ${GOSSAMER_TEST_PART}, and not K/N, such as 2/6")
+  # Simulated ranks are fibers of one thread. Tests of codecs and graphs have threads only if they make ranks.
+  gossamer_take_includers(test_sources with_fibers tools/simulate/world.hpp)
+  gossamer_take_includers(test_sources with_ranks tests/support/run_ranks.hpp)
+  list(FILTER test_sources EXCLUDE REGEX "/tests/(compress|topology|simulate)/")
+  list(APPEND test_sources ${with_ranks})
 endif()
 
 # The files of slow tests are compiled apart, so that scripts/test.sh quick need not compile them.
@@ -53,7 +44,7 @@ set(quick_sources ${test_sources})
 list(FILTER slow_sources INCLUDE REGEX "/(${slow}|[^/]*large[^/]*)_test[.]cpp$")
 list(REMOVE_ITEM quick_sources ${slow_sources})
 list(APPEND quick_sources compress/codec_cases.cpp compat/released_states.cpp convergence/language_model.cpp)
-list(APPEND slow_sources fuzz/parsers.cpp)
+list(APPEND slow_sources fuzz/parsers.cpp fuzz/user_inputs.cpp)
 add_library(quick_cases OBJECT support/matrices.cpp)
 add_library(slow_cases OBJECT)
 # Eigen takes long to optimise, and need not be compiled again when a precompiled header changes.
@@ -89,6 +80,14 @@ add_executable(golden_tests EXCLUDE_FROM_ALL compress/golden_test.cpp compress/c
   compat/released_states.cpp)
 target_link_libraries(golden_tests PRIVATE test_main gossamer_core)
 target_compile_options(golden_tests PRIVATE -O0)
+# libfuzzer.cpp replaces net/spare_memory.cpp, whose object the linker then does not take from the static library.
+if(GOSSAMER_SANITIZE MATCHES fuzzer)
+  add_executable(gossamer_fuzzer fuzz/libfuzzer.cpp fuzz/parsers.cpp fuzz/user_inputs.cpp compat/released_states.cpp
+    support/paths.cpp)
+  target_include_directories(gossamer_fuzzer SYSTEM PRIVATE ${DOCTEST_INCLUDE_DIR})
+  target_compile_definitions(gossamer_fuzzer PRIVATE DOCTEST_CONFIG_DISABLE)
+  target_link_libraries(gossamer_fuzzer PRIVATE gossamer_simulation gossamer_warnings -fsanitize=fuzzer)
+endif()
 # CUDA for machines without a GPU.
 add_subdirectory(simt)
 add_dependencies(gossamer_quick_tests simulated_gpu)
@@ -138,15 +137,16 @@ foreach(name ${tests})
     list(APPEND label device)
   endif()
   set_tests_properties(${name} PROPERTIES LABELS "unit;${label}" TIMEOUT ${test_timeout})
-  if(GOSSAMER_SANITIZE)
-    # UCX's memory hooks and the sanitizers' take each other's calls.
-    set_tests_properties(${name} PROPERTIES ENVIRONMENT UCX_MEM_MMAP_HOOK_MODE=none)
-  endif()
 endforeach()
 
 if(NOT GOSSAMER_SANITIZE)
   add_test(NAME layers_test.slow_files COMMAND gossamer_tests "--test-case=every test file on disk has test cases*")
   set_tests_properties(layers_test.slow_files PROPERTIES LABELS "unit;slow" TIMEOUT 60)
+endif()
+
+if(NOT GOSSAMER_SANITIZE)
+  add_test(NAME checks COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/checks/test_checks.py)
+  set_tests_properties(checks PROPERTIES LABELS python TIMEOUT 300)
 endif()
 
 # The PTX that the library contains is of the present sources.
@@ -563,10 +563,8 @@ endif()
 include(mpi/guest.cmake)
 
 # The laws between far hosts.
-if(NOT GOSSAMER_SANITIZE)
-  add_executable(laws_far mpi/laws_far.cpp)
-  target_link_libraries(laws_far PRIVATE laws)
-endif()
+add_executable(laws_far mpi/laws_far.cpp)
+target_link_libraries(laws_far PRIVATE laws)
 
 # What launchers do when a rank dies: with the right options they let the other ranks live. Without these options the
 # library warns, once for all ranks.
@@ -605,33 +603,33 @@ foreach(kind failure gossip)
   target_link_libraries(${kind}_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
   add_dependencies(gossamer_tests ${kind}_worker)
 endforeach()
-if(NOT GOSSAMER_SANITIZE)
-  add_executable(failure_hosts)
-  gossamer_sources(failure_hosts SOURCES failure/hosts.cpp failure/far_hosts.cpp)
-  target_include_directories(failure_hosts PRIVATE ${PROJECT_SOURCE_DIR}/include)
-  target_link_libraries(failure_hosts PRIVATE test_main gossamer_errors Threads::Threads)
-  target_compile_definitions(failure_hosts PRIVATE GOSSAMER_LAB_SUBNET="10.79.0")
-  add_test(NAME failure.hosts
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_failure.sh $<TARGET_FILE:failure_hosts> --test-suite-exclude=far)
-  add_test(NAME far
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/far_check.sh $<TARGET_FILE:laws_far> $<TARGET_FILE:failure_hosts>)
-  set_tests_properties(failure.hosts far
-    PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
-endif()
+add_executable(failure_hosts)
+gossamer_sources(failure_hosts SOURCES failure/hosts.cpp failure/far_hosts.cpp)
+target_include_directories(failure_hosts PRIVATE ${PROJECT_SOURCE_DIR}/include)
+target_link_libraries(failure_hosts PRIVATE test_main gossamer_errors Threads::Threads)
+target_compile_definitions(failure_hosts PRIVATE GOSSAMER_LAB_SUBNET="10.79.0")
+add_test(NAME failure.hosts
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_failure.sh $<TARGET_FILE:failure_hosts> --test-suite-exclude=far)
+add_test(NAME far
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/far_check.sh $<TARGET_FILE:laws_far> $<TARGET_FILE:failure_hosts>)
+set_tests_properties(failure.hosts far
+  PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 # Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/labs/churn.sh.
-if(NOT GOSSAMER_SANITIZE)
-  add_executable(members_worker members/worker.cpp members/sudden_death.cpp)
-  target_link_libraries(members_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
-  foreach(name processes phases launchers hosts far nat encryption)
-    add_test(NAME members.${name} COMMAND /usr/bin/python3 -B test_${name}.py
-      WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/members)
-  endforeach()
-  add_test(NAME members.churn COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/churn.py --minutes 1)
-  set_tests_properties(members.processes members.phases members.launchers members.hosts members.far members.nat
-    members.encryption members.churn PROPERTIES
-    LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
-    ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
+add_executable(members_worker members/worker.cpp members/sudden_death.cpp)
+target_link_libraries(members_worker PRIVATE gossamer gossamer_errors gossamer_warnings)
+foreach(name processes phases launchers hosts far nat encryption)
+  add_test(NAME members.${name} COMMAND /usr/bin/python3 -B test_${name}.py
+    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/members)
+endforeach()
+add_test(NAME members.churn COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/churn.py --minutes 1)
+set_tests_properties(members.processes members.phases members.launchers members.hosts members.far members.nat
+  members.encryption members.churn PROPERTIES
+  LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
+  ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
+# PMIx leaks memory of its own.
+set_property(TEST members.launchers PROPERTY ENVIRONMENT_MODIFICATION ASAN_OPTIONS=string_append::detect_leaks=0)
+if(NOT GOSSAMER_SANITIZE STREQUAL thread)  # That sanitizer needs its own operator new.
   include(members/refusals.cmake)
 endif()
 

@@ -5,7 +5,15 @@ target_include_directories(members_worker_refused PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(members_worker_refused PRIVATE gossamer gossamer_warnings ${CMAKE_DL_LIBS})
 set(refusals /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/test_refusals.py)
 add_test(NAME members.refusals COMMAND ${refusals} --sample 8)
-add_test(NAME members.every_descriptor COMMAND ${refusals} --resources thread descriptor)
-add_test(NAME members.every_allocation COMMAND ${refusals} --resources allocation --roles proposer --nodes auto)
-set_tests_properties(members.refusals members.every_descriptor members.every_allocation PROPERTIES
+set(names members.refusals)
+if(GOSSAMER_SANITIZE)
+  # The worker's operator new takes memory from malloc(). Without memory, MessageMemory leaks its blocks on purpose.
+  set_property(TEST members.refusals PROPERTY ENVIRONMENT_MODIFICATION
+    ASAN_OPTIONS=string_append::alloc_dealloc_mismatch=0:detect_leaks=0)
+else()
+  add_test(NAME members.every_descriptor COMMAND ${refusals} --resources thread descriptor)
+  add_test(NAME members.every_allocation COMMAND ${refusals} --resources allocation --roles proposer --nodes auto)
+  list(APPEND names members.every_descriptor members.every_allocation)
+endif()
+set_tests_properties(${names} PROPERTIES
   LABELS "processes;slow" TIMEOUT 1800 ENVIRONMENT MEMBERS_WORKER=$<TARGET_FILE:members_worker>)

@@ -18,6 +18,7 @@
 #include <mutex>
 #include <string>
 #include <thread>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -61,9 +62,10 @@ struct Clique {
 template <typename Stored, typename Value = Stored, Value (*kWiden)(Stored) noexcept = nullptr,
           Stored (*kNarrow)(Value) noexcept = nullptr>
 void fold(const Clique& clique, std::size_t ranks, int op, std::pair<std::size_t, std::size_t> range, void* out) {
+  constexpr bool kIsHalf = std::is_same_v<Stored, std::uint16_t>;
   const auto value = [&](std::size_t rank, std::size_t i) -> Value {
     const Stored stored = reinterpret_cast<const Stored*>(clique.seats[rank].sent.data())[range.first + i];
-    if constexpr (kWiden != nullptr) return kWiden(stored);
+    if constexpr (kIsHalf) return kWiden(stored);
     return static_cast<Value>(stored);
   };
   for (std::size_t i = 0; i < range.second; ++i) {
@@ -73,7 +75,7 @@ void fold(const Clique& clique, std::size_t ranks, int op, std::pair<std::size_t
       all = op == maximum ? std::max(all, next) : op == minimum ? std::min(all, next) : static_cast<Value>(all + next);
     }
     if (op == mean) all = static_cast<Value>(all / static_cast<Value>(ranks));
-    if constexpr (kNarrow != nullptr) {
+    if constexpr (kIsHalf) {
       static_cast<Stored*>(out)[i] = kNarrow(all);
     } else {
       static_cast<Stored*>(out)[i] = static_cast<Stored>(all);

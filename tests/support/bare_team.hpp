@@ -13,8 +13,9 @@ inline std::unique_ptr<Team> bare_team(const Topology& topology, int rank, std::
   team->topology = std::make_unique<Topology>(topology);
   team->dimensions = dimensions_of(topology, rank);
   team->endpoint = std::move(endpoint);
-  team->engine = std::make_unique<Engine>(team->message_memory, *team->endpoint, nullptr,
-                                          Engine::Options{rank, timeout_seconds, false});
+  team->engine = std::make_unique<Engine>(
+      team->message_memory, *team->endpoint, nullptr,
+      Engine::Options{.rank = rank, .timeout_seconds = timeout_seconds, .progress_thread = false});
   return team;
 }
 

@@ -39,9 +39,11 @@ PlainMessages::PlainMessages(Session& session, const PerfOptions& options)
   const std::vector<Place> places = all_or_none<Place>(bootstrap, [](Place& mine) { mine = this_place(); });
   const std::vector<int> neighbours = topology_.neighbours(rank_);
   connections_ = connect_ranks(bootstrap, config, places, {neighbours});
-  engine_ = std::make_unique<Engine>(
-      memory_, *connections_.endpoint, nullptr,
-      Engine::Options{rank_, config.timeout_seconds, false, connections_.context.any_same_host});
+  engine_ = std::make_unique<Engine>(memory_, *connections_.endpoint, nullptr,
+                                     Engine::Options{.rank = rank_,
+                                                     .timeout_seconds = config.timeout_seconds,
+                                                     .progress_thread = false,
+                                                     .shares_host = connections_.context.any_same_host});
   call_ = std::make_unique<Call>(*engine_, "links");
   session.barrier();
 }

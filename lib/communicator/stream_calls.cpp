@@ -11,9 +11,16 @@
 
 namespace gossamer {
 
-const StreamCalls::Count& StreamCalls::gates_of_thread() {
-  thread_local const Count kGates = std::make_shared<std::atomic<long>>(0);
-  return kGates;
+/// The main thread's variables end before the program's global tensors and communicators, which still come here.
+StreamCalls::Count StreamCalls::gates_of_thread() {
+  thread_local bool has_ended = false;
+  struct OfThread {
+    Count gates = std::make_shared<std::atomic<long>>(0);
+    ~OfThread() { has_ended = true; }
+  };
+  if (has_ended) return OfThread().gates;
+  thread_local const OfThread kOwn;
+  return kOwn.gates;
 }
 
 void StreamCalls::stop() {

@@ -58,7 +58,7 @@ class StreamCalls {
   // Order of memory: such a count publishes no data, and needs no order.
   using Count = std::shared_ptr<std::atomic<long>>;
   /// The number of gates that the calling thread has closed, and that are not open yet.
-  static const Count& gates_of_thread();
+  static Count gates_of_thread();
 
   struct Call {
     ProgramArray data;

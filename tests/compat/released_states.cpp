@@ -204,29 +204,35 @@ void write_released(const std::filesystem::path& folder, const std::vector<Relea
   }
 }
 
+std::vector<float> run_released_rank(ReleasedCase& each, goss_comm* comm, bool writes) {
+  std::vector<std::byte>& state = each.states[static_cast<std::size_t>(goss_comm_rank(comm))];
+  const TensorHandle tensor = tensor_of(each, comm);
+  for (int call = 0; writes && call < kCallsBefore; ++call) make_call(each, comm, tensor.get(), call);
+  if (writes) {
+    state = save(tensor.get());
+  } else {
+    load(tensor.get(), state);
+  }
+  if (each.call != "allreduce") ok(goss_barrier(comm), "barrier");
+  std::vector<float> results;
+  for (int call = 0; call < kCallsAfter; ++call) {
+    const std::vector<float> data = make_call(each, comm, tensor.get(), kCallsBefore + call);
+    for (std::size_t i = 0; i < data.size(); i += kEvery) results.push_back(data[i]);
+  }
+  return results;
+}
+
 std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::string& more) {
   const bool writes = each.states.empty();
   if (writes) each.states.resize(static_cast<std::size_t>(each.ranks));
   std::vector<std::vector<float>> results(static_cast<std::size_t>(each.ranks));
   ThreadGroup group(each.ranks);
   run_ranks(each.ranks, [&](int rank) {
-    const auto place = static_cast<std::size_t>(rank);
     const int per_host = (each.ranks + each.hosts - 1) / each.hosts;
     if (each.hosts > 1) expect(move_to_host(sentence("host", rank / per_host)), "no host names for threads");
     const CommHandle comm =
         make_comm(group, rank, sentence("transport=inproc min_compress=0 seed=11 ", each.config, " ", more));
-    const TensorHandle tensor = tensor_of(each, comm.get());
-    for (int call = 0; writes && call < kCallsBefore; ++call) make_call(each, comm.get(), tensor.get(), call);
-    if (writes) {
-      each.states[place] = save(tensor.get());
-    } else {
-      load(tensor.get(), each.states[place]);
-    }
-    if (each.call != "allreduce") ok(goss_barrier(comm.get()), "barrier");
-    for (int call = 0; call < kCallsAfter; ++call) {
-      const std::vector<float> data = make_call(each, comm.get(), tensor.get(), kCallsBefore + call);
-      for (std::size_t i = 0; i < data.size(); i += kEvery) results[place].push_back(data[i]);
-    }
+    results[static_cast<std::size_t>(rank)] = run_released_rank(each, comm.get(), writes);
   });
   return results;
 }

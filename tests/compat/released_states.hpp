@@ -37,5 +37,7 @@ void write_released(const std::filesystem::path& folder, const std::vector<Relea
 /// Loads the states and returns the results of the two calls after them, as in `results`. Without states makes the
 /// first calls and saves them, too. `more`: configuration.
 std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::string& more = "");
+/// One rank's part of run_released(). If the rank `writes`, `states` must have a place for each rank.
+std::vector<float> run_released_rank(ReleasedCase& each, goss_comm* comm, bool writes);
 
 }  // namespace gossamer::test

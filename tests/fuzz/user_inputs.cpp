@@ -70,14 +70,19 @@ void expect_mixing_matrix(const Topology& graph) {
   }
 }
 
-/// The cases that need no host names, which only root can give to threads.
 std::vector<ReleasedCase>& cases_with_states() {
-  static std::vector<ReleasedCase> cases = [] {
-    std::vector<ReleasedCase> all = cases_to_release();
-    std::erase_if(all, [](const ReleasedCase& each) { return each.hosts > 1; });
-    return all;
-  }();
+  static std::vector<ReleasedCase> cases = cases_to_release();
   return cases;
+}
+
+/// Like run_released(), but with simulated ranks, which take the same way in each run.
+void simulate_released(ReleasedCase& each) {
+  const bool writes = each.states.empty();
+  each.states.resize(static_cast<std::size_t>(each.ranks));
+  simulation::World({.ranks = each.ranks, .ranks_per_host = each.hosts > 1 ? each.ranks / each.hosts : 1})
+      .run([&](simulation::Rank& rank) {
+        run_released_rank(each, rank.connect("min_compress=0 log=error " + each.config).get(), writes);
+      });
 }
 
 /// A move's `who` and `kind` are the offset of its payload. A move without a payload makes the offset the state's end.
@@ -142,11 +147,11 @@ std::vector<Input> some_graphs() {
 void read_state(Bytes input) {
   if (input.empty()) return;
   ReleasedCase& honest = cases_with_states()[std::to_integer<std::size_t>(input[0]) % cases_with_states().size()];
-  if (honest.states.empty()) run_released(honest, "log=error");
+  if (honest.states.empty()) simulate_released(honest);
   ReleasedCase changed = honest;
   for (Input& state : changed.states) change_state(state, moves_in(input.subspan(1)));
   try {
-    run_released(changed, "log=error");
+    simulate_released(changed);
   } catch (const std::runtime_error& error) {
     promise(changed.states != honest.states, error.what());
     for (const goss_status status : {GOSS_ERR_INTERNAL, GOSS_ERR_MEMORY, GOSS_ERR_TIMEOUT}) {

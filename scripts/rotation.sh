@@ -1,4 +1,3 @@
 #!/bin/sh
-[ "${1:-}" != --list ] || exec "$(dirname "$0")/checks.py" --list
-[ "${1:-}" != all ] || exec "$(dirname "$0")/checks.py"
-exec "$(dirname "$0")/checks.py" --minutes 20
+case ${1:-0} in all) set -- ;; [0-9]*) set -- --minutes 20 ;; --list) set -- --list ;; esac
+exec "$(dirname "$0")/checks.py" "$@"

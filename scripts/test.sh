@@ -50,6 +50,7 @@ arguments=(--preset "$preset" --no-label-summary -j $((2 * $(nproc))) "${selecti
 rm -f "$logs/$preset".report.*
 code=0
 ctest "${arguments[@]}" "$@" >"$log" 2>&1 || code=1
+! { [ "$what" = core ] && grep -q '(Skipped)$' "$log"; } || code=1  # The core runs whole, or fails.
 
 # A sanitizer's report fails the run even if no test has noticed.
 for report in "$logs/$preset".report.*; do

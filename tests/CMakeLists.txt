@@ -170,6 +170,8 @@ if(NOT GOSSAMER_SANITIZE)
       COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/consumer/fortran/check.sh ${PROJECT_BINARY_DIR} ${case})
     set_tests_properties(consumer.fortran.${case} PROPERTIES LABELS install TIMEOUT 120)
   endforeach()
+  set_property(TEST consumer.fortran.strict consumer.fortran.found_first consumer.fortran.mpi_below
+    consumer.fortran.fortran_below APPEND PROPERTY LABELS mpi)
   add_test(NAME fetch_content COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/fetch_content/check.sh)
   set_tests_properties(fetch_content PROPERTIES LABELS "install;slow" TIMEOUT 900)
   add_test(NAME recipes COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/install/recipes_check.py

@@ -56,6 +56,7 @@ REFUSED_WITHOUT = [
 IDLE_WITHOUT = [
     ("every|every_from|period|outer|fragments|late", f"call={MIXES} mixing!=pairwise"),
     ("every_from", "every"),
+    ("empty_loss", "call=arrays"),
     ("mixing", f"call={MIXES}|push"),
     ("call=push", "mixing=average|pairwise"),
     ("mixing=pairwise", "call=push"),

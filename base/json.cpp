@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "base/number.hpp"
+#include "base/text.hpp"
 
 namespace gossamer {
 
@@ -40,7 +41,7 @@ void JsonWriter::close() {
 
 void JsonWriter::quote(std::string_view value) {
   out_ += '"';
-  for (const char letter : value) {
+  for (const char letter : as_utf8(value)) {
     if (letter == '"' || letter == '\\') {
       out_ += '\\';
       out_ += letter;

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <string>
 
+#include "base/descriptors.hpp"
 #include "base/error.hpp"
 
 namespace gossamer {
@@ -21,6 +22,7 @@ OpenFile OpenFile::of(int descriptor) noexcept {
 }
 
 Fd OpenFile::open(int flags) const {
+  reserve_standard_descriptors();
   const std::string path = sentence("/proc/", process, "/fd/", descriptor);
   Fd own(::open(path.c_str(), flags | O_CLOEXEC));
   std::string reason = std::strerror(errno);

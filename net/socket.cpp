@@ -14,6 +14,7 @@
 #include <system_error>
 
 #include "base/blob.hpp"
+#include "base/descriptors.hpp"
 
 namespace gossamer {
 namespace {
@@ -24,6 +25,7 @@ void enable(const Fd& socket, int level, int option) {
 }
 
 Fd open_socket(int family) {
+  reserve_standard_descriptors();
   Fd socket(::socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   // Also for sockets that connect: the system may give one the port on which rank 0 is yet to listen.
   if (socket.valid()) enable(socket, SOL_SOCKET, SO_REUSEADDR);
@@ -151,6 +153,7 @@ std::uint16_t local_port(const Fd& socket) {
 }
 
 Fd accept_on(const Fd& listener) {
+  reserve_standard_descriptors();
   Fd socket(accept4(listener.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
   if (socket.valid()) enable(socket, IPPROTO_TCP, TCP_NODELAY);
   return socket;

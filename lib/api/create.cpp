@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "base/descriptors.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/secret_file.hpp"
@@ -132,6 +133,7 @@ void complete(goss_comm& comm, std::string_view text, bool by_environment) {
   const int rank = comm.communicator->team().rank;
   const Log log(rank, rank == 0 ? config.log : LogLevel::error);
   warn_of_commas(config, text, log);
+  check_place_of_report(config.report, log);
   comm.idle_keys = std::make_unique<IdleKeys>(config, by_environment, log);
 }
 
@@ -187,6 +189,7 @@ goss_comm::~goss_comm() = default;
 goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
+    reserve_standard_descriptors();
     const std::unique_ptr<Bootstrap> ranks =
         callback_bootstrap(required(bootstrap, "bootstrap"), wait_lines(text_of(config)));
     *comm = create_among(*ranks, text_of(config), MpiChoice(*ranks));
@@ -197,6 +200,7 @@ goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_me
                                   goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
+    reserve_standard_descriptors();
     const goss_messages table = checked_table(required(messages, "messages"));
     const std::unique_ptr<Bootstrap> ranks =
         callback_bootstrap(required(bootstrap, "bootstrap"), wait_lines(text_of(config)),
@@ -209,6 +213,7 @@ goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_me
 goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
   return guard([&] {
     required(comm, "comm");
+    reserve_standard_descriptors();
     auto made = std::make_unique<goss_comm>();
     meet_by_environment(*made, text_of(config));
     complete(*made, text_of(config), true);
@@ -218,6 +223,8 @@ goss_status goss_comm_create_env(const char* config, goss_comm** comm) {
 
 void goss_comm_destroy(goss_comm* comm) {
   if (comm == nullptr || comm->communicator->is_of_parent()) return;
-  if (goss_comm_rank(comm) >= 0) write_final_report(*comm->communicator);
+  const bool is_member = goss_comm_rank(comm) >= 0;
+  if (comm->steps) comm->steps->leave();  // The other members must not wait while this member waits for their figures.
+  if (is_member) write_final_report(*comm->communicator);
   delete comm;
 }

@@ -96,6 +96,7 @@ Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Ar
   if (slot.calls == 0) {  // All calls of a slot are of one kind.
     slot.calls = 1;
     comm->idle_keys->note(Use::all_reduce);
+    if (kind.reduction == Reduction::sum) comm->idle_keys->note(Use::plain_sum);
     comm->idle_keys->note_codec(kind.codec, slot.tensor->codec_spec());
     if (kind.codec.empty()) warn_of_common_codec(*comm, *slot.tensor, form);
   }

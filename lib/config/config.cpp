@@ -9,6 +9,7 @@
 #include "base/number.hpp"
 #include "base/quantity.hpp"
 #include "base/quotes.hpp"
+#include "base/text.hpp"
 #include "lib/config/slips.hpp"
 
 namespace gossamer {
@@ -40,8 +41,8 @@ constexpr std::array kKeys = {
         "The network device or RDMA port, such as eth0, ib0 or mlx5_0:1. If empty, the RDMA ports that work, or else "
         "the device over which the ranks have met."},
     Key{"report", "off",
-        "Where rank 0 writes the report when the communicator is destroyed: stderr, a file, or off. A file whose name "
-        "ends in .json gets JSON."},
+        "Where rank 0 writes the report when the communicator is destroyed: stderr, stdout, a file, or off. A file "
+        "whose name ends in .json gets JSON. json: JSON on stderr."},
     Key{"log", "warn", "What goes to stderr: error, warn, info or debug."},
     Key{"topology", "",
         "Which ranks exchange messages, such as torus:4x8. If empty, a ring, but a torus for all-reduces between more "
@@ -232,14 +233,19 @@ void read_local_steps(const Options& options, Config& config) {
   }
 }
 
-/// Nobody wants a file with the name "on".
-std::string place_of_report(const std::string& value) {
-  const auto is_any = [&](std::initializer_list<std::string_view> words) {
-    return std::ranges::count(words, value) > 0;
+/// Nobody wants a file with the name "on" or "False". A script with Windows' line ends leaves a CR after the value.
+std::string place_of_report(std::string value) {
+  value.erase(value.find_last_not_of(kBlanks) + 1);
+  value.erase(0, value.find_first_not_of(kBlanks));
+  const auto is_any = [word = in_lower_case(value)](std::initializer_list<std::string_view> words) {
+    return std::ranges::count(words, word) > 0;
   };
-  return is_any({"off", "no", "none", "false", "0"})  ? ""
-         : is_any({"on", "yes", "true", "1", "text"}) ? "stderr"
-                                                      : value;
+  if (is_any({"off", "no", "none", "false", "0"})) return "";
+  if (is_any({"stderr", "/dev/stderr", "on", "yes", "true", "1", "text"})) return "stderr";
+  if (is_any({"stdout", "/dev/stdout", "-"})) return "stdout";
+  if (is_any({"json"})) return "json";
+  const char* const home = std::getenv("HOME");
+  return value.starts_with("~/") && home != nullptr ? home + value.substr(1) : value;
 }
 
 void read_failures(const Options& options, Config& config) {

@@ -81,7 +81,7 @@ struct Config {
   bool prefers_host_memory = false;           ///< not under device=auto
   LogLevel log = LogLevel::warn;
   std::string trace;      ///< file name, or empty
-  std::string report;     ///< "stderr", a file name, or empty
+  std::string report;     ///< "stderr", "stdout", "json", a file name, or empty
   std::string interface;  ///< network device, or empty
 
   // These four fields follow from the caller's MPI, and not from the text.

@@ -126,6 +126,18 @@ constexpr std::array kKeyRules = {
             KeyVariables::are_excused},
 };
 
+/// Names the calls of this use, and the cure, if max_norm_ratio= does not guard them. Otherwise returns nothing.
+std::string_view unguarded_calls(Use use, const KeyFacts& facts) {
+  if (use == Use::plain_sum) {
+    return "all-reduces without a tensor, such as goss_comm_allreduce. It guards the all-reduces of registered "
+           "tensors, and goss_allreduce_arrays";
+  }
+  if (use == Use::push) return "goss_push and goss_pull. It guards goss_mix under mixing=mean";
+  if (use == Use::mix && !facts.mixing_is<MeanOfAll>())
+    return "gossip between neighbours. It guards goss_mix under mixing=mean";
+  return {};
+}
+
 }  // namespace
 
 IdleKeys::IdleKeys(Config config, bool by_environment, Log log)
@@ -141,11 +153,17 @@ IdleKeys::~IdleKeys() {
   }
 }
 
-void IdleKeys::note_codec(std::string_view asked, std::string_view in_use) noexcept {
+void IdleKeys::note_codec(std::string_view asked, std::string_view in_use) {
   if (!asked.empty() && asked != "identity") note(Use::own_codec);
   if (in_use == "identity") return;
   note(Use::compression);
   if (asked.empty()) note(Use::common_codec);
+}
+
+void IdleKeys::note_first(Use use) {
+  if ((uses_.fetch_or(bit(use)) & bit(use)) != 0 || !config_.max_norm_ratio) return;
+  const std::string_view calls = unguarded_calls(use, {config_, by_environment_, bit(use)});
+  if (!calls.empty()) log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard ", calls);
 }
 
 void IdleKeys::warn(unsigned uses) {

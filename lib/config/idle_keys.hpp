@@ -21,6 +21,7 @@ enum class Use : unsigned {
   own_codec,     ///< a tensor names a codec other than identity
   shapes,        ///< a tensor has several dims, or is packed
   list,          ///< goss_allreduce_arrays
+  plain_sum,     ///< a sum or mean of floats without a tensor
 };
 
 /// Finds the keys of a configuration that have no effect, and names each in one warning. Some keys contradict others,
@@ -34,8 +35,9 @@ class IdleKeys {
   ~IdleKeys();
   IdleKeys(IdleKeys&&) = delete;
 
-  void note(Use use) noexcept {
-    if ((uses_.load(std::memory_order_relaxed) & bit(use)) == 0) uses_ |= bit(use);
+  /// Warns at the first use that max_norm_ratio= does not guard.
+  void note(Use use) {
+    if ((uses_.load(std::memory_order_relaxed) & bit(use)) == 0) note_first(use);
   }
   /// The same for call number `call`, from 1, on a registered tensor.
   void note(Use use, std::uint64_t call) {
@@ -43,7 +45,7 @@ class IdleKeys {
     if (call == kCallsToJudge) warn(uses_ | of_later_tensors());
   }
   /// Of a tensor that has the codec `in_use`, where the program has `asked` for one, or for none.
-  void note_codec(std::string_view asked, std::string_view in_use) noexcept;
+  void note_codec(std::string_view asked, std::string_view in_use);
 
   static constexpr unsigned bit(Use use) noexcept { return 1U << static_cast<unsigned>(use); }
 
@@ -55,6 +57,7 @@ class IdleKeys {
   static constexpr unsigned of_later_tensors() noexcept {
     return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec);
   }
+  void note_first(Use use);
   void warn(unsigned uses);
 
   Config config_;

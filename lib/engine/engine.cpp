@@ -611,7 +611,7 @@ void Engine::mark_failed(const Failure& failure) {
   }
   any_failed_.store(true, std::memory_order_release);
   endpoint_->forget(failure.rank);
-  if (detector_ != nullptr) detector_->announce(failure);
+  if (detector_ != nullptr && announces_failures_) detector_->announce(failure);
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
     if (awaits_failed_rank(*wait)) make_ready(*wait);
   }
@@ -631,7 +631,7 @@ void Engine::fail_all(const Failure& failure) {
   }
   for (Wait* wait = waiting_; wait != nullptr; wait = wait->next_) make_ready(*wait);
   try {
-    if (detector_ != nullptr) detector_->announce(failure);
+    if (detector_ != nullptr && announces_failures_) detector_->announce(failure);
   } catch (const std::bad_alloc&) {
     // The others learn of the failure when this rank ends its communicator or its step.
   }

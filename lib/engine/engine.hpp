@@ -138,6 +138,9 @@ class Engine {
   /// Says that the program waits for its calls by testing them, or for a notification. Such waits get lines, too.
   void note_waits_outside() noexcept { is_awaited_outside_.store(true, std::memory_order_relaxed); }
 
+  /// Says that the program has finished. From then on the other ranks hear of no failure from this rank.
+  void keep_failures_private() noexcept { announces_failures_.store(false, std::memory_order_relaxed); }
+
   /// The failure that has ended the communicator, if one has.
   [[nodiscard]] std::optional<Failure> fatal_failure() const;
   /// Whether there is a fatal_failure(), whose copy might need memory.
@@ -270,11 +273,12 @@ class Engine {
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.
   std::atomic<bool> any_failed_{false};  // failures_ is not empty.
 
-  // Order of memory: these three publish no data, and need no order.
+  // Order of memory: these four publish no data, and need no order.
   static constexpr std::uint64_t kNoStep = UINT64_MAX;
   std::atomic<std::uint64_t> program_step_{kNoStep};
   std::atomic<bool> is_caller_interrupted_{false};  // That caller does not drive.
   std::atomic<bool> is_awaited_outside_{false};
+  std::atomic<bool> announces_failures_{true};
 
   NameCheck name_check_;
 

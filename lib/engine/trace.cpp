@@ -1,5 +1,6 @@
 #include "lib/engine/trace.hpp"
 
+#include <fcntl.h>
 #include <sys/file.h>
 #include <unistd.h>
 
@@ -8,65 +9,54 @@
 #include <cstring>
 #include <utility>
 
+#include "base/descriptors.hpp"
 #include "base/number.hpp"
+#include "base/text.hpp"
 
 namespace gossamer {
 namespace {
 
-/// The bytes of the character with which `text` begins, or 0 if they are not UTF-8 (RFC 3629).
-std::size_t length_in_utf8(std::string_view text) noexcept {
-  const auto byte = [&](std::size_t i) { return i < text.size() ? static_cast<unsigned char>(text[i]) : 0U; };
-  const unsigned first = byte(0);
-  if (first < 0x80) return 1;
-  if (first < 0xC2 || first > 0xF4) return 0;
-  const unsigned least = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80;
-  const unsigned most = first == 0xED ? 0x9F : first == 0xF4 ? 0x8F : 0xBF;
-  if (byte(1) < least || byte(1) > most) return 0;
-  const std::size_t length = first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
-  for (std::size_t i = 2; i < length; ++i) {
-    if ((byte(i) & 0xC0) != 0x80) return 0;
-  }
-  return length;
-}
-
-/// `text` within a JSON string. Tensor names come from the user and may have quotes, backslashes or control characters.
-/// Bytes that are not UTF-8 count as Latin-1.
+/// `text` within a JSON string.
 std::string escaped(std::string_view text) {
   std::string out;
-  while (!text.empty()) {
-    const auto first = static_cast<unsigned char>(text.front());
-    const std::size_t length = length_in_utf8(text);
-    if (first == '"' || first == '\\') out += '\\';
-    if (length == 0) {
-      out += {static_cast<char>(0xC0 | first >> 6), static_cast<char>(0x80 | (first & 0x3F))};
-    } else {
-      out += first < 0x20 ? " " : text.substr(0, length);
-    }
-    text.remove_prefix(std::max<std::size_t>(length, 1));
+  for (const char letter : as_line(text)) {
+    if (letter == '"' || letter == '\\') out += '\\';
+    out += letter;
   }
   return out;
 }
 
 }  // namespace
 
-Trace::Trace(const std::string& file, int rank, int number) : rank_(rank), number_(number) {
+Trace::Trace(const std::string& file, int rank, const Log& log, int number) : log_(log), rank_(rank), number_(number) {
   for (;; ++number_) {
-    const std::string path = sentence(file, number_ == 1 ? "" : sentence("-", number_), ".", rank, ".json");
-    file_.reset(std::fopen(path.c_str(), "ae"));  // not emptied before it is locked
-    if (!file_) fail(Status::system, "trace=", file, ": cannot write ", path, ": ", std::strerror(errno));
+    path_ = sentence(file, number_ == 1 ? "" : sentence("-", number_), ".", rank, ".json");
+    file_ = Fd(::open(path_.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666));  // not emptied before the lock
+    if (!file_.valid()) fail(Status::system, "trace=", file, ": cannot write ", path_, ": ", std::strerror(errno));
     // A file system without locks gives another error.
-    if (flock(fileno(file_.get()), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) break;
+    if (flock(file_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) break;
   }
-  if (ftruncate(fileno(file_.get()), 0) != 0 && errno != EINVAL) {  // EINVAL: a pipe or a device
+  if (ftruncate(file_.get(), 0) != 0 && errno != EINVAL) {  // EINVAL: a pipe or a device
     fail(Status::system, "trace=", file, ": cannot empty the file of rank ", rank, ": ", std::strerror(errno));
   }
-  std::fputs("[\n", file_.get());
+  append("[\n");
 }
 
+/// Viewers also open a file that lacks the last bracket.
 Trace::~Trace() {
-  std::fputs("\n]\n", file_.get());
-  std::fflush(file_.get());
-  flock(fileno(file_.get()), LOCK_UN);  // a forked child would keep the lock
+  write_without_signals(file_.get(), "\n]\n");
+  flock(file_.get(), LOCK_UN);  // a forked child would keep the lock
+}
+
+/// The text goes into no buffer, so that a program that hangs and is killed leaves its calls behind.
+void Trace::append(std::string_view text) {
+  if (has_ended_) return;
+  if (const int error = write_without_signals(file_.get(), text)) {
+    has_ended_ = true;
+    static_cast<void>(!ftruncate(file_.get(), static_cast<off_t>(bytes_)));  // Half an event would spoil the file.
+    log_.warn("trace=: cannot write ", path_, ": ", std::strerror(error), ". The trace lacks all further calls");
+  }
+  bytes_ += text.size();
 }
 
 std::size_t Trace::free_track(Ticks start, Ticks end) {
@@ -88,8 +78,7 @@ void Trace::call(const char* operation, const Call& call, Clock::time_point star
       microseconds(end - from), R"(,"args":{"bytes_sent":)", call.traffic.sent, R"(,"bytes_received":)",
       call.traffic.received, R"(,"encode_us":)", fixed(call.time.encode * 1e6, 1), R"(,"reduce_us":)",
       fixed(call.time.reduce * 1e6, 1), R"(,"decode_us":)", fixed(call.time.decode * 1e6, 1), "}}");
-  std::fputs(event.c_str(), file_.get());
-  std::fflush(file_.get());  // a program that hangs and is killed leaves its calls behind
+  append(event);
 }
 
 }  // namespace gossamer

@@ -2,14 +2,15 @@
 
 #include <chrono>
 #include <cstdint>
-#include <cstdio>
-#include <memory>
 #include <mutex>
 #include <ratio>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/deadline.hpp"
+#include "base/fd.hpp"
+#include "base/log.hpp"
 #include "lib/engine/call.hpp"
 
 namespace gossamer {
@@ -20,8 +21,9 @@ namespace gossamer {
 class Trace {
  public:
   /// Creates FILE.RANK.json if `number` is 1, else FILE-NUMBER.RANK.json. Where the trace of another communicator is
-  /// being written, in any process, it takes the next number. Throws `system`.
-  Trace(const std::string& file, int rank, int number = 1);
+  /// being written, in any process, it takes the next number. Throws `system`. If the file takes no more
+  /// calls, the trace ends with a warning in `log`.
+  Trace(const std::string& file, int rank, const Log& log, int number = 1);
   ~Trace();
   Trace(const Trace&) = delete;
   Trace& operator=(const Trace&) = delete;
@@ -36,12 +38,14 @@ class Trace {
       std::chrono::duration<std::int64_t, std::ratio<1, 10'000'000>>;  ///< the last digit of times in the file
 
   [[nodiscard]] std::size_t free_track(Ticks start, Ticks end);
+  void append(std::string_view text);
 
-  struct Close {
-    void operator()(std::FILE* file) const noexcept { std::fclose(file); }
-  };
   std::mutex mutex_;
-  std::unique_ptr<std::FILE, Close> file_;
+  Log log_;
+  std::string path_;
+  Fd file_;
+  std::size_t bytes_ = 0;  ///< of the whole events in the file
+  bool has_ended_ = false;
   int rank_;
   int number_;
   bool first_ = true;

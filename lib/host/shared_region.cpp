@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/descriptors.hpp"
 #include "base/error.hpp"
 
 namespace gossamer {
@@ -14,6 +15,7 @@ namespace gossamer {
 namespace {
 
 int make_file() {
+  reserve_standard_descriptors();
   // MFD_NOEXEC_SEAL: some systems refuse files that could be executed; kernels before 6.3 do not know the flag.
   constexpr unsigned kNoExecution = 8;
   const int file = memfd_create("gossamer", MFD_CLOEXEC | kNoExecution);

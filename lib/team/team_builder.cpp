@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/descriptors.hpp"
 #include "base/token.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/reminder.hpp"
@@ -112,6 +113,7 @@ class TeamBuilder {
 
  private:
   [[noreturn]] void fail_for_configuration(std::size_t rank);
+  void open_trace(int number);
   void open_traces(const std::vector<Introduction>& all);
   void make_topology(const Links* links);
   Links choose_topology();
@@ -162,8 +164,18 @@ void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   mine.cores = static_cast<std::uint32_t>(team_.cores.pool ^ team_.cores.pool >> 32);
   mine.tag_salt = static_cast<std::uint32_t>(random_token());
   if (config_.trace.empty()) return;
-  if (team_.rank == 0) team_.trace = std::make_unique<Trace>(config_.trace, team_.rank);
+  if (team_.rank == 0) open_trace(1);
   mine.trace = team_.trace ? team_.trace->number() : 1;
+}
+
+/// Each view of a group has files of its own. A disk that has become full must not end the training.
+void TeamBuilder::open_trace(int number) {
+  try {
+    team_.trace = std::make_unique<Trace>(config_.trace, team_.rank, team_.log, number);
+  } catch (const Error& error) {
+    if (before_ == nullptr) throw;
+    team_.log.warn(error.what(), ". This rank goes on without a trace");
+  }
 }
 
 /// The other ranks follow rank 0, so that the files of one communicator have the same number.
@@ -171,7 +183,7 @@ void TeamBuilder::open_traces(const std::vector<Introduction>& all) {
   if (std::ranges::all_of(all, [](const Introduction& each) { return each.trace == 0; })) return;
   all_or_none(bootstrap_, [&] {
     if (team_.trace || config_.trace.empty()) return;
-    team_.trace = std::make_unique<Trace>(config_.trace, team_.rank, std::max(all.front().trace, 1));
+    open_trace(std::max(all.front().trace, 1));
   });
 }
 
@@ -457,6 +469,7 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
 }  // namespace
 
 std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> configuration, const Team* before) {
+  reserve_standard_descriptors();
   std::unique_ptr<Team> team;
   std::optional<TeamBuilder> builder;
   Listener listener;

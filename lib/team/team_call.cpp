@@ -37,6 +37,12 @@ Tag TeamCall::next_tag() const noexcept {
   return Tag::of_call(Tag::id_of(name), team_.team_calls_++);
 }
 
+void TeamCall::make_last(double patience_seconds) noexcept {
+  patience_seconds_ = patience_seconds;
+  call_.tag = Tag::of_call(Tag::id_of(std::string_view("\0last", 5)), 0);
+  team_.engine->keep_failures_private();
+}
+
 std::vector<TeamCall::Entry> TeamCall::compare_entries(Entry mine, const std::optional<Error>& refusal,
                                                        std::string_view trouble) {
   mine.header = CallHeader{.rank = team_.rank, .kind = kind_};

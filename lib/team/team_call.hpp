@@ -66,8 +66,9 @@ class TeamCall {
   void broadcast(MutableBytes data, int root);
   /// Runs a coroutine of call(), and waits for it.
   void run(Task body);
-  /// From now on this call ends the team, as a rank that leaves does, if no rank answers for so long.
-  void give_up_after(double seconds) noexcept { patience_seconds_ = seconds; }
+  /// Makes this call the rank's last, before any message is sent. The call then matches only the last calls of other
+  /// ranks, and ends this rank's team if no rank answers for so long. Ranks that go on hear nothing of that.
+  void make_last(double patience_seconds) noexcept;
   [[nodiscard]] Call& call() noexcept { return call_; }
 
   [[nodiscard]] const Team& team() const noexcept { return team_; }

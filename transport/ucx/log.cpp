@@ -11,6 +11,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "base/descriptors.hpp"
 #include "transport/site.hpp"
 #include "transport/ucx/library.hpp"
 #include "transport/ucx/own_settings.hpp"
@@ -44,7 +45,7 @@ ucs_log_func_rc_t print(const char* file, unsigned line, const char* /*function*
       std::snprintf(message.data(), message.size(), "UCX %s: %s (%s:%u)\n", (*api().ucs_log_level_names)[level],
                     text.data(), slash == nullptr ? file : slash + 1, line);
   const auto bytes = std::min(static_cast<std::size_t>(length), message.size() - 1);
-  static_cast<void>(!::write(STDERR_FILENO, message.data(), bytes));
+  write_without_signals(STDERR_FILENO, {message.data(), bytes});
   return UCS_LOG_FUNC_RC_STOP;
 }
 

@@ -38,7 +38,7 @@ RankFigures own_figures(const Communicator& comm) {
 std::vector<RankFigures> gather_figures(Communicator& comm, std::optional<double> patience_seconds) {
   RankFigures own = own_figures(comm);
   TeamCall call(comm.team(), CallHeader::Kind::report);
-  if (patience_seconds) call.give_up_after(*patience_seconds);
+  if (patience_seconds) call.make_last(*patience_seconds);
   call.differences(0);
   std::optional<LinkRates>& links = comm.link_rates();
   if (!links) links = measure_link_rates(call);

@@ -26,7 +26,7 @@ struct RankFigures {
 /// Local.
 RankFigures own_figures(const Communicator& comm);
 /// Collective. Returns the figures of all ranks, by rank. The first call on a team measures the links. For
-/// `patience_seconds` see TeamCall::give_up_after().
+/// `patience_seconds` see TeamCall::make_last().
 std::vector<RankFigures> gather_figures(Communicator& comm, std::optional<double> patience_seconds = {});
 
 }  // namespace gossamer

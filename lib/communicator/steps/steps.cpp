@@ -34,16 +34,20 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Jo
       state_(Searching{std::make_unique<group::NodeThread>(options_)}) {}
 
 Steps::~Steps() {
+  leave();
+  training_.log.cancel();
+}
+
+void Steps::leave() noexcept {
   try {
-    const auto leave = [this](LocalNode& own) {
+    const auto tell = [this](LocalNode& own) {
       if (own.is_member()) attendance_->finish(own.group());
-      if (has_begun_) own.leave_in_order();
+      has_begun_ ? own.leave_in_order() : own.leave();
     };
-    if (node() != nullptr) node()->with(leave);
+    if (node() != nullptr) node()->with(tell);
   } catch (const std::exception&) {
     // The thread of the node has failed, so the program has not finished.
   }
-  training_.log.cancel();
 }
 
 // ---- States ---------------------------------------------------------------------------------------------------------

@@ -47,6 +47,9 @@ class Steps {
   void set_program_step(std::uint64_t step) noexcept { training_.news.set_program_step(step); }
   Step begin();
   void end();
+  /// Tells the members that this process makes no further step. Does not block. The team works until a member needs
+  /// this process. Only the destructor may follow.
+  void leave() noexcept;
   [[nodiscard]] bool in_step() const noexcept { return in_step_; }
   [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
   /// These three functions are for use within a step. See StepLog.

@@ -1,5 +1,6 @@
 #include "lib/membership/group/node_thread.hpp"
 
+#include "base/descriptors.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "net/open_files.hpp"
 
@@ -89,6 +90,7 @@ auto fields(Founder& founder) {
 }
 
 std::shared_ptr<NodeListener> open_listener(const NodeThread::Options& options) {
+  reserve_standard_descriptors();
   make_room_for_files(1, "a member of a group", 4 * kMostMembers);
   Identity self = options.identity;
   self.job = options.seeds.job();

@@ -52,7 +52,7 @@ TEST_CASE("viewers see every call of a trace, however calls overlap") {
   const Call call(engine, "w");
   constexpr std::size_t together = 8;
   {
-    Trace trace(name, 3);
+    Trace trace(name, 3, Log(3));
     for (int step = 0; step < 3; ++step) {
       std::vector<Clock::time_point> starts;
       while (starts.size() < together) starts.push_back(next_moment());

@@ -329,7 +329,7 @@ goss_status goss_request_notify(goss_request* request, void (*done)(void* contex
   return guard([&] {
     TensorSlot& slot = slot_between_steps(&required(tensor_of(request), "request"), "goss_request_notify");
     if (done == nullptr) fail(Status::argument, "done is NULL");
-    slot.comm->team().engine->note_waits_outside();
+    slot.comm->note_unseen_wait();
     const auto tell = [done, context](Status status) { done(context, static_cast<goss_status>(status)); };
     if (!slot.job.notify(tell)) fail(Status::argument, "the request has a function to call already");
   });

@@ -73,7 +73,24 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
   std::swap(team_, team);
   team->disconnect();  // Its threads must have ended before the new team's use the observations.
   team_->observations = team->observations;
-  link_rates_.reset();
+  measured_links_.reset();
+  history_.restart();
+}
+
+Reading Communicator::reading() const {
+  const Observations& noted = *team_->observations;
+  const Clock::time_point now = Clock::now();
+  Reading reading = tensors_.reading();
+  reading.seconds = Seconds(now.time_since_epoch()).count() - noted.probe_seconds;
+  reading.blocked = noted.blocked.seconds(now) + noted.time.alone();
+  reading.in_calls = noted.time.seconds();
+  reading.unseen_waits = static_cast<double>(noted.unseen_waits);
+  return reading;
+}
+
+void Communicator::note_unseen_wait() const noexcept {
+  team_->engine->note_waits_outside();
+  ++team_->observations->unseen_waits;
 }
 
 // ---- Tensors --------------------------------------------------------------------------------------------------------
@@ -161,8 +178,13 @@ bool Communicator::try_at_once(const Exchange& exchange) {
   const bool is_plain = steps_ == nullptr && !team_->trace && !config.spreads_nonfinite && config.late == 0;
   if (!plan.sums_at_once() || !is_plain || slot.tensor->role().bucket) return false;
   if (!slot.data.stays_on_host(exchange.request.data, slot.tensor->shape().bytes())) return false;
-  return tensors_.try_short_call(
-      slot, [&] { return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.request); }); });
+  const auto call = [&] { return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.request); }); };
+  if (!tensors_.try_short_call(slot, call)) return false;
+  // A reading in each step would slow such short calls down.
+  constexpr std::uint64_t kStride = 16;
+  const std::uint64_t noted = history_.steps();
+  if (tensors_.steps() >= noted + (noted < 4 * kStride ? 1 : kStride)) history_.note(reading());
+  return true;
 }
 
 /// Returns the share of its steps that this rank has made, if period= ends the local steps with the slot's next mix.
@@ -243,13 +265,21 @@ void Communicator::start(const AverageList& list, Form form) {
 
 bool Communicator::poll(TensorSlot& slot) {
   if (slot.job.done.load(std::memory_order_acquire)) return true;
-  team_->engine->note_waits_outside();
+  note_unseen_wait();
   team_->engine->progress();
   return slot.job.done.load(std::memory_order_acquire);
 }
 
-void Communicator::collect(TensorSlot& slot, ProgramStream* stream) {
+/// The thread that has started the call may go on while another thread waits, as it does under PyTorch's DDP.
+void Communicator::await(TensorSlot& slot) {
+  if (slot.job.done.load(std::memory_order_acquire)) return;
+  if (slot.starter != std::this_thread::get_id()) ++team_->observations->unseen_waits;
+  const TimeBlocked::Span blocked(team_->observations->blocked);
   team_->engine->wait(slot.job);
+}
+
+void Communicator::collect(TensorSlot& slot, ProgramStream* stream) {
+  await(slot);
   slot.job.task = Task();
   team_->log_survived_failures();
   if (std::exchange(slot.ends_period, false)) period_clock_.restart(Clock::now());
@@ -259,10 +289,12 @@ void Communicator::collect(TensorSlot& slot, ProgramStream* stream) {
   const auto end_call = [&, operation = slot.operation, started = slot.started](TensorSlot& each) {
     if (team_->trace) team_->trace->call(operation, each.tensor->plan().call(), started);
     if (std::optional<Error> failure = error_of([&] { each.close(status, stream); })) error = std::move(failure);
+    each.operation = operation;
     tensors_.end_call(each);
   };
   if (slot.leader == &slot) slot.average->end(end_call);
   end_call(slot);
+  if (tensors_.steps() > history_.steps()) history_.note(reading());
   if (error) throw Error(*error);
 }
 

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "lib/communicator/registrar.hpp"
+#include "lib/communicator/report/history.hpp"
 #include "lib/communicator/report/link_rates.hpp"
 #include "lib/communicator/stream_calls.hpp"
 #include "lib/communicator/tensor_table.hpp"
@@ -82,7 +83,11 @@ class Communicator {
   [[nodiscard]] PassedTotals& passed_totals() noexcept { return passed_totals_; }
   [[nodiscard]] PeriodClock& period_clock() noexcept { return period_clock_; }
   /// It is empty until a report has measured the links of the present team. Only a TeamCall may use it.
-  [[nodiscard]] std::optional<LinkRates>& link_rates() noexcept { return link_rates_; }
+  [[nodiscard]] std::optional<MeasuredLinks>& measured_links() noexcept { return measured_links_; }
+  [[nodiscard]] const History& history() const noexcept { return history_; }
+  [[nodiscard]] Reading reading() const;
+  /// Says that the program waits for a call by testing it, or for a notification.
+  void note_unseen_wait() const noexcept;
   /// Whether this process is a child, forked from the process that has made the communicator.
   [[nodiscard]] bool is_of_parent() const noexcept { return team_->fork_guard.in_child(); }
 
@@ -140,6 +145,7 @@ class Communicator {
     team_->expect_working();
     tensors_.begin_call(slot, form == Form::on_stream);
     slot.operation = operation;
+    slot.starter = std::this_thread::get_id();
     if (team_->trace) slot.started = Clock::now();
     try {
       team_->engine->submit(slot.job, slot.tensor->home(), make(), form == Form::blocking);
@@ -157,6 +163,7 @@ class Communicator {
 
  private:
   std::vector<TensorSlot*> add_tensors(TeamCall& call, std::span<Registration> wanted);
+  void await(TensorSlot& slot);
   void dispose(std::unique_ptr<TensorSlot> slot);
   std::optional<double> read_period_clock(TensorSlot& slot);
   Exchange by_period_clock(Exchange mix);
@@ -168,7 +175,8 @@ class Communicator {
   Steps* steps_ = nullptr;
   PassedTotals passed_totals_;
   PeriodClock period_clock_;
-  std::optional<LinkRates> link_rates_;
+  std::optional<MeasuredLinks> measured_links_;
+  History history_;
   StreamCalls stream_calls_{*this};
 };
 

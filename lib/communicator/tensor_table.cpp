@@ -18,6 +18,26 @@ void expect_not_in_use(const TensorSlot& slot) {
   if (is_in_use(slot)) fail(Status::argument, "a call on '", slot.tensor->name(), "' is under way; wait for it first");
 }
 
+/// Of the slot's last call.
+Cargo cargo_of(const TensorSlot& slot) noexcept {
+  const std::string_view operation = slot.operation;
+  const Tensor& tensor = *slot.tensor;
+  const bool is_compressed = std::string_view(tensor.codec_spec()) != "identity";
+  const bool is_small = tensor.shape().count() < tensor.team().config.min_compress;
+  if (operation == "gossip")
+    return is_compressed || is_small || !slot.codec.empty() ? Cargo::other_mixes : Cargo::mixes;
+  if (operation == "push" || operation == "pull") return Cargo::pushes;
+  if (operation == "broadcast" || operation == "all-gather") return Cargo::other;
+  if (is_compressed) return Cargo::compressed_sums;
+  if (!slot.is_registered) return slot.reduction == Reduction::sum ? Cargo::plain_sums : Cargo::other;
+  if (slot.codec == "identity") return Cargo::exact_sums;
+  return is_small ? Cargo::small_sums : Cargo::sums;
+}
+
+double codec_seconds(const TimeSplit& time) noexcept {
+  return time.encode + time.reduce + time.decode + time.device;
+}
+
 }  // namespace
 
 TensorSlot::TensorSlot(Communicator& owner, std::unique_ptr<Tensor> own)
@@ -160,11 +180,20 @@ void TensorTable::cancel_call(TensorSlot& slot) {
 void TensorTable::end_call(TensorSlot& slot) {
   const Lock lock(mutex_);
   slot.memory_bytes = slot.tensor->memory_bytes() + slot.data.memory_bytes() + slot.input.memory_bytes();
-  count_call(slot);
+  count_call(slot, cargo_of(slot));
 }
 
-void TensorTable::count_call(TensorSlot& slot) {
-  slot.totals = slot.tensor->plan().totals();
+void TensorTable::count_call(TensorSlot& slot, Cargo cargo) {
+  const TensorTotals& now = slot.tensor->plan().totals();
+  if (const TensorTotals& before = slot.totals; now.calls > before.calls) {
+    if (slot.step == steps()) steps_.store(slot.step + 1, std::memory_order_relaxed);
+    slot.step = steps();
+    if (now.traffic.sent > before.traffic.sent || now.traffic.received > before.traffic.received) ++counted_.exchanges;
+    counted_.codec += codec_seconds(now.time) - codec_seconds(before.time);
+    counted_.dense_bytes += static_cast<double>(now.dense_bytes - before.dense_bytes);
+    counted_.bytes_sent[static_cast<std::size_t>(cargo)] += static_cast<double>(now.traffic.sent - before.traffic.sent);
+  }
+  slot.totals = now;
   slot.busy = false;
   if (!slot.is_registered) free_.push_back(&slot);
 }
@@ -174,10 +203,10 @@ bool TensorTable::try_short_call(TensorSlot& slot, FunctionRef<bool()> call) {
   try {
     if (is_in_use(slot) || !call()) return false;
   } catch (...) {
-    count_call(slot);
+    count_call(slot, Cargo::other);
     throw;
   }
-  count_call(slot);
+  count_call(slot, Cargo::other);
   return true;
 }
 
@@ -203,6 +232,13 @@ TensorTotals TensorTable::totals() const {
   TensorTotals sum = past_;
   for (const auto& slot : slots_) sum.add(slot->totals);  // A call may be changing the tensor's own totals.
   return sum;
+}
+
+Reading TensorTable::reading() const {
+  const Lock lock(mutex_);
+  Reading reading = counted_;
+  reading.steps = static_cast<double>(steps());
+  return reading;
 }
 
 std::uint64_t TensorTable::most_calls() const {

@@ -3,11 +3,13 @@
 #include <atomic>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "base/mutex.hpp"
 #include "lib/communicator/period_clock.hpp"
 #include "lib/communicator/registrar.hpp"
+#include "lib/communicator/report/reading.hpp"
 #include "lib/device/host_view.hpp"
 #include "lib/tensor/tensor.hpp"
 
@@ -61,6 +63,7 @@ struct TensorSlot {
   TensorSlot* leader = nullptr;  ///< In an average, this first slot of the list has the job. Otherwise it is null.
   const char* operation = "";
   Clock::time_point started;
+  std::thread::id starter;
   bool ends_period = false;  ///< The call is a mix that is due, under period=.
   // Order of memory: the seq_cst decrement follows the call's work on the slot. Who loads 0 sees that work.
   std::atomic<int> on_streams = 0;  ///< StreamCalls has not ended so many calls yet.
@@ -68,6 +71,7 @@ struct TensorSlot {
   // The table's mutex guards the next fields.
   bool busy = false;             ///< It is true from the start of a call until the caller has collected the call.
   TensorTotals totals;           ///< These are the totals of the collected calls.
+  std::uint64_t step = 0;        ///< The last of those calls was in this step; see Reading.
   std::size_t memory_bytes = 0;  ///< The tensor held so many bytes after its last call.
 };
 
@@ -113,6 +117,10 @@ class TensorTable {
   /// Counts the traffic of a call that has no tensor.
   void add_traffic(const Traffic& traffic);
   [[nodiscard]] TensorTotals totals() const;
+  /// Fills the fields that the table counts.
+  [[nodiscard]] Reading reading() const;
+  /// Returns Reading::steps, without a lock.
+  [[nodiscard]] std::uint64_t steps() const noexcept { return steps_.load(std::memory_order_relaxed); }
   /// The most calls that any one slot has had.
   [[nodiscard]] std::uint64_t most_calls() const;
   /// Leaves out the tensors that have a call under way.
@@ -122,7 +130,7 @@ class TensorTable {
 
  private:
   std::unique_ptr<TensorSlot> extract(TensorSlot& slot) GOSSAMER_REQUIRES(mutex_);
-  void count_call(TensorSlot& slot) GOSSAMER_REQUIRES(mutex_);
+  void count_call(TensorSlot& slot, Cargo cargo) GOSSAMER_REQUIRES(mutex_);
 
   mutable Mutex mutex_;
   Slots slots_ GOSSAMER_GUARDED_BY(mutex_);
@@ -131,6 +139,9 @@ class TensorTable {
   // These are the totals of removed slots, and of calls that have no tensor.
   TensorTotals past_ GOSSAMER_GUARDED_BY(mutex_);
   std::uint64_t most_past_calls_ GOSSAMER_GUARDED_BY(mutex_) = 0;
+  Reading counted_ GOSSAMER_GUARDED_BY(mutex_);
+  // Order of memory: this number only spares readings, and needs no order. The mutex guards its stores.
+  std::atomic<std::uint64_t> steps_ = 0;
 };
 
 }  // namespace gossamer

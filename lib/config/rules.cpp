@@ -21,11 +21,6 @@ bool method_is(const Combination& given) {
   return std::holds_alternative<Kind>(method_of(given).kind);
 }
 
-bool takes_codecs(const GossipMethod& method) noexcept {
-  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
-  return rounds != nullptr ? rounds->compresses : std::holds_alternative<MeanOfAll>(method.kind);
-}
-
 bool survives(const GossipMethod& method) noexcept {
   const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
   return rounds != nullptr && rounds->survives;

@@ -67,6 +67,12 @@ std::span<const GossipMethod> gossip_methods() noexcept;
 /// The method that a spec such as `choco:gamma=0.3` names. Throws `argument` for an unknown method, key or value.
 const GossipMethod& find_gossip_method(std::string_view spec);
 
+/// Whether the method mixes tensors with a lossy codec.
+inline bool takes_codecs(const GossipMethod& method) noexcept {
+  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
+  return rounds != nullptr ? rounds->compresses : std::holds_alternative<MeanOfAll>(method.kind);
+}
+
 /// Throws `argument` if the graph is not what `needs` asks for, naming a rank where one is to blame. `who` has these
 /// needs, in the error's words: "mixing=choco".
 void check_graph(std::string_view who, const GraphNeeds& needs, const Topology& topology);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cstdint>
 #include <utility>
 
 #include "base/deadline.hpp"
@@ -9,48 +10,71 @@
 
 namespace gossamer {
 
-/// How long a rank had calls under way. Calls that overlap count once. The time begins with the end of the first call,
-/// before which ranks may have started at different times.
+/// How long a rank had calls under way. Calls that overlap count once. Only the driving thread adds calls, and any
+/// thread may read the times.
 class TimeInCalls {
  public:
   /// Calls are added in the order of their ends.
   void add(Clock::time_point begun, double seconds) noexcept {
     const double begin = Seconds(begun.time_since_epoch()).count();
     const double end = begin + seconds;
-    if (!has_begun_) {
-      has_begun_ = true;
-      first_end_ = earlier_end_ = begin_ = end_ = end;
-    } else if (begin > end_) {
-      add_alone(end_ - begin_);
+    if (begin > end_) {
+      earlier_seconds_ += end_ - begin_;
       earlier_end_ = std::exchange(end_, end);
       begin_ = begin;
     } else {
       begin_ = std::max(std::min(begin_, begin), earlier_end_);
       end_ = std::max(end_, end);
     }
+    in_spans_.store(earlier_seconds_ + end_ - begin_, std::memory_order_relaxed);
   }
-  /// For a call that has overlapped no other call.
-  void add_alone(double seconds) noexcept {
-    if (!has_begun_) return add(Clock::now(), 0);
-    seconds_ += seconds;
-    longest_ = std::max(longest_, seconds);
-  }
+  /// For a blocking call that has overlapped no other call.
+  void add_alone(double seconds) noexcept { alone_.store(alone() + seconds, std::memory_order_relaxed); }
 
-  [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
-  [[nodiscard]] double seconds() const noexcept { return seconds_ + end_ - begin_; }
-  [[nodiscard]] double longest() const noexcept { return std::max(longest_, end_ - begin_); }
-  [[nodiscard]] double elapsed(Clock::time_point now) const noexcept {
-    return has_begun_ ? Seconds(now.time_since_epoch()).count() - first_end_ : 0;
+  [[nodiscard]] double seconds() const noexcept { return in_spans_.load(std::memory_order_relaxed) + alone(); }
+  /// The part of seconds() that add_alone() has added.
+  [[nodiscard]] double alone() const noexcept { return alone_.load(std::memory_order_relaxed); }
+
+ private:
+  double begin_ = 0;  // Calls were under way all the time from begin_ to end_.
+  double end_ = 0;
+  double earlier_end_ = 0;      // The span before that one has ended then.
+  double earlier_seconds_ = 0;  // of all earlier spans
+  // Order of memory: these two numbers publish no data, and need no order.
+  std::atomic<double> in_spans_ = 0;
+  std::atomic<double> alone_ = 0;
+};
+
+/// How long the program has been blocked in the library. Spans that overlap count once. For any thread.
+class TimeBlocked {
+ public:
+  /// The program is blocked while this object lives.
+  class Span {
+   public:
+    explicit Span(TimeBlocked& time) noexcept : time_(time) {
+      const Lock lock(time_.mutex_);
+      if (time_.spans_++ == 0) time_.since_ = Clock::now();
+    }
+    ~Span() {
+      const Lock lock(time_.mutex_);
+      if (--time_.spans_ == 0) time_.seconds_ += seconds_since(time_.since_);
+    }
+    Span(Span&&) = delete;
+
+   private:
+    TimeBlocked& time_;
+  };
+
+  [[nodiscard]] double seconds(Clock::time_point now) const noexcept {
+    const Lock lock(mutex_);
+    return seconds_ + (spans_ > 0 ? Seconds(now - since_).count() : 0);
   }
 
  private:
-  bool has_begun_ = false;
-  double first_end_ = 0;
-  double begin_ = 0;  // Calls were under way all the time from begin_ to end_.
-  double end_ = 0;
-  double earlier_end_ = 0;  // The span before that one has ended then.
-  double seconds_ = 0;      // of all earlier spans
-  double longest_ = 0;
+  mutable Mutex mutex_;
+  int spans_ GOSSAMER_GUARDED_BY(mutex_) = 0;
+  Clock::time_point since_ GOSSAMER_GUARDED_BY(mutex_){};
+  double seconds_ GOSSAMER_GUARDED_BY(mutex_) = 0;
 };
 
 /// An outer step of one fragment. The squares are means over a sample of the elements.
@@ -64,12 +88,19 @@ struct OuterFigures {
 
 /// What a rank notes for the report, beside the totals of its tensors. The communicator hands this on to its next team.
 struct Observations {
-  // Only the driving thread uses these two fields.
   TimeInCalls time;
-  int lead = 0;  ///< This count rises in each measured call whose values dwarf the other ranks', and otherwise falls.
+  TimeBlocked blocked;
+  /// This count rises in each measured call whose values dwarf the other ranks', and otherwise falls. Only the driving
+  /// thread uses it.
+  int lead = 0;
 
-  // Order of memory: this number publishes no data, and needs no order.
-  std::atomic<double> times_larger = 0;  ///< It is 0 unless this rank has warned of its values.
+  // Order of memory: these four numbers publish no data, and need no order.
+  /// This count rises when the program may wait where the library cannot see it: it tests a call in vain, asks for a
+  /// notification, or leaves the wait to another thread.
+  std::atomic<std::uint64_t> unseen_waits = 0;
+  std::atomic<std::uint64_t> joined = 0;  ///< It is 0 for a founder, and larger for a process that has joined later.
+  std::atomic<double> probe_seconds = 0;  ///< Reports have measured the links for so long.
+  std::atomic<double> times_larger = 0;   ///< It is 0 unless this rank has warned of its values.
 
   Mutex mutex;
   OuterFigures outer GOSSAMER_GUARDED_BY(mutex);

@@ -7,16 +7,6 @@
 #include "lib/collectives/record_merge.hpp"
 
 namespace gossamer {
-namespace {
-
-/// A late rank may keep the other ranks waiting in a barrier, too.
-Task timed(Call&, Observations& noted, Task body) {
-  const Clock::time_point begun = Clock::now();
-  co_await body;
-  if (noted.time.has_begun()) noted.time.add(begun, seconds_since(begun));
-}
-
-}  // namespace
 
 TeamCall::TeamCall(const Team& team, CallHeader::Kind kind)
     : team_(team), one_at_a_time_(team.team_call_mutex_), kind_(kind), call_(*team.engine, "") {
@@ -100,7 +90,10 @@ void TeamCall::gather(Bytes mine, std::size_t each, FunctionRef<void(std::size_t
 
 void TeamCall::run(Task body) {
   Engine& engine = *team_.engine;
-  if (kind_ != CallHeader::Kind::report) return engine.run(call_, timed(call_, *team_.observations, std::move(body)));
+  if (kind_ != CallHeader::Kind::report) {
+    const TimeBlocked::Span blocked(team_.observations->blocked);
+    return engine.run(call_, std::move(body));
+  }
   Job job;
   engine.submit(job, call_, std::move(body), true);
   if (patience_seconds_) engine.wait_while_answered(job, *patience_seconds_);

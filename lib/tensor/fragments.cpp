@@ -261,6 +261,7 @@ Task Fragments::exchange_late(const Fragment& fragment, DataRefusal refusal, dou
 void Fragments::wait() {
   const std::lock_guard lock(waiting_);
   if (!under_way_) return;
+  const TimeBlocked::Span blocked(plan_.team().observations->blocked);
   // Not in home_, where the driving thread may be making frames.
   CoroutineHome home;
   plan_.team().engine->run(home, arrive(home, under_way_));

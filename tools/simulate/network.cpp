@@ -32,6 +32,11 @@ double Network::send(int from, int to, std::size_t bytes, std::function<void()> 
   return out.free_from;
 }
 
+void Network::set_rate(int rank, double bytes_per_second) noexcept {
+  Duplex& link = hosts_[static_cast<std::size_t>(cluster_.host_of(rank))];
+  link.out.bytes_per_second = link.in.bytes_per_second = bytes_per_second;
+}
+
 void Network::go_on(double time, Trip trip) {
   if (trip.lanes.front() == nullptr) return scheduler_.at(trip.last_byte, std::move(trip.arrive));
   scheduler_.at(time, [this, moving = std::move(trip)]() mutable { pass_lane(std::move(moving)); });

@@ -22,6 +22,8 @@ class Network {
   /// Sends a message from rank to rank now. `arrive` is the event of its last byte's arrival. Returns the time at which
   /// the last byte will have left the sender.
   double send(int from, int to, std::size_t bytes, std::function<void()> arrive);
+  /// Gives the link of the rank's host another rate, each way, for the messages from now on.
+  void set_rate(int rank, double bytes_per_second) noexcept;
 
  private:
   /// One direction of a link.

@@ -79,6 +79,10 @@ void Rank::barrier() {
   world_.meeting.gather(number_, {}, 0);
 }
 
+void Rank::set_link_rate(double bytes_per_second) noexcept {
+  world_.fabric.network.set_rate(number_, bytes_per_second);
+}
+
 Station& Rank::station() noexcept {
   return world_.fabric.station(number_);
 }

@@ -73,6 +73,8 @@ class Rank {
   void compute(double seconds);
   /// All ranks return at the instant in which the last rank has come.
   void barrier();
+  /// See Network::set_rate().
+  void set_link_rate(double bytes_per_second) noexcept;
 
   [[nodiscard]] Station& station() noexcept;
   [[nodiscard]] const Counts& counts() noexcept { return station().counts; }

@@ -86,7 +86,7 @@ void write_final_report(Communicator& comm) noexcept {
   const std::optional<Error> error = error_of([&] {
     std::vector<RankFigures> figures{own_figures(comm)};
     if (!comm.is_in_step()) error_of([&] { figures = gather_figures(comm, seconds_for_others(team.config)); });
-    if (team.rank == 0 && figures.front().steps > 0) write(make_report(team, figures), team);
+    if (team.rank == 0 && figures.front().total.steps > 0) write(make_report(team, figures), team);
   });
   if (error) error_of([&] { team.log.warn("report=: ", error->what()); });
 }

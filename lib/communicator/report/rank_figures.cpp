@@ -1,37 +1,72 @@
 #include "lib/communicator/report/rank_figures.hpp"
 
+#include <numeric>
+
 #include "base/host_name.hpp"
 
 namespace gossamer {
 namespace {
 
-Task copy_as_driver(CoroutineHome&, const TimeInCalls& time, TimeInCalls& copy) {
-  copy = time;
-  co_return;
+/// A call begins with its codec. So the codec's work goes first into the time in which the program was not blocked.
+Cost cost_of(const Reading& growth) {
+  const double busy = std::min(std::max(growth.blocked, growth.in_calls), growth.seconds);
+  const double codec = std::min(growth.codec, busy);
+  return {.seconds = growth.seconds,
+          .steps = growth.steps,
+          .exchanges = growth.exchanges,
+          .waiting_seconds = growth.unseen_waits > 0 ? busy - codec : std::min(growth.blocked, busy - codec),
+          .codec_seconds = codec,
+          .bytes_sent = std::accumulate(growth.bytes_sent.begin(), growth.bytes_sent.end(), 0.0),
+          .dense_bytes = growth.dense_bytes,
+          .unseen_waits = growth.unseen_waits};
+}
+
+/// The longest wait does not count, since it may be for a single checkpoint.
+double usual_wait_in(const History::Stretch& stretch) {
+  constexpr double kLeastRounds = 4;
+  if (stretch.rounds < kLeastRounds) return -1;
+  const Cost cost = cost_of(stretch.growth);
+  const double longest = std::max(stretch.longest_wait - cost.codec_seconds / stretch.rounds, 0.0);
+  return std::max(cost.waiting_seconds - longest, 0.0) / (stretch.rounds - 1) * stretch.rounds / cost.steps;
+}
+
+/// A program may ask for the text and for the JSON of one report.
+LinkRates present_rates(Communicator& comm, TeamCall& call) {
+  constexpr double kFreshSeconds = 10;
+  std::optional<MeasuredLinks>& links = comm.measured_links();
+  const double exchanges = comm.reading().exchanges;
+  const bool is_fresh = links && links->exchanges == exchanges && seconds_since(links->time) < kFreshSeconds;
+  const bool are_ranks_alike = call.differences(is_fresh).empty();
+  if (is_fresh && are_ranks_alike) return links->rates;
+  const Clock::time_point start = Clock::now();
+  const LinkRates rates = measure_link_rates(call);
+  links = {rates, Clock::now(), exchanges};
+  comm.team().observations->probe_seconds += seconds_since(start);
+  return rates;
 }
 
 }  // namespace
 
 RankFigures own_figures(const Communicator& comm) {
   Observations& noted = *comm.team().observations;
-  TimeInCalls time;
-  Call call(*comm.team().engine, "");
-  call.engine.run(call, copy_as_driver(call, noted.time, time));
-  const TensorTotals totals = comm.tensors().totals();
-  const double codec_seconds =
-      std::min(totals.time.encode + totals.time.reduce + totals.time.decode + totals.time.device, time.seconds());
-  const Lock lock(noted.mutex);
-  RankFigures figures{.seconds = std::max(time.elapsed(Clock::now()), time.seconds()),
-                      .steps = static_cast<double>(comm.tensors().most_calls()),
-                      .waiting_seconds = time.seconds() - codec_seconds,
-                      .longest_call = time.longest(),
-                      .codec_seconds = codec_seconds,
-                      .bytes_sent = static_cast<double>(totals.traffic.sent),
-                      .dense_bytes = static_cast<double>(totals.dense_bytes),
+  const History::Stretch recent = comm.history().recent();
+  const auto& cargoes = recent.growth.bytes_sent;
+  RankFigures figures{.joined = noted.joined,
+                      .total = cost_of(comm.history().since_first(comm.reading())),
+                      .recent = cost_of(recent.growth),
+                      .usual_wait = usual_wait_in(recent),
+                      .cargo = static_cast<std::uint64_t>(std::ranges::max_element(cargoes) - cargoes.begin()),
                       .times_larger = noted.times_larger,
-                      .outer = noted.outer,
+                      .outer = {},
                       .links = {}};
   host_name().copy(figures.host.data(), figures.host.size() - 1);
+  // Unlike the times, the counts include the first call.
+  const TensorTotals totals = comm.tensors().totals();
+  figures.total.steps = static_cast<double>(comm.tensors().most_calls());
+  figures.total.bytes_sent = static_cast<double>(totals.traffic.sent);
+  figures.total.dense_bytes = static_cast<double>(totals.dense_bytes);
+  const Lock lock(noted.mutex);
+  figures.outer = noted.outer;
   return figures;
 }
 
@@ -39,14 +74,12 @@ std::vector<RankFigures> gather_figures(Communicator& comm, std::optional<double
   RankFigures own = own_figures(comm);
   TeamCall call(comm.team(), CallHeader::Kind::report);
   if (patience_seconds) call.make_last(*patience_seconds);
-  call.differences(0);
-  std::optional<LinkRates>& links = comm.link_rates();
-  if (!links) links = measure_link_rates(call);
-  own.links = *links;
+  own.links = present_rates(comm, call);
   std::vector<RankFigures> all = call.gather(own);
   for (RankFigures& each : all) {
     each.host.back() = '\0';
-    if (each.links.slowest_to >= comm.team().size) each.links = {};
+    if (each.cargo >= kCargoes) each.cargo = 0;
+    if (std::max(each.links.slowest_to, each.links.farthest_to) >= comm.team().size) each.links = {};
   }
   return all;
 }

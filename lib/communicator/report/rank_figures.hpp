@@ -8,16 +8,26 @@
 
 namespace gossamer {
 
-/// What a rank contributes to the report.
-struct RankFigures {
-  std::array<char, 64> host{};  ///< The name ends with a NUL.
+/// What the exchange has cost in some stretch of the job.
+struct Cost {
   double seconds = 0;
-  double steps = 0;  ///< The calls on the tensor that has had the most.
-  double waiting_seconds = 0;
-  double longest_call = 0;
+  double steps = 0;
+  double exchanges = 0;        ///< See Reading.
+  double waiting_seconds = 0;  ///< The program was blocked, and no codec worked.
   double codec_seconds = 0;
   double bytes_sent = 0;
   double dense_bytes = 0;
+  double unseen_waits = 0;  ///< If there are any, the waiting is all the time in which calls were under way.
+};
+
+/// What a rank contributes to the report.
+struct RankFigures {
+  std::array<char, 72> host{};  ///< The name ends with a NUL.
+  std::uint64_t joined = 0;     ///< See Observations.
+  Cost total;                   ///< Its steps are the calls on the tensor that has had the most.
+  Cost recent;                  ///< See History.
+  double usual_wait = -1;       ///< in a recent step. It is negative if there have been too few steps to tell.
+  std::uint64_t cargo = 0;      ///< This Cargo has recently sent the most bytes.
   double times_larger = 0;
   OuterFigures outer;
   LinkRates links;
@@ -25,8 +35,8 @@ struct RankFigures {
 
 /// Local.
 RankFigures own_figures(const Communicator& comm);
-/// Collective. Returns the figures of all ranks, by rank. The first call on a team measures the links. For
-/// `patience_seconds` see TeamCall::make_last().
+/// Collective. Returns the figures of all ranks, by rank. Measures the links, unless the last call has just done that.
+/// For `patience_seconds` see TeamCall::make_last().
 std::vector<RankFigures> gather_figures(Communicator& comm, std::optional<double> patience_seconds = {});
 
 }  // namespace gossamer

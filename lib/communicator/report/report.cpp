@@ -4,7 +4,8 @@
 #include <cmath>
 #include <set>
 
-#include "lib/communicator/report/report_text.hpp"
+#include "base/text.hpp"
+#include "lib/communicator/report/advice.hpp"
 
 namespace gossamer {
 namespace {
@@ -18,8 +19,39 @@ double mean_of(All all, const Figure& figure) {
   return sum / static_cast<double>(all.size());
 }
 
+Cost mean_cost(All all, Cost RankFigures::*stretch) {
+  Cost mean;
+  for (const auto field : {&Cost::seconds, &Cost::steps, &Cost::exchanges, &Cost::waiting_seconds, &Cost::codec_seconds,
+                           &Cost::bytes_sent, &Cost::dense_bytes, &Cost::unseen_waits}) {
+    mean.*field = mean_of(all, [&](const RankFigures& of) { return of.*stretch.*field; });
+  }
+  return mean;
+}
+
+/// A newcomer has seen only a part of the job.
+std::vector<RankFigures> oldest_members(All all) {
+  const std::uint64_t first = std::ranges::min(all, {}, &RankFigures::joined).joined;
+  std::vector<RankFigures> oldest(all.begin(), all.end());
+  std::erase_if(oldest, [&](const RankFigures& each) { return each.joined != first; });
+  return oldest;
+}
+
+double least_waiting_share(All all) {
+  const auto share = [](const RankFigures& of) {
+    return of.recent.seconds > 0 ? of.recent.waiting_seconds / of.recent.seconds : 0;
+  };
+  return share(std::ranges::min(all, {}, share));
+}
+
+bool uses_rings(const Config& config, Cargo cargo) {
+  const bool gossips = cargo == Cargo::pushes || ((cargo == Cargo::mixes || cargo == Cargo::other_mixes) &&
+                                                  Spec::parse(config.mixing).name != "mean");
+  const TopologyEntry& topology = find_topology(Spec::parse(config.topology).name);
+  return !gossips || std::holds_alternative<TopologyEntry::MakeProduct>(topology.make);
+}
+
 Report::Rank rank_at(All all, const RankFigures& one) {
-  return {static_cast<int>(&one - all.data()), one.host.data()};
+  return {static_cast<int>(&one - all.data()), as_line(one.host.data())};
 }
 
 std::string transport_of(const Team& team, int hosts) {
@@ -29,21 +61,37 @@ std::string transport_of(const Team& team, int hosts) {
   return team.config.transport == "auto" ? "tcp" : team.config.transport;
 }
 
-/// The rank that comes last waits least. The longest wait does not count, since it may be for a single checkpoint.
-std::optional<Report::LateRank> find_late_rank(All all, const Report& report) {
-  constexpr double kLeastSteps = 5;
+/// The rank that comes last waits least, and works longest. The ranks' stretches differ a little, so one of the two
+/// signs alone may come of a change that has met all ranks.
+std::optional<Report::LateRank> find_late_rank(All all, const Cost& recent) {
   constexpr double kShareOfWork = 0.25;
   constexpr double kShareOfStep = 0.05;
-  if (all.size() < 2 || std::ranges::min(all, {}, &RankFigures::steps).steps < kLeastSteps) return std::nullopt;
-  const auto wait_per_step = [](const RankFigures& of) { return (of.waiting_seconds - of.longest_call) / of.steps; };
-  std::vector<double> waits;
-  for (const RankFigures& each : all) waits.push_back(wait_per_step(each));
-  std::ranges::sort(waits);
-  const double usual = waits[(waits.size() + 1) / 2];  // the median of the other ranks
-  const double step = report.seconds / report.steps;
-  const double late = usual - waits.front();
-  if (late < kShareOfWork * (step - usual) || late < kShareOfStep * step) return std::nullopt;
-  return Report::LateRank{rank_at(all, *std::ranges::min_element(all, {}, wait_per_step)), late};
+  const RankFigures& last = *std::ranges::min_element(all, {}, &RankFigures::usual_wait);
+  if (all.size() < 2 || last.usual_wait < 0) return std::nullopt;
+  const auto median_of_others = [&](const auto& figure) {
+    std::vector<double> values;
+    for (const RankFigures& each : all) {
+      if (&each != &last) values.push_back(std::invoke(figure, each));
+    }
+    std::ranges::sort(values);
+    return values[values.size() / 2];
+  };
+  const auto work = [](const RankFigures& of) {
+    return (of.recent.seconds - of.recent.waiting_seconds) / of.recent.steps;
+  };
+  const double usual_work = median_of_others(work);
+  const double late = median_of_others(&RankFigures::usual_wait) - last.usual_wait;
+  const bool stands_out = late >= kShareOfWork * usual_work && late > kShareOfStep * recent.seconds / recent.steps;
+  if (!stands_out || work(last) - usual_work < late / 2) return std::nullopt;
+  return Report::LateRank{rank_at(all, last), late};
+}
+
+std::optional<Report::Trip> find_farthest_link(All all) {
+  const RankFigures& from =
+      *std::ranges::max_element(all, {}, [](const RankFigures& of) { return of.links.round_trip; });
+  if (from.links.farthest_to < 0 || all.size() < 2) return std::nullopt;
+  return Report::Trip{rank_at(all, from), rank_at(all, all[static_cast<std::size_t>(from.links.farthest_to)]),
+                      from.links.round_trip};
 }
 
 std::optional<Report::Link> find_slowest_link(All all) {
@@ -63,50 +111,6 @@ std::optional<Report::Outer> find_outer(All all) {
                        common.mean_square < own ? common.mean_square / own : 1, common.least_gain, common.most_gain};
 }
 
-/// Compression pays if the bytes that it saves would take longer than the codec does.
-std::optional<std::string> advice_on_codec(const Team& team, const Report& report) {
-  constexpr double kNoticeable = 0.05;  // of the time
-  constexpr double kMuch = 0.25;
-  constexpr double kFastLink = 5e9 / 8;  // From this rate on, no codec keeps up with the link.
-  if (report.hosts > 1 && !report.slowest_link) return std::nullopt;
-  const double rate = report.hosts > 1 ? report.slowest_link->bytes_per_second : kAssumedWithinHost.bytes_per_second;
-  const bool saves = report.bytes_sent < 0.75 * report.bytes_uncompressed;
-  const bool is_each_step = team.config.every == 1 && !report.outer;
-  const double saved_seconds = (report.bytes_uncompressed - report.bytes_sent) / rate;
-  if (saves && is_each_step && report.codec_seconds > saved_seconds + kNoticeable * report.seconds) {
-    return sentence("compression does not pay here: it has taken ", time_text(report.codec_seconds), ", and saved ",
-                    time_text(saved_seconds), ". Take codec=identity.");
-  }
-  const double on_link = std::min(report.bytes_sent / rate, report.waiting_seconds);
-  if (report.hosts == 1 || team.config.late > 0 || rate > kFastLink || on_link < kMuch * report.seconds)
-    return std::nullopt;
-  return sentence("sending takes ", percent_text(on_link / report.seconds), " of the time. ",
-                  !is_each_step ? "Raise every=, or hide the exchange by late=."
-                  : saves       ? "Outer steps send far fewer bytes."
-                                : "Take codec=int8, which sends a quarter of the bytes.");
-}
-
-std::vector<std::string> advice_on(const Team& team, const Report& report) {
-  constexpr double kSlowLink = 0.25;  // of the fastest link's rate
-  std::vector<std::string> advice;
-  if (const auto& large = report.largest_rank) {
-    advice.push_back(sentence(rank_text(large->rank), " has had values about ", times_text(large->times),
-                              " times as large as those of the other ranks. Check its data."));
-  }
-  if (const auto& late = report.slowest_rank) {
-    advice.push_back(sentence(rank_text(late->rank), " comes ", time_text(late->seconds_per_step), " late in each ",
-                              report.step, ". Give it less work", report.outer ? ", or set period=." : "."));
-  }
-  if (const auto& link = report.slowest_link;
-      link && link->bytes_per_second < kSlowLink * link->fastest_bytes_per_second) {
-    advice.push_back(sentence("the link from ", link->from.host, " to ", link->to.host, " has ",
-                              rate_text(link->bytes_per_second), ", and others have up to ",
-                              rate_text(link->fastest_bytes_per_second), ". Check the network of both hosts."));
-  }
-  if (std::optional<std::string> on_codec = advice_on_codec(team, report)) advice.push_back(std::move(*on_codec));
-  return advice;
-}
-
 }  // namespace
 
 Report make_report(const Team& team, All figures) {
@@ -117,13 +121,14 @@ Report make_report(const Team& team, All figures) {
   report.hosts = static_cast<int>(hosts.size());
   report.is_of_all_ranks = std::cmp_equal(figures.size(), team.size);
   report.transport = transport_of(team, report.hosts);
-  report.seconds = mean_of(figures, &RankFigures::seconds);
-  report.steps = mean_of(figures, &RankFigures::steps);
-  report.waiting_seconds = mean_of(figures, &RankFigures::waiting_seconds);
-  report.codec_seconds = mean_of(figures, &RankFigures::codec_seconds);
-  report.bytes_sent = mean_of(figures, &RankFigures::bytes_sent);
-  report.bytes_uncompressed = mean_of(figures, &RankFigures::dense_bytes) * 2 * (team.size - 1) / team.size;
-  report.slowest_rank = find_late_rank(figures, report);
+  report.total = mean_cost(oldest_members(figures), &RankFigures::total);
+  report.recent = mean_cost(figures, &RankFigures::recent);
+  report.least_waiting_share = least_waiting_share(figures);
+  const auto bytes_sent = [](const RankFigures& of) { return of.recent.bytes_sent; };
+  report.cargo = static_cast<Cargo>(std::ranges::max(figures, {}, bytes_sent).cargo);
+  report.uses_rings = uses_rings(team.config, report.cargo);
+  report.slowest_rank = find_late_rank(figures, report.recent);
+  report.farthest_link = find_farthest_link(figures);
   report.slowest_link = find_slowest_link(figures);
   report.outer = find_outer(figures);
   if (team.config.shrinks && team.config.every > 1) report.step = "exchange";
@@ -132,7 +137,7 @@ Report make_report(const Team& team, All figures) {
     report.largest_rank = {rank_at(figures, largest), largest.times_larger};
     if (!report.is_of_all_ranks) report.largest_rank->rank.number = team.rank;
   }
-  report.advice = advice_on(team, report);
+  report.advice = advice_on(report, team.config);
   return report;
 }
 

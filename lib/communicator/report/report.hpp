@@ -29,6 +29,11 @@ struct Report {
     double bytes_per_second = 0;
     double fastest_bytes_per_second = 0;  ///< of all links
   };
+  struct Trip {
+    Rank from;
+    Rank to;
+    double seconds = 0;  ///< there and back
+  };
   struct Outer {
     double change = 0;     ///< The length of the mean change, over the length of the weights.
     double agreement = 0;  ///< It is 1 if all ranks make the same change, and 1/n if their changes are unrelated.
@@ -41,19 +46,24 @@ struct Report {
   bool is_of_all_ranks = true;  ///< Otherwise the figures are those of the rank that reports.
   std::string transport;
   std::string step = "step";  ///< It is "exchange" if the library sees only the exchanges of outer steps.
-  // The next fields are means over the ranks.
-  double seconds = 0;
-  double steps = 0;
-  double waiting_seconds = 0;
-  double codec_seconds = 0;
-  double bytes_sent = 0;
-  double bytes_uncompressed = 0;  ///< An uncompressed all-reduce in each call would have sent so many bytes.
+  bool uses_rings = true;     ///< Otherwise the job gossips along other links than those that are measured.
+  Cost total;                 ///< the mean over the ranks that have been members for longest
+  Cost recent;                ///< the mean over all ranks
+  // The next fields, and the late rank, are of the recent stretch.
+  double least_waiting_share = 0;  ///< of any rank
+  Cargo cargo = Cargo::other;
 
   std::optional<LateRank> slowest_rank;  ///< It is empty unless the other ranks wait for one rank.
   std::optional<LargeRank> largest_rank;
   std::optional<Link> slowest_link;
+  std::optional<Trip> farthest_link;
   std::optional<Outer> outer;
   std::vector<std::string> advice;
+
+  /// Against an uncompressed all-reduce in each call.
+  [[nodiscard]] double bytes_saved(const Cost& cost) const noexcept {
+    return std::max(0.0, cost.dense_bytes * 2 * (ranks - 1) / ranks - cost.bytes_sent);
+  }
 };
 
 /// `figures` has those of all ranks, by rank, or only those of this rank.

@@ -28,8 +28,26 @@ double share_of(double part, double whole) {
   return whole > 0 ? part / whole : 0;
 }
 
-double bytes_saved(const Report& report) {
-  return std::max(0.0, report.bytes_uncompressed - report.bytes_sent);
+std::string waiting_text(const Cost& cost) {
+  return (cost.unseen_waits > 0 ? "at most " : "") + percent_text(share_of(cost.waiting_seconds, cost.seconds));
+}
+
+std::string codec_text(const Cost& cost) {
+  return percent_text(share_of(cost.codec_seconds, cost.seconds));
+}
+
+std::uint64_t whole(double value) {
+  return static_cast<std::uint64_t>(std::llround(value));
+}
+
+void put_cost(JsonWriter& json, const Report& report, const Cost& cost) {
+  json.integer("steps", whole(cost.steps));
+  json.number("seconds", cost.seconds);
+  json.number("waiting_share", share_of(cost.waiting_seconds, cost.seconds));
+  json.flag("waiting_is_upper_bound", cost.unseen_waits > 0);
+  json.number("codec_share", share_of(cost.codec_seconds, cost.seconds));
+  json.integer("bytes_sent", whole(cost.bytes_sent));
+  json.integer("bytes_saved", whole(report.bytes_saved(cost)));
 }
 
 void put_rank(JsonWriter& json, const Report::Rank& rank, const std::string& prefix = "") {
@@ -60,21 +78,29 @@ std::string times_text(double factor) {
 }
 
 std::string text_of(const Report& report) {
+  const Cost& total = report.total;
   std::string text =
       sentence("Gossamer's report: ", count_text(report.ranks, "rank"), " on ", count_text(report.hosts, "host"),
-               ", by ", report.transport, "; ", count_text(report.steps, report.step), " in ",
-               time_text(report.seconds), report.is_of_all_ranks ? "" : "; the figures are of this rank alone",
-               "\n  waiting:      ", percent_text(share_of(report.waiting_seconds, report.seconds)), " of the time",
-               "\n  codec, sums:  ", percent_text(share_of(report.codec_seconds, report.seconds)), " of the time",
-               "\n  sent:         ", bytes_text(report.bytes_sent), " by each rank, and ",
-               bytes_text(bytes_saved(report)), " saved\n");
+               ", by ", report.transport, "; ", count_text(total.steps, report.step), " in ", time_text(total.seconds),
+               report.is_of_all_ranks ? "" : "; the figures are of this rank alone",
+               "\n  waiting:      ", waiting_text(total), " of the time", "\n  codec, sums:  ", codec_text(total),
+               " of the time", "\n  sent:         ", bytes_text(total.bytes_sent), " by each rank, and ",
+               bytes_text(report.bytes_saved(total)), " saved\n");
+  if (const Cost& recent = report.recent; recent.steps > 0) {
+    text += sentence("  recently:     ", count_text(recent.steps, report.step), " in ", time_text(recent.seconds),
+                     "; waiting ", waiting_text(recent), ", codec and sums ", codec_text(recent), "\n");
+  }
   if (report.is_of_all_ranks) {
     text += sentence("  slowest rank: ", report.slowest_rank ? rank_text(report.slowest_rank->rank) : "none stands out",
                      "\n");
   }
-  if (const auto& link = report.slowest_link) {
+  if (const auto& link = report.slowest_link; link && report.uses_rings) {
     text += sentence("  slowest link: from ", link->from.host, " to ", link->to.host, ", about ",
                      rate_text(link->bytes_per_second), "\n");
+  }
+  if (const auto& trip = report.farthest_link; trip && report.uses_rings) {
+    text += sentence("  latency:      up to ", time_text(trip->seconds), " from ", trip->from.host, " to ",
+                     trip->to.host, " and back\n");
   }
   if (const auto& outer = report.outer) {
     text += sentence("  outer step:   the mean change is ", general(100 * outer->change, 2), " % of the weights; ",
@@ -88,19 +114,16 @@ std::string text_of(const Report& report) {
 }
 
 std::string json_of(const Report& report) {
-  const auto whole = [](double value) { return static_cast<std::uint64_t>(std::llround(value)); };
   JsonWriter json;
   json.open_object();
   json.integer("ranks", whole(report.ranks));
   json.integer("hosts", whole(report.hosts));
   json.flag("of_all_ranks", report.is_of_all_ranks);
   json.text("transport", report.transport);
-  json.integer("steps", whole(report.steps));
-  json.number("seconds", report.seconds);
-  json.number("waiting_share", share_of(report.waiting_seconds, report.seconds));
-  json.number("codec_share", share_of(report.codec_seconds, report.seconds));
-  json.integer("bytes_sent", whole(report.bytes_sent));
-  json.integer("bytes_saved", whole(bytes_saved(report)));
+  put_cost(json, report, report.total);
+  json.open_object("recent");
+  put_cost(json, report, report.recent);
+  json.close();
   if (const auto& late = report.slowest_rank) {
     json.open_object("slowest_rank");
     put_rank(json, late->rank);
@@ -112,6 +135,13 @@ std::string json_of(const Report& report) {
     put_rank(json, link->from, "from_");
     put_rank(json, link->to, "to_");
     json.number("bytes_per_second", link->bytes_per_second);
+    json.close();
+  }
+  if (const auto& trip = report.farthest_link) {
+    json.open_object("farthest_link");
+    put_rank(json, trip->from, "from_");
+    put_rank(json, trip->to, "to_");
+    json.number("round_trip_seconds", trip->seconds);
     json.close();
   }
   if (const auto& large = report.largest_rank) {

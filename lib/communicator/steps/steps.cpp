@@ -154,6 +154,7 @@ void Steps::or_leave(FunctionRef<void()> work) {
 Steps::Step Steps::begin() {
   if (in_step_) fail(Status::argument, "step ", step_.number, " has begun: call goss_step_end first");
   training_.comm->tensors().expect_no_calls();
+  const TimeBlocked::Span blocked(training_.comm->team().observations->blocked);
   has_begun_ = true;
   training_.log.begin();
   or_leave([this] {
@@ -168,7 +169,10 @@ Steps::Step Steps::begin() {
         step = advance(std::get<Member>(state_));
       }
     }
-    if (step_.rank < 0) training_.comm->period_clock().restart(Clock::now());
+    if (step_.rank < 0) {
+      training_.comm->period_clock().restart(Clock::now());
+      training_.comm->team().observations->joined = step->number + 1;
+    }
     step_ = *step;
   });
   in_step_ = true;
@@ -239,6 +243,7 @@ void Steps::end() {
   if (!in_step_ && !std::holds_alternative<Left>(state_))
     fail(Status::argument, "no step has begun: call goss_step_begin first");
   training_.log.expect_collected();
+  const TimeBlocked::Span blocked(training_.comm->team().observations->blocked);
   in_step_ = false;
   or_leave([this] {
     Member* const member = std::get_if<Member>(&state_);

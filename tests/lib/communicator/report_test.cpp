@@ -10,6 +10,7 @@
 
 #include "base/host_name.hpp"
 #include "tests/support/warnings.hpp"
+#include "tests/support/world.hpp"
 #include "tools/simulate/world.hpp"
 
 namespace gossamer::test::report {
@@ -25,8 +26,9 @@ struct Job {
   int steps = 20;
   std::function<double(int rank, int step)> seconds = [](int, int) { return 0.8; };
   std::function<float(int rank, int step)> scale = [](int, int) { return 1.0F; };
-  enum class Call { all_reduce, average, mix, reduce_scatter } call = Call::all_reduce;
+  enum class Call { all_reduce, average, mix, reduce_scatter, without_tensor, push } call = Call::all_reduce;
   bool has_barrier = false;
+  std::function<void(simulation::Rank& rank, goss_comm* comm, int step)> before_step{};
   double first_weight = 1;
   int spike_from = INT_MAX;  // From this step on, the last value of rank 1 is 1e30.
 };
@@ -38,6 +40,12 @@ struct Outcome {
   std::vector<std::vector<int>> refused;  // by rank: the steps
   std::string error;
 };
+
+json report_of(goss_comm* comm) {
+  std::array<char, GOSS_REPORT_BYTES> text{};
+  check(goss_comm_report(comm, GOSS_JSON, text.data(), text.size()));
+  return json::parse(text.data());
+}
 
 Outcome run(const Job& job) {
   Outcome outcome;
@@ -56,6 +64,7 @@ Outcome run(const Job& job) {
     std::normal_distribution<float> normal;
     std::vector<float> values(job.count, 100);
     for (int step = 0; step < job.steps; ++step) {
+      if (job.before_step) job.before_step(rank, comm.get(), step);
       rank.compute(job.seconds(rank.number(), step));
       if (job.has_barrier) check(goss_barrier(comm.get()));
       const bool moves = job.call == Job::Call::mix;
@@ -64,10 +73,15 @@ Outcome run(const Job& job) {
       const std::pair before(values, shard);
       double weight = rank.number() == 0 ? job.first_weight : 1;
       void* const data = values.data();
-      const goss_status status = moves        ? goss_mix(tensor, data)
-                                 : is_sharded ? goss_reduce_scatter(tensor, data, 0, shard.data(), GOSS_MEAN)
-                                 : job.call == Job::Call::average ? goss_average(1, &tensor, &data, &weight)
-                                                                  : goss_allreduce(tensor, data, GOSS_MEAN);
+      if (job.call == Job::Call::push) check(goss_pull(tensor, data, nullptr));
+      const goss_status status =
+          job.call == Job::Call::push ? goss_push(tensor, data)
+          : job.call == Job::Call::without_tensor
+              ? goss_comm_allreduce(comm.get(), data, data, job.count, GOSS_FLOAT32, GOSS_MEAN, "identity")
+          : moves                          ? goss_mix(tensor, data)
+          : is_sharded                     ? goss_reduce_scatter(tensor, data, 0, shard.data(), GOSS_MEAN)
+          : job.call == Job::Call::average ? goss_average(1, &tensor, &data, &weight)
+                                           : goss_allreduce(tensor, data, GOSS_MEAN);
       if (status != GOSS_ERR_NUMERIC) {
         check(status);
         continue;
@@ -150,6 +164,134 @@ TEST_CASE("the report has the rate of the links, the bytes of a ring, and the ad
   CHECK(lossy.report["advice"].empty());
 }
 
+TEST_CASE("the report names the rank that is slow now, and has the recent waiting beside the total") {
+  for (const simulation::Cluster& cluster : std::span(kClusters).first(3)) {
+    CAPTURE(cluster.ranks);
+    const auto slow_until = [&](int last) {
+      return [=](int rank, int step) { return rank == (step < last ? 0 : 1) ? (step < last ? 3.0 : 1.2) : 0.8; };
+    };
+    const Outcome moved = run({.cluster = cluster, .count = 64, .steps = 160, .seconds = slow_until(60)});
+    CHECK(moved.report["slowest_rank"]["rank"] == 1);
+    CHECK(moved.report["slowest_rank"]["late_seconds"].get<double>() == about(0.4, 0.02));
+    const double others = (cluster.ranks - 1.0) / cluster.ranks;
+    CHECK(moved.report["recent"]["waiting_share"].get<double>() == about(others / 3, 0.02));
+    CHECK(moved.report["waiting_share"].get<double>() == about(others * (59 * 2.2 + 40) / (59 * 3 + 120), 0.02));
+    CHECK(moved.report["recent"]["seconds"].get<double>() == about(60, 0.15));
+  }
+}
+
+TEST_CASE("a change that meets all ranks blames none, whenever it comes") {
+  for (int change = 20; change < 60; change += 7) {
+    CAPTURE(change);
+    const auto slow_down = [&](simulation::Rank& rank, goss_comm*, int step) {
+      if (step == change) rank.set_link_rate(1e4);
+    };
+    CHECK_FALSE(run({.count = 256, .steps = 60, .seconds = [](int, int) { return 0.1; }, .before_step = slow_down})
+                    .report.contains("slowest_rank"));
+    const auto longer = [&](int, int step) { return step < change ? 0.02 : 0.2; };
+    CHECK_FALSE(run({.count = 256, .steps = 60, .seconds = longer}).report.contains("slowest_rank"));
+  }
+}
+
+TEST_CASE("a later report has the present rate of a link that has become slower or faster") {
+  for (const auto& rates : {std::pair(25e6, 1.25e6), std::pair(1.25e6, 25e6)}) {
+    const auto change_after_report = [&](simulation::Rank& rank, goss_comm* comm, int step) {
+      if (step != 10) return;
+      CHECK(report_of(comm)["slowest_link"]["bytes_per_second"].get<double>() == about(rates.first, 0.15));
+      rank.set_link_rate(rates.second);
+    };
+    const Outcome outcome =
+        run({.cluster = {.ranks = 3, .link = {1e-3, rates.first}}, .before_step = change_after_report});
+    CHECK(outcome.report["slowest_link"]["bytes_per_second"].get<double>() == about(rates.second, 0.15));
+  }
+}
+
+TEST_CASE("the report has the latency, and advises no codec against it") {
+  const Outcome far = run({.cluster = {.ranks = 4, .link = {0.1, 12.5e6}}, .seconds = [](int, int) { return 0.1; }});
+  CHECK(far.report["farthest_link"]["round_trip_seconds"].get<double>() == about(0.2, 0.01));
+  CHECK(has(far.text, "latency:      up to 200 ms"));
+  REQUIRE(far.report["advice"].size() == 1);
+  CHECK(has(far.text, "round trips of 200 ms"));
+  CHECK(has(far.text, "Take outer steps."));
+}
+
+TEST_CASE("advice on a slow link can be followed, and then shortens the wait") {
+  struct Case {
+    Job::Call call;
+    std::string config;
+    std::string advice;
+    std::string followed;
+    std::size_t count = 1 << 14;
+  };
+  using enum Job::Call;
+  const std::vector<Case> cases = {
+      {all_reduce, "", "Take codec=int8, which sends one byte for each value.", "codec=int8"},
+      {reduce_scatter, "", "Take codec=int8, which sends one byte for each value.", "codec=int8"},
+      {all_reduce, "", "time. Take codec=int8 and min_compress=0,", "codec=int8 min_compress=0", 1000},
+      {all_reduce, "codec=int8", "time. Take min_compress=0,", "codec=int8 min_compress=0", 1000},
+      {mix, "", "time. Raise every=.", "every=4"},
+      {mix, "every=2", "time. Raise every=.", "every=8"},
+      {mix, "topology=exponential", "time. Raise every=.", "topology=exponential every=4"},
+      {mix, "mixing=choco:gamma=0.5", "value, or raise every=.", "mixing=choco:gamma=0.5 codec=int8"},
+      {mix, "mixing=mean every=2 codec=int8", "time. Raise every=, or hide the exchange by late=.",
+       "mixing=mean every=4 codec=int8 late=1"},
+      {mix, "mixing=mean codec=int8 late=1", "time. Raise every= and late=.", "mixing=mean codec=int8 every=4 late=4"}};
+  for (const Case& each : cases) {
+    Job job{.cluster = {.ranks = 4, .link = {1e-5, 25.0 * static_cast<double>(each.count)}},
+            .config = each.config,
+            .count = each.count,
+            .steps = 40,
+            .seconds = [](int, int) { return 0.02; },
+            .call = each.call};
+    const Outcome before = run(job);
+    INFO(each.config, "\n", before.text);
+    CHECK(has(before.text, each.advice));
+    CHECK(has(before.text, "slowest link") == !has(each.config, "exponential"));
+    job.config = each.followed;
+    CHECK(run(job).report["seconds"].get<double>() < 0.95 * before.report["seconds"].get<double>());
+  }
+}
+
+TEST_CASE("a program that does not wait for its full links gets no advice") {
+  const Outcome outcome = run({.cluster = {.ranks = 4, .link = {1e-5, 3e4}}, .call = Job::Call::push});
+  CHECK(outcome.report["bytes_sent"].get<double>() / 3e4 > 0.25 * outcome.report["seconds"].get<double>());
+  CHECK(outcome.report["advice"].empty());
+}
+
+TEST_CASE("beside non-blocking calls, the waiting and the lateness are no longer than the program's waits") {
+  for (const bool waits_in_other_thread : {false, true}) {
+    constexpr int kSteps = 8;
+    ThreadGroup group(2);
+    std::array<double, 2> blocked{};
+    double longest = 0;
+    json report;
+    run_ranks(2, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc");
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {1}, "");
+      float value = 1;
+      for (int step = 0; step < kSteps; ++step) {
+        goss_request* request = nullptr;
+        check(goss_iallreduce(tensor.get(), &value, GOSS_MEAN, &request));
+        const auto wait = [&] { goss_wait(&request); };
+        std::jthread other = waits_in_other_thread ? std::jthread(wait) : std::jthread();
+        std::this_thread::sleep_for(std::chrono::milliseconds(rank == 1 ? 45 : 30));
+        const auto start = std::chrono::steady_clock::now();
+        waits_in_other_thread ? other.join() : wait();
+        const double seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+        blocked[static_cast<std::size_t>(rank)] += seconds;
+        if (rank == 0) longest = std::max(longest, seconds);
+      }
+      const json own = report_of(comm.get());
+      if (rank == 0) report = own;
+    });
+    CHECK(report["waiting_is_upper_bound"] == waits_in_other_thread);
+    if (waits_in_other_thread) continue;
+    CHECK(report["waiting_share"].get<double>() * report["seconds"].get<double>() <= (blocked[0] + blocked[1]) / 2);
+    if (report.contains("slowest_rank") && report["slowest_rank"]["rank"] == 1)
+      CHECK(report["slowest_rank"]["late_seconds"].get<double>() <= longest * 1.01);
+  }
+}
+
 TEST_CASE("the report names the link that leaves a rack") {
   const Outcome outcome =
       run({.cluster = {.ranks = 4, .hosts_per_rack = 2, .uplink_bytes_per_second = 1e8}, .steps = 2});
@@ -224,6 +366,42 @@ TEST_CASE("max_norm_ratio refuses a reduce-scatter for a single value, and leave
                                      .spike_from = 3});
         for (const std::vector<int>& steps : outcome.refused) CHECK(steps == std::vector{1, 3});
         CHECK(has(outcome.error, "the input of rank 1 to 'w'"));
+      }
+    }
+  }
+}
+
+TEST_CASE("max_norm_ratio refuses each kind of call, or else says once that it does not") {
+  using enum Job::Call;
+  const std::vector<std::pair<Job::Call, std::string>> unguarded = {{without_tensor, ""},
+                                                                    {push, ""},
+                                                                    {push, "mixing=pairwise"},
+                                                                    {mix, ""},
+                                                                    {mix, "mixing=choco:gamma=0.5 codec=int8"}};
+  const std::vector<std::pair<Job::Call, std::string>> guarded = {
+      {all_reduce, "granularity=bundle"},
+      {all_reduce, "granularity=model codec=int8"},
+      {all_reduce, "codec=topk"},
+      {average, ""},
+      {mix, "mixing=mean"},
+      {mix, "mixing=mean codec=int8"},
+      {mix, "mixing=mean codec=int8 granularity=model"},
+      {mix, "mixing=mean outer=nesterov"},
+      {mix, "mixing=mean outer=adaptive codec=int4"},
+      {mix, "mixing=mean every=2 fragments=2"},
+      {mix, "mixing=mean every=2 fragments=2 late=1 outer=adaptive"}};
+  for (const int ranks_per_host : {1, 2, 4}) {
+    for (const bool is_guarded : {false, true}) {
+      for (const auto& each : is_guarded ? guarded : unguarded) {
+        const Outcome outcome = run({.cluster = {.ranks = 4, .ranks_per_host = ranks_per_host},
+                                     .config = "max_norm_ratio=1000 " + each.second,
+                                     .steps = 12,
+                                     .scale = [](int rank, int step) { return rank == 1 && step == 6 ? 1e9F : 1.0F; },
+                                     .call = each.first});
+        INFO(ranks_per_host, " ranks on a host, ", each.second, ": ", outcome.warnings, outcome.error);
+        CHECK(has(outcome.error, "max_norm_ratio") == is_guarded);
+        CHECK(has(outcome.warnings, "max_norm_ratio=1000 does not guard") == !is_guarded);
+        CHECK(outcome.warnings.find("does not guard") == outcome.warnings.rfind("does not guard"));
       }
     }
   }

@@ -2,6 +2,8 @@
 
 #include <cassert>
 
+#include "base/descriptors.hpp"
+
 namespace gossamer::group {
 
 GroupStatus MemberHalf::status() const {
@@ -40,6 +42,7 @@ bool MemberHalf::follow_view() {
   assert(view.number > followed_.number && view.rank_of(node_.id()) >= 0);
   if (view.number > 1) {
     if (revocation_) revocation_->revoke("the members have changed");
+    reserve_standard_descriptors();
     revocation_ = std::make_shared<Revocation>();
   }
   node_.links.set_members(view.members);

@@ -7,6 +7,7 @@
 #include <random>
 #include <sstream>
 
+#include "base/descriptors.hpp"
 #include "base/error.hpp"
 #include "base/token.hpp"
 #include "lib/bootstrap/job.hpp"
@@ -204,6 +205,7 @@ void Seeds::publish(std::span<const Contact> members) const {
   const std::string target = std::filesystem::weakly_canonical(file_, unknown);  // A symbolic link stays one.
   const std::string file = unknown ? file_ : target;
   const std::string draft = sentence(file, ".", random_token());
+  reserve_standard_descriptors();
   std::ofstream out(draft);
   for (const Contact& member : members) {
     for (const SocketAddress& address : member.candidates(member.addresses.empty())) {

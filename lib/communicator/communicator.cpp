@@ -180,10 +180,10 @@ bool Communicator::try_at_once(const Exchange& exchange) {
   if (!slot.data.stays_on_host(exchange.request.data, slot.tensor->shape().bytes())) return false;
   const auto call = [&] { return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.request); }); };
   if (!tensors_.try_short_call(slot, call)) return false;
-  // A reading in each step would slow such short calls down.
+  // Even a look at the clock in each step would slow such short calls down.
   constexpr std::uint64_t kStride = 16;
-  const std::uint64_t noted = history_.steps();
-  if (tensors_.steps() >= noted + (noted < 4 * kStride ? 1 : kStride)) history_.note(reading());
+  const std::uint64_t step = tensors_.steps();
+  if ((step < 4 * kStride || step % kStride == 0) && history_.is_due(step)) history_.note(reading());
   return true;
 }
 
@@ -294,7 +294,7 @@ void Communicator::collect(TensorSlot& slot, ProgramStream* stream) {
   };
   if (slot.leader == &slot) slot.average->end(end_call);
   end_call(slot);
-  if (tensors_.steps() > history_.steps()) history_.note(reading());
+  if (history_.is_due(tensors_.steps())) history_.note(reading());
   if (error) throw Error(*error);
 }
 

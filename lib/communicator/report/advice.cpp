@@ -19,7 +19,7 @@ std::string way_to_fewer_mixes(const Config& config) {
 
 /// Returns nothing if no key helps.
 std::string way_to_fewer_bytes(Cargo cargo, const Config& config) {
-  const std::string int8 = "take codec=int8, which sends one byte for each value";
+  const char* const int8 = "take codec=int8, which sends one byte for each value";
   switch (cargo) {
     case Cargo::sums:
       return int8;

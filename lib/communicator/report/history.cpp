@@ -6,8 +6,10 @@ namespace gossamer {
 
 void History::note(const Reading& now) noexcept {
   const Lock lock(mutex_);
-  if (now.steps <= static_cast<double>(steps())) return;  // Another thread has been quicker.
+  if (now.steps <= static_cast<double>(steps_.load(std::memory_order_relaxed)))
+    return;  // Another thread has been quicker.
   steps_.store(static_cast<std::uint64_t>(now.steps), std::memory_order_relaxed);
+  due_.store(Clock::now() + std::chrono::milliseconds(1), std::memory_order_relaxed);
   if (!first_) first_ = now;
   if (now.exchanges > last_round_.reading.exchanges) end_round(now);
 }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "base/deadline.hpp"
 #include "base/mutex.hpp"
 #include "lib/communicator/report/reading.hpp"
 
@@ -21,10 +22,12 @@ class History {
     double longest_wait = 0;  ///< of one round
   };
 
+  /// Whether note() should follow a call in this step. A reading in each step would slow short steps down.
+  [[nodiscard]] bool is_due(std::uint64_t step) const noexcept {
+    return step > steps_.load(std::memory_order_relaxed) && Clock::now() >= due_.load(std::memory_order_relaxed);
+  }
   /// Takes the reading of a step. Steps may be left out.
   void note(const Reading& now) noexcept;
-  /// Returns Reading::steps of the last note().
-  [[nodiscard]] std::uint64_t steps() const noexcept { return steps_.load(std::memory_order_relaxed); }
   /// The members have changed, so the recent stretch begins anew.
   void restart() noexcept;
 
@@ -42,8 +45,9 @@ class History {
 
   void end_round(const Reading& now) noexcept GOSSAMER_REQUIRES(mutex_);
 
-  // Order of memory: this number only spares readings, and needs no order. The mutex guards its stores.
-  std::atomic<std::uint64_t> steps_ = 0;
+  // Order of memory: these two values only spare readings, and need no order. The mutex guards their stores.
+  std::atomic<std::uint64_t> steps_ = 0;  // of the last note()
+  std::atomic<Clock::time_point> due_{Clock::time_point::min()};
   mutable Mutex mutex_;
   std::optional<Reading> first_ GOSSAMER_GUARDED_BY(mutex_);
   Mark last_round_ GOSSAMER_GUARDED_BY(mutex_);

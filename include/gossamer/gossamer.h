@@ -852,7 +852,7 @@ typedef enum goss_format { GOSS_TEXT = 0, GOSS_JSON = 1 } goss_format;
 
 /* Writes what the exchange has cost so far into `text`, with a final NUL: the time that ranks have waited, the bytes
  * sent and saved, the slowest rank and link, and advice. All ranks get the same report. A rank that wants none passes
- * NULL and 0. The first call measures the links between hosts, which takes some tenths of a second. Collective.
+ * NULL and 0. Each report measures the links between hosts, which takes some tenths of a second. Collective.
  *
  * Errors: ARGUMENT (the report needs more than `capacity` bytes; GOSS_REPORT_BYTES always suffice), UNSUPPORTED (within
  * a step). */

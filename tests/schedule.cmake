@@ -5,7 +5,7 @@
 # cores only a waiting test then runs beside it. Tests of three slots start first, so that the waiting tests fill the
 # slot that is left.
 string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test errors_test failure_detector_test ports_test rendezvous_test
-  groups_process_test failure[.]hosts far members[.]hosts members[.]launchers members[.]nat)
+  groups_process_test stalled_rank_process_test failure[.]hosts far members[.]hosts members[.]launchers members[.]nat)
 string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.].* laws_mpi[.].* every_topology[.].*
   members[.]churn rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 

@@ -19,9 +19,9 @@ namespace {
 /// `text` within a JSON string.
 std::string escaped(std::string_view text) {
   std::string out;
-  for (const char letter : as_line(text)) {
+  for (const char letter : as_utf8(text)) {
     if (letter == '"' || letter == '\\') out += '\\';
-    out += letter;
+    out += static_cast<unsigned char>(letter) < 0x20 ? ' ' : letter;
   }
   return out;
 }

@@ -62,7 +62,7 @@ std::string with_cure(const Report& report, const std::string& finding, std::str
 }
 
 /// Compression pays if the bytes that it saves would take longer than the codec does.
-std::string advice_on_codec(const Report& report) {
+std::string advice_on_codec(const Report& report, const Config& config) {
   constexpr double kNoticeable = 0.05;  // of the time
   if (report.cargo != Cargo::compressed_sums || (report.hosts > 1 && !report.slowest_link)) return "";
   const Cost& recent = report.recent;
@@ -70,7 +70,8 @@ std::string advice_on_codec(const Report& report) {
   const double saved_seconds = report.bytes_saved(recent) / rate;
   if (recent.codec_seconds <= saved_seconds + kNoticeable * recent.seconds) return "";
   return sentence("compression does not pay here: it has recently taken ", time_text(recent.codec_seconds),
-                  ", and saved ", time_text(saved_seconds), ". Take codec=identity.");
+                  ", and saved ", time_text(saved_seconds),
+                  config.codec == "identity" ? ". Give the tensors the codec identity." : ". Take codec=identity.");
 }
 
 /// The network causes only the waits that all ranks have. They are for bytes, or else for round trips.
@@ -121,7 +122,7 @@ std::vector<std::string> advice_on(const Report& report, const Config& config) {
                               rate_text(link->bytes_per_second), ", and others have up to ",
                               rate_text(link->fastest_bytes_per_second), ". Check the network of both hosts."));
   }
-  const std::string on_codec = advice_on_codec(report);
+  const std::string on_codec = advice_on_codec(report, config);
   const std::string on_bytes = on_codec.empty() ? advice_on_network(report, config) : on_codec;
   if (!on_bytes.empty()) advice.push_back(on_bytes);
   return advice;

@@ -7,7 +7,7 @@
 string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test errors_test failure_detector_test ports_test rendezvous_test
   groups_process_test stalled_rank_process_test failure[.]hosts far members[.]hosts members[.]launchers members[.]nat)
 string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.].* laws_mpi[.].* every_topology[.].*
-  members[.]churn rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
+  members[.]churn pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs.
 string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|waits)"

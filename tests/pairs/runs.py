@@ -66,7 +66,9 @@ class Result:
     def health(self):
         if self.model is None or not numpy.isfinite(self.model).any():
             return "lost"
-        return "sound" if abs(self.model).max() < 1e6 else "partly spoilt"
+        if not numpy.isfinite(self.model).all():
+            return "partly lost"
+        return "sound" if abs(self.model).max() < 1e6 else "spoilt"
 
 
 @dataclasses.dataclass

@@ -27,7 +27,7 @@ def _leave(rank, ranks):
 
 def _stall(rank, ranks):
     if rank == ranks - 1:
-        time.sleep(0.4)
+        time.sleep(3)  # Members repeat a step ten times before a timeout ends them.
 
 
 def _freeze(rank, ranks):

@@ -11,7 +11,7 @@ import time
 import laws
 import machine
 
-HANG_SECONDS = 200
+HANG_SECONDS = 500  # A job shares its core with four other workers, and its runs wait for their turns.
 #: Many runs mostly wait, for a timeout or a slow link.
 WORKERS = min(5 * len(machine.CORES), 32)
 

@@ -67,7 +67,10 @@ class CtrlC(unittest.TestCase):
         for start, call in (
             (PLAIN, "tensor.allreduce(data)"),
             (PLAIN, "tensor.iallreduce(data).wait()"),
-            (PLAIN, "threading.Thread(target=tensor.allreduce, args=[data], daemon=True).start(); comm.barrier()"),
+            (
+                f"{PLAIN}threading.excepthook = lambda _: None\n",  # Two threads would print at once.
+                "threading.Thread(target=tensor.allreduce, args=[data], daemon=True).start(); comm.barrier()",
+            ),
             (MEMBER, "comm.step_begin(); tensor.allreduce(data)"),
             (MEMBER, "comm.step_begin(); comm.step_end()"),
         ):

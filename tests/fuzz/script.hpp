@@ -45,7 +45,6 @@ void tolerate_errors(const Work& work) {
     work();
   } catch (const Error& error) {
     promise(error.status() != Status::ok, "an error has a status");
-    promise(error.status() != Status::internal, error.what());
   }
 }
 

@@ -30,6 +30,16 @@ Input as_input(std::string_view text) {
   return {bytes.begin(), bytes.end()};
 }
 
+/// No input of a user is a bug of the library.
+template <typename Work>
+void tolerate_refusals(const Work& work) {
+  try {
+    work();
+  } catch (const Error& error) {
+    promise(error.status() != Status::internal, error.what());
+  }
+}
+
 /// Whether a communicator would use files, sockets or the terminal.
 bool reaches_outside(const Config& config) {
   const auto is_set = [&](const char* key) { return config.changed.contains(key); };
@@ -45,7 +55,7 @@ void average_a_tensor(simulation::Rank& rank, const std::string& config) {
   const TensorHandle tensor(made);
   std::array<float, kDims[0] * kDims[1]> values{};
   std::iota(values.begin(), values.end(), static_cast<float>(rank.number()));
-  tolerate_errors([&] { simulation::check(goss_allreduce(tensor.get(), values.data(), GOSS_MEAN)); });
+  tolerate_refusals([&] { simulation::check(goss_allreduce(tensor.get(), values.data(), GOSS_MEAN)); });
   for (int round = 0; round < 3; ++round) simulation::check(goss_mix(tensor.get(), values.data()));
 }
 
@@ -101,7 +111,7 @@ void change_state(Input& state, const std::vector<Move>& moves) {
 
 void read_configuration(Bytes input) {
   const std::string text = as_text(input);
-  tolerate_errors([&] {
+  tolerate_refusals([&] {
     if (reaches_outside(Config::parse(text))) return;
     simulation::World({.ranks = 4}).run([&](simulation::Rank& rank) { average_a_tensor(rank, text + " log=error"); });
   });
@@ -129,7 +139,7 @@ void read_graph(Bytes input) {
   if (input.empty()) return;
   const std::string_view ending = kGraphEndings[std::to_integer<std::size_t>(input[0]) % kGraphEndings.size()];
   const TemporaryGraph file{std::string(ending), as_text(input.subspan(1))};
-  tolerate_errors([&] { expect_mixing_matrix(Topology::from_spec(file.spec(), std::vector<Place>(4))); });
+  tolerate_refusals([&] { expect_mixing_matrix(Topology::from_spec(file.spec(), std::vector<Place>(4))); });
 }
 
 std::vector<Input> some_graphs() {

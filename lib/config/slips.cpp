@@ -72,7 +72,8 @@ void expect_no_comma(std::string_view word) {
 
 std::vector<std::string> slips_in_environment() {
   std::vector<std::string> slips;
-  for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
+  // Another thread may be loading UCX, and swaps the list for that time.
+  for (char** each = std::atomic_ref<char**>(environ).load(); each != nullptr && *each != nullptr; ++each) {
     std::string slip = slip_in_variable(key_of_word(*each));
     if (!slip.empty()) slips.push_back(std::move(slip));
   }

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <mutex>
@@ -42,11 +43,12 @@ class GuestVariables {
     }
     list.push_back(nullptr);
     given_ = list;
-    environ = own_ = const_cast<char**>(list.data());
+    own_ = const_cast<char**>(list.data());
+    std::atomic_ref<char**>(environ).store(own_);  // Another thread may be reading the list.
   }
   ~GuestVariables() {
     if (environ == own_ && std::equal(given_.begin(), given_.end(), own_)) {
-      environ = usual_;
+      std::atomic_ref<char**>(environ).store(usual_);
       return;
     }
     // Somebody has changed a variable meanwhile, and may have freed the usual list.

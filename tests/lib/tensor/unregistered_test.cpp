@@ -251,6 +251,11 @@ TEST_CASE("the memory of many calls at once is given back") {
   });
 }
 
+/// Reads a value that the progress thread writes. A call of the library would end the request.
+__attribute__((no_sanitize("thread"))) float peek_at(const volatile float& value) {
+  return value;
+}
+
 TEST_CASE("goss_request_notify calls its function once, before goss_wait returns, whenever the call has ended") {
   struct Notes {
     std::atomic<int> calls{0};
@@ -271,7 +276,7 @@ TEST_CASE("goss_request_notify calls its function once, before goss_wait returns
       goss_request* request = nullptr;
       ok(goss_iallreduce(tensor.get(), data.data(), GOSS_SUM, &request), "posted");
       if (call % 3 == 1) {
-        while (goss_comm_rank(comm.get()) == rank && data[0] != 2.0F && !nan) std::this_thread::yield();
+        while (peek_at(data[0]) != 2.0F && !nan) std::this_thread::yield();
       }
       ok(goss_request_notify(request, note, &notes), "with a function");
       fails(goss_request_notify(request, note, &notes), GOSS_ERR_ARGUMENT, {"already"}, "a second function");

@@ -609,6 +609,13 @@ GOSS_API goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read
  * Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
 
+/* Tells the schedule of every=, every_from=, fragments= and late= without a tensor. For a tensor that has counted
+ * `made` steps, *steps is the number of further calls of goss_mix up to and including the next call that is due.
+ * Flushes and period= do not count. Local.
+ *
+ * Errors: ARGUMENT. */
+GOSS_API goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uint64_t* steps);
+
 /* Sends this rank's model to its neighbours without waiting for them: asynchronous gossip
  * (docs/gossip.md). `data` is not changed.
  *

@@ -223,6 +223,10 @@ goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps) {
   return guard([&] { required(steps, "steps") = idle_tensor(tensor).plan().progress().mixes; });
 }
 
+goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uint64_t* steps) {
+  return guard([&] { required(steps, "steps") = comm_of(comm).team().config.gossip().next_due(made) - made + 1; });
+}
+
 goss_status goss_broadcast(goss_tensor* tensor, void* data, int root) {
   return guard([&] {
     TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");

@@ -1,5 +1,6 @@
 """The page of all specs and keys, from the registries as `gossamer info --json` prints them."""
 
+import ast
 import itertools
 import json
 import pathlib
@@ -72,7 +73,8 @@ FAMILIES = {
 RULES_HEADING = "Features that do not go together"
 RULES = """Two keys that can never work together make `goss_comm_create` fail with `GOSS_ERR_ARGUMENT`. The other rules
 refuse only one kind of call, with `GOSS_ERR_UNSUPPORTED`, and the same tensor still takes the other calls. A refused
-call sends nothing and changes nothing."""
+call sends nothing and changes nothing. The last rows name Python's classes, which raise a `gossamer.Error`."""
+PYTHON_RULES = pathlib.Path(__file__).resolve().parents[2] / "bindings/python/gossamer/_training/rules.py"
 
 REGISTRIES = [
     Registry(
@@ -168,6 +170,15 @@ def registry_parts(registry: Registry, entries: list[Entry]) -> Iterator[str]:
         yield from family_parts(entries[start:end], common)
 
 
+def python_rules() -> Iterator[dict[str, str]]:
+    """The rows of the Python package, in the form of the library's rows."""
+    (table,) = (each for each in ast.parse(PYTHON_RULES.read_text()).body if isinstance(each, ast.ClassDef))
+    for rule in table.body:
+        if isinstance(rule, ast.Assign) and isinstance(rule.value, ast.Tuple):
+            refuser, first, second = map(ast.literal_eval, rule.value.elts[:3])
+            yield {"refuses": f"gossamer.{refuser}", "first": first, "second": second}
+
+
 def parts(gossamer: pathlib.Path) -> Iterator[str]:
     info = json.loads(subprocess.run([gossamer, "info", "--json"], check=True, stdout=subprocess.PIPE).stdout)
     yield "# Specs and keys"
@@ -182,5 +193,6 @@ def parts(gossamer: pathlib.Path) -> Iterator[str]:
         yield from registry_parts(registry, info[registry.member])
     yield f"## {RULES_HEADING}"
     yield markup.paragraph(RULES)
-    rules = ([f"`{rule['refuses']}`", prose(rule["first"]), prose(rule["second"])] for rule in info["rules"])
-    yield markup.table(["refused call", "feature", "other feature"], rules)
+    rules = [*info["rules"], *python_rules()]
+    rows = ([f"`{rule['refuses']}`", prose(rule["first"]), prose(rule["second"])] for rule in rules)
+    yield markup.table(["refused call", "feature", "other feature"], rows)

@@ -11,8 +11,8 @@ from typing import Any, Optional
 from lightning.pytorch.strategies import DDPStrategy
 from lightning.pytorch.trainer.states import TrainerFn
 
-from ._core.config import expect_no_period
 from ._torch import outer
+from ._training.rules import Rule, has_period
 
 _KEY = "gossamer_outer"  # in checkpoints
 
@@ -34,7 +34,8 @@ class Outer(DDPStrategy):
     """
 
     def __init__(self, config: str = "every=30 codec=int4", *, local: Sequence[str] = (), **options: Any) -> None:
-        expect_no_period(config, "Lightning")
+        if has_period(config):
+            Rule.LIGHTNING_WITH_PERIOD.refuse()
         super().__init__(**options)
         self.outer: Optional[outer.Outer] = None
         self.stats: Any = None

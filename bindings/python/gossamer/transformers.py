@@ -15,11 +15,10 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 from transformers import Trainer, TrainerCallback
 
-from ._core.config import expect_no_period
-from ._core.errors import refuse
 from ._core.news import warn_for_job
 from ._torch import outer
 from ._torch.islands import unwrapped
+from ._training.rules import Rule, has_period
 
 _FILE = "gossamer_outer.pt"
 
@@ -41,9 +40,10 @@ class Outer(TrainerCallback):
     """
 
     def __init__(self, trainer: Trainer, config: str = "every=30 codec=int4", *, local: Sequence[str] = ()) -> None:
-        expect_no_period(config, "Trainer")
+        if has_period(config):
+            Rule.TRAINER_WITH_PERIOD.refuse()
         if trainer.is_fsdp_enabled or trainer.is_deepspeed_enabled:
-            refuse("Trainer's fsdp= and deepspeed= exchange gradients among all ranks in every step: leave them out")
+            Rule.SHARDING_TRAINER.refuse()
         self.outer: Optional[outer.Outer] = None
         self.stats: Any = None
         self._trainer = trainer

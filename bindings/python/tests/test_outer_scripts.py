@@ -11,6 +11,7 @@ from pathlib import Path
 
 import torch
 
+import gossamer
 from gossamer._torch.vectors import sides_of
 from gossamer.torch import Group, Outer
 from tests.forks import Arrival, Fork, Job
@@ -143,6 +144,21 @@ class FlatMaster(torch.optim.SGD):
         for half, master in zip(self.halves, self.param_groups[0]["params"][0].chunk(len(self.halves))):
             master -= self.defaults["lr"] * half.grad.float().flatten()
             half.data.copy_(master.view_as(half))
+
+
+class Schedule(Case):
+    def test_tells_without_a_tensor_which_mixes_are_due(self):
+        def work(config):
+            with gossamer.Comm(f"mixing=mean {config}", (0, 1, lambda blob: [blob])) as comm:
+                values, due = torch.zeros(64, 64), []
+                tensor = comm.tensor("weights", values)
+                for _ in range(50):
+                    due.append(tensor.mix_is_due())
+                    tensor.mix(values)
+                return [comm._steps_until_due(made) for made in range(40)], [due[n:].index(True) + 1 for n in range(40)]
+
+        for more in "", "every_from=3", "fragments=2", "late=2", "every_from=4 fragments=3 late=1":
+            self.assertEqual(*Fork(work, f"every=7 {more}").result(), more)
 
 
 class Masters(Case):

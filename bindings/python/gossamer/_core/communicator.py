@@ -488,6 +488,12 @@ class Comm(Closing):
         """A newcomer has the rank -1, and makes such calls alone."""
         return max(self.rank, 0)
 
+    def _steps_until_due(self, made: int) -> int:
+        """After `made` local steps: how many more end with a mix that is due. See goss_mix_schedule."""
+        steps = ctypes.c_uint64()
+        self._check(library.goss_mix_schedule(self._handle, made, ctypes.byref(steps)))
+        return steps.value
+
     def _pair(self, array: Any, out: Any) -> tuple[View, View]:
         result = view(out)
         if array is out:

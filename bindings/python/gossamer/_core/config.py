@@ -50,11 +50,6 @@ def with_defaults(config: str, **defaults: str) -> str:
     return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
 
 
-def expect_no_period(config: str, what: str) -> None:
-    if given(config, "period") not in (None, "none"):
-        refuse(f"period= lets ranks leave out steps, but under {what} all ranks make the same steps: leave period= out")
-
-
 def with_outer_defaults(config: str) -> str:
     """The configuration of outer steps. outer=adaptive needs the mean of all ranks, so gossip has another default."""
     is_mean = given(config, "mixing") in (None, "mean")

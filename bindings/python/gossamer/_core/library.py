@@ -85,6 +85,7 @@ goss_status goss_mix_in_place(goss_tensor* tensor);
 goss_status goss_mix_due(const goss_tensor* tensor, int* due);
 goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read, goss_range* written, goss_range* corrected);
 goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
+goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uint64_t* steps);
 goss_status goss_push(goss_tensor* tensor, void* data);
 goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);

@@ -10,9 +10,9 @@ from .._core.communicator import Comm, Step
 from .._core.errors import refuse
 from .._training.notes import Note
 from .gradients import Gradients
-from .member import Member
+from .master_weights import MasterWeights
+from .member import Member, Phase, Standing
 from .module_weights import ModuleWeights
-from .rewrites import Rewrites
 
 
 class GradientMember(Member):
@@ -21,21 +21,21 @@ class GradientMember(Member):
     _exchanges: Gradients
 
     def __init__(
-        self, comm: Comm, weights: ModuleWeights, rewrites: Rewrites, keep: Sequence[Any], weighted: bool
+        self, comm: Comm, weights: ModuleWeights, masters: MasterWeights, keep: Sequence[Any], weighted: bool
     ) -> None:
         expect_same_layout(comm, weights.layout())
         self._exchanges = Gradients(comm, weights.parameters, weighted)
         weights.watch_loads()
-        super().__init__(comm, weights, rewrites, keep)
+        super().__init__(comm, weights, masters, keep)
         self._heard = Note()  # what the members have said in the last average(), until it has been answered
         self._has_drifted = False
 
     def average(self, weight: Optional[float]) -> Optional[float]:
-        if not self._is_uncounted:
+        if self._phase is not Phase.IN_LOCAL_STEP:
             refuse("average() belongs in a loop over group.steps(), once in each step")
         self._expect_same_parameters()
-        self._is_uncounted, self._open = False, None
-        self._note = self._note._replace(loaded=self._note.loaded | self._weights.were_loaded())
+        self._phase = Phase.BETWEEN_STEPS
+        self._has_loaded |= self._weights.were_loaded()
         number = self._progress.steps - 1
         checksum = self._weights.checksum() if is_check_due(number) else None
         tally, total_weight = self._exchanges.average(self._note, checksum, weight)
@@ -44,9 +44,9 @@ class GradientMember(Member):
         return total_weight
 
     def flush(self) -> None:
-        if self._is_uncounted:
+        if self._phase is Phase.IN_LOCAL_STEP:
             refuse("flush() comes after group.average() and the optimiser's step")
-        if self._has_begun:
+        if self._phase is not Phase.BEFORE_STEPS:
             self._answer_gradients()
             with self._between_steps() as is_member:
                 if is_member:
@@ -54,14 +54,13 @@ class GradientMember(Member):
                     self._finish_flush()
 
     def reset(self) -> None:
-        self._note = self._note._replace(loaded=1)
+        self._has_loaded = True
 
     def _start(self, resumes: bool) -> None:
         """Averaged gradients need no common model beside the module."""
 
-    def _restore(self, state: Mapping[str, bytes]) -> None:
-        super()._restore(state)
-        self._is_uncounted = False  # No exchange is left over from the step in which the state was saved.
+    def _resumes_in_local_step(self) -> bool:
+        return False  # No exchange is left over from the step in which the state was saved.
 
     def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
         return [name for name in self._weights.trained_alone() if name in saved]
@@ -71,7 +70,7 @@ class GradientMember(Member):
 
     def _steps_within(self, step: Step) -> Iterator[Step]:
         yield self._give(step, 0)
-        if self._is_uncounted:
+        if self._phase is Phase.IN_LOCAL_STEP:
             refuse(f"step {self._progress.steps - 1} has ended without group.average()")
         self._answer_gradients()
 
@@ -81,7 +80,8 @@ class GradientMember(Member):
         self._heard, self._has_drifted = Note(), False
         with self._between_steps() as is_member:
             if not is_member:
-                self._note = self._note._replace(idle=self._note.idle or bool(heard.loaded))
+                if heard.loaded:
+                    self._standing = Standing.IDLE_NEWCOMER
             elif heard.loaded or heard.new:
                 self._catch_up()
             elif has_drifted:

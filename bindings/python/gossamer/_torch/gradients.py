@@ -79,7 +79,7 @@ class Gradients:
             tensor.iallreduce(array, "mean")
         return None
 
-    def forget(self) -> None:
+    def drop_state(self) -> None:
         for tensor in self._tensors.values():
             tensor.reset()
 

@@ -15,16 +15,17 @@ from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
 from .._core.groups import or_alone
 from .._core.report import Report
+from .._training.rules import Rule
 from .earlier_keys import accept_earlier_keys
 from .gradient_member import GradientMember
 from .islands import unwrapped
 from .large_states import with_bytes
+from .master_weights import MasterWeights
 from .member import Member
 from .module_weights import ModuleWeights
 from .optimisers import OneOrSeveral, Optimisers
 from .outer_member import OuterMember
 from .placement import comm_for, device_of
-from .rewrites import Rewrites
 from .selection import expect_known
 
 
@@ -73,25 +74,25 @@ class Group(Closing):
         optimisers = Optimisers(optimizer)
         is_outer = says(config, "every")
         if is_outer and weighted:
-            refuse("weighted=True is for gradients, and under every= the members take outer steps: leave one out")
+            Rule.WEIGHTED_OUTER_STEPS.refuse()
         self._is_weighted = weighted
         module = unwrapped(module)
         if isinstance(module, DistributedDataParallel):
-            refuse("DistributedDataParallel exchanges gradients in every step: give Group the module without it")
+            Rule.GROUP_IN_DDP.refuse()
         if any(map(is_sharded, module.parameters())):
-            refuse("a Group cannot hand a model that FSDP2 has sharded to newcomers: take Outer, or do not shard it")
+            Rule.GROUP_IN_FSDP.refuse()
         expect_known(module, local)
-        weights = ModuleWeights(module, optimisers, "Group", local)
-        rewrites = Rewrites(module, weights.optimisers)
-        if rewrites.strangers():
+        weights = ModuleWeights(module, optimisers, local, is_fixed=True)
+        masters = MasterWeights(module, weights.optimisers)
+        if masters.foreign_parameters():
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
         device, config = device_of(module.parameters()), with_defaults(config, on_failure="shrink")
         self.comm = comm_for(device, config, or_alone(group, config, may_join=True))
         self._member: Member = (
-            OuterMember(self.comm, weights, rewrites, keep)
+            OuterMember(self.comm, weights, masters, keep)
             if is_outer
-            else GradientMember(self.comm, weights, rewrites, keep, weighted)
+            else GradientMember(self.comm, weights, masters, keep, weighted)
         )
 
     @property

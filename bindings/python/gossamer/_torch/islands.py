@@ -11,8 +11,8 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from .._checks.replicas import has_values, is_sharded, real
-from .._core.errors import refuse
 from .._core.groups import ALONE
+from .._training.rules import Rule
 from .selection import shared_among
 
 
@@ -42,10 +42,7 @@ class Island:
             self._ranks = dist.get_world_size(self.module.process_group)
             self.module = unwrapped(self.module.module)
             if 1 < self._ranks == dist.get_world_size():
-                refuse(
-                    "DistributedDataParallel exchanges gradients in every step: give Outer the module without it, or "
-                    "give the wrapper a process_group of one island's ranks"
-                )
+                Rule.OUTER_IN_DDP.refuse()
         self._sharded = [each for each in self.module.modules() if hasattr(each, "reshard")]
         self.reshard()
         if any(map(is_sharded, self.module.parameters())):
@@ -101,10 +98,7 @@ class Island:
         for name, each in parameters.items():
             is_alike = is_sharded(each) and each.device_mesh == mesh
             if each.requires_grad and not (is_alike and [way.is_replicate() for way in each.placements] == repeats):
-                refuse(
-                    f"'{name}' is not sharded among the same ranks as '{first_name}', as under tensor parallelism: "
-                    "call fully_shard on the whole module with one mesh, or name that parameter in local="
-                )
+                Rule.ISLAND_WITH_TWO_MESHES.refuse(name=name, first=first_name)
         number, cuts = 0, [dimension for dimension in range(mesh.ndim) if not repeats[dimension]]
         for dimension in cuts:
             number = number * mesh.size(dimension) + mesh.get_local_rank(dimension)
@@ -113,7 +107,7 @@ class Island:
         self._replicas += [mesh.get_group(dimension) for dimension in range(mesh.ndim) if repeats[dimension]]
         self._ranks *= mesh.size()
         if 1 < self._ranks == dist.get_world_size():
-            refuse("FSDP2 exchanges gradients among all ranks in every step: give fully_shard one island's mesh")
+            Rule.OUTER_IN_FSDP.refuse()
 
     def _ranks_with_same_shard(self) -> Any:
         shards: list[Any] = [None] * dist.get_world_size()
@@ -122,6 +116,6 @@ class Island:
         ranks_of.pop(None, None)
         if len({name.rpartition(" ")[2] for name in ranks_of}) > 1:
             found = ", ".join(f"rank {ranks[0]} has {name or 'the whole model'}" for name, ranks in ranks_of.items())
-            refuse(f"all islands need equally many shards, but {found}")
+            Rule.UNLIKE_ISLANDS.refuse(found=found)
         groups = {name: dist.new_group(ranks) for name, ranks in ranks_of.items()}  # All ranks make all groups.
         return groups[self.shard]

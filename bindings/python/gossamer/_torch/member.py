@@ -5,11 +5,12 @@ from __future__ import annotations
 import abc
 import contextlib
 import dataclasses
+import enum
 import json
 import operator
 import socket
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Optional
+from typing import Any, NamedTuple, Optional
 
 from .._checks.replicas import broadcast_state, find_drift, gather_json, share_tensors
 from .._core.communicator import Comm, Step
@@ -18,13 +19,46 @@ from .._core.news import tell_of_checkpoint, warn_for_job
 from .._training.notes import Note
 from .._training.outer_steps import OuterSteps
 from .._training.progress import KeptProgress, Progress
-from .._training.turns import Turns
 from .gradients import Gradients
+from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
-from .rewrites import Rewrites
 from .training_state import TrainingState
 
 _PROGRESS = "progress of the group"  # a key of state_dict(); the others are names of tensors
+
+
+class Phase(enum.Enum):
+    """Where a member is in its loop. A step of the library has one step of the program, or all up to an outer step.
+
+    BEFORE_STEPS → BETWEEN_STEPS → IN_STEP ⇄ IN_LOCAL_STEP, and from either of the last two back to BETWEEN_STEPS.
+    """
+
+    #: The program has not called `steps`, and may load a state.
+    BEFORE_STEPS = enum.auto()
+    #: No step of the library is open. `steps` sets this phase, and so does each exchange.
+    BETWEEN_STEPS = enum.auto()
+    #: `_begin_step` has opened a step of the library, and all of the program's steps so far are counted.
+    IN_STEP = enum.auto()
+    #: `_give` has given the program a step, which is neither averaged nor counted yet.
+    IN_LOCAL_STEP = enum.auto()
+
+
+class Standing(enum.Enum):
+    """How much of the members' state this process has. `_begin_step` makes a newcomer, and `_catch_up` a member."""
+
+    MEMBER = enum.auto()
+    #: The process has got the kept memory, and has yet to compare the rest of its state with the members'.
+    NEWCOMER = enum.auto()
+    #: The process is known to lack a part of that state, and so contributes nothing.
+    IDLE_NEWCOMER = enum.auto()
+
+
+class _Checkpoint(NamedTuple):
+    """What `load_state_dict` was given. A member keeps it until its first step begins."""
+
+    state: Mapping[str, bytes]
+    checksum: Optional[int]  #: of the weights that belong to its outer steps
+    is_in_local_step: bool  #: whether the step in which it was saved has yet to be counted
 
 
 class Member(abc.ABC):
@@ -33,38 +67,46 @@ class Member(abc.ABC):
 
     _exchanges: OuterSteps | Gradients  # A subclass makes this field before it calls __init__.
 
-    def __init__(self, comm: Comm, weights: ModuleWeights, rewrites: Rewrites, keep: Sequence[Any]) -> None:
+    def __init__(self, comm: Comm, weights: ModuleWeights, masters: MasterWeights, keep: Sequence[Any]) -> None:
         self.comm = comm
         self._weights = weights
-        self._rewrites = rewrites
+        self._masters = masters
         self._parameter_groups = self._count_parameter_groups()
-        self._turns = Turns.of(self.comm)
-        self._every = self._turns.every
+        self._every = int(comm.config_value("every"))
         self._state = TrainingState(self.comm, weights, weights.optimisers.named, keep)
         self._share(0)
         self._state.keep_memory()
         self._progress = Progress()
         self._kept_progress = KeptProgress(self.comm)
-        self._has_begun = False  # steps()
-        self._resumed: Optional[Mapping[str, bytes]] = None  # what load_state_dict() was given
-        self._resumed_checksum: Optional[int] = None  # of the weights that belong to those outer steps
-        self._is_uncounted = False  # the program has been given a step that is neither averaged nor counted yet
-        self._note = Note()  # what this process has to tell the members
-        self._open: Optional[Step] = None  # the library's step, while it is under way
+        self._phase = Phase.BEFORE_STEPS
+        self._standing = Standing.MEMBER
+        self._has_loaded = False  # The program has loaded weights, which `_catch_up` has yet to hand round.
+        self._checkpoint: Optional[_Checkpoint] = None
+        self._step = Step(0, 0, -1, 0)  # the library's step that has begun last
         self._length = 1  # the program's steps in that step of the library, unless a flush ends it
 
     @property
     def rank(self) -> int:
         return self.comm.rank
 
+    @property
+    def _is_in_step(self) -> bool:
+        return self._phase in (Phase.IN_STEP, Phase.IN_LOCAL_STEP)
+
+    @property
+    def _note(self) -> Note:
+        """What this process has to tell the members."""
+        is_new, is_idle = self._standing is not Standing.MEMBER, self._standing is Standing.IDLE_NEWCOMER
+        return Note(loaded=self._has_loaded, new=is_new, idle=is_idle)
+
     def steps(self, stop: int, start: Optional[int]) -> Iterator[Step]:
-        if self._has_begun:
+        if self._phase is not Phase.BEFORE_STEPS:
             refuse("steps() is for the whole training, since a newcomer begins at any step: find epochs by step.number")
-        self._has_begun = True
+        self._phase = Phase.BETWEEN_STEPS
         stop = operator.index(stop)
         self._found(stop, None if start is None else operator.index(start))
         while True:
-            step = self._open or self._begin_step()
+            step = self._step if self._is_in_step else self._begin_step()
             if self._progress.stop != stop:
                 self._leave()
                 refuse(f"the members train until step {self._progress.stop}, this process until {stop}")
@@ -76,7 +118,7 @@ class Member(abc.ABC):
         return {**self._exchanges.state_dict(), _PROGRESS: json.dumps(self._saved_progress()).encode()}
 
     def load_state_dict(self, state: Mapping[str, bytes]) -> None:
-        if self._has_begun:
+        if self._phase is not Phase.BEFORE_STEPS:
             refuse("load a Group's state before steps(). To return to earlier weights, load only the module's state")
         if _PROGRESS not in state:
             refuse(f"the checkpoint is not a Group's: it has {', '.join(state) or 'nothing'}")
@@ -128,8 +170,9 @@ class Member(abc.ABC):
         """The founders take over what the program has loaded since the Group was made. A newcomer does this alone."""
         self._expect_same_parameters()
         is_loaded = self._was_loaded_before_start()
-        saved_at = -1 if self._resumed is None else self._progress.steps
-        has_its_weights = self._resumed_checksum is None or self._weights.has_checksum(self._resumed_checksum)
+        saved_at = -1 if self._checkpoint is None else self._progress.steps
+        own_state, checksum, _ = self._checkpoint or _Checkpoint({}, None, False)
+        has_its_weights = checksum is None or self._weights.has_checksum(checksum)
         everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
         root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
         newest, root_has_its_weights, _ = everybodys[root]
@@ -143,7 +186,7 @@ class Member(abc.ABC):
                 stacklevel=3,
             )
         if resumes and not all_resume:
-            state = broadcast_state(self.comm, self._resumed or {}, root)
+            state = broadcast_state(self.comm, own_state, root)
             if saved_at != newest:
                 self._restore(state)
             self._share_once_averaged(state, root)
@@ -161,26 +204,30 @@ class Member(abc.ABC):
         self._progress = Progress(*fields)
         if resumes:
             tell_of_checkpoint(self.comm, self._progress.steps, root, host)
-        self._note, self._resumed = Note(), None
+        self._has_loaded = False
         self._start(resumes)
 
     def _share_once_averaged(self, state: Mapping[str, bytes], root: int) -> None:
         """Founders without the checkpoint get the local parameters that its run has averaged."""
         trained = self._weights.selection.trained()
         if names := self._local_in(state):
-            with self._rewrites.writing():
+            with self._masters.writing():
                 share_tensors(self.comm, {name: trained[name] for name in names}, root)
 
     def _was_loaded_before_start(self) -> bool:
-        return self._weights.were_loaded() or bool(self._note.loaded)
+        return self._weights.were_loaded() or self._has_loaded
 
     def _saved_progress(self) -> dict[str, int]:
-        return {**dataclasses.asdict(self._progress), "is_uncounted": self._is_uncounted, "rank": self.rank}
+        is_uncounted = self._phase is Phase.IN_LOCAL_STEP or self._resumes_in_local_step()
+        return {**self._progress.saved(), "is_uncounted": is_uncounted, "rank": self.rank}
+
+    def _resumes_in_local_step(self) -> bool:
+        return self._checkpoint is not None and self._checkpoint.is_in_local_step
 
     def _restore(self, state: Mapping[str, bytes]) -> None:
         progress = json.loads(state[_PROGRESS])
         is_own, is_uncounted = progress.pop("rank") == self.rank, progress.pop("is_uncounted")
-        self._resumed_checksum = progress.pop("checksum", None)
+        checksum = progress.pop("checksum", None)
         saved = {name: each for name, each in state.items() if name != _PROGRESS}
         if names := self._local_in(saved):
             warn_for_job(
@@ -192,16 +239,16 @@ class Member(abc.ABC):
                 stacklevel=4,
             )
             saved = self._without(saved, names)
-        self._exchanges.forget()  # the residuals of several states would add up
+        self._exchanges.drop_state()  # the residuals of several states would add up
         self._exchanges.load_state_dict(saved, with_residuals=is_own)
-        self._is_uncounted = is_uncounted
-        self._progress, self._resumed = Progress(**progress), state
+        self._progress = Progress.restored(progress)
+        self._checkpoint = _Checkpoint(state, checksum, is_uncounted)
 
     def _is_at_end(self) -> bool:
         return self._progress.steps >= self._progress.stop
 
     def _end_training(self) -> None:
-        self._open = None
+        self._phase = Phase.BETWEEN_STEPS
         self.comm.step_end()
         with self._between_steps() as is_member:
             if is_member:
@@ -210,7 +257,8 @@ class Member(abc.ABC):
                 self._expect_no_drift()
 
     def _leave(self) -> None:
-        self._open = None
+        if self._is_in_step:
+            self._phase = Phase.BETWEEN_STEPS
         self._weights.close()
         self.comm.close()
 
@@ -221,14 +269,16 @@ class Member(abc.ABC):
         self._expect_same_parameters()
         self._state.offer()
         self._kept_progress.offer(self._progress)
-        step = self._open = self.comm.step_begin()
+        step = self._step = self.comm.step_begin()
+        self._phase = Phase.IN_LOCAL_STEP if self._resumes_in_local_step() else Phase.IN_STEP
+        self._checkpoint = None
         members = self._kept_progress.taken()
         if members is not None:
-            self._progress, self._is_uncounted = members, False
-            self._note = Note(new=1, idle=not self._state.take())
-            self._adopt_weights()
+            self._progress, self._phase, self._has_loaded = members, Phase.IN_STEP, False
+            self._standing = Standing.NEWCOMER if self._state.take() else Standing.IDLE_NEWCOMER
+            self._accept_weights()
         self.comm.set_step(self._progress.steps)
-        self._length = self._turns.steps_until_due(max(self._progress.local_steps, 0))
+        self._length = self.comm._steps_until_due(self._progress.local_steps)
         if step.rank >= 0:
             end = self._first_batch(step) + (step.size - step.rank) * self._length
             self._progress.next_batch = max(self._progress.next_batch, end)
@@ -242,11 +292,12 @@ class Member(abc.ABC):
 
     def _give(self, step: Step, index: int) -> Step:
         """The program's step number `index` within a step of the library."""
-        self._is_uncounted = True
+        self._phase = Phase.IN_LOCAL_STEP
         self.comm.set_step(self._progress.steps)
         self._progress.steps += 1
         batch = self._first_batch(step) + index
-        return step._replace(number=self._progress.steps - 1, batch=batch, rank=-1 if self._note.idle else step.rank)
+        rank = -1 if self._standing is Standing.IDLE_NEWCOMER else step.rank
+        return step._replace(number=self._progress.steps - 1, batch=batch, rank=rank)
 
     def _count_batches_of_newcomers(self, heard: Note) -> None:
         """A newcomer that is let in during a step has a batch beyond those of the step's members."""
@@ -264,17 +315,18 @@ class Member(abc.ABC):
     def _catch_up(self) -> None:
         """Newcomers get what they still lack. After a load all members get the state of the one that loaded last."""
         has_just_loaded = self._has_just_loaded()
-        self._note = self._note._replace(loaded=self._note.loaded | has_just_loaded)
-        everybodys = gather_json(self.comm, [not self._note.new, has_just_loaded, self._note.loaded])
+        self._has_loaded |= has_just_loaded
+        is_member = self._standing is Standing.MEMBER
+        everybodys = gather_json(self.comm, [is_member, has_just_loaded, self._has_loaded])
         root = everybodys.index(max(everybodys))
         has_loaded = bool(everybodys[root][2])
         if has_loaded or not all(is_old for is_old, *_ in everybodys):
-            self._share_midway(root, takes=has_loaded or bool(self._note.new))
-        self._note = Note()
+            self._share_midway(root, takes=has_loaded or not is_member)
+        self._standing, self._has_loaded = Standing.MEMBER, False
 
     def _share(self, root: int, *, takes: bool = True, trained: bool = True) -> None:
         """trained: whether the trained weights and the optimiser's moments are shared too."""
-        with self._rewrites.writing():
+        with self._masters.writing():
             self._weights.share(self.comm, root, trained=trained, takes=takes)
         self._state.share(root, moments=trained, takes=takes)
         self._weights.were_loaded()  # a kept object may have loaded the module
@@ -282,7 +334,7 @@ class Member(abc.ABC):
     def _finish_flush(self) -> None:
         self._weights.finish_flush(self.comm)
 
-    def _adopt_weights(self) -> None:
+    def _accept_weights(self) -> None:
         self._weights.were_loaded()
 
     def _expect_no_drift(self) -> None:

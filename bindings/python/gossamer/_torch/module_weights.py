@@ -23,8 +23,8 @@ from .._checks.replicas import (
     share_tensors,
 )
 from .._core.communicator import Comm
-from .._core.errors import refuse
-from .._training.outer_steps import Weights
+from .._training.rules import Rule
+from .._training.weights import Weights
 from .limits import Limits
 from .optimisers import Optimisers, living
 from .selection import Selection, Tensors
@@ -52,25 +52,31 @@ class _LoadHook:
 
 
 class ModuleWeights(Weights):
-    """taker: the class that trains the module. Only under "Outer" may the exchanged parameters become others.
-    local: names of what stays each rank's own. shard: see `Island`."""
+    """local: names of what stays each rank's own. shard: see `Island`. is_fixed: whether the exchanged parameters and
+    their matrices stay the same, as in a Group, whose newcomers could know of no change."""
 
     def __init__(
-        self, module: torch.nn.Module, optimisers: Optimisers, taker: str, local: Sequence[str] = (), shard: str = ""
+        self,
+        module: torch.nn.Module,
+        optimisers: Optimisers,
+        local: Sequence[str] = (),
+        shard: str = "",
+        *,
+        is_fixed: bool = False,
     ) -> None:
         self.module = module
         self.optimisers = optimisers
         self.selection = Selection(module, local)
         self.shard = shard
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
-        self._taker = taker
+        self._is_fixed = is_fixed
         self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
         self._has_other_sides = False  # than the registered vectors
         self._limits = Limits()
         self._piece = piece_length(module.parameters())
         self._copies: dict[int, torch.Tensor] = {}  # parts of the vectors, by the parameter's id
-        self._rests: dict[str, int] = {}  # for how many steps each exchanged parameter has been frozen and unchanged
-        self._resting: set[str] = set()
+        self._frozen_steps: dict[str, int] = {}  # for how long each exchanged parameter has been frozen and unchanged
+        self._long_frozen: set[str] = set()
         self._loads: dict[int, tuple[int, Optional[int]]] = {}  # checksums before the first load and after the last
         self._hooks: list[Any] = []
 
@@ -84,8 +90,8 @@ class ModuleWeights(Weights):
 
     def register(self, comm: Comm) -> Sequence[Vector]:
         self.selection.take_stock()
-        if self._splits_stacks is None:  # A newcomer to a Group could not know what the members' checkpoint says.
-            self._splits_stacks = self._taker == "Outer" and comm.config_value("outer").startswith("adaptive")
+        if self._splits_stacks is None:
+            self._splits_stacks = not self._is_fixed and comm.config_value("outer").startswith("adaptive")
         self._has_other_sides = False
         name, parameters = f"{VECTORS} {self.shard}".strip(), list(self.parameters.values())
         vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
@@ -108,18 +114,20 @@ class ModuleWeights(Weights):
         while self._hooks:
             self._hooks.pop().remove()
 
-    def look(self, steps: int, period: float) -> bool:
+    def have_rested(self, steps: int, period: float) -> bool:
         trained = self.selection.look_for_gradients()
         if steps:
             self._limits.see(self.parameters)
         frozen = {name: each for name, each in self.parameters.items() if not (each.requires_grad or name in trained)}
-        self._rests = {name: self._rests.get(name, 0) + steps for name in frozen if not self._has_moved(frozen[name])}
-        self._resting = {name for name, rest in self._rests.items() if rest >= period and self._taker == "Outer"}
-        return 0 < len(self._resting) < len(self.parameters)
+        unmoved = [name for name, each in frozen.items() if not self._has_moved(each)]
+        self._frozen_steps = {name: self._frozen_steps.get(name, 0) + steps for name in unmoved}
+        if not self._is_fixed:
+            self._long_frozen = {name for name, count in self._frozen_steps.items() if count >= period}
+        return 0 < len(self._long_frozen) < len(self.parameters)
 
     def agree(self, comm: Comm) -> None:
         wanted = self.selection.wanted()
-        active = [name for name in wanted if name not in self._resting] or list(wanted)
+        active = [name for name in wanted if name not in self._long_frozen] or list(wanted)
         frozen = gather_json(comm, [name for name in active if not wanted[name].requires_grad])
         self.selection.keep_only([*active, *(name for theirs in frozen for name in theirs)])
 
@@ -128,13 +136,13 @@ class ModuleWeights(Weights):
         return {**about, "takes_ignored": True} if self.selection.takes_ignored else about
 
     def resume(self, about: Mapping[str, Any]) -> None:
-        if self._taker == "Outer":
+        if not self._is_fixed:
             # The versions that saved nothing about the weights exchanged all trained parameters. Their runs go on so.
             self.selection.takes_ignored = about.get("takes_ignored", not about)
             self.selection.keep_only(about.get("names", self.selection.trained()))
             did_split, self._splits_stacks = self._splits_stacks, about.get("splits_stacks", False)
             self._has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
-        self._rests = {}
+        self._frozen_steps = {}
         self._limits.forget()
 
     def have_changed(self) -> bool:
@@ -189,10 +197,7 @@ class ModuleWeights(Weights):
         for each in living(DistributedDataParallel):
             has_all_ranks = each.process_group.size() == torch.distributed.get_world_size()
             if has_all_ranks and each.require_backward_grad_sync and mine & set(map(id, each.parameters())):
-                refuse(
-                    "the module is inside a DistributedDataParallel, which averages the gradients in every step: train "
-                    f"it under {self._taker} without that wrapper, or register PyTorch's noop_hook on the wrapper"
-                )
+                Rule.HIDDEN_DDP.refuse()
 
     def _has_moved(self, parameter: torch.Tensor) -> bool:
         """Since the last exchange."""

@@ -10,21 +10,21 @@ import torch
 
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
-from .._core.config import expect_no_period, final_word, with_outer_defaults
+from .._core.config import final_word, with_outer_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.groups import or_alone
 from .._core.news import tell_of_own_checkpoint, warn_for_job
 from .._core.report import Report
 from .._training.outer_steps import OuterSteps
-from .._training.turns import Turns
+from .._training.rules import Rule, has_period
 from .earlier_keys import accept_earlier_keys
 from .islands import Island
 from .large_states import with_bytes
+from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
 from .optimisers import OneOrSeveral, Optimisers, hides_its_groups
 from .placement import device_of
-from .rewrites import Rewrites
 from .selection import expect_known
 from .training_state import TrainingState
 
@@ -33,12 +33,12 @@ class _ReplicasSteps:
     """Takes the place of OuterSteps on a rank that gets the results from the first of its replicas."""
 
     def __init__(self, comm: Comm, weights: ModuleWeights) -> None:
-        self._turns = Turns.of(comm)
+        self._comm = comm
         self._weights = weights
         self.steps = self.steps_since_anew = 0
 
     def is_due(self) -> bool:
-        return self._turns.is_due_after(self.steps_since_anew + 1)
+        return self._comm._steps_until_due(self.steps_since_anew) == 1
 
     def step(self) -> None:
         if self.is_due():
@@ -104,17 +104,17 @@ class Outer(Closing):
     ) -> None:
         self._island = island = Island(module, local)
         expect_known(island.module, local)
-        if island.is_parallel:
-            expect_no_period(config, "DistributedDataParallel and FSDP2")
-            if keep:
-                refuse("keep= is not for islands: make the moving average a frozen layer of the module")
+        if island.is_parallel and has_period(config):
+            Rule.ISLAND_WITH_PERIOD.refuse()
+        if island.is_parallel and keep:
+            Rule.ISLAND_WITH_KEEP.refuse()
         optimisers = Optimisers(None if hides_its_groups(optimizer) else optimizer)
-        self._weights = ModuleWeights(island.module, optimisers, "Outer", local, island.shard)
-        self._rewrites = Rewrites(island.module, optimisers)
+        self._weights = ModuleWeights(island.module, optimisers, local, island.shard)
+        self._masters = MasterWeights(island.module, optimisers)
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
-        if self._rewrites.strangers():
+        if self._masters.foreign_parameters():
             warn_for_job(
                 self.comm,
                 "gossamer: the optimiser trains parameters that the module has not, so each rank trains them alone. If "
@@ -143,7 +143,7 @@ class Outer(Closing):
         A rank whose weights have NaN or Inf warns, drops its steps since the last exchange, and gets the common model.
         If that happens in ten exchanges in a row, the rank raises an `Error` with the status NUMERIC.
         """
-        self._rewrites.check()
+        self._masters.check()
         with self._exchanging() if self._steps.is_due() else contextlib.nullcontext():
             self._steps.step()
 
@@ -197,7 +197,7 @@ class Outer(Closing):
         self._island.reshard()
         self.comm.set_step(self.steps)
         shares = self._weights.shares
-        with self._rewrites.writing():
+        with self._masters.writing():
             yield
             self._hand_round(list(self._weights.parameters) if self._weights.shares == shares else None)
 

@@ -10,10 +10,10 @@ from .._core.communicator import Comm, Step
 from .._core.errors import Error, Status
 from .._core.news import warn_for_job
 from .._training.outer_steps import ABOUT, BEGINS_ANEW, OuterSteps
-from .._training.progress import Progress
-from .member import Member
+from .._training.rules import Rule
+from .master_weights import MasterWeights
+from .member import Member, Phase
 from .module_weights import VECTORS, ModuleWeights
-from .rewrites import Rewrites
 
 
 class OuterMember(Member):
@@ -21,19 +21,19 @@ class OuterMember(Member):
 
     _exchanges: OuterSteps
 
-    def __init__(self, comm: Comm, weights: ModuleWeights, rewrites: Rewrites, keep: Sequence[Any]) -> None:
+    def __init__(self, comm: Comm, weights: ModuleWeights, masters: MasterWeights, keep: Sequence[Any]) -> None:
         if (mixing := comm.config_value("mixing")) != "mean":
             weights.close()
             comm.close()
-            raise Error(Status.UNSUPPORTED, f"a Group trains one model: take mixing=mean, not mixing={mixing}")
+            raise Error(Status.UNSUPPORTED, Rule.GROUP_WITH_GOSSIP.message(mixing=mixing))
         self._exchanges = OuterSteps(comm, weights)
-        super().__init__(comm, weights, rewrites, keep)
+        super().__init__(comm, weights, masters, keep)
 
     def average(self, weight: Optional[float]) -> None:
         """Local steps use the member's own gradients."""
 
     def flush(self) -> None:
-        if self._open and self._is_uncounted:
+        if self._phase is Phase.IN_LOCAL_STEP:
             self._count_local_step(flushes=True)
 
     def reset(self) -> None:
@@ -41,7 +41,7 @@ class OuterMember(Member):
 
     def close(self) -> None:
         try:
-            if self._open and self._is_uncounted and not self._change():
+            if self._phase is Phase.IN_LOCAL_STEP and not self._change():
                 self._count_local_step()
         finally:
             self._leave()
@@ -53,7 +53,7 @@ class OuterMember(Member):
 
     def _start(self, resumes: bool) -> None:
         if resumes:
-            self._exchanges.remember()
+            self._exchanges.snapshot_weights()
         else:
             self._exchanges.begin_anew()
             self._exchanges.exchange(flushes=True)
@@ -69,7 +69,7 @@ class OuterMember(Member):
         return {BEGINS_ANEW: b""}  # The common model is one tensor, which cannot be taken apart.
 
     def _is_at_end(self) -> bool:
-        owes_exchange = self._is_uncounted or self._progress.local_steps == Progress.BEGINS_ANEW
+        owes_exchange = self._phase is Phase.IN_LOCAL_STEP or self._progress.owes_flush
         return super()._is_at_end() and not owes_exchange
 
     def _end_training(self) -> None:
@@ -85,45 +85,48 @@ class OuterMember(Member):
     # ---- Steps -------------------------------------------------------------------------------------------------------
 
     def _begin_step(self) -> Step:
-        with self._rewrites.writing():
+        with self._masters.writing():
             return super()._begin_step()
 
     def _steps_within(self, step: Step) -> Iterator[Step]:
-        if self._progress.local_steps == Progress.BEGINS_ANEW:
+        if self._progress.owes_flush:
             self._exchange(flushes=True)
             return
-        if self._is_uncounted:  # as when the state was saved
+        if self._phase is Phase.IN_LOCAL_STEP:  # as when the state was saved
             self._count_local_step()
         for index in range(self._length):
-            if self._open is not step:
+            if not self._is_open(step):
                 return
             given = self._give(step, index)
             if step.rank >= 0:  # A follower catches up by leaving its steps out.
                 yield given
-            if self._open is step:  # otherwise the program has flushed
+            if self._is_open(step):  # otherwise the program has flushed
                 self._count_local_step()
+
+    def _is_open(self, step: Step) -> bool:
+        return self._is_in_step and self._step is step
 
     def _count_local_step(self, flushes: bool = False) -> None:
         """Counts here, not in the library: a newcomer has the progress before it has the states of the tensors."""
         progress = self._progress
         self._exchanges.notice_loads()
-        self._rewrites.check()
-        self._is_uncounted = False
-        if self._exchanges.has_period and not flushes and self._open is not None and self._open.rank >= 0:
+        self._masters.check()
+        self._phase = Phase.IN_STEP
+        if self._exchanges.has_period and not flushes and self._step.rank >= 0:
             self._follow_clock()
-        progress.local_steps += 1
-        is_due = self._turns.is_due_after(progress.local_steps)
+        is_due = self.comm._steps_until_due(progress.local_steps) == 1
         must_agree = flushes or progress.steps >= progress.stop
-        if is_due and must_agree and self._turns.are_in_fragments:  # the fragment's turn comes a step later
+        if is_due and must_agree and self._exchanges.is_in_fragments:  # the fragment's turn comes a step later
             is_due = False
-            progress.local_steps -= 1
+        else:
+            progress.local_steps += 1
         if is_due or must_agree:
             self._exchange(flushes=not is_due, shares_buffers=flushes)
 
     def _follow_clock(self) -> None:
         """Leaves out the steps before the next exchange if the period is over."""
         progress = self._progress
-        left = min(self._turns.steps_until_due(progress.local_steps) - 1, progress.stop - progress.steps)
+        left = min(self.comm._steps_until_due(progress.local_steps) - 1, progress.stop - progress.steps)
         if self._exchanges.is_due():
             progress.steps += left
             progress.local_steps += left
@@ -132,17 +135,17 @@ class OuterMember(Member):
 
     def _exchange(self, flushes: bool, shares_buffers: bool = False) -> None:
         """Ends the library's step by an outer step or a flush."""
-        with self._rewrites.writing():
-            self._exchange_and_answer(flushes, shares_buffers)
+        with self._masters.writing():
+            self._synchronise(flushes, shares_buffers)
 
-    def _exchange_and_answer(self, flushes: bool, shares_buffers: bool) -> None:
+    def _synchronise(self, flushes: bool, shares_buffers: bool) -> None:
         outer = self._exchanges
-        self._open = None
+        self._phase = Phase.BETWEEN_STEPS
         self._expect_same_parameters()
         progress = self._progress
-        progress.local_steps = max(progress.local_steps, 0)
-        if not flushes:
-            outer.count_until_due()
+        progress.owes_flush = False
+        while not (flushes or outer.is_due()):  # The library catches up with the count of the local steps.
+            outer.count()
         heard = outer.exchange(flushes, self._note._replace(steps=progress.steps, local_steps=progress.local_steps))
         if self.rank < 0:  # The members' programs may have flushed in a step that this process has left out.
             progress.steps, progress.local_steps = heard.steps // heard.ranks, heard.local_steps // heard.ranks
@@ -168,9 +171,9 @@ class OuterMember(Member):
         if heard.loaded:
             outer.begin_anew()
             self._progress.steps = min(outer.end_of_period(self._progress.steps), self._progress.stop)
-            self._progress.local_steps = Progress.BEGINS_ANEW
+            self._progress.local_steps, self._progress.owes_flush = 0, True
             self._begin_step()
-            if self._progress.local_steps == Progress.BEGINS_ANEW:  # unless the members have gone on without this one
+            if self._progress.owes_flush:  # unless the members have gone on without this one
                 self._exchange(flushes=True)
         try:
             outer.expect_recovery()
@@ -188,10 +191,10 @@ class OuterMember(Member):
         self._share(root, takes=takes, trained=False)
 
     def _finish_flush(self) -> None:
-        with self._rewrites.writing():
+        with self._masters.writing():
             super()._finish_flush()
         self._state.average_kept()
 
-    def _adopt_weights(self) -> None:
-        super()._adopt_weights()
-        self._exchanges.adopt()
+    def _accept_weights(self) -> None:
+        super()._accept_weights()
+        self._exchanges.accept_weights()

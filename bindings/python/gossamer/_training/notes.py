@@ -21,12 +21,17 @@ class Note(NamedTuple):
     flushes: int = 0
     loaded: int = 0  #: the program has loaded weights
     changed: int = 0  #: the program trains other parameters than before
-    resting: int = 0  #: some exchanged parameters have been frozen for a whole period
-    sick: int = 0  #: the weights were not finite
+    frozen: int = 0  #: some exchanged parameters have been frozen for a whole period
+    nonfinite: int = 0  #: the weights were not finite
     new: int = 0  #: a newcomer that has yet to compare its state with the members'
     idle: int = 0  #: a newcomer that lacks a part of that state, and so contributes nothing
     steps: int = 0  #: with the next field: the Progress of a member under outer steps, for newcomers that follow
     local_steps: int = 0
+
+    @property
+    def begins_anew(self) -> bool:
+        """Whether the weights do not continue the common model of outer steps."""
+        return bool(self.loaded or self.changed)
 
 
 class Tally(NamedTuple):

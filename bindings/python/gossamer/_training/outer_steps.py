@@ -1,27 +1,31 @@
-"""Outer steps of a model under any framework: the core of `torch.Outer`, `torch.Group` and `keras.Outer`."""
+"""Outer steps of a model under any framework: the core of `torch.Outer`, `torch.Group` and `keras.Outer`.
+
+The library computes the pseudo-gradients, averages them, and moves the global parameters, which the manual calls the
+common model. This file copies the weights to the library and back, and decides when the outer steps begin anew.
+docs/contributing/outer_steps.md names the stations of an exchange.
+"""
 
 from __future__ import annotations
 
-import abc
+import enum
 import json
 import math
 import struct
 import warnings
 from collections.abc import Mapping, Sequence
-from typing import Any, Optional, Protocol
+from typing import Optional
 
 from .._checks.replicas import expect_same_layout, gather_json
-from .._core.communicator import Comm, Tensor
+from .._core.communicator import Comm
 from .._core.errors import Error, Status, refuse
-from .._core.news import warn_for_job
 from .._core.pickles import NO_STATE, is_state
 from .notes import Note, Notes, Tally
+from .watches import NonFiniteWatch, SameStepsWatch
+from .weights import Vector, Weights
 
 ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
 BEGINS_ANEW = "begins anew"  # States without ABOUT have this key between a change of weights and the next exchange.
 IS_COMMON = "common to all ranks"  # States without ABOUT get this key when a distributed checkpoint is loaded.
-_MOST_SICK_EXCHANGES = 10  # in a row; a rank that is not healed by then never will be
-_MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
 _SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
 _SAME_CALLS = "All ranks must take equally many steps, flush in the same step, and load checkpoints of one step"
 _AT_MULTIPLES = "Under period= end the loop and flush only when `steps` is a multiple of every="
@@ -33,88 +37,16 @@ def _saver_of(saved: bytes) -> int:
     return struct.unpack_from("=104xi", saved)[0]
 
 
-class Vector(Protocol):
-    """Trained weights as one array in host memory. Between exchanges it holds the last weights that were finite."""
+class Origin(enum.Enum):
+    """Where a rank's weights come from. The origin decides what the next exchange does with the weights."""
 
-    tensor: Tensor
-    values: Any
-
-    def read(self) -> None: ...
-
-    def write(self) -> None: ...
-
-    def read_due(self) -> None:
-        """Reads at least what the next mix needs, if that is no flush."""
-
-    def write_due(self) -> None:
-        """Writes at least what the mix has changed."""
-
-    def is_finite(self) -> bool: ...
-
-    def save(self) -> bytes:
-        """The tensor's state, for the framework's checkpoints."""
-
-
-class Weights(abc.ABC):
-    """What outer steps need of a framework's model."""
-
-    shard = ""  #: names the part of the model that this rank has, unless the rank has all of the model
-
-    @abc.abstractmethod
-    def layout(self) -> dict[str, str]:
-        """The type and shape of each weight that is trained now, by its name."""
-
-    @abc.abstractmethod
-    def register(self, comm: Comm) -> Sequence[Vector]:
-        """Collective. Vectors for the weights that are trained now."""
-
-    @abc.abstractmethod
-    def have_changed(self) -> bool:
-        """Whether weights were frozen, unfrozen, replaced or cast since `register`."""
-
-    @abc.abstractmethod
-    def were_loaded(self) -> bool:
-        """Whether the program has loaded other values since the last call of this method."""
-
-    @abc.abstractmethod
-    def are_finite(self) -> bool: ...
-
-    @abc.abstractmethod
-    def checksum(self) -> int:
-        """Of all elements of the trained weights."""
-
-    @abc.abstractmethod
-    def share(self, comm: Comm, root: int, *, trained: bool, takes: bool = True) -> None:
-        """Collective. Ranks that pass `takes` get those weights of rank `root` that no vector holds, and with `trained`
-        all the others, too."""
-
-    @abc.abstractmethod
-    def finish_flush(self, comm: Comm) -> None:
-        """Collective. All ranks get the same values of what changes in training without being trained."""
-
-    @abc.abstractmethod
-    def clear_moments(self) -> None:
-        """Removes NaN and Inf from the optimiser, if it is known."""
-
-    # ---- For frameworks whose programs freeze trained weights for a while --------------------------------------------
-
-    def look(self, steps: int, period: float) -> bool:
-        """Before an exchange, after `steps` steps of training. Returns whether some of the registered weights have been
-        frozen for `period` steps. If all ranks find such weights, the trained weights change."""
-        return False
-
-    def agree(self, comm: Comm) -> None:  # noqa: B027
-        """Collective, after a change. Weights that any rank has trained count as trained on all ranks."""
-
-    def about(self) -> dict[str, Any]:
-        """What a saved state must know of the trained weights, as JSON."""
-        return {}
-
-    def resume(self, about: Mapping[str, Any]) -> None:  # noqa: B027
-        """Before a state is loaded. `about` is empty if the state has none."""
-
-    def expect_no_averaging(self) -> None:  # noqa: B027 (most frameworks refuse it earlier)
-        """Refuses a model whose gradients the framework averages. Called only if all ranks have made the same steps."""
+    #: From the common model, by local steps. The next exchange is an outer step. `accept_weights` sets this origin.
+    TRAINED = enum.auto()
+    #: From a checkpoint, whose state `load_state_dict` has loaded. Weights that the program loads before its next step
+    #: belong to that state. That step makes the origin TRAINED.
+    RESUMED = enum.auto()
+    #: From the program, which has loaded them or called `reset`. The next exchange makes all ranks begin anew.
+    LOADED = enum.auto()
 
 
 class OuterSteps:
@@ -129,22 +61,19 @@ class OuterSteps:
     def __init__(self, comm: Comm, weights: Weights) -> None:
         self._comm = comm
         self._weights = weights
+        self._every = int(comm.config_value("every"))
         self._is_late = comm.config_value("late") != "0"
-        self._is_in_fragments = self._is_late or comm.config_value("fragments") != "1"
+        #: Whether the ranks' weights differ even after an exchange.
+        self.is_in_fragments = self._is_late or comm.config_value("fragments") != "1"
+        self.has_period = comm.config_value("period") != "none"
         # Gossip with neighbours waits for no other ranks, and may outlive them.
         self._notes = Notes(comm) if comm.config_value("mixing") == "mean" else None
-        self.has_period = comm.config_value("period") != "none"
-        self._every = int(comm.config_value("every"))
         self._vectors: Sequence[Vector] = ()
-        self._steps_before = 0  # the library's count last began anew
-        self._last_look = 0  # after so many steps
-        self._is_loaded = False
-        self._resumes = False  # until the next step: weights that are loaded belong to the state that was
-        self._is_sick = False  # until the other ranks have heard of it
-        self._sick_exchanges = 0  # in a row
-        self._healings = 0  # in all; Python shows equal warnings only once
-        self._comparisons = 0  # left to make
-        self._last_checksum = 0  # of the weights after the last exchange, while comparisons are left
+        self._origin = Origin.TRAINED
+        self._step_offset = 0  # `steps` minus the library's count, which begins anew with the outer steps
+        self._last_exchange_step = 0  # `steps` at the last exchange
+        self._nonfinite = NonFiniteWatch(comm, weights)
+        self._same_steps = SameStepsWatch(comm, weights)
         self._register()
 
     # ---- Ranks that stay together ----------------------------------------------------------------------------------
@@ -158,7 +87,7 @@ class OuterSteps:
     @property
     def steps(self) -> int:
         """All steps of the training, with those that period= has left out."""
-        return self._steps_before + self.steps_since_anew
+        return self._step_offset + self.steps_since_anew
 
     @property
     def steps_since_anew(self) -> int:
@@ -172,80 +101,68 @@ class OuterSteps:
         """Counts a local step, and makes the exchange that is due."""
         self.notice_loads()
         if self.is_due():
-            self._exchange_until_settled(flushes=False)
+            self._synchronise(flushes=False)
         else:
             self.count()
 
     def flush(self) -> None:
-        self._exchange_until_settled(flushes=True)
+        self._synchronise(flushes=True)
         if self._notes is not None:
             self._weights.finish_flush(self._comm)
 
-    def _exchange_until_settled(self, flushes: bool) -> None:
-        notes = self.exchange(flushes)
-        self.share_after(notes)
-        if notes.loaded or notes.changed:
+    def _synchronise(self, flushes: bool) -> None:
+        """`OuterMember._synchronise` makes the same calls, within the steps of a group."""
+        heard = self.exchange(flushes)
+        self.share_after(heard)
+        if heard.begins_anew:
             self.begin_anew()
             self.exchange(flushes=True)
         self.expect_recovery()
 
-    # ---- The parts of an exchange, between which a group begins and ends its steps -----------------------------------
+    # ---- The parts of a synchronisation, between which a group begins and ends its steps -----------------------------
 
     def exchange(self, flushes: bool, note: Optional[Note] = None) -> Note:
-        """Returns the sum of the ranks' notes. If any rank has `loaded` or `changed`, the weights are as they were, and
-        `share_after`, `begin_anew` and a flush are due. note: given in a step of a group, which this call ends."""
-        self.notice_loads()
-        steps = 0 if self._is_loaded else max(self.steps + (not flushes) - self._last_look, 0)
-        is_resting = self._weights.look(steps, math.inf if self._notes is None else self._every)
-        has_changed = self._weights.have_changed()
-        self._check_health()
-        if not has_changed:
-            self._read(flushes, is_of_use=not (self._sick_exchanges or (note and note.idle)))
-        mine = (note or Note())._replace(
-            flushes=flushes, loaded=self._is_loaded, changed=has_changed, resting=is_resting, sick=self._is_sick
-        )
-        try:
-            tally = self._mix(mine, ends_step=note is not None)
-        except Error as error:
-            if error.status == Status.NUMERIC:
-                self._write(only_finite=True)  # some fragments or types may have been exchanged
-            if error.status == Status.MISMATCH:
-                raise Error(error.status, f"{error}. {_AT_MULTIPLES if self.has_period else _SAME_CALLS}") from None
-            raise
-        self._last_look = self.steps
-        if tally.notes.resting and tally.notes.resting == tally.notes.ranks:
-            tally = tally._replace(notes=tally.notes._replace(changed=tally.notes.ranks))
-        if not (mine.loaded or mine.changed or tally.notes.loaded or tally.notes.changed):
+        """One outer step or flush. Returns the sum of the ranks' notes. If that sum `begins_anew`, the weights are as
+        they were, and `share_after`, `begin_anew` and a flush are due. note: given in a step of a group, which this
+        call ends."""
+        is_finite, mine = self._inspect(flushes, note or Note())
+        if not mine.changed:
+            self._read(flushes, contributes=is_finite and not mine.idle)
+        tally = self._mix(mine, ends_step=note is not None)
+        self._last_exchange_step = self.steps
+        if not (mine.begins_anew or tally.notes.begins_anew):
             self._write()
-        elif not has_changed:
-            self.remember()
-        self._judge(tally)
+        elif not mine.changed:
+            self.snapshot_weights()
+        self._same_steps.judge(tally)
+        self._nonfinite.warn()
         return tally.notes
 
-    def share_after(self, notes: Note) -> None:
+    def share_after(self, heard: Note) -> None:
         """Collective. Gives ranks what the notes show them to lack: loaded weights, new layers, healthy buffers."""
-        if not (notes.loaded or notes.changed or notes.sick):
+        if not (heard.begins_anew or heard.nonfinite):
             return
-        if notes.changed:
+        if heard.changed:
             self._weights.agree(self._comm)
             expect_same_layout(self._comm, self._weights.layout())
-        everybodys = gather_json(self._comm, [self._is_loaded, self._is_sick])
-        loaders = [rank for rank, (is_loaded, _) in enumerate(everybodys) if is_loaded]
-        healthy = [rank for rank, (_, is_sick) in enumerate(everybodys) if not is_sick]
-        if notes.sick and healthy:  # weights that are newly trained have no earlier values to return to
-            self._weights.share(self._comm, healthy[0], trained=bool(notes.changed), takes=self._is_sick)
-        if notes.loaded or notes.changed:
+        needs_healing = self._nonfinite.needs_healing
+        everybodys = gather_json(self._comm, [self._origin is Origin.LOADED, needs_healing])
+        loaders = [rank for rank, (has_loaded, _) in enumerate(everybodys) if has_loaded]
+        healthy = [rank for rank, (_, is_nonfinite) in enumerate(everybodys) if not is_nonfinite]
+        if heard.nonfinite and healthy:  # weights that are newly trained have no earlier values to return to
+            self._weights.share(self._comm, healthy[0], trained=bool(heard.changed), takes=needs_healing)
+        if heard.begins_anew:
             self._weights.share(self._comm, (loaders or [0])[0], trained=0 < len(loaders) < len(everybodys))
-        self._is_sick = False
+        self._nonfinite.needs_healing = False
 
     def begin_anew(self) -> None:
         """On all ranks, before a flush."""
-        self._steps_before = self.end_of_period(self.steps)
+        self._step_offset = self.end_of_period(self.steps)
         if self._weights.have_changed():
             self._register()
-        self.forget()
-        self.adopt()
-        self._comparisons = _MOST_COMPARISONS if self._comm.size > 1 else 0
+        self.drop_state()
+        self.accept_weights()
+        self._same_steps.start()
 
     def end_of_period(self, steps: int) -> int:
         """Under period= a new beginning leaves out the rest of a period, so that all ranks reach each multiple of
@@ -254,68 +171,61 @@ class OuterSteps:
 
     def expect_recovery(self) -> None:
         """Last of all, so that no other rank is left waiting for this one."""
-        if self._sick_exchanges >= _MOST_SICK_EXCHANGES:
-            raise Error(
-                Status.NUMERIC,
-                f"the weights of rank {self._comm.rank} had NaN or Inf before {self._sick_exchanges} exchanges in a "
-                "row. Lower the learning rate, and check this rank's data. Give an Outer of PyTorch all optimisers in "
-                "optimizer=, so that it can clear moments that are NaN",
-            )
-
-    def count_until_due(self) -> None:
-        """For a caller that counts the local steps itself."""
-        while not self.is_due():
-            self.count()
+        self._nonfinite.expect_recovery()
 
     def count(self) -> None:
         """A local step that is not due."""
         for vector in self._vectors:
             vector.tensor.mix(vector.values)
 
-    # ---- State -----------------------------------------------------------------------------------------------------
+    # ---- The origin of the weights -----------------------------------------------------------------------------------
 
     @property
     def is_loaded(self) -> bool:
         """Whether this rank will ask the others to begin anew."""
         self.notice_loads()
-        return self._is_loaded
+        return self._origin is Origin.LOADED
 
     def notice_loads(self) -> None:
         """After each step, since weights that are put back a step later are other weights."""
-        is_news = self._weights.were_loaded() and not (self._resumes or self._is_loaded)
-        self._resumes = False
-        if is_news and self._notes is not None:
-            self._is_loaded = True
-        elif is_news and self._comm.config_value("outer") != "none":  # no note could tell the other ranks
-            warnings.warn(
-                "gossamer: weights were loaded, and under gossip with neighbours the outer momentum takes that for "
-                "training. After loading, call reset() on all ranks",
-                RuntimeWarning,
-                stacklevel=2,
-            )
+        were_loaded = self._weights.were_loaded()
+        if self._origin is Origin.RESUMED:
+            self._origin = Origin.TRAINED
+        elif self._origin is Origin.TRAINED and were_loaded:
+            if self._notes is not None:
+                self._origin = Origin.LOADED
+            elif self._comm.config_value("outer") != "none":  # no note could tell the other ranks
+                warnings.warn(
+                    "gossamer: weights were loaded, and under gossip with neighbours the outer momentum takes that for "
+                    "training. After loading, call reset() on all ranks",
+                    RuntimeWarning,
+                    stacklevel=2,
+                )
 
     def reset(self) -> None:
         """Treats the present weights as loaded."""
-        self._is_loaded = True
-        self.remember()
+        self._origin = Origin.LOADED
+        self.snapshot_weights()
 
-    def forget(self) -> None:
-        """Drops the common model, its momentum and the residuals."""
-        for vector in self._vectors:
-            vector.tensor.reset()
+    def accept_weights(self) -> None:
+        """Says that the present weights belong to the present common model, however they have come into the model."""
+        self._weights.were_loaded()
+        self._origin = Origin.TRAINED
+        self.snapshot_weights()
 
-    def remember(self) -> None:
+    def snapshot_weights(self) -> None:
         """Makes the present weights those to which this rank returns after a NaN."""
         if not self._weights.have_changed() and self._weights.are_finite():
             for vector in self._vectors:
                 vector.values[:] = 0  # a vector that is wider than the weights keeps what they lack by rounding
                 vector.read()
 
-    def adopt(self) -> None:
-        """Says that the present weights belong to the present common model, however they have come into the model."""
-        self._weights.were_loaded()
-        self._is_loaded = False
-        self.remember()
+    # ---- State -----------------------------------------------------------------------------------------------------
+
+    def drop_state(self) -> None:
+        """Drops the common model, its momentum and the residuals."""
+        for vector in self._vectors:
+            vector.tensor.reset()
 
     def state_dict(self) -> dict[str, bytes]:
         """The keys are always the same, as torch.distributed.checkpoint needs them."""
@@ -344,14 +254,13 @@ class OuterSteps:
             # Several ranks may load the same state, whose residuals must count once.
             saver = _saver_of(state[name]) if IS_COMMON in state else about.get("rank", self._comm.rank)
             keeps_residuals = with_residuals and saver % self._comm.size == self._comm.rank
-            if not (keeps_residuals or self._is_in_fragments):  # fragments take no other rank's residuals
+            if not (keeps_residuals or self.is_in_fragments):  # fragments take no other rank's residuals
                 tensors[name]._drop_residual()
-        self.adopt()
-        self._is_loaded = begins_anew
-        self._steps_before = about.get("steps", self.steps_since_anew) - self.steps_since_anew
-        self._last_look = self.steps
-        self._resumes = True
-        self._comparisons = 0
+        self.accept_weights()
+        self._origin = Origin.LOADED if begins_anew else Origin.RESUMED
+        self._step_offset = about.get("steps", self.steps_since_anew) - self.steps_since_anew
+        self._last_exchange_step = self.steps
+        self._same_steps.stop()
 
     def _about_key(self) -> str:
         return f"{ABOUT} {self._weights.shard}".strip()
@@ -366,19 +275,22 @@ class OuterSteps:
 
     # ---- Inside an exchange ----------------------------------------------------------------------------------------
 
-    def _check_health(self) -> None:
-        if self._weights.are_finite():
-            self._sick_exchanges = 0
-        else:
-            self._is_sick = True
-            self._sick_exchanges += 1
-            self._healings += 1
-            self._weights.clear_moments()
+    def _inspect(self, flushes: bool, note: Note) -> tuple[bool, Note]:
+        """Returns whether the weights are finite, and `note` with what the other ranks must know of the weights."""
+        is_loaded = self.is_loaded
+        local_steps = 0 if is_loaded else max(self.steps + (not flushes) - self._last_exchange_step, 0)
+        has_frozen = self._weights.have_rested(local_steps, math.inf if self._notes is None else self._every)
+        has_changed = self._weights.have_changed()
+        is_finite = self._nonfinite.check()
+        nonfinite = self._nonfinite.needs_healing
+        return is_finite, note._replace(
+            flushes=flushes, loaded=is_loaded, changed=has_changed, frozen=has_frozen, nonfinite=nonfinite
+        )
 
-    def _read(self, flushes: bool, is_of_use: bool) -> None:
-        """A rank whose weights are of no use returns to those of its last exchange, and so adds no move to the mean."""
+    def _read(self, flushes: bool, contributes: bool) -> None:
+        """A rank that does not contribute returns to the weights of its last exchange, so its pseudo-gradient is 0."""
         for vector in self._vectors:
-            if not is_of_use:
+            if not contributes:
                 vector.write()
             if flushes or self._comm.rank < 0:  # A process that follows the members gets their whole model.
                 vector.read()
@@ -391,25 +303,40 @@ class OuterSteps:
                 vector.write_due()
 
     def _mix(self, mine: Note, ends_step: bool) -> Tally:
-        notes = self._notes
-        tally = Tally(Note(ranks=0), None, ())
+        try:
+            tally = self._mix_beside_notes(mine, ends_step)
+        except Error as error:
+            if error.status == Status.NUMERIC:
+                self._write(only_finite=True)  # some fragments or types may have been exchanged
+            if error.status == Status.MISMATCH:
+                raise Error(error.status, f"{error}. {_AT_MULTIPLES if self.has_period else _SAME_CALLS}") from None
+            raise
+        heard = tally.notes
+        if heard.frozen and heard.frozen == heard.ranks:  # The frozen weights leave the vectors.
+            return tally._replace(notes=heard._replace(changed=heard.ranks))
+        return tally
+
+    def _mix_beside_notes(self, mine: Note, ends_step: bool) -> Tally:
+        notes, flushes = self._notes, bool(mine.flushes)
+        if notes is None:
+            self._mix_vectors(flushes, ends_step)
+            self._nonfinite.needs_healing = False
+            return Tally(mine._replace(nonfinite=0), None, ())
+        if flushes and notes.are_under_way:
+            notes.collect()  # ranks repeat what they have said in these
         # Under late= one call posts the notes and the next collects them, as it does the weights. But all
         # that a group's step has posted ends with that step.
-        is_late = self._is_late and not (ends_step or mine.flushes)
-        collects = not is_late or (notes is not None and notes.are_under_way)
-        if notes is not None and mine.flushes and notes.are_under_way:
-            notes.collect()  # ranks repeat what they have said in these
-        if notes is not None and not notes.are_under_way:
-            notes.post(mine, self._checksum_to_compare(bool(mine.flushes)))
-        if notes is not None and mine.flushes and not ends_step:
-            tally, collects = notes.collect(), False  # first, since ranks in different fragments would never meet
+        only_posts = self._is_late and not (ends_step or flushes or notes.are_under_way)
+        if not notes.are_under_way:
+            notes.post(mine, None if flushes else self._same_steps.checksum())
+        if flushes and not ends_step:
+            tally = notes.collect()  # first, since ranks in different fragments would never meet
             if tally.notes.flushes != tally.notes.ranks:
                 raise Error(Status.MISMATCH, f"only {tally.notes.flushes} of {tally.notes.ranks} ranks flush")
-        self._mix_vectors(bool(mine.flushes), ends_step)
-        if notes is None:
-            self._is_sick = False
-            return Tally(mine._replace(sick=0), None, ())
-        return notes.collect() if collects else tally
+            self._mix_vectors(flushes, ends_step)
+            return tally
+        self._mix_vectors(flushes, ends_step)
+        return Tally(Note(ranks=0), None, ()) if only_posts else notes.collect()
 
     def _mix_vectors(self, flushes: bool, ends_step: bool) -> None:
         if flushes:
@@ -431,38 +358,8 @@ class OuterSteps:
 
     def _read_again(self, failed: Sequence[Vector]) -> None:
         """A mix in place has used these vectors up. Fragments are mixed apart, and some may have their results."""
-        if not (self._is_in_fragments or self._weights.have_changed()):
+        if not (self.is_in_fragments or self._weights.have_changed()):
             for vector in failed:
                 if not vector.is_finite():
                     vector.values[:] = 0
                 vector.read()
-
-    def _checksum_to_compare(self, flushes: bool) -> Optional[int]:
-        if flushes or self._comparisons == 0:
-            return None
-        self._comparisons -= 1
-        checksum = self._weights.checksum()
-        return None if checksum == self._last_checksum else checksum
-
-    def _judge(self, tally: Tally) -> None:
-        """Says what the exchange has shown to be wrong."""
-        if tally.are_alike is not None:
-            self._comparisons = 0
-        if self._comparisons:
-            self._last_checksum = self._weights.checksum()
-        if tally.are_alike and tally.notes.ranks > 1 and not (tally.notes.loaded or tally.notes.sick):
-            self._weights.expect_no_averaging()
-            warn_for_job(
-                self._comm,
-                "gossamer: all ranks have made the same local steps, so outer steps gain nothing from the other ranks. "
-                "Give each rank data of its own, and do not average the gradients",
-                RuntimeWarning,
-                stacklevel=2,
-            )
-        if self._sick_exchanges:
-            warnings.warn(
-                f"gossamer: the weights of rank {self._comm.rank} had NaN or Inf (time {self._healings}). The rank has "
-                "dropped its steps since the last exchange, and goes on from the common model",
-                RuntimeWarning,
-                stacklevel=2,
-            )

@@ -11,12 +11,13 @@ import numpy
 
 from .._checks.replicas import checksum, gather_json
 from .._core.communicator import Comm
-from .._core.config import expect_no_period, with_defaults, with_outer_defaults
-from .._core.errors import refuse
+from .._core.config import with_defaults, with_outer_defaults
 from .._core.groups import Group, or_alone
 from .._core.news import tell_of_own_checkpoint
-from .._training.outer_steps import OuterSteps, Weights
+from .._training.outer_steps import OuterSteps
+from .._training.rules import Rule, has_period
 from .._training.tensors import Tensors
+from .._training.weights import Weights
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
 from ._optimizer import DEFAULTS, expect_no_ddp, is_averaged
 
@@ -180,14 +181,15 @@ class Outer(keras.callbacks.Callback):
 
     def __init__(self, config: str = "every=30 codec=int4", group: Group = None) -> None:
         super().__init__()
-        expect_no_period(config, "fit")
+        if has_period(config):
+            Rule.KERAS_WITH_PERIOD.refuse()
         config = with_outer_defaults(with_defaults(config, timeout=DEFAULTS["timeout"]))
         self.state = _OuterState(Comm(config, or_alone(group, config)))
         self._weights: Optional[_ModelWeights] = None
 
     def on_train_begin(self, logs: Any = None) -> None:
         if is_averaged(self.model.optimizer):
-            refuse("the optimiser averages the gradients in every step: give a model with outer steps a plain one")
+            Rule.AVERAGING_KERAS.refuse()
         expect_no_ddp(self.model)
         expect_same_steps(self.state.comm, self.params)
         if self.state.comm.config_value("mixing") == "mean":
@@ -258,4 +260,4 @@ class Outer(keras.callbacks.Callback):
 
     def _wake(self) -> None:
         if self._weights is not None and self.state.steps is not None and self._weights.wake():
-            self.state.steps.remember()
+            self.state.steps.snapshot_weights()

@@ -40,7 +40,7 @@ class _Written(NamedTuple):
     after: torch.Tensor
 
 
-class Rewrites:
+class MasterWeights:
     """An optimiser may keep a float32 *master* of each 16-bit parameter, and copy the master into the module in each
     step. A master is known by its values: rounded, they are the parameter's. Other ways in which a program undoes the
     exchanges show in a sample of the weights, one step later."""
@@ -58,7 +58,7 @@ class Rewrites:
             if has_masters and not self._masters_in(optimiser) and not self._has_owners():
                 refuse(self._complaint(optimiser))
 
-    def strangers(self) -> list[torch.Tensor]:
+    def foreign_parameters(self) -> list[torch.Tensor]:
         """What the optimisers train besides the module's parameters and their masters."""
         known = set(map(id, [*self._module.parameters(), *(master for _, master in self._masters())]))
         return [each for each in self._optimisers.parameters() if each.requires_grad and id(each) not in known]
@@ -85,8 +85,11 @@ class Rewrites:
         if written is None or not _are_alike(now := _sample_of(written.parameter), written.before):
             return
         is_undone = bool((now - written.before).norm() < (written.after - written.before).norm() / 4)
-        self._undone = self._undone + 1 if is_undone and self._undone <= _MOST_UNDONE else self._undone * is_undone
-        if is_undone and not self._has_searched:
+        if not is_undone:
+            self._undone = 0
+            return
+        self._undone += 1
+        if not self._has_searched:
             self._has_searched = True
             self._optimisers.add(each for each in self._optimisers.others() if self._masters_in(each))
         if self._undone == _MOST_UNDONE:

@@ -101,9 +101,10 @@ const std::vector<Rule>& rules() {
       {"lib/state/", {"base/", "compress/", "lib/device/", "lib/gossip/", "lib/collectives/", "lib/state/"}},
       {"lib/team/", over_team({"gossamer/", "net/", "transport/", "lib/bootstrap/", "lib/membership/"})},
       {"lib/plan/", over_team({"lib/state/", "lib/plan/"})},
-      {"lib/tensor/", over_team({"lib/state/", "lib/plan/", "lib/tensor/"})},
+      {"lib/outer/", over_team({"lib/state/", "lib/plan/", "lib/outer/"})},
+      {"lib/tensor/", over_team({"lib/state/", "lib/plan/", "lib/outer/", "lib/tensor/"})},
       {"lib/communicator/", over_team({"transport/", "lib/bootstrap/", "lib/membership/", "lib/state/", "lib/plan/",
-                                       "lib/tensor/", "lib/communicator/"})},
+                                       "lib/outer/", "lib/tensor/", "lib/communicator/"})},
       {"lib/", {"base/", "compress/", "topology/", "transport/", "gossamer/", "lib/"}},
   };
   return kRules;

@@ -3,8 +3,8 @@
 #include <cmath>
 
 #include "lib/api/guard.hpp"
+#include "lib/outer/fragments.hpp"
 #include "lib/tensor/checkpoint.hpp"
-#include "lib/tensor/fragments.hpp"
 
 using namespace gossamer;
 

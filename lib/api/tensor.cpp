@@ -309,7 +309,7 @@ goss_status goss_wait_all(int count, goss_request** requests) {
     const goss_status status = goss_wait(&requests[i]);
     if (first != GOSS_OK || status == GOSS_OK) continue;
     first = status;
-    words = goss_last_error();
+    words.swap(last_error());  // A copy could throw.
   }
   return first == GOSS_OK ? GOSS_OK : report(static_cast<Status>(first), words.c_str());
 }

@@ -59,7 +59,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
       fail(Status::peer, failure->sentence);
     throw;
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state);
+  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state, carried[i].common);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.

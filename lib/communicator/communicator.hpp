@@ -62,6 +62,7 @@ struct PassedTotals {
 struct CarriedTensor {
   std::string codec;
   SavedState state;
+  const CommonModel::State* common = nullptr;  ///< See Checkpoint::restore().
 };
 
 /// Whether a team has failed by the trouble of another rank than `rank`, so that the next team may work.

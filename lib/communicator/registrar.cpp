@@ -1,12 +1,12 @@
 #include "lib/communicator/registrar.hpp"
 
 #include "compress/common_codec.hpp"
+#include "lib/outer/fragments.hpp"
 #include "lib/plan/sums/host_sum.hpp"
 #include "lib/plan/tensor_memory.hpp"
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/proxies.hpp"
 #include "lib/team/shared_memory.hpp"
-#include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
 namespace {

@@ -9,6 +9,7 @@ namespace gossamer {
 AlgorithmChoice choose_algorithm(const SumFacts& facts) noexcept {
   using enum Algorithm;
   if (facts.is_sharded) return {shards, "each rank owns a shard"};
+  if (facts.flattens) return {isotropic, "each rank flattens the matrices that it owns"};
   if (facts.is_combination) return {combination, "minima, maxima and integers are exact"};
   if (facts.by_nccl) return {nccl, "the devices of a host sum first"};
   if (facts.codec != SumFacts::Codec::none && facts.compresses_sums) {
@@ -36,9 +37,9 @@ std::size_t most_record_bytes(int ranks) noexcept {
 }
 
 std::string AlgorithmChoice::describe() const {
-  constexpr std::string_view kNames[] = {"shards",     "combination",   "nccl",     "host-shares",
-                                         "host-codec", "linear",        "stepwise", "gathered",
-                                         "piggyback",  "shared-memory", "pipeline"};
+  constexpr std::string_view kNames[] = {"shards",      "isotropic",  "combination",   "nccl",
+                                         "host-shares", "host-codec", "linear",        "stepwise",
+                                         "gathered",    "piggyback",  "shared-memory", "pipeline"};
   static_assert(std::size(kNames) == static_cast<std::size_t>(Algorithm::pipeline) + 1);
   return sentence(kNames[static_cast<std::size_t>(algorithm)], " (", reason, ")");
 }

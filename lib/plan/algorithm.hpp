@@ -10,6 +10,7 @@ namespace gossamer {
 /// The ways to sum an array. docs/contributing/algorithms.md describes each.
 enum class Algorithm {
   shards,         ///< ShardedLevels
+  isotropic,      ///< IsotropicMean
   combination,    ///< ExactReduction
   nccl,           ///< a LocalLevel with a GpuSum
   host_shares,    ///< a LocalLevel with a MemorySum
@@ -33,6 +34,7 @@ struct SumFacts {
   bool sends_messages = true;  ///< The ranks are several, and do not all share memory.
   bool has_slots = false;      ///< The ranks of each host have shared memory for this sum.
   bool is_sharded = false;
+  bool flattens = false;        ///< The sum is an outer step that flattens matrices.
   bool is_combination = false;  ///< The call asks for minima, maxima or integers.
   bool has_tensor = true;       ///< The codec has a state that lasts.
   bool by_nccl = false;

@@ -49,5 +49,6 @@ struct HeaderSummary {
   double loss = 0;          ///< This is the weighted mean.
   Magnitudes magnitudes{};  ///< In a mean, each rank is discounted by its weight's ratio to the largest weight.
 };
+static_assert(sizeof(HeaderSummary) == 64, "docs/contributing/algorithms.md gives this size");
 
 }  // namespace gossamer

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "lib/gossip/registry.hpp"
+#include "lib/plan/convert.hpp"
 #include "lib/plan/tensor_memory.hpp"
-#include "lib/tensor/convert.hpp"
 #include "lib/tensor/tensor.hpp"
 
 namespace gossamer {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "lib/outer/fragments.hpp"
 #include "lib/state/other_owner.hpp"
-#include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
 namespace {
@@ -70,42 +70,10 @@ std::uint64_t outer_of(const Tensor& tensor) noexcept {
   return (hash != 0 || tensor.role().is_vector) && tensor.shape().dtype == DType::float64 ? ~hash : hash;
 }
 
-/// How many spans at the end of gossip's memory are of use among any ranks.
-std::size_t portable_spans(const Tensor& tensor) {
-  return tensor.fragments() != nullptr ? Fragments::kPortableSpans : 1;
+GossipReader gossip_reader(const SavedState& saved, const SavedState::Origin& from, const Tensor& tensor) noexcept {
+  const bool has_doubles = outer_of(tensor) != outer_in_floats_of(tensor);
+  return {saved.gossip(), has_doubles && from.outer != outer_of(tensor)};
 }
-
-/// The memory into which the end of a saved gossip state is loaded.
-struct GossipMemory {
-  GossipMemory(std::vector<std::span<float>> memory, const Tensor& tensor, const SavedState::Origin& from)
-      : spans(std::move(memory)) {
-    const bool has_doubles = outer_of(tensor) != outer_in_floats_of(tensor);
-    if (has_doubles && from.outer != outer_of(tensor)) narrow_spans = portable_spans(tensor);
-  }
-
-  std::vector<std::span<float>> spans;
-  /// So many of the last spans begin with doubles that the state has as floats. Such a span ends with at most one
-  /// float.
-  std::size_t narrow_spans = 0;
-
-  [[nodiscard]] std::size_t narrowed_in(std::size_t span) const noexcept {
-    return span + narrow_spans < spans.size() ? 0 : spans[span].size() / 2;
-  }
-  [[nodiscard]] std::size_t saved_floats() const noexcept {
-    std::size_t floats = floats_in(spans);
-    for (std::size_t i = 0; i < spans.size(); ++i) floats -= narrowed_in(i);
-    return floats;
-  }
-  void fill_from(Bytes gossip) const {
-    ByteReader reader(gossip.last(saved_floats() * sizeof(float)));
-    for (std::size_t i = 0; i < spans.size(); ++i) {
-      ByteWriter writer(std::as_writable_bytes(spans[i]));
-      for (std::size_t left = narrowed_in(i); left > 0; --left) writer.put(static_cast<double>(reader.get<float>()));
-      const std::span<float> rest = spans[i].subspan(2 * narrowed_in(i));
-      copy_floats(reader.take(rest.size_bytes()), rest);
-    }
-  }
-};
 
 Tensor& after_exchange(Tensor& tensor) {
   if (!tensor.team().config.shrinks) tensor.wait_for_exchange();
@@ -130,24 +98,8 @@ std::vector<std::span<float>> Checkpoint::codec_memory() const {
   return {part_.owns_codec ? part_.state.codec().state() : std::span<float>()};
 }
 
-std::vector<std::span<float>> Checkpoint::gossip_memory() const {
-  return mixed_.gossip() != nullptr ? mixed_.gossip()->state() : std::vector<std::span<float>>();
-}
-
-Fragments* Checkpoint::own_fragments() const noexcept {
-  return mixed_.gossip() != nullptr ? mixed_.gossip()->fragments() : nullptr;
-}
-
-/// The end of gossip's memory, which is of use to any rank of any team.
-std::vector<std::span<float>> Checkpoint::portable_memory() const {
-  std::vector<std::span<float>> all = gossip_memory();
-  if (all.empty() || (mixed_.mixer() != nullptr && outer_in_floats_of(mixed_) == 0)) return {};
-  all.erase(all.begin(), all.end() - static_cast<std::ptrdiff_t>(portable_spans(mixed_)));
-  return all;
-}
-
-std::size_t Checkpoint::portable_floats() const {
-  return floats_in(portable_memory());
+GossipState Checkpoint::gossip_state() const {
+  return mixed_.gossip() != nullptr ? mixed_.gossip()->state() : GossipState();
 }
 
 // ---- Saving ---------------------------------------------------------------------------------------------------------
@@ -157,12 +109,8 @@ std::size_t Checkpoint::residual_floats() const noexcept {
 }
 
 std::size_t Checkpoint::bytes() const {
-  return SavedState::bytes_for(residual_floats() + floats_in(codec_memory()) + floats_in(gossip_memory()));
-}
-
-std::vector<std::span<float>> Checkpoint::gossip_to_save() const {
-  Fragments* const parts = own_fragments();
-  return parts != nullptr ? parts->state_to_save() : gossip_memory();
+  return SavedState::bytes_for(residual_floats() + floats_in(codec_memory()) +
+                               gossip_floats(gossip_state(), GossipParts::all));
 }
 
 /// A residual in several parts is put together right in the output, unless floats cannot lie there.
@@ -191,7 +139,7 @@ SavedState::Header Checkpoint::header() const {
       .mailbox = tensor_.mailbox() != nullptr ? tensor_.mailbox()->state() : Asynchronous::State(),
       .residual_count = residual_floats(),
       .codec_count = floats_in(codec_memory()),
-      .gossip_count = floats_in(gossip_to_save()),
+      .gossip_count = gossip_floats(gossip_state(), GossipParts::all),
       .gossip = gossip != nullptr ? gossip->state_fingerprint() : 0};
 }
 
@@ -214,7 +162,7 @@ void Checkpoint::save(MutableBytes out) const {
   SavedState::write(out, header(), origin(), [this](ByteWriter& writer) {
     write_residual(writer);
     write_floats(codec_memory(), writer);
-    write_floats(gossip_to_save(), writer);
+    write_gossip(gossip_state(), GossipParts::all, writer);
   });
 }
 
@@ -229,20 +177,22 @@ SavedState Checkpoint::snapshot(Snapshot& into) const {
 }
 
 void Checkpoint::add_gossip(SavedState& state, Snapshot& into) const {
-  const std::vector<std::span<float>> memory = gossip_to_save();
-  into.resize(0, floats_in(memory));
+  const GossipState gossip = gossip_state();
+  into.resize(0, gossip_floats(gossip, GossipParts::all));
   ByteWriter writer(into.floats());
-  write_floats(memory, writer);
+  write_gossip(gossip, GossipParts::all, writer);
   state.set_gossip(into.floats());
 }
 
 SavedState Checkpoint::snapshot_for_others(Snapshot& into) const {
+  const GossipState gossip = gossip_state();
   SavedState::Header taken = header();
   taken.residual_count = 0;
+  taken.gossip_count = gossip_floats(gossip, GossipParts::common);
   into.resize(0, taken.codec_count + taken.gossip_count);
   ByteWriter writer(into.floats());
   write_floats(codec_memory(), writer);
-  write_floats(gossip_to_save(), writer);
+  write_gossip(gossip, GossipParts::common, writer);
   return {taken, origin(), into};
 }
 
@@ -254,15 +204,13 @@ void Checkpoint::load(const SavedState& saved) {
   const std::uint64_t calls = tensor_.plan().totals().calls;
   const LoadedStates::Use use = tensor_.loaded_states().use_of(saved, from, tensor_.name(), calls);
   if (use != LoadedStates::Use::residual_too) {
-    std::vector<std::span<float>> memory;
-    const auto find_memory = [&] { memory = gossip_memory_for(saved, from); };
-    mixed_.set_outer(outer_after(from, team_.gossip), find_memory);
-    const GossipMemory gossip(std::move(memory), mixed_, from);
-    if (Fragments* const parts = own_fragments()) parts->forget_exchange();
+    GossipFit fit = GossipFit::none;
+    const auto prepare = [&] { fit = prepare_gossip_for(saved, from); };
+    mixed_.set_outer(outer_after(from, team_.gossip), prepare);
     take_mailbox(saved, from);  // This comes first, since it may throw.
     take_progress(saved);
     take_codec_memory(saved, from);
-    gossip.fill_from(saved.gossip());
+    take_gossip(saved, from, fit);
     part_.forget_residual();
   }
   if (use != LoadedStates::Use::without_residual) take_residual(saved, from, use == LoadedStates::Use::residual_too);
@@ -272,7 +220,7 @@ void Checkpoint::load(const SavedState& saved) {
   tensor_.loaded_states().add(saved, from, use, calls);
 }
 
-void Checkpoint::restore(const SavedState& saved) {
+void Checkpoint::restore(const SavedState& saved, const CommonModel::State* common) {
   tensor_.wait_for_exchange();
   Origin from = origin_of(saved);
   // After a loss of members the others' residuals stand in for the lost residuals.
@@ -290,14 +238,21 @@ void Checkpoint::restore(const SavedState& saved) {
   tensor_.set_flush(false);
   mixed_.set_outer(outer_after(from, team_.gossip));
   mixed_.forget_gossip();
-  if (saved.header().gossip_count == 0) return;
+  if (common == nullptr && saved.header().gossip_count == 0) return;
   mixed_.prepare_gossip();
-  const std::uint64_t floats = saved.header().gossip_count;
-  const bool has_mixer = mixed_.mixer() != nullptr;
-  const bool takes_all = !has_mixer && floats_in(gossip_memory()) == floats;
-  const GossipMemory memory(takes_all ? gossip_memory() : portable_memory(), mixed_, from);
-  if (has_mixer ? memory.saved_floats() <= floats : memory.saved_floats() == floats)
-    return memory.fill_from(saved.gossip());
+  if (common == nullptr) return restore_gossip(saved, from);
+  *gossip_state().common.model = *common;
+}
+
+/// A member has saved all parts, and a newcomer has got the common parts. The own parts of fragments fit every team,
+/// and those of a gossip method do not.
+void Checkpoint::restore_gossip(const SavedState& saved, const Origin& from) const {
+  const GossipState state = gossip_state();
+  const GossipReader reader = gossip_reader(saved, from, mixed_);
+  const bool has_method = mixed_.mixer() != nullptr;
+  if (!has_method && reader.has_exactly(state, GossipParts::all)) return reader.read(state, GossipParts::all);
+  if (has_method ? reader.has_at_least(state, GossipParts::common) : reader.has_exactly(state, GossipParts::common))
+    return reader.read(state, GossipParts::common);
   if (team_.rank != 0) return;
   team_.log.warn("the outer steps of '", tensor_.name(), "' begin anew, without their momentum: under node=on and ",
                  "granularity=model, tensors travel apart on one host, and together otherwise. Leave node=on out");
@@ -395,50 +350,62 @@ void Checkpoint::take_residual(const SavedState& saved, const Origin& from, bool
   if (owner != team_.rank && owes_something(saved)) part_.state.residual_owner = owner;
 }
 
-/// Returns the memory into which the end of the saved gossip state is to be loaded. That is all of gossip's memory or,
-/// if the neighbours are others now, only the outer optimiser's. The method then begins anew on all ranks. If no gossip
-/// was saved, the tensor forgets its own.
-std::vector<std::span<float>> Checkpoint::gossip_memory_for(const SavedState& saved, const Origin& from) {
-  const SavedState::Header& header = saved.header();
-  if (header.gossip_count == 0) {
-    mixed_.forget_gossip();
-    return {};
+/// The tensor must have its gossip. Throws `mismatch` if the state is of this team, and does not fit.
+Checkpoint::GossipFit Checkpoint::fit_of_gossip(const SavedState& saved, const Origin& from) const {
+  Gossip& gossip = *mixed_.gossip();
+  const GossipState state = gossip.state();
+  const GossipReader reader = gossip_reader(saved, from, mixed_);
+  const bool is_of_other_rank = from.ranks != 0 && from.rank != team_.rank && gossip.has_own_state();
+  if (saved.header().gossip == gossip.state_fingerprint() && reader.has_exactly(state, GossipParts::all)) {
+    if (!is_of_other_rank) return GossipFit::own;
+    if (state.own.has_only_residuals()) return GossipFit::other_rank;
+    refuse_gossip(from, true);
   }
-  mixed_.prepare_gossip();
-  if (mixed_.gossip() == nullptr) {
-    fail(Status::mismatch, "the saved state of '", tensor_.name(), "' has outer steps of its own, or of a model of ",
-         "other tensors: load it with the granularity= and the tensors with which it was saved");
-  }
-  GossipMemory all(gossip_memory(), mixed_, from);
-  const bool has_mixer = mixed_.mixer() != nullptr;
-  const bool same = mixed_.gossip()->state_fingerprint() == header.gossip && all.saved_floats() == header.gossip_count;
-  const bool own = from.ranks == 0 || from.rank == team_.rank || !mixed_.gossip()->has_own_state();
-  if (same && own) return all.spans;
-  if (const Fragments* const parts = own_fragments(); same && parts != nullptr && !parts->has_codec_memory()) {
-    // One rank's checkpoint is enough. The gossip stays, since it numbers its calls as that rank's does.
-    for (const std::span<float> each : all.spans) std::ranges::fill(each, 0.0F);
-    return portable_memory();
-  }
-  if (same || (from.ranks == team_.size && from.placement == mixed_.plan().placement())) {
-    if (!own) {
-      fail(Status::mismatch, "the saved state of '", mixed_.name(), "' is that of rank ", from.rank, ", which has ",
-           has_mixer ? "other neighbours for gossip" : "other memory of the codec", ": load on rank ", team_.rank,
-           " the state that it has saved itself");
-    }
-    const GossipChoice& choice = team_.gossip;
-    fail(Status::mismatch, "the saved state of '", mixed_.name(),
-         "' is of another gossip method, outer optimiser or graph than mixing=", choice.mixing,
-         " outer=", mixed_.outer(), " on ", team_.topology->spec(),
-         ", or of other fragments than fragments=", choice.fragments, " late=", choice.late);
-  }
-  mixed_.forget_gossip();
-  if (from.outer == 0 || (from.outer != outer_in_floats_of(mixed_) && from.outer != outer_of(mixed_))) return {};
-  mixed_.prepare_gossip();
-  all.spans = portable_memory();
-  if (all.saved_floats() > header.gossip_count) {
+  if (from.ranks == team_.size && from.placement == mixed_.plan().placement()) refuse_gossip(from, is_of_other_rank);
+  const bool has_same_outer = from.outer == outer_in_floats_of(mixed_) || from.outer == outer_of(mixed_);
+  if (from.outer == 0 || !has_same_outer) return GossipFit::none;
+  if (!reader.has_at_least(state, GossipParts::common)) {
     fail(Status::corrupt, "the saved state of '", mixed_.name(), "' lacks a part of the outer optimiser's memory");
   }
-  return all.spans;
+  return GossipFit::other_team;
+}
+
+void Checkpoint::refuse_gossip(const Origin& from, bool is_of_other_rank) const {
+  if (is_of_other_rank) {
+    fail(Status::mismatch, "the saved state of '", mixed_.name(), "' is that of rank ", from.rank, ", which has ",
+         mixed_.mixer() != nullptr ? "other neighbours for gossip" : "other memory of the codec", ": load on rank ",
+         team_.rank, " the state that it has saved itself");
+  }
+  const GossipChoice& choice = team_.gossip;
+  fail(Status::mismatch, "the saved state of '", mixed_.name(),
+       "' is of another gossip method, outer optimiser or graph than mixing=", choice.mixing, " outer=", mixed_.outer(),
+       " on ", team_.topology->spec(), ", or of other fragments than fragments=", choice.fragments,
+       " late=", choice.late);
+}
+
+/// Leaves the tensor with the gossip that takes the saved parts, or without gossip. For a state of this team the gossip
+/// stays, since it numbers its calls as the other ranks' gossip does.
+Checkpoint::GossipFit Checkpoint::prepare_gossip_for(const SavedState& saved, const Origin& from) {
+  GossipFit fit = GossipFit::none;
+  if (saved.header().gossip_count > 0) {
+    mixed_.prepare_gossip();
+    if (mixed_.gossip() == nullptr) {
+      fail(Status::mismatch, "the saved state of '", tensor_.name(), "' has outer steps of its own, or of a model of ",
+           "other tensors: load it with the granularity= and the tensors with which it was saved");
+    }
+    fit = fit_of_gossip(saved, from);
+  }
+  if (fit == GossipFit::none || fit == GossipFit::other_team) mixed_.forget_gossip();
+  if (fit == GossipFit::other_team) mixed_.prepare_gossip();
+  return fit;
+}
+
+void Checkpoint::take_gossip(const SavedState& saved, const Origin& from, GossipFit fit) const {
+  if (fit == GossipFit::none) return;
+  if (Fragments* const parts = mixed_.gossip()->fragments()) parts->forget_exchange();
+  const GossipState state = gossip_state();
+  if (fit == GossipFit::other_rank) state.own.forget_residuals();
+  gossip_reader(saved, from, mixed_).read(state, fit == GossipFit::own ? GossipParts::all : GossipParts::common);
 }
 
 }  // namespace gossamer

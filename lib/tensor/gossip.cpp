@@ -4,7 +4,8 @@
 #include <utility>
 
 #include "lib/gossip/registry.hpp"
-#include "lib/tensor/fragments.hpp"
+#include "lib/outer/fragments.hpp"
+#include "lib/outer/whole_model.hpp"
 #include "lib/tensor/host_exchange.hpp"
 #include "lib/tensor/mean_exchange.hpp"
 #include "lib/tensor/neighbour_exchange.hpp"
@@ -41,7 +42,7 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
   if (team.gossip.in_fragments()) return std::make_unique<Fragments>(plan, rule.value_or(OuterRule()));
   const bool loses_nothing = plan.exact() && size_of(plan.shape().dtype) > 2;
   if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(plan);
-  return std::make_unique<MeanOfChanges>(plan, rule);
+  return std::make_unique<WholeModel>(plan, rule);
 }
 
 }  // namespace
@@ -118,10 +119,10 @@ std::size_t Gossip::memory_bytes() const noexcept {
   return exchange_->memory_bytes() + (common_ ? common_->memory_bytes() : 0);
 }
 
-std::vector<std::span<float>> Gossip::state() {
-  std::vector<std::span<float>> all = exchange_->state();
-  if (common_) all.push_back(common_->state());
-  return all;
+GossipState Gossip::state() {
+  GossipState state = exchange_->state();
+  if (common_) state.common.model = &common_->state();
+  return state;
 }
 
 }  // namespace gossamer

@@ -3,47 +3,14 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "lib/gossip/exchange.hpp"
-#include "lib/tensor/common_model.hpp"
+#include "lib/outer/model_exchange.hpp"
 #include "lib/tensor/mixing_graph.hpp"
 
 namespace gossamer {
 
 class Fragments;
-class MoveJournal;
-
-/// The exchange that goss_mix makes. There is a subclass for each kind of gossip method.
-class ModelExchange {
- public:
-  virtual ~ModelExchange() = default;
-  /// One round: replaces the model, in the tensor's own type, by the method's mix of this model and those of
-  /// other ranks. A flush differs only where the exchange takes outer steps itself.
-  virtual Task run(Call& call, const CallData& model, MixStep step) = 0;
-  /// Whether the next run() takes MixMode::deferred. state() is then a single span, which that run leaves alone.
-  [[nodiscard]] virtual bool can_defer() const noexcept { return false; }
-  /// Ends a deferred run() that has succeeded.
-  virtual void commit() {}
-  /// Null if rounds are all-reduces.
-  [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
-  /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
-  [[nodiscard]] virtual MoveJournal* journal() noexcept { return nullptr; }
-  /// The memory that is saved with the tensor.
-  [[nodiscard]] virtual std::vector<std::span<float>> state() {
-    return mixer() != nullptr ? mixer()->state() : std::vector<std::span<float>>();
-  }
-  /// The first round that was made without the failed neighbour `rank`; empty if there is none.
-  [[nodiscard]] virtual std::optional<std::uint64_t> missing_since(int /*rank*/) const { return std::nullopt; }
-  [[nodiscard]] virtual std::size_t memory_bytes() const noexcept = 0;
-};
-
-/// The elements that a mix touches. See goss_mix_ranges().
-struct MixRanges {
-  ElementRange read;
-  ElementRange written;
-  ElementRange corrected;
-};
 
 /// What a tensor knows of its gossip rounds even after it has forgotten its Gossip.
 struct GossipRounds {
@@ -79,10 +46,10 @@ class Gossip {
   [[nodiscard]] std::uint32_t fingerprint() const noexcept { return fingerprint_of(plan_.team(), outer_); }
   static std::uint32_t fingerprint_of(const Team& team, std::string_view outer) noexcept;
   /// Whether the state has more than all ranks have in common.
-  [[nodiscard]] bool has_own_state() const { return mixer() != nullptr || exchange_->state().size() > 1; }
+  [[nodiscard]] bool has_own_state() const { return mixer() != nullptr || !exchange_->state().own.empty(); }
   /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
   [[nodiscard]] std::uint32_t state_fingerprint() const;
-  [[nodiscard]] std::vector<std::span<float>> state();
+  [[nodiscard]] GossipState state();
 
  private:
   Task compare_rounds(Call& call);

@@ -2,15 +2,11 @@
 
 #include <map>
 
+#include "lib/outer/model_exchange.hpp"
 #include "lib/plan/header_exchange.hpp"
-#include "lib/plan/sharded/isotropic_mean.hpp"
 #include "lib/plan/sums/summation.hpp"
-#include "lib/tensor/common_model.hpp"
-#include "lib/tensor/gossip.hpp"
-#include "lib/tensor/move_journal.hpp"
-#include "lib/tensor/own_moves_sum.hpp"
 
-/// Gossip rounds that are all-reduces.
+/// Gossip rounds that are all-reduces, and remember nothing.
 namespace gossamer {
 
 /// The mean over all ranks, by the tensor's own all-reduce, where nothing has to be remembered: for uncompressed
@@ -25,40 +21,6 @@ class MeanOfAllRanks final : public ModelExchange {
 
  private:
   Plan& plan_;
-};
-
-/// The mean of how far the ranks' models have moved since the last exchange, and the outer step by that mean. The first
-/// exchange is the uncompressed mean of whole models. What a codec leaves out is in the tensor's residual, and all
-/// ranks go on from the same model.
-class MeanOfChanges final : public ModelExchange {
- public:
-  MeanOfChanges(Plan& plan, const std::optional<OuterRule>& rule);
-  Task run(Call& call, const CallData& model, MixStep step) override;
-  [[nodiscard]] bool can_defer() const noexcept override { return outlasts_teams_ && common_.is_known(); }
-  void commit() override;
-  [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
-  [[nodiscard]] std::vector<std::span<float>> state() override;
-  [[nodiscard]] std::size_t memory_bytes() const noexcept override;
-
- private:
-  /// A mean that has yet to move the common model.
-  struct Mean {
-    CommonModel::Part changes;
-    MutableBytes model;  ///< This array gets the new common model.
-    bool flushes;
-  };
-
-  Task begin(Call& call, MutableBytes model, SumRequest request);
-  Task find_mean(Call& call, MutableBytes model, SumRequest request, MixStep step);
-
-  Plan& plan_;
-  bool outlasts_teams_;  // The common model is all of the state, and the tensor has that model on every team.
-  CommonModel common_;
-  MoveJournal journal_{common_};
-  Buffer changes_;  // A mix in place never touches these pages.
-  std::optional<Mean> mean_;
-  std::optional<IsotropicMean> isotropic_;  // It exists if the rule flattens, and the tensor has matrices.
-  std::optional<OwnMovesSum> own_moves_;    // It exists if the rule is adaptive, and the tensor has elements.
 };
 
 /// The uncompressed mean over this rank's group in the round's graph. Only the members of a group must be in the same

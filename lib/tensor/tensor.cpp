@@ -2,8 +2,8 @@
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/outer/fragments.hpp"
 #include "lib/plan/tensor_memory.hpp"
-#include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
 namespace {
@@ -74,6 +74,10 @@ void Tensor::prepare_gossip() {
   if (team().config.shrinks && team().gossip.in_fragments()) expect_mix_between_ranks();
   if (role_.bucket) return role_.bucket->prepare_gossip();
   gossip_ = allocating_for(name(), shape(), [&] { return std::make_unique<Gossip>(plan_, rounds_, outer_); });
+  if (const Fragments* const parts = gossip_->fragments()) {
+    const std::lock_guard lock(describing_);
+    algorithms_of_fragments_ = parts->describe_algorithm();
+  }
 }
 
 // The call has no tag yet, since only a mix that exchanges something takes a number.
@@ -242,10 +246,16 @@ std::string Tensor::describe() const {
 }
 
 std::string Tensor::describe_algorithm() const {
-  if (!role_.bucket) return plan_.describe_algorithm();
-  const bool is_chosen = role_.bucket->is_sealed();
-  return "with other tensors, " +
-         (is_chosen ? role_.bucket->vector().describe_algorithm() : "chosen in the first call");
+  if (role_.bucket) {
+    const bool is_chosen = role_.bucket->is_sealed();
+    return "with other tensors, " +
+           (is_chosen ? role_.bucket->vector().describe_algorithm() : "chosen in the first call");
+  }
+  if (plan_.shards() != nullptr) return plan_.describe_algorithm();
+  const std::lock_guard lock(describing_);
+  if (!algorithms_of_fragments_.empty())
+    return sentence(algorithms_of_fragments_, "; all-reduces take ", plan_.describe_algorithm());
+  return OuterStep::describe_algorithm(plan_, OuterStep::flattens(plan_, outer_rule(outer_, team().size)));
 }
 
 /// Says since which round gossip goes on without the rank, and how much of this rank's push-sum weight is lost with it.

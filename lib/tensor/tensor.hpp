@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 
@@ -124,6 +125,8 @@ class Tensor {
   GossipRounds rounds_;
   std::string_view outer_ = team().gossip.outer;
   std::unique_ptr<Gossip> gossip_;
+  mutable std::mutex describing_;
+  std::string algorithms_of_fragments_;  // describing_ guards this text, which is empty before the first mix.
   std::unique_ptr<Asynchronous> mailbox_;
   bool is_mailbox_open_ = false;
 };

@@ -5,7 +5,7 @@
 #include <cfloat>
 #include <cmath>
 
-#include "lib/tensor/convert.hpp"
+#include "lib/plan/convert.hpp"
 
 namespace gossamer {
 namespace {

@@ -4,9 +4,9 @@
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/speakers.hpp"
+#include "lib/outer/fragments.hpp"
 #include "lib/team/rdma_choice.hpp"
 #include "lib/team/team_builder.hpp"
-#include "lib/tensor/fragments.hpp"
 #include "lib/tensor/state_part.hpp"
 
 namespace gossamer {

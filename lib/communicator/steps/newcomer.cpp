@@ -4,9 +4,9 @@
 #include <cstring>
 
 #include "base/progress_bar.hpp"
+#include "lib/outer/fragments.hpp"
 #include "lib/team/team_builder.hpp"
 #include "lib/tensor/checkpoint.hpp"
-#include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
 

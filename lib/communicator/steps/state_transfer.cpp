@@ -1,7 +1,7 @@
 #include "lib/communicator/steps/state_transfer.hpp"
 
+#include "lib/outer/move_journal.hpp"
 #include "lib/tensor/checkpoint.hpp"
-#include "lib/tensor/move_journal.hpp"
 
 namespace gossamer {
 
@@ -12,10 +12,6 @@ namespace {
 constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer gets it
 constexpr std::uint64_t kStepsToGain = 4;
 constexpr std::uint64_t kMostPutOff = 8;  // steps
-
-Bytes portable_part(const SavedState& state, Tensor& tensor) {
-  return state.gossip().last(Checkpoint(tensor).portable_floats() * sizeof(float));
-}
 
 bool is_mixed(const TensorSlot* slot) {
   return slot->tensor->plan().progress().mixes > 0 || slot->tensor->gossip() != nullptr ||
@@ -29,7 +25,7 @@ void complete(group::TensorSnapshot& snapshot, Tensor& tensor) {
   }
   Snapshot own;
   const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
-  snapshot.state = SavedState(snapshot.state, tensor.name()).for_newcomer(portable_part(state, tensor));
+  snapshot.state = SavedState(snapshot.state, tensor.name()).for_newcomer(state.gossip());
 }
 
 /// Each tensor's state comes from one member.
@@ -43,7 +39,7 @@ std::vector<group::TensorSnapshot> states_from(std::size_t rank, std::size_t ran
     const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
     group::TensorSnapshot& snapshot = states.emplace_back(group::TensorSnapshot{tensor.plan().registered_codec(), {}});
     if (has_followed && tensor.journal() != nullptr) snapshot.followed = tensor.journal()->checksum();
-    snapshot.state = state.for_newcomer(snapshot.followed ? Bytes() : portable_part(state, tensor));
+    snapshot.state = state.for_newcomer(snapshot.followed ? Bytes() : state.gossip());
   }
   return states;
 }

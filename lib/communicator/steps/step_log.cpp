@@ -4,9 +4,9 @@
 #include <set>
 
 #include "lib/communicator/average/average.hpp"
+#include "lib/outer/fragments.hpp"
+#include "lib/plan/convert.hpp"
 #include "lib/tensor/checkpoint.hpp"
-#include "lib/tensor/convert.hpp"
-#include "lib/tensor/fragments.hpp"
 
 namespace gossamer {
 namespace {
@@ -305,7 +305,7 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
     if (!can_defer(*slot)) save_gossip(*slot);
     const Copies& copies = copies_.at(slot);
     carried.push_back({slot->tensor->plan().registered_codec(), copies.state.value()});
-    if (copies.lacks_gossip) carried.back().state.set_gossip(std::as_bytes(slot->tensor->gossip()->state().front()));
+    if (copies.lacks_gossip) carried.back().common = slot->tensor->gossip()->state().common.model;
   }
   comm.change_team(std::move(team), carried);
 }

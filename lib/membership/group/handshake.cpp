@@ -6,7 +6,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 20;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 21;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
 enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, start_tls = 104, card = 105 };

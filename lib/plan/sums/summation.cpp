@@ -44,6 +44,7 @@ std::unique_ptr<Summation> make_summation(Algorithm algorithm, const SumParts& p
       return std::make_unique<HostSum>(team, parts.board, shape);
     case Algorithm::pipeline:
       return std::make_unique<ExactSum>(team, team.shortcuts.for_sum(parts.ranks.dimensions, shape.bytes()), shape);
+    case Algorithm::isotropic:
     case Algorithm::nccl:
     case Algorithm::host_shares:
       break;

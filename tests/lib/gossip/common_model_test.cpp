@@ -1,8 +1,8 @@
-#include "lib/tensor/common_model.hpp"
+#include "lib/outer/common_model.hpp"
 
 #include <doctest/doctest.h>
 
-#include "lib/tensor/convert.hpp"
+#include "lib/plan/convert.hpp"
 
 namespace gossamer::test::common_model_test {
 namespace {

@@ -12,6 +12,7 @@ TEST_CASE("the facts of a sum choose its algorithm") {
   using enum SumFacts::Codec;
   const std::pair<std::string_view, SumFacts> table[] = {
       {"shards", {.codec = stepwise, .has_slots = true, .is_sharded = true}},
+      {"isotropic", {.codec = stepwise, .has_slots = true, .flattens = true}},
       {"combination", {.bytes = 8, .has_slots = true, .is_combination = true, .record_bytes = 256}},
       {"nccl", {.bytes = 8, .by_nccl = true, .record_bytes = 256}},
       {"nccl", {.codec = linear, .by_nccl = true, .compresses_sums = true}},
@@ -63,6 +64,35 @@ TEST_CASE("the description of a communicator names each tensor's algorithm") {
       const TensorHandle tensor = make_tensor(comm.get(), "w", {row.count}, row.codec);
       std::vector<float> data(row.count, 1);
       ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "goss_allreduce");
+      std::string text(1 << 14, ' ');
+      ok(goss_comm_describe(comm.get(), text.data(), text.size()), "goss_comm_describe");
+      const std::string line = sentence("\nalgorithm for 'w': ", row.algorithm, " (");
+      expect(text.find(line) != std::string::npos, "no", line, " in ", text.c_str());
+    }));
+  }
+}
+
+TEST_CASE("the description of a mixed tensor names the algorithm of its outer steps") {
+  struct Row {
+    const char* config;
+    std::vector<std::size_t> dims;
+    const char* algorithm;
+  };
+  const Row table[] = {{"outer=adaptive codec=int4", {256, 256}, "isotropic"},
+                       {"outer=iso", {256, 256}, "isotropic"},
+                       {"outer=adaptive codec=int4", {65536}, "stepwise"},
+                       {"outer=nesterov codec=int4", {256, 256}, "stepwise"},
+                       {"outer=adaptive codec=int4 granularity=model", {256, 256}, "with other tensors, isotropic"},
+                       {"outer=adaptive codec=int4 every=2 fragments=2", {256, 256}, "fragments take isotropic"},
+                       // The whole tensor is too long for a record, and each fragment fits.
+                       {"outer=nesterov every=2 fragments=2", {8192}, "fragments take gathered"}};
+  for (const Row& row : table) {
+    ThreadGroup group(2);
+    CHECK_NOTHROW(run_ranks(2, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, sentence("transport=inproc node=off mixing=mean ", row.config));
+      const TensorHandle tensor = make_tensor(comm.get(), "w", row.dims, "");
+      std::vector<float> model(Shape{DType::float32, row.dims}.count(), 1);
+      ok(goss_mix(tensor.get(), model.data()), "goss_mix");
       std::string text(1 << 14, ' ');
       ok(goss_comm_describe(comm.get(), text.data(), text.size()), "goss_comm_describe");
       const std::string line = sentence("\nalgorithm for 'w': ", row.algorithm, " (");

@@ -4,17 +4,15 @@
 #include <mutex>
 #include <vector>
 
-#include "lib/plan/sharded/isotropic_mean.hpp"
-#include "lib/tensor/gossip.hpp"
-#include "lib/tensor/late_result.hpp"
-#include "lib/tensor/move_journal.hpp"
-#include "lib/tensor/own_moves_sum.hpp"
+#include "lib/outer/model_exchange.hpp"
+#include "lib/outer/outer_step.hpp"
 
 namespace gossamer {
 
 /// The exchanges of mixing=mean under fragments= and late=. Parts of the model take turns, and one at a time is under
 /// way while the program makes its next steps (Douillard et al., "Streaming DiLoCo with overlapping communication",
-/// 2025). Each fragment has a plan of its own, with a codec and a residual. With the common model a, in its precision:
+/// 2025). Each fragment has an OuterStep, and a plan with a codec and a residual. The changes have the precision of the
+/// common model a. A late exchange has three stages:
 ///
 ///   begin   m = mean of the ranks' x − a, through the codec;  x' = x
 ///   arrive  a <- the outer optimiser's step from a by m: the same bits on all ranks
@@ -37,16 +35,14 @@ class Fragments final : public ModelExchange {
   [[nodiscard]] std::optional<MixRanges> ranges(std::uint64_t call) const noexcept;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
   /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
-  /// and not during a call. Due before state(), add_residual() and the destructor.
+  /// and not during a call. Due before add_residual() and the destructor.
   void wait();
 
-  /// Of state(), the last spans are of use among any ranks: a late result, and the common model.
-  static constexpr std::size_t kPortableSpans = 3;
-  [[nodiscard]] std::vector<std::span<float>> state() override;
-  /// Like state(), but without the traces of an owed exchange. Needs no wait() under on_failure=shrink.
-  [[nodiscard]] std::vector<std::span<float>> state_to_save() { return state_without(owed_); }
-  /// Whether state() has more of this rank's own than residuals and what was measured.
-  [[nodiscard]] bool has_codec_memory() const;
+  /// The state has no traces of an owed exchange. So saving needs no wait() under on_failure=shrink. Otherwise wait()
+  /// is due first, and before a load also forget_exchange().
+  [[nodiscard]] GossipState state() override;
+  /// Names each algorithm that some fragment takes.
+  [[nodiscard]] std::string describe_algorithm() const;
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return memory_bytes_; }
@@ -67,27 +63,30 @@ class Fragments final : public ModelExchange {
   struct Fragment {
     ElementRange range;
     std::unique_ptr<Plan> plan;
-    std::unique_ptr<IsotropicMean> isotropic{};  ///< It exists if the rule flattens, and the fragment has matrices.
-    std::unique_ptr<OwnMovesSum> own_moves{};    ///< It exists if the rule is adaptive, and the fragment has elements.
+    std::unique_ptr<OuterStep> outer_step;
   };
-  using Step = CommonModel::Step;
+  /// A fragment's own state from before its owed exchange.
+  struct BeforeOwed {
+    std::vector<float> residual;
+    Measured measured;
+  };
+  using Exchange = OuterStep::Exchange;
   using Stage = LateResult::Stage;
 
   [[nodiscard]] bool shrinks() const noexcept { return plan_.team().config.shrinks; }
   [[nodiscard]] const std::string& codec_of_model() const noexcept;
   void cut_evenly();
   void cut_between_blocks();
-  [[nodiscard]] MutableBytes part_of(std::byte* data, const Fragment& fragment) const noexcept;
-  /// As much of `memory`, which is values_ or correction_, as the fragment needs.
-  [[nodiscard]] CommonModel::Part part_of(std::vector<float>& memory, const Fragment& fragment) const noexcept;
-  void prepare(Call& call, const Fragment& fragment, DType type, Bytes model);
-  Task average(const Fragment& fragment, Step step, double own_steps, const DataRefusal& refusal);
-  void take_result(const Fragment& fragment, Step step);
+  void add_fragment(ElementRange range, PlanSpec spec);
+  [[nodiscard]] CommonModel::Part part_of(const CallData& model, const Fragment& fragment) const noexcept;
+  /// As much of `room`, which is changes_ or the late correction, as the fragment needs.
+  [[nodiscard]] CommonModel::Part part_of(MutableBytes room, const Fragment& fragment) const noexcept;
+  void begin_call(const Fragment& fragment);
   Task exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, MixStep mix);
   void begin(Call& call, const CallData& model, const Fragment& fragment);
   void begin_again(Call& call, const CallData& model, const Fragment& fragment);
-  void start(const Fragment& fragment, const DataRefusal& refusal);
-  Task exchange_late(const Fragment& fragment, DataRefusal refusal, double own_steps);
+  void start(Call& call, const Fragment& fragment, const CommonModel::Part& sent, const DataRefusal& refusal);
+  Task exchange_late(const Fragment& fragment, Exchange exchange);
   void take_late(const Fragment& fragment);
   Task apply(Call& call, const CallData& model);
   [[nodiscard]] std::size_t number_of(const Fragment& fragment) const noexcept {
@@ -95,22 +94,19 @@ class Fragments final : public ModelExchange {
   }
   /// The fragment of late_. It is null without late=.
   [[nodiscard]] const Fragment* late_fragment() const noexcept;
-  [[nodiscard]] std::vector<std::span<float>> state_of(const Fragment& fragment) const;
-  [[nodiscard]] std::vector<std::span<float>> state_without(const Fragment* owed);
+  [[nodiscard]] GossipState::Fragment state_of(const Fragment& fragment);
 
   CoroutineHome home_;
   Plan& plan_;
-  std::vector<Fragment> fragments_;
   CommonModel common_;
   MoveJournal journal_{common_};
-  // Both hold numbers of the common model's precision, for the longest fragment.
-  std::vector<float> values_;      // x − a, then m
-  std::vector<float> correction_;  // x' while an exchange is under way, then a − x'; empty without late=
+  std::vector<Fragment> fragments_;
+  std::vector<std::byte> changes_;  // It has x − a, and then m, for the longest fragment.
   LateResult late_;
   bool has_applied_ = false;        // A call has run since the state was made or replaced.
   double share_made_ = 1;           // See MixStep.
   const Fragment* owed_ = nullptr;  // It is null unless this object has begun the owed exchange.
-  std::vector<float> before_owed_;  // It has the state of that fragment from before the exchange.
+  BeforeOwed before_owed_;
   std::optional<Task> under_way_;
   const Call* uncounted_ = nullptr;  // the last late exchange, until a call has counted its traffic
   std::exception_ptr failure_;       // of that exchange

@@ -1,4 +1,4 @@
-#include "lib/tensor/own_moves_sum.hpp"
+#include "lib/outer/own_moves_sum.hpp"
 
 #include <algorithm>
 #include <cmath>

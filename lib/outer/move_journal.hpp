@@ -2,9 +2,9 @@
 
 #include <optional>
 
+#include "lib/outer/common_model.hpp"
 #include "lib/plan/plan.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
-#include "lib/tensor/common_model.hpp"
 
 namespace gossamer {
 
@@ -15,17 +15,13 @@ class MoveJournal {
   /// `common` must outlive the journal.
   explicit MoveJournal(CommonModel& common) noexcept : common_(common) {}
 
-  // ---- For the exchange, which may run while the program calls the other functions
-  // ------------------------------------
-  /// Returns SumRequest::transcript for an all-reduce whose result goes to move().
+  // ---- For the exchange, which may run while the program calls the other functions ----------------------------------
+  /// Returns SumRequest::transcript for an all-reduce whose result goes to record().
   SumTranscript* next_transcript();
-  /// Moves the common model by the result of that all-reduce. Without a `step` the result replaces the model. `own` is
-  /// null unless the step is an outer step of an adaptive rule. Rank 0 warns if that step finds the training diverging.
-  void move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan,
-            const OwnMoves* own = nullptr);
+  /// Records a move by the result of that all-reduce on `plan`, if the journal is open.
+  void record(const CommonModel::Move& move, const Plan& plan);
 
-  // ---- Between calls
-  // --------------------------------------------------------------------------------------------------
+  // ---- Between calls ------------------------------------------------------------------------------------------------
   /// Records the moves from now on.
   void open() { entries_.emplace(); }
   /// Returns the same bytes on all ranks, or none if the journal was not open.

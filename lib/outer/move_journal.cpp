@@ -1,4 +1,6 @@
-#include "lib/tensor/move_journal.hpp"
+#include "lib/outer/move_journal.hpp"
+
+#include <array>
 
 #include "lib/state/saved_state.hpp"
 
@@ -27,26 +29,6 @@ struct MoveHead {
   std::uint64_t squares = 0;
 };
 
-void warn_of_divergence(const Plan& plan) {
-  if (plan.team().rank != 0) return;
-  plan.team().log.warn("the training of '", plan.name(), "' diverges: the ranks move ever further between exchanges. ",
-                       "The outer steps are smaller from now on. If this warning returns, lower the learning rate or ",
-                       "the momentum of the ranks' own optimiser");
-}
-
-void note_for_report(const CommonModel& common, const CommonModel::Part& mean, const Plan& plan, bool adapts) {
-  OuterFigures figures{plan.own_square(), mean_square_of(mean.type, mean.values),
-                       mean_square_of(common.precision(), common.values(mean.elements()))};
-  if (adapts) {
-    const std::span<const float> gains = common.gains(mean.elements());
-    figures.least_gain = static_cast<double>(std::ranges::min(gains));
-    figures.most_gain = static_cast<double>(std::ranges::max(gains));
-  }
-  Observations& noted = *plan.team().observations;
-  const Lock lock(noted.mutex);
-  noted.outer = figures;
-}
-
 }  // namespace
 
 SumTranscript* MoveJournal::next_transcript() {
@@ -54,22 +36,16 @@ SumTranscript* MoveJournal::next_transcript() {
   return entries_ ? &transcript_ : nullptr;
 }
 
-void MoveJournal::move(std::optional<CommonModel::Step> step, const CommonModel::Part& result, const Plan& plan,
-                       const OwnMoves* own) {
-  if (own == nullptr) {
-    step ? common_.take(*step, result) : common_.set(result);
-  } else if (common_.take_adaptive(result, *own)) {
-    warn_of_divergence(plan);
-  }
-  if (step == CommonModel::Step::outer && result.count() > 0) note_for_report(common_, result, plan, own != nullptr);
+void MoveJournal::record(const CommonModel::Move& move, const Plan& plan) {
   if (!entries_) return;
+  const CommonModel::Part& result = move.mean;
   const Shape& shape = plan.shape();
   const std::vector<std::byte> encoded = transcript_.encode(plan.codec_spec());
   const bool replays = !transcript_.is_empty() && SumTranscript::gives(encoded, shape, result.values);
   const Bytes bytes = replays ? Bytes(encoded) : result.values;
-  const OwnMoves told = own != nullptr ? *own : OwnMoves();
-  const MoveHead head{!step,
-                      step == CommonModel::Step::outer,
+  const OwnMoves told = move.own != nullptr ? *move.own : OwnMoves();
+  const MoveHead head{move.step == CommonModel::Step::first,
+                      move.step == CommonModel::Step::outer,
                       replays,
                       result.type == common_.precision(),
                       static_cast<std::uint32_t>(shape.dims.size()),
@@ -123,16 +99,27 @@ void MoveJournal::replay_move(ByteReader& reader) {
   } else {
     std::ranges::copy(ByteReader(bytes).take(values.size()), values.begin());
   }
-  const CommonModel::Part result{shape.dtype, values, head.first};
-  if (head.replaces != 0) return common_.set(result);
   OwnMoves own{head.ranks, head.steps};
   while (own.squares.size() < head.squares) own.squares.push_back(reader.get<double>());
-  if (head.squares > 0) return static_cast<void>(common_.take_adaptive(result, own));
-  common_.take(head.is_outer_step != 0 ? CommonModel::Step::outer : CommonModel::Step::flush, result);
+  CommonModel::Step step = head.is_outer_step != 0 ? CommonModel::Step::outer : CommonModel::Step::flush;
+  if (head.replaces != 0) step = CommonModel::Step::first;
+  common_.take({step, {shape.dtype, values, head.first}, head.squares > 0 ? &own : nullptr});
 }
 
 std::uint64_t MoveJournal::checksum() const noexcept {
-  return checksum_of(std::as_bytes(common_.state()));
+  CommonModel::State& state = common_.state();
+  std::uint64_t sum = state.is_known ? 1 : 0;
+  const auto add = [&](Bytes part) {
+    const std::array both = {sum, checksum_of(part)};
+    sum = checksum_of(std::as_bytes(std::span(both)));
+  };
+  add(state.weights);
+  add(state.momentum);
+  for (const Gains::Fragment& fragment : state.gains.fragments()) {
+    add(std::as_bytes(std::span(&fragment.history, 1)));
+    add(std::as_bytes(std::span(fragment.gains)));
+  }
+  return sum;
 }
 
 }  // namespace gossamer

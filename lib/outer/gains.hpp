@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "lib/gossip/outer_optimiser.hpp"
-#include "lib/gossip/saved_value.hpp"
 #include "lib/state/element_range.hpp"
 
 namespace gossamer {
@@ -39,10 +38,25 @@ class Gains {
     }
   };
 
-  static std::size_t floats_for(const std::vector<Arrays>& fragments) noexcept;
-  /// `memory` has floats_for() floats, and must outlive this object. The constructor initialises it.
-  Gains(std::vector<Arrays> fragments, std::span<float> memory);
+  /// The lengths of a fragment's own moves in earlier exchanges.
+  struct History {
+    double exchanges = 0;
+    double sum = 0;
+    double last_jump = 0;  ///< The last length that far exceeded the mean before it.
+    double trust = 1;      ///< Each brake lowers this factor of the bound.
+  };
+  struct Fragment {
+    Arrays arrays;
+    History history;
+    std::vector<float> gains;  ///< Each array has one.
+  };
 
+  Gains() = default;
+  explicit Gains(const std::vector<Arrays>& fragments);
+
+  /// The histories and the gains are saved with the tensor.
+  [[nodiscard]] std::span<Fragment> fragments() noexcept { return fragments_; }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept;
   /// The number of the fragment with these elements. Throws `corrupt` if there is none.
   [[nodiscard]] std::size_t fragment_of(ElementRange elements) const;
   [[nodiscard]] const Arrays& arrays(std::size_t fragment) const noexcept { return fragments_[fragment].arrays; }
@@ -54,19 +68,6 @@ class Gains {
                                std::span<const Products> products);
 
  private:
-  /// The lengths of a fragment's own moves in earlier exchanges.
-  struct History {
-    double exchanges = 0;
-    double sum = 0;
-    double last_jump = 0;  ///< The last length that far exceeded the mean before it.
-    double trust = 1;      ///< Each brake lowers this factor of the bound.
-  };
-  struct Fragment {
-    Arrays arrays;
-    SavedValue<History> history;
-    std::span<float> gains;
-  };
-
   std::vector<Fragment> fragments_;
 };
 

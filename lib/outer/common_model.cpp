@@ -1,4 +1,4 @@
-#include "lib/tensor/common_model.hpp"
+#include "lib/outer/common_model.hpp"
 
 #include <array>
 #include <cstring>
@@ -7,7 +7,7 @@
 #include "base/threads.hpp"
 #include "compress/kernels/inner_product.hpp"
 #include "compress/kernels/kernels.hpp"
-#include "lib/tensor/convert.hpp"
+#include "lib/plan/convert.hpp"
 
 namespace gossamer {
 namespace {
@@ -16,7 +16,6 @@ using kernels::inner_product;
 
 constexpr std::size_t kModelBlock = 1024;  // elements that are worked on together, in the processor's first cache
 
-/// Doubles are kept in an array of floats, and so may only be copied in and out.
 template <typename Real>
 Real number_at(Bytes numbers, std::size_t i) noexcept {
   Real number;
@@ -86,41 +85,40 @@ auto sum_blocks(const CommonModel::Part& part, DType precision, const Look& look
 
 }  // namespace
 
-CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rule, std::vector<Gains::Arrays> fragments)
+CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rule,
+                         const std::vector<Gains::Arrays>& fragments)
     : type_(shape.dtype), count_(shape.count()), rule_(rule) {
-  const bool adapts = rule && rule->is_adaptive;
-  const std::size_t of_model = (rule ? 2 : 1) * count_ * size_of(precision()) / sizeof(float);
-  const std::size_t of_gains = adapts ? Gains::floats_for(fragments) : 0;
-  memory_.resize(of_model + of_gains + 1);
-  if (adapts) gains_.emplace(std::move(fragments), std::span(memory_).subspan(of_model, of_gains));
+  state_.weights.resize(count_ * size_of(precision()));
+  if (rule) state_.momentum.resize(state_.weights.size());
+  if (adapts()) state_.gains = Gains(fragments);
 }
 
-MutableBytes CommonModel::kept(std::size_t first, std::size_t count) noexcept {
+MutableBytes CommonModel::under(const Part& part, std::vector<std::byte>& numbers) const noexcept {
   const std::size_t each = size_of(precision());
-  return std::as_writable_bytes(std::span(memory_)).subspan(first * each, count * each);
+  return std::span(numbers).subspan(part.first * each, part.count() * each);
 }
 
-Bytes CommonModel::kept(std::size_t first, std::size_t count) const noexcept {
+Bytes CommonModel::values(ElementRange elements) const noexcept {
   const std::size_t each = size_of(precision());
-  return std::as_bytes(std::span(memory_)).subspan(first * each, count * each);
+  return std::span(state_.weights).subspan(elements.offset * each, elements.count * each);
 }
 
 void CommonModel::set(const Part& model) noexcept {
-  convert_values(model.type, model.values, precision(), kept(model.first, model.count()));
+  convert_values(model.type, model.values, precision(), under(model, state_.weights));
 }
 
 void CommonModel::get(const Part& model) const noexcept {
   share_pieces(model, [this](const Part& piece) {
-    convert_values(precision(), kept(piece.first, piece.count()), piece.type, piece.values);
+    convert_values(precision(), values(piece.elements()), piece.type, piece.values);
   });
 }
 
 void CommonModel::find_moves(DType type, Bytes model, const Part& moves) const noexcept {
   share_pieces(moves, [&](const Part& piece) {
-    const Bytes values = model.subspan((piece.first - moves.first) * size_of(type), piece.count() * size_of(type));
-    if (type_ != precision()) return find_rounded_moves(type, values, piece);
-    if (values.data() != piece.values.data()) kernels::copy(values, piece.values.data());
-    kernels::add_scaled(type_, piece.values, kept(piece.first, piece.count()), -1);
+    const Bytes own = model.subspan((piece.first - moves.first) * size_of(type), piece.count() * size_of(type));
+    if (type_ != precision()) return find_rounded_moves(type, own, piece);
+    if (own.data() != piece.values.data()) kernels::copy(own, piece.values.data());
+    kernels::add_scaled(type_, piece.values, values(piece.elements()), -1);
   });
 }
 
@@ -136,11 +134,18 @@ void CommonModel::find_rounded_moves(DType type, Bytes model, const Part& moves)
   });
 }
 
-void CommonModel::take(Step step, const Part& moves) noexcept {
+bool CommonModel::take(const Move& move) {
+  if (move.own != nullptr) return take_adaptive(move.mean, *move.own);
+  take_fixed(move.step, move.mean);
+  return false;
+}
+
+void CommonModel::take_fixed(Step step, const Part& moves) noexcept {
+  if (step == Step::first) return set(moves);
   if (step == Step::outer && rule_) return apply(*rule_, moves);
   share_pieces(moves, [&](const Part& piece) {
     read_blocks(piece, precision(), [&](const Part& block) {
-      kernels::add_scaled(block.type, kept(block.first, block.count()), block.values, 1);
+      kernels::add_scaled(block.type, under(block, state_.weights), block.values, 1);
     });
   });
 }
@@ -149,14 +154,14 @@ void CommonModel::apply(const OuterRule& rule, const Part& moves) noexcept {
   const auto apply_to = precision() == DType::float64 ? apply_rule<double> : apply_rule<float>;
   share_pieces(moves, [&](const Part& piece) {
     read_blocks(piece, precision(), [&](const Part& block) {
-      apply_to(rule, block.values, kept(block.first, block.count()), kept(count_ + block.first, block.count()));
+      apply_to(rule, block.values, under(block, state_.weights), under(block, state_.momentum));
     });
   });
 }
 
 const Gains::Arrays& CommonModel::arrays_of(ElementRange fragment) const {
-  if (!gains_) fail(Status::corrupt, "a move is of another outer optimiser than the common model");
-  return gains_->arrays(gains_->fragment_of(fragment));
+  if (!adapts()) fail(Status::corrupt, "a move is of another outer optimiser than the common model");
+  return state_.gains.arrays(state_.gains.fragment_of(fragment));
 }
 
 void CommonModel::find_squares(const Part& moves, std::span<double> squares) const {
@@ -169,20 +174,20 @@ void CommonModel::find_squares(const Part& moves, std::span<double> squares) con
 bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
   const Gains::Arrays& arrays = arrays_of(moves.elements());
   if (own.squares.size() != arrays.size()) fail(Status::corrupt, "a move has other arrays than the common model");
-  const std::size_t fragment = gains_->fragment_of(moves.elements());
-  const bool diverges = gains_->brake_if_diverging(fragment, own);
+  const std::size_t fragment = state_.gains.fragment_of(moves.elements());
+  const bool diverges = state_.gains.brake_if_diverging(fragment, own);
   std::vector<Gains::Products> products(arrays.size());
   for (std::size_t i = 0; i < arrays.size(); ++i) {
     products[i] = sum_blocks(moves.only(arrays[i]), precision(), [&](const Part& block) {
-      const Bytes momenta = kept(count_ + block.first, block.count());
-      const Bytes common = kept(block.first, block.count());
+      const Bytes momenta = under(block, state_.momentum);
+      const Bytes common = under(block, state_.weights);
       return Gains::Products{.m_m = inner_product(block.type, block.values, block.values),
                              .m_u = -inner_product(block.type, block.values, momenta),  // The memory has −u.
                              .u_u = inner_product(block.type, momenta, momenta),
                              .a_a = inner_product(block.type, common, common)};
     });
   }
-  const std::vector<OuterRule> rules = gains_->adapt(*rule_, fragment, own, products);
+  const std::vector<OuterRule> rules = state_.gains.adapt(*rule_, fragment, own, products);
   for (std::size_t i = 0; i < arrays.size(); ++i) apply(rules[i], moves.only(arrays[i]));
   return diverges;
 }
@@ -194,7 +199,7 @@ void CommonModel::follow(Step step, const Part& model) noexcept {
   }
   by_blocks(model, precision(), [&](const Part& block, const Part& moves) {
     find_moves(block.type, block.values, moves);
-    take(step, moves);
+    take_fixed(step, moves);
     get(block);
   });
 }

@@ -1,8 +1,8 @@
 #pragma once
 
+#include "lib/outer/common_model.hpp"
 #include "lib/plan/plan.hpp"
 #include "lib/plan/sums/exact_sum.hpp"
-#include "lib/tensor/common_model.hpp"
 
 namespace gossamer {
 

@@ -6,7 +6,7 @@
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
-#include "lib/tensor/gains.hpp"
+#include "lib/outer/gains.hpp"
 
 namespace gossamer {
 
@@ -20,6 +20,7 @@ class CommonModel {
  public:
   /// What the mean move of the ranks does to a.
   enum class Step {
+    first,  ///< replaces a: the ranks have sent their models
     flush,  ///< is added
     outer,  ///< goes through the outer optimiser, if there is one
   };
@@ -36,9 +37,23 @@ class CommonModel {
       return {type, values.subspan((some.offset - first) * size_of(type), some.count * size_of(type)), some.offset};
     }
   };
+  /// What an exchange does to the elements of its `mean`.
+  struct Move {
+    Step step;
+    Part mean;
+    const OwnMoves* own = nullptr;  ///< It is null unless the step is an outer step of an adaptive rule.
+  };
+  /// All that is saved with the tensor. The numbers have the type precision().
+  struct State {
+    std::vector<std::byte> weights;   ///< These numbers are a.
+    std::vector<std::byte> momentum;  ///< These numbers are −u, the direction of a gradient. They need a rule.
+    Gains gains;                      ///< It has no fragments unless the rule is adaptive.
+    bool is_known = false;
+  };
 
   /// Only an adaptive rule needs the arrays of the `fragments`. A model that is exchanged whole is one fragment.
-  CommonModel(const Shape& shape, const std::optional<OuterRule>& rule, std::vector<Gains::Arrays> fragments = {});
+  CommonModel(const Shape& shape, const std::optional<OuterRule>& rule,
+              const std::vector<Gains::Arrays>& fragments = {});
   CommonModel(CommonModel&&) = delete;
 
   /// The type in which a and u are kept for a tensor of type `type`.
@@ -48,9 +63,15 @@ class CommonModel {
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   /// Only the rule's factors may be changed.
   [[nodiscard]] std::optional<OuterRule>& rule() noexcept { return rule_; }
+  [[nodiscard]] bool adapts() const noexcept { return rule_ && rule_->is_adaptive; }
   /// False until the first exchange has ended.
-  [[nodiscard]] bool is_known() const noexcept { return memory_.back() != 0; }
-  void mark_known() noexcept { memory_.back() = 1; }
+  [[nodiscard]] bool is_known() const noexcept { return state_.is_known; }
+  void mark_known() noexcept { state_.is_known = true; }
+  /// The step of the next exchange.
+  [[nodiscard]] Step next_step(bool flushes) const noexcept {
+    if (!is_known()) return Step::first;
+    return flushes ? Step::flush : Step::outer;
+  }
 
   /// a <- model
   void set(const Part& model) noexcept;
@@ -59,8 +80,9 @@ class CommonModel {
   /// Writes how far `model` is from a, as the tensor's type holds a. `model` has the elements of `moves`.
   /// Its `type` is the tensor's, or that of `moves`. For types of 32 and 64 bits both may be the same memory.
   void find_moves(DType type, Bytes model, const Part& moves) const noexcept;
-  /// Moves a by `moves`, unless that is an outer step of an adaptive rule.
-  void take(Step step, const Part& moves) noexcept;
+  /// Moves a. Returns true if an adaptive rule finds the training diverging. Such a rule takes whole fragments, and
+  /// otherwise throws `corrupt`.
+  bool take(const Move& move);
   /// For gossip that mixes whole models: takes the way to `model` as the move, and replaces `model` by the new a.
   void follow(Step step, const Part& model) noexcept;
 
@@ -68,33 +90,30 @@ class CommonModel {
   [[nodiscard]] const Gains::Arrays& arrays_of(ElementRange fragment) const;
   /// Writes the squared length of each array of `moves`.
   void find_squares(const Part& moves, std::span<double> squares) const;
-  /// Takes the outer step by `moves`. Returns true if the training diverges.
-  bool take_adaptive(const Part& moves, const OwnMoves& own);
-
-  /// These elements of a, in precision().
-  [[nodiscard]] Bytes values(ElementRange elements) const noexcept { return kept(elements.offset, elements.count); }
-  /// The gains of a fragment's arrays. There are none unless the rule is adaptive.
+  /// The gains of a fragment's arrays.
   [[nodiscard]] std::span<const float> gains(ElementRange fragment) const {
-    return gains_ ? gains_->of(gains_->fragment_of(fragment)) : std::span<const float>();
+    return state_.gains.of(state_.gains.fragment_of(fragment));
   }
 
-  /// The memory that is saved with the tensor.
-  [[nodiscard]] std::span<float> state() noexcept { return memory_; }
-  [[nodiscard]] std::size_t memory_bytes() const noexcept { return memory_.size() * sizeof(float); }
+  /// These elements of a, in precision().
+  [[nodiscard]] Bytes values(ElementRange elements) const noexcept;
+  [[nodiscard]] State& state() noexcept { return state_; }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept {
+    return state_.weights.size() + state_.momentum.size() + state_.gains.memory_bytes();
+  }
 
  private:
   void find_rounded_moves(DType type, Bytes model, const Part& moves) const noexcept;
+  void take_fixed(Step step, const Part& moves) noexcept;
+  bool take_adaptive(const Part& moves, const OwnMoves& own);
   void apply(const OuterRule& rule, const Part& moves) noexcept;
-  /// Of `count` numbers in memory_, from number `first` on.
-  [[nodiscard]] MutableBytes kept(std::size_t first, std::size_t count) noexcept;
-  [[nodiscard]] Bytes kept(std::size_t first, std::size_t count) const noexcept;
+  /// Of `numbers`, which are the weights or the momentum, those that belong to the elements of `part`.
+  [[nodiscard]] MutableBytes under(const Part& part, std::vector<std::byte>& numbers) const noexcept;
 
   DType type_;         // the tensor's
   std::size_t count_;  // elements of the model
   std::optional<OuterRule> rule_;
-  // It has a and, with a rule, u, both in precision(); then the memory of the gains; then 1 if a is known, else 0.
-  std::vector<float> memory_;
-  std::optional<Gains> gains_;  // It exists under an adaptive rule.
+  State state_;
 };
 
 }  // namespace gossamer

@@ -1,4 +1,4 @@
-#include "lib/tensor/gains.hpp"
+#include "lib/outer/gains.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -63,21 +63,14 @@ double next_gain(double gain, double cosine, std::uint64_t ranks) noexcept {
 
 }  // namespace
 
-std::size_t Gains::floats_for(const std::vector<Arrays>& fragments) noexcept {
-  std::size_t floats = 0;
-  for (const Arrays& arrays : fragments) floats += SavedValue<History>::kFloats + arrays.size();
-  return floats;
+Gains::Gains(const std::vector<Arrays>& fragments) {
+  for (const Arrays& arrays : fragments) fragments_.push_back({arrays, {}, std::vector<float>(arrays.size(), 1.0F)});
 }
 
-Gains::Gains(std::vector<Arrays> fragments, std::span<float> memory) {
-  for (Arrays& arrays : fragments) {
-    SavedValue<History> history(memory.first(SavedValue<History>::kFloats));
-    const std::span<float> gains = memory.subspan(SavedValue<History>::kFloats, arrays.size());
-    history.set({});
-    std::ranges::fill(gains, 1.0F);
-    memory = memory.subspan(SavedValue<History>::kFloats + gains.size());
-    fragments_.push_back({std::move(arrays), history, gains});
-  }
+std::size_t Gains::memory_bytes() const noexcept {
+  std::size_t bytes = 0;
+  for (const Fragment& each : fragments_) bytes += sizeof each.history + each.gains.size() * sizeof(float);
+  return bytes;
 }
 
 std::size_t Gains::fragment_of(ElementRange elements) const {
@@ -93,20 +86,19 @@ std::size_t Gains::fragment_of(ElementRange elements) const {
 bool Gains::brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexcept {
   const double length = std::sqrt(sum_of(own.squares));
   if (length == 0) return false;
-  History history = fragments_[fragment].history.get();
+  History& history = fragments_[fragment].history;
   const bool jumps = length * history.exchanges > kJump * history.sum && length > kJump * history.last_jump;
   const bool diverges = jumps && history.last_jump > 0;
   if (jumps) history.last_jump = length;
   if (diverges) history.trust *= kBrake;
   history.exchanges += 1;
   history.sum += length;
-  fragments_[fragment].history.set(history);
   return diverges;
 }
 
 std::vector<OuterRule> Gains::adapt(const OuterRule& rule, std::size_t fragment, const OwnMoves& own,
                                     std::span<const Products> products) {
-  const double trust = fragments_[fragment].history.get().trust;
+  const double trust = fragments_[fragment].history.trust;
   double m_m = 0;
   for (const Products& each : products) m_m += each.m_m;
   // Ranks may agree on an array that has far to go, such as a bias. That array may reach a gain of 2 while the ranks

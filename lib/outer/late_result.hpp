@@ -1,0 +1,30 @@
+#pragma once
+
+#include <cstddef>
+#include <vector>
+
+namespace gossamer {
+
+/// The late exchange of a fragment, from its beginning until a call applies it; see Fragments. At most one fragment has
+/// such an exchange.
+struct LateResult {
+  enum class Stage {
+    none,              ///< No later call has anything to apply or to repeat.
+    owed,              ///< The exchange must be made again if the members change.
+    owed_by_newcomer,  ///< The same, and this rank has no x'.
+    arrived            ///< The correction is yet to be applied.
+  };
+
+  Stage stage = Stage::none;
+  std::size_t fragment = 0;  ///< This number has no meaning in the stage `none`.
+  /// These numbers are x' until the mean arrives, and then a − x'. They have the common model's precision, and are as
+  /// many as the longest fragment has. There are none without late=.
+  std::vector<std::byte> correction;
+
+  void enter(Stage next, std::size_t of_fragment) noexcept {
+    stage = next;
+    fragment = of_fragment;
+  }
+};
+
+}  // namespace gossamer

@@ -117,6 +117,9 @@ NEVER_ACCEPTED = "transport=mpi"
 #: Under these features the clock has a say in the bits.
 BY_CLOCK = "call=push", "mixing=pairwise", "staleness", "period", "codec=auto", "topology=auto"
 
+#: These codecs learn from call to call, and mixing=mean takes them.
+LEARNING_CODECS = "powersgd", "lowrank", "gradzip", "gradiveq", "oktopk", "variance"
+
 #: These features delay, distort or amplify the updates, so their user chooses the learning rate anew.
 LOWER_RATE = "codec codec!=identity", "every", "outer outer!=none"
 

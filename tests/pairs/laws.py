@@ -49,6 +49,20 @@ def _keys(job, kind):
     return sorted(key for key, _ in job.features if isinstance(features.KEYS.get(key), kind))
 
 
+def _difference_of_models(run):
+    first, *others = run.results
+    if first.is_one_model and any(each.model.tobytes() != first.model.tobytes() for each in others):
+        return f"the models differ by up to {max(abs(each.model - first.model).max() for each in others):.2g}"
+    return None
+
+
+def _saves_no_codec(job, settings):
+    """The exception of docs/reference/methods/outer_steps.md, under "Codecs"."""
+    flattens = settings["outer"].partition(":")[0] in ("iso", "adaptive")
+    has_fragments = int(settings["fragments"]) > 1 or int(settings["late"]) > 0
+    return runs.call_of(job).has_own_model and settings["on_failure"] == "shrink" and (flattens or has_fragments)
+
+
 class Trial:
     """The checks of one job, which share their short runs."""
 
@@ -184,17 +198,19 @@ class Trial:
     # ---- After a flush there is one model. A resumed job equals the unbroken job -------------------------------------
 
     def has_one_model(self):
-        first, *others = self.run(self.job, self.short).results
-        if first.is_one_model and any(each.model.tobytes() != first.model.tobytes() for each in others):
-            return f"the models differ by up to {max(abs(each.model - first.model).max() for each in others):.2g}"
-        return None
+        return _difference_of_models(self.run(self.job, self.short))
 
-    def resumes(self):
-        unbroken = self.run(self.job, self.short)
+    def resumes(self, job=None):
+        """If a state lacks what the codec has learnt, the job still ends with one model. The state holds all else, so
+        a codec that learns nothing gives the same bits."""
+        job = job or self.job
+        unbroken = self.run(job, self.short)
         checkpoints = tuple(each.checkpoint for each in unbroken.results)
-        resumed = runs.run(self.job, Script(self.short.steps, resumes=checkpoints))
+        resumed = runs.run(job, Script(self.short.steps, resumes=checkpoints))
         if resumed.failure or resumed.of("bits") == unbroken.of("bits"):
             return resumed.failure
+        if job["codec"] in features.LEARNING_CODECS and _saves_no_codec(job, unbroken.results[0].settings):
+            return _difference_of_models(resumed) or self.resumes(job.with_(codec="topk"))
         difference = abs(resumed.results[0].model - unbroken.results[0].model).max()
         return f"resumed after step {self.short.saves_after}, rank 0 ends {difference:.2g} from the unbroken job"
 

@@ -91,7 +91,7 @@ TEST_CASE("the description of a mixed tensor names the algorithm of its outer st
     CHECK_NOTHROW(run_ranks(2, [&](int rank) {
       const CommHandle comm = make_comm(group, rank, sentence("transport=inproc node=off mixing=mean ", row.config));
       const TensorHandle tensor = make_tensor(comm.get(), "w", row.dims, "");
-      std::vector<float> model(Shape{DType::float32, row.dims}.count(), 1);
+      std::vector<float> model(row.dims.size() == 1 ? row.dims[0] : row.dims[0] * row.dims[1], 1);
       ok(goss_mix(tensor.get(), model.data()), "goss_mix");
       std::string text(1 << 14, ' ');
       ok(goss_comm_describe(comm.get(), text.data(), text.size()), "goss_comm_describe");

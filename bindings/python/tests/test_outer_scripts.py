@@ -12,6 +12,7 @@ from pathlib import Path
 import torch
 
 import gossamer
+from gossamer._torch.moments import drop_unfit_moments
 from gossamer._torch.vectors import sides_of
 from gossamer.torch import Group, Outer
 from tests.forks import Arrival, Fork, Job
@@ -188,6 +189,15 @@ class Masters(Case):
                 job = Job(2, self.work, kind, way)
                 self.assertEqual(self.results(job), [[35, -35], [31, -31]], (kind, way))
                 self.assertEqual([each.warnings for each in job.ranks], [[], []])
+
+    def test_that_are_not_named_get_the_weights_of_rank_0_at_the_start(self):
+        def work(rank):
+            model = square(rank).bfloat16()
+            optimizer = MastersInGroups(model.parameters(), lr=1)
+            with Outer(model, f"every=8 {PLAIN}"):
+                return optimizer.param_groups[0]["params"][0]
+
+        self.assertFalse(self.common(Job(2, work)).any())
 
     def test_are_not_moments_that_are_0_like_their_weights(self):
         def work(rank):
@@ -441,6 +451,24 @@ class Checkpoints(Case):
         self.assertEqual(Fork(work).result(), (True, 1))
 
 
+class Moments(Case):
+    def test_of_any_series_of_gradients_stay(self):
+        """Gradients that grow by β₂/β₁ in each step give the largest first moment for the second moment."""
+
+        def work(betas, dtype, scale):
+            weights = torch.nn.Parameter(torch.zeros(3, dtype=dtype))
+            optimizer, dropped = torch.optim.Adam([weights], betas=betas), []
+            for step in range(60):
+                weights.grad = scale * torch.tensor([(betas[1] / betas[0]) ** (step - 60), step == 50, 0], dtype=dtype)
+                optimizer.step()
+                dropped.append(drop_unfit_moments(optimizer))
+            return any(dropped)
+
+        for betas in (0.9, 0.999), (0.9, 0.95), (0.5, 0.9999), (0.99, 0.9):
+            for dtype, scale in (torch.float32, 1e3), (torch.float32, 1e-24), (torch.bfloat16, 1):
+                self.assertFalse(Fork(work, betas, dtype, scale).result(), (betas, dtype, scale))
+
+
 class Wrappers(Case):
     def test_the_optimiser_in_a_wrapper_without_groups_is_healed(self):
         def work():
@@ -466,6 +494,22 @@ class Alone(Case):
 
         self.assertEqual(Fork(work).result(), (1, [1, 1, 1]))
         self.expect_error(Fork(lambda: Outer(square()), WORLD_SIZE="2").result(), "WORLD_SIZE is set", "not RANK")
+
+    def test_a_process_that_meets_other_ranks_later_is_warned_once(self):
+        def work(rank, store, group):
+            del os.environ["RANK"], os.environ["WORLD_SIZE"], os.environ["MASTER_ADDR"]
+            model = square()
+            with Outer(model, "every=2", group) as outer, Group(model, sgd(model), "every=2", group) as members:
+                torch.distributed.init_process_group("gloo", f"file://{store}", rank=rank, world_size=2)
+                for _ in members.steps(6):
+                    outer.step()
+                torch.distributed.barrier()
+
+        for group, warnings in (None, [True, True]), ((0, 1, lambda blob: [blob]), []):
+            with tempfile.TemporaryDirectory() as folder:
+                self.results(job := Job(2, work, f"{folder}/store", group))
+            for each in job.ranks:
+                self.assertEqual(["trains alone" in text for text in each.warnings], warnings)
 
 
 class Example(Case):
@@ -551,6 +595,28 @@ class UnequalSpeeds(Case):
             results = self.results(Job(2, work, keys))
             self.expect_mean(results, 60)
             self.assertTrue(all(set(made) >= {0, 12, 24, 36, 48} for _, made in results))
+
+    def test_a_period_that_is_too_short_for_all_ranks_is_named_once(self):
+        def work(rank, way, slow):
+            """A slow rank sleeps for a whole period in each step."""
+            model, config = square(), f"every=4 period=0.1 {PLAIN}"
+            together = Outer(model, config) if way == "Outer" else Group(model, sgd(model), f"{config} {MEMBERS}")
+            with together:
+                made = 0
+                for _ in iter(lambda: together.steps, 24) if way == "Outer" else together.steps(24):
+                    time.sleep(0.1 * (rank in slow))
+                    model.weight.data += rank
+                    made += 1
+                    if way == "Outer":
+                        together.step()
+            return made
+
+        for way in "Outer", "Group":
+            self.assertEqual(self.results(job := Job(2, work, way, [0, 1])), [6, 6])
+            self.assertEqual(["period=0.1 rank 0 has made only 3 of 12" in each for each in job.ranks[0].warnings], [1])
+            made, _ = self.results(job := Job(2, work, way, [1]))
+            if made >= 22:  # On a busy machine rank 0 may be slow, too.
+                self.assertEqual([each.warnings for each in job.ranks], [[], []])
 
     def test_all_ranks_reach_the_multiples_of_every_after_a_load(self):
         def work(rank, way):

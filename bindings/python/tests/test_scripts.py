@@ -79,6 +79,12 @@ OPTIMISERS = {
     "masters": Masters,
 }
 CHANGES = ["load", "load on one rank", "NaN", "unfreeze"]
+#: What a restart under outer steps may load by mistake, with the words of the warning.
+MISTAKES = {
+    "moments of two ranks": "come from different ranks",
+    "no weights": "has other weights than when",
+    "local layers of rank 0": "has the 'own' of rank 0",
+}
 ENDINGS = ["last step", "early stop", "restart", "restart from one rank", "newcomer"]
 
 
@@ -99,6 +105,8 @@ class Script:
     toggles: bool  #: freezes a layer after each step of the optimiser
     has_teacher: bool  #: a frozen moving average
     has_local: bool
+    swaps_at: int  #: the step after which other weights are swapped in for a checkpoint, and out again
+    mistake: str
 
     @classmethod
     def of(cls, seed):
@@ -127,7 +135,12 @@ class Script:
         toggles, has_teacher, has_local = (draw.random() < 0.5 for _ in range(3))
         layers = toggles and way != "State", has_teacher and is_outer and ending != "newcomer", has_local and is_outer
         end = changes, ending, draw.randrange(10, 13)
-        return cls(seed, way, draw.choice([2, 3]), dtype, *settings, *flags, *end, *layers)
+        size, swaps_at = draw.choice([2, 3]), draw.randrange(6, 9) if is_outer else None
+        restarts = is_outer and ending.startswith("restart")
+        mistake = [None, "moments of two ranks", "no weights"][seed % 3] if restarts else None
+        if mistake == "moments of two ranks":
+            dtype, settings = torch.float64, (settings[0], "AdamW", settings[2])
+        return cls(seed, way, size, dtype, *settings, *flags, *end, *layers, swaps_at, mistake)
 
     @property
     def takes_outer_steps(self):
@@ -137,6 +150,13 @@ class Script:
     def config(self):
         outer = f"every={self.every} outer=nesterov:rate=1,momentum={MOMENTUM}" if self.takes_outer_steps else ""
         return f"codec={self.codec} node=off min_compress=0 timeout=120 {outer}"
+
+    def mistakes(self):
+        """Those of which the restarted job must warn."""
+        shares_local = (self.way, self.ending, self.has_local) == ("Outer", "restart from one rank", True)
+        if shares_local and self.mistake != "no weights":
+            return {self.mistake, "local layers of rank 0"} - {None}
+        return {self.mistake} - {None}
 
     def refusal(self):
         """The words of the error with which the script must end, or None."""
@@ -199,6 +219,19 @@ def change(script, number, model, is_last_rank):
     return loads
 
 
+def save_with_other_weights(script, model, together):
+    own = copy.deepcopy(model.state_dict())
+    model.load_state_dict(checkpoint_of(script), strict=False)
+    together.state_dict()
+    model.load_state_dict(own)
+
+
+def set_moments(optimizer, first, second):
+    for state in optimizer.state.values():
+        state["exp_avg"].fill_(first)
+        state["exp_avg_sq"].fill_(second)
+
+
 def has_nan_gradients(script, number):
     return script.changes.get(number) == "NaN" and not script.takes_outer_steps
 
@@ -231,7 +264,10 @@ def run(rank, script, saved, arrival, device_of):
     if saved:
         model.frozen.requires_grad_("unfreeze" in script.changes.values())
         for each, state in zip((model, optimizer, together), saved[rank if script.ending == "restart" else 0]):
-            each.load_state_dict(state)
+            if each is not model or script.mistake != "no weights":
+                each.load_state_dict(state)
+        if script.mistake == "moments of two ranks":  # The rank of the second moments has never had a gradient.
+            set_moments(optimizer, 5, 0)
         if script.optimiser == "masters":
             optimizer.follow()
     if script.way.startswith("Group"):
@@ -253,6 +289,8 @@ def run(rank, script, saved, arrival, device_of):
         if script.takes_outer_steps or bool(model.weight.grad.float().isfinite().all()):
             optimizer.step()
         change(script, step.number, model, is_last_rank)
+        if step.number == script.swaps_at:
+            save_with_other_weights(script, model, together)
         model.first.requires_grad_(not script.toggles)
         if script.way == "Outer":
             together.step()
@@ -408,6 +446,9 @@ def with_outer_steps(script, plan):
             oracle.flush()
             for optimizer in oracle.optimizers[1:]:
                 optimizer.load_state_dict(copy.deepcopy(oracle.optimizers[0].state_dict()))
+        if number == script.ends_at and script.mistake == "moments of two ranks":
+            for optimizer in oracle.optimizers:
+                set_moments(optimizer, 0, 0)
     oracle.flush()
     return values_of(oracle.models[0]) | {name: getattr(oracle.models[0], name).detach() for name in ("teacher", "own")}
 
@@ -431,6 +472,10 @@ class Scripts(unittest.TestCase):
             with self.subTest(script):
                 self.check(script)
 
+    def test_the_usual_seeds_make_each_mistake(self):
+        scripts = [each for each in map(Script.of, range(Scripts.seeds)) if not each.refusal()]
+        self.assertEqual(set().union(*(each.mistakes() for each in scripts)), set(MISTAKES))
+
     def check(self, script):
         arrival = Arrival(2 * script.every) if script.ending == "newcomer" and not script.refusal() else None
         job = Job(script.size, run, script, None, arrival, self.device_of)
@@ -444,8 +489,13 @@ class Scripts(unittest.TestCase):
         if script.ending.startswith("restart"):
             self.expect_no_errors(jobs[0])
             saved = [checkpoint for *_, checkpoint in jobs[0]]
-            jobs.append(Job(script.size, run, script, saved, None, self.device_of).results())
+            job = Job(script.size, run, script, saved, None, self.device_of)
+            jobs.append(job.results())
         self.expect_no_errors(jobs[-1])
+        said = " ".join(text for each in job.ranks for text in each.warnings)
+        self.assertEqual({mistake for mistake, words in MISTAKES.items() if words in said}, script.mistakes(), said)
+        if script.mistake == "no weights":
+            return None
         models = [model for _, model, _ in jobs[-1]]
         for model in models[1:]:
             differing = [name for name, each in model.items() if bytes_of(each) != bytes_of(models[0][name])]

@@ -13,9 +13,9 @@ from .._core.closing import Closing
 from .._core.communicator import Stats, Step, as_weight
 from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
-from .._core.groups import or_alone
 from .._core.report import Report
 from .._training.rules import Rule
+from .._training.watches import SolitudeWatch
 from .earlier_keys import accept_earlier_keys
 from .gradient_member import GradientMember
 from .islands import unwrapped
@@ -88,7 +88,8 @@ class Group(Closing):
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
         device, config = device_of(module.parameters()), with_defaults(config, on_failure="shrink")
-        self.comm = comm_for(device, config, or_alone(group, config, may_join=True))
+        self._solitude = SolitudeWatch(group, config, may_join=True)
+        self.comm = comm_for(device, config, self._solitude.group)
         self._member: Member = (
             OuterMember(self.comm, weights, masters, keep)
             if is_outer
@@ -109,6 +110,7 @@ class Group(Closing):
             start: The number of the first step. The default is 0, or after `load_state_dict` the step that follows the
                 checkpoint.
         """
+        self._solitude.check()
         return self._member.steps(stop, start)
 
     def average(self, weight: Optional[float] = None) -> Optional[float]:

@@ -57,6 +57,8 @@ class MasterWeights:
             has_masters = self._halves() and own.isdisjoint(map(id, theirs)) and any(map(_is_wide, theirs))
             if has_masters and not self._masters_in(optimiser) and not self._has_owners():
                 refuse(self._complaint(optimiser))
+        if not optimisers.named and self._halves():  # The first step would undo the common beginning.
+            optimisers.add(each for each in optimisers.others() if self._masters_in(each))
 
     def foreign_parameters(self) -> list[torch.Tensor]:
         """What the optimisers train besides the module's parameters and their masters."""

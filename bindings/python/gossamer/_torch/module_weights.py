@@ -69,6 +69,7 @@ class ModuleWeights(Weights):
         self.selection = Selection(module, local)
         self.shard = shard
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
+        self.loaded_about: Mapping[str, Any] = {}  #: of the state that was loaded last, until `FirstStep` takes it
         self._is_fixed = is_fixed
         self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
         self._has_other_sides = False  # than the registered vectors
@@ -78,6 +79,7 @@ class ModuleWeights(Weights):
         self._frozen_steps: dict[str, int] = {}  # for how long each exchanged parameter has been frozen and unchanged
         self._long_frozen: set[str] = set()
         self._loads: dict[int, tuple[int, Optional[int]]] = {}  # checksums before the first load and after the last
+        self._copies_before_loads: dict[int, torch.Tensor] = {}  # They return if the program puts its weights back.
         self._hooks: list[Any] = []
 
     @property
@@ -132,7 +134,11 @@ class ModuleWeights(Weights):
         self.selection.keep_only([*active, *(name for theirs in frozen for name in theirs)])
 
     def about(self) -> dict[str, Any]:
-        about = {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
+        about: dict[str, Any] = {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
+        if not self._is_fixed:  # A Group saves a checksum with its progress.
+            about["checksum"] = self.checksum()
+        if not self._is_fixed and self.trained_alone():
+            about["local_checksum"] = self.local_checksum()
         return {**about, "takes_ignored": True} if self.selection.takes_ignored else about
 
     def resume(self, about: Mapping[str, Any]) -> None:
@@ -142,15 +148,18 @@ class ModuleWeights(Weights):
             self.selection.keep_only(about.get("names", self.selection.trained()))
             did_split, self._splits_stacks = self._splits_stacks, about.get("splits_stacks", False)
             self._has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
+        self.loaded_about = about
         self._frozen_steps = {}
         self._limits.forget()
 
     def have_changed(self) -> bool:
         return self._has_other_sides or self.selection.change() is not None
 
-    def were_loaded(self) -> bool:
+    def were_loaded(self, *, forgets: bool = True) -> bool:
         """Not if the program has put the weights back, as after a validation with averaged weights."""
-        loads, self._loads = self._loads, {}
+        loads = self._loads
+        if forgets:
+            self._loads, self._copies_before_loads = {}, {}
         return any(before != after for before, after in loads.values())
 
     def are_finite(self) -> bool:
@@ -158,6 +167,16 @@ class ModuleWeights(Weights):
 
     def checksum(self) -> int:
         return checksum_of(self.parameters.values())
+
+    def snapshot_checksum(self) -> int:
+        """What `checksum` was after the last exchange or load."""
+        copies = (self._copies[id(each)].to(real(each).dtype) for each in self.parameters.values())
+        return checksum(fingerprint(each, self._piece).to_bytes(8, "little", signed=True) for each in copies)
+
+    def local_checksum(self) -> int:
+        """Of the parameters that this rank trains alone."""
+        trained = self.selection.trained()
+        return checksum_of(trained[name] for name in self.trained_alone() if has_values(trained[name]))
 
     def saved_checksum(self) -> int:
         """The checksum that a saved state has. It copies the weights to the host."""
@@ -209,10 +228,16 @@ class ModuleWeights(Weights):
             return
         self._limits.forget()
         values = values.detach().to(parameter.dtype)
-        before = self._loads[id(parameter)][0] if id(parameter) in self._loads else fingerprint(parameter, self._piece)
+        key, is_first = id(parameter), id(parameter) not in self._loads
+        before = fingerprint(parameter, self._piece) if is_first else self._loads[key][0]
         # torch.distributed.checkpoint first writes into the parameters, and then loads them into themselves.
         is_written = real(values).data_ptr() == real(parameter).data_ptr() and real(values).numel() > 0
-        self._loads[id(parameter)] = before, None if is_written else fingerprint(values, self._piece)
-        copy = self._copies.get(id(parameter))
-        if copy is not None and copy.shape == real(values).shape:
-            copy.copy_(real(values))
+        after = None if is_written else fingerprint(values, self._piece)
+        self._loads[key] = before, after
+        copy = self._copies.get(key)
+        if copy is None or copy.shape != real(values).shape:
+            return
+        if is_first and not is_written and self._has_moved(parameter):
+            self._copies_before_loads[key] = copy.clone()
+        is_put_back = before == after and key in self._copies_before_loads
+        copy.copy_(self._copies_before_loads[key] if is_put_back else real(values))

@@ -13,16 +13,18 @@ from .._core.communicator import Comm, Stats
 from .._core.config import final_word, with_outer_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
-from .._core.groups import or_alone
 from .._core.news import tell_of_own_checkpoint, warn_for_job
 from .._core.report import Report
 from .._training.outer_steps import OuterSteps
 from .._training.rules import Rule, has_period
+from .._training.watches import SolitudeWatch
 from .earlier_keys import accept_earlier_keys
+from .first_step import FirstStep
 from .islands import Island
 from .large_states import with_bytes
 from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
+from .moments import save_moments_of_one_rank
 from .optimisers import OneOrSeveral, Optimisers, hides_its_groups
 from .placement import device_of
 from .selection import expect_known
@@ -76,7 +78,7 @@ class Outer(Closing):
     weights, and freeze, unfreeze, replace or cast layers, at any time: the next exchange then begins anew.
 
     Args:
-        module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island, but not all ranks.
+        module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
         config: Settings as text (docs/configuration.md). Unless the text names these keys, it gets
             `mixing=mean outer=adaptive`. Under another `mixing=` it gets `outer=nesterov:rate=1,momentum=0.75`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
@@ -113,7 +115,10 @@ class Outer(Closing):
         self._masters = MasterWeights(island.module, optimisers)
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
-            self.comm = Comm(with_outer_defaults(config) + quiet, or_alone(island.peers(group), config))
+            self._solitude = SolitudeWatch(island.peers(group), config)
+            self.comm = Comm(with_outer_defaults(config) + quiet, self._solitude.group)
+        if self.comm.size == 1:
+            island.warn_if_only_one()
         if self._masters.foreign_parameters():
             warn_for_job(
                 self.comm,
@@ -129,6 +134,8 @@ class Outer(Closing):
             if self._kept is not None:
                 self._kept.share(0, moments=False)
                 self._weights.were_loaded()  # A kept object may have loaded the module.
+        self._first_step = FirstStep(self.comm, self._weights)
+        self._first_step.expect()
 
     @property
     def steps(self) -> int:
@@ -143,6 +150,7 @@ class Outer(Closing):
         A rank whose weights have NaN or Inf warns, drops its steps since the last exchange, and gets the common model.
         If that happens in ten exchanges in a row, the rank raises an `Error` with the status NUMERIC.
         """
+        self._first_step.end()
         self._masters.check()
         with self._exchanging() if self._steps.is_due() else contextlib.nullcontext():
             self._steps.step()
@@ -151,6 +159,7 @@ class Outer(Closing):
         """Gives all ranks the same model: the mean of their parameters, as far as the codec carries it, and the buffers
         of rank 0. Frozen parameters and kept objects that differ get their mean. All ranks call it in the same step,
         before the model is evaluated or saved, and after the last step."""
+        self._first_step.end()
         with self._exchanging():
             self._steps.flush()
             if self._kept is not None:
@@ -161,12 +170,14 @@ class Outer(Closing):
         without momentum. `load_state_dict` of the module needs no such call. If only some ranks call it, all ranks get
         the parameters of the first of those."""
         self._island.reshard()
+        self._weights.loaded_about = {}
         self._steps.reset()
 
     def state_dict(self) -> dict[str, bytes]:
         """Returns the common model, its momentum and this rank's residuals. Save that state with the module. After a
         flush the state of one rank is enough, or under FSDP2 the states of one island."""
         accept_earlier_keys()
+        save_moments_of_one_rank()
         self._island.reshard()
         return self._steps.state_dict()
 
@@ -175,6 +186,7 @@ class Outer(Closing):
         All ranks load a state. Any number of ranks may load the same state."""
         self._island.reshard()
         self._steps.load_state_dict(with_bytes(state))
+        self._first_step.expect()
         self._hand_round([])
         if not self._island.is_parallel or torch.distributed.get_rank() == 0:  # Each shard has a rank 0 of its own.
             tell_of_own_checkpoint(self.comm, self.steps)
@@ -189,12 +201,15 @@ class Outer(Closing):
 
     def close(self) -> None:
         """Ends the connections, after the last step. Does not flush."""
+        self._first_step.close()
         self._weights.close()
         self.comm.close()
 
     @contextlib.contextmanager
     def _exchanging(self) -> Iterator[None]:
         self._island.reshard()
+        self._solitude.check()
+        save_moments_of_one_rank()
         self.comm.set_step(self.steps)
         shares = self._weights.shares
         with self._masters.writing():

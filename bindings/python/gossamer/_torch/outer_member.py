@@ -14,6 +14,7 @@ from .._training.rules import Rule
 from .master_weights import MasterWeights
 from .member import Member, Phase
 from .module_weights import VECTORS, ModuleWeights
+from .moments import drop_unfit_moments, mend_loaded_moments, save_moments_of_one_rank
 
 
 class OuterMember(Member):
@@ -39,6 +40,10 @@ class OuterMember(Member):
     def reset(self) -> None:
         self._exchanges.reset()
 
+    def state_dict(self) -> dict[str, bytes]:
+        save_moments_of_one_rank()
+        return super().state_dict()
+
     def close(self) -> None:
         try:
             if self._phase is Phase.IN_LOCAL_STEP and not self._change():
@@ -52,6 +57,9 @@ class OuterMember(Member):
         return super()._was_loaded_before_start() or self._exchanges.is_loaded
 
     def _start(self, resumes: bool) -> None:
+        save_moments_of_one_rank()
+        for optimiser in self._weights.optimisers:
+            mend_loaded_moments(optimiser)
         if resumes:
             self._exchanges.snapshot_weights()
         else:
@@ -127,7 +135,9 @@ class OuterMember(Member):
         """Leaves out the steps before the next exchange if the period is over."""
         progress = self._progress
         left = min(self.comm._steps_until_due(progress.local_steps) - 1, progress.stop - progress.steps)
-        if self._exchanges.is_due():
+        is_over = self._exchanges.is_due()
+        self._exchanges.period.count(left_out=left if is_over else 0)
+        if is_over:
             progress.steps += left
             progress.local_steps += left
         elif left > 0:
@@ -198,3 +208,5 @@ class OuterMember(Member):
     def _accept_weights(self) -> None:
         super()._accept_weights()
         self._exchanges.accept_weights()
+        for optimiser in self._weights.optimisers:  # A newcomer gets a part of each member's moments.
+            drop_unfit_moments(optimiser)

@@ -23,6 +23,7 @@ class Note(NamedTuple):
     changed: int = 0  #: the program trains other parameters than before
     frozen: int = 0  #: some exchanged parameters have been frozen for a whole period
     nonfinite: int = 0  #: the weights were not finite
+    cut_short: int = 0  #: period= has made the rank leave out most of its steps
     new: int = 0  #: a newcomer that has yet to compare its state with the members'
     idle: int = 0  #: a newcomer that lacks a part of that state, and so contributes nothing
     steps: int = 0  #: with the next field: the Progress of a member under outer steps, for newcomers that follow
@@ -46,9 +47,9 @@ class Notes:
     """Sums the ranks' notes by one small all-reduce. Unlike an all-gather it need not block, and a step of a group
     makes it again when a member dies. counts: how many further numbers each rank adds."""
 
-    def __init__(self, comm: Comm, counts: int = 0) -> None:
+    def __init__(self, comm: Comm, counts: int = 0, name: str = "notes") -> None:
         self._numbers = array.array("d", [0] * (len(Note()) + 3 + counts + 1))
-        self._tensor = comm.tensor("notes", shape=[len(self._numbers)], dtype="float64", codec="identity")
+        self._tensor = comm.tensor(name, shape=[len(self._numbers)], dtype="float64", codec="identity")
         self._request: Optional[Request] = None
 
     @property

@@ -20,7 +20,7 @@ from .._core.communicator import Comm
 from .._core.errors import Error, Status, refuse
 from .._core.pickles import NO_STATE, is_state
 from .notes import Note, Notes, Tally
-from .watches import NonFiniteWatch, SameStepsWatch
+from .watches import NonFiniteWatch, PeriodWatch, SameStepsWatch
 from .weights import Vector, Weights
 
 ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
@@ -74,6 +74,7 @@ class OuterSteps:
         self._last_exchange_step = 0  # `steps` at the last exchange
         self._nonfinite = NonFiniteWatch(comm, weights)
         self._same_steps = SameStepsWatch(comm, weights)
+        self.period = PeriodWatch(comm)
         self._register()
 
     # ---- Ranks that stay together ----------------------------------------------------------------------------------
@@ -100,7 +101,10 @@ class OuterSteps:
     def step(self) -> None:
         """Counts a local step, and makes the exchange that is due."""
         self.notice_loads()
-        if self.is_due():
+        is_due = self.is_due()
+        if self.has_period:
+            self.period.count(left_out=self._comm._steps_until_due(self.steps_since_anew) - 1 if is_due else 0)
+        if is_due:
             self._synchronise(flushes=False)
         else:
             self.count()
@@ -135,6 +139,7 @@ class OuterSteps:
         elif not mine.changed:
             self.snapshot_weights()
         self._same_steps.judge(tally)
+        self.period.judge(tally.notes)
         self._nonfinite.warn()
         return tally.notes
 
@@ -231,7 +236,10 @@ class OuterSteps:
         """The keys are always the same, as torch.distributed.checkpoint needs them."""
         has_changed = self._weights.have_changed()
         state = {each.tensor.name: NO_STATE if has_changed else each.save() for each in self._vectors}
-        about = {"begins_anew": has_changed or self.is_loaded, "steps": self.steps, "rank": self._comm.rank}
+        # The origin stays, since the program may yet put its own weights back.
+        may_begin_anew = self._origin is Origin.TRAINED and self._notes is not None
+        is_loaded = self._origin is Origin.LOADED or (may_begin_anew and self._weights.were_loaded(forgets=False))
+        about = {"begins_anew": has_changed or is_loaded, "steps": self.steps, "rank": self._comm.rank}
         return {**state, self._about_key(): json.dumps({**about, **self._weights.about()}).encode()}
 
     def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
@@ -282,9 +290,13 @@ class OuterSteps:
         has_frozen = self._weights.have_rested(local_steps, math.inf if self._notes is None else self._every)
         has_changed = self._weights.have_changed()
         is_finite = self._nonfinite.check()
-        nonfinite = self._nonfinite.needs_healing
         return is_finite, note._replace(
-            flushes=flushes, loaded=is_loaded, changed=has_changed, frozen=has_frozen, nonfinite=nonfinite
+            flushes=flushes,
+            loaded=is_loaded,
+            changed=has_changed,
+            frozen=has_frozen,
+            nonfinite=self._nonfinite.needs_healing,
+            cut_short=self.period.is_cut_short,
         )
 
     def _read(self, flushes: bool, contributes: bool) -> None:

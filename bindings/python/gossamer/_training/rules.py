@@ -15,23 +15,10 @@ class Rule(enum.Enum):
     """A rule has the class that refuses, a feature, the feature that does not go with the first, and the message.
     Words in braces stand for the user's values. tools/reference/specs_page.py reads the first three texts."""
 
-    OUTER_IN_DDP = (
-        "torch.Outer",
-        "outer steps",
-        "DistributedDataParallel of all ranks",
-        "DistributedDataParallel exchanges gradients in every step: give Outer the module without it, or give the "
-        "wrapper a process_group of one island's ranks",
-    )
-    OUTER_IN_FSDP = (
-        "torch.Outer",
-        "outer steps",
-        "FSDP2 over all ranks",
-        "FSDP2 exchanges gradients among all ranks in every step: give fully_shard one island's mesh",
-    )
     HIDDEN_DDP = (
         "torch.Outer",
         "outer steps",
-        "a module that is also inside a DistributedDataParallel of all ranks",
+        "the module inside a DistributedDataParallel of all ranks",
         "the module is inside a DistributedDataParallel, which averages the gradients in every step: take outer steps "
         "without that wrapper, or register PyTorch's noop_hook on the wrapper",
     )

@@ -1,4 +1,4 @@
-"""What the exchanges of outer steps show to be wrong with a training."""
+"""What the exchanges show to be wrong with a training."""
 
 from __future__ import annotations
 
@@ -7,12 +7,14 @@ from typing import Optional
 
 from .._core.communicator import Comm
 from .._core.errors import Error, Status
+from .._core.groups import ALONE, Group, of_all_ranks, or_alone
 from .._core.news import warn_for_job
-from .notes import Tally
+from .notes import Note, Tally
 from .weights import Weights
 
 _MOST_NONFINITE_EXCHANGES = 10  # in a row; a rank that is not healed by then never will be
 _MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
+_LEAST_PERIODS = 3  # before a rank judges its speed; the first steps may wait for a compiler
 
 
 class NonFiniteWatch:
@@ -89,6 +91,61 @@ class SameStepsWatch:
                 self._comm,
                 "gossamer: all ranks have made the same local steps, so outer steps gain nothing from the other ranks. "
                 "Give each rank data of its own, and do not average the gradients",
+                RuntimeWarning,
+                stacklevel=2,
+            )
+
+
+class PeriodWatch:
+    """Under period= a slow rank leaves out steps. If all ranks leave out most steps, the period is too short."""
+
+    def __init__(self, comm: Comm) -> None:
+        self._comm = comm
+        self._every = int(comm.config_value("every"))
+        self._made = self._counted = 0  # steps of this process
+        self._has_warned = False
+
+    def count(self, left_out: int) -> None:
+        """For each step that this rank has made. left_out: the steps that the count has skipped after that step."""
+        self._made += 1
+        self._counted += 1 + left_out
+
+    @property
+    def is_cut_short(self) -> bool:
+        return self._counted >= _LEAST_PERIODS * self._every and 2 * self._made < self._counted
+
+    def judge(self, heard: Note) -> None:
+        if self._has_warned or not 0 < heard.cut_short == heard.ranks:
+            return
+        self._has_warned = True
+        made = f"has made only {self._made} of {self._counted} steps"
+        cure = f"set period= to the seconds in which the fastest rank makes {self._every} steps"
+        start = f"gossamer: under period={self._comm.config_value('period')} rank {self._comm.rank} {made}"
+        if heard.ranks == self._comm.size:
+            warn_for_job(self._comm, f"{start}, and no rank has made half of them: {cure}", RuntimeWarning, 2)
+        else:  # Under gossip with neighbours a rank hears only its own note.
+            warnings.warn(f"{start}. If all ranks say so, {cure}", RuntimeWarning, stacklevel=2)
+
+
+class SolitudeWatch:
+    """A process without a launcher is a single rank. That is a mistake if the process meets other ranks later.
+
+    Attributes:
+        group: What `or_alone` makes of the arguments.
+    """
+
+    def __init__(self, group: Group, config: str, *, may_join: bool = False) -> None:
+        self.group = or_alone(group, config, may_join=may_join)
+        self._config = config
+        self._is_alone_unasked = group is None and self.group is ALONE
+
+    def check(self) -> None:
+        others = of_all_ranks(self._config) if self._is_alone_unasked else None
+        if others is not None and others.size() > 1:
+            self._is_alone_unasked = False
+            warnings.warn(
+                f"gossamer: this process trains alone, although torch.distributed has {others.size()} ranks. Call "
+                "init_process_group before you give the module to Gossamer. To train alone, pass a group= of one rank",
                 RuntimeWarning,
                 stacklevel=2,
             )

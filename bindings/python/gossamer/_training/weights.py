@@ -49,8 +49,8 @@ class Weights(abc.ABC):
         """Whether weights were frozen, unfrozen, replaced or cast since `register`."""
 
     @abc.abstractmethod
-    def were_loaded(self) -> bool:
-        """Whether the program has loaded other values since the last call of this method."""
+    def were_loaded(self, *, forgets: bool = True) -> bool:
+        """Whether the program has loaded other values since the last call of this method that forgets."""
 
     @abc.abstractmethod
     def are_finite(self) -> bool: ...

@@ -111,8 +111,10 @@ class _ModelWeights(Weights):
     def have_changed(self) -> bool:
         return list(map(id, self.trained())) != list(map(id, self._registered))
 
-    def were_loaded(self) -> bool:
-        is_loaded, self._is_loaded = self._is_loaded, False
+    def were_loaded(self, *, forgets: bool = True) -> bool:
+        is_loaded = self._is_loaded
+        if forgets:
+            self._is_loaded = False
         return is_loaded
 
     def are_finite(self) -> bool:

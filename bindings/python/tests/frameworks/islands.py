@@ -5,11 +5,13 @@ import copy
 import shutil
 import tempfile
 import unittest
+import warnings
 
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from torch import nn
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from torch.nn.parallel import DistributedDataParallel
@@ -51,6 +53,20 @@ def sgd(net):
     return torch.optim.SGD(net.parameters(), lr=0.05)
 
 
+def adamw(net):
+    return torch.optim.AdamW(net.parameters(), lr=0.01)
+
+
+@contextlib.contextmanager
+def warnings_of_gossamer():
+    """The list is filled at the end."""
+    texts = []
+    with warnings.catch_warnings(record=True) as said:
+        warnings.simplefilter("always")
+        yield texts
+    texts += [str(each.message) for each in said if "gossamer:" in str(each.message)]
+
+
 def oracle(islands, steps):
     nets = [Net(0) for _ in islands]
     for step in range(steps):
@@ -73,15 +89,15 @@ def everybodys(value):
 
 
 class Training(contextlib.AbstractContextManager):
-    def __init__(self, way, config=PLAIN, group=None):
-        self.net = self.wrapped = Net(seed=RANK // len(ISLANDS[way][0]))
+    def __init__(self, way, config=PLAIN, group=None, optimiser=sgd, mesh=MESH):
+        self.net = self.wrapped = Net(seed=RANK // len(ISLANDS[way][0]) if mesh is MESH else 0)
         if way in ("DDP", "unequal"):
-            ranks = MESH["gpus"].get_group() if way == "DDP" else UNEQUAL
+            ranks = mesh["gpus"].get_group() if way == "DDP" else UNEQUAL
             self.wrapped = DistributedDataParallel(self.net, process_group=ranks)
         else:
             for each in self.net.b, self.net:
-                fully_shard(each, mesh=MESH["gpus"] if way == "FSDP2" else REPLICAS)
-        self.optimizer = sgd(self.net)
+                fully_shard(each, mesh=mesh["gpus"] if way == "FSDP2" else REPLICAS)
+        self.optimizer = optimiser(self.net)
         self.outer = Outer(self.wrapped, config, group, optimizer=self.optimizer)
 
     def train(self, stop):
@@ -96,6 +112,19 @@ class Training(contextlib.AbstractContextManager):
         self.outer.flush()
         parts = [each.full_tensor() if hasattr(each, "full_tensor") else each for each in self.net.parameters()]
         return torch.cat([each.detach().flatten() for each in parts])
+
+    def moments(self):
+        """This rank's shards."""
+        found = [state[name] for state in self.optimizer.state.values() for name in ("exp_avg", "exp_avg_sq")]
+        return [each.to_local() if hasattr(each, "to_local") else each for each in found]
+
+    def use_checkpoint(self, call, folder):
+        """As the manual says. call: dcp.save or dcp.load."""
+        self.optimizer.zero_grad()
+        weights, moments = get_state_dict(self.net, self.optimizer)
+        call({"model": weights, "optimizer": moments, "outer": self.outer}, checkpoint_id=folder)
+        if call is dcp.load:
+            set_state_dict(self.net, self.optimizer, model_state_dict=weights, optim_state_dict=moments)
 
     def __exit__(self, *_):
         self.outer.close()
@@ -167,6 +196,66 @@ class Islands(unittest.TestCase):
             dist.barrier()
             shutil.rmtree(folder, ignore_errors=True)
 
+    def test_a_distributed_checkpoint_has_all_moments_of_the_first_island(self):
+        for way in "FSDP2", "DDP", "hybrid":
+            folder = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0]
+            config = f"every={EVERY} outer=nesterov node=off"
+            with Training(way, config, optimiser=adamw) as training:
+                training.train(7)
+                training.use_checkpoint(dcp.save, folder)
+                for own, first in zip(training.moments(), everybodys(training.moments())[RANK % 2]):
+                    own.copy_(first)
+                wanted = training.train(14)
+            with warnings_of_gossamer() as said, Training(way, config, optimiser=adamw) as training:
+                training.use_checkpoint(dcp.load, folder)
+                self.assertLess(float((training.train(14) - wanted).abs().max()), 1e-13, way)
+            self.assertEqual(said, [])
+            with warnings_of_gossamer() as said, Training(way, config, optimiser=adamw) as training:
+                training.use_checkpoint(dcp.load, folder)
+                training.moments()[1].zero_()  # as if the second moment were that of another island
+                self.assertLess(float((training.train(14) - wanted).abs().max()), 1, way)
+            self.assertEqual(["come from different ranks" in each for each in said], [True])
+            dist.barrier()
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def test_a_state_without_its_weights_is_named_but_not_weights_that_are_loaded_in_place(self):
+        for way in "FSDP2", "DDP":
+            with Training(way) as training:
+                training.train(7)
+                weights, state = copy.deepcopy(training.net.state_dict()), training.outer.state_dict()
+            for loads in False, True:
+                with warnings_of_gossamer() as said, Training(way) as training:
+                    training.outer.load_state_dict(state)
+                    get_state_dict(training.net, training.optimizer)  # makes a step with the learning rate 0
+                    for name, each in training.net.state_dict().items() if loads else ():
+                        each.copy_(weights[name])
+                    training.train(9)
+                exchanges = way == "FSDP2" or RANK % 2 == 0
+                self.assertEqual(["has other weights" in each for each in said], [True] * (exchanges and not loads))
+
+    def test_a_single_island_trains_and_warns(self):
+        mesh = init_device_mesh("cpu", (1, 4), mesh_dim_names=("islands", "gpus"))
+        for way in "FSDP2", "DDP":
+            with warnings_of_gossamer() as said, Training(way, mesh=mesh) as training:
+                self.assertLess(float((training.train(7) - oracle([range(4)], 7)).abs().max()), 1e-13)
+            self.assertEqual(["all 4 ranks are one island" in each for each in said], [True] * (RANK == 0))
+
+    def test_a_job_that_has_lost_an_island_resumes(self):
+        folder = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0]
+        mesh = init_device_mesh("cpu", (1, 4), mesh_dim_names=("islands", "gpus"))
+        config = f"every={EVERY} outer=nesterov node=off"
+        with Training("DDP", config) as training:
+            saved = training.train(7)
+            dcp.save({"model": training.net, "outer": training.outer}, checkpoint_id=folder)
+        with warnings_of_gossamer() as said, Training("DDP", config, mesh=mesh) as training:
+            dcp.load({"model": training.net, "outer": training.outer}, checkpoint_id=folder)
+            self.assertEqual(training.outer.steps, 7)
+            self.assertTrue(torch.equal(training.train(7), saved))
+            self.expect_alike(training.train(14))
+        self.assertEqual(["one island" in each for each in said], [True] * (RANK == 0))
+        dist.barrier()
+        shutil.rmtree(folder, ignore_errors=True)
+
     def test_a_distributed_checkpoint_of_single_ranks_resumes_on_fewer(self):
         def train(outer, net, stop):
             for step in range(outer.steps, stop):
@@ -211,8 +300,6 @@ class Islands(unittest.TestCase):
         half = Net(0)
         fully_shard(half.b, mesh=MESH["gpus"])
         expect_refusal("'a.weight' is not sharded", lambda: Outer(half))
-        expect_refusal("one island's mesh", lambda: Outer(sharded(MESH)))
-        expect_refusal("one island's ranks", lambda: Outer(DistributedDataParallel(Net(0))))
         expect_refusal("leave period= out", lambda: Outer(sharded(MESH["gpus"]), "every=3 period=1"))
         expect_refusal("shard 1 of 2", lambda: Outer(sharded(MESH["gpus"]), group=dist.group.WORLD))
         net = sharded(MESH["gpus"])

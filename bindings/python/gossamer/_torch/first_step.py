@@ -1,0 +1,93 @@
+"""Checks that what a program has loaded fits together, before the first step builds on it."""
+
+from __future__ import annotations
+
+import importlib
+import warnings
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from .._core.communicator import Comm
+from .module_weights import ModuleWeights
+from .moments import mend_loaded_moments
+from .optimisers import parameters_of
+
+
+class FirstStep:
+    """A program loads its module, its optimiser and the outer steps in any order, and perhaps in place. Only when an
+    optimiser is about to step is all loaded. So hooks wait for that moment, from `expect` until `end`."""
+
+    def __init__(self, comm: Comm, weights: ModuleWeights) -> None:
+        self._comm = comm
+        self._weights = weights
+        self._hooks: list[Any] = []
+        self._checked: set[int] = set()  # the ids of optimisers
+
+    def expect(self) -> None:
+        """When the training begins, and when it resumes."""
+        self.close()
+        self._checked.clear()
+        register = getattr(importlib.import_module("torch.optim.optimizer"), "register_optimizer_step_pre_hook", None)
+        if register is not None:
+            self._hooks = [register(self._before_step)]
+        else:  # In PyTorch 1.13 the backward pass is the last thing before the step that takes a hook.
+            trained = self._weights.selection.trained().values()
+            hook = torch.utils.hooks.unserializable_hook(lambda _: self._before_any_step())
+            self._hooks = [each.register_hook(hook) for each in trained]
+
+    def end(self) -> None:
+        """Before a step is counted, and before a flush."""
+        if self._hooks:
+            self.close()
+            self._check_weights()
+
+    def close(self) -> None:
+        while self._hooks:
+            self._hooks.pop().remove()
+
+    def _before_any_step(self) -> None:
+        self._check_weights()
+        for optimiser in self._weights.optimisers:
+            self._before_step(optimiser)
+
+    def _before_step(self, optimiser: torch.optim.Optimizer, *_: Any) -> None:
+        if _is_being_compiled() or id(optimiser) in self._checked:
+            return
+        ours = {*map(id, self._weights.module.parameters()), *map(id, self._weights.optimisers.parameters())}
+        if ours.isdisjoint(map(id, parameters_of(optimiser))):
+            return
+        mend_loaded_moments(optimiser)
+        # Before a load, PyTorch's get_state_dict makes the moments by a step with the learning rate 0.
+        if any(group.get("lr") != 0 for group in optimiser.param_groups):
+            self._checked.add(id(optimiser))
+            self._check_weights()
+
+    def _check_weights(self) -> None:
+        saved, self._weights.loaded_about = self._weights.loaded_about, {}
+        if not self._has_weights_of(saved):
+            self._warn(
+                "has other weights than when the state of the outer steps was saved, and the outer momentum takes the "
+                "difference for training. Load the module from the same checkpoint, or leave that state out"
+            )
+        is_foreign = "local_checksum" in saved and saved["rank"] != self._comm.rank and saved["steps"] > 0
+        if is_foreign and saved["local_checksum"] == self._weights.local_checksum():
+            self._warn(
+                f"has the '{self._weights.trained_alone()[0]}' of rank {saved['rank']}, although local= names that "
+                "parameter. Let each rank save and load its own local layers"
+            )
+
+    def _has_weights_of(self, saved: Mapping[str, Any]) -> bool:
+        """The program may have changed the weights since it has loaded them, as by a step."""
+        if "checksum" not in saved or saved["begins_anew"] or self._weights.have_changed():
+            return True
+        return saved["checksum"] == self._weights.checksum() or saved["checksum"] == self._weights.snapshot_checksum()
+
+    def _warn(self, text: str) -> None:
+        warnings.warn(f"gossamer: the module of rank {self._comm.rank} {text}", RuntimeWarning, stacklevel=2)
+
+
+def _is_being_compiled() -> bool:
+    """`torch.compile` of an optimiser's step would trace the hook, too."""
+    return hasattr(torch, "compiler") and hasattr(torch.compiler, "is_compiling") and torch.compiler.is_compiling()

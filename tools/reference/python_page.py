@@ -9,7 +9,8 @@ import docstrings
 import markup
 from python_sources import Definition, Function, Package
 
-MODULES = ["gossamer", *(f"gossamer.{each}" for each in ("torch", "transformers", "lightning", "keras", "jax"))]
+ADAPTERS = "torch", "transformers", "lightning", "pytorch_lightning", "keras", "jax"
+MODULES = ["gossamer", *(f"gossamer.{each}" for each in ADAPTERS)]
 STAND_INS = ["gossamer.horovod.torch", "gossamer.horovod.keras"]  # Horovod's own manual explains their names.
 LONGEST_SIGNATURE = 80  # A longer line would not fit the site's column.
 LONGEST_ROW = 320  # A method with a longer docstring gets a section of its own.

@@ -1,0 +1,1 @@
+"""What the adapters for Hugging Face's Trainer and for Lightning are made of."""

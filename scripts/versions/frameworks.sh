@@ -28,11 +28,15 @@ row() {
 on_ranks() (cd "$root/bindings/python" && "$1/bin/python" -B -m tests.frameworks "${@:2}")
 
 torch=$(newest torch)
-environment=$(with_torch "$torch" "${frameworks[@]}")
-configure release
-quietly configure-xla.log "Configuring" cmake --preset release \
-  "-DGOSSAMER_XLA_INCLUDE_DIR=$(packages_of "$environment")/jaxlib/include"
-build release
+if [ "$*" = trainers ]; then  # This part needs neither XLA nor any program of the build.
+  build release gossamer
+else
+  environment=$(with_torch "$torch" "${frameworks[@]}")
+  configure release
+  quietly configure-xla.log "Configuring" cmake --preset release \
+    "-DGOSSAMER_XLA_INCLUDE_DIR=$(packages_of "$environment")/jaxlib/include"
+  build release
+fi
 
 export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so
 failed=0

@@ -2,6 +2,7 @@
 
 import copy
 import json
+import warnings
 
 import torch
 import torch.distributed as dist
@@ -132,15 +133,13 @@ def goes_on_with_the_former_default():
     return all([goes_on_with("nesterov:rate=1,momentum=0.75"), goes_on_with("iso")])
 
 
-def refuses_ddp():
-    try:
-        gossamer.torch.Outer(torch.nn.parallel.DistributedDataParallel(module()))
-    except gossamer.ArgumentError as error:
-        return "without it" in str(error)
-    return False
+def warns_of_ddp():
+    with warnings.catch_warnings(record=True) as said:
+        gossamer.torch.Outer(torch.nn.parallel.DistributedDataParallel(module())).close()
+    return any("without the wrapper" in str(each.message) for each in said) == (dist.get_rank() == 0)
 
 
-CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, goes_on_with_the_former_default, refuses_ddp
+CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, goes_on_with_the_former_default, warns_of_ddp
 print(json.dumps({check.__name__: check() for check in CHECKS}))
 dist.barrier()
 dist.destroy_process_group()

@@ -18,7 +18,7 @@ from transformers import DefaultFlowCallback, Trainer, TrainerCallback
 from ._core.news import warn_for_job
 from ._torch import outer
 from ._torch.islands import unwrapped
-from ._trainers.local_layers import LocalLayers
+from ._trainers.local_layers import LocalLayers, gather
 from ._trainers.training import Training, is_in_signal_handler, wrapped
 from ._training.rules import Rule, has_period
 
@@ -73,7 +73,10 @@ class Outer(TrainerCallback):
                 if self in trainer.callback_handler.callbacks:
                     self._go_first()
                     self._wrap(trainer.accelerator, "prepare_model", self._prepare_model)
-                return train(resume_from_checkpoint, *arguments, **named)
+                result = train(resume_from_checkpoint, *arguments, **named)
+                if self._training is not None:
+                    self._training.finish()
+                return result
 
         trainer.train = train_and_close
 
@@ -88,24 +91,31 @@ class Outer(TrainerCallback):
             trainer.model, self._config, optimizer=trainer.optimizer, local=self._local, keep=self._keep
         )
         self._until_end.callback(self._close)
-        self._training = training = Training(self.outer, self._causes_of_collectives)
+        can_be_stopped = bool(self._managers_of_sigterm())
+        self._training = training = Training(self.outer, self._causes_of_collectives, can_be_stopped=can_be_stopped)
         if args.world_size < self.outer.comm.size:
             text = "gossamer: Trainer knows of no other ranks, and gives all the same data. On CPUs set use_cpu=True"
             warn_for_job(self.outer.comm, text, RuntimeWarning, 2)
         if state.global_step > 0:
             is_named = not isinstance(self._resumed_from, bool) and self._resumed_from is not None
-            self._resume(self.outer, Path(self._resumed_from) if is_named else _checkpoint_of(args, state))
+            self._resume(training, Path(self._resumed_from) if is_named else _checkpoint_of(args, state))
         self._wrap_trainer(training)
+
+    def on_step_begin(self, args: Any, state: Any, control: Any, **_: Any) -> None:
+        if self._training is not None:
+            self._training.begin_step()
 
     def on_optimizer_step(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         if self._training is not None:
             self._training.note_training()
+            self._training.note_weights()
 
     def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         if self._training is not None:
             self._training.note_training()
             if not control.should_training_stop:  # The last steps get no momentum.
                 self._training.step()
+            self._training.note_weights()
         self.on_epoch_end(args, state, control)
 
     def on_epoch_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
@@ -120,7 +130,7 @@ class Outer(TrainerCallback):
 
     def on_train_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         if self._training is not None:
-            self._training.finish()
+            self._training.flush()
 
     def _go_first(self) -> None:
         """Only the callback that decides when to evaluate and save stays ahead."""
@@ -169,9 +179,9 @@ class Outer(TrainerCallback):
         are_together = not is_in_signal_handler()
         if are_together:
             training.flush()
-        layers = LocalLayers(self._trainer.model, self._local).gather() if are_together else []
+        args, own = self._trainer.args, LocalLayers(self._trainer.model, self._local).tensors()
+        layers = gather(own, saves=args.should_save) if own and are_together else []
         save(*arguments, **named)
-        args = self._trainer.args
         folder = _checkpoint_of(args, self._trainer.state)
         if not (args.should_save and folder.is_dir()):
             return
@@ -184,14 +194,14 @@ class Outer(TrainerCallback):
         load()
         self._restore_local_layers(Path(self._trainer.state.best_model_checkpoint))
 
-    def _resume(self, steps: outer.Outer, folder: Path) -> None:
+    def _resume(self, training: Training, folder: Path) -> None:
         self._restore_local_layers(folder)
-        file = folder / _STATE
-        if all(each == b"1" for each in steps.comm.allgather(b"1" if file.is_file() else b"0")):
-            steps.load_state_dict(torch.load(file, weights_only=True))
+        comm, file = training.outer.comm, folder / _STATE
+        if all(each == b"1" for each in comm.allgather(b"1" if file.is_file() else b"0")):
+            training.load(torch.load(file, weights_only=True))
         else:
             text = f"gossamer: not all ranks find {file}, so the outer momentum begins anew"
-            warn_for_job(steps.comm, text, RuntimeWarning, 2)
+            warn_for_job(comm, text, RuntimeWarning, 2)
 
     def _restore_local_layers(self, folder: Path) -> None:
         file = folder / _LOCAL_LAYERS

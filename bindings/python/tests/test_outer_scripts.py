@@ -14,9 +14,10 @@ import torch
 import gossamer
 from gossamer._torch.moments import drop_unfit_moments
 from gossamer._torch.vectors import sides_of
+from gossamer._trainers.training import Training
 from gossamer.torch import Group, Outer
-from tests.forks import Arrival, Fork, Job
-from tests.ranks import run_processes
+from tests.forks import CONTEXT, Arrival, Fork, Job
+from tests.ranks import HANG_SECONDS, run_processes
 from tests.test_training import MEMBERS, Case, noise, sgd, square
 
 PLAIN = "outer=none node=off"
@@ -376,6 +377,29 @@ class Checkpoints(Case):
                     self.assertTrue(all(torch.equal(first, each) for each in others))
                     self.assertLess(float((first - wanted).norm() / wanted.norm()), allowed, (config, size))
 
+    def test_fit_a_module_that_is_loaded_before_the_start_although_the_start_rounds(self):
+        def work(rank, loads):
+            def layer(seed):
+                torch.manual_seed(seed)
+                return torch.nn.Linear(400, 400)  # The mean of a small layer is exact.
+
+            config = "every=2 node=off"
+            with Outer(model := layer(0), config) as outer:
+                model.weight.data += torch.randn(400, 400) * rank
+                outer.flush()
+                weights, state = copy.deepcopy(model.state_dict()), outer.state_dict()
+            model = layer(1)
+            if loads:
+                model.load_state_dict(weights)
+            with Outer(model, config) as outer:
+                outer.load_state_dict(state)
+                outer.step()
+
+        for loads in True, False:
+            self.results(job := Job(3, work, loads))
+            for rank in job.ranks:
+                self.assertEqual(["has other weights" in each for each in rank.warnings], [True] * (not loads))
+
     def test_always_have_the_same_keys(self):
         def work(rank):
             model = pair()
@@ -449,6 +473,28 @@ class Checkpoints(Case):
                 return all(state.values()), outer.steps
 
         self.assertEqual(Fork(work).result(), (True, 1))
+
+
+class Votes(Case):
+    """How the ranks of a trainer agree to stop."""
+
+    def test_under_gossip_wait_for_no_far_rank(self):
+        def work(rank):
+            with Outer(square(), f"every=1 mixing=average topology=ring {PLAIN}") as outer:
+                training = Training(outer, str, can_be_stopped=True)
+                training.stop.is_asked = rank == 2
+                was_in_time = rank != 2 or has_exchanged.wait(HANG_SECONDS / 4)
+                training.step()
+                if rank == 0:
+                    has_exchanged.set()
+                agreed = [training.stop.is_agreed]
+                training.step()
+                agreed.append(training.stop.is_agreed)
+                training.finish()
+            return was_in_time, agreed
+
+        has_exchanged = CONTEXT.Event()
+        self.assertEqual(self.results(Job(4, work)), [(True, [False, True])] * 4)
 
 
 class Moments(Case):

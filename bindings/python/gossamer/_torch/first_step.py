@@ -24,6 +24,8 @@ class FirstStep:
         self._weights = weights
         self._hooks: list[Any] = []
         self._checked: set[int] = set()  # the ids of optimisers
+        # The outer steps have just started with a mean of equal weights, which may have rounded their last bits.
+        self._before_start = {weights.checksum(): weights.shared_checksum}
 
     def expect(self) -> None:
         """When the training begins, and when it resumes."""
@@ -82,7 +84,8 @@ class FirstStep:
         """The program may have changed the weights since it has loaded them, as by a step."""
         if "checksum" not in saved or saved["begins_anew"] or self._weights.have_changed():
             return True
-        return saved["checksum"] == self._weights.checksum() or saved["checksum"] == self._weights.snapshot_checksum()
+        checksums = self._weights.checksum(), self._weights.snapshot_checksum()
+        return any(saved["checksum"] in (each, self._before_start.get(each)) for each in checksums)
 
     def _warn(self, text: str) -> None:
         warnings.warn(f"gossamer: the module of rank {self._comm.rank} {text}", RuntimeWarning, stacklevel=2)

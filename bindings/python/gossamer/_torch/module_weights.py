@@ -68,6 +68,7 @@ class ModuleWeights(Weights):
         self.optimisers = optimisers
         self.selection = Selection(module, local)
         self.shard = shard
+        self.shared_checksum: Optional[int] = None  #: right after the ranks last got all weights of one rank
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
         self.loaded_about: Mapping[str, Any] = {}  #: of the state that was loaded last, until `FirstStep` takes it
         self._is_fixed = is_fixed
@@ -197,6 +198,8 @@ class ModuleWeights(Weights):
         selection = self.selection
         wanted = {name: each for name, each in selection.wanted().items() if trained or selection.is_new(each)}
         share_tensors(comm, {**selection.frozen(), **self.buffers(), **wanted}, root, takes)
+        if trained and not self._is_fixed:
+            self.shared_checksum = self.checksum()
         self._limits.forget()
         self.shares += 1
 

@@ -8,6 +8,7 @@ from typing import Any, NoReturn, Optional
 
 import torch
 
+from .._checks.replicas import average_tensors
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
 from .._core.config import final_word, with_outer_defaults
@@ -55,6 +56,8 @@ class _ReplicasSteps:
     def start(self) -> None: ...
 
     def reset(self) -> None: ...
+
+    def allow_same_weights(self) -> None: ...
 
     def state_dict(self) -> dict[str, bytes]:
         return {}
@@ -204,6 +207,15 @@ class Outer(Closing):
         self._first_step.close()
         self._weights.close()
         self.comm.close()
+
+    def _average(self) -> None:
+        """Collective, without islands. Makes the ranks alike as a flush does, but leaves the common model and the
+        master weights alone. So the program may put other weights back afterwards."""
+        average_tensors(self.comm, self._weights.parameters)
+        self._weights.finish_flush(self.comm)
+        if self._kept is not None:
+            self._kept.average_kept()
+        self._steps.allow_same_weights()
 
     @contextlib.contextmanager
     def _exchanging(self) -> Iterator[None]:

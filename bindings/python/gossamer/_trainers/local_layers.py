@@ -11,7 +11,7 @@ from typing import Any, Optional
 import torch
 import torch.distributed as dist
 
-from .._checks.replicas import has_plain_memory
+from .._checks.replicas import fingerprints, form_of, has_plain_memory
 from .._torch.islands import unwrapped
 from .._torch.selection import Tensors, shared_among
 
@@ -26,24 +26,26 @@ class LocalLayers:
     @contextlib.contextmanager
     def kept(self) -> Iterator[None]:
         """Around a broadcast of the module."""
-        own = self._copy()
+        own = _copies(self.tensors())
         yield
         self._write(own)
 
-    def gather(self) -> list[Tensors]:
-        """Collective. The layers of all ranks, by rank, for a checkpoint. The list is empty without local layers."""
-        own = self._copy()
-        if not own or _place()[1] == 1:
-            return [own] if own else []
-        everybodys: list[Any] = [None] * dist.get_world_size()
-        dist.all_gather_object(everybodys, own)
-        return everybodys
+    def tensors(self) -> Tensors:
+        named = [*self._module.named_parameters(), *self._module.named_buffers()]
+        shared = shared_among(self._module, self._local, named)
+        return {name: each for name, each in named if name not in shared and has_plain_memory(each)}
+
+    def within(self, state: Mapping[str, torch.Tensor]) -> Tensors:
+        """The local entries of a `state_dict` of the module, or of a copy of the module."""
+        ids = set(map(id, self.tensors().values()))
+        names = (name for name, each in self._module.state_dict(keep_vars=True).items() if id(each) in ids)
+        return {name: state[name] for name in names if name in state}
 
     def restore(self, saved: Optional[Sequence[Tensors]]) -> None:
         """After the module has been loaded from a checkpoint. saved: what `gather` has returned, if that is known."""
-        rank, names = _place()[0], list(self._tensors())
+        rank, names = _place()[0], list(self.tensors())
         saved = saved or [{}]  # The module has the layers of rank 0.
-        self._write(saved[rank % len(saved)])
+        self._write(own_among(saved))
         if names and rank >= len(saved):
             warnings.warn(
                 f"gossamer: the checkpoint has no local layers of rank {rank}, so that rank goes on with the "
@@ -52,19 +54,38 @@ class LocalLayers:
                 stacklevel=2,
             )
 
-    def _tensors(self) -> Tensors:
-        named = [*self._module.named_parameters(), *self._module.named_buffers()]
-        shared = shared_among(self._module, self._local, named)
-        return {name: each for name, each in named if name not in shared and has_plain_memory(each)}
-
-    def _copy(self) -> Tensors:
-        return {name: each.detach().to("cpu", copy=True) for name, each in self._tensors().items()}
-
     def _write(self, values: Mapping[str, torch.Tensor]) -> None:
-        for name, tensor in self._tensors().items():
+        for name, tensor in self.tensors().items():
             if name in values and values[name].shape == tensor.shape:  # A buffer may be a cache of any length.
                 with torch.inference_mode(tensor.is_inference()):
                     tensor.detach().copy_(values[name])
+
+
+def gather(own: Tensors, *, saves: bool) -> list[Tensors]:
+    """Collective. Ranks that save a checkpoint get the tensors of all ranks, by rank. Other ranks get an empty list.
+    Tensors that all ranks have alike, such as a frozen base, are left out: the trainer's own checkpoint is right for
+    these."""
+    rank, size = _place()
+    if size == 1:
+        return [{}] if saves else []
+    marks = {name: (form_of(each), mark) for (name, each), mark in zip(own.items(), fingerprints(own.values()))}
+    everybodys: list[Any] = [None] * size
+    dist.all_gather_object(everybodys, (saves, marks))
+    differing = [name for name in own if any(theirs.get(name) != marks[name] for _, theirs in everybodys)]
+    copies = _copies({name: own[name] for name in differing})
+    gathered: list[Any] = [None] * size if saves else []
+    for saver in (each for each in range(size) if everybodys[each][0]):
+        dist.gather_object(copies, gathered if rank == saver else None, saver)
+    return gathered
+
+
+def own_among(saved: Sequence[Tensors]) -> Tensors:
+    """This rank's part of what `gather` has returned, perhaps on fewer ranks."""
+    return saved[_place()[0] % len(saved)]
+
+
+def _copies(tensors: Tensors) -> Tensors:
+    return {name: each.detach().to("cpu", copy=True) for name, each in tensors.items()}
 
 
 def _place() -> tuple[int, int]:

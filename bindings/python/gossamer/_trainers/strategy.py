@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import contextlib
-import enum
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Optional
 
 import torch
 
+from .._core.news import warn_for_job
 from .._torch import outer
 from .._training.rules import Rule, has_period
-from .local_layers import LocalLayers
+from .local_layers import LocalLayers, gather, own_among
 from .training import Training, is_in_signal_handler, wrapped
 
 if TYPE_CHECKING:
@@ -20,17 +20,46 @@ else:
     _Base = object  # The package's own DDPStrategy follows among the bases of the public class.
 
 _STATE, _LOCAL_LAYERS = "gossamer_outer", "gossamer_local_layers"  # keys of checkpoints
+_AVERAGING = "gossamer_local_layers_of_averaging"  # a further key under Lightning's WeightAveraging
+_MODELS_OF_AVERAGING = "state_dict", "current_model_state"  # that callback's keys for the average and for the module
 
 
-class _Stepping(enum.Enum):
-    """How a module makes its steps, which decides what counts as one."""
+class _StepCounter:
+    """Decides which batches are steps. A batch counts if it has raised `global_step`. Under manual optimisation a
+    module may also move its weights without Lightning's knowledge, and from then on each batch counts.
 
-    #: Under manual optimisation no batch has made a step yet.
-    UNKNOWN = enum.auto()
-    #: Lightning sees the steps. A batch counts if it has raised `global_step`.
-    BY_LIGHTNING = enum.auto()
-    #: The weights have moved without Lightning's knowledge. Each batch counts.
-    BY_MODULE = enum.auto()
+    Checksums take time. So the counter looks at the weights only before Lightning has seen a step, and in a pause that
+    is longer than all pauses before."""
+
+    def __init__(self, checksum: Callable[[], int], is_manual: bool) -> None:
+        self.uncounted = 0  #: steps of which the outer steps have yet to hear
+        self._checksum = checksum
+        self._is_manual = is_manual
+        self._counts_each_batch = False
+        self._pause = 0  # batches since the last step
+        self._longest_pause = -1
+        self._remembered: Optional[int] = None
+
+    def end_batch(self, has_stepped: bool) -> None:
+        if has_stepped or self._counts_each_batch:
+            self.uncounted += 1
+            self._longest_pause, self._pause = max(self._longest_pause, self._pause), 0
+        else:
+            self._pause += 1
+
+    def remember_weights(self) -> None:
+        is_in_doubt = self._is_manual and not self._counts_each_batch and self._pause > self._longest_pause
+        self._remembered = self._checksum() if is_in_doubt else None
+
+    def compare_weights(self) -> None:
+        """Between two batches."""
+        if self._pause and self._remembered is not None and self._remembered != self._checksum():
+            self._counts_each_batch = True
+            self.uncounted += self._pause  # All of the pause counts, since another rank may have moved earlier.
+            self._pause = 0
+
+    def forget(self) -> None:
+        self.uncounted = self._pause = 0
 
 
 class _Fit:
@@ -38,16 +67,13 @@ class _Fit:
     may swap other weights into the module. So this class has the first callback, and wraps the loops."""
 
     def __init__(self, trainer: Any, steps: outer.Outer, package: Any, until_end: contextlib.ExitStack) -> None:
-        self.training = Training(steps, self._causes_of_collectives)
+        self.training = Training(steps, self._causes_of_collectives, can_be_stopped=steps.comm.size > 1)
         self._trainer = trainer
         self._package = package
-        is_automatic = trainer.lightning_module.automatic_optimization
-        self._stepping = _Stepping.BY_LIGHTNING if is_automatic else _Stepping.UNKNOWN
-        self._unjudged = 0  # batches while the stepping was unknown
-        self._uncounted = 0  # steps that the next batch or flush will count
+        self._counter = _StepCounter(steps._weights.checksum, not trainer.lightning_module.automatic_optimization)
         self._is_in_batch = False
         self._first = package.callbacks.LambdaCallback(
-            on_train_batch_start=lambda *_: self._count(), on_train_end=lambda *_: self._flush_last_step()
+            on_train_batch_start=lambda *_: self._begin_batch(), on_train_end=lambda *_: self._flush_last_step()
         )
         trainer.callbacks = [self._first, *trainer.callbacks]
         until_end.callback(self._remove_callback)
@@ -65,13 +91,15 @@ class _Fit:
             until_end.enter_context(wrapped(*each))
 
     def flush(self) -> None:
-        steps, self._uncounted = self._uncounted, 0
+        if not self._is_in_batch:
+            self._counter.compare_weights()
         module = self._trainer.lightning_module
         with contextlib.ExitStack() as versions:
             for each in [*module.parameters(), *module.buffers()] if self._is_in_batch else ():
                 if not each.is_inference():  # A backward pass that is still to come may use the new weights.
                     versions.enter_context(torch.autograd._unsafe_preserve_version_counter(each))
-            self.training.flush(steps)
+            self.training.flush(self._count)
+        self._counter.remember_weights()
         if self.training.stop.is_agreed:
             self._trainer._signal_connector.received_sigterm = True  # Lightning then raises its SIGTERMException.
 
@@ -83,25 +111,34 @@ class _Fit:
             raise self._package.utilities.exceptions.SIGTERMException
 
     def load(self, state: Optional[Mapping[str, bytes]]) -> None:
-        self._uncounted = self._unjudged = 0
+        self._counter.forget()
         if state is not None:
-            self.training.outer.load_state_dict(state)
+            self.training.load(state)
+
+    def _begin_batch(self) -> None:
+        if not self.training.is_put_off:  # Otherwise a later hook may have yet to put the trained weights back.
+            self._count_between_batches()
+
+    def _count_between_batches(self) -> None:
+        self._counter.compare_weights()
+        self._count()
+        self._counter.remember_weights()
 
     def _count(self) -> None:
-        steps, self._uncounted = self._uncounted, 0
+        steps, self._counter.uncounted = self._counter.uncounted, 0
         for _ in range(steps):
             self.training.step()
 
     def _flush_last_step(self) -> None:
-        self._uncounted = 0  # The last step gets no momentum.
+        self._counter.forget()  # The last step gets no momentum.
         self.flush()
 
     def _run_batch(self, run: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
         if self._first not in self._trainer.callbacks:  # Lightning's tuner runs its search with callbacks of its own.
             self.training.collectives.excuse()
-            self._count()
-        weights, global_step = self.training.outer._weights, self._trainer.global_step
-        before = weights.checksum() if self._stepping is _Stepping.UNKNOWN else None
+        self.training.begin_step()
+        self._count_between_batches()
+        global_step = self._trainer.global_step
         self.training.note_training()
         self._is_in_batch = True
         try:
@@ -109,22 +146,11 @@ class _Fit:
         finally:
             self._is_in_batch = False
             self.training.note_training()
-        has_stepped = self._trainer.global_step != global_step
-        if self._stepping is _Stepping.UNKNOWN:
-            self._judge_stepping(has_stepped, has_moved=before != weights.checksum())
-        if has_stepped or self._stepping is _Stepping.BY_MODULE:
-            self._uncounted += 1
+        self.training.note_weights()
+        self._counter.end_batch(has_stepped=self._trainer.global_step != global_step)
         if self.training.stop.is_agreed:
             self.flush()
         return result
-
-    def _judge_stepping(self, has_stepped: bool, has_moved: bool) -> None:
-        if has_stepped:
-            self._stepping = _Stepping.BY_LIGHTNING
-        elif has_moved:  # The earlier batches count, too, since another rank's weights may have moved in them.
-            self._stepping, self._uncounted = _Stepping.BY_MODULE, self._unjudged
-        else:
-            self._unjudged += 1
 
     def _validate(self, run: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
         self.flush()
@@ -191,6 +217,8 @@ class OuterStrategy(_Base):
             self.outer = outer.Outer(module, self._config, optimizer=optimisers, local=self._local, keep=self._keep)
             self._fit = _Fit(trainer, self.outer, self._package, self._until_end)
             self._fit.load(None if loaded is None else loaded[_STATE])
+            if loaded is not None:
+                self._warn_of_foreign_averages(trainer, self.outer)
 
     def on_train_end(self) -> None:
         if self._fit is not None:
@@ -204,8 +232,8 @@ class OuterStrategy(_Base):
         return super().lightning_module_state_dict()
 
     def save_checkpoint(self, checkpoint: dict[str, Any], *arguments: Any, **named: Any) -> None:
-        if self._are_ranks_together() and (layers := self._local_layers().gather()):
-            checkpoint[_LOCAL_LAYERS] = layers
+        if self._are_ranks_together():
+            self._add_local_layers(checkpoint)
         is_whole = self.is_global_zero and "optimizer_states" in checkpoint
         if self._fit is not None and is_whole and (state := self._fit.training.state()) is not None:
             checkpoint[_STATE] = state
@@ -216,6 +244,8 @@ class OuterStrategy(_Base):
             super().barrier(*arguments, **named)
 
     def load_model_state_dict(self, checkpoint: Mapping[str, Any], *arguments: Any, **named: Any) -> None:
+        for key, saved in checkpoint.get(_AVERAGING, {}).items():  # WeightAveraging reads the same checkpoint later.
+            checkpoint.get(key, {}).update(own_among(saved))
         super().load_model_state_dict(checkpoint, *arguments, **named)
         if self._fit is None:
             self._loaded = {key: checkpoint.get(key) for key in (_STATE, _LOCAL_LAYERS)}
@@ -233,6 +263,25 @@ class OuterStrategy(_Base):
 
     def _local_layers(self) -> LocalLayers:
         return LocalLayers(self.lightning_module, self._local)
+
+    def _add_local_layers(self, checkpoint: dict[str, Any]) -> None:
+        layers, saves = self._local_layers(), self.is_global_zero
+        if not (own := layers.tensors()):
+            return
+        if all(key in checkpoint for key in _MODELS_OF_AVERAGING):
+            models = {key: layers.within(checkpoint[key]) for key in _MODELS_OF_AVERAGING}
+            checkpoint[_AVERAGING] = {key: gather(each, saves=saves) for key, each in models.items()}
+            own = {name: each for name, each in own.items() if name not in checkpoint["state_dict"]}
+        checkpoint[_LOCAL_LAYERS] = gather(own, saves=saves)
+
+    def _warn_of_foreign_averages(self, trainer: Any, steps: outer.Outer) -> None:
+        is_averaging = any(isinstance(x, self._package.callbacks.StochasticWeightAveraging) for x in trainer.callbacks)
+        if is_averaging and steps.comm.size > 1 and steps._weights.trained_alone():
+            text = (
+                "gossamer: StochasticWeightAveraging resumes on all ranks with the average of rank 0, also for the "
+                "layers in local=. Take WeightAveraging instead"
+            )
+            warn_for_job(steps.comm, text, RuntimeWarning, 2)
 
     def _are_ranks_together(self) -> bool:
         """After an exception or a signal the other ranks may be anywhere, unless all ranks have agreed to stop."""

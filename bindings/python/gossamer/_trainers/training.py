@@ -6,16 +6,20 @@ import contextlib
 import functools
 import inspect
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, Callable, Optional
 
+import torch
 import torch.distributed as dist
 
-from .._checks.replicas import gather_json
+from .._checks.replicas import gather_json, real
 from .._core.communicator import Comm
 from .._core.news import warn_for_job
 from .._torch.outer import Outer
 from .._training.notes import Note, Notes
+
+_NEEDS_FLUSH = "needs a flush"  # a key of states whose weights are not the common model
+_SAMPLES = 64  # of each parameter
 
 
 @contextlib.contextmanager
@@ -46,16 +50,18 @@ def is_in_signal_handler() -> bool:
 
 class StopVote:
     """A signal finds the ranks in different steps. So a rank that is to stop asks the others beside the next exchange,
-    and all ranks stop in the same step."""
+    and all ranks stop in the same step. can_be_asked: whether any signal handler sets `is_asked`."""
 
-    def __init__(self, comm: Comm) -> None:
+    def __init__(self, comm: Comm, can_be_asked: bool) -> None:
         self.is_asked = False  #: by this rank; a signal handler or another thread may set it
         self.is_agreed = False  #: All ranks set it in the same step.
+        self._can_be_asked = can_be_asked
         self._votes = Notes(comm, counts=1, name="votes to stop")
 
     def post(self) -> None:
         self.collect()
-        self._votes.post(Note(), counts=[self.is_asked])
+        if self._can_be_asked:
+            self._votes.post(Note(), counts=[self.is_asked])
 
     def collect(self) -> None:
         if self._votes.are_under_way:
@@ -97,19 +103,35 @@ class Training:
 
     A flush of weights that no rank has trained would do harm: the program may have swapped a moving average into the
     module. So `flush` does nothing until `note_training` has been called again, and may be called wherever in doubt.
+    If a hook has changed the weights since `note_weights`, the flush is put off. That hook may have clamped the weights
+    or swapped them, and a plain mean is right in both cases.
     """
 
-    def __init__(self, outer: Outer, causes: Callable[[], str]) -> None:
+    def __init__(self, outer: Outer, causes: Callable[[], str], *, can_be_stopped: bool) -> None:
         self.outer = outer
-        self.stop = StopVote(outer.comm)
+        self.stop = StopVote(outer.comm, can_be_stopped)
         self.collectives = CollectivesWatch(outer.comm, causes)
+        self.is_put_off = False  #: whether the last call of `flush` has found weights that a hook has changed
         self._is_flushed = True
+        self._has_loaded_unflushed = False
+        self._trained: Optional[list[torch.Tensor]] = None  # samples of the weights, from before the program's hooks
         self._is_late = outer.comm.config_value("late") != "0"
+        self._waits_for_all = not self._is_late and outer.comm.config_value("mixing") == "mean"  # in an exchange
         self._is_in_outer = False
+
+    def begin_step(self) -> None:
+        """After the hooks by which a program restores its weights."""
+        if self._has_loaded_unflushed:
+            self.flush()
 
     def note_training(self) -> None:
         """Says that the ranks' weights may have moved apart, by whatever means."""
-        self._is_flushed = False
+        self._is_flushed = self.is_put_off = False
+        self._trained = None
+
+    def note_weights(self) -> None:
+        """Says that the module has the trained weights, and that the program's hooks come next."""
+        self._trained = self._samples()
 
     def step(self) -> None:
         with self._calling_outer():
@@ -119,25 +141,40 @@ class Training:
                 self.collectives.excuse()
                 self.stop.post()
             self.outer.step()
-            if is_due and not self._is_late:  # Under late= no rank waits for what it has only just posted.
+            if is_due and self._waits_for_all:  # Otherwise the next exchange collects the votes.
                 self.stop.collect()
+            if is_due and self._trained is not None:
+                self.note_weights()
 
-    def flush(self, steps: int = 0) -> None:
-        """steps: have been made, and are yet to be counted."""
+    def flush(self, count: Callable[[], None] = lambda: None) -> None:
+        """count: calls `step` for the steps that are yet to be counted. A flush that is put off does not call it."""
         self.collectives.excuse()
-        for _ in range(steps):
-            self.step()
-            self.collectives.excuse()
         if self._is_flushed:
             return
         with self._calling_outer():
+            changed = self._ranks_with_changed_weights()
+        self.is_put_off = bool(changed)
+        if not changed:
+            count()
+            self.collectives.excuse()
+        with self._calling_outer():
             self.stop.post()
-            self.outer.flush()
+            if not changed:
+                self.outer.flush()
+                self._is_flushed, self._has_loaded_unflushed = True, False
+            elif len(changed) == self.outer.comm.size:
+                self.outer._average()
+            else:  # A mean would bring swapped weights into the other ranks' training.
+                text = (
+                    f"gossamer: a hook has changed the weights of only the ranks {changed} since the last step, so the "
+                    "ranks do not flush, and evaluate or save their own models. Change the weights on all ranks"
+                )
+                warn_for_job(self.outer.comm, text, RuntimeWarning, 2)
             self.stop.collect()
-            self._is_flushed = True
 
     def finish(self) -> None:
-        """At the end. Whatever the program has done to its weights, the ranks end with one model."""
+        """After the program's last hooks. Whatever these have done to the weights, the ranks end with one model."""
+        self._trained = None
         self.flush()
         self.stop.post()
         self.stop.collect()
@@ -147,7 +184,7 @@ class Training:
 
     def warn_of_own_model(self, why: str) -> None:
         """Where the ranks cannot flush before rank 0 saves the model."""
-        if not self._is_flushed and self.outer.comm.rank == 0 and self.outer.comm.size > 1:
+        if not (self._is_flushed or self.is_put_off) and self.outer.comm.rank == 0 and self.outer.comm.size > 1:
             text = f"gossamer: rank 0 saves its own model, which lacks the other ranks' last steps. {why}"
             warnings.warn(text, RuntimeWarning, stacklevel=2)
 
@@ -155,7 +192,31 @@ class Training:
         """None where a signal handler cannot have the state: within an exchange, or while one may be under way."""
         if self._is_in_outer or (self._is_late and is_in_signal_handler()):
             return None
-        return self.outer.state_dict()
+        state = self.outer.state_dict()
+        return {**state, _NEEDS_FLUSH: b"yes"} if self.is_put_off else state
+
+    def load(self, state: Mapping[str, bytes]) -> None:
+        self.outer.load_state_dict({key: each for key, each in state.items() if key != _NEEDS_FLUSH})
+        self._trained = None
+        self._has_loaded_unflushed = _NEEDS_FLUSH in state
+        if self._has_loaded_unflushed:
+            self.note_training()
+
+    def _samples(self) -> list[torch.Tensor]:
+        """Unlike a checksum, samples are cheap enough for each step, and do not wait for the device."""
+        weights = (real(each).flatten() for each in self.outer._weights.parameters.values())
+        return [each[:: len(each) // _SAMPLES | 1].clone() for each in weights]
+
+    def _ranks_with_changed_weights(self) -> list[int]:
+        """Collective. The list is empty if any rank has new layers or a NaN, since only a flush deals with these."""
+        if self._trained is None:
+            return []
+        weights = self.outer._weights
+        needs_flush = weights.have_changed() or not weights.are_finite()
+        pairs = zip(self._trained, self._samples())
+        is_changed = not needs_flush and not all(torch.equal(before.to(now), now) for before, now in pairs)
+        needs, changes = zip(*gather_json(self.outer.comm, [needs_flush, is_changed]))
+        return [] if any(needs) else [rank for rank, each in enumerate(changes) if each]
 
     @contextlib.contextmanager
     def _calling_outer(self) -> Iterator[None]:

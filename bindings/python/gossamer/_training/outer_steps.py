@@ -218,6 +218,10 @@ class OuterSteps:
         self._origin = Origin.TRAINED
         self.snapshot_weights()
 
+    def allow_same_weights(self) -> None:
+        """Says that the ranks have averaged their weights, so that equal weights are no sign of equal steps."""
+        self._same_steps.stop()
+
     def snapshot_weights(self) -> None:
         """Makes the present weights those to which this rank returns after a NaN."""
         if not self._weights.have_changed() and self._weights.are_finite():

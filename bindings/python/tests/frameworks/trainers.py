@@ -76,7 +76,7 @@ class Net(nn.Module):
             return {"loss": (self.layers(x)[:, 0] - labels).square().mean()}
 
 
-def oracle(batches, local=False, stop=STEPS):
+def oracle(batches, local=False, stop=STEPS, flush_every=FLUSH_EVERY):
     """This rank's weights. batches: by rank. Rank 0 has the seed 0. local: whether each rank keeps the last layer of
     its own seed. The last step ends with the flush alone."""
     nets = [Net(rank if local else 0) for rank in range(len(batches))]
@@ -103,7 +103,7 @@ def oracle(batches, local=False, stop=STEPS):
             torch.optim.SGD(net.parameters(), RATE).step()
         if step % EVERY == 0:
             exchange(MOMENTUM)
-        if step % FLUSH_EVERY == 0 or step == stop:
+        if step % flush_every == 0 or step == stop:
             exchange(None)
     return flat(nets[RANK])
 
@@ -145,6 +145,29 @@ class Average:
             for each, average in zip(self.trained.parameters(), self.average.parameters()):
                 each.data.copy_(average)
         self.average.load_state_dict(trained)
+
+
+class Swap:
+    """Puts other weights into a whole Net, which are 1 on rank 0 and 2 on rank 1, and later puts the Net's own back."""
+
+    def __init__(self, net, how):
+        self.net, self.how, self.trained = net, how, None
+
+    def begin(self):
+        self.trained = copy.deepcopy(self.net.state_dict())
+        self.write({name: torch.full_like(each, 1 + RANK) for name, each in self.trained.items()})
+
+    def end(self):
+        if self.trained is not None:
+            self.write(self.trained)
+            self.trained = None
+
+    def write(self, state):
+        if self.how == "load_state_dict":
+            self.net.load_state_dict(state)
+        else:
+            for name, each in self.net.named_parameters():
+                each.data.copy_(state[name])
 
 
 @dataclasses.dataclass
@@ -191,6 +214,9 @@ class Case(unittest.TestCase):
         self.assertGreater(len(net.evaluated), 0)
         if script.keeps or not script.swaps:
             self.expect_alike(*(each[:shared] for each in net.evaluated))
+
+    def expect_as_without_flushes(self, net):
+        self.assertLess(float((flat(net) - oracle(everybodys(net.batches), flush_every=STEPS)).abs().max()), 1e-7)
 
     def expect_warning(self, said, words):
         self.assertEqual([words in each for each in said], [True], said)
@@ -257,6 +283,61 @@ class Transformers(Case):
                 resumed = self.run_script(script, next(FOLDERS), str(folder / f"checkpoint-{FLUSH_EVERY}"))
                 self.expect_as_script(script, resumed, net.batches[: FLUSH_EVERY * ACCUMULATED] + resumed.batches)
             self.assertEqual(said, [])
+
+    def test_weights_that_a_callback_swaps_in_before_it_asks_for_an_evaluation_do_not_enter_the_training(self):
+        @dataclasses.dataclass
+        class Swapping(transformers.TrainerCallback):
+            calls: bool
+
+            def on_step_end(self, args, state, control, **_):
+                if state.global_step in (EVERY, FLUSH_EVERY):
+                    if RANK in ranks:
+                        swap.begin()
+                    trainer.evaluate() if self.calls else setattr(control, "should_evaluate", True)
+
+            def on_evaluate(self, args, state, control, **_):
+                swap.end()
+
+        for how, calls, ranks in ("copy", False, [0, 1]), ("load_state_dict", True, [0, 1]), ("copy", True, [0]):
+            trainer, swap = self.trainer(next(FOLDERS), net := Net(0), save_strategy="no"), Swap(net, how)
+            trainer.add_callback(Swapping(calls))
+            trainer.add_callback(gossamer.transformers.Outer(trainer, CONFIG))
+            with warnings_of_gossamer() as said:
+                trainer.train()
+            self.expect_as_without_flushes(net)
+            if len(ranks) == 2:
+                self.assertEqual((torch.cat(net.evaluated).unique().tolist(), said), ([1.5], []))
+            elif RANK == 0:
+                self.assertEqual(["only the ranks [0]" in each for each in said], [True] * 2)
+
+    def test_ends_with_one_model_although_a_callback_writes_each_ranks_average(self):
+        class Ending(transformers.TrainerCallback):
+            def on_train_end(self, args, state, control, **_):
+                Swap(net, "copy").begin()
+
+        trainer = self.trainer(next(FOLDERS), net := Net(0), save_strategy="no")
+        trainer.add_callback(Ending())
+        trainer.add_callback(gossamer.transformers.Outer(trainer, CONFIG))
+        trainer.train()
+        self.assertLess(float((flat(net) - 1.5).abs().max()), 1e-6)
+
+    def test_a_checkpoint_has_no_copies_of_a_frozen_base_that_the_ranks_have_alike(self):
+        def train(checkpoint):
+            (net := Net(RANK)).base = nn.Parameter(torch.ones(99), requires_grad=False)
+            net._ddp_params_and_buffers_to_ignore = ["base"]
+            trainer = self.trainer(folder, net, save_steps=FLUSH_EVERY)
+            trainer.add_callback(gossamer.transformers.Outer(trainer, f"{CONFIG} node=off", local=["layers.2"]))
+            trainer.train(checkpoint)
+            dist.barrier()
+            return flat(net)
+
+        folder = next(FOLDERS)
+        with warnings_of_gossamer() as said:
+            whole, resumed = train(None), train(str(folder / f"checkpoint-{FLUSH_EVERY}"))
+        self.assertLess(float((whole - resumed).abs().max()), 1e-6)
+        self.assertEqual(said, [])
+        saved = torch.load(folder / f"checkpoint-{FLUSH_EVERY}/gossamer_local_layers.pt")
+        self.assertEqual([list(each) for each in saved], [["layers.2.weight", "layers.2.bias"]] * 2)
 
     def test_the_best_model_has_each_ranks_local_layer_and_a_checkpoint_without_it_is_named(self):
         def train(checkpoint):
@@ -518,6 +599,111 @@ class Lightning(Case):
         trainer.fit(module := Module(), DataLoader(SAMPLES, 2))
         mean = sum(everybodys(flat(callback._average_model.module))) / 2
         self.assertLess(float((flat(module) - mean).abs().max()), 1e-7)
+
+    def test_weights_that_a_hook_swaps_in_for_a_checkpoint_do_not_enter_the_training(self):
+        class Swapping(Module):
+            def on_train_batch_end(self, *_):
+                if len(self.net.batches) == EVERY * ACCUMULATED:  # An exchange is due.
+                    swap.begin()
+                    self.trainer.save_checkpoint(folder / "batch.ckpt")
+
+            def on_train_epoch_end(self):
+                swap.begin()
+
+            def on_train_batch_start(self, *_):
+                swap.end()
+
+            on_train_end = on_train_batch_start
+
+        class Resting(Module):
+            def training_step(self, batch):
+                return 0 * super().training_step(batch)
+
+        def trainer(**options):
+            usual = {"accumulate_grad_batches": ACCUMULATED, "limit_train_batches": FLUSH_EVERY * ACCUMULATED}
+            return self.trainer(max_steps=STEPS, **usual, **options)
+
+        for how in "copy", "load_state_dict":
+            folder, swap = next(FOLDERS), Swap((module := Swapping()).net, how)
+            with warnings_of_gossamer() as said:
+                saving = ModelCheckpoint(folder, "{step}", save_top_k=-1)
+                trainer(callbacks=saving).fit(module, DataLoader(SAMPLES, 2))
+            self.assertEqual(said, [])
+            self.expect_as_without_flushes(module.net)
+            for file in "batch.ckpt", f"step={FLUSH_EVERY}.ckpt":
+                saved = torch.load(folder / file)["state_dict"].values()
+                self.assertEqual(torch.cat([each.flatten() for each in saved]).unique().tolist(), [1.5])
+            # Without steps and without earlier momentum, the loaded weights must stay.
+            resuming = trainer(enable_checkpointing=False)
+            resuming.fit(resumed := Resting(), DataLoader(SAMPLES, 2), ckpt_path=folder / "batch.ckpt")
+            self.assertLess(float((flat(resumed) - 1.5).abs().max()), 1e-6)
+
+    def test_a_hook_that_clamps_gets_validations_of_one_model(self):
+        class Clamping(Module):
+            def on_train_batch_end(self, *_):
+                self.net.layers[0].weight.data.clamp_(-0.05, 0.05)
+
+        for config in CONFIG, f"{CONFIG} fragments=2 late=1", "every=3 mixing=average":
+            options = {"max_steps": STEPS, "val_check_interval": EVERY, "default_root_dir": next(FOLDERS)}
+            trainer = self.trainer(gossamer.lightning.Outer(config), num_sanity_val_steps=0, **options)
+            with warnings_of_gossamer() as said:
+                trainer.fit(module := Clamping(), DataLoader(SAMPLES, 2), DataLoader(SAMPLES[:2]))
+            self.assertEqual((len(module.net.evaluated), said), (STEPS // EVERY, []))
+            self.expect_alike(*module.net.evaluated)
+            self.assertIn("gossamer_outer", torch.load(trainer.checkpoint_callback.best_model_path))
+
+    def test_counts_the_steps_of_a_module_that_leaves_lightnings_optimiser_or_steps_in_a_hook(self):
+        class Manual(Module):
+            def __init__(self):
+                super().__init__()
+                self.automatic_optimization = False
+
+            def training_step(self, batch):
+                self.manual_backward(self.net(**batch)["loss"] / ACCUMULATED)
+                if way != "hook":
+                    self.step(by_lightning=way == "accumulates" or len(self.net.batches) <= 2 * ACCUMULATED)
+
+            def on_train_batch_end(self, *_):
+                if way == "hook":
+                    self.step(by_lightning=False)
+
+            def step(self, by_lightning):
+                if len(self.net.batches) % ACCUMULATED == 0:
+                    (optimizer := self.optimizers(use_pl_optimizer=by_lightning)).step()
+                    optimizer.zero_grad()
+
+            def on_train_end(self):
+                self.steps = self.trainer.strategy.outer.steps
+
+        # From its first own step on, each batch of a module counts. The last batch ends with the flush alone.
+        for way, steps in {"accumulates": 9, "switches": 2 + 15, "hook": 19}.items():
+            trainer = self.trainer(max_epochs=1, limit_train_batches=10 * ACCUMULATED, enable_checkpointing=False)
+            trainer.fit(module := Manual(), DataLoader(SAMPLES, 2))
+            self.assertEqual(module.steps, steps, way)
+            self.expect_alike(flat(module))
+
+    def test_weight_averaging_resumes_and_validates_with_each_ranks_own_local_layer(self):
+        def trainer(callback=lightning.pytorch.callbacks.WeightAveraging):
+            saving = ModelCheckpoint(folder, "{epoch}", save_top_k=-1, enable_version_counter=False)
+            strategy = gossamer.lightning.Outer(CONFIG, local=["net.layers.2"])
+            return self.trainer(strategy, max_epochs=2, limit_train_batches=FLUSH_EVERY, callbacks=[callback(), saving])
+
+        def head(module):
+            return flat(module.net.layers[2])
+
+        folder, batches = next(FOLDERS), DataLoader(SAMPLES, 2)
+        with warnings_of_gossamer() as said:
+            trainer().fit(whole := Module(), batches)
+            trainer().validate(validated := Module(), batches, folder / "epoch=1.ckpt", verbose=False)
+            trainer().fit(resumed := Module(), batches, ckpt_path=folder / "epoch=0.ckpt")
+        self.assertEqual(said, [])
+        for module in validated, resumed:
+            self.assertLess(float((head(module) - head(whole)).abs().max()), 1e-7)
+        with warnings_of_gossamer() as said:
+            older = trainer(lambda: lightning.pytorch.callbacks.StochasticWeightAveraging(RATE))
+            older.fit(Module(), batches, ckpt_path=folder / "epoch=0.ckpt")
+        if RANK == 0:
+            self.assertTrue(any("Take WeightAveraging" in each for each in said), said)
 
     def test_the_search_for_a_learning_rate_leaves_nothing_behind(self):
         def trainer(**options):

@@ -103,7 +103,7 @@ module gossamer
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
-  public :: goss_mix_due, goss_mix_steps
+  public :: goss_mix_due, goss_mix_steps, goss_mix_mean
   public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_free_lists, goss_or_stop
   public :: goss_comm_describe, goss_comm_report, goss_comm_stats, goss_tensor_stats
 
@@ -393,6 +393,11 @@ module gossamer
       type(goss_tensor), value :: tensor
       type(c_ptr), value :: data
     end function
+    integer(c_int) function c_mix_mean(tensor, model, mean) bind(c, name="goss_mix_mean")
+      import
+      type(goss_tensor), value :: tensor
+      type(c_ptr), value :: model, mean
+    end function
     integer(c_int) function c_push(tensor, data) bind(c, name="goss_push")
       import
       type(goss_tensor), value :: tensor
@@ -474,6 +479,19 @@ contains
     status = expect(tensor, c_tensor_dtype(tensor), data)
     if (status == GOSS_OK) status = expect_lasting(tensor, data)
     if (status == GOSS_OK) status = c_mix(tensor, values_of(data, holes))
+    call move(holes, back=.true.)
+  end function
+
+  recursive integer(c_int) function goss_mix_mean(tensor, data) result(status)
+    type(goss_tensor), intent(in) :: tensor
+    type(*), intent(inout), target :: data(..)
+    type(section) :: holes
+    type(c_ptr) :: values
+    status = expect(tensor, c_tensor_dtype(tensor), data)
+    if (status == GOSS_OK) status = expect_lasting(tensor, data)
+    if (status /= GOSS_OK) return
+    values = values_of(data, holes)
+    status = c_mix_mean(tensor, values, values)
     call move(holes, back=.true.)
   end function
 

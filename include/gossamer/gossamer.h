@@ -550,9 +550,9 @@ GOSS_API goss_status goss_tensor_wait(goss_tensor* tensor);
  * connects hosts (docs/topologies.md). The ranks of a host then wait for each other, and get MISMATCH if their
  * calls differ. node=off turns this off.
  *
- * Under mixing=mean with fragments= or late=, an exchange continues in the library's memory after the call has
- * returned. If that exchange fails, the error comes from the call that would apply its result. Other functions on the
- * tensor first wait until the exchange has ended; goss_tensor_stats does not wait, nor does goss_tensor_save under
+ * Under late= an exchange continues in the library's memory after the call has returned, and a later call adds its
+ * result to `data`. If the exchange fails, the error comes from that later call. Other functions on the tensor first
+ * wait until the exchange has ended; goss_tensor_stats does not wait, nor does goss_tensor_save under
  * on_failure=shrink.
  *
  * Errors:
@@ -571,6 +571,21 @@ GOSS_API goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** r
  *
  * Local, but all ranks must flush in the same call. Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
+
+/* Writes the mean of all ranks' `model` to `mean`, with the same bits on all ranks. The mean is uncompressed, and
+ * counts each rank by its push-sum weight. The call counts no step.
+ *
+ * - If `mean` is `model`, a training may go on from the mean. Call it so at the end of gossip, and before one rank
+ * saves the model. Under mixing=mean that call is a flush.
+ * - If `mean` is another array, the training is not changed. Call it so to evaluate the mean model.
+ *
+ * Under on_failure=continue the mean is that of the ranks that live and can reach each other. If a rank dies during the
+ * call, the other ranks may get different means: call the function again then.
+ *
+ * Blocks. All ranks must call it in the same order as their calls without a tensor, such as goss_comm_allreduce.
+ *
+ * Errors: NUMERIC (a model has NaN or Inf; `mean` is unchanged), UNSUPPORTED (within a step, unless it is a flush). */
+GOSS_API goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean);
 
 /* Lets all later mixes of the tensor use `data` as working memory. Call it if `data` is only a copy of the weights. The
  * results have the same bits, and outer steps need less memory (docs/outer.md). In return:
@@ -644,7 +659,8 @@ GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
 GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 
 /* Sets *weight to this rank's push-sum weight w, or to 1 under a method without weights. All weights sum to the number
- * of ranks, if the weights in flight and the weights lost with failed ranks are counted. Local. */
+ * of ranks, if the weights in flight and the weights lost with failed ranks are counted. A step of the optimiser counts
+ * in proportion to w, so divide the step by w (docs/gossip.md). Local, but under late= it waits for the round. */
 GOSS_API goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);
 
 /* Copies `data` from rank `root` to all ranks, uncompressed and exactly, for example to start from one model. NaN and

@@ -243,6 +243,17 @@ class Tensor {
     check(goss_mix(get(), model));
   }
 
+  /// goss_mix_mean.
+  void mix_mean(Array model, Array mean) { check(goss_mix_mean(get(), fitting(model), fitting(mean))); }
+  void mix_mean(Array model) { mix_mean(model, model); }
+
+  /// goss_tensor_weight.
+  [[nodiscard]] double weight() const {
+    double found = 1;
+    check(goss_tensor_weight(get(), &found));
+    return found;
+  }
+
   /// goss_mix_due.
   [[nodiscard]] bool mix_is_due() const {
     int due = 0;

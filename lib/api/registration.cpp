@@ -50,7 +50,8 @@ goss_tensor* gossamer::handle_of(TensorSlot& slot, const goss_comm& comm) {
   const Config& config = slot.tensor->team().config;
   const bool compresses_anywhere = config.shrinks && config.gossip().in_fragments();  // even within one host
   slot.idle_keys->note_codec(slot.codec,
-                             compresses_anywhere ? slot.tensor->plan().registered_codec() : slot.tensor->codec_spec());
+                             compresses_anywhere ? slot.tensor->plan().registered_codec() : slot.tensor->codec_spec(),
+                             slot.tensor->shape().count());
   if (slot.tensor->shape().dims.size() > 1) slot.idle_keys->note(Use::shapes);
   return reinterpret_cast<goss_tensor*>(&slot);
 }

@@ -97,7 +97,7 @@ Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Ar
     slot.calls = 1;
     comm->idle_keys->note(Use::all_reduce);
     if (kind.reduction == Reduction::sum) comm->idle_keys->note(Use::plain_sum);
-    comm->idle_keys->note_codec(kind.codec, slot.tensor->codec_spec());
+    comm->idle_keys->note_codec(kind.codec, slot.tensor->codec_spec(), kind.count);
     if (kind.codec.empty()) warn_of_common_codec(*comm, *slot.tensor, form);
   }
   try {
@@ -113,11 +113,24 @@ Exchange mix_of(goss_tensor* tensor, void* data) {
   TensorSlot& slot = slot_of(tensor);
   std::byte* values = data_of(slot, data);
   note_call(slot, Use::mix);
+  if (slot.idle_keys != nullptr && slot.tensor->codec_spec() != "identity") slot.idle_keys->note(Use::compressed_mix);
   return {slot, {values}, true};
 }
 
 goss_tensor* tensor_of(goss_request* request) {
   return reinterpret_cast<goss_tensor*>(request);
+}
+
+/// Replaces the values by their sums over all ranks, or under on_failure=continue over the ranks that live.
+void sum_over_ranks(TensorSlot& slot, std::span<double> values) {
+  Communicator& comm = *slot.comm;
+  if (comm.team().config.survives) {
+    comm.start(slot, "mean of the models", Form::blocking, [&] { return slot.tensor->sum_among_survivors(values); });
+    return comm.wait(slot);
+  }
+  Exchange sum = comm.take_unregistered({DType::float64, values.size(), "identity", Reduction::sum});
+  sum.request.data = reinterpret_cast<std::byte*>(values.data());
+  make(sum);
 }
 
 }  // namespace
@@ -193,6 +206,26 @@ goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request) {
 
 goss_status goss_mix_flush(goss_tensor* tensor) {
   return guard([&] { idle_tensor(tensor).set_flush(true); });
+}
+
+goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean) {
+  return guard([&] {
+    TensorSlot& slot = slot_of(tensor);
+    Tensor& mixed = idle_tensor(tensor);
+    std::byte* const out = data_of(slot, mean);
+    if (mixed.shape().count() > 0) required(static_cast<const std::byte*>(model), "model");
+    if (model == mean && !mixed.team().gossip.between_neighbours) {
+      mixed.set_flush(true);
+      return make(mix_of(tensor, mean));
+    }
+    slot.comm->expect_no_step("goss_mix_mean");
+    mixed.expect_allowed(Refused::broadcast);
+    std::vector<std::byte> values(mixed.shape().bytes());
+    slot.data.copy(values.data(), model, values.size());
+    mixed.find_mean(values, [&](std::span<double> part) { sum_over_ranks(slot, part); });
+    slot.data.copy(out, values.data(), values.size());
+    if (model == mean) mixed.go_on_from(values);
+  });
 }
 
 goss_status goss_mix_in_place(goss_tensor* tensor) {

@@ -87,8 +87,8 @@ constexpr std::array kKeys = {
     Key{"trace", "",
         "With trace=FILE each rank writes a timeline of its calls to FILE.RANK.json, in Chrome's trace format."},
     Key{"outer", "none",
-        "The outer optimiser, which takes a step at each exchange of goss_mix: none, adaptive, iso, nesterov, slowmo "
-        "or bmuf."},
+        "The outer optimiser, which takes a step at each exchange of goss_mix: none, adaptive, iso, nesterov, slowmo, "
+        "bmuf or auto."},
     Key{"every_from", "0",
         "With every_from=T each of the first T calls of goss_mix exchanges, and every= applies after these calls. An "
         "integer from 0."},
@@ -99,8 +99,8 @@ constexpr std::array kKeys = {
         "Under mixing=mean the model is cut into so many parts, 1 to 64. The parts are exchanged in turn, each once in "
         "every= calls."},
     Key{"late", "0",
-        "Under mixing=mean an exchange runs in the background, and its result is applied so many calls of goss_mix "
-        "later. At most every= divided by fragments=."},
+        "Under mixing=mean, average and push-sum an exchange runs in the background, and its result is applied so many "
+        "calls of goss_mix later. At most every= divided by fragments=."},
     Key{"mixing", "average", "The gossip method of goss_mix, such as mean or choco:gamma=auto."},
     Key{"weights", "auto",
         "The rule for the weights of a gossip graph's edges: auto, metropolis, uniform, out-uniform, max-degree, "
@@ -310,6 +310,8 @@ Config Config::parse(std::string_view text) {
   config.outer = options.text("outer");
   const std::string outer = Spec::parse(config.outer).name;
   config.is_isotropic = outer == "iso" || outer == "adaptive";
+  config.chooses_outer = outer == "auto";
+  config.between_neighbours = Spec::parse(config.mixing).name != "mean";
   config.transport = options.text("transport");
   config.timeout_seconds = seconds_of_key(options, "timeout", 0, 1e6);
   config.call_timeout_seconds = config.timeout_seconds;
@@ -368,7 +370,7 @@ std::string Config::common() const {
       " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
       shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
       shrinks && needs_majority ? " quorum=majority" : "", empty_loss == EmptyLoss::inf ? " empty_loss=inf" : "",
-      gossip().in_fragments() ? sentence(" fragments=", fragments, " late=", late) : "",
+      fragments > 1 || late > 0 ? sentence(" fragments=", fragments, " late=", late) : "",
       max_norm_ratio ? sentence(" max_norm_ratio=", *max_norm_ratio) : "", report.empty() ? "" : " report=on",
       period_seconds ? sentence(" period=", *period_seconds) : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }

@@ -43,8 +43,10 @@ struct Config {
   std::string weights;
   std::string codec;
   std::string mixing;
+  bool between_neighbours = true;  ///< `mixing` is not mean.
   std::string outer;
-  bool is_isotropic = false;  ///< `outer` is iso or adaptive.
+  bool is_isotropic = false;   ///< `outer` is iso or adaptive.
+  bool chooses_outer = false;  ///< `outer` is auto.
   std::uint64_t every = 1;
   std::uint64_t every_from = 0;
   std::optional<double> period_seconds;  ///< nothing: each rank makes all of its local steps
@@ -105,7 +107,8 @@ struct Config {
   [[nodiscard]] std::string common() const;
   /// Refers to this object.
   [[nodiscard]] GossipChoice gossip() const noexcept {
-    return {mixing, outer, every, every_from, staleness, fragments, late, is_isotropic};
+    return {mixing,    outer, every,        every_from,         staleness,
+            fragments, late,  is_isotropic, between_neighbours, chooses_outer};
   }
 };
 

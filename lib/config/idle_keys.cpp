@@ -11,6 +11,8 @@
 namespace gossamer {
 namespace {
 
+constexpr std::size_t kUsualMinCompress = 1024;
+
 /// What the effect of a key depends on.
 struct KeyFacts {
   const Config& config;
@@ -124,6 +126,14 @@ constexpr std::array kKeyRules = {
             [](const KeyFacts& facts) { return facts.config.codec != "identity" || facts.has(Use::own_codec); },
             "neither the configuration nor a tensor names a codec",
             KeyVariables::are_excused},
+    KeyRule{{"min_compress"},
+            [](const KeyFacts& facts) {
+              const bool is_judged =
+                  facts.has(Use::compression) && (facts.has(Use::small_tensor) || facts.has(Use::mix));
+              return facts.config.min_compress > kUsualMinCompress || !is_judged || facts.has(Use::small_compression);
+            },
+            "the compressed tensors are large, and would be compressed anyway",
+            KeyVariables::are_excused},
 };
 
 /// Names the calls of this use, and the cure, if max_norm_ratio= does not guard them. Otherwise returns nothing.
@@ -136,6 +146,14 @@ std::string_view unguarded_calls(Use use, const KeyFacts& facts) {
   if (use == Use::mix && !facts.mixing_is<MeanOfAll>())
     return "gossip between neighbours. It guards goss_mix under mixing=mean";
   return {};
+}
+
+/// Names the calls of this use if they refuse NaN and Inf under nonfinite=pass, too. Otherwise returns nothing.
+std::string_view finite_calls(Use use, const KeyFacts& facts) {
+  const bool rounds_values =
+      facts.mixing_is<NeighbourRounds>() && !sends_plain_values(find_gossip_method(facts.config.mixing));
+  if (use == Use::mix && rounds_values) return "the mixes of a method that compresses";
+  return use == Use::compressed_mix && !rounds_values ? "the mixes of compressed tensors" : "";
 }
 
 }  // namespace
@@ -153,17 +171,23 @@ IdleKeys::~IdleKeys() {
   }
 }
 
-void IdleKeys::note_codec(std::string_view asked, std::string_view in_use) {
+void IdleKeys::note_codec(std::string_view asked, std::string_view in_use, std::size_t count) {
+  if (count < kUsualMinCompress) note(Use::small_tensor);
   if (!asked.empty() && asked != "identity") note(Use::own_codec);
   if (in_use == "identity") return;
   note(Use::compression);
+  if (count < kUsualMinCompress) note(Use::small_compression);
   if (asked.empty()) note(Use::common_codec);
 }
 
 void IdleKeys::note_first(Use use) {
-  if ((uses_.fetch_or(bit(use)) & bit(use)) != 0 || !config_.max_norm_ratio) return;
-  const std::string_view calls = unguarded_calls(use, {config_, by_environment_, bit(use)});
-  if (!calls.empty()) log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard ", calls);
+  if ((uses_.fetch_or(bit(use)) & bit(use)) != 0) return;
+  const KeyFacts facts{config_, by_environment_, bit(use)};
+  if (const std::string_view calls = config_.max_norm_ratio ? unguarded_calls(use, facts) : ""; !calls.empty())
+    log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard ", calls);
+  const bool passes = !config_.nonfinite_is_error && !config_.spreads_nonfinite;
+  if (const std::string_view calls = passes ? finite_calls(use, facts) : ""; !calls.empty())
+    log_.warn("nonfinite=pass has no effect on ", calls, ": NaN and Inf are an error there");
 }
 
 void IdleKeys::warn(unsigned uses) {

@@ -13,15 +13,18 @@ namespace gossamer {
 enum class Use : unsigned {
   all_reduce,
   mix,
-  push,          ///< or pull
-  step,          ///< of a group
-  graph,         ///< it asks for neighbours or the spectral gap
-  compression,   ///< of some tensor
-  common_codec,  ///< compression of a tensor that names no codec
-  own_codec,     ///< a tensor names a codec other than identity
-  shapes,        ///< a tensor has several dims, or is packed
-  list,          ///< goss_allreduce_arrays
-  plain_sum,     ///< a sum or mean of floats without a tensor
+  push,               ///< or pull
+  step,               ///< of a group
+  graph,              ///< it asks for neighbours or the spectral gap
+  compression,        ///< of some tensor
+  common_codec,       ///< compression of a tensor that names no codec
+  own_codec,          ///< a tensor names a codec other than identity
+  shapes,             ///< a tensor has several dims, or is packed
+  list,               ///< goss_allreduce_arrays
+  plain_sum,          ///< a sum or mean of floats without a tensor
+  small_tensor,       ///< a tensor is smaller than the default of min_compress=
+  small_compression,  ///< such a tensor is compressed
+  compressed_mix,     ///< a mix of a tensor with a lossy codec
 };
 
 /// Finds the keys of a configuration that have no effect, and names each in one warning. Some keys contradict others,
@@ -35,7 +38,7 @@ class IdleKeys {
   ~IdleKeys();
   IdleKeys(IdleKeys&&) = delete;
 
-  /// Warns at the first use that max_norm_ratio= does not guard.
+  /// Warns at the first use that max_norm_ratio= does not guard, or that nonfinite=pass does not reach.
   void note(Use use) {
     if ((uses_.load(std::memory_order_relaxed) & bit(use)) == 0) note_first(use);
   }
@@ -44,8 +47,8 @@ class IdleKeys {
     note(use);
     if (call == kCallsToJudge) warn(uses_ | of_later_tensors());
   }
-  /// Of a tensor that has the codec `in_use`, where the program has `asked` for one, or for none.
-  void note_codec(std::string_view asked, std::string_view in_use);
+  /// Of a tensor of `count` elements that has the codec `in_use`, where the program has `asked` for one, or for none.
+  void note_codec(std::string_view asked, std::string_view in_use, std::size_t count);
 
   static constexpr unsigned bit(Use use) noexcept { return 1U << static_cast<unsigned>(use); }
 
@@ -55,7 +58,7 @@ class IdleKeys {
 
   /// Only the end shows that no tensor will come with these.
   static constexpr unsigned of_later_tensors() noexcept {
-    return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec);
+    return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec) | bit(Use::small_compression);
   }
   void note_first(Use use);
   void warn(unsigned uses);

@@ -6,6 +6,7 @@
 
 #include "compress/codec.hpp"
 #include "lib/config/codec_choice.hpp"
+#include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
 #include "transport/transport.hpp"
 
@@ -35,11 +36,8 @@ std::string methods_that(bool (*predicate)(const GossipMethod&) noexcept) {
   return join(names);
 }
 
-/// A method that measures its step size has that size as its first key.
-bool measures_step_size(const Combination& given) {
-  const std::span<const Key> keys = method_of(given).keys;
-  if (keys.empty() || keys.front().fallback != "auto") return false;
-  return Options("mixing", Spec::parse(given.config.mixing), keys).text(keys.front().name) == "auto";
+bool is_late_between_neighbours(const Combination& given) {
+  return given.config.late > 0 && given.config.between_neighbours;
 }
 
 bool has_momentum(const TensorFacts& tensor) {
@@ -83,9 +81,27 @@ constexpr std::string_view kOnlyHalves =
     "a tensor by goss_tensor_create";
 
 constexpr std::array kRules = {
-    Rule{Refused::communicator, "fragments=, late=", "mixing= other than mean",
-         [](const Combination& given) { return given.config.gossip().in_fragments() && !method_is<MeanOfAll>(given); },
-         "configuration: fragments= and late= are for mixing=mean, not for mixing={mixing}"},
+    Rule{Refused::communicator, "fragments=", "mixing= other than mean",
+         [](const Combination& given) { return given.config.fragments > 1 && given.config.between_neighbours; },
+         "configuration: fragments= is for mixing=mean, not for mixing={mixing}"},
+    Rule{Refused::communicator, "late=", "mixing= other than mean, average and push-sum",
+         [](const Combination& given) {
+           return is_late_between_neighbours(given) && !sends_plain_values(method_of(given));
+         },
+         "configuration: late= is for mixing=mean, average and push-sum, not for mixing={mixing}"},
+    Rule{Refused::communicator, "late= between neighbours", "outer=",
+         [](const Combination& given) {
+           return is_late_between_neighbours(given) && outer_rule(given.config.outer, 1).has_value();
+         },
+         "configuration: under mixing={mixing} late= does not go with outer={outer}, whose momentum would push by a "
+         "pull that is out of date: take outer=none"},
+    Rule{Refused::communicator, "late= between neighbours", "on_failure=shrink",
+         [](const Combination& given) { return is_late_between_neighbours(given) && given.config.shrinks; },
+         "configuration: under mixing={mixing} late= does not go with on_failure=shrink, since a round would outlast "
+         "its step: take on_failure=continue, or leave late= out"},
+    Rule{Refused::communicator, "outer=auto", "mixing=mean",
+         [](const Combination& given) { return given.config.chooses_outer && !given.config.between_neighbours; },
+         "configuration: outer=auto is for gossip between neighbours. Under mixing=mean take outer=adaptive"},
     Rule{Refused::communicator, "outer=adaptive, iso", "mixing= other than mean",
          [](const Combination& given) { return given.config.gossip().is_isotropic && !method_is<MeanOfAll>(given); },
          "configuration: outer={outer} is for mixing=mean, not for mixing={mixing}. Between neighbours take "
@@ -107,7 +123,7 @@ constexpr std::array kRules = {
          [](const Combination& given) { return given.config.survives && !survives(method_of(given)); },
          "mixing={method} cannot go on without a rank that dies, as on_failure=continue asks; these can: {surviving}"},
     Rule{Refused::communicator, "on_failure=continue", "a mixing= with the step size auto",
-         [](const Combination& given) { return given.config.survives && measures_step_size(given); },
+         [](const Combination& given) { return given.config.survives && !step_size_of(given.config.mixing); },
          "mixing={mixing} has all ranks agree on a step size, which they cannot once one has died: under "
          "on_failure=continue give it as a number, as in {method}:{step_size}=0.3"},
     Rule{Refused::communicator, "on_failure=shrink", "transport=inproc",

@@ -27,9 +27,11 @@ struct GossipChoice {
   std::uint64_t fragments = 1;  ///< parts of a model that are exchanged in turn, each once in `every` calls
   std::uint64_t late = 0;       ///< calls after which the result of an exchange is applied; every / fragments at most
   bool is_isotropic = false;    ///< `outer` is iso or adaptive
+  bool between_neighbours = false;  ///< `mixing` is not mean
+  bool chooses_outer = false;       ///< the configuration says outer=auto, and the team replaces `outer` by its choice
 
   /// Whether exchanges are those of Fragments.
-  [[nodiscard]] bool in_fragments() const noexcept { return fragments > 1 || late > 0; }
+  [[nodiscard]] bool in_fragments() const noexcept { return !between_neighbours && (fragments > 1 || late > 0); }
   /// The fragment whose exchange begins in call number `call` of goss_mix, counted from 0, once `every` counts.
   [[nodiscard]] std::optional<std::uint64_t> fragment_of(std::uint64_t call) const noexcept {
     if (call < every_from) return std::nullopt;

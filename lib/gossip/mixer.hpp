@@ -20,10 +20,11 @@ struct Note {
     // With `nonfinite`: the sender's data cannot even be read, and its call has ended with this status.
     unsupported = 4,
     argument = 8,
+    may_rise = 16,  ///< all ranks that the sender has heard of could take a larger step size, see StepSize
   };
   std::uint32_t method = 0;  ///< hash of what neighbours must have in common: method, graph, outer optimiser
-  std::uint32_t flags : 4 = 0;
-  std::uint32_t round : 28 = 0;  ///< rounds that the sender's state has seen before this one
+  std::uint32_t flags : 5 = 0;
+  std::uint32_t round : 27 = 0;  ///< rounds that the sender's state has seen before this one
   double weight = 1;             ///< the sender's push-sum weight
 };
 
@@ -101,8 +102,12 @@ class Mixer {
 
   /// The method's part of the text of goss_comm_describe; may be empty.
   [[nodiscard]] virtual std::string describe() const { return {}; }
+  /// Why the method may fail with the tensor's codec, and the cure; mostly empty. The same on all ranks.
+  [[nodiscard]] virtual std::string warning() const { return {}; }
   /// The memory that outlives rounds and goes into `goss_tensor_save`: always the same spans.
   [[nodiscard]] virtual std::vector<std::span<float>> state() { return {}; }
+  /// True: the states of earlier versions lack the first span of state(), and zeros can take its place.
+  [[nodiscard]] virtual bool has_added_span() const noexcept { return false; }
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept { return 0; }
 
  protected:

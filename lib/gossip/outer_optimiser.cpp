@@ -77,6 +77,7 @@ constexpr std::array kOuters = {
     OuterEntry{"nesterov", "Nesterov's momentum over exchanges (DiLoCo)", kNesterovKeys, nesterov},
     OuterEntry{"iso", "Nesterov's momentum after each matrix has got a flat spectrum (IsoLoCo)", kIsoKeys, iso},
     OuterEntry{"adaptive", "iso with a step that finds its own size for each array", kAdaptiveKeys, adaptive},
+    OuterEntry{"auto", "between neighbours: Nesterov's momentum where that cannot drive the ranks apart", {}, none},
 };
 
 }  // namespace
@@ -94,7 +95,7 @@ std::optional<OuterRule> outer_rule(std::string_view text, int ranks) {
     refuse_unknown("outer optimiser", spec.name, known);
   }
   const OuterRule rule = entry->rule(Options("outer " + spec.name, spec, entry->keys), ranks);
-  if (entry->name == "none") return std::nullopt;
+  if (entry->rule == none) return std::nullopt;
   return rule;
 }
 

@@ -36,7 +36,8 @@ inline constexpr std::array<std::string_view, 3> kDefaultOuters = {"nesterov:rat
 
 std::span<const OuterEntry> outer_optimisers() noexcept;
 
-/// Nothing for "none". Throws `argument` for an unknown optimiser, key or value.
+/// Nothing for "none", and for "auto", which automatic_outer() replaces. Throws `argument` for an unknown optimiser,
+/// key or value.
 std::optional<OuterRule> outer_rule(std::string_view spec, int ranks);
 
 }  // namespace gossamer

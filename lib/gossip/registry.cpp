@@ -69,6 +69,16 @@ const GossipMethod& find_gossip_method(std::string_view text) {
   return method;
 }
 
+/// A method that can measure its step size has that size as its first key.
+std::optional<double> step_size_of(std::string_view text) {
+  const Spec spec = Spec::parse(text);
+  const GossipMethod& method = method_named(spec.name);
+  if (method.keys.empty() || method.keys.front().fallback != "auto") return 1;
+  const Options options = options_of(spec, method);
+  const std::string_view key = method.keys.front().name;
+  return options.text(key) == "auto" ? std::nullopt : std::optional(options.real_above(key, 0, 1));
+}
+
 void check_graph(std::string_view who, const GraphNeeds& needs, const Topology& topology) {
   if (needs.constant && topology.period() > 1) {
     fail(Status::argument, who, " needs a graph that stays; ", topology.spec(), " changes for ", topology.period(),

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -43,6 +44,7 @@ struct NeighbourRounds {
   /// Models of hosts mix only if all hosts have the same number of ranks: on others a model goes only part of the way
   /// of a round, which upsets weights that travel along, and replicas that neighbours have of the model.
   bool wants_even_hosts = false;
+  bool pulls_in_part = false;  ///< a round removes only some directions of the differences, even without a codec
 };
 
 /// The kind of method whose goss_mix is the mean over all ranks, by the tensor's own all-reduce.
@@ -66,6 +68,15 @@ struct GossipMethod {
 std::span<const GossipMethod> gossip_methods() noexcept;
 /// The method that a spec such as `choco:gamma=0.3` names. Throws `argument` for an unknown method, key or value.
 const GossipMethod& find_gossip_method(std::string_view spec);
+
+/// The step size of a spec such as `choco:gamma=0.3`, or 1 if the method has none. Empty if the method measures it.
+std::optional<double> step_size_of(std::string_view spec);
+
+/// Whether the method is a weighted mean of the neighbours' uncompressed values.
+inline bool sends_plain_values(const GossipMethod& method) noexcept {
+  const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
+  return rounds != nullptr && rounds->own_type;
+}
 
 /// Whether the method mixes tensors with a lossy codec.
 inline bool takes_codecs(const GossipMethod& method) noexcept {

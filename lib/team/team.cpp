@@ -93,6 +93,13 @@ std::vector<int> Team::ranks_cut_off() const {
                       [&](int other) { return std::ranges::find(failures, other, &Failure::rank) != failures.end(); });
 }
 
+void Team::warn_once(std::string text) const {
+  const std::lock_guard lock(mutex_);
+  if (rank != 0 || std::ranges::find(warnings, text) != warnings.end()) return;
+  log.warn(text);
+  warnings.push_back(std::move(text));
+}
+
 void Team::warn_of_copy(std::string_view tensor, std::size_t count, std::string_view reason) const {
   constexpr std::size_t kLeastCount = 4096;
   if (count < kLeastCount || config.prefers_host_memory) return;

@@ -45,6 +45,8 @@ class Team {
   /// Logs the new failures that the team survives, since no call returns them.
   void log_survived_failures() const;
 
+  /// Rank 0 logs the warning, unless `warnings` has it.
+  void warn_once(std::string text) const;
   /// Says that a tensor of `count` values in device memory is summed without kernels. Each reason is given once, and
   /// names its cure. Small tensors cause no warning.
   void warn_of_copy(std::string_view tensor, std::size_t count, std::string_view reason) const;
@@ -66,10 +68,10 @@ class Team {
   [[nodiscard]] Neighbourhood mixing(std::uint64_t round) const {
     return host_mixing ? host_mixing->at(round) : topology->at(rank, round);
   }
+  /// The graph of goss_mix. Its vertices are ranks, or hosts.
+  [[nodiscard]] const Topology& mixing_graph() const noexcept { return host_mixing ? host_mixing->hosts() : *topology; }
   /// The rounds of goss_mix after which the mixing matrices repeat.
-  [[nodiscard]] std::uint64_t mixing_period() const noexcept {
-    return (host_mixing ? host_mixing->hosts() : *topology).period();
-  }
+  [[nodiscard]] std::uint64_t mixing_period() const noexcept { return mixing_graph().period(); }
   [[nodiscard]] double spectral_gap() const {
     return host_mixing ? host_mixing->spectral_gap() : topology->spectral_gap();
   }
@@ -77,7 +79,7 @@ class Team {
   [[nodiscard]] std::string describe() const;
 
   const Config config;
-  const GossipChoice gossip = config.gossip();
+  GossipChoice gossip = config.gossip();
   const int rank;
   const int size;
   const Log log;
@@ -93,9 +95,9 @@ class Team {
   std::vector<RankDimension> dimensions;
   std::vector<int> owners;  ///< All ranks, in the order of their records in a gather.
   Shortcuts shortcuts;
-  bool has_rdma = false;              ///< This rank reaches some rank by RDMA.
-  bool lacks_rdma = false;            ///< Some ranks do without RDMA, and rank 0 has warned of that.
-  std::vector<std::string> warnings;  ///< Rank 0 of this team or of an earlier one has given these.
+  bool has_rdma = false;                      ///< This rank reaches some rank by RDMA.
+  bool lacks_rdma = false;                    ///< Some ranks do without RDMA, and rank 0 has warned of that.
+  mutable std::vector<std::string> warnings;  ///< Rank 0 of this team or of an earlier one has given these.
 
   std::unique_ptr<FailureDetector> failure_detector;  ///< Null between threads, and over a carrier.
   ForkGuard fork_guard;

@@ -17,6 +17,7 @@
 #include "lib/device/program_stream.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
+#include "lib/gossip/stability.hpp"
 #include "lib/team/automatic_codec.hpp"
 #include "lib/team/connections.hpp"
 #include "lib/team/link_probe.hpp"
@@ -119,12 +120,12 @@ class TeamBuilder {
   Links choose_topology();
   void share_memory(const Links& links);
   void mix_by_hosts(const Links& links);
+  void mind_outer_momentum();
   [[nodiscard]] std::vector<int> shortcut_members() const;
   void connect(Listener listener);
   void warn_of_clear_data(std::string_view way);
   void warn_of_cut_buffers();
   void mind_nccl_between_hosts();
-  void warn_once(std::string text);
   void start_engine(const std::vector<int>& neighbours);
   void connect_gpus();
 
@@ -146,6 +147,7 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener)
   team_.carrier = bootstrap_.carrier;
   const Links links = choose_topology();
   share_memory(links);
+  mind_outer_momentum();
   connect(std::move(listener));
   if (is_automatic(config_.codec))
     team_.codec_costs =
@@ -320,8 +322,8 @@ void TeamBuilder::warn_of_clear_data(std::string_view way) {
   const auto is_here = [this](const Place& place) { return place.host == team_.places.front().host; };
   if (way.empty() || !config_.secret.is_set() || config_.encrypt != Encrypt::automatic) return;
   if (std::ranges::all_of(team_.places, is_here)) return;
-  warn_once(sentence("a secret is set, but data between hosts go unencrypted, by ", way,
-                     ". Only transport=tcp encrypts; encrypt=off spares this warning"));
+  team_.warn_once(sentence("a secret is set, but data between hosts go unencrypted, by ", way,
+                           ". Only transport=tcp encrypts; encrypt=off spares this warning"));
 }
 
 void TeamBuilder::warn_of_cut_buffers() {
@@ -330,13 +332,7 @@ void TeamBuilder::warn_of_cut_buffers() {
   const Options options("transport tcp", spec, tcp::Settings::keys());
   if (options.text("buffer_kib") == "auto") return;
   const std::string cuts = tcp::Settings(options, {.interface = ""}).cuts;
-  if (!cuts.empty()) warn_once(cuts + ": raise that limit by sysctl, or leave buffer_kib=auto");
-}
-
-void TeamBuilder::warn_once(std::string text) {
-  if (team_.rank != 0 || std::ranges::find(team_.warnings, text) != team_.warnings.end()) return;
-  team_.log.warn(text);
-  team_.warnings.push_back(std::move(text));
+  if (!cuts.empty()) team_.warn_once(cuts + ": raise that limit by sysctl, or leave buffer_kib=auto");
 }
 
 void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
@@ -464,6 +460,17 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
   }
   if (!team_.host_mixing && team_.rank == 0)
     team_.log.info("gossip goes between all ranks, not between hosts: ", obstacle);
+}
+
+void TeamBuilder::mind_outer_momentum() {
+  if (!config_.between_neighbours) return;
+  const Topology& graph = team_.mixing_graph();
+  if (config_.chooses_outer) team_.gossip.outer = automatic_outer(team_.gossip, config_.codec, graph);
+  const std::optional<OuterRule> rule = outer_rule(config_.outer, team_.size);
+  if (team_.rank != 0 || !rule || is_stable(*rule, config_.mixing, graph)) return;
+  team_.warn_once(sentence("outer=", config_.outer, " may not converge under mixing=", config_.mixing, " on topology ",
+                           graph.spec(), ": with its momentum the ranks overshoot each other by more in every round. ",
+                           "Take outer=none or outer=auto, or less momentum"));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include "lib/outer/fragments.hpp"
 #include "lib/state/other_owner.hpp"
+#include "lib/tensor/late_exchange.hpp"
 
 namespace gossamer {
 namespace {
@@ -63,8 +64,16 @@ std::string_view outer_after(const SavedState::Origin& from, const GossipChoice&
   return choice.outer;
 }
 
-/// The same, and whether their memory holds doubles. Earlier versions kept floats for tensors of every type, and for a
-/// model's vector also without an outer optimiser.
+/// The same for a load. Under outer=auto a state of the same ranks keeps its momentum.
+std::string_view outer_after_load(const SavedState::Origin& from, const Team& team) noexcept {
+  const std::uint64_t hash = hash_of(kDefaultOuters.front());
+  const bool may_keep = team.gossip.chooses_outer && team.gossip.late == 0 && from.ranks == team.size;
+  return may_keep && (from.outer == hash || from.outer == ~hash) ? kDefaultOuters.front()
+                                                                 : outer_after(from, team.gossip);
+}
+
+/// Like outer_in_floats_of(), and also whether their memory holds doubles. Earlier versions kept floats for tensors of
+/// every type, and for a model's vector also without an outer optimiser.
 std::uint64_t outer_of(const Tensor& tensor) noexcept {
   const std::uint64_t hash = outer_in_floats_of(tensor);
   return (hash != 0 || tensor.role().is_vector) && tensor.shape().dtype == DType::float64 ? ~hash : hash;
@@ -73,6 +82,14 @@ std::uint64_t outer_of(const Tensor& tensor) noexcept {
 GossipReader gossip_reader(const SavedState& saved, const SavedState::Origin& from, const Tensor& tensor) noexcept {
   const bool has_doubles = outer_of(tensor) != outer_in_floats_of(tensor);
   return {saved.gossip(), has_doubles && from.outer != outer_of(tensor)};
+}
+
+/// Takes the span out of `state` that the method has got after `reader`'s bytes were saved. Mostly returns no floats.
+std::span<float> take_added_span(GossipState& state, const Mixer* mixer, const GossipReader& reader) {
+  if (mixer == nullptr || !mixer->has_added_span() || reader.has_exactly(state, GossipParts::all)) return {};
+  const std::span<float> added = state.own.method.front();
+  state.own.method.erase(state.own.method.begin());
+  return added;
 }
 
 Tensor& after_exchange(Tensor& tensor) {
@@ -206,7 +223,7 @@ void Checkpoint::load(const SavedState& saved) {
   if (use != LoadedStates::Use::residual_too) {
     GossipFit fit = GossipFit::none;
     const auto prepare = [&] { fit = prepare_gossip_for(saved, from); };
-    mixed_.set_outer(outer_after(from, team_.gossip), prepare);
+    mixed_.set_outer(outer_after_load(from, team_), prepare);
     take_mailbox(saved, from);  // This comes first, since it may throw.
     take_progress(saved);
     take_codec_memory(saved, from);
@@ -353,8 +370,9 @@ void Checkpoint::take_residual(const SavedState& saved, const Origin& from, bool
 /// The tensor must have its gossip. Throws `mismatch` if the state is of this team, and does not fit.
 Checkpoint::GossipFit Checkpoint::fit_of_gossip(const SavedState& saved, const Origin& from) const {
   Gossip& gossip = *mixed_.gossip();
-  const GossipState state = gossip.state();
+  GossipState state = gossip.state();
   const GossipReader reader = gossip_reader(saved, from, mixed_);
+  take_added_span(state, gossip.mixer(), reader);
   const bool is_of_other_rank = from.ranks != 0 && from.rank != team_.rank && gossip.has_own_state();
   if (saved.header().gossip == gossip.state_fingerprint() && reader.has_exactly(state, GossipParts::all)) {
     if (!is_of_other_rank) return GossipFit::own;
@@ -403,9 +421,12 @@ Checkpoint::GossipFit Checkpoint::prepare_gossip_for(const SavedState& saved, co
 void Checkpoint::take_gossip(const SavedState& saved, const Origin& from, GossipFit fit) const {
   if (fit == GossipFit::none) return;
   if (Fragments* const parts = mixed_.gossip()->fragments()) parts->forget_exchange();
-  const GossipState state = gossip_state();
+  if (LateExchange* const late = mixed_.gossip()->late_exchange()) late->forget_result();
+  GossipState state = gossip_state();
+  const GossipReader reader = gossip_reader(saved, from, mixed_);
+  std::ranges::fill(take_added_span(state, mixed_.mixer(), reader), 0.0F);
   if (fit == GossipFit::other_rank) state.own.forget_residuals();
-  gossip_reader(saved, from, mixed_).read(state, fit == GossipFit::own ? GossipParts::all : GossipParts::common);
+  reader.read(state, fit == GossipFit::own ? GossipParts::all : GossipParts::common);
 }
 
 }  // namespace gossamer

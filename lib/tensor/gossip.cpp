@@ -4,9 +4,11 @@
 #include <utility>
 
 #include "lib/gossip/registry.hpp"
+#include "lib/gossip/stability.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/outer/whole_model.hpp"
 #include "lib/tensor/host_exchange.hpp"
+#include "lib/tensor/late_exchange.hpp"
 #include "lib/tensor/mean_exchange.hpp"
 #include "lib/tensor/neighbour_exchange.hpp"
 
@@ -28,14 +30,21 @@ class NotesOnly final : public Mixer {
   std::size_t capacity_;
 };
 
+std::unique_ptr<ModelExchange> make_rounds(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint) {
+  if (plan.host_mixing() != nullptr) return std::make_unique<HostExchange>(plan, method, fingerprint);
+  return std::make_unique<NeighbourExchange>(
+      plan, method, fingerprint, NeighbourExchange::Values{plan.shape(), plan.codec_spec(), plan.team().dimensions});
+}
+
 std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerprint, std::string_view outer) {
   const Team& team = plan.team();
   const GossipMethod& method = find_gossip_method(team.gossip.mixing);
   check_graph(sentence("mixing=", method.name), method.graph, mixing_graph_of(plan).topology);
   if (std::holds_alternative<NeighbourRounds>(method.kind)) {
-    if (plan.host_mixing() != nullptr) return std::make_unique<HostExchange>(plan, method, fingerprint);
-    return std::make_unique<NeighbourExchange>(
-        plan, method, fingerprint, NeighbourExchange::Values{plan.shape(), plan.codec_spec(), team.dimensions});
+    std::unique_ptr<ModelExchange> rounds = make_rounds(plan, method, fingerprint);
+    if (std::string warning = rounds->mixer()->warning(); !warning.empty()) team.warn_once(std::move(warning));
+    if (team.gossip.late == 0) return rounds;
+    return std::make_unique<LateExchange>(plan, std::move(rounds));
   }
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(plan);
   const std::optional<OuterRule> rule = outer_rule(outer, team.size);
@@ -50,7 +59,23 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
 Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
     : plan_(plan), rounds_(rounds), outer_(outer), exchange_(make_exchange(plan, fingerprint(), outer)) {
   const std::optional<OuterRule> rule = outer_rule(outer, plan.team().size);
-  if (rule && journal() == nullptr) common_.emplace(plan.shape(), rule);
+  if (!rule || journal() != nullptr) return;
+  common_.emplace(plan.shape(), rule);
+  const Team& team = plan.team();
+  if (team.rank == 0 && team.size > 1 && delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
+    team.warn_once(sentence("outer=", outer, " may not converge under mixing=", team.gossip.mixing, " with codec ",
+                            plan.codec_spec(), ": compression delays the pull towards the neighbours, and momentum ",
+                            "then overshoots. Take outer=none, or mixing=choco with int8"));
+  }
+}
+
+void Gossip::go_on_from(MutableBytes model) noexcept {
+  if (LateExchange* const late = late_exchange()) late->forget_result();
+  if (common_) common_->follow(CommonModel::Step::flush, {plan_.shape().dtype, model});
+}
+
+LateExchange* Gossip::late_exchange() const noexcept {
+  return dynamic_cast<LateExchange*>(exchange_.get());
 }
 
 Fragments* Gossip::fragments() const noexcept {
@@ -83,10 +108,10 @@ std::uint32_t Gossip::state_fingerprint() const {
 Task Gossip::mix(Call& call, const CallData& model, MixStep step) {
   if (fragments() == nullptr) {  // fragments have plans of their own, which number their calls themselves
     if (!std::exchange(rounds_.are_compared, true) && mixing_graph_of(plan_).topology.period() > 1) {
-      call.tag = next_round_tag();
+      call.tag = rounds_.next_tag(plan_);
       co_await compare_rounds(call);
     }
-    call.tag = mixer() != nullptr ? next_round_tag() : plan_.next_tag();
+    call.tag = mixer() != nullptr ? rounds_.next_tag(plan_) : plan_.next_tag();
   }
   co_await exchange_->run(call, model, step);
   if (!common_) co_return;

@@ -11,6 +11,7 @@
 namespace gossamer {
 
 class Fragments;
+class LateExchange;
 
 /// What a tensor knows of its gossip rounds even after it has forgotten its Gossip.
 struct GossipRounds {
@@ -18,6 +19,8 @@ struct GossipRounds {
   std::uint64_t made = 0;
   /// This rank has compared its round with all its neighbours of any round, since it last loaded a state.
   bool are_compared = false;
+
+  Tag next_tag(const Plan& plan) noexcept { return Tag::of_call(plan.id(), made++ % 63); }
 };
 
 /// The gossip rounds of a tensor.
@@ -30,7 +33,12 @@ class Gossip {
   /// Makes the exchange of a call of goss_mix that is due. Then the outer optimiser, if there is one, makes its step.
   Task mix(Call& call, const CallData& model, MixStep step);
 
-  /// Null without fragments= and late=.
+  /// Says that `model` replaces the model of the last round, and is no step of the training.
+  void go_on_from(MutableBytes model) noexcept;
+
+  /// Null unless late= is set between neighbours.
+  [[nodiscard]] LateExchange* late_exchange() const noexcept;
+  /// Null unless fragments= or late= is set under mixing=mean.
   [[nodiscard]] Fragments* fragments() const noexcept;
   /// See ModelExchange.
   [[nodiscard]] bool can_defer() const noexcept { return exchange_->can_defer(); }
@@ -53,7 +61,6 @@ class Gossip {
 
  private:
   Task compare_rounds(Call& call);
-  Tag next_round_tag() noexcept { return Tag::of_call(Tag::id_of(plan_.name()), rounds_.made++ % 63); }
 
   Plan& plan_;
   GossipRounds& rounds_;

@@ -2,8 +2,10 @@
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/gossip/survivors_sum.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/tensor_memory.hpp"
+#include "lib/tensor/late_exchange.hpp"
 
 namespace gossamer {
 namespace {
@@ -134,6 +136,13 @@ MoveJournal* Tensor::journal() const {
 void Tensor::wait_for_exchange() const {
   if (team().gossip.late == 0) return;
   if (Fragments* const parts = fragments()) parts->wait();
+  after_late_round();
+}
+
+LateExchange* Tensor::after_late_round() const {
+  LateExchange* const late = gossip_ ? gossip_->late_exchange() : nullptr;
+  if (late != nullptr) late->wait();
+  return late;
 }
 
 void Tensor::forget_gossip() {
@@ -150,6 +159,25 @@ void Tensor::set_outer(std::string_view outer, FunctionRef<void()> then) {
     outer_ = former;
     throw;
   }
+}
+
+// ---- The mean of the models -----------------------------------------------------------------------------------------
+
+void Tensor::find_mean(MutableBytes model, SumOverRanks sum) {
+  if (const LateExchange* const late = after_late_round()) late->add_result(model);
+  const bool is_finite = take_weighted_mean(shape().dtype, model, weight(), sum);
+  if (!is_finite && team().config.nonfinite_is_error)
+    fail(Status::numeric, "the mean of '", name(), "' is not finite: a rank's model has NaN or Inf");
+}
+
+Task Tensor::sum_among_survivors(std::span<double> values) {
+  plan_.call().begin("mean", rounds_.next_tag(plan_), Needs::neighbours);
+  const std::vector<int> neighbours = team().topology->neighbours(team().rank);
+  return plan_.counted(gossamer::sum_among_survivors(plan_.call(), neighbours, team().size - 1, values), {});
+}
+
+void Tensor::go_on_from(MutableBytes mean) noexcept {
+  if (gossip_) gossip_->go_on_from(mean);
 }
 
 // ---- Gossip without rounds ------------------------------------------------------------------------------------------
@@ -224,7 +252,8 @@ void Tensor::end_gossip() noexcept {
 
 // ---- Between calls --------------------------------------------------------------------------------------------------
 
-double Tensor::weight() const noexcept {
+double Tensor::weight() const {
+  after_late_round();
   if (mailbox_) return mailbox_->weight();
   return mixer() != nullptr ? mixer()->weight() : 1;
 }
@@ -234,6 +263,7 @@ std::size_t Tensor::memory_bytes() const noexcept {
 }
 
 std::string Tensor::describe() const {
+  after_late_round();
   std::string text = plan_.describe();
   const auto add = [&](const std::string& more) {
     if (!more.empty()) text += (text.empty() ? "" : ", ") + more;

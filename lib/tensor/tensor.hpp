@@ -10,6 +10,7 @@
 #include "lib/state/loaded_states.hpp"
 #include "lib/tensor/bucket.hpp"
 #include "lib/tensor/gossip.hpp"
+#include "lib/tensor/weighted_mean.hpp"
 
 namespace gossamer {
 
@@ -85,6 +86,15 @@ class Tensor {
   /// Says that a load or a reset is about to move the tensor to this round.
   void expect_round(std::uint64_t round) noexcept { rounds_.are_compared &= round == plan_.progress().rounds; }
 
+  // ---- The mean of the models; see goss_mix_mean() ------------------------------------------------------------------
+
+  /// Replaces `model`, which is in host memory, by the mean. Blocks.
+  void find_mean(MutableBytes model, SumOverRanks sum);
+  /// A SumOverRanks for on_failure=continue.
+  Task sum_among_survivors(std::span<double> values);
+  /// Says that the program takes `mean` for its model.
+  void go_on_from(MutableBytes mean) noexcept;
+
   // ---- Gossip without rounds ----------------------------------------------------------------------------------------
 
   /// Must be called before push() and pull(). Throws like prepare_gossip().
@@ -100,7 +110,7 @@ class Tensor {
 
   [[nodiscard]] LoadedStates& loaded_states() noexcept { return loaded_; }
   /// The push-sum weight of this rank's model. The weights of all n ranks add up to n. Other methods give 1.
-  [[nodiscard]] double weight() const noexcept;
+  [[nodiscard]] double weight() const;
   /// May be empty.
   [[nodiscard]] std::string describe() const;
   /// Any thread may call this function, also during a call.
@@ -110,6 +120,8 @@ class Tensor {
  private:
   [[nodiscard]] TensorFacts facts();
   Task mix_if_due(CallData model);
+  /// Waits for the late round between neighbours. Null if the tensor makes no such rounds.
+  LateExchange* after_late_round() const;
   void open_mailbox(const CallData& model);
   Task push_model(CallData model);
   Task pull_models(CallData model, int& messages);

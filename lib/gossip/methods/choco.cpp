@@ -23,6 +23,7 @@ std::span<const Key> Choco::keys() noexcept {
 
 Choco::Choco(const Options& options, const MixerSetup& setup)
     : CompressingMixer(setup, Sends::scaled_payloads),
+      rest_(allocate_saved(setup.shape.count())),
       estimate_(allocate_saved(setup.shape.count())),
       sum_(allocate_saved(setup.shape.count())),
       step_(options, "gamma", setup.topology, allocate_saved(StepSize::kFloats)) {
@@ -38,11 +39,20 @@ Choco::Term& Choco::term_of(int rank) noexcept {
   return *std::ranges::find(terms_, rank, &Term::rank);
 }
 
+void Choco::add_to_sum(std::size_t i, double more) noexcept {
+  const double sum = static_cast<double>(sum_[i]) + static_cast<double>(rest_[i]) + more;
+  sum_[i] = static_cast<float>(sum);
+  rest_[i] = static_cast<float>(sum - static_cast<double>(sum_[i]));
+}
+
+void Choco::add_to_sum(double weight, std::span<const float> values, std::size_t first) noexcept {
+  for (std::size_t i = 0; i < values.size(); ++i) add_to_sum(first + i, weight * static_cast<double>(values[i]));
+}
+
 void Choco::set_weight(Term& term, double weight) noexcept {
-  const auto more = static_cast<float>(weight - term.weight.get());
+  const double more = weight - term.weight.get();
   term.weight.set(weight);
-  if (more == 0) return;
-  for (std::size_t i = 0; i < sum_.size(); ++i) sum_[i] += more * term.estimate[i];
+  if (more != 0) add_to_sum(more, term.estimate, 0);
 }
 
 /// Ranks that have failed since the round before are no longer in the neighbourhood, and the weights of the others have
@@ -66,8 +76,15 @@ void Choco::compute_vector() {
 }
 
 void Choco::sent(const DecodedChunk& own) {
-  own.add(1, estimate_);
-  own.add(terms_.empty() ? round().around.self_weight : terms_.back().weight.get(), sum_);
+  const std::span<const float> values = values_of(own);
+  const std::span<float> estimate = own.elements_of(estimate_);
+  const double self_weight = terms_.empty() ? round().around.self_weight : terms_.back().weight.get();
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    const double exact = static_cast<double>(estimate[i]) + static_cast<double>(values[i]);
+    estimate[i] = static_cast<float>(exact);
+    const double rounding = static_cast<double>(estimate[i]) - exact;
+    add_to_sum(own.first() + i, self_weight * static_cast<double>(values[i]) + rounding);
+  }
 }
 
 void Choco::read_notes(std::span<const Note> notes, bool applied) {
@@ -76,8 +93,8 @@ void Choco::read_notes(std::span<const Note> notes, bool applied) {
 }
 
 void Choco::received(const Edge& from, const DecodedChunk& theirs) {
-  theirs.add(from.weight, sum_);
   if (!terms_.empty()) theirs.add(1, term_of(from.rank).estimate);
+  add_to_sum(from.weight, values_of(theirs), theirs.first());
 }
 
 void Choco::neighbour_failed(std::size_t neighbour) {
@@ -94,7 +111,7 @@ void Choco::move_model(Weights weights) {
   double model_norm = 0;
   const std::span<float> x = model();
   for (std::size_t i = 0; i < x.size(); ++i) {
-    const float difference = sum_[i] - estimate_[i];
+    const float difference = (sum_[i] - estimate_[i]) + rest_[i];
     disagreement += static_cast<double>(difference) * static_cast<double>(difference);
     model_norm += static_cast<double>(estimate_[i]) * static_cast<double>(estimate_[i]);
     if (!applied()) continue;

@@ -99,6 +99,13 @@ float CompressingMixer::scale_of(std::size_t message) {
   return std::isfinite(scale) ? scale : 0;
 }
 
+std::span<const float> CompressingMixer::values_of(const DecodedChunk& chunk) {
+  const std::span<float> values = std::span(decoded_).first(chunk.count_);
+  std::ranges::fill(values, 0.0F);
+  if (chunk.scale_ != 0) chunk.stream_.add(chunk.scale_, values);
+  return values;
+}
+
 void CompressingMixer::receive(std::size_t message, std::span<const Bytes> payloads) {
   for (std::size_t j = 0; j < payloads.size(); ++j) {
     if (is_silent(j)) continue;

@@ -47,8 +47,12 @@ class CompressingMixer : public Mixer {
     [[nodiscard]] std::span<float> elements_of(std::span<float> vector) const noexcept {
       return vector.subspan(first_, count_);
     }
+    /// The number of the chunk's first element.
+    [[nodiscard]] std::size_t first() const noexcept { return first_; }
 
    private:
+    friend class CompressingMixer;
+
     PayloadStream& stream_;
     std::size_t first_;
     std::size_t count_;
@@ -71,6 +75,8 @@ class CompressingMixer : public Mixer {
   /// This rank's model.
   [[nodiscard]] std::span<float> model() const noexcept { return round().data.floats(); }
   [[nodiscard]] std::span<float> vector() noexcept { return vector_; }
+  /// With scaled payloads: the chunk's values, which stay until the next message.
+  [[nodiscard]] std::span<const float> values_of(const DecodedChunk& chunk);
   /// For constructors: `count` floats of the method's own, at first 0, that are saved with the tensor.
   std::span<float> allocate_saved(std::size_t count);
   /// In prepare(), with `Sends::payloads_or_values`: whether this round sends the vector uncompressed.

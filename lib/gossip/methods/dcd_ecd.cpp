@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "base/error.hpp"
+#include "lib/gossip/methods/codec_loss.hpp"
 #include "lib/gossip/methods/compressing_mixer.hpp"
 #include "lib/gossip/saved_value.hpp"
 
@@ -76,7 +78,9 @@ class Replicas : public CompressingMixer {
 /// where g_i is what the caller has added to the model since the last round. Diverges if the codec loses much.
 class Dcd final : public Replicas {
  public:
-  using Replicas::Replicas;
+  Dcd(const MixerSetup& setup, std::string warning) : Replicas(setup), warning_(std::move(warning)) {}
+
+  [[nodiscard]] std::string warning() const override { return warning_; }
 
  private:
   void shrink_sum() override {}
@@ -89,6 +93,8 @@ class Dcd final : public Replicas {
   void finish() override {
     if (applied()) std::ranges::copy(replica_, model().begin());
   }
+
+  std::string warning_;
 };
 
 /// Extrapolation compression: x_i <- Σ_j w_ij x̂_j + g_i, with g_i as for Dcd. Only for unbiased codecs of bounded
@@ -128,59 +134,24 @@ class Ecd final : public Replicas {
   std::vector<float> next_;  // x_{t+1}
 };
 
-/// A shape of at most a million elements on which the codec does what it does on `shape`: a matrix keeps its smaller
-/// side, which a low-rank codec needs.
-Shape sample_of(const Shape& shape) {
-  constexpr std::size_t kSide = 1024;
-  constexpr std::size_t kMost = kSide * kSide;
-  const std::size_t count = shape.count();
-  if (count <= kMost) return shape;
-  if (shape.dims.size() < 2) return {shape.dtype, {kMost}};
-  const std::size_t rows = shape.dims.front();
-  const std::size_t smaller = std::min({rows, count / rows, kSide});
-  const std::size_t larger = kMost / smaller;
-  return {shape.dtype, rows < count / rows ? std::vector{smaller, larger} : std::vector{larger, smaller}};
-}
-
-/// ‖Q(v) − v‖ / ‖v‖ for about normally distributed v of this standard deviation, in the second call on a codec: the
-/// first one of some is uncompressed. The same on all ranks.
-double loss_of(const MixerSetup& setup, float deviation) {
-  const Shape shape = sample_of(setup.shape);
-  std::vector<float> values(shape.count());
-  double squares = 0;
-  for (std::size_t i = 0; i < values.size(); ++i) {
-    float sum = -2;
-    for (const std::uint32_t word : RandomStream{}.words(i)) sum += to_unit(word);
-    values[i] = deviation * std::sqrt(3.0F) * sum;
-    squares += static_cast<double>(values[i]) * static_cast<double>(values[i]);
-  }
-  const std::unique_ptr<PayloadStream> stream = make_payload_stream(setup.codec, shape);
-  std::vector<std::byte> slot(stream->capacity());
-  std::vector<float> lost;
-  for (std::uint32_t call = 1; call <= 2; ++call) {
-    lost = values;
-    stream->begin(values, {{0, call, 0}, {0, call, 1}});
-    for (std::size_t message = 0; message < stream->messages(); ++message) {
-      static_cast<void>(stream->encode(message, slot));
-      stream->add(-1, std::span(lost).subspan(stream->first(message), stream->count(message)));
-    }
-  }
-  double error = 0;
-  for (const float value : lost) error += static_cast<double>(value) * static_cast<double>(value);
-  return squares > 0 ? std::sqrt(error / squares) : 0;
-}
-
 /// Replicas move by Q of a change that gets ever smaller: they part if errors are much longer than that. Two ranks bear
-/// errors of 1.2 times the change, of `qsgd:bits=2`; with 1.9 times replicas part on every graph.
+/// errors of 1.2 times the change, of `qsgd:bits=2`; with 1.9 times replicas part on every graph. Graphs with a small
+/// gap do not bear the 0.6 times of a codec of signs. And what a codec leaves out of a step is lost.
 std::unique_ptr<Mixer> make_dcd(const Options&, const MixerSetup& setup) {
-  if (loss_of(setup, 0x1p-10F) < 1.5) return std::make_unique<Dcd>(setup);
-  fail(Status::unsupported, "mixing=dcd diverges with codec ", setup.codec,
-       ", whose errors are much larger than small values: take int8 or fp16, or mixing=choco");
+  const double loss = loss_of(setup.codec, setup.shape, kTypicalStep);
+  if (!(loss < 1.5)) {
+    fail(Status::unsupported, "mixing=dcd diverges with codec ", setup.codec,
+         ", whose errors are much larger than small values: take int8 or fp16, or mixing=choco");
+  }
+  if (loss < 0.5) return std::make_unique<Dcd>(setup, "");
+  return std::make_unique<Dcd>(
+      setup, sentence("mixing=dcd may not converge with codec ", setup.codec,
+                      ", which is wrong by half of a small step or more: take int8 or fp16, ", "or mixing=choco"));
 }
 
 /// Replicas are made of Q of models, whose losses nothing brings back.
 std::unique_ptr<Mixer> make_ecd(const Options&, const MixerSetup& setup) {
-  const double loss = loss_of(setup, 1);
+  const double loss = loss_of(setup.codec, setup.shape, 1);
   if (loss < 0.1) return std::make_unique<Ecd>(setup);
   fail(Status::unsupported, "mixing=ecd sends models themselves, and codec ", setup.codec, " is wrong by ",
        std::lround(100 * loss), " % of them: take int8 or fp16, or mixing=choco");

@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <array>
 
+#include "base/error.hpp"
+#include "lib/gossip/methods/codec_loss.hpp"
 #include "lib/gossip/methods/compressing_mixer.hpp"
 #include "lib/gossip/methods/step_size.hpp"
 
@@ -12,6 +14,13 @@ constexpr std::array kDeepsqueezeKeys = {
         "the consensus step size, in (0, 1]. auto: the first round measures the step size, and divergence halves it"},
 };
 
+/// The models stay about as far apart as the codec's error, since the compressed vectors do not shrink.
+std::string warning_of_deepsqueeze(const MixerSetup& setup) {
+  if (!is_coarse(setup.codec, setup.shape, kTypicalWeight)) return {};
+  return sentence("mixing=deepsqueeze may not converge with codec ", setup.codec,
+                  ", since the models stay as far apart as the codec's error: take int8 or fp16, or mixing=choco");
+}
+
 /// DeepSqueeze (Tang, Lian, Qiu, Yuan, Zhang, Zhang, Liu, "DeepSqueeze: decentralization meets error-compensated
 /// compression", 2019) compresses the models themselves, with error feedback: v_i = x_i + e_i, c_i = Q(v_i),
 /// e_i <- v_i − c_i, x_i <- x_i + η Σ_j w_ij (c_j − c_i).
@@ -21,7 +30,8 @@ class DeepSqueeze final : public CompressingMixer {
       : CompressingMixer(setup, Sends::scaled_payloads),
         error_(allocate_saved(setup.shape.count())),
         step_(options, "eta", setup.topology, allocate_saved(StepSize::kFloats)),
-        change_(setup.shape.count()) {}
+        change_(setup.shape.count()),
+        warning_(warning_of_deepsqueeze(setup)) {}
 
   void write_note(Note& note) const override { step_.write_note(note); }
   void read_notes(std::span<const Note> notes, bool applied) override {
@@ -43,6 +53,7 @@ class DeepSqueeze final : public CompressingMixer {
   [[nodiscard]] std::optional<float> proposal() const override { return step_.proposal(); }
   void settle(std::span<const float> proposals) override { step_.settle(proposals); }
   [[nodiscard]] std::string describe() const override { return step_.describe(); }
+  [[nodiscard]] std::string warning() const override { return warning_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override {
     return CompressingMixer::memory_bytes() + change_.size() * sizeof(float);
   }
@@ -70,6 +81,7 @@ class DeepSqueeze final : public CompressingMixer {
   std::span<float> error_;  // e_i
   StepSize step_;
   std::vector<float> change_;  // Σ_j w_ij (c_j − c_i)
+  std::string warning_;
 };
 
 std::unique_ptr<Mixer> make_deepsqueeze(const Options& options, const MixerSetup& setup) {

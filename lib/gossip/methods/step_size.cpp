@@ -14,6 +14,10 @@ constexpr float kLeastContraction = 1e-6F;
 constexpr float kLossless = 0.999F;   // a codec with a contraction above this loses nothing to speak of
 constexpr double kGrowth = 2;         // of the disagreement within a window, beyond what callers have added
 constexpr double kNoticeable = 1e-4;  // of the model's squared norm: less may be rounding
+constexpr float kRoomToRise = 8;      // δ/γ, from which γ is doubled
+// The δ of a codec of signs falls as the models come together, whatever γ is. So a falling δ causes only so many
+// halvings.
+constexpr float kMostHalvingsForLoss = 3;
 
 }  // namespace
 
@@ -43,13 +47,16 @@ void StepSize::begin(std::span<const float> model) noexcept {
 }
 
 void StepSize::write_note(Note& note) const noexcept {
-  if (state_.get().grew != 0) note.flags |= Note::grew;
+  const State state = state_.get();
+  if (state.grew != 0) note.flags |= Note::grew;
+  if (state.may_rise != 0) note.flags |= Note::may_rise;
 }
 
 void StepSize::read_notes(std::span<const Note> notes) noexcept {
   State state = state_.get();
   for (const Note& note : notes) {
     if ((note.flags & Note::grew) != 0) state.grew = 1;
+    if ((note.flags & Note::may_rise) == 0) state.may_rise = 0;
   }
   state_.set(state);
 }
@@ -61,7 +68,7 @@ void StepSize::measure(double input, double kept) noexcept {
 
 std::optional<float> StepSize::proposal() const noexcept {
   if (agreed()) return std::nullopt;
-  if (!(input_ > 0)) return 0.0F;
+  if (!(input_ > 0 && kept_ > 0)) return 0.0F;
   return std::max(static_cast<float>(std::min(kept_ / input_, 1.0)), kLeastContraction);
 }
 
@@ -70,19 +77,33 @@ void StepSize::settle(std::span<const float> proposals) noexcept {
   for (const float each : proposals) {
     if (each > 0) least = std::min(least, each);
   }
-  if (least > 1) return;  // all models are zero: the next round measures again
+  if (least > 1) return;  // no rank has sent anything: the next round measures again
   State state = state_.get();
   state.gamma = least > kLossless ? 1.0F : least / 2;
   state_.set(state);
 }
 
-bool StepSize::too_large(const State& state, double disagreement, double model_norm) const noexcept {
+void StepSize::end_window(State& state, double disagreement, double model_norm) const noexcept {
+  if (state.grew != 0) {
+    state.gamma /= 2;
+    state.halvings += 1;
+  } else if (state.may_rise != 0) {
+    state.gamma *= 2;
+    state.halvings = std::max(state.halvings - 1, 0.0F);
+  }
   const double start = std::sqrt(state.start) + std::sqrt(static_cast<double>(window_) * state.drift);
   const bool diverges = disagreement > kGrowth * kGrowth * start * start && disagreement > kNoticeable * model_norm;
   const bool loses_more = state.kept < std::min(state.gamma, kLossless) * state.input;
   // In the long run codecs send as much as callers and rounds change of the models. What callers change does not depend
   // on γ; far more than that comes from rounds, whose γ is too large.
-  return diverges || (loses_more && state.kept > kGrowth * state.drift);
+  const bool overloads_codec = loses_more && state.kept > kGrowth * state.drift;
+  state.grew = diverges || (overloads_codec && state.halvings < kMostHalvingsForLoss) ? 1 : 0;
+  if (diverges) state.has_diverged = 1;
+  state.may_rise = state.has_diverged == 0 && state.kept > kRoomToRise * state.gamma * state.input ? 1 : 0;
+  state.round = 0;
+  state.input = 0;
+  state.kept = 0;
+  state.drift = 0;
 }
 
 void StepSize::end(double disagreement, double model_norm, std::span<const float> model) noexcept {
@@ -98,17 +119,7 @@ void StepSize::end(double disagreement, double model_norm, std::span<const float
     state.input += input;
     state.kept += kept;
   }
-  if (++state.round == window_) {
-    if (state.grew != 0) {
-      state.gamma /= 2;
-      state.halvings += 1;
-    }
-    state.grew = too_large(state, disagreement, model_norm) ? 1 : 0;
-    state.round = 0;
-    state.input = 0;
-    state.kept = 0;
-    state.drift = 0;
-  }
+  if (++state.round == window_) end_window(state, disagreement, model_norm);
   state_.set(state);
 }
 

@@ -23,19 +23,24 @@ namespace gossamer {
 /// notes during the next window, ranks that get such a note say the same in theirs, and at the end of that window all
 /// ranks halve γ. Disagreement also grows because callers change their models between rounds. That is no reason to
 /// halve γ; a sketch of the model tells how large these changes are.
+///
+/// A codec with a threshold keeps little of a model that begins near zero, and much of later changes. So all ranks
+/// double γ after a window in whose notes every rank has said that its δ is far above γ.
 class StepSize {
  public:
   /// What is saved with the tensor.
   struct State {
-    float gamma = 0;  ///< 0: not agreed on yet
-    float halvings = 0;
-    double start = 0;         ///< squared norm of this rank's disagreement at the beginning of the window
-    std::uint32_t round = 0;  ///< within the window
-    std::uint32_t grew = 0;   ///< 1: some rank's disagreement grew in the window before
-    double input = 0;         ///< summed over the window, squared norms: of the codec's input,
-    double kept = 0;          ///< of what the codec's output keeps of it,
-    double drift = 0;         ///< and of what the caller has added to the model
-    LengthSketch model;       ///< as it was after the last round
+    float gamma = 0;                 ///< 0: not agreed on yet
+    float halvings = 0;              ///< that no doubling has taken back
+    double start = 0;                ///< squared norm of this rank's disagreement at the beginning of the window
+    std::uint32_t round = 0;         ///< within the window
+    std::uint8_t grew = 0;           ///< 1: some rank's disagreement grew in the window before
+    std::uint8_t may_rise = 0;       ///< 1: the ranks heard of so far had a δ far above γ in the window before
+    std::uint16_t has_diverged = 0;  ///< 1: this rank has seen a divergence, and so objects to every doubling
+    double input = 0;                ///< summed over the window, squared norms: of the codec's input,
+    double kept = 0;                 ///< of what the codec's output keeps of it,
+    double drift = 0;                ///< and of what the caller has added to the model
+    LengthSketch model;              ///< as it was after the last round
   };
   static constexpr std::size_t kFloats = SavedValue<State>::kFloats;
 
@@ -54,8 +59,8 @@ class StepSize {
   void read_notes(std::span<const Note> notes) noexcept;
   /// Squared norms of the codec's input and of what its output, scaled as well as possible, keeps of the input.
   void measure(double input, double kept) noexcept;
-  /// See Mixer::proposal(): the contraction δ that this rank has measured. 0 if all input was zero: such a rank leaves
-  /// the choice to the others.
+  /// See Mixer::proposal(): the contraction δ that this rank has measured. 0 if the codec has sent nothing: such a rank
+  /// leaves the choice to the others.
   [[nodiscard]] std::optional<float> proposal() const noexcept;
   void settle(std::span<const float> proposals) noexcept;
   /// Squared norms of this rank's disagreement with its neighbours and of its model; `model`: as the caller gets it.
@@ -66,8 +71,8 @@ class StepSize {
 
  private:
   [[nodiscard]] bool agreed() const noexcept { return value() > 0; }
-  /// Whether the window that ends has shown that γ is too large.
-  [[nodiscard]] bool too_large(const State& state, double disagreement, double model_norm) const noexcept;
+  /// Changes γ as the notes of this window have said, and finds what the notes of the next window say.
+  void end_window(State& state, double disagreement, double model_norm) const noexcept;
 
   float fixed_;           // γ as the options give it; 0: auto
   std::uint64_t window_;  // rounds

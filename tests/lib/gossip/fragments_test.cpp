@@ -264,7 +264,10 @@ TEST_CASE("mistakes about outer steps are told in words") {
     refused(sentence(kMean, "every=30 late=", 1 + rank), GOSS_ERR_MISMATCH, {"late=1", "late=2"});
     refused(kMean + "every=30 fragments=3 late=11", GOSS_ERR_ARGUMENT, {"late", "11", "0 to 10"});
     refused(kMean + "every=2 fragments=3", GOSS_ERR_ARGUMENT, {"fragments", "every=2"});
-    refused("transport=inproc every=4 late=1", GOSS_ERR_ARGUMENT, {"mixing=mean", "mixing=average"});
+    refused("transport=inproc every=4 fragments=2", GOSS_ERR_ARGUMENT, {"mixing=mean", "mixing=average"});
+    refused("transport=inproc mixing=choco late=1", GOSS_ERR_ARGUMENT, {"mixing=mean", "mixing=choco"});
+    refused("transport=inproc outer=slowmo late=1", GOSS_ERR_ARGUMENT, {"late=", "outer=slowmo"});
+    refused("transport=tcp on_failure=shrink late=1", GOSS_ERR_ARGUMENT, {"late=", "on_failure=shrink"});
 
     Model model(group, rank, "every=2 late=1 codec=int4", 1000);
     goss_tensor* const tensor = model.tensors.front().get();

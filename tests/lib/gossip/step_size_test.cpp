@@ -6,7 +6,7 @@
 #include <cstddef>
 
 #include "lib/gossip/methods/length_sketch.hpp"
-#include "tests/support/library_cases.hpp"
+#include "tests/lib/gossip/gossip_cases.hpp"
 
 namespace gossamer::test::step_size_test {
 namespace {
@@ -69,6 +69,38 @@ TEST_CASE("gamma=auto is not halved because callers add something to their model
   // int8 loses nothing to speak of, so auto begins at 1, and has to stay there.
   CHECK(apart("choco", "int8") == doctest::Approx(apart("choco:gamma=1", "int8")).epsilon(0.02));
   CHECK(apart("deepsqueeze", "int8") == doctest::Approx(apart("deepsqueeze:eta=1", "int8")).epsilon(0.02));
+}
+
+TEST_CASE("gamma=auto mixes although a codec with a threshold has little to send in the first rounds") {
+  INFO("seed " << kSeed);
+  gossip::Models models(4, std::vector<float>(kCount));
+  ThreadGroup group(4);
+  run_ranks(4, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=choco codec=threshold");
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
+    std::vector<float>& model = models[static_cast<std::size_t>(rank)];
+    const std::vector<float> goal = normal_values(kSeed, rank, 1, kCount);
+    for (int round = 0; round < 300; ++round) {
+      const float rate = round < 100 ? 2e-4F * static_cast<float>(round + 1) : 0;
+      for (std::size_t i = 0; i < kCount; ++i) model[i] += rate * (goal[i] - model[i]);
+      ok(goss_mix(tensor.get(), model.data()), "goss_mix");
+    }
+  });
+  CHECK(gossip::distance(models, gossip::mean_of(models)) < 0.02);  // Without gossip it is 0.55.
+}
+
+TEST_CASE("gamma=auto brings the ranks together under a codec of signs") {
+  const gossip::Models models = gossip::mixed({"choco", "efsign", "star"}, 7, 1000);
+  CHECK(gossip::distance(models, gossip::mean_of(models)) < 0.02);
+}
+
+TEST_CASE("the mean under choco stands still once the ranks agree") {
+  for (const std::string more : {"", "on_failure=continue"}) {
+    const auto mean_after = [&](int rounds) {
+      return gossip::mixed({"choco:gamma=0.5", "int8", "ring", more}, 3, rounds);
+    };
+    CHECK(gossip::shift_of_mean(mean_after(1000), gossip::mean_of(mean_after(100))) < 1e-7);
+  }
 }
 
 }  // namespace gossamer::test::step_size_test

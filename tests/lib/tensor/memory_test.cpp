@@ -289,7 +289,7 @@ TEST_CASE("goss_comm_describe counts as many copies for compressed gossip as doc
       if (rank == 0) held = bytes_held(comm.get());
     });
     INFO(method, " holds ", held, " bytes");
-    CHECK(held / (kLong * sizeof(float)) == (method == "ecd" ? 4U : 3U));
+    CHECK(held / (kLong * sizeof(float)) == (method == "dcd" || method == "deepsqueeze" ? 3U : 4U));
   }
 }
 

@@ -10,7 +10,7 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
   members[.]churn pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs.
-string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|waits)"
+string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits)"
   released.* pairs.*)
 
 # A minute and more each.

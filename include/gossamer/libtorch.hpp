@@ -18,8 +18,12 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -31,8 +35,9 @@ enum class Buffers {
   local    ///< Each rank keeps its own buffers, which may have other shapes than those of other ranks.
 };
 
-/// This rank's copy of a model that all ranks train together, either by averaging gradients or by outer steps. The
-/// model is a torch::nn::Module, a torch::jit::Module or a list of tensors, such as the list that the optimiser gets.
+/// This rank's copy of a model that all ranks train together, by averaging gradients, by outer steps or by gossip.
+/// The model is a torch::nn::Module, a torch::jit::Module or a list of tensors, such as the list that the optimiser
+/// gets.
 ///
 /// All functions but comm() and save() are collective, and only one thread at a time may call them. A torch::nn::Module
 /// must live during each call. The replica may outlive the module, and may be destroyed after MPI_Finalize.
@@ -100,21 +105,67 @@ class Replica {
   }
 
   /// Counts a step of the optimiser, and exchanges the parameters if that is due (goss_mix, docs/outer.md). The first
-  /// call begins with the uncompressed mean of the ranks' parameters.
+  /// call begins with a flush. Under a mixing= between neighbours the exchange is a round of gossip (docs/gossip.md),
+  /// and under push-sum the step is divided by this rank's weight.
   void outer_step() {
     detail::expect_unchanged(model_, trained_);
-    if (vectors_.empty()) flush_parameters();
+    if (vectors_.empty()) {
+      register_vectors();
+      for (detail::Packed& vector : vectors_) vector.start();
+    }
     for (detail::Packed& vector : vectors_) vector.step();
     drift_->end_step();
   }
 
-  /// Ends a period of outer steps (goss_mix_flush). Under mixing=mean all ranks then have the same parameters. All
-  /// ranks get the buffers of rank 0, unless the buffers are local.
+  /// Gives all ranks the mean of their parameters (goss_mix_mean), and the buffers of rank 0, unless the buffers are
+  /// local. Once a rank has failed under on_failure=continue, the mean is that of the other ranks, which keep their
+  /// buffers.
   void flush() {
     detail::expect_unchanged(model_, trained_);
-    flush_parameters();
-    if (buffers_ == Buffers::shared) broadcast_buffers();
-    drift_->compare(comm_, false);
+    register_vectors();
+    for (detail::Packed& vector : vectors_) vector.flush();
+    unless_a_rank_has_failed([&] {
+      if (buffers_ == Buffers::shared) broadcast_buffers();
+      drift_->compare(comm_, false);
+    });
+  }
+
+  /// Returns how far the ranks' trained parameters are from their mean: the root of the mean squared distance. The
+  /// training stays as it is. The call follows the first outer_step() or flush().
+  [[nodiscard]] double consensus_distance() {
+    expect_vectors();
+    std::array<double, 1> squares = {0};
+    for (detail::Packed& vector : vectors_) {
+      const torch::Tensor own = vector.present_values();
+      squares[0] += (own - vector.mean_of(own)).to(torch::kDouble).square().sum().item<double>();
+    }
+    if (squares_) {
+      squares_->mix_mean(squares);
+    } else {
+      comm_.allreduce(squares, GOSS_MEAN, "identity");
+    }
+    return std::sqrt(squares[0]);
+  }
+
+  /// Calls `use` while the model has the mean of the ranks' parameters, to evaluate or save that model. The buffers
+  /// stay this rank's own. Afterwards the training goes on from this rank's own parameters. The call follows the first
+  /// outer_step() or flush().
+  template <typename Use>
+  void with_mean_model(Use&& use) {
+    expect_vectors();
+    std::vector<torch::Tensor> own;
+    const auto restore_own = [&] {
+      for (std::size_t i = 0; i < own.size(); ++i) vectors_[i].write_from(own[i]);
+    };
+    try {
+      for (detail::Packed& vector : vectors_)
+        vector.write_from(vector.mean_of(own.emplace_back(vector.present_values())));
+      std::forward<Use>(use)();
+    } catch (...) {
+      restore_own();
+      throw;
+    }
+    restore_own();
   }
 
   /// Gives all ranks the buffers of rank `root`, such as the statistics of batch normalisation. This call
@@ -153,7 +204,7 @@ class Replica {
   }
 
   /// Restores what save() wrote for the same trained parameters and codec (goss_tensor_load). After an error, load
-  /// another state or call reset().
+  /// another state or call reset(). If all ranks load the state of one rank, gossip begins anew.
   void load(torch::serialize::InputArchive& archive) {
     detail::expect_unchanged(model_, trained_);
     const std::vector<torch::Tensor> of_gradients = states_in(archive, kGradientsKey);
@@ -168,7 +219,7 @@ class Replica {
                                          " that the module trains: freeze and cast the same layers as when saving");
     }
     for (std::size_t i = 0; i < gradients_.size(); ++i) restore(gradients_[i], of_gradients[i]);
-    for (std::size_t i = 0; i < vectors_.size(); ++i) restore(vectors_[i].tensor(), of_vectors[i]);
+    for (std::size_t i = 0; i < vectors_.size(); ++i) restore_vector(vectors_[i], of_vectors[i]);
   }
 
   /// These operators serve torch::save(replica, path) and torch::load(replica, path).
@@ -191,6 +242,27 @@ class Replica {
   }
   void register_vectors() {
     if (vectors_.empty()) vectors_ = detail::packed_by_dtype(comm_, trained_);
+    if (survives() && !squares_) squares_ = comm_.tensor("squared distance", GOSS_FLOAT64, {1}, "identity");
+  }
+  void expect_vectors() const {
+    detail::expect_unchanged(model_, trained_);
+    if (vectors_.empty()) throw Error(GOSS_ERR_ARGUMENT, "the ranks have one model so far: call outer_step() first");
+  }
+
+  [[nodiscard]] bool has_setting(const char* key, const std::string& value) const {
+    std::array<char, 256> found{};
+    return goss_comm_config_value(comm_.get(), key, found.data(), found.size()) == GOSS_OK && value == found.data();
+  }
+  [[nodiscard]] bool survives() const { return has_setting("on_failure", "continue"); }
+
+  /// `calls` need all ranks, and gossip under on_failure=continue does not.
+  template <typename Calls>
+  void unless_a_rank_has_failed(const Calls& calls) {
+    try {
+      calls();
+    } catch (const Error& error) {
+      if (error.status() != GOSS_ERR_PEER || !survives()) throw;
+    }
   }
 
   detail::Averaging averaging(double weight) {
@@ -213,11 +285,6 @@ class Replica {
     }
   }
 
-  void flush_parameters() {
-    register_vectors();
-    for (detail::Packed& vector : vectors_) vector.flush();
-  }
-
   static torch::Tensor state_of(const Tensor& tensor) {
     std::vector<std::byte> state = tensor.save();
     return torch::from_blob(state.data(), {static_cast<std::int64_t>(state.size())}, torch::kByte).clone();
@@ -226,6 +293,26 @@ class Replica {
   static void restore(Tensor& tensor, const torch::Tensor& state) {
     const torch::Tensor bytes = state.cpu().contiguous();
     tensor.load(bytes.data_ptr(), bytes.nbytes());
+  }
+
+  /// A gossip method's memory is of use only to the rank that has saved it. If all ranks have the same state, and that
+  /// state fits some of them only, all ranks begin anew.
+  void restore_vector(detail::Packed& vector, const torch::Tensor& state) {
+    std::exception_ptr failure;
+    try {
+      restore(vector.tensor(), state);
+    } catch (const Error&) {
+      failure = std::current_exception();
+    }
+    vector.resume();
+    const torch::Tensor bytes = state.cpu().contiguous();
+    const auto hash = static_cast<double>(
+        std::hash<std::string_view>()({static_cast<const char*>(bytes.data_ptr()), bytes.nbytes()}) % (1U << 31U));
+    const double fails = failure ? 1 : 0;
+    std::array<double, 4> most = {hash, -hash, fails, -fails};
+    if (!has_setting("mixing", "mean")) unless_a_rank_has_failed([&] { comm_.allreduce(most, GOSS_MAX, "identity"); });
+    if (most[0] == -most[1] && most[2] != -most[3]) return vector.tensor().reset();
+    if (failure) std::rethrow_exception(failure);
   }
 
   static std::vector<torch::Tensor> states_in(torch::serialize::InputArchive& archive, const std::string& key) {
@@ -242,6 +329,7 @@ class Replica {
   std::vector<detail::Named> trained_;
   std::vector<Tensor> gradients_;
   std::vector<detail::Packed> vectors_;
+  std::optional<Tensor> squares_;  // Under on_failure=continue only a tensor from before a death can carry a mean.
   std::unique_ptr<detail::DriftWatch> drift_;
 };
 

@@ -43,6 +43,15 @@ def with_moves(rank, config, way, devices):
                 outer.step()
             before_flush = weights_of(model)
             outer.flush()
+    elif way == "Gossip":
+        with gossamer.torch.Gossip(model, torch.optim.SGD(model.parameters(), 0), config) as gossip:
+            for step in range(7):
+                move(model, rank, step)
+                gossip.step()
+            with gossip.mean_model():
+                mean = weights_of(model)
+            before_flush = torch.cat([weights_of(model), mean, torch.tensor([gossip.consensus_distance()])])
+            gossip.flush()
     else:
         with gossamer.torch.Group(model, torch.optim.SGD(model.parameters(), 0), f"{config} patience=60") as group:
             for step in group.steps(31):
@@ -64,6 +73,8 @@ class OuterSteps(unittest.TestCase):
             ("Outer", "every=6 fragments=3 late=1 codec=int4"),
             ("Outer", "every=6 fragments=3 late=2 outer=nesterov"),
             ("Group", "every=6 fragments=2 late=2 codec=int8"),
+            ("Gossip", "late=1"),
+            ("Gossip", "codec=int8"),
         ]:
             with self.subTest(way=way, config=config):
                 on_host = on_ranks(3, with_moves, config, way, ["cpu"] * 3)

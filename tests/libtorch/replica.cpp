@@ -224,6 +224,47 @@ void takes_outer_steps() {
   expect(buffer.item<float>() == 7, "the buffer of rank 0");
 }
 
+/// Each rank pulls towards its own unit vector, on a graph whose push-sum weights differ.
+void gossips(const std::string& more) {
+  const std::string config = "mixing=push-sum topology=star weights=out-uniform " + more;
+  const Tensor mean = torch::full({kRanks}, 1.0 / kRanks);
+  Plain model({torch::zeros({kRanks})});
+  Tensor own = model.p[0].detach();
+  goss::Replica replica(model, MPI_COMM_WORLD, config);
+  for (int step = 0; step < 300; ++step) {
+    own -= 2.0 / (step + 10) * (own - torch::eye(kRanks)[my_rank()]);
+    replica.outer_step();
+  }
+  const Tensor before = own.clone();
+  Tensor seen;
+  replica.with_mean_model([&] { seen = own.clone(); });
+  expect(own.equal(before) && seen.allclose(mean, 0, 0.01),
+         "the mean of all ranks' data, and the own model afterwards");
+  std::array<double, 1> squares = {(own - seen).square().sum().item<double>()};
+  replica.comm().allreduce(squares, GOSS_MEAN, "identity");
+  expect(std::abs(replica.consensus_distance() / std::sqrt(squares[0]) - 1) < 1e-4, "the distance from that mean");
+  replica.flush();
+  expect(own.equal(seen) && replica.consensus_distance() == 0, "one model after a flush");
+}
+
+void resumes_gossip_from_the_state_of_rank_0(const std::string& folder) {
+  Plain model({torch::zeros({2048})});
+  goss::Replica replica(model, MPI_COMM_WORLD, "mixing=choco codec=int8");
+  const auto train = [&] {
+    for (int step = 0; step < 3; ++step) {
+      model.p[0].detach().add_(my_rank());
+      replica.outer_step();
+    }
+    replica.flush();
+  };
+  train();
+  if (my_rank() == 0) torch::save(replica, folder + "/gossip.pt");
+  MPI_Barrier(MPI_COMM_WORLD);
+  torch::load(replica, folder + "/gossip.pt");
+  train();
+  expect(model.p[0].allclose(torch::full({2048}, 6.0)), "the mean of six steps");
+}
+
 /// Collects LibTorch's warnings while it lives.
 class Warnings : c10::WarningHandler {
  public:
@@ -445,6 +486,8 @@ int main(int argc, char** argv) {
   separates_gradients_that_share_memory();
   names_modules_that_differ_or_change();
   takes_outer_steps();
+  for (const char* more : {"", "late=1", "on_failure=continue"}) gossips(more);
+  resumes_gossip_from_the_state_of_rank_0(argv[1]);
   trains_a_list_by_lbfgs_as_one_process();
   names_the_mean_loss_to_ranks_that_part();
   names_a_trained_tensor_outside_the_replica();

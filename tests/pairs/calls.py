@@ -183,7 +183,13 @@ class Mix(Call):
         for tensor in self.tensors.values():
             tensor.flush_next_mix()
         self._mix()
-        return self.comm.config_value("mixing") == "mean"
+        if self.comm.config_value("mixing") == "mean":
+            return True
+        if self.comm.config_value("on_failure") == "shrink":  # A mean between neighbours cannot be part of a step.
+            return False
+        for name, model in self.learner.models.items():
+            self.tensors[name].mix_mean(model)
+        return True
 
     def _mix(self):
         with self._fault_tolerant() if self.tensors["a"].mix_is_due() else contextlib.nullcontext():

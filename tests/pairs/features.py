@@ -121,7 +121,7 @@ BY_CLOCK = "call=push", "mixing=pairwise", "staleness", "period", "codec=auto", 
 LEARNING_CODECS = "powersgd", "lowrank", "gradzip", "gradiveq", "oktopk", "variance"
 
 #: These features delay, distort or amplify the updates, so their user chooses the learning rate anew.
-LOWER_RATE = "codec codec!=identity", "every", "outer outer!=none"
+LOWER_RATE = "codec codec!=identity", "every", "late", "outer outer!=none"
 
 
 @functools.cache

@@ -8,7 +8,7 @@ PLAIN = "average|push-sum|moniqua|powergossip|moshpit|pairwise"
 CHANGING = "one-peer-exponential|base|moshpit|matching"
 DIRECTED = "exponential|equitopo"
 GRAPHS = f"{CHANGING}|{DIRECTED}|random-regular|small-world|erdos-renyi|grid|path|star|barbell|file"
-MIXES = "mix|Outer|OuterGroup"
+MIXES = "mix|Outer|Gossip|OuterGroup"
 GROUPS = "Group|OuterGroup"
 NETWORK = "transport=tcp|ucx|auto"
 LOSSLESS = "codec=identity|"
@@ -23,14 +23,16 @@ LARGE = "ranks=4|5|6|7|8"
 #: Otherwise the library refuses the job.
 REFUSED_WITHOUT = [
     ("call=mix", "mixing mixing!=pairwise"),
-    ("call=Outer", "mixing!=pairwise"),
+    ("call=Outer|Gossip", "mixing!=pairwise"),
     ("call=push", f"{LOSSLESS} !granularity mixing!=push-sum|choco-push-sum on_failure!=shrink"),
     ("call=comm.allreduce|arrays|sharded", "on_failure!=shrink"),
-    ("call=sharded|Outer|OuterGroup", "codec!=signsgd|signum|dgc|sgc"),
+    ("call=sharded|Outer|Gossip|OuterGroup", "codec!=signsgd|signum|dgc|sgc"),
     ("call=Group", "!every"),
     ("call=OuterGroup", f"every mixing!={COMPRESSING}|{PLAIN}"),
     (f"call={GROUPS}", "on_failure=shrink"),
-    ("fragments|late", "every mixing=mean"),
+    ("fragments", "every mixing=mean"),
+    ("late", "mixing=mean|average|push-sum"),
+    ("outer=auto", "mixing mixing!=mean"),
     ("period", "every"),
     ("outer=iso|adaptive", "mixing=mean"),
     ("mixing=mean", "codec!=signsgd|signum|dgc|sgc"),
@@ -75,7 +77,7 @@ IDLE_WITHOUT = [
     ("granularity|min_compress", "model=layers"),
     ("min_compress", "codec codec!=identity"),
     ("granularity=model", "codec codec!=identity"),
-    ("call=comm.allreduce|Outer|OuterGroup", "codec!=powersgd|lowrank|gradzip"),
+    ("call=comm.allreduce|Outer|Gossip|OuterGroup", "codec!=powersgd|lowrank|gradzip"),
     ("bootstrap", "!call"),  # The ranks meet by an all-gather of the test.
     ("strain=network", "transport=tcp hosts!=one"),
 ]

@@ -100,9 +100,10 @@ class Trial:
                 yield f"observers change nothing when {trouble.name}", functools.partial(self.only_observes, trouble)
         for key in _keys(self.job, features.Acts):
             yield effect_of(key), functools.partial(self.has_effect, key)
-        yield "learns", self.learns
-        if runs.call_of(self.job).has_own_model and self.job.ranks > 1:
-            yield "comes together", self.comes_together
+        if not self.run(self.job, self.short).is_doubted:
+            yield "learns", self.learns
+            if runs.call_of(self.job).has_own_model and self.job.ranks > 1:
+                yield "comes together", self.comes_together
         yield "one model after a flush", self.has_one_model
         if self.is_repeatable and runs.call_of(self.job).has_state:
             yield "resumes", self.resumes

@@ -105,6 +105,11 @@ class Outer(TorchCall):
             self.steps = max(self.steps + 1, self.wrapper.steps)
 
 
+class Gossip(Outer):
+    def wrap(self, config, group):
+        return gossamer.torch.Gossip(self.module, self.optimizer, config, group)
+
+
 class Group(TorchCall):
     def wrap(self, config, group):
         self._loop = None
@@ -127,7 +132,7 @@ class OuterGroup(Group):
     has_own_model = True
 
 
-CALLS = {"State": State, "Outer": Outer, "Group": Group, "OuterGroup": OuterGroup}
+CALLS = {"State": State, "Outer": Outer, "Gossip": Gossip, "Group": Group, "OuterGroup": OuterGroup}
 
 ABSENT = {"ShardedState": "needs FSDP2, which Debian's PyTorch lacks. call=sharded has its calls"}
 

@@ -15,7 +15,7 @@ STAND_INS = ["gossamer.horovod.torch", "gossamer.horovod.keras"]  # Horovod's ow
 LONGEST_SIGNATURE = 80  # A longer line would not fit the site's column.
 LONGEST_ROW = 320  # A method with a longer docstring gets a section of its own.
 #: These names come first in their modules. The other names follow in alphabetical order.
-MAIN = ["Comm", "Tensor", "Request", "ShardedTensor", "average", "State", "hook", "Outer", "Group", "Stats", "Report"]
+MAIN = "Comm Tensor Request ShardedTensor average State hook Outer Gossip Group Stats Report".split()
 MADE_BY_LIBRARY = {"Tensor", "ShardedTensor", "Request", "Report"}  # Users never call their constructors.
 
 INTRODUCTION = """This page lists the public classes and functions of the package `gossamer`.

@@ -7,7 +7,7 @@ with gossamer.Comm("codec=topk:ratio=0.01") as comm:  # under torchrun, mpirun o
     weight.allreduce(gradient, op="mean")             # in place, on all ranks
 """
 
-from ._core.communicator import Comm, ShardedTensor, Stats, Step, Tensor
+from ._core.communicator import Comm, Neighbours, ShardedTensor, Stats, Step, Tensor
 from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library
 from ._core.pickles import name_modules as _name_modules
@@ -23,6 +23,7 @@ __all__ = [
     "ArgumentError",
     "Comm",
     "Error",
+    "Neighbours",
     "PeerError",
     "Report",
     "Request",

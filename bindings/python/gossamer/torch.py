@@ -3,8 +3,9 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
-`Outer` takes local steps with an exchange now and then, in place of DistributedDataParallel. `Group` goes on when ranks
-die and join. `ShardedState` is for models that `fully_shard` has sharded.
+`Outer` takes local steps with an exchange now and then, in place of DistributedDataParallel, and `Gossip` mixes models
+with neighbours. `Group` goes on when ranks die and join. `ShardedState` is for models that `fully_shard` has
+sharded.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
@@ -32,6 +33,7 @@ from ._core.report import Report
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.ctrl_c import heeding_ctrl_c
 from ._torch.finisher import Finisher, result_of
+from ._torch.gossip import Gossip as Gossip
 from ._torch.group import Group as Group
 from ._torch.launch_order import LaunchOrder, sums_by_nccl
 from ._torch.outer import Outer as Outer

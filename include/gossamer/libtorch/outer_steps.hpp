@@ -6,6 +6,7 @@
 #include <gossamer/libtorch/parameters.hpp>
 
 #include <algorithm>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -41,19 +42,64 @@ class Packed {
   /// Copies only the parameters that the step touches.
   void step() {
     const Tensor::MixRanges ranges = tensor_.mix_is_due() ? tensor_.mix_ranges() : Tensor::MixRanges{};
-    read(parts_in(ranges.read, ranges.corrected));
+    read_step(parts_in(ranges.read, ranges.corrected));
     tensor_.mix(array_of(values_, dtype_));
     write(parts_in(ranges.written, ranges.corrected));
   }
 
-  void flush() {
-    const std::vector<std::size_t> all = parts_in({0, goss_tensor_count(tensor_.get())}, {});
-    read(all);
+  /// The first exchange, which is no step.
+  void start() {
+    read(all_parts());
     tensor_.flush(array_of(values_, dtype_));
-    write(all);
+    write(all_parts());
+  }
+
+  /// Gives all ranks the same parameters.
+  void flush() {
+    read_step(all_parts());
+    tensor_.mix_mean(array_of(values_, dtype_));
+    write(all_parts());
+  }
+
+  /// After a load. The program may load the parameters later, so the next move is not known, and is not divided.
+  void resume() { has_last_values_ = false; }
+
+  /// The parameters as a new vector in host memory.
+  [[nodiscard]] torch::Tensor present_values() const {
+    std::vector<torch::Tensor> parts;
+    for (const torch::Tensor& parameter : parameters_) parts.push_back(as_real(parameter).reshape(-1).cpu());
+    return torch::cat(parts);
+  }
+
+  /// Gives the parameters the values of such a vector.
+  void write_from(const torch::Tensor& values) {
+    for (std::size_t i = 0; i < parts_.size(); ++i) {
+      const torch::Tensor parameter = as_real(parameters_[i]);
+      parameter.copy_(values.narrow(0, parts_[i].storage_offset(), parts_[i].numel()).view(parameter.sizes()));
+    }
+  }
+
+  /// Collective. The mean of all ranks' `values`. The training stays as it is.
+  [[nodiscard]] torch::Tensor mean_of(const torch::Tensor& values) {
+    torch::Tensor mean = torch::empty_like(values);
+    tensor_.mix_mean(array_of(values, dtype_), array_of(mean, dtype_));
+    return mean;
   }
 
  private:
+  [[nodiscard]] std::vector<std::size_t> all_parts() const {
+    return parts_in({0, goss_tensor_count(tensor_.get())}, {});
+  }
+
+  /// Divides the move since the last exchange by the push-sum weight, so that all ranks' data count alike.
+  void read_step(const std::vector<std::size_t>& numbers) {
+    const double weight = numbers.empty() ? 1 : tensor_.weight();
+    const bool divides = has_last_values_ && std::abs(weight - 1) > 1e-9;
+    const torch::Tensor before = divides ? values_.clone() : torch::Tensor();
+    read(numbers);
+    if (divides) values_.sub_(before).div_(weight).add_(before);
+  }
+
   /// As a matrix, a parameter is its first dimension that is longer than 1 by all later dimensions.
   static std::int64_t rows_of(const torch::Tensor& parameter) {
     const auto shape = parameter.sizes();
@@ -80,6 +126,7 @@ class Packed {
       const torch::Tensor parameter = as_real(parameters_[i]);
       parts_[i].view(parameter.sizes()).copy_(parameter);
     }
+    has_last_values_ |= !numbers.empty();
   }
 
   void write(const std::vector<std::size_t>& numbers) {
@@ -94,6 +141,7 @@ class Packed {
   Tensor tensor_;
   torch::Tensor values_;
   std::vector<torch::Tensor> parts_;  // Each parameter has a view of values_.
+  bool has_last_values_ = false;      // values_ has the parameters from after the last exchange.
 };
 
 /// Collective. Registers one vector for each dtype among the parameters.

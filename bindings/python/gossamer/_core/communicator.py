@@ -48,6 +48,13 @@ class Stats(NamedTuple):
     device_seconds: float  # The time in which a GPU worked on data in its memory.
 
 
+class Neighbours(NamedTuple):
+    """Whose models a rank mixes in a round of gossip."""
+
+    weights: dict[int, float]  # The weight of each rank from which this rank receives.
+    self_weight: float  # The weight of this rank's own model.
+
+
 class Step(NamedTuple):
     """A step of a training whose members come and go."""
 
@@ -441,6 +448,22 @@ class Comm(Closing):
         with self._blocking_call("comm.barrier()"):
             self._check(library.goss_barrier(self._handle))
 
+    def neighbours(self, round: int = 0) -> Neighbours:
+        """Returns this rank's `Neighbours` in a round of gossip, as if no rank had failed. Rounds count from 0."""
+        if not 0 <= round < 1 << 64:
+            refuse(f"round is {round}: rounds count from 0")
+        ranks, weights = (ctypes.c_int * self.size)(), (ctypes.c_double * self.size)()
+        count, own = ctypes.c_int(), ctypes.c_double()
+        found = ctypes.byref(count), ctypes.byref(own)
+        self._check(library.goss_comm_neighbours(self._handle, round, ranks, weights, self.size, *found))
+        return Neighbours(dict(zip(ranks[: count.value], weights)), own.value)
+
+    def spectral_gap(self) -> float:
+        """Returns the share of the ranks' differences that a round of gossip removes in the long run, from 0 to 1."""
+        gap = ctypes.c_double()
+        self._check(library.goss_comm_spectral_gap(self._handle, ctypes.byref(gap)))
+        return gap.value
+
     def failed(self) -> list[int]:
         """Returns the ranks that are known to have failed."""
         ranks = (ctypes.c_int * self.size)()
@@ -613,6 +636,17 @@ class Tensor(Closing):
         request._places = [place]
         status = library.goss_imix(self._handle, place.address, ctypes.byref(request._handle))
         return self._comm._posted(request, status)
+
+    def mix_mean(self, array: Any, *, out: Any = None) -> Any:
+        """Replaces the array by the exact mean of all ranks' models, weighted under push-sum. With `out` that array
+        gets the mean, and the training stays as it is. Under `on_failure=continue` the ranks that live count. All ranks
+        call this together."""
+        result = array if out is None else out
+        model, place = self._comm._pair(array, result)
+        expect_like(self.name, self._form, place)
+        with self._comm._blocking_call("tensor.mix_mean()"):
+            self._comm._end_call(library.goss_mix_mean(self._handle, model.address, place.address), place)
+        return result
 
     def flush_next_mix(self) -> None:
         """Lets the next mix exchange the whole model, without counting a step (docs/outer.md). All ranks call this."""

@@ -9,6 +9,7 @@ from .errors import ArgumentError, c_text, check, refuse
 from .library import library
 
 _VALUE_BYTES = 1 << 17  # Linux allows no longer environment variable.
+_WITH_OWN_WEIGHTS = "one-peer-exponential", "base", "moshpit", "matching", "equitopo", "complete", "file"
 
 
 def encoded(config: str) -> bytes:
@@ -53,4 +54,24 @@ def with_defaults(config: str, **defaults: str) -> str:
 def with_outer_defaults(config: str) -> str:
     """The configuration of outer steps. outer=adaptive needs the mean of all ranks, so gossip has another default."""
     is_mean = given(config, "mixing") in (None, "mean")
-    return with_defaults(config, mixing="mean", outer="adaptive" if is_mean else "nesterov:rate=1,momentum=0.75")
+    return with_defaults(config, mixing="mean", outer="adaptive" if is_mean else "auto")
+
+
+def with_gossip_defaults(config: str) -> str:
+    """The configuration of gossip after each step. The graphs exist for any number of ranks, and their weights suit an
+    optimiser with momentum."""
+    mixing = "average" if given(config, "codec") in (None, "identity") else "choco"
+    config = with_defaults(config, mixing=mixing, outer="none")
+    method = _name_in(config, "mixing")
+    if method == "mean":
+        return config
+    # A directed graph needs all its ranks, and most methods with a memory need a graph that stays.
+    is_plain = method in ("average", "push-sum") and given(config, "on_failure") != "continue"
+    topology = "one-peer-exponential" if is_plain and not says(config, "weights") else "hypercube"
+    config = with_defaults(config, topology="matching" if method == "moshpit" else topology)
+    return config if _name_in(config, "topology") in _WITH_OWN_WEIGHTS else with_defaults(config, weights="lazy")
+
+
+def _name_in(config: str, key: str) -> str:
+    """The name of the spec that the key has."""
+    return (given(config, key) or "").partition(":")[0]

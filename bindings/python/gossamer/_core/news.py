@@ -31,6 +31,12 @@ def warn_for_job(comm: Comm, text: str, category: type[Warning] = UserWarning, s
         warnings.warn(text, category, stacklevel + 1)
 
 
+def warn_of_idle_key(comm: Comm, key: str, why_not: str) -> None:
+    """As the library does for the keys that it can judge."""
+    if _speaks(comm) and comm.config_value("log") != "error" and sys.stderr is not None:
+        sys.stderr.write(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
+
+
 def tell_of_checkpoint(comm: Comm, step: Optional[int], rank: int, host: str) -> None:
     """The training resumes from the checkpoint that `rank` on `host` has loaded, with `step` if that is known. A
     newcomer says nothing, since it gets the members' state."""

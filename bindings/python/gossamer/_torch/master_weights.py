@@ -94,8 +94,15 @@ class MasterWeights:
         if not self._has_searched:
             self._has_searched = True
             self._optimisers.add(each for each in self._optimisers.others() if self._masters_in(each))
-        if self._undone == _MOST_UNDONE:
+        if self._undone == _MOST_UNDONE and not self._steps_in_place(written.parameter):
             warnings.warn(f"gossamer: {self._complaint(next(iter(self._optimisers), None))}", RuntimeWarning, 3)
+
+    def _steps_in_place(self, parameter: torch.Tensor) -> bool:
+        """Whether one of PyTorch's own optimisers trains the parameter itself. Near the optimum of unlike data its
+        steps undo the exchanges, too, and rightly so."""
+        self._optimisers.find_owners([parameter])
+        owners = [each for each in self._optimisers if any(parameter is other for other in parameters_of(each))]
+        return any(type(each).__module__.startswith("torch.optim") for each in owners)
 
     def _halves(self) -> list[torch.Tensor]:
         return [each for each in self._module.parameters() if _is_narrow(each) and has_values(each)]

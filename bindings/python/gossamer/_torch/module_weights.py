@@ -28,6 +28,7 @@ from .._training.weights import Weights
 from .limits import Limits
 from .optimisers import Optimisers, living
 from .selection import Selection, Tensors
+from .survivors import Survivors
 from .vectors import Vector, is_stack, vectors_of
 
 VECTORS = "parameters"  # begins the names of the tensors of outer steps
@@ -71,6 +72,7 @@ class ModuleWeights(Weights):
         self.shared_checksum: Optional[int] = None  #: right after the ranks last got all weights of one rank
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
         self.loaded_about: Mapping[str, Any] = {}  #: of the state that was loaded last, until `FirstStep` takes it
+        self.survivors: Optional[Survivors] = None  #: `register` makes this object.
         self._is_fixed = is_fixed
         self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
         self._has_other_sides = False  # than the registered vectors
@@ -98,6 +100,7 @@ class ModuleWeights(Weights):
         self._has_other_sides = False
         name, parameters = f"{VECTORS} {self.shard}".strip(), list(self.parameters.values())
         vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
+        self.survivors = self.survivors or Survivors(comm)
         self.selection.watch_frozen()
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
         self.watch_loads()
@@ -208,6 +211,17 @@ class ModuleWeights(Weights):
         average_tensors(comm, self.selection.frozen())
         integers = {name: each for name, each in self.selection.frozen().items() if not real(each).is_floating_point()}
         share_tensors(comm, {**self.buffers(), **integers}, 0)
+        self.shares += 1
+
+    def finish_flush_among_survivors(self) -> None:
+        """Rank 0 may be dead, so the buffers get their mean. An infinite value, as in a mask, stays."""
+        buffers = [real(each) for each in self.buffers().values()]
+        if not buffers or self.survivors is None:
+            return
+        own = torch.cat([each.to("cpu", torch.float64).reshape(-1) for each in buffers])
+        mean = self.survivors.mean_of(own.nan_to_num(0, 0, 0))
+        for buffer, part in zip(buffers, mean.where(~own.isinf(), own).split([each.numel() for each in buffers])):
+            buffer.copy_((part if buffer.is_floating_point() else part.round()).view(buffer.shape))
         self.shares += 1
 
     def clear_moments(self) -> None:

@@ -83,7 +83,7 @@ class Outer(Closing):
     Args:
         module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
         config: Settings as text (docs/configuration.md). Unless the text names these keys, it gets
-            `mixing=mean outer=adaptive`. Under another `mixing=` it gets `outer=nesterov:rate=1,momentum=0.75`.
+            `mixing=mean outer=adaptive`. Under another `mixing=` it gets `outer=auto`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         optimizer: The module's optimiser, or a list of its optimisers. Their master weights get the results of the
             exchanges, and their moments are cleared after a NaN. Without the argument `Outer` searches the process for

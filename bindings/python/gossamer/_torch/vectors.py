@@ -76,6 +76,16 @@ class Vector:
         self._copy_from_host(self.parameters, self._corrected, adds=self._is_added_on_device)
         self._settle()
 
+    def present_values(self) -> torch.Tensor:
+        """The parameters as a new vector in host memory. `values` stays as it is."""
+        return torch.cat([real(each).reshape(-1).cpu() for each in self.parameters])
+
+    def write_from(self, values: torch.Tensor) -> None:
+        """Gives the parameters the values of such a vector."""
+        reals = [real(each) for each in self.parameters]
+        for tensor, part in zip(reals, values.split([each.numel() for each in reals])):
+            tensor.copy_(part.view(tensor.shape))
+
     def is_finite(self) -> bool:
         return is_finite(self.values)
 

@@ -16,9 +16,10 @@ from collections.abc import Mapping, Sequence
 from typing import Optional
 
 from .._checks.replicas import expect_same_layout, gather_json
-from .._core.communicator import Comm
+from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, Status, refuse
 from .._core.pickles import NO_STATE, is_state
+from .neighbours import is_one_ranks_state, is_survived, read_step
 from .notes import Note, Notes, Tally
 from .watches import NonFiniteWatch, PeriodWatch, SameStepsWatch
 from .weights import Vector, Weights
@@ -94,6 +95,10 @@ class OuterSteps:
     def steps_since_anew(self) -> int:
         return self._vectors[0].tensor.mix_steps()
 
+    @property
+    def vectors(self) -> Sequence[Vector]:
+        return self._vectors
+
     def is_due(self) -> bool:
         """Whether the next step needs the weights, or changes them."""
         return self._vectors[0].tensor.mix_is_due()
@@ -111,8 +116,16 @@ class OuterSteps:
 
     def flush(self) -> None:
         self._synchronise(flushes=True)
-        if self._notes is not None:
+        if self._notes is None:  # The flush was only one more round with the neighbours.
+            for vector in self._vectors:
+                vector.tensor.mix_mean(vector.values)
+                vector.write()
+        try:
             self._weights.finish_flush(self._comm)
+        except Error as error:
+            if not is_survived(error, self._comm):
+                raise
+            self._weights.finish_flush_among_survivors()
 
     def _synchronise(self, flushes: bool) -> None:
         """`OuterMember._synchronise` makes the same calls, within the steps of a group."""
@@ -256,13 +269,8 @@ class OuterSteps:
         begins_anew = about.get("begins_anew", BEGINS_ANEW in state)
         if sorted(saved) != sorted(tensors) and (saved or not begins_anew):
             refuse(f"the checkpoint has {', '.join(saved) or 'nothing'}, and the model has {', '.join(tensors)}")
+        self._load({tensors[name]: state[name] for name in sorted(saved)})
         for name in saved:
-            try:
-                tensors[name].load(state[name])
-            except Error as error:
-                if error.status != Status.MISMATCH:
-                    raise
-                raise Error(error.status, f"{error}. {_SAME_LAYERS}") from None
             # Several ranks may load the same state, whose residuals must count once.
             saver = _saver_of(state[name]) if IS_COMMON in state else about.get("rank", self._comm.rank)
             keeps_residuals = with_residuals and saver % self._comm.size == self._comm.rank
@@ -273,6 +281,20 @@ class OuterSteps:
         self._step_offset = about.get("steps", self.steps_since_anew) - self.steps_since_anew
         self._last_exchange_step = self.steps
         self._same_steps.stop()
+
+    def _load(self, states: Mapping[Tensor, bytes]) -> None:
+        """Gossip begins anew if all ranks load the checkpoint of one rank."""
+        failure = None
+        try:
+            for tensor, state in states.items():
+                tensor.load(state)
+        except Error as error:
+            is_mismatch = error.status == Status.MISMATCH
+            failure = Error(error.status, f"{error}. {_SAME_LAYERS}") if is_mismatch else error
+        if self._notes is None and is_one_ranks_state(self._comm, states.values(), fits=failure is None):
+            self.drop_state()
+        elif failure is not None:
+            raise failure
 
     def _about_key(self) -> str:
         return f"{ABOUT} {self._weights.shard}".strip()
@@ -308,10 +330,12 @@ class OuterSteps:
         for vector in self._vectors:
             if not contributes:
                 vector.write()
-            if flushes or self._comm.rank < 0:  # A process that follows the members gets their whole model.
-                vector.read()
+            # A process that follows the members gets their whole model.
+            read = vector.read if flushes or self._comm.rank < 0 else vector.read_due
+            if self._notes is None:
+                read_step(vector, read)
             else:
-                vector.read_due()
+                read()
 
     def _write(self, only_finite: bool = False) -> None:
         for vector in self._vectors:

@@ -42,6 +42,13 @@ class Rule(enum.Enum):
         "unequal numbers of shards",
         "all islands need equally many shards, but {found}",
     )
+    GOSSIP_ON_ISLANDS = (
+        "torch.Gossip",
+        "the mean model",
+        "DistributedDataParallel, FSDP2",
+        "Gossip takes the module without DistributedDataParallel and FSDP2. For gossip between islands give Outer a "
+        "mixing=",
+    )
     GROUP_IN_DDP = (
         "torch.Group",
         "members that die and join",

@@ -8,7 +8,7 @@ from typing import Optional
 from .._core.communicator import Comm
 from .._core.errors import Error, Status
 from .._core.groups import ALONE, Group, of_all_ranks, or_alone
-from .._core.news import warn_for_job
+from .._core.news import warn_for_job, warn_of_idle_key
 from .notes import Note, Tally
 from .weights import Weights
 
@@ -26,6 +26,8 @@ class NonFiniteWatch:
         self.needs_healing = False  #: `check` sets it. It is reset when a healthy rank has handed its buffers round.
         self._in_a_row = 0  # exchanges before which the weights were not finite
         self._in_all = 0  # The warning has this number, since Python shows equal warnings only once.
+        if comm.config_value("nonfinite") != "error":
+            warn_of_idle_key(comm, "nonfinite", "on outer steps and gossip, which heal a rank that has NaN or Inf")
 
     def check(self) -> bool:
         """Returns whether the weights are finite. Otherwise clears the optimiser's moments."""

@@ -68,6 +68,9 @@ class Weights(abc.ABC):
     def finish_flush(self, comm: Comm) -> None:
         """Collective. All ranks get the same values of what changes in training without being trained."""
 
+    def finish_flush_among_survivors(self) -> None:  # noqa: B027
+        """Takes the place of `finish_flush` once a rank has failed under on_failure=continue."""
+
     @abc.abstractmethod
     def clear_moments(self) -> None:
         """Removes NaN and Inf from the optimiser, if it is known."""

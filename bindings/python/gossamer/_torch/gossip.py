@@ -1,0 +1,101 @@
+"""Gossip for a module of PyTorch."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any, cast
+
+import torch
+
+from .._checks.replicas import real, share_tensors
+from .._core.config import with_gossip_defaults
+from .._core.errors import Error, refuse
+from .._training.neighbours import is_survived
+from .._training.outer_steps import OuterSteps
+from .._training.rules import Rule
+from .islands import Island
+from .optimisers import OneOrSeveral
+from .outer import Outer
+from .survivors import Survivors
+from .vectors import Vector
+
+
+class Gossip(Outer):
+    """Ranks train their own copies of a module, and mix them with a few neighbours after each step.
+
+    Use it in place of DistributedDataParallel (docs/gossip.md)::
+
+        gossip = gossamer.torch.Gossip(model, optimizer)
+        for batch in batches:
+            ...
+            optimizer.step()
+            gossip.step()
+        gossip.flush()
+
+    All ranks make the object together, and begin with the parameters and buffers of rank 0. The class has all methods
+    of `Outer`. Under push-sum it divides each step by the rank's weight.
+
+    Args:
+        module: The model, without DistributedDataParallel and FSDP2.
+        optimizer: The module's optimiser, or a list of its optimisers. Each rank keeps its own moments.
+        config: Settings as text, such as `late=1` (docs/configuration.md). Unless the text names these keys, it gets
+            `mixing=average`, or `mixing=choco` beside a codec, `outer=none`, and a graph that suits the method.
+        group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
+        local: The names of parameters, buffers and layers that stay each rank's own.
+        keep: Further objects that a flush makes alike, such as a moving average of the weights.
+
+    Attributes:
+        comm: The `gossamer.Comm` that carries the rounds. It may carry other calls, too.
+    """
+
+    def __init__(
+        self,
+        module: torch.nn.Module,
+        optimizer: OneOrSeveral,
+        config: str = "",
+        group: Any = None,
+        *,
+        local: Sequence[str] = (),
+        keep: Sequence[Any] = (),
+    ) -> None:
+        if Island(module, local).is_parallel:
+            Rule.GOSSIP_ON_ISLANDS.refuse()
+        super().__init__(module, with_gossip_defaults(config), group, optimizer=optimizer, local=local, keep=keep)
+
+    def consensus_distance(self) -> float:
+        """Returns how far the ranks' trained parameters are from their mean: the root of the mean squared distance. All
+        ranks call it in the same step. The training stays as it is."""
+        squares = torch.zeros(1, dtype=torch.float64, device="cpu")
+        for _, own, mean in self._means():
+            squares += torch.linalg.vector_norm(own.sub_(mean), dtype=torch.float64).square()
+        return math.sqrt(cast(Survivors, self._weights.survivors).mean_of(squares))
+
+    @contextlib.contextmanager
+    def mean_model(self) -> Iterator[None]:
+        """Within this context the module has the mean of the ranks' parameters and the buffers of rank 0, to be
+        evaluated or saved. Afterwards the training goes on from this rank's own values. All ranks enter the context in
+        the same step."""
+        buffers = self._weights.buffers()
+        with contextlib.ExitStack() as own_values:
+            for buffer in map(real, buffers.values()):
+                own_values.callback(buffer.copy_, buffer.clone())
+            for vector, own, mean in self._means():
+                own_values.callback(vector.write_from, own)
+                vector.write_from(mean)
+            try:
+                share_tensors(self.comm, buffers, 0)
+            except Error as error:
+                if not is_survived(error, self.comm):
+                    raise
+                self._weights.finish_flush_among_survivors()
+            yield
+
+    def _means(self) -> Iterator[tuple[Vector, torch.Tensor, torch.Tensor]]:
+        """Each vector, with this rank's present values and the mean of all ranks' values."""
+        if self._weights.have_changed():
+            refuse("layers were frozen, unfrozen, replaced or cast: call step() or flush() before you ask for the mean")
+        for vector in cast("Sequence[Vector]", cast(OuterSteps, self._steps).vectors):
+            own = vector.present_values()
+            yield vector, own, vector.tensor.mix_mean(own, out=torch.empty_like(own))

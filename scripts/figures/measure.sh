@@ -27,6 +27,8 @@
 #   periods      outer steps with every=1 to every=100
 #   ratios       the bytes and errors of all codecs
 #   gossip       a classifier that trains by gossip
+#   race         the time to an error under DDP, outer steps and gossip, over a long round trip
+#   scattered    the same with steps whose times scatter
 #   picture      the error of a training over its seconds, on three networks
 #   gpu          the memory of the classes on a simulated GPU
 #   unequal      outer steps with ranks of unequal speed
@@ -38,7 +40,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 usual=(machine rates local alloc hosts calls priorities small ddp far threads memory footprint exchange late straggler scale)
-long=(topologies gradients outer ranks periods ratios gossip picture gpu unequal churn simulator homes)
+long=(topologies gradients outer ranks periods ratios gossip race scattered picture gpu unequal churn simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
 for part in "$@"; do
@@ -76,7 +78,7 @@ quietly build-release.log Building cmake --build --preset release --target gossa
 for part in "$@"; do
   case $part in
     machine) write machine machine_table ;;
-    ddp|unequal) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
+    ddp|unequal|race|scattered) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
     churn) build release members_worker; write churn /usr/bin/python3 -B "$figures/timing_tables.py" churn ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;
     scale) "$figures/scale_tables.sh" codecs ;;

@@ -67,6 +67,11 @@ foreach(speed quick slow)
     # In the tests themselves only the address or the thread sanitizer: half the time to compile.
     target_compile_options(${speed}_cases PRIVATE -fno-sanitize=undefined)
   endif()
+  if(GOSSAMER_SANITIZE STREQUAL "thread" AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+    # The tests' own arithmetic would take most of the time. Their copies, locks and atomics are still watched.
+    target_compile_options(${speed}_cases PRIVATE -fno-sanitize-thread-memory-access)
+    target_link_options(${speed}_cases INTERFACE -fno-sanitize-link-c++-runtime)  # for memory_test.cpp's operator new
+  endif()
 endforeach()
 gossamer_precompile(quick_cases ${GOSSAMER_STANDARD_HEADERS} filesystem fstream limits random set sstream thread
   doctest/doctest.h)
@@ -632,8 +637,9 @@ set_tests_properties(members.processes members.phases members.launchers members.
   ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
 # PMIx leaks memory of its own.
 set_property(TEST members.launchers PROPERTY ENVIRONMENT_MODIFICATION ASAN_OPTIONS=string_append::detect_leaks=0)
-if(NOT GOSSAMER_SANITIZE STREQUAL thread)  # That sanitizer needs its own operator new.
+if(NOT GOSSAMER_SANITIZE STREQUAL thread)  # That sanitizer needs its own operator new and its own threads.
   include(members/refusals.cmake)
+  add_subdirectory(members/simulator)
 endif()
 
 include(net/openssl.cmake)

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "tests/members/simulator/network.hpp"
+#include "tests/members/simulator/plan.hpp"
+
+namespace gossamer::faults {
+
+/// A fault that has begun.
+struct Damage {
+  std::string words;
+  std::function<void()> mend{};  ///< It is empty if nothing is left to mend.
+};
+
+/// Begins a fault of the kinds from Fault::Kind::split on.
+Damage damage_network(Network& network, const Fault& fault);
+
+}  // namespace gossamer::faults

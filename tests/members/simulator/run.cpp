@@ -1,0 +1,233 @@
+#include "tests/members/simulator/run.hpp"
+
+#include <cstdio>
+
+#include "base/sentence.hpp"
+#include "tests/members/simulator/socket.hpp"
+
+namespace gossamer::faults {
+namespace {
+
+constexpr Time kLongestRecovery = 4 * Plan::kTimeout;
+
+/// Returns how many members of its view a process has missed when it gave up the vote, if that is its error.
+std::optional<std::size_t> missing_in(const std::string& error) {
+  std::size_t left = 0;
+  std::size_t all = 0;
+  if (std::sscanf(error.c_str(), "%zu of %zu ranks are left", &left, &all) != 2 || 2 * left > all) return std::nullopt;
+  return all - left;
+}
+
+}  // namespace
+
+Run::Run(std::uint64_t seed)
+    : plan_(seed),
+      timeline_(~seed),
+      config_(sentence("on_failure=shrink transport=tcp log=debug job=run meet=10.0.0.[1-", plan_.hosts,
+                       "]:29600 timeout=", seconds_of(Plan::kTimeout), " ", plan_.job.keys)) {
+  network_.buffer_bytes = plan_.buffer_bytes;
+}
+
+Run::Outcome Run::play() {
+  for (std::size_t host = 0; host < plan_.founders; ++host) start(host, true);
+  if (plan_.hits_founding)
+    timeline_.after(timeline_.random.one_of<Time>({0ms, 620ms, 620ms}), [this] { plan_next_fault(); });
+  std::function<void()> tick = [&] { timeline_.after(1s, [&] { tick(); }); };  // Time passes even if all threads hang.
+  tick();
+  while (!outcome_ && !broken_) {
+    if (timeline_.now() > last_fault_ + kLongestRecovery) {
+      throw BrokenPromise(
+          sentence(is_ending_ ? "the processes have not ended " : "the processes do not train together ",
+                   seconds_of(kLongestRecovery), " s after the last fault"));
+    }
+    timeline_.advance();
+  }
+  if (broken_) std::rethrow_exception(broken_);
+  return *outcome_;
+}
+
+// ---- Processes -----------------------------------------------------------------------------------------------------
+
+void Run::start(std::size_t host, bool has_rank) {
+  if (places_[host].program != nullptr || is_ending_) return;
+  Process& process = processes_.emplace_back(timeline_, network_.hosts[host], static_cast<int>(processes_.size()));
+  Program& program = programs_.emplace_back(process, plan_.job, oracle_);
+  places_[host].program = &program;
+  places_[host].full_steps = 0;
+  const std::string name = sentence("p", process.number, " on h", host);
+  if (timeline_.now() > 0s) story_.tell(name + (has_rank ? " starts with the founder's variables" : " starts"));
+  process.longest_wake = plan_.longest_wake;
+  process.environment = {{"MASTER_ADDR", "10.0.0.1"}, {"MASTER_PORT", "29500"}};
+  if (has_rank) process.environment.insert({{"RANK", sentence(host)}, {"WORLD_SIZE", sentence(plan_.founders)}});
+  process.on_stderr = [this, name](std::string_view line) {
+    std::string text = sentence(name, ": ", line.substr(0, line.size() - 1));
+    if (line.find("] warn: ") != std::string_view::npos || line.find(" goes on with ") != std::string_view::npos)
+      return story_.tell(std::move(text));
+    story_.add_detail(std::move(text));
+  };
+  program.on_commit = [this, &program](std::uint64_t step, const Oracle::Result& result) {
+    note_commit(program, step, result);
+  };
+  process.start_thread([this, &program] {
+    try {
+      note_end(program, program.run(config_));
+    } catch (const BrokenPromise&) {
+      broken_ = std::current_exception();
+    }
+  });
+}
+
+void Run::note_commit(const Program& program, std::uint64_t step, const Oracle::Result& result) {
+  story_.add_detail(
+      sentence("p", program.process.number, " ends step ", step, " as rank ", result.rank, " of ", result.size));
+  last_commit_ = timeline_.now();
+  if (planned_ == 0 && !plan_.hits_founding) plan_next_fault();
+  Place& own = places_[program.process.host.number];
+  own.full_steps = is_calm() && result.size >= healthy_processes() ? own.full_steps + 1 : 0;
+  const auto has_recovered = [](const Place& each) {
+    return each.program == nullptr || each.is_half_broken || (each.full_steps >= 2 && !each.program->is_leaving);
+  };
+  if (!is_ending_ && own.full_steps > 0 && std::ranges::all_of(places_, has_recovered)) end_training(step);
+}
+
+/// No member is more than a step ahead. Only a flush shows whether models in fragments agree.
+void Run::end_training(std::uint64_t step) {
+  constexpr std::uint64_t kFlush = Program::kStepsPerFlush;
+  const bool needs_flush = plan_.job.fragments > 1 || plan_.job.late > 0;
+  is_ending_ = true;
+  for (Program& program : programs_) program.last_step = needs_flush ? (step + kFlush) / kFlush * kFlush : step + 1;
+}
+
+void Run::note_end(Program& program, const std::optional<FailedCall>& failure) {
+  Process& process = program.process;
+  story_.tell(
+      sentence("p", process.number, failure ? sentence(" fails in ", failure->name, ": ", failure->error) : " ends"));
+  places_[process.host.number].program = nullptr;
+  if (failure) judge(program, *failure);
+  timeline_.after(0s, [&process] { process.kill(); });
+  if (outcome_ || healthy_processes() > 0) return;
+  if (!is_ending_ && deaths_ + departures_ == 0 && !has_hit_founding_) throw BrokenPromise("no process is left");
+  outcome_ = is_ending_ ? Outcome::recovered : last_commit_ > 0s ? Outcome::too_few : Outcome::unfounded;
+}
+
+/// Throws unless the manual allows the failure.
+void Run::judge(const Program& program, const FailedCall& failure) {
+  const std::size_t host = program.process.host.number;
+  if (places_[host].is_half_broken) return;
+  const bool is_founder = std::cmp_less(program.process.number, plan_.founders);
+  const bool stands_still = timeline_.now() - last_commit_ > Plan::kTimeout / 2;
+  const bool is_member = failure.name == "goss_step_end" && missing_in(failure.error);
+  const std::size_t gone = deaths_ + (departures_ < begun_ ? departures_ : 0);  // Departures alone end no group.
+  if (is_founder && has_hit_founding_ && !program.has_begun) {
+    ++deaths_;
+  } else if (is_member && stands_still && *missing_in(failure.error) <= gone) {
+    outcome_ = Outcome::too_few;
+  } else if (failure.error.find("the members have let it in 2 times") != std::string::npos) {
+    timeline_.after(0s, [this, host] { start(host, false); });
+  } else {
+    const bool has_ended = failure.error.starts_with("all members have ended") && departures_ + deaths_ > 0;
+    const bool is_outside = failure.status == GOSS_ERR_TIMEOUT && failure.error.find("lives, but") == std::string::npos;
+    if (has_ended || (is_outside && stands_still && deaths_ + departures_ > 0)) return;  // Members would fail, too.
+    throw BrokenPromise(sentence("p", program.process.number, " has failed, although it could have gone on"));
+  }
+}
+
+int Run::healthy_processes() const noexcept {
+  const auto is_healthy = [](const Place& each) { return each.program != nullptr && !each.is_half_broken; };
+  return static_cast<int>(std::ranges::count_if(places_, is_healthy));
+}
+
+// ---- Faults --------------------------------------------------------------------------------------------------------
+
+bool Run::is_calm() const noexcept {
+  return begun_ == plan_.faults.size() && unmended_ == 0;
+}
+
+void Run::plan_next_fault() {
+  if (planned_ == plan_.faults.size()) return;
+  const Fault& fault = plan_.faults[planned_++];
+  const auto begin_once = [this, &fault, number = planned_] {
+    if (begun_ >= number) return;
+    ++begun_;
+    begin(fault);
+    plan_next_fault();
+  };
+  timeline_.after(fault.delay, [this, &fault, begin_once] {
+    network_.after_packets(fault.packets, begin_once);
+    timeline_.after(fault.packets > 0 ? 300ms : 0ms, begin_once);
+  });
+}
+
+void Run::begin(const Fault& fault) {
+  using enum Fault::Kind;
+  const auto is_founding = [this](const Program& each) {
+    return std::cmp_less(each.process.number, plan_.founders) && !each.has_begun;
+  };
+  has_hit_founding_ |= fault.kind != join && std::ranges::any_of(programs_, is_founding);
+  last_fault_ = timeline_.now();
+  if (fault.kind == join) {
+    const auto free = std::ranges::find(places_, nullptr, &Place::program);
+    if (free != places_.end()) start(static_cast<std::size_t>(free - places_.begin()), false);
+    return;
+  }
+  if (fault.kind == new_address && !keeps_a_seed(fault.host)) return;
+  const Damage damage = fault.kind <= stop ? harm_process(fault) : damage_network(network_, fault);
+  story_.tell("FAULT: " + damage.words);
+  if (fault.kind == hole && !fault.duration) {
+    places_[fault.host].is_half_broken = true;
+    ++deaths_;
+  }
+  if (!damage.mend || !fault.duration) return;
+  ++unmended_;
+  timeline_.after(*fault.duration, [this, damage] {
+    story_.tell("no longer: " + damage.words);
+    --unmended_;
+    last_fault_ = timeline_.now();
+    damage.mend();
+  });
+}
+
+/// Rank 0 returns without its rank, since founders that all start again may found a second group.
+Damage Run::harm_process(const Fault& fault) {
+  using enum Fault::Kind;
+  Program* const program = places_[fault.host].program;
+  if (program == nullptr || (fault.kind != stop && healthy_processes() == 1)) return {"nothing"};
+  Process& process = program->process;
+  const std::string name = sentence("p", process.number, " on h", fault.host);
+  if (fault.kind == stop) {
+    process.stop();
+    return {name + " is stopped", [&process] { process.resume(); }};
+  }
+  const auto restart = [this, host = fault.host] {
+    start(host, host > 0 && host < plan_.founders && last_commit_ > 0s && timeline_.random.chance(0.5));
+  };
+  if (fault.kind == leave) {
+    program->is_leaving = true;
+    ++departures_;
+    return {name + " is told to leave", restart};
+  }
+  ++deaths_;
+  places_[fault.host].program = nullptr;
+  if (fault.kind == kill) {
+    process.kill();
+    return {name + " is killed", restart};
+  }
+  const Damage outage = damage_network(network_, {cut, Fault::Reach::whole_host, fault.host, fault.other, {}, 0, {}});
+  process.kill();
+  for (const std::shared_ptr<Socket>& socket : process.host.sockets) socket->erase();
+  places_[fault.host].is_half_broken |= !fault.duration;
+  return {name + " loses its power", [outage, restart] {
+            outage.mend();
+            restart();
+          }};
+}
+
+/// A host with a new address is no meeting place. The manual asks for one that has a member.
+bool Run::keeps_a_seed(std::size_t host) const {
+  return host > 0 && std::ranges::all_of(plan_.faults, [&](const Fault& each) {
+           const bool ends_member = each.kind < Fault::Kind::join || !each.duration;
+           return each.kind == Fault::Kind::new_address ? each.host == host : !ends_member || each.host != 0;
+         });
+}
+
+}  // namespace gossamer::faults

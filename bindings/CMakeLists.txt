@@ -4,7 +4,7 @@
 foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   set(interposer gossamer_pmpi.${flavour})
   add_library(${interposer} MODULE mpi/flavour.c mpi/gpus.c mpi/interposer.c mpi/library.c mpi/messages.c mpi/ranks.c
-    mpi/report.c mpi/settings.c mpi/symbols.c)
+    mpi/report.c mpi/say.c mpi/settings.c mpi/symbols.c)
   target_link_libraries(${interposer} PRIVATE ${shared_library} gossamer_warnings Threads::Threads ${CMAKE_DL_LIBS})
   # Only the headers of the MPI: see mpi/symbols.h.
   target_include_directories(${interposer} SYSTEM PRIVATE

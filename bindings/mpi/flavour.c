@@ -2,11 +2,11 @@
 
 #include <dlfcn.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "say.h"
 #include "symbols.h"
 
 /* The flavour of the MPI that `library` is or links, whose file is then in *file. NULL if there is no such MPI. */
@@ -22,10 +22,9 @@ static const char* flavour_of(void* library, const char** file) {
 static int expect_flavour(void* library, const char* own) {
   const char *file = NULL, *flavour = flavour_of(library, &file);
   if (flavour == NULL || strcmp(flavour, own) == 0) return 0;
-  fprintf(stderr,
-          "gossamer: LD_PRELOAD names the library for %s, but this program's MPI is %s, which has another binary "
-          "interface; write LD_PRELOAD=$(gossamer preload %s)\n",
-          own, file, flavour);
+  say("gossamer: LD_PRELOAD names the library for %s, but this program's MPI is %s, which has another binary "
+      "interface; write LD_PRELOAD=$(gossamer preload %s)\n",
+      own, file, flavour);
   _exit(EXIT_FAILURE);
 }
 

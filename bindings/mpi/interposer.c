@@ -12,6 +12,7 @@
 #include "library.h"
 #include "ranks.h"
 #include "report.h"
+#include "say.h"
 #include "settings.h"
 #include "symbols.h"
 
@@ -46,10 +47,9 @@ static const char* objection_to_caller(const Call* call) {
   if (is_common(call->comm, (unsigned long)matches)) {
     return matches ? NULL : "GOSSAMER_PMPI_CALLER does not match the caller";
   }
-  fprintf(stderr,
-          "gossamer: a sum of %zu elements comes from '%s' here, and from files that GOSSAMER_PMPI_CALLER=%s "
-          "%s on other ranks: it is left to MPI\n",
-          call->count, caller, settings.caller, matches ? "does not match" : "matches");
+  say("gossamer: a sum of %zu elements comes from '%s' here, and from files that GOSSAMER_PMPI_CALLER=%s "
+      "%s on other ranks: it is left to MPI\n",
+      call->count, caller, settings.caller, matches ? "does not match" : "matches");
   return "GOSSAMER_PMPI_CALLER matches the caller on some ranks only";
 }
 
@@ -68,7 +68,7 @@ static int sum(const Call* call, const Ranks* ranks, goss_dtype dtype) {
     sched_yield();
   }
   if (status == GOSS_OK) return MPI_SUCCESS;
-  fprintf(stderr, "gossamer: %s\n", gossamer.last_error());
+  say("gossamer: %s\n", gossamer.last_error());
   PMPI(Comm_call_errhandler)(call->comm, MPI_ERR_OTHER);
   return MPI_ERR_OTHER;
 }

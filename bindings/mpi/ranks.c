@@ -12,6 +12,7 @@
 #include "library.h"
 #include "messages.h"
 #include "report.h"
+#include "say.h"
 #include "settings.h"
 
 /* Bytes in sums that pay for the first communicator, which takes some 100 ms to make. Later ones cost more: a program
@@ -164,10 +165,9 @@ static Ranks* meet(MPI_Comm comm) {
   facts[NUMBER] = __atomic_add_fetch(&met, 1, __ATOMIC_RELAXED) << 32 | (unsigned)rank_of_world; /* nobody else's */
   compare(comm, facts, is_same, FACTS);
   if (!is_same[SETTINGS]) {
-    fprintf(stderr,
-            "gossamer: GOSSAMER_PMPI_MIN, GOSSAMER_PMPI_CALLER or GOSSAMER_CODEC differ between ranks (here %s): "
-            "all sums are left to MPI\n",
-            settings.caller);
+    say("gossamer: GOSSAMER_PMPI_MIN, GOSSAMER_PMPI_CALLER or GOSSAMER_CODEC differ between ranks (here %s): "
+        "all sums are left to MPI\n",
+        settings.caller);
     ranks->objection = "the ranks have different settings";
     return ranks;
   }
@@ -241,7 +241,7 @@ static goss_status try_out(const goss_bootstrap* bootstrap) {
 static int has_succeeded(MPI_Comm comm, int rank, goss_status status) {
   int first_failed = status == GOSS_OK ? INT_MAX : rank;
   PMPI(Allreduce)(MPI_IN_PLACE, &first_failed, 1, MPI_INT, MPI_MIN, comm);
-  if (first_failed == rank) fprintf(stderr, "gossamer: %s; sums are left to MPI\n", gossamer.last_error());
+  if (first_failed == rank) say("gossamer: %s; sums are left to MPI\n", gossamer.last_error());
   return first_failed == INT_MAX;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "say.h"
 #include "settings.h"
 #include "symbols.h"
 
@@ -190,9 +191,8 @@ __attribute__((destructor)) static void print(void) {
   if (owner != getpid() || !is_report_wanted()) return;
   pthread_mutex_lock(&mutex);
   out = open_memstream(&text, &bytes);
-  if (out == NULL) out = stderr;
-  print_report();
-  if (out != stderr && fclose(out) == 0) fwrite(text, 1, bytes, stderr);
+  if (out != NULL) print_report();
+  if (out != NULL && fclose(out) == 0) say("%s", text);
   free(text);
   pthread_mutex_unlock(&mutex);
 }

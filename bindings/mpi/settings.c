@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "say.h"
 #include "symbols.h"
 
 Settings settings;
@@ -12,7 +13,7 @@ const char* objection_to_settings;
 int rank_of_world;
 
 static void say(const char* words) {
-  if (rank_of_world == 0) fprintf(stderr, "gossamer: %s\n", words);
+  if (rank_of_world == 0) say("gossamer: %s\n", words);
 }
 
 static void copy_variable(char* to, size_t capacity, const char* name) {

@@ -3,10 +3,11 @@
 #include <dlfcn.h>
 #include <link.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "say.h"
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static void* mpi; /* the library, set once */
@@ -62,7 +63,7 @@ void* next_or_null(const char* name) {
 
 static void* expect_found(void* symbol, const char* name) {
   if (symbol != NULL) return symbol;
-  fprintf(stderr, "gossamer: this program has loaded no MPI that has %s; start the program without LD_PRELOAD\n", name);
+  say("gossamer: this program has loaded no MPI that has %s; start the program without LD_PRELOAD\n", name);
   _exit(EXIT_FAILURE);
 }
 

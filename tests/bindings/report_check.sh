@@ -71,6 +71,11 @@ solver 2000 1 Gossamer
 solver 2001 1 Gossamer
 END
 
+echo "== a report whose reader has gone kills no rank"
+mkfifo pipe
+timeout 100 "mpirun.$flavour" -n 1 sh -c 'exec 3<>pipe 2>pipe 3<&- "$@"' sh \
+  env --default-signal=PIPE "LD_PRELOAD=$library" GOSSAMER_PMPI_REPORT=1 ./solver nothing
+
 run nothing
 grep "rank 0 has seen no MPI_Allreduce" report.0
 cat report.1 report.2 | diff /dev/null -

@@ -102,6 +102,7 @@ std::unique_ptr<TensorSlot> TensorTable::remove(TensorSlot& slot) {
 
 std::unique_ptr<TensorSlot> TensorTable::extract(TensorSlot& slot) {
   past_.add(slot.tensor->plan().totals());
+  has_lost_step_ |= slot.totals.calls > 0 && slot.step == steps();
   most_past_calls_ = std::max(most_past_calls_, slot.tensor->plan().totals().calls);
   const auto place = std::ranges::find(slots_, &slot, &std::unique_ptr<TensorSlot>::get);
   assert(place != slots_.end());
@@ -186,7 +187,8 @@ void TensorTable::end_call(TensorSlot& slot) {
 void TensorTable::count_call(TensorSlot& slot, Cargo cargo) {
   const TensorTotals& now = slot.tensor->plan().totals();
   if (const TensorTotals& before = slot.totals; now.calls > before.calls) {
-    if (slot.step == steps()) steps_.store(slot.step + 1, std::memory_order_relaxed);
+    const bool begins_step = std::exchange(has_lost_step_, false) || slot.step == steps();
+    if (begins_step) steps_.store(steps() + 1, std::memory_order_relaxed);
     slot.step = steps();
     if (now.traffic.sent > before.traffic.sent || now.traffic.received > before.traffic.received) ++counted_.exchanges;
     counted_.codec += codec_seconds(now.time) - codec_seconds(before.time);

@@ -139,6 +139,7 @@ class TensorTable {
   // These are the totals of removed slots, and of calls that have no tensor.
   TensorTotals past_ GOSSAMER_GUARDED_BY(mutex_);
   std::uint64_t most_past_calls_ GOSSAMER_GUARDED_BY(mutex_) = 0;
+  bool has_lost_step_ GOSSAMER_GUARDED_BY(mutex_) = false;  // A slot of this step is gone, and cannot begin the next.
   Reading counted_ GOSSAMER_GUARDED_BY(mutex_);
   // Order of memory: this number only spares readings, and needs no order. The mutex guards its stores.
   std::atomic<std::uint64_t> steps_ = 0;

@@ -180,6 +180,29 @@ TEST_CASE("the report names the rank that is slow now, and has the recent waitin
   }
 }
 
+TEST_CASE("the report names a slow rank although no tensor and no size outlasts a step") {
+  for (const bool has_tensors : {false, true}) {
+    CAPTURE(has_tensors);
+    simulation::World({.ranks = 3}).run([&](simulation::Rank& rank) {
+      const simulation::Comm comm = rank.connect("");
+      std::vector<float> values(200);
+      for (std::size_t count = 100; count < values.size(); ++count) {
+        rank.compute(rank.number() == 1 ? 1.5 : 1);
+        goss_tensor* tensor = nullptr;
+        if (has_tensors) check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 1, &count, nullptr, &tensor));
+        if (has_tensors) rank.compute(rank.number() == 1 ? 1.5 : 1);
+        check(has_tensors ? goss_allreduce(tensor, values.data(), GOSS_SUM)
+                          : goss_comm_allreduce(comm.get(), values.data(), values.data(), count, GOSS_FLOAT32, GOSS_SUM,
+                                                nullptr));
+        goss_tensor_destroy(tensor);
+      }
+      json report = report_of(comm.get());
+      CHECK(report["recent"]["seconds"] > 0);
+      CHECK(report["slowest_rank"]["rank"] == 1);
+    });
+  }
+}
+
 TEST_CASE("a change that meets all ranks blames none, whenever it comes") {
   for (int change = 20; change < 60; change += 7) {
     CAPTURE(change);

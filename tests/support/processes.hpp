@@ -86,6 +86,7 @@ inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
   void* memory = mmap(nullptr, sizeof(ForkedRanks), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) fail(Status::memory, "no shared memory for ", ranks, " processes");
   ForkedRanks& team = *new (memory) ForkedRanks(ranks);
+  std::fflush(nullptr);  // Under the thread sanitizer each child would write the buffers again.
   for (int rank = 0; rank < ranks; ++rank) {
     const pid_t child = fork();
     if (child == 0) {

@@ -51,6 +51,7 @@ TEST_CASE("a rank in another call than the others is named with its call") {
   }
 }
 
+#ifndef __SANITIZE_THREAD__  // That sanitizer has a thread that is never parked.
 TEST_CASE("ranks that register different names get MISMATCH with both names, whatever the timeout") {
   const auto outcomes = run_processes(5, kHangSeconds, [&](int rank, ForkedRanks& team) {
     std::mutex work;
@@ -62,6 +63,7 @@ TEST_CASE("ranks that register different names get MISMATCH with both names, wha
   });
   check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 4 is in registration of 'b', rank ");
 }
+#endif
 
 TEST_CASE("where other threads register, different names give MISMATCH at the timeout") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) {

@@ -9,8 +9,7 @@
 namespace gossamer {
 
 void reset_connection(FrameStream& stream) noexcept {
-  const linger at_once{1, 0};
-  setsockopt(stream.fd(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+  reset_at_close(stream.socket());
   stream.disconnect();
 }
 

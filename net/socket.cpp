@@ -191,6 +191,11 @@ void keep_alive(const Fd& socket) noexcept {
   setsockopt(socket.get(), IPPROTO_TCP, TCP_KEEPIDLE, &kIdleSeconds, sizeof kIdleSeconds);
 }
 
+void reset_at_close(const Fd& socket) noexcept {
+  const linger at_once{1, 0};
+  setsockopt(socket.get(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+}
+
 SocketAddress local_address(const Fd& socket) {
   return name_of(socket, getsockname);
 }

@@ -59,6 +59,10 @@ int connect_result(const Fd& socket);
 /// Firewalls forget connections that are silent for minutes, as between outer steps. This function prevents that.
 void keep_alive(const Fd& socket) noexcept;
 
+/// Lets the close of the socket reset its connection. The other side then gets an error instead of the end of the
+/// bytes.
+void reset_at_close(const Fd& socket) noexcept;
+
 /// The addresses of this side and of the other side; of length 0 if there is none.
 SocketAddress local_address(const Fd& socket);
 SocketAddress peer_address(const Fd& socket);

@@ -209,6 +209,15 @@ void TcpEndpoint::abandon(Transfer& transfer) noexcept {
   peer.broken = any_broken_ = true;
 }
 
+/// A send is done when the system has its bytes. So no transfer need fail when a connection loses those bytes.
+std::optional<int> TcpEndpoint::take_lost_peer() noexcept {
+  for (std::size_t rank = 0; any_lost_ && rank < peers_.size(); ++rank) {
+    if (peers_[rank] != nullptr && std::exchange(peers_[rank]->is_lost, false)) return peers_[rank]->rank;
+  }
+  any_lost_ = false;
+  return std::nullopt;
+}
+
 Received TcpEndpoint::received_from(int peer) const noexcept {
   const auto index = static_cast<std::size_t>(peer);
   return index < peers_.size() && peers_[index] != nullptr ? peers_[index]->in.received() : Received();
@@ -361,6 +370,7 @@ void TcpEndpoint::fail_broken() noexcept {
   for (const auto& peer : peers_) {
     if (peer == nullptr || !peer->broken || peer->failed) continue;
     peer->failed = true;
+    any_lost_ |= peer->is_lost = std::ranges::any_of(peer->streams, &Stream::is_broken);
     for (const auto& stream : peer->streams) close(*stream);
     peer->out.fail_all(Status::peer);
     peer->in.fail_all(Status::peer);

@@ -28,6 +28,7 @@ class TcpEndpoint final : public Endpoint {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override;
+  [[nodiscard]] std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   [[nodiscard]] int event_fd() const noexcept override { return events_.get(); }
   bool arm() override { return !any_broken_ && to_flush_.empty(); }
@@ -43,6 +44,7 @@ class TcpEndpoint final : public Endpoint {
     bool same_host = false;
     bool broken = false;  ///< progress() has to fail its transfers
     bool failed = false;
+    bool is_lost = false;       ///< A stream has broken, and take_lost_peer() has yet to say so.
     bool awaits_flush = false;  ///< The peer is in to_flush_.
     std::string no_route;
     Inbox in;
@@ -88,6 +90,7 @@ class TcpEndpoint final : public Endpoint {
   std::vector<Peer*> to_flush_;               ///< Sends to these peers wait for progress().
   std::size_t connected_ = 0;
   bool any_broken_ = false;
+  bool any_lost_ = false;
   bool halted_ = false;
   std::string last_description_;          ///< before halt()
   mutable std::mutex description_mutex_;  ///< for describe(), which any thread may call

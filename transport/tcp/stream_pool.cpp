@@ -84,7 +84,7 @@ class StreamPool::Lease final : public StreamSource {
   void give_back(int peer, std::unique_ptr<Stream> stream) noexcept override {
     const std::lock_guard lock(pool_->mutex_);
     Streams* const streams = streams_of(peer);
-    if (streams == nullptr || streams->lent.erase(stream.get()) == 0) return;
+    if (streams == nullptr || streams->lent.erase(stream.get()) == 0) return reset_at_close(stream->socket());
     if (stream->has_ended()) return pool_->demand_.raise();
     try {
       stream->suspend();
@@ -154,6 +154,7 @@ std::map<StreamPool::Process, Clock::duration> StreamPool::take_stalls() {
 void StreamPool::drop(Process other) {
   const std::lock_guard lock(mutex_);
   stalls_.erase(other);
+  for (const std::unique_ptr<Stream>& stream : streams_[other].idle) reset_at_close(stream->socket());
   streams_.erase(other);
 }
 

@@ -34,7 +34,8 @@ class StreamPool : public std::enable_shared_from_this<StreamPool> {
   void note_no_route(Process other, std::string report);
   /// Returns what the endpoints have told StreamSource::note_stall() since the last call.
   [[nodiscard]] std::map<Process, Clock::duration> take_stalls();
-  /// Closes the connections to `other`. Those that are lent close when they come back.
+  /// Resets the connections to `other`, which may not know of the drop and go on sending. Those that are lent end when
+  /// they come back.
   void drop(Process other);
 
  private:

@@ -47,6 +47,12 @@ std::optional<Clock::duration> unanswered_for(int fd) noexcept {
   return std::chrono::milliseconds(info.tcpi_last_ack_recv);
 }
 
+std::size_t segment_bytes_of(int fd) noexcept {
+  unsigned bytes = 0;
+  socklen_t length = sizeof bytes;
+  return getsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &bytes, &length) == 0 ? bytes : 0;
+}
+
 void acknowledge_at_once(int fd) noexcept {
   constexpr int kOn = 1;
   setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &kOn, sizeof kOn);

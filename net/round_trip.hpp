@@ -27,6 +27,9 @@ std::optional<TcpCounts> tcp_counts_of(int fd) noexcept;
 /// If the kernel repeats a packet or a probe in vain, returns the time since the other side's last answer.
 std::optional<Clock::duration> unanswered_for(int fd) noexcept;
 
+/// A full packet of the connection carries so many bytes; 0 if the kernel does not say.
+std::size_t segment_bytes_of(int fd) noexcept;
+
 /// Until this side sends again, its kernel delays no acknowledgement. So the other side measures true round trips.
 void acknowledge_at_once(int fd) noexcept;
 

@@ -47,6 +47,28 @@ class Cuts(unittest.TestCase):
         lab.mend()
         self.fleet.works(self.members)
 
+    def test_a_host_that_loses_long_packets_is_left_out_until_it_is_mended(self):
+        for strangers in {2: [0, 1, 3]}, {host: [0] for host in (1, 2, 3)}:
+            lab.set_firewalls(strangers, "meta length > 1400 drop")
+            broken = self.members[2 if len(strangers) == 1 else 0]
+            self.fleet.works([each for each in self.members if each is not broken], steps=20)
+            lab.mend()
+            self.fleet.works(self.members)
+        self.assertNotRegex("".join(each.said for each in self.members), "died")
+
+    def test_a_member_returns_under_a_new_address(self):
+        old, new = f"{lab.address(3)}/24", f"{lab.address(33)}/24"
+        device = lab.run(3, "ip", "-o", "address", "show", "to", lab.address(3)).split()[1]
+
+        def move(before, after):
+            lab.run(3, "ip", "address", "del", before, "dev", device)
+            lab.run(3, "ip", "address", "add", after, "dev", device)
+
+        move(old, new)
+        self.addCleanup(move, new, old)
+        self.fleet.until(lambda: not any(lab.address(3) + ":" in ends[0] for ends in lab.connections(3)), "no dialling")
+        self.fleet.works(self.members)
+
 
 class Firewalls(unittest.TestCase):
     def setUp(self):

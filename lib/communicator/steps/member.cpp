@@ -252,9 +252,11 @@ void Member::await_view(const GroupStatus& now) {
     voting = votes ? voting + turn : 0;
     if (voting >= timeout) {
       const group::NodeIds lost = node_->look([](LocalNode& node) { return node.member().lost(); });
+      const std::string hole = node_->look([](LocalNode& node) { return node.links().black_hole(); });
       fail(Status::peer, (group::NodeIds(now.view.members) - lost).size(), " of ", now.view.members.size(),
            " ranks are left after ", timeout, " s; it takes more than half of them to go on",
-           training_.config.needs_majority ? " (quorum=majority)" : ", or half if the others are known to be dead");
+           training_.config.needs_majority ? " (quorum=majority)" : ", or half if the others are known to be dead",
+           hole.empty() ? "" : "; ", hole);
     }
     mind_vote(now, voting, wait);
     // The group may go on with processes that this one does not know.

@@ -113,6 +113,7 @@ void Steps::rejoin() {
   if (has_overflowed) log_of(-1).info("lacks the memory to follow the members, who will wait instead");
   const bool can_follow = !has_overflowed && (newcomer == nullptr || newcomer->can_follow());
   become_left(Error(Status::peer, "the others go on without this process"));
+  options_.identity = identity_for(training_.config);  // The device of interface= may have a new address.
   become_joining(Newcomer(std::make_unique<group::NodeThread>(options_), training_, can_follow));
   node()->with([&](LocalNode& next) { next.introduce(known); });
   node()->search_again(log_of(-1));

@@ -129,7 +129,7 @@ bool ConnectionPair::is_stalled() const noexcept {
   tcp_info info{};
   socklen_t length = sizeof info;
   if (out_) getsockopt(out_->stream.fd(), IPPROTO_TCP, TCP_INFO, &info, &length);
-  return info.tcpi_retransmits >= 2;
+  return info.tcpi_retransmits >= 2 || info.tcpi_probes >= 2;  // It probes if the host has lost its address.
 }
 
 bool ConnectionPair::is_acknowledged_within(Seconds time) const noexcept {

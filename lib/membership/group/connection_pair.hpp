@@ -45,6 +45,8 @@ class ConnectionPair {
   [[nodiscard]] FrameStream* incoming() const noexcept { return in_.get(); }
   /// The outgoing connection has come or gone at this time.
   [[nodiscard]] Clock::time_point outgoing_since() const noexcept { return out_since_; }
+  /// Whether frames have come on the incoming connection.
+  [[nodiscard]] bool has_spoken() const noexcept { return in_ && has_spoken_; }
   /// Whether the way in which the incoming connection has ended proves the death of the other process.
   [[nodiscard]] bool proves_death() const noexcept {
     return in_->ended() && in_->end_reason() == 0 && has_spoken_ && is_direct_ && self_.trusts_closes;

@@ -41,11 +41,11 @@ void ControlInboxes::take(NodeId from, const Frame& frame) {
   if (inbox.event != nullptr) inbox.event->raise();
 }
 
-void ControlInboxes::notice(NodeId other, Reach reach, bool is_silent) noexcept {
+void ControlInboxes::notice(NodeId other, std::optional<int> end) noexcept {
   for (auto& [number, session] : sessions_) {
     session.links_changed.raise();
     const auto inbox = session.inboxes.find(other);
-    if (reach != Reach::alive && inbox != session.inboxes.end()) end_inbox(inbox->second, is_silent ? ETIMEDOUT : 0);
+    if (end && inbox != session.inboxes.end()) end_inbox(inbox->second, *end);
   }
 }
 

@@ -37,8 +37,8 @@ class ControlInboxes {
   static void send(ControlLink& link, std::uint64_t session, std::uint32_t kind, Bytes payload);
   /// Ignores the frames of other protocols, and those for sessions that have ended.
   void take(NodeId from, const Frame& frame);
-  /// `is_silent`: see ControlLink::is_silent().
-  void notice(NodeId other, Reach reach, bool is_silent) noexcept;
+  /// The control link has come about, or has ended for the reason `end`.
+  void notice(NodeId other, std::optional<int> end) noexcept;
   void end_all() noexcept;
 
  private:

@@ -4,6 +4,7 @@
 #include <cerrno>
 
 #include "lib/membership/group/packing.hpp"
+#include "net/round_trip.hpp"
 
 namespace gossamer::group {
 
@@ -21,12 +22,15 @@ void ControlLink::take_incoming(ProvenConnection connection) {
   if (pair_.incoming() != nullptr) liveness_.note_gap();
   connection.stream.accept_up_to(kLongestFrame);
   pair_.take_incoming(std::move(connection));
+  ++futile_connections_;
   long_in_.clear();
   liveness_.hear(Clock::now());
 }
 
 void ControlLink::take_outgoing(ProvenConnection connection) {
   pair_.take_outgoing(std::move(connection));
+  ++futile_connections_;
+  if (self_.has_begun_steps) pad();
   beat();
   for (const Frame& frame : std::exchange(waiting_, {})) send(frame.kind, frame.payload);
 }
@@ -49,6 +53,11 @@ void ControlLink::send(std::uint32_t kind, Bytes payload) {
 
 void ControlLink::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload) {
   if (can_send() || !reach()) long_out_.add(kind, std::move(payload));
+}
+
+void ControlLink::pad() {
+  constexpr std::size_t kJumboFrame = 9000;  // Only the loopback has longer packets.
+  if (can_send()) send(padding, Blob(std::min(segment_bytes_of(pair_.outgoing()->fd()), kJumboFrame)));
 }
 
 void ControlLink::beat() {
@@ -117,6 +126,7 @@ std::optional<Seconds> ControlLink::read(std::vector<Frame>& frames, Clock::time
 }
 
 void ControlLink::take(Frame frame, std::vector<Frame>& frames) {
+  if (frame.kind == padding) return;
   if (frame.kind == heartbeat) {
     liveness_.take(unpack<Heartbeat>(frame.payload));
   } else if (frame.kind != long_head && frame.kind != piece && frame.kind != compressed_piece) {
@@ -136,7 +146,8 @@ std::vector<Reach> ControlLink::judge(Seconds patience, Clock::time_point now) {
   const bool can_receive = pair_.incoming() != nullptr;
   const bool is_in_time =
       liveness_.lateness(now) <= patience || (self_.is_lenient() && pair_.is_acknowledged_within(patience));
-  if (liveness_.set_hearing(can_receive && is_in_time)) beat();
+  if (liveness_.set_hearing((self_.has_begun_steps ? pair_.has_spoken() : can_receive) && is_in_time)) beat();
+  if (liveness_.is_mutual()) futile_connections_ = 0;
   if (reach() && !liveness_.is_mutual() && pair_.is_stalled()) give_up();
   const OutgoingHandshake* const call = pair_.call();
   const Liveness::Connections connections{.can_send = can_send(),

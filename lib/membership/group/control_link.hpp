@@ -37,6 +37,9 @@ class ControlLink {
   /// Sends a frame of any length that ChunkInbox allows.
   void send_long(std::uint32_t kind, std::shared_ptr<const Blob> payload);
   void drop_waiting_long() noexcept { long_out_.drop_waiting(); }
+  /// Sends a packet of the full size, which the other side ignores. So no later frame arrives over a path that passes
+  /// only small packets, and the control link gets lost.
+  void pad();
   void beat();
   /// Beats unless the other side allows a longer pause.
   void beat_if_due(Clock::time_point now);
@@ -61,6 +64,8 @@ class ControlLink {
 
   /// Whether heartbeats are missing on a connection that has not ended.
   [[nodiscard]] bool is_silent() const noexcept { return pair_.incoming() != nullptr && !liveness_.is_mutual(); }
+  /// Whether handshakes succeed again and again, and yet no heartbeats pass behind the padding.
+  [[nodiscard]] bool loses_long_packets() const noexcept { return futile_connections_ >= 4; }
   [[nodiscard]] bool can_send() const noexcept { return pair_.outgoing() != nullptr; }
   /// Whether the system has all that was to be sent, or the control link is lost.
   [[nodiscard]] bool is_flushed() const noexcept;
@@ -82,6 +87,7 @@ class ControlLink {
   LongFrameReceiver long_in_;
   std::vector<Frame> waiting_;               // These frames wait for the first outgoing connection.
   std::optional<Clock::time_point> beaten_;  // It is empty if the last heartbeat could not be sent.
+  int futile_connections_ = 0;               // So many have been made since the two nodes have last heard each other.
   bool has_died_ = false;                    // Once it is true, there is no incoming connection any more.
 };
 

@@ -48,6 +48,12 @@ void ControlLinks::set_members(const std::vector<NodeId>& members) {
   }
 }
 
+void ControlLinks::begin_steps(std::size_t kept_bytes) {
+  self_.kept_bytes = kept_bytes;
+  if (std::exchange(self_.has_begun_steps, true)) return;
+  for (auto& [other, link] : links_) link.pad();
+}
+
 void ControlLinks::announce_fork(bool is_forking) {
   self_.is_forking = is_forking;
   for (auto& [other, link] : links_) link.beat();
@@ -104,6 +110,15 @@ Seconds ControlLinks::patience() const noexcept {
     if (members_.contains(other)) longest = std::max(longest, link.connections().round_trip());
   }
   return suspicion_.at(served_, longest);
+}
+
+std::string ControlLinks::black_hole() const {
+  for (const auto& [other, link] : links_) {
+    if (!link.loses_long_packets() || link.reach() != Reach::lost) continue;
+    return sentence("only small packets pass between host ", printable(self_.contact.host), " and host ",
+                    printable(link.contact()->host), ": check the MTU on the way");
+  }
+  return "";
 }
 
 /// A process that was stopped, or had no core, does not blame the others. Their hosts may be as busy as this one.

@@ -45,10 +45,8 @@ class ControlLinks {
   /// This process has left its group. Callers are no longer told of the group.
   void resign() noexcept { self_.is_member = false; }
   /// From now on members are lost after `patience`. Before, a false alarm would end calls that are not made again.
-  void begin_steps(std::size_t kept_bytes) noexcept {
-    self_.has_begun_steps = true;
-    self_.kept_bytes = kept_bytes;
-  }
+  /// From now on a control link also works only if its path passes packets of the full size.
+  void begin_steps(std::size_t kept_bytes);
   /// From now on members of this group that the prober sees get control links.
   void affiliate(const Affiliation& affiliation) noexcept { self_.affiliation = affiliation; }
   /// Tells all processes that a fork() begins or has ended.
@@ -62,6 +60,8 @@ class ControlLinks {
   std::vector<Event> serve(const std::vector<pollfd>& polled);
   /// In which all members can be expected to answer.
   [[nodiscard]] Seconds patience() const noexcept;
+  /// Names a host between which and this host only small packets pass, with the cure; empty if there is none.
+  [[nodiscard]] std::string black_hole() const;
   /// Returns the hosts whose control links this process has given up since the last call, because data connections
   /// stalled.
   [[nodiscard]] std::set<std::string> take_stalled_hosts() noexcept { return std::exchange(stalled_hosts_, {}); }

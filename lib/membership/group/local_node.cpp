@@ -39,8 +39,12 @@ void LocalNode::notice(NodeId other, Reach reach) {
   if (!have_left_.contains(other)) node_.ballots.notice(other, reach);
 }
 
+/// A member that could get or send no sums must not get into the next view by small messages.
 void LocalNode::send_ballots() {
-  for (Ballots::Outgoing& each : node_.ballots.take_outgoing()) node_.send(each.to, std::move(each.message));
+  for (auto& [to, message] : node_.ballots.take_outgoing()) {
+    if (std::holds_alternative<Prepare>(message) || std::holds_alternative<Promise>(message)) node_.links.to(to).pad();
+    node_.send(to, std::move(message));
+  }
 }
 
 void LocalNode::settle() {

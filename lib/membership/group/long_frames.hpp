@@ -10,7 +10,7 @@
 namespace gossamer::group {
 
 /// The kinds of frames that a ControlLink handles itself.
-enum LinkFrame : std::uint32_t { heartbeat = 1, piece = 2, long_head = 3, compressed_piece = 4 };
+enum LinkFrame : std::uint32_t { heartbeat = 1, piece = 2, long_head = 3, compressed_piece = 4, padding = 5 };
 
 /// After so many frames other control links have their turn.
 constexpr std::size_t kFramesAtOnce = 256;

@@ -69,6 +69,7 @@ NodeIds NewcomerHalf::unreached() const {
 }
 
 std::string NewcomerHalf::missing_link() const {
+  if (std::string hole = node_.links.black_hole(); !hole.empty()) return hole;
   const NodeIds missing = unreached();
   if (missing == known_members_) return "";  // The whole group may have ended.
   for (const Address& member : last_roster_.members) {

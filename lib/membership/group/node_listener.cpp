@@ -74,13 +74,21 @@ void NodeListener::serve() {
       if (const Frame* const frame = std::get_if<Frame>(&what)) {
         inboxes_.take(from, *frame);
       } else {
-        const ControlLink* const link = link_to(from);
-        inboxes_.notice(from, std::get<Reach>(what), link == nullptr || link->is_silent());
+        inboxes_.notice(from, end_of(from, std::get<Reach>(what)));
       }
     }
     if (protocol_) protocol_->take(events);
     served_.notify_all();
   }
+}
+
+/// Returns ControlInboxes::Inbox::end for a control link whose reach has changed. A member may give a control link up
+/// while it lives, so in a group only a proof counts as a death.
+std::optional<int> NodeListener::end_of(NodeId other, Reach reach) noexcept {
+  if (reach == Reach::alive) return std::nullopt;
+  const ControlLink* const link = link_to(other);
+  if (link == nullptr || link->is_silent()) return ETIMEDOUT;
+  return reach == Reach::dead || links_->self().has_fixed_ranks ? 0 : ECONNABORTED;
 }
 
 bool NodeListener::wait(double seconds, FunctionRef<bool()> is_over, const IdleHook& idle_hook) {

@@ -51,6 +51,7 @@ class NodeListener {
  private:
   void run() noexcept;
   void serve() GOSSAMER_REQUIRES(mutex_);
+  [[nodiscard]] std::optional<int> end_of(NodeId other, Reach reach) noexcept GOSSAMER_REQUIRES(mutex_);
   void announce_fork(bool is_forking) noexcept;
 
   Event wake_;

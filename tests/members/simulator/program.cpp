@@ -147,20 +147,19 @@ void Program::sum_between_steps() {
 
 // ---- Mixes ---------------------------------------------------------------------------------------------------------
 
-/// Makes the step's last call, and ends the step.
 void Program::mix() {
   goss_request* request = nullptr;
   if (job_.is_blocking && step_.rank >= 0) work();
   check(job_.is_blocking ? goss_mix(tensor_, model_.data()) : goss_imix(tensor_, model_.data(), &request), "goss_mix");
   if (!job_.is_blocking && step_.rank >= 0) work();
   check(goss_wait(&request), "goss_wait");
-  end_step();
 }
 
 Oracle::Result Program::gossip() {
   compute(model_);
   oracle_.contribute(process.number, step_.number, {model_});
   mix();
+  end_step();
   return {.law = Law::keeps_the_mean, .values = model_};
 }
 
@@ -170,6 +169,7 @@ Oracle::Result Program::flush() {
   oracle_.contribute(process.number, step_.number, {model_});
   check(goss_mix_flush(tensor_), "goss_mix_flush");
   mix();
+  end_step();
   counters_.late_fragment.reset();
   return {.law = job_.is_plain_mean ? Law::mean : Law::none, .values = model_, .common = hash_of(model_)};
 }
@@ -196,11 +196,15 @@ Oracle::Result Program::take_outer_step() {
   const std::vector<float> before = arrives ? part(*arrives) : std::vector<float>();
   const std::vector<float> sent = sent_.empty() ? before : sent_;
   oracle_.contribute(process.number, step_.number, {sent});
+  const auto send = [&] {  // The next step may end with these values, even if this process dies before that step.
+    if (job_.late > 0 && begun) oracle_.contribute(process.number, step_.number + 1, {sent_ = part(*begun)});
+  };
+  send();
   mix();
-  if (job_.late > 0 && begun) {
-    counters_ = {calls, begun, calls + job_.late};
-    sent_ = part(*begun);
-  }
+  send();
+  end_step();
+  send();
+  if (job_.late > 0 && begun) counters_ = {calls, begun, calls + job_.late};
   if (!arrives) return {};
   Oracle::Result result{.law = job_.is_plain_mean ? Law::mean : Law::none, .values = part(*arrives)};
   if (job_.late == 0 && (job_.is_plain_mean || job_.fragments == 1)) result.common = hash_of(result.values);

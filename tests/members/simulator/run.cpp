@@ -80,9 +80,9 @@ void Run::start(std::size_t host, bool has_rank) {
 void Run::note_commit(const Program& program, std::uint64_t step, const Oracle::Result& result) {
   story_.add_detail(
       sentence("p", program.process.number, " ends step ", step, " as rank ", result.rank, " of ", result.size));
-  last_commit_ = timeline_.now();
-  if (planned_ == 0 && !plan_.hits_founding) plan_next_fault();
   Place& own = places_[program.process.host.number];
+  if (!own.is_half_broken) last_commit_ = timeline_.now();
+  if (planned_ == 0 && !plan_.hits_founding) plan_next_fault();
   own.full_steps = is_calm() && result.size >= healthy_processes() ? own.full_steps + 1 : 0;
   const auto has_recovered = [](const Place& each) {
     return each.program == nullptr || each.is_half_broken || (each.full_steps >= 2 && !each.program->is_leaving);

@@ -64,7 +64,7 @@ class Run {
   std::size_t departures_ = 0;
   bool has_hit_founding_ = false;
   Time last_fault_{0};
-  Time last_commit_{0};
+  Time last_commit_{0};  // on a healthy host
   bool is_ending_ = false;
   std::optional<Outcome> outcome_;
   std::exception_ptr broken_;

@@ -97,6 +97,10 @@ class Ballots {
   void learn_finished(std::uint64_t view, std::uint64_t steps);
   /// Another process works in view number `view`. If that has ended, the other is told: it may have missed the vote.
   bool is_behind(NodeId other, std::uint64_t view);
+  /// A former member has come within reach. It may have missed the vote that has left it out.
+  void tell_if_out(NodeId other) {
+    if (!members_.contains(other)) send(other, Decided{view_});
+  }
   /// Proposes a view if that is due. To be called after every other function, and at the time that it returns. Times
   /// have any unit. `elsewhere`: other processes, which may know of a newer view.
   std::optional<double> tick(double now, double patience, const NodeIds& elsewhere);

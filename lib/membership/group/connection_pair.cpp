@@ -29,9 +29,10 @@ std::vector<SocketAddress>::iterator ConnectionPair::find(const SocketAddress& a
   return std::ranges::find_if(addresses_, is_same);
 }
 
-/// A call that is under way knows only the earlier addresses.
+/// A call that is under way knows only the earlier addresses. A call that has said hello may yet succeed.
 void ConnectionPair::note_new_address() noexcept {
-  if (handshake_ && !handshake_->has_said_hello()) handshake_.reset();
+  has_new_address_ = handshake_ && handshake_->has_said_hello();
+  if (!has_new_address_) handshake_.reset();
 }
 
 void ConnectionPair::introduce(const Contact& contact) {
@@ -65,6 +66,7 @@ void ConnectionPair::note_call(const ProvenConnection& connection) {
 
 std::optional<ProvenConnection> ConnectionPair::dial() {
   if (addresses_.empty()) return std::nullopt;
+  if (has_new_address_) note_new_address();
   if (!handshake_) handshake_.emplace(self_, other_, addresses_, Purpose::link, token());
   return handshake_->step();
 }

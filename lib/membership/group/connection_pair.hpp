@@ -105,6 +105,7 @@ class ConnectionPair {
   Contact data_contact_;
   std::vector<SocketAddress> addresses_;  // The address that has worked comes first.
   std::optional<OutgoingHandshake> handshake_;
+  bool has_new_address_ = false;  // handshake_ lacks one of addresses_.
   std::optional<OutgoingHandshake> way_back_;
   std::unique_ptr<Outgoing> out_;
   std::unique_ptr<FrameStream> in_;

@@ -135,13 +135,28 @@ OutgoingHandshake::OutgoingHandshake(const Identity& self, NodeId wanted, std::v
         return attempt.has_replied ? take_welcome(attempt, frame) : take_challenge(attempt, frame);
       }) {}
 
+/// Founders would take an attempt that is given up for a loss, which they do not survive.
+void OutgoingHandshake::give_up_stalled() {
+  constexpr Seconds kFirstPatience{2};
+  const auto is_stalled = [this, kFirstPatience](Connector::Attempt& attempt) {
+    if (!attempt.connected || Clock::now() - attempt.since < kFirstPatience * (1 + stalls_)) return false;
+    ++stalls_;
+    reset_connection(attempt.stream);
+    return true;
+  };
+  if (self_.has_begun_steps) std::erase_if(connector_.attempts(), is_stalled);
+}
+
 OutgoingHandshake::~OutgoingHandshake() {
   for (Connector::Attempt& attempt : connector_.attempts()) reset_connection(attempt.stream);
 }
 
 std::optional<ProvenConnection> OutgoingHandshake::step() {
   std::optional<FrameStream> stream = connector_.step();
-  if (!stream) return std::nullopt;
+  if (!stream) {
+    give_up_stalled();
+    return std::nullopt;
+  }
   return ProvenConnection{wanted_, welcomed_by_, std::move(*stream), is_direct_, purpose_, data_contact_};
 }
 

@@ -133,6 +133,7 @@ class OutgoingHandshake {
  private:
   using Progress = Connector::Progress;
 
+  void give_up_stalled();
   Progress take_challenge(Connector::Attempt& attempt, const Frame& frame);
   Progress take_welcome(const Connector::Attempt& attempt, const Frame& frame);
 
@@ -144,6 +145,7 @@ class OutgoingHandshake {
   Contact welcomed_by_;
   Contact data_contact_;
   bool is_direct_ = false;
+  int stalls_ = 0;  // So many attempts have connected, and then got no answer in time.
   std::optional<Sighting> seen_;
   std::string refusal_;
 };

@@ -36,7 +36,9 @@ void LocalNode::receive(NodeId from, Bytes bytes) {
 void LocalNode::notice(NodeId other, Reach reach) {
   if (reach != Reach::alive) member_.pending_joins_.erase(other);
   if (reach == Reach::dead) have_died_.insert(other);  // The proof may come after the view has changed.
-  if (!have_left_.contains(other)) node_.ballots.notice(other, reach);
+  if (have_left_.contains(other)) return;
+  node_.ballots.notice(other, reach);
+  if (reach == Reach::alive && node_.is_member() && node_.links.to(other).of_member) node_.ballots.tell_if_out(other);
 }
 
 /// A member that could get or send no sums must not get into the next view by small messages.

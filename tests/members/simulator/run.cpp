@@ -10,12 +10,20 @@ namespace {
 
 constexpr Time kLongestRecovery = 4 * Plan::kTimeout;
 
-/// Returns how many members of its view a process has missed when it gave up the vote, if that is its error.
-std::optional<std::size_t> missing_in(const std::string& error) {
+/// So many members of its view has a process reached, before it gave the vote up.
+struct Votes {
   std::size_t left = 0;
   std::size_t all = 0;
-  if (std::sscanf(error.c_str(), "%zu of %zu ranks are left", &left, &all) != 2 || 2 * left > all) return std::nullopt;
-  return all - left;
+};
+
+std::optional<Votes> votes_in(const std::string& error) {
+  Votes votes;
+  if (std::sscanf(error.c_str(), "%zu of %zu ranks are left", &votes.left, &votes.all) != 2) return std::nullopt;
+  return votes;
+}
+
+bool says(const FailedCall& failure, std::string_view words) {
+  return failure.error.find(words) != std::string::npos;
 }
 
 }  // namespace
@@ -113,23 +121,52 @@ void Run::note_end(Program& program, const std::optional<FailedCall>& failure) {
 /// Throws unless the manual allows the failure.
 void Run::judge(const Program& program, const FailedCall& failure) {
   const std::size_t host = program.process.host.number;
-  if (places_[host].is_half_broken) return;
   const bool is_founder = std::cmp_less(program.process.number, plan_.founders);
-  const bool stands_still = timeline_.now() - last_commit_ > Plan::kTimeout / 2;
-  const bool is_member = failure.name == "goss_step_end" && missing_in(failure.error);
-  const std::size_t gone = deaths_ + (departures_ < begun_ ? departures_ : 0);  // Departures alone end no group.
+  if (places_[host].is_half_broken) return;
   if (is_founder && has_hit_founding_ && !program.has_begun) {
     ++deaths_;
-  } else if (is_member && stands_still && *missing_in(failure.error) <= gone) {
+  } else if (lacks_quorum(failure)) {
     outcome_ = Outcome::too_few;
-  } else if (failure.error.find("the members have let it in 2 times") != std::string::npos) {
+  } else if (says(failure, "the members have let it in 2 times")) {
     timeline_.after(0s, [this, host] { start(host, false); });
-  } else {
-    const bool has_ended = failure.error.starts_with("all members have ended") && departures_ + deaths_ > 0;
-    const bool is_outside = failure.status == GOSS_ERR_TIMEOUT && failure.error.find("lives, but") == std::string::npos;
-    if (has_ended || (is_outside && stands_still && deaths_ + departures_ > 0)) return;  // Members would fail, too.
+  } else if (!cannot_join(failure)) {
     throw BrokenPromise(sentence("p", program.process.number, " has failed, although it could have gone on"));
   }
+}
+
+bool Run::stands_still() const noexcept {
+  return timeline_.now() - last_commit_ > Plan::kTimeout / 2;
+}
+
+bool Run::has_only(std::initializer_list<Fault::Kind> kinds) const {
+  return std::ranges::all_of(plan_.faults, [&](const Fault& each) { return std::ranges::count(kinds, each.kind) > 0; });
+}
+
+/// Departures alone end no group, and half of the members go on if kernels have proven the other deaths.
+bool Run::lacks_quorum(const FailedCall& failure) const {
+  using enum Fault::Kind;
+  const std::optional<Votes> votes = votes_in(failure.error);
+  if (!votes || !stands_still() || has_only({leave, join})) return false;
+  const bool half_will_do = has_only({kill, leave}) && !plan_.hits_founding && !says(failure, "quorum=majority");
+  return 2 * votes->left + (half_will_do ? 1 : 0) <= votes->all && votes->all - votes->left <= deaths_ + departures_;
+}
+
+/// Whether the failure is that of a process outside the group, which no group can take.
+bool Run::cannot_join(const FailedCall& failure) const {
+  const auto is_hidden = [](const Fault& each) {
+    return each.kind == Fault::Kind::forgotten_connection || (each.kind == Fault::Kind::hole && !each.duration);
+  };
+  const auto is_half_member = [](const Place& each) { return each.is_half_broken && each.program != nullptr; };
+  const bool has_ended = says(failure, "all members have ended") || votes_in(failure.error);
+  if (is_ending_ && has_ended && std::ranges::any_of(plan_.faults, is_hidden)) return true;  // It has struck last.
+  // A half-broken member stays while its sums are small, and no newcomer reaches that member.
+  if (std::ranges::any_of(places_, is_half_member) && failure.status == GOSS_ERR_TIMEOUT &&
+      says(failure, "only small packets pass"))
+    return true;
+  if (deaths_ + departures_ == 0) return false;
+  const bool has_waited =
+      failure.status == GOSS_ERR_TIMEOUT && (failure.name != "goss_step_end" || says(failure, "let in"));
+  return says(failure, "all members have ended") || (has_waited && stands_still());
 }
 
 int Run::healthy_processes() const noexcept {

@@ -39,6 +39,10 @@ class Run {
   void note_commit(const Program& program, std::uint64_t step, const Oracle::Result& result);
   void note_end(Program& program, const std::optional<FailedCall>& failure);
   void judge(const Program& program, const FailedCall& failure);
+  [[nodiscard]] bool stands_still() const noexcept;
+  [[nodiscard]] bool has_only(std::initializer_list<Fault::Kind> kinds) const;
+  [[nodiscard]] bool lacks_quorum(const FailedCall& failure) const;
+  [[nodiscard]] bool cannot_join(const FailedCall& failure) const;
   void plan_next_fault();
   void begin(const Fault& fault);
   Damage harm_process(const Fault& fault);

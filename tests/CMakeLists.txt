@@ -639,7 +639,14 @@ set_tests_properties(members.processes members.phases members.launchers members.
 set_property(TEST members.launchers PROPERTY ENVIRONMENT_MODIFICATION ASAN_OPTIONS=string_append::detect_leaks=0)
 if(NOT GOSSAMER_SANITIZE STREQUAL thread)  # That sanitizer needs its own operator new and its own threads.
   include(members/refusals.cmake)
-  add_subdirectory(members/simulator)
+  set(members_simulator_folder members/simulator)
+  add_subdirectory(${members_simulator_folder})
+  set(seeds 6000)  # a minute's worth
+  if(GOSSAMER_SANITIZE OR NOT CMAKE_BUILD_TYPE STREQUAL Release OR CMAKE_CROSSCOMPILING)
+    set(seeds 1000)
+  endif()
+  add_test(NAME members.simulator COMMAND members_simulator 1 ${seeds})
+  set_tests_properties(members.simulator PROPERTIES LABELS "processes;slow" TIMEOUT 1800)
 endif()
 
 include(net/openssl.cmake)

@@ -7,11 +7,12 @@
 string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test errors_test failure_detector_test ports_test rendezvous_test
   groups_process_test stalled_rank_process_test failure[.]hosts far members[.]hosts members[.]launchers members[.]nat)
 string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.].* laws_mpi[.].* every_topology[.].*
-  members[.]churn pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
+  members[.]churn members[.]simulator pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
-# Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs.
+# Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs;
+# members under simulated faults.
 string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits)"
-  released.* pairs.*)
+  released.* pairs.* members[.]simulator)
 
 # A minute and more each.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
@@ -49,7 +50,7 @@ endforeach()
 # What scripts/test.sh quick builds: all but the examples, the trainings and the programs of slow tests.
 add_custom_target(quick)
 get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  # examples/ is added after tests/
-foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt)
+foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt ${members_simulator_folder})
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
     "^(quick|gossamer_tests|golden_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker.*|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|guest.*|sessions.*|fresh_pages.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
@@ -63,4 +64,7 @@ add_custom_target(sanitized)
 add_dependencies(sanitized gossamer_tests failure_hosts laws_far members_worker)
 if(TARGET members_worker_refused)
   add_dependencies(sanitized members_worker_refused)
+endif()
+if(TARGET members_simulator)
+  add_dependencies(sanitized members_simulator)
 endif()

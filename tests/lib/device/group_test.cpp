@@ -411,6 +411,7 @@ TEST_CASE("a list of plain arrays is summed in device memory, and a restart on f
   }
 }
 
+#ifndef __SANITIZE_THREAD__  // That sanitizer cannot follow the simulated kernels.
 TEST_CASE("an average weighs device memory where it is, and the residuals have what the means lack") {
   constexpr std::size_t kLong = 33001;
   const std::array<double, 4> weights = {3, 0, 1, 4};
@@ -494,5 +495,6 @@ TEST_CASE("a rank warns of values that blow up on its GPU") {
     }
   }
 }
+#endif
 
 }  // namespace gossamer::test::group_test

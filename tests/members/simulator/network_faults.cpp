@@ -83,7 +83,7 @@ Damage slow_down(Random& random, const Paths& paths) {
 Damage break_connection(Host& host, bool is_forgotten) {
   std::vector<std::shared_ptr<Socket>> open;
   std::ranges::copy_if(host.sockets, std::back_inserter(open), &Socket::is_in_use);
-  if (open.empty()) return {host.name() + " has no connection to break"};
+  if (open.empty()) return {};
   Socket& socket = *open[host.network.timeline.random.below(open.size())];
   if (is_forgotten) {
     socket.forget();

@@ -10,7 +10,7 @@ namespace gossamer::faults {
 
 /// A fault that has begun.
 struct Damage {
-  std::string words;
+  std::string words{};           ///< They are empty if the fault has found nothing to harm.
   std::function<void()> mend{};  ///< It is empty if nothing is left to mend.
 };
 

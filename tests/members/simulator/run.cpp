@@ -209,6 +209,7 @@ void Run::begin(const Fault& fault) {
   }
   if (fault.kind == new_address && !keeps_a_seed(fault.host)) return;
   const Damage damage = fault.kind <= stop ? harm_process(fault) : damage_network(network_, fault);
+  if (damage.words.empty()) return;
   story_.tell("FAULT: " + damage.words);
   if (fault.kind == hole && !fault.duration) {
     places_[fault.host].is_half_broken = true;
@@ -228,7 +229,8 @@ void Run::begin(const Fault& fault) {
 Damage Run::harm_process(const Fault& fault) {
   using enum Fault::Kind;
   Program* const program = places_[fault.host].program;
-  if (program == nullptr || (fault.kind != stop && healthy_processes() == 1)) return {"nothing"};
+  const bool is_last = healthy_processes() == (places_[fault.host].is_half_broken ? 0 : 1);
+  if (program == nullptr || (fault.kind != stop && is_last)) return {};
   Process& process = program->process;
   const std::string name = sentence("p", process.number, " on h", fault.host);
   if (fault.kind == stop) {

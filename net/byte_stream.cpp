@@ -65,7 +65,10 @@ std::optional<std::size_t> ByteStream::send_to_socket(std::span<const iovec> par
     const ssize_t sent = ::sendmsg(socket_.get(), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
     if (sent >= 0) return static_cast<std::size_t>(sent);
     if (errno == EAGAIN || errno == EWOULDBLOCK) return 0;
-    if (errno != EINTR) return std::nullopt;
+    if (errno == EINTR) continue;
+    // The system tells of a reset only once, and a reader would then see a close in order. EPIPE follows such a close.
+    if (errno != EPIPE) end_reason_ = errno;
+    return std::nullopt;
   }
 }
 
@@ -128,7 +131,7 @@ std::size_t ByteStream::receive_from_socket(std::span<const iovec> parts) noexce
     if (got > 0) return static_cast<std::size_t>(got);
     if (got < 0 && errno == EINTR) continue;
     has_ended_ = got == 0 || (errno != EAGAIN && errno != EWOULDBLOCK);
-    end_reason_ = has_ended_ && got < 0 ? errno : 0;
+    if (has_ended_ && got < 0) end_reason_ = errno;
     return 0;
   }
 }

@@ -33,6 +33,22 @@ std::array<iovec, 2> two_parts(MutableBytes bytes, std::mt19937& random) {
   return {iovec{bytes.data(), first}, iovec{bytes.data() + first, bytes.size() - first}};
 }
 
+TEST_CASE("a reset is no close in order, even if a send has met it first") {
+  const Fd listener = listen_at("127.0.0.1", 0);
+  ByteStream stream(start_connect(local_address(listener)));
+  std::array<pollfd, 1> ready = {{{listener.get(), POLLIN, 0}}};
+  wait_for(ready, 60);
+  reset_at_close(accept_on(listener));
+  ready = {{{stream.socket().get(), POLLRDHUP, 0}}};
+  wait_for(ready, 60);
+  std::byte byte{};
+  const iovec part{&byte, 1};
+  CHECK(!stream.send({&part, 1}));
+  CHECK(stream.receive({&part, 1}) == 0);
+  CHECK(stream.has_ended());
+  CHECK(stream.end_reason() == ECONNRESET);
+}
+
 TEST_CASE("encrypted bytes arrive whole, however sender, system and receiver cut them") {
   std::mt19937 random(1);
   for (const std::size_t count : {1U, 2U, 16383U, 16384U, 16385U, 65536U, 65537U, 1000003U}) {

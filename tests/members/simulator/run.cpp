@@ -210,6 +210,7 @@ void Run::begin(const Fault& fault) {
   if (fault.kind == new_address && !keeps_a_seed(fault.host)) return;
   const Damage damage = fault.kind <= stop ? harm_process(fault) : damage_network(network_, fault);
   if (damage.words.empty()) return;
+  ++struck_;
   story_.tell("FAULT: " + damage.words);
   if (fault.kind == hole && !fault.duration) {
     places_[fault.host].is_half_broken = true;

@@ -26,7 +26,7 @@ class Run {
 
   [[nodiscard]] const Plan& plan() const noexcept { return plan_; }
   [[nodiscard]] const Story& story() const noexcept { return story_; }
-  [[nodiscard]] std::size_t faults() const noexcept { return begun_; }
+  [[nodiscard]] std::size_t faults() const noexcept { return struck_; }
 
  private:
   struct Place {
@@ -63,6 +63,7 @@ class Run {
 
   std::size_t planned_ = 0;  // These two fields count faults.
   std::size_t begun_ = 0;
+  std::size_t struck_ = 0;  // Some faults find nothing to harm.
   int unmended_ = 0;
   std::size_t deaths_ = 0;  // Half-broken hosts and processes that have failed count, too.
   std::size_t departures_ = 0;

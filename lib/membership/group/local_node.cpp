@@ -114,6 +114,7 @@ void LocalNode::leave() {
 
 void LocalNode::on(NodeId from, const Leave& leave) {
   have_left_.insert(from);
+  if (node_.is_member() && node_.ballots.view().rank_of(from) < 0) were_left_out_.insert(from);
   unmissed_.insert_or_assign(from, leave.progress);
   node_.ballots.learn_finished(leave.view, leave.progress.step);
   if (leave.excused_from) node_.ballots.excuse(from, *leave.excused_from);

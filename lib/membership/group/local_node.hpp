@@ -53,6 +53,7 @@ class LocalNode {
   void expect_group() const;
 
   [[nodiscard]] Absence absence_of(NodeId other) const noexcept {
+    if (were_left_out_.contains(other)) return Absence::silent;
     if (have_left_.contains(other)) return Absence::left;
     return have_died_.contains(other) ? Absence::died : Absence::silent;
   }
@@ -91,6 +92,7 @@ class LocalNode {
   bool has_left_ = false;
   StepProgress progress_;
   NodeIds have_left_;
+  NodeIds were_left_out_;  // These nodes of have_left_ have gone because a view lacked them.
   NodeIds have_died_;
   std::map<NodeId, StepProgress> unmissed_;  // These nodes of have_left_ do not count as dead yet.
 };

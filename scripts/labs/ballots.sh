@@ -15,10 +15,12 @@ compile=(c++ -std=c++20 -O2 -I "$root")
 mkdir -p "$folder"
 "${compile[@]}" -c "$root/tests/lib/membership/group/explore.cpp" -o "$folder/explore.o"
 
-# explore SOURCE: prints the verdict on this version of the ballots.
+# explore SOURCE [CORES]: prints the verdict on this version of the ballots, for each core's part of the schedules.
 explore() {
+  local cores=${2:-1}
+  local each=$(((schedules + cores - 1) / cores))
   "${compile[@]}" "$1" "$folder/explore.o" "$root"/base/{bytes,error,sentence}.cpp -o "$folder/explore" || exit 2
-  "$folder/explore" 0 "$schedules"
+  for ((core = 0; core < cores; ++core)); do echo $((core * each)) $each; done | xargs -L 1 -P "$cores" "$folder/explore"
 }
 
 # without RULE TEXT FLAW…: the schedules must break a law if each FLAW stands in place of its TEXT.
@@ -34,7 +36,7 @@ without() {
   if explore "$folder/flawed.cpp"; then missed=1; fi
 }
 
-explore "$ballots"
+explore "$ballots" "$(nproc)"
 missed=0
 without 'a quorum votes' 'send(NodeIds(members_), Accept{view_, now_.proposal->ballot, next});' 'decide(next);'
 without 'half only with proof of death' 'return (absent - dead_).empty();' 'return true;'

@@ -135,11 +135,14 @@ OutgoingHandshake::OutgoingHandshake(const Identity& self, NodeId wanted, std::v
         return attempt.has_replied ? take_welcome(attempt, frame) : take_challenge(attempt, frame);
       }) {}
 
-/// Founders would take an attempt that is given up for a loss, which they do not survive.
+/// Founders would take an attempt that is given up for a loss, which they do not survive. The callee of a data
+/// connection may be sending on it since the hello.
 void OutgoingHandshake::give_up_stalled() {
   constexpr Seconds kFirstPatience{2};
   const auto is_stalled = [this, kFirstPatience](Connector::Attempt& attempt) {
-    if (!attempt.connected || Clock::now() - attempt.since < kFirstPatience * (1 + stalls_)) return false;
+    if (!attempt.connected || (purpose_ == Purpose::data && attempt.has_replied) ||
+        Clock::now() - attempt.since < kFirstPatience * (1 + stalls_))
+      return false;
     ++stalls_;
     reset_connection(attempt.stream);
     return true;

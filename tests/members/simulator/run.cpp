@@ -57,7 +57,7 @@ Run::Outcome Run::play() {
 // ---- Processes -----------------------------------------------------------------------------------------------------
 
 void Run::start(std::size_t host, bool has_rank) {
-  if (places_[host].program != nullptr || is_ending_) return;
+  if (places_[host].program != nullptr || !places_[host].has_power || is_ending_) return;
   Process& process = processes_.emplace_back(timeline_, network_.hosts[host], static_cast<int>(processes_.size()));
   Program& program = programs_.emplace_back(process, plan_.job, oracle_);
   places_[host].program = &program;
@@ -90,6 +90,11 @@ void Run::note_commit(const Program& program, std::uint64_t step, const Oracle::
       sentence("p", program.process.number, " ends step ", step, " as rank ", result.rank, " of ", result.size));
   Place& own = places_[program.process.host.number];
   if (!own.is_half_broken) last_commit_ = timeline_.now();
+  if (step >= steps_) {
+    if (declared_ended_) throw BrokenPromise("a process has been told that all members have ended, but they go on");
+    steps_ = step + 1;
+    step_before_ended_ = std::exchange(last_step_ended_, timeline_.now());
+  }
   if (planned_ == 0 && !plan_.hits_founding) plan_next_fault();
   own.full_steps = is_calm() && result.size >= healthy_processes() ? own.full_steps + 1 : 0;
   const auto has_recovered = [](const Place& each) {
@@ -112,9 +117,10 @@ void Run::note_end(Program& program, const std::optional<FailedCall>& failure) {
       sentence("p", process.number, failure ? sentence(" fails in ", failure->name, ": ", failure->error) : " ends"));
   places_[process.host.number].program = nullptr;
   if (failure) judge(program, *failure);
+  if (!failure && program.is_leaving) losses_.push_back(timeline_.now());
   timeline_.after(0s, [&process] { process.kill(); });
   if (outcome_ || healthy_processes() > 0) return;
-  if (!is_ending_ && deaths_ + departures_ == 0 && !has_hit_founding_) throw BrokenPromise("no process is left");
+  if (!is_ending_ && recent_losses() == 0) throw BrokenPromise("no process is left");
   outcome_ = is_ending_ ? Outcome::recovered : last_commit_ > 0s ? Outcome::too_few : Outcome::unfounded;
 }
 
@@ -122,9 +128,13 @@ void Run::note_end(Program& program, const std::optional<FailedCall>& failure) {
 void Run::judge(const Program& program, const FailedCall& failure) {
   const std::size_t host = program.process.host.number;
   const bool is_founder = std::cmp_less(program.process.number, plan_.founders);
-  if (places_[host].is_half_broken) return;
-  if (is_founder && has_hit_founding_ && !program.has_begun) {
-    ++deaths_;
+  const bool is_of_network =
+      failure.status == GOSS_ERR_PEER || failure.status == GOSS_ERR_TIMEOUT || failure.status == GOSS_ERR_SYSTEM;
+  if (is_of_network && places_[host].is_half_broken) return;
+  if (is_of_network && is_founder && has_hit_founding_ && !program.has_begun) {
+    losses_.push_back(timeline_.now());
+  } else if (says(failure, "all members have ended")) {
+    declared_ended_ = true;
   } else if (lacks_quorum(failure)) {
     outcome_ = Outcome::too_few;
   } else if (says(failure, "the members have let it in 2 times")) {
@@ -138,6 +148,13 @@ bool Run::stands_still() const noexcept {
   return timeline_.now() - last_commit_ > Plan::kTimeout / 2;
 }
 
+/// Earlier losses concern no view that still matters. A half-broken host may have been a member all along.
+std::size_t Run::recent_losses() const noexcept {
+  const auto is_recent = [this](Time loss) { return loss >= step_before_ended_; };
+  return static_cast<std::size_t>(std::ranges::count_if(losses_, is_recent) +
+                                  std::ranges::count(places_, true, &Place::is_half_broken));
+}
+
 bool Run::has_only(std::initializer_list<Fault::Kind> kinds) const {
   return std::ranges::all_of(plan_.faults, [&](const Fault& each) { return std::ranges::count(kinds, each.kind) > 0; });
 }
@@ -148,7 +165,7 @@ bool Run::lacks_quorum(const FailedCall& failure) const {
   const std::optional<Votes> votes = votes_in(failure.error);
   if (!votes || !stands_still() || has_only({leave, join})) return false;
   const bool half_will_do = has_only({kill, leave}) && !plan_.hits_founding && !says(failure, "quorum=majority");
-  return 2 * votes->left + (half_will_do ? 1 : 0) <= votes->all && votes->all - votes->left <= deaths_ + departures_;
+  return 2 * votes->left + (half_will_do ? 1 : 0) <= votes->all && votes->all - votes->left <= recent_losses();
 }
 
 /// Whether the failure is that of a process outside the group, which no group can take.
@@ -157,16 +174,14 @@ bool Run::cannot_join(const FailedCall& failure) const {
     return each.kind == Fault::Kind::forgotten_connection || (each.kind == Fault::Kind::hole && !each.duration);
   };
   const auto is_half_member = [](const Place& each) { return each.is_half_broken && each.program != nullptr; };
-  const bool has_ended = says(failure, "all members have ended") || votes_in(failure.error);
-  if (is_ending_ && has_ended && std::ranges::any_of(plan_.faults, is_hidden)) return true;  // It has struck last.
+  if (is_ending_ && votes_in(failure.error) && std::ranges::any_of(plan_.faults, is_hidden))
+    return true;  // It has struck last.
   // A half-broken member stays while its sums are small, and no newcomer reaches that member.
   if (std::ranges::any_of(places_, is_half_member) && failure.status == GOSS_ERR_TIMEOUT &&
       says(failure, "only small packets pass"))
     return true;
-  if (deaths_ + departures_ == 0) return false;
-  const bool has_waited =
-      failure.status == GOSS_ERR_TIMEOUT && (failure.name != "goss_step_end" || says(failure, "let in"));
-  return says(failure, "all members have ended") || (has_waited && stands_still());
+  const bool is_outside = says(failure, "has not been let in") || failure.name == "goss_comm_create_env";
+  return is_outside && failure.status == GOSS_ERR_TIMEOUT && stands_still() && recent_losses() > 0;
 }
 
 int Run::healthy_processes() const noexcept {
@@ -212,10 +227,7 @@ void Run::begin(const Fault& fault) {
   if (damage.words.empty()) return;
   ++struck_;
   story_.tell("FAULT: " + damage.words);
-  if (fault.kind == hole && !fault.duration) {
-    places_[fault.host].is_half_broken = true;
-    ++deaths_;
-  }
+  places_[fault.host].is_half_broken |= fault.kind == hole && !fault.duration;
   if (!damage.mend || !fault.duration) return;
   ++unmended_;
   timeline_.after(*fault.duration, [this, damage] {
@@ -243,10 +255,9 @@ Damage Run::harm_process(const Fault& fault) {
   };
   if (fault.kind == leave) {
     program->is_leaving = true;
-    ++departures_;
     return {name + " is told to leave", restart};
   }
-  ++deaths_;
+  losses_.push_back(timeline_.now());
   places_[fault.host].program = nullptr;
   if (fault.kind == kill) {
     process.kill();
@@ -255,7 +266,7 @@ Damage Run::harm_process(const Fault& fault) {
   const Damage outage = damage_network(network_, {cut, Fault::Reach::whole_host, fault.host, fault.other, {}, 0, {}});
   process.kill();
   for (const std::shared_ptr<Socket>& socket : process.host.sockets) socket->erase();
-  places_[fault.host].is_half_broken |= !fault.duration;
+  places_[fault.host].has_power = fault.duration.has_value();
   return {name + " loses its power", [outage, restart] {
             outage.mend();
             restart();

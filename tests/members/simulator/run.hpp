@@ -30,8 +30,9 @@ class Run {
 
  private:
   struct Place {
-    Program* program = nullptr;    // It is null unless a process lives on the host.
-    bool is_half_broken = false;   // or without power, for good
+    Program* program = nullptr;   // It is null unless a process lives on the host.
+    bool is_half_broken = false;  // for good
+    bool has_power = true;
     std::uint64_t full_steps = 0;  // The process has ended so many steps in a row with all others, after the faults.
   };
 
@@ -40,6 +41,7 @@ class Run {
   void note_end(Program& program, const std::optional<FailedCall>& failure);
   void judge(const Program& program, const FailedCall& failure);
   [[nodiscard]] bool stands_still() const noexcept;
+  [[nodiscard]] std::size_t recent_losses() const noexcept;
   [[nodiscard]] bool has_only(std::initializer_list<Fault::Kind> kinds) const;
   [[nodiscard]] bool lacks_quorum(const FailedCall& failure) const;
   [[nodiscard]] bool cannot_join(const FailedCall& failure) const;
@@ -65,12 +67,15 @@ class Run {
   std::size_t begun_ = 0;
   std::size_t struck_ = 0;  // Some faults find nothing to harm.
   int unmended_ = 0;
-  std::size_t deaths_ = 0;  // Half-broken hosts and processes that have failed count, too.
-  std::size_t departures_ = 0;
+  std::vector<Time> losses_;  // Processes have died, left or failed then.
   bool has_hit_founding_ = false;
   Time last_fault_{0};
-  Time last_commit_{0};  // on a healthy host
+  Time last_commit_{0};      // on a healthy host
+  std::uint64_t steps_ = 0;  // Some member has ended so many.
+  Time last_step_ended_{0};
+  Time step_before_ended_{0};
   bool is_ending_ = false;
+  bool declared_ended_ = false;  // A process has been told that all members have ended.
   std::optional<Outcome> outcome_;
   std::exception_ptr broken_;
 };

@@ -210,6 +210,13 @@ Exchange Communicator::by_period_clock(Exchange mix) {
   if (!tensor.next_mix_flushes()) mix.share_made = share_made;
   if (mix.share_made) tensor.skip_to_due(*mix.share_made);
   mix.slot.ends_period = tensor.mix_is_due();
+  const bool is_own_step = mix.slot.ends_period && !tensor.next_mix_flushes() && !(is_in_step() && steps_->rank() < 0);
+  if (is_own_step && period_clock_.is_too_short(mix.share_made.value_or(1))) {
+    const Config& config = team_->config;
+    team_->log.warn("under period=", *config.period_seconds,
+                    " this rank makes less than a fifth of its steps. If all ranks ",
+                    "say so, set period= to the seconds in which the fastest rank makes ", config.every, " steps");
+  }
   return mix;
 }
 

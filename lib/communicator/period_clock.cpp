@@ -1,5 +1,7 @@
 #include "lib/communicator/period_clock.hpp"
 
+#include <utility>
+
 namespace gossamer {
 
 void PeriodClock::restart(Clock::time_point now) noexcept {
@@ -25,6 +27,15 @@ std::optional<double> PeriodClock::read(const Reader& reader, Clock::time_point 
 void PeriodClock::count(Reader& reader) noexcept {
   const Lock lock(mutex_);
   reader.step = step_;
+}
+
+bool PeriodClock::is_too_short(double share_made) noexcept {
+  constexpr double kLeastShare = 0.2;
+  constexpr int kCuts = 3;  // The first steps may wait for a compiler.
+  const Lock lock(mutex_);
+  if (cuts_ == kCuts || std::exchange(judged_step_, step_) == step_) return false;
+  cuts_ = share_made < kLeastShare ? cuts_ + 1 : 0;
+  return cuts_ == kCuts;
 }
 
 }  // namespace gossamer

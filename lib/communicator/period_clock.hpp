@@ -27,12 +27,17 @@ class PeriodClock {
                              std::uint64_t steps_left) noexcept;
   /// Says that the tensor is mixed in the step of the last read().
   void count(Reader& reader) noexcept;
+  /// Notes that an exchange follows this share of the rank's steps. Returns true once, when the rank has left out
+  /// nearly all steps before each of several exchanges in a row.
+  bool is_too_short(double share_made) noexcept;
 
  private:
   Mutex mutex_;
   std::uint64_t step_ GOSSAMER_GUARDED_BY(mutex_) = 0;
   std::optional<double> answer_ GOSSAMER_GUARDED_BY(mutex_);
   std::uint64_t made_ GOSSAMER_GUARDED_BY(mutex_) = 0;  // steps since the restart
+  int cuts_ GOSSAMER_GUARDED_BY(mutex_) = 0;            // So many periods in a row were too short.
+  std::uint64_t judged_step_ GOSSAMER_GUARDED_BY(mutex_) = 0;
   std::optional<Clock::time_point> start_ GOSSAMER_GUARDED_BY(mutex_);
 };
 

@@ -203,6 +203,25 @@ TEST_CASE("the report names a slow rank although no tensor and no size outlasts 
   }
 }
 
+TEST_CASE("under period= a rank that leaves out nearly all steps says so once, and a rank of half the speed does not") {
+  const CapturedStderr captured;
+  simulation::World({.ranks = 3}).run([](simulation::Rank& rank) {
+    const simulation::Comm comm = rank.connect("mixing=mean every=12 period=12");
+    std::vector<float> model(64);
+    const std::size_t count = model.size();
+    goss_tensor* tensor = nullptr;
+    check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 1, &count, nullptr, &tensor));
+    for (std::uint64_t steps = 0; steps < 120; check(goss_mix_steps(tensor, &steps))) {
+      rank.compute(std::array{1, 2, 12}.at(static_cast<std::size_t>(rank.number())));
+      check(goss_mix(tensor, model.data()));
+    }
+    goss_tensor_destroy(tensor);
+  });
+  const std::string said = captured.text();
+  CHECK(said.starts_with("gossamer[2] warn: under period=12 this rank makes less than a fifth"));
+  CHECK(std::ranges::count(said, '\n') == 1);
+}
+
 TEST_CASE("a change that meets all ranks blames none, whenever it comes") {
   for (int change = 20; change < 60; change += 7) {
     CAPTURE(change);

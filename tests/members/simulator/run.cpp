@@ -137,7 +137,7 @@ void Run::judge(const Program& program, const FailedCall& failure) {
     declared_ended_ = true;
   } else if (lacks_quorum(failure)) {
     outcome_ = Outcome::too_few;
-  } else if (says(failure, "the members have let it in 2 times")) {
+  } else if (may_try_again(failure)) {
     timeline_.after(0s, [this, host] { start(host, false); });
   } else if (!cannot_join(failure)) {
     throw BrokenPromise(sentence("p", program.process.number, " has failed, although it could have gone on"));
@@ -166,6 +166,16 @@ bool Run::lacks_quorum(const FailedCall& failure) const {
   if (!votes || !stands_still() || has_only({leave, join})) return false;
   const bool half_will_do = has_only({kill, leave}) && !plan_.hits_founding && !says(failure, "quorum=majority");
   return 2 * votes->left + (half_will_do ? 1 : 0) <= votes->all && votes->all - votes->left <= recent_losses();
+}
+
+/// A process that is not in a group yet gives a silent connection ten seconds, which is longer than Plan::kTimeout.
+bool Run::may_try_again(const FailedCall& failure) const {
+  const auto silences_connection = [](const Fault& each) {
+    return each.kind == Fault::Kind::new_address || each.kind == Fault::Kind::forgotten_connection;
+  };
+  if (says(failure, "the members have let it in 2 times")) return true;
+  return says(failure, "no member of this job has answered") && !stands_still() &&
+         timeline_.now() - last_fault_ < Plan::kTimeout + 3s && std::ranges::any_of(plan_.faults, silences_connection);
 }
 
 /// Whether the failure is that of a process outside the group, which no group can take.

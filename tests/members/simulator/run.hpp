@@ -44,6 +44,7 @@ class Run {
   [[nodiscard]] std::size_t recent_losses() const noexcept;
   [[nodiscard]] bool has_only(std::initializer_list<Fault::Kind> kinds) const;
   [[nodiscard]] bool lacks_quorum(const FailedCall& failure) const;
+  [[nodiscard]] bool may_try_again(const FailedCall& failure) const;
   [[nodiscard]] bool cannot_join(const FailedCall& failure) const;
   void plan_next_fault();
   void begin(const Fault& fault);

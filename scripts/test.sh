@@ -37,7 +37,7 @@ case $what in
   --help|-h) usage; exit ;;
   *) usage >&2; exit 2 ;;
 esac
-[ "$what" != tsan ] || "$root/scripts/install_deps.sh" clang-22 libclang-rt-22-dev
+[ "$what" != tsan ] || "$root/scripts/install_deps.sh" clang-22 libclang-rt-22-dev llvm-22
 build "$preset" "$target"
 
 # Every test sets its own configuration: the user's must not change it.

@@ -36,7 +36,8 @@ if(GOSSAMER_SANITIZE STREQUAL "thread")
   gossamer_take_includers(test_sources with_ranks tests/support/run_ranks.hpp)
   list(FILTER test_sources EXCLUDE REGEX "/tests/(compress|topology|simulate)/")
   list(APPEND test_sources ${with_ranks})
-  list(FILTER test_sources EXCLUDE REGEX "device_(copies|sum)_test")  # They need the simulated GPU's kernels, which are fibers.
+  # The simulated GPU's kernels are fibers, too, and so are the ranks that load fuzzed states.
+  list(FILTER test_sources EXCLUDE REGEX "(device_copies|device_sum|parsers)_test")
 endif()
 
 # The files of slow tests are compiled apart, so that scripts/test.sh quick need not compile them.

@@ -184,8 +184,8 @@ bool Run::cannot_join(const FailedCall& failure) const {
     return each.kind == Fault::Kind::forgotten_connection || (each.kind == Fault::Kind::hole && !each.duration);
   };
   const auto is_half_member = [](const Place& each) { return each.is_half_broken && each.program != nullptr; };
-  if (is_ending_ && votes_in(failure.error) && std::ranges::any_of(plan_.faults, is_hidden))
-    return true;  // It has struck last.
+  const bool is_left_out = votes_in(failure.error) || says(failure, "has not been let in");
+  if (is_ending_ && is_left_out && std::ranges::any_of(plan_.faults, is_hidden)) return true;  // It has struck last.
   // A half-broken member stays while its sums are small, and no newcomer reaches that member.
   if (std::ranges::any_of(places_, is_half_member) && failure.status == GOSS_ERR_TIMEOUT &&
       says(failure, "only small packets pass"))

@@ -174,7 +174,7 @@ bool Run::may_try_again(const FailedCall& failure) const {
     return each.kind == Fault::Kind::new_address || each.kind == Fault::Kind::forgotten_connection;
   };
   if (says(failure, "the members have let it in 2 times")) return true;
-  return says(failure, "no member of this job has answered") && !stands_still() &&
+  return failure.name == "goss_comm_create_env" && failure.status == GOSS_ERR_TIMEOUT && !stands_still() &&
          timeline_.now() - last_fault_ < Plan::kTimeout + 3s && std::ranges::any_of(plan_.faults, silences_connection);
 }
 

@@ -88,6 +88,7 @@ void ConnectionPair::take_incoming(ProvenConnection connection) {
   in_ = std::make_unique<FrameStream>(std::move(connection.stream));
   device_in_ = local_device(in_->fd());
   has_spoken_ = false;
+  came_in_steps_ = self_.has_begun_steps;
   is_direct_ = connection.is_direct;
 }
 

@@ -45,8 +45,8 @@ class ConnectionPair {
   [[nodiscard]] FrameStream* incoming() const noexcept { return in_.get(); }
   /// The outgoing connection has come or gone at this time.
   [[nodiscard]] Clock::time_point outgoing_since() const noexcept { return out_since_; }
-  /// Whether frames have come on the incoming connection.
-  [[nodiscard]] bool has_spoken() const noexcept { return in_ && has_spoken_; }
+  /// Whether the incoming connection is known to work. One that has come during the steps must have carried frames.
+  [[nodiscard]] bool is_heard() const noexcept { return in_ && (has_spoken_ || !came_in_steps_); }
   /// Whether the way in which the incoming connection has ended proves the death of the other process.
   [[nodiscard]] bool proves_death() const noexcept {
     return in_->ended() && in_->end_reason() == 0 && has_spoken_ && is_direct_ && self_.trusts_closes;
@@ -110,10 +110,11 @@ class ConnectionPair {
   std::unique_ptr<Outgoing> out_;
   std::unique_ptr<FrameStream> in_;
   Clock::time_point out_since_{};
-  bool has_dialled_ = false;  // This side has dialled out_.
-  bool was_called_ = false;   // The other side has dialled some in_.
-  bool has_spoken_ = false;   // Frames have come on in_.
-  bool is_direct_ = false;    // See ProvenConnection, for in_.
+  bool has_dialled_ = false;    // This side has dialled out_.
+  bool was_called_ = false;     // The other side has dialled some in_.
+  bool has_spoken_ = false;     // Frames have come on in_.
+  bool came_in_steps_ = false;  // in_ has come after this process had begun its steps.
+  bool is_direct_ = false;      // See ProvenConnection, for in_.
   Seconds round_trip_{0};
   std::string device_out_;
   std::string device_in_;

@@ -146,7 +146,7 @@ std::vector<Reach> ControlLink::judge(Seconds patience, Clock::time_point now) {
   const bool can_receive = pair_.incoming() != nullptr;
   const bool is_in_time =
       liveness_.lateness(now) <= patience || (self_.is_lenient() && pair_.is_acknowledged_within(patience));
-  if (liveness_.set_hearing((self_.has_begun_steps ? pair_.has_spoken() : can_receive) && is_in_time)) beat();
+  if (liveness_.set_hearing(pair_.is_heard() && is_in_time)) beat();
   if (liveness_.is_mutual()) futile_connections_ = 0;
   if (reach() && !liveness_.is_mutual() && pair_.is_stalled()) give_up();
   const OutgoingHandshake* const call = pair_.call();

@@ -68,6 +68,7 @@ void Run::start(std::size_t host, bool has_rank) {
   process.environment = {{"MASTER_ADDR", "10.0.0.1"}, {"MASTER_PORT", "29500"}};
   if (has_rank) process.environment.insert({{"RANK", sentence(host)}, {"WORLD_SIZE", sentence(plan_.founders)}});
   process.on_stderr = [this, name](std::string_view line) {
+    if (line.find("the others go on without this rank") != std::string_view::npos) losses_.push_back(timeline_.now());
     std::string text = sentence(name, ": ", line.substr(0, line.size() - 1));
     if (line.find("] warn: ") != std::string_view::npos || line.find(" goes on with ") != std::string_view::npos)
       return story_.tell(std::move(text));

@@ -49,9 +49,10 @@ bool Oracle::gives(const Step& step, const std::set<int>& members, const Result&
   double total = 0;
   for (const int member : members) {
     const Input& input = step.inputs.at(member);
-    if (input.values.size() != sum.size()) return false;
+    const std::span<const float> values = input.in_model.empty() ? input.values : input.in_model;
+    if (values.size() != sum.size()) return false;
     total += input.weight;
-    for (std::size_t i = 0; i < sum.size(); ++i) sum[i] += input.weight * input.values[i];
+    for (std::size_t i = 0; i < sum.size(); ++i) sum[i] += input.weight * values[i];
   }
   const double divisor = result.law == Law::mean ? total : 1;
   return std::ranges::equal(sum, result.values, [&](double exact, float got) {

@@ -3,6 +3,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <stdexcept>
 #include <vector>
 
@@ -29,6 +30,7 @@ class Oracle {
   struct Input {
     std::vector<float> values;
     double weight = 1;
+    std::span<const float> in_model{};  ///< in place of `values`, while the library may still change the input
   };
   /// What a member has when its step has ended.
   struct Result {

@@ -174,10 +174,14 @@ Oracle::Result Program::flush() {
   return {.law = job_.is_plain_mean ? Law::mean : Law::none, .values = model_, .common = hash_of(model_)};
 }
 
+std::span<const float> Program::view_of(std::size_t fragment) const {
+  const std::size_t length = job_.count / job_.fragments;
+  return std::span(model_).subspan(fragment * length, length);
+}
+
 std::vector<float> Program::part(std::size_t fragment) const {
-  const auto length = static_cast<std::ptrdiff_t>(job_.count / job_.fragments);
-  const auto first = model_.begin() + static_cast<std::ptrdiff_t>(fragment) * length;
-  return {first, first + length};
+  const std::span<const float> view = view_of(fragment);
+  return {view.begin(), view.end()};
 }
 
 /// A late result moves the model by the mean of what the members have sent, less what this member has sent. A newcomer
@@ -196,15 +200,15 @@ Oracle::Result Program::take_outer_step() {
   const std::vector<float> before = arrives ? part(*arrives) : std::vector<float>();
   const std::vector<float> sent = sent_.empty() ? before : sent_;
   oracle_.contribute(process.number, step_.number, {sent});
-  const auto send = [&] {  // The next step may end with these values, even if this process dies before that step.
-    if (job_.late > 0 && begun) oracle_.contribute(process.number, step_.number + 1, {sent_ = part(*begun)});
-  };
-  send();
+  const bool sends = job_.late > 0 && begun;
+  // The next step may end with this part, even if this process dies in one of the two calls that can send the part.
+  if (sends) oracle_.contribute(process.number, step_.number + 1, {.values = {}, .in_model = view_of(*begun)});
   mix();
-  send();
   end_step();
-  send();
-  if (job_.late > 0 && begun) counters_ = {calls, begun, calls + job_.late};
+  if (sends) {
+    oracle_.contribute(process.number, step_.number + 1, {sent_ = part(*begun)});
+    counters_ = {calls, begun, calls + job_.late};
+  }
   if (!arrives) return {};
   Oracle::Result result{.law = job_.is_plain_mean ? Law::mean : Law::none, .values = part(*arrives)};
   if (job_.late == 0 && (job_.is_plain_mean || job_.fragments == 1)) result.common = hash_of(result.values);

@@ -56,6 +56,7 @@ class Program {
   Oracle::Result gossip();
   Oracle::Result flush();
   Oracle::Result take_outer_step();
+  [[nodiscard]] std::span<const float> view_of(std::size_t fragment) const;
   [[nodiscard]] std::vector<float> part(std::size_t fragment) const;
 
   const Job& job_;

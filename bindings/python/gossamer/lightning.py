@@ -8,10 +8,10 @@ from __future__ import annotations
 import lightning.pytorch
 from lightning.pytorch.strategies import DDPStrategy
 
-from ._trainers.strategy import OuterStrategy
+from ._trainers import strategy
 
 
-class Outer(OuterStrategy, DDPStrategy):
+class Outer(strategy.Outer, DDPStrategy):
     """A strategy by which the ranks take outer steps, instead of averaging their gradients in every step.
 
     A batch counts as one step if any optimiser has made a step in it. If the module moves its weights without

@@ -8,10 +8,10 @@ from __future__ import annotations
 import pytorch_lightning
 from pytorch_lightning.strategies import DDPStrategy
 
-from ._trainers.strategy import OuterStrategy
+from ._trainers import strategy
 
 
-class Outer(OuterStrategy, DDPStrategy):
+class Outer(strategy.Outer, DDPStrategy):
     """The same strategy as `gossamer.lightning.Outer`, for a `pytorch_lightning.Trainer`.
 
     Args:

@@ -128,6 +128,12 @@ class Outer(TrainerCallback):
             for manager in self._managers_of_sigterm():
                 manager.is_checkpoint_requested = True
 
+    def on_save(self, args: Any, state: Any, control: Any, **_: Any) -> None:
+        """Completes a checkpoint that the program has written by other means than Trainer's."""
+        folder = _checkpoint_of(args, state)
+        if self._training is not None and args.should_save and folder.is_dir() and not (folder / _STATE).exists():
+            self._save_state(self._training, folder)
+
     def on_train_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         if self._training is not None:
             self._training.flush()
@@ -187,7 +193,10 @@ class Outer(TrainerCallback):
             return
         if layers:
             torch.save(layers, folder / _LOCAL_LAYERS)
-        if not args.save_only_model and (state := training.state()) is not None:
+        self._save_state(training, folder)
+
+    def _save_state(self, training: Training, folder: Path) -> None:
+        if not self._trainer.args.save_only_model and (state := training.state()) is not None:
             torch.save(state, folder / _STATE)
 
     def _load_best_model(self, load: Callable[[], None]) -> None:

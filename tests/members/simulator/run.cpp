@@ -192,7 +192,8 @@ bool Run::cannot_join(const FailedCall& failure) const {
       says(failure, "only small packets pass"))
     return true;
   const bool is_outside = says(failure, "has not been let in") || failure.name == "goss_comm_create_env";
-  return is_outside && failure.status == GOSS_ERR_TIMEOUT && stands_still() && recent_losses() > 0;
+  const bool lacks_members = recent_losses() > 0 || (has_hit_founding_ && steps_ == 0);
+  return is_outside && failure.status == GOSS_ERR_TIMEOUT && stands_still() && lacks_members;
 }
 
 int Run::healthy_processes() const noexcept {

@@ -103,6 +103,13 @@ class _Fit:
         if self.training.stop.is_agreed:
             self._trainer._signal_connector.received_sigterm = True  # Lightning then raises its SIGTERMException.
 
+    def begin_step(self) -> None:
+        """After the user's hooks at the start of a batch."""
+        if self._first not in self._trainer.callbacks:  # Lightning's tuner runs its search with callbacks of its own.
+            self.training.collectives.excuse()
+        self.training.begin_step()
+        self._count_between_batches()
+
     def finish(self) -> None:
         """After the user's last hooks."""
         self.training.finish()
@@ -134,10 +141,6 @@ class _Fit:
         self.flush()
 
     def _run_batch(self, run: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
-        if self._first not in self._trainer.callbacks:  # Lightning's tuner runs its search with callbacks of its own.
-            self.training.collectives.excuse()
-        self.training.begin_step()
-        self._count_between_batches()
         global_step = self._trainer.global_step
         self.training.note_training()
         self._is_in_batch = True
@@ -178,7 +181,7 @@ class _Fit:
         self._trainer.callbacks = [each for each in self._trainer.callbacks if each is not self._first]
 
 
-class OuterStrategy(_Base):
+class Outer(_Base):
     """`gossamer.lightning.Outer` describes the arguments."""
 
     _package: Any  # lightning.pytorch or pytorch_lightning
@@ -219,6 +222,20 @@ class OuterStrategy(_Base):
             self._fit.load(None if loaded is None else loaded[_STATE])
             if loaded is not None:
                 self._warn_of_foreign_averages(trainer, self.outer)
+
+    def on_train_batch_start(self, batch: Any, batch_idx: int) -> None:
+        if self._fit is not None:
+            self._fit.begin_step()
+
+    def optimizer_step(self, *arguments: Any, **named: Any) -> Any:
+        if self._fit is not None:  # A hook may make a step, too.
+            self._fit.training.note_training()
+        return super().optimizer_step(*arguments, **named)
+
+    def on_validation_start(self) -> None:
+        """Lightning's own loop has flushed earlier. A program with a loop of its own calls this method to flush."""
+        if self._fit is not None and not self._fit.training.is_put_off:
+            self._fit.flush()
 
     def on_train_end(self) -> None:
         if self._fit is not None:

@@ -9,7 +9,7 @@ constexpr std::size_t kRowsOfFragment = 16;
 constexpr std::size_t kColumns = 16;
 
 void choose_sums(Job& job, Random& random) {
-  job.codec = random.one_of({"", "", "int8", "topk:ratio=0.1", "powersgd:rank=1"});
+  job.codec = random.one_of({"", "", "int8", "topk:ratio=0.1", "powersgd:rank=1", "powersgd:rank=1,half=on"});
   if (!job.codec.empty()) job.keys += " min_compress=0";
   job.calls_between_steps = random.chance(0.25);
   job.keys += random.one_of({"", "", " topology=complete", " topology=hypercube", " shortcuts=off"});
@@ -23,6 +23,7 @@ void choose_outer_steps(Job& job, Random& random) {
   job.count = job.fragments * kRowsOfFragment * kColumns * 2;
   job.is_in_place = random.chance(0.4);
   job.is_plain_mean = random.chance(0.7);
+  job.flushes_early = random.chance(0.6);
   job.keys +=
       sentence(" mixing=mean every=", job.gap * job.fragments, " fragments=", job.fragments, " late=", job.late);
   if (!job.is_plain_mean) job.keys += " min_compress=0";
@@ -110,8 +111,8 @@ std::string Plan::describe() const {
   const std::array kinds = {"all-reduces", "weighted means", "outer steps", "gossip"};
   return sentence(founders, " founders on ", hosts, " hosts, ", 1e3 * seconds_of(latency), " ms apart; ",
                   job.is_blocking ? "" : "non-blocking ", kinds.at(static_cast<std::size_t>(job.kind)),
-                  job.is_in_place ? " in place" : "", " of ", job.count, " values",
-                  job.codec.empty() ? "" : ", also by ", job.codec,
+                  job.is_in_place ? " in place" : "", job.flushes_early ? "" : " without flushes", " of ", job.count,
+                  " values", job.codec.empty() ? "" : ", also by ", job.codec,
                   job.calls_between_steps ? ", and between steps" : "", "; ", 4 * job.ballast, " bytes of ballast; ",
                   job.keys);
 }

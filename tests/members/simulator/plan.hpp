@@ -24,6 +24,7 @@ struct Job {
   std::size_t fragments = 1;
   std::size_t late = 0;
   bool is_in_place = false;
+  bool flushes_early = true;  ///< Otherwise only the last step flushes.
   bool is_plain_mean = true;  ///< Neither a codec nor a momentum changes the mean.
 };
 

@@ -65,9 +65,10 @@ bool Program::make_step() {
   if (step_.rank >= 0 && !goes_on) expect_ballast();
   const bool has_one_model = job_.kind != Job::Kind::gossip && job_.fragments == 1 && job_.late == 0;
   oracle_.begin(process.number, step_, has_one_model ? hash_of(model_) : 0);
+  const bool flushes = step_.number % kStepsPerFlush == 0 && (job_.flushes_early || step_.number == last_step);
   Oracle::Result result = job_.kind == Job::Kind::gossip        ? gossip()
                           : job_.kind != Job::Kind::outer_steps ? sum()
-                          : step_.number % kStepsPerFlush == 0  ? flush()
+                          : flushes                             ? flush()
                                                                 : take_outer_step();
   ++ballast_[place_in_ballast(step_.number)];
   result.rank = goss_comm_rank(comm_);

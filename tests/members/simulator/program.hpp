@@ -20,7 +20,7 @@ struct FailedCall {
 /// A user's program on a simulated process: the loops of docs/members.md, by the C API. It tells the oracle all.
 class Program {
  public:
-  /// Outer steps flush in each step whose number is a multiple of this number.
+  /// Outer steps flush only in steps whose number is a multiple of this number.
   static constexpr std::uint64_t kStepsPerFlush = 7;
 
   Program(Process& own, const Job& job, Oracle& oracle) : process(own), job_(job), oracle_(oracle) {}

@@ -109,7 +109,7 @@ void Run::end_training(std::uint64_t step) {
   constexpr std::uint64_t kFlush = Program::kStepsPerFlush;
   const bool needs_flush = plan_.job.fragments > 1 || plan_.job.late > 0;
   is_ending_ = true;
-  for (Program& program : programs_) program.last_step = needs_flush ? (step + kFlush) / kFlush * kFlush : step + 1;
+  for (Program& program : programs_) program.last_step = needs_flush ? (step + 1 + kFlush) / kFlush * kFlush : step + 2;
 }
 
 void Run::note_end(Program& program, const std::optional<FailedCall>& failure) {

@@ -17,6 +17,9 @@ mkdir -p "$copy"
 git -C "$root" ls-files -z | tar -c -C "$root" --null -T - | tar -x -C "$copy"
 cd "$copy"
 quietly flaws.log "Configuring" cmake --preset release
+simulator=build/release/tests/members/simulator/members_simulator
+quietly flaws.log "Building" cmake --build --preset release --target members_simulator
+quietly flaws.log "Simulating without a flaw" "$simulator" 1 "$seeds"
 
 # without COMMIT FILE TEXT FLAW: the commit has mended a fault, which returns if FLAW stands in place of TEXT.
 without() {
@@ -26,7 +29,7 @@ without() {
   echo "${source/"$3"/"$4"}" >"$2"
   quietly flaws.log "Building" cmake --build --preset release --target members_simulator
   cp "$root/$2" "$2"
-  if build/release/tests/members/simulator/members_simulator 1 "$seeds" >"$logs/flaw-$1.log"; then missed=1; fi
+  if "$simulator" 1 "$seeds" >"$logs/flaw-$1.log"; then missed=1; fi
   echo "without $1: $(grep -m 1 '^Seed' "$logs/flaw-$1.log" || echo "NOT FOUND in $seeds seeds")"
 }
 
@@ -40,8 +43,6 @@ without 6b622acb $steps/member.cpp 'if (entry.checksums_differ)' 'if (false)'
 without a774bc94 $steps/state_transfer.cpp ' && !std::exchange(has_awaited_exchange_, true)' ''
 # A data connection that a firewall had forgotten ended all members.
 without 1b8e8739 lib/membership/group/control_links.cpp $'  give_up_stalled();\n' ''
-# Two members that had each lost another newcomer waited for ever.
-without f69f13a7 lib/membership/group/ballots.cpp '.empty()) return true;
-  return std::ranges::all_of(now_.admitted,' '.empty()) {}
-  return std::ranges::all_of((now_.admitted & pending_) - turned_away_,'
+# A host that passed only small packets ended all members.
+without 0730c9cb lib/membership/group/control_link.cpp 'if (can_send()) send(padding' 'if (false) send(padding'
 exit $missed

@@ -24,7 +24,7 @@ struct Job {
   std::size_t fragments = 1;
   std::size_t late = 0;
   bool is_in_place = false;
-  bool flushes_early = true;  ///< Otherwise only the last step flushes.
+  bool flushes_early = true;  ///< Otherwise only the first and the last step flush.
   bool is_plain_mean = true;  ///< Neither a codec nor a momentum changes the mean.
 };
 

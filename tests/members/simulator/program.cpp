@@ -65,7 +65,8 @@ bool Program::make_step() {
   if (step_.rank >= 0 && !goes_on) expect_ballast();
   const bool has_one_model = job_.kind != Job::Kind::gossip && job_.fragments == 1 && job_.late == 0;
   oracle_.begin(process.number, step_, has_one_model ? hash_of(model_) : 0);
-  const bool flushes = step_.number % kStepsPerFlush == 0 && (job_.flushes_early || step_.number == last_step);
+  const bool may_flush = job_.flushes_early || step_.number == 0 || step_.number == last_step;
+  const bool flushes = may_flush && step_.number % kStepsPerFlush == 0;
   Oracle::Result result = job_.kind == Job::Kind::gossip        ? gossip()
                           : job_.kind != Job::Kind::outer_steps ? sum()
                           : flushes                             ? flush()

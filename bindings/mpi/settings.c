@@ -12,7 +12,7 @@ Settings settings;
 const char* objection_to_settings;
 int rank_of_world;
 
-static void say(const char* words) {
+static void say_once(const char* words) {
   if (rank_of_world == 0) say("gossamer: %s\n", words);
 }
 
@@ -32,14 +32,14 @@ void read_settings(void) {
   settings.min_bytes = smallest == NULL ? 0 : strtoul(smallest, &end, 10);
   if (smallest != NULL && settings.min_bytes == 0) settings.min_bytes = 1;
   if (end != NULL && (end == smallest || *end != '\0')) {
-    say("GOSSAMER_PMPI_MIN is no number of bytes: all sums are left to MPI");
+    say_once("GOSSAMER_PMPI_MIN is no number of bytes: all sums are left to MPI");
     settings.min_bytes = SIZE_MAX;
     objection_to_settings = "GOSSAMER_PMPI_MIN is no number";
   }
   copy_variable(settings.caller, sizeof settings.caller, "GOSSAMER_PMPI_CALLER");
   copy_variable(settings.codec, sizeof settings.codec, "GOSSAMER_CODEC");
   if (is_lossy() && settings.caller[0] == '\0') {
-    say("GOSSAMER_CODEC would change sums of the whole program: set GOSSAMER_PMPI_CALLER to a part of the name of the "
+    say_once("GOSSAMER_CODEC would change sums of the whole program: set GOSSAMER_PMPI_CALLER to a part of the name of the "
         "library or program whose sums may be compressed. Until then all sums are left to MPI");
     settings.min_bytes = SIZE_MAX;
     objection_to_settings = "GOSSAMER_CODEC is set without GOSSAMER_PMPI_CALLER";

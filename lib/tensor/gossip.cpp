@@ -62,7 +62,13 @@ Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
   if (!rule || journal() != nullptr) return;
   common_.emplace(plan.shape(), rule);
   const Team& team = plan.team();
-  if (team.rank == 0 && team.size > 1 && delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
+  if (team.rank != 0 || team.size == 1) return;
+  const bool is_of_loaded_state = team.gossip.between_neighbours && outer != team.gossip.outer;
+  if (is_of_loaded_state && !is_stable(*rule, team.gossip.mixing, team.mixing_graph())) {
+    team.warn_once(sentence("the loaded state goes on with outer=", outer, ", which may not converge on topology ",
+                            team.mixing_graph().spec(), ". Load the model without that state"));
+  }
+  if (delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
     team.warn_once(sentence("outer=", outer, " may not converge under mixing=", team.gossip.mixing, " with codec ",
                             plan.codec_spec(), ": compression delays the pull towards the neighbours, and momentum ",
                             "then overshoots. Take outer=none, or mixing=choco with int8"));

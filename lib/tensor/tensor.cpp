@@ -176,7 +176,8 @@ Task Tensor::sum_among_survivors(std::span<double> values) {
   return plan_.counted(gossamer::sum_among_survivors(plan_.call(), neighbours, team().size - 1, values), {});
 }
 
-void Tensor::go_on_from(MutableBytes mean) noexcept {
+void Tensor::go_on_from(MutableBytes mean) {
+  if (outer_rule(outer_, team().size)) prepare_gossip();  // The first outer step begins at this mean.
   if (gossip_) gossip_->go_on_from(mean);
 }
 

@@ -93,7 +93,7 @@ class Tensor {
   /// A SumOverRanks for on_failure=continue.
   Task sum_among_survivors(std::span<double> values);
   /// Says that the program takes `mean` for its model.
-  void go_on_from(MutableBytes mean) noexcept;
+  void go_on_from(MutableBytes mean);
 
   // ---- Gossip without rounds ----------------------------------------------------------------------------------------
 

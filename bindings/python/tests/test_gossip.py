@@ -154,6 +154,23 @@ class OuterMomentum(Case):
 
         self.assertEqual(self.results(Job(2, work)), [True] * 2)
 
+    def test_of_a_checkpoint_is_warned_of_on_a_graph_that_does_not_bear_it(self):
+        def work(rank):
+            model, optimizer = with_batch_norm()
+            config = f"mixing=average topology=hypercube {TCP}"
+            with Outer(model, f"{config} outer=nesterov:rate=1,momentum=0.75 log=error", optimizer=optimizer) as outer:
+                train(model, optimizer, outer, rank, range(2))
+                state = outer.state_dict()
+            with tempfile.TemporaryFile("w+") as stderr:
+                os.dup2(stderr.fileno(), 2)
+                with Outer(model, config, optimizer=optimizer) as outer:
+                    outer.load_state_dict(state)
+                    train(model, optimizer, outer, rank, range(2, 4))
+                stderr.seek(0)
+                return stderr.read()
+
+        self.assertIn("the loaded state goes on with outer=nesterov", self.results(Job(8, work))[0])
+
 
 class UnlikeData(GraphCase):
     def test_count_alike_under_push_sum_and_are_not_taken_for_master_weights(self):
@@ -251,7 +268,9 @@ class MeanModel(GraphCase):
     def test_is_that_of_the_ranks_that_live(self):
         def work(rank, config, dead):
             model, optimizer = with_batch_norm()
-            with Gossip(model, optimizer, f"on_failure=continue log=error {config} {TCP}") as gossip:
+            kept = point()
+            with Gossip(model, optimizer, f"on_failure=continue log=error {config} {TCP}", keep=[kept]) as gossip:
+                kept[0].data.fill_(rank)
                 train(model, optimizer, gossip, rank, range(3))
                 if rank in dead:
                     os.kill(os.getpid(), signal.SIGKILL)
@@ -260,14 +279,14 @@ class MeanModel(GraphCase):
                 with gossip.mean_model():
                     mean = flat(model)
                 gossip.flush()
-                gossip.consensus_distance()  # No rank leaves while another rank still flushes.
-            return own, distance, mean, whole(model)
+            return own, distance, mean, whole(model), flat(kept)
 
         for config, dead in ("", [0]), ("late=1 topology=ring", [2, 3]), ("mixing=choco:gamma=0.5 codec=int8", [4]):
             job = Job(6, work, config, dead)
             results = [each.result() for rank, each in enumerate(job.ranks) if rank not in dead]
             self.assertEqual([each for each in results if isinstance(each, Exception)], [], config)
-            owns, distances, means, ends = zip(*results)
+            owns, distances, means, ends, kept = zip(*results)
+            self.expect_close(torch.stack(kept), torch.tensor((15 - sum(dead)) / len(results)), allowed=1e-6)
             self.expect_close(torch.stack(means), torch.stack(owns).mean(0), allowed=1e-6)
             self.assertEqual(len(set(distances)), 1)
             self.assertTrue(all(torch.equal(each, ends[0]) for each in ends), config)

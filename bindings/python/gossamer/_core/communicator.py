@@ -639,8 +639,8 @@ class Tensor(Closing):
 
     def mix_mean(self, array: Any, *, out: Any = None) -> Any:
         """Replaces the array by the exact mean of all ranks' models, weighted under push-sum. With `out` that array
-        gets the mean, and the training stays as it is. Under `on_failure=continue` the ranks that live count. All ranks
-        call this together."""
+        gets the mean, and the training stays as it is. Under `on_failure=continue` the ranks that live count. Under
+        `mixing=mean` a call without `out` is a flush, which passes the codec. All ranks call this together."""
         result = array if out is None else out
         model, place = self._comm._pair(array, result)
         expect_like(self.name, self._form, place)

@@ -214,15 +214,19 @@ class ModuleWeights(Weights):
         self.shares += 1
 
     def finish_flush_among_survivors(self) -> None:
-        """Rank 0 may be dead, so the buffers get their mean. An infinite value, as in a mask, stays."""
-        buffers = [real(each) for each in self.buffers().values()]
-        if not buffers or self.survivors is None:
-            return
-        own = torch.cat([each.to("cpu", torch.float64).reshape(-1) for each in buffers])
-        mean = self.survivors.mean_of(own.nan_to_num(0, 0, 0))
-        for buffer, part in zip(buffers, mean.where(~own.isinf(), own).split([each.numel() for each in buffers])):
-            buffer.copy_((part if buffer.is_floating_point() else part.round()).view(buffer.shape))
+        """Rank 0 may be dead, so the buffers get their mean."""
+        self.average_among_survivors(self.buffers())
         self.shares += 1
+
+    def average_among_survivors(self, tensors: Mapping[str, torch.Tensor]) -> None:
+        """Integers get the rounded mean. An infinite value, as in a mask, stays."""
+        values = [real(each) for each in tensors.values()]
+        if not values or self.survivors is None:
+            return
+        own = torch.cat([each.to("cpu", torch.float64).reshape(-1) for each in values])
+        mean = self.survivors.mean_of(own.nan_to_num(0, 0, 0))
+        for tensor, part in zip(values, mean.where(~own.isinf(), own).split([each.numel() for each in values])):
+            tensor.copy_((part if tensor.is_floating_point() else part.round()).view(tensor.shape))
 
     def clear_moments(self) -> None:
         self.optimisers.find_owners(self.parameters.values())

@@ -11,7 +11,8 @@ import torch
 
 from .._checks.replicas import average_tensors, checksum, checksum_of, gather_json, has_plain_memory, share_tensors
 from .._core.communicator import Comm
-from .._core.errors import refuse
+from .._core.errors import Error, refuse
+from .._training.neighbours import is_survived
 from .first_moments import first_moments, placed
 from .module_weights import ModuleWeights
 from .optimisers import parameters_of
@@ -120,9 +121,15 @@ class TrainingState:
             return
         own = {"keep": self._tree()["keep"]}
         skeleton, tensors = self._take_apart(own)
-        if average_tensors(self._comm, tensors):
+        try:
+            if average_tensors(self._comm, tensors):
+                self._load_kept(put_together(skeleton, tensors, own)["keep"])
+            self.share(0, moments=False)
+        except Error as error:
+            if not is_survived(error, self._comm):
+                raise
+            self._weights.average_among_survivors(tensors)
             self._load_kept(put_together(skeleton, tensors, own)["keep"])
-        self.share(0, moments=False)
         self._weights.were_loaded()  # A kept object may have loaded the module.
 
     def _take_apart(self, tree: Any) -> Parts:

@@ -248,7 +248,9 @@ void Communicator::start(const Exchange& exchange, Form form) {
     tensors_.expect_idle(slot);
     tensor.prepare_gossip();
     if (exchange.share_made) tensor.skip_to_due(*exchange.share_made);  // A new team has the count from before.
-    return start(slot, "gossip", form, [&] {
+    // A member may count its local steps while the team waits to be replaced.
+    if (steps_ == nullptr || tensor.mix_is_due()) team_->expect_working();
+    return submit(slot, "gossip", form, [&] {
       CallData model = slot.open(exchange.request.data);
       if (!model.refusal) model.mode = exchange.is_deferred ? MixMode::deferred : slot.mix_mode;
       return tensor.mix(model);

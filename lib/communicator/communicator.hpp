@@ -144,6 +144,17 @@ class Communicator {
   template <typename MakeTask>
   void start(TensorSlot& slot, const char* operation, Form form, MakeTask&& make) {
     team_->expect_working();
+    submit(slot, operation, form, std::forward<MakeTask>(make));
+  }
+  /// Returns whether the call is over. Makes progress without blocking, unless another thread does.
+  bool poll(TensorSlot& slot);
+  /// Waits for the tensor's call and throws its failure. Unless `stream` is null, that stream waits for the result in
+  /// place of the caller.
+  void collect(TensorSlot& slot, ProgramStream* stream = nullptr);
+
+ private:
+  template <typename MakeTask>
+  void submit(TensorSlot& slot, const char* operation, Form form, MakeTask&& make) {
     tensors_.begin_call(slot, form == Form::on_stream);
     slot.operation = operation;
     slot.starter = std::this_thread::get_id();
@@ -156,13 +167,6 @@ class Communicator {
     }
     if (form == Form::non_blocking && team_->config.finishes_at_start) team_->finish_at_start(slot.job);
   }
-  /// Returns whether the call is over. Makes progress without blocking, unless another thread does.
-  bool poll(TensorSlot& slot);
-  /// Waits for the tensor's call and throws its failure. Unless `stream` is null, that stream waits for the result in
-  /// place of the caller.
-  void collect(TensorSlot& slot, ProgramStream* stream = nullptr);
-
- private:
   std::vector<TensorSlot*> add_tensors(TeamCall& call, std::span<Registration> wanted);
   void await(TensorSlot& slot);
   void dispose(std::unique_ptr<TensorSlot> slot);

@@ -117,6 +117,23 @@ class Groups(unittest.TestCase):
 
 
 class Arrays(unittest.TestCase):
+    def test_a_mix_that_is_not_due_counts_between_steps_after_a_departure(self) -> None:
+        config = f"on_failure=shrink mixing=mean every=4 job={uuid.uuid4().hex} meet=127.0.0.1 patience=60 log=error"
+
+        def work(comm):
+            model = numpy.zeros(8, numpy.float32)
+            tensor = comm.tensor("model", model)
+            comm.step_begin()
+            comm.step_end()
+            if comm.rank == 1:
+                return None
+            with self.assertRaises(gossamer.PeerError):
+                comm.barrier()
+            tensor.mix(model)
+            return tensor.mix_steps()
+
+        self.assertEqual(run_threads(2, work, config, "tcp"), [1, None])
+
     def test_a_sum_is_made_again_in_an_array_that_the_program_has_dropped(self) -> None:
         def body(comm: gossamer.Comm) -> object:
             tensor = comm.tensor("x", shape=[1 << 20])

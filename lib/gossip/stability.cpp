@@ -90,7 +90,7 @@ bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& g
 bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor) {
   const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
   if (rounds == nullptr) return false;
-  return rounds->pulls_in_part || (rounds->compresses && is_coarse(codec, tensor, kTypicalStep));
+  return rounds->delays_pull || (rounds->compresses && is_coarse(codec, tensor, kTypicalStep));
 }
 
 std::string_view automatic_outer(const GossipChoice& choice, std::string_view codec, const Topology& graph) {

@@ -70,7 +70,7 @@ Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
   }
   if (delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
     team.warn_once(sentence("outer=", outer, " may not converge under mixing=", team.gossip.mixing, " with codec ",
-                            plan.codec_spec(), ": compression delays the pull towards the neighbours, and momentum ",
+                            plan.codec_spec(), ": the method delays the pull towards the neighbours, and momentum ",
                             "then overshoots. Take outer=none, or mixing=choco with int8"));
   }
 }

@@ -170,7 +170,7 @@ GossipMethod powergossip_method() noexcept {
           .summary = "low-rank parts of neighbours' differences, by power iteration; no codec, no step size",
           .keys = kPowergossipKeys,
           .graph = {.sums = Stochastic::both, .constant = true, .symmetric = true},
-          .kind = NeighbourRounds{.make = make_powergossip, .pulls_in_part = true}};
+          .kind = NeighbourRounds{.make = make_powergossip, .delays_pull = true}};
 }
 
 }  // namespace gossamer

@@ -45,7 +45,8 @@ TEST_CASE("outer=auto brings the ranks together where a momentum would not") {
 }
 
 TEST_CASE("an outer momentum is warned of beside a coarse compression, and outer=auto has none there") {
-  for (const auto& [mixing, codec] : {std::pair("dcd", "qsgd"), std::pair("powergossip", "identity")}) {
+  for (const auto& [mixing, codec] : {std::pair("choco", "qsgd"), std::pair("dcd", "int8"), std::pair("ecd", "fp16"),
+                                      std::pair("powergossip", "identity")}) {
     const Outcome outcome = outcome_of({mixing, codec, "ring", "outer=bmuf"}, 4, 1);
     CHECK(outcome.warnings.find("outer=bmuf may not converge") != std::string::npos);
     const std::string more = sentence("every=2 codec=", codec, " outer=");

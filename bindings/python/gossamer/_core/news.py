@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 import sys
@@ -31,18 +32,25 @@ def warn_for_job(comm: Comm, text: str, category: type[Warning] = UserWarning, s
         warnings.warn(text, category, stacklevel + 1)
 
 
+def _write(line: str) -> None:
+    """A line that cannot be written ends no job."""
+    if sys.stderr is not None:
+        with contextlib.suppress(OSError, ValueError):
+            sys.stderr.write(line)
+
+
 def warn_of_idle_key(comm: Comm, key: str, why_not: str) -> None:
     """As the library does for the keys that it can judge."""
-    if _speaks(comm) and comm.config_value("log") != "error" and sys.stderr is not None:
-        sys.stderr.write(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
+    if _speaks(comm) and comm.config_value("log") != "error":
+        _write(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
 
 
 def tell_of_checkpoint(comm: Comm, step: Optional[int], rank: int, host: str) -> None:
     """The training resumes from the checkpoint that `rank` on `host` has loaded, with `step` if that is known. A
     newcomer says nothing, since it gets the members' state."""
-    if comm.rank >= 0 and _speaks(comm) and comm.config_value("log") != "error" and sys.stderr is not None:
+    if comm.rank >= 0 and _speaks(comm) and comm.config_value("log") != "error":
         resumes = "resumes" if step is None else f"resumes at step {step},"
-        sys.stderr.write(f"gossamer[{comm.rank}] info: {resumes} from the checkpoint of rank {rank} (host {host})\n")
+        _write(f"gossamer[{comm.rank}] info: {resumes} from the checkpoint of rank {rank} (host {host})\n")
 
 
 def tell_of_own_checkpoint(comm: Comm, step: Optional[int] = None) -> None:

@@ -68,7 +68,7 @@ class Result:
         if self.model is None or not numpy.isfinite(self.model).any():
             return "lost"
         if not numpy.isfinite(self.model).all():
-            return "partly lost"
+            return f"{numpy.count_nonzero(~numpy.isfinite(self.model))} values lost"
         return "sound" if abs(self.model).max() < 1e6 else "spoilt"
 
 

@@ -62,7 +62,9 @@ bool Oracle::gives(const Step& step, const std::set<int>& members, const Result&
 
 /// A member may die before it tells its rank. So any processes that have begun the step may be its members.
 bool Oracle::find_members(Step& step, const Result& result) {
-  if (std::ssize(step.members) == step.size) return gives(step, step.members, result);
+  const auto is_among = [&](const auto& committer) { return step.members.contains(committer.second); };
+  if (std::ssize(step.members) == step.size)
+    return std::ranges::all_of(step.committers, is_among) && gives(step, step.members, result);
   const int last = step.members.empty() ? -1 : *step.members.rbegin();
   for (auto next = step.inputs.upper_bound(last); next != step.inputs.end(); ++next) {
     step.members.insert(next->first);
@@ -73,9 +75,9 @@ bool Oracle::find_members(Step& step, const Result& result) {
 }
 
 void Oracle::expect_sum(Step& step, int process, std::uint64_t number, const Result& result) {
+  if (!step.members.contains(process)) step.members.clear();  // Two newcomers may have the same input.
   expect(find_members(step, result), "the result of p", process, " in step ", number, " is not the plain ",
          result.law == Law::sum ? "sum" : "mean", " of ", step.size, " members");
-  expect(step.members.contains(process), "p", process, " is a member in step ", number, ", but its data do not count");
 }
 
 void Oracle::expect_kept_mean(Step& step, int process, std::uint64_t number, const Result& result) {

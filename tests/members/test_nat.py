@@ -58,8 +58,9 @@ class ForgottenConnections(Case):
         fleet = self.fleet_on("public", "public", "public", config="timeout=600")
         members = fleet.found(3)
         command = "ss", "-HtniO", "state", "established", "dst", Lab.address(1)
-        connections = re.findall(r":(\d+) +\S+:(\d+) .*bytes_sent:(\d+)", fleet.lab.run(2, *command))
-        own, other, _ = max(connections, key=lambda each: int(each[2]))
+        pattern = r":(\d+) +\S+:(\d+) .*bytes_sent:(\d+) .*bytes_received:(\d+)"
+        connections = re.findall(pattern, fleet.lab.run(2, *command))
+        own, other, *_ = max(connections, key=lambda each: int(each[2]) + int(each[3]))
         fleet.lab.set_firewalls({2: [1]}, f"tcp sport {other} tcp dport {own} drop")
         fleet.until(lambda: STALL in members[1].said + members[2].said, "no member notices the stall")
         fleet.works(members)

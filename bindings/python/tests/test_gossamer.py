@@ -187,7 +187,7 @@ class Configurations(unittest.TestCase):
         for config in "", "mixing=mean", '"mixing=mean"', "mixing='mean'", "mixing==mean", "job='a mixing=choco'":
             self.assertIn("outer=adaptive", with_outer_defaults(config))
         for config in "mixing=average", '"mixing=average"', "mixing==average", "mixing='choco:gamma=0.5'":
-            self.assertIn("outer=nesterov", with_outer_defaults(config))
+            self.assertIn("outer=auto", with_outer_defaults(config))
 
 
 class NumbersOfNumPy(unittest.TestCase):

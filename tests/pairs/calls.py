@@ -182,11 +182,15 @@ class Mix(Call):
     def flush(self):
         for tensor in self.tensors.values():
             tensor.flush_next_mix()
-        self._mix()
-        if self.comm.config_value("mixing") == "mean":
-            return True
-        if self.comm.config_value("on_failure") == "shrink":  # A mean between neighbours cannot be part of a step.
-            return False
+        is_mean = self.comm.config_value("mixing") == "mean"
+        if is_mean or self.comm.config_value("on_failure") == "shrink":  # goss_mix_mean cannot be part of a step.
+            self._mix()
+            return is_mean
+        try:
+            self._mix()
+        except gossamer.Error as error:
+            if error.status != gossamer.Status.NUMERIC:  # Only the neighbours of a rank with NaN get that status.
+                raise
         for name, model in self.learner.models.items():
             self.tensors[name].mix_mean(model)
         return True

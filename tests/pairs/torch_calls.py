@@ -1,6 +1,7 @@
 """A training loop for each class of gossamer.torch."""
 
 import inspect
+import os
 
 import calls
 import gossamer.torch
@@ -8,6 +9,8 @@ import torch
 from gossamer._core.closing import Closing
 
 torch.set_num_threads(1)
+# After a fork PyTorch makes a new pool of threads at the first use, without a lock. The ranks are threads.
+os.register_at_fork(after_in_child=lambda: torch.set_num_threads(1))
 
 
 class Module(torch.nn.Module):

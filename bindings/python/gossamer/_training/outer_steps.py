@@ -115,7 +115,15 @@ class OuterSteps:
             self.count()
 
     def flush(self) -> None:
-        self._synchronise(flushes=True)
+        try:
+            self._synchronise(flushes=True)
+        except Error as error:
+            if self._notes is None and error.status == Status.NUMERIC:
+                self._finish_flush()  # Only some ranks get this status from a round, and the other ranks go on.
+            raise
+        self._finish_flush()
+
+    def _finish_flush(self) -> None:
         if self._notes is None:  # The flush was only one more round with the neighbours.
             for vector in self._vectors:
                 vector.tensor.mix_mean(vector.values)

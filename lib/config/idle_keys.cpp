@@ -99,7 +99,7 @@ constexpr std::array kKeyRules = {
     KeyRule{{"on_failure"},
             [](const KeyFacts& facts) { return !facts.config.survives || facts.has(Use::mix) || facts.has(Use::push); },
             "only gossip goes on without a rank. All-reduces need on_failure=shrink, and steps"},
-    KeyRule{{"on_failure"},
+    KeyRule{{"on_failure", "patience", "quorum"},
             [](const KeyFacts& facts) { return !facts.config.shrinks || facts.has(Use::step); },
             "the program has not called goss_step_begin, and calls outside of steps fail when a member does"},
     KeyRule{{"nonfinite"},

@@ -242,6 +242,13 @@ GOSS_API goss_status goss_comm_config_value(const goss_comm* comm, const char* k
  * Errors: ARGUMENT (as above, or a quote in the key's own word is not closed). */
 GOSS_API goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
 
+/* Writes `config` into `text`, with a final NUL, and adds the defaults for gossip after each step of an optimiser
+ * (docs/gossip.md). These are a method that suits the codec, and a graph for any number of ranks whose weights suit
+ * momentum. Keys that the configuration or the environment names stay as they are. Local.
+ *
+ * Errors: ARGUMENT (`capacity` is too small; 100 bytes more than `config` has always suffice). */
+GOSS_API goss_status goss_config_for_gossip(const char* config, char* text, size_t capacity);
+
 /* Tells whose models this rank averages in round `round` of goss_mix, as if no rank had failed. *count gets the number
  * of these in-neighbours, `ranks` and `weights` get at most `capacity` of them, and *self_weight gets the weight of
  * this rank's own model. `ranks`, `weights` and `self_weight` may be NULL. Local.

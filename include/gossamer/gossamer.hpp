@@ -379,6 +379,13 @@ inline Request iaverage(const std::vector<Item>& items, double weight = 1) {
 
 // ---- Communicators ----
 
+/// goss_config_for_gossip.
+[[nodiscard]] inline std::string gossip_config(const std::string& config = "") {
+  std::vector<char> text(config.size() + 100);
+  check(goss_config_for_gossip(config.c_str(), text.data(), text.size()));
+  return text.data();
+}
+
 /// What Comm::tensors registers. `dims` are in row-major order.
 struct TensorDescriptor {
   std::string name;

@@ -106,7 +106,7 @@ class Replica {
 
   /// Counts a step of the optimiser, and exchanges the parameters if that is due (goss_mix, docs/outer.md). The first
   /// call begins with a flush. Under a mixing= between neighbours the exchange is a round of gossip (docs/gossip.md),
-  /// and under push-sum the step is divided by this rank's weight.
+  /// and under push-sum the step is divided by this rank's weight. gossip_config() has the defaults for gossip.
   void outer_step() {
     detail::expect_unchanged(model_, trained_);
     if (vectors_.empty()) {
@@ -147,19 +147,25 @@ class Replica {
     return std::sqrt(squares[0]);
   }
 
-  /// Calls `use` while the model has the mean of the ranks' parameters, to evaluate or save that model. The buffers
-  /// stay this rank's own. Afterwards the training goes on from this rank's own parameters. The call follows the first
+  /// Calls `use` while the model has the mean of the ranks' parameters and the shared buffers of rank 0, to evaluate or
+  /// save that model. Afterwards the training goes on from this rank's own values. The call follows the first
   /// outer_step() or flush().
   template <typename Use>
   void with_mean_model(Use&& use) {
     expect_vectors();
     std::vector<torch::Tensor> own;
+    std::vector<std::pair<torch::Tensor, torch::Tensor>> own_buffers;
+    for (const detail::Named& each : detail::distinct(model_.buffers())) {
+      if (buffers_ == Buffers::shared) own_buffers.emplace_back(each.tensor.detach(), each.tensor.detach().clone());
+    }
     const auto restore_own = [&] {
+      for (const auto& [buffer, values] : own_buffers) buffer.copy_(values);
       for (std::size_t i = 0; i < own.size(); ++i) vectors_[i].write_from(own[i]);
     };
     try {
       for (detail::Packed& vector : vectors_)
         vector.write_from(vector.mean_of(own.emplace_back(vector.present_values())));
+      if (buffers_ == Buffers::shared) unless_a_rank_has_failed([&] { broadcast_buffers(); });
       std::forward<Use>(use)();
     } catch (...) {
       restore_own();

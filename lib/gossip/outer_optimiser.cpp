@@ -30,6 +30,9 @@ constexpr std::array kAdaptiveKeys = {
     Key{"rate", "1.2", "rate of the outer step at a gain of 1, in (0, 100]"},
     Key{"momentum", "0.65", "largest momentum of the outer steps, 0 to 0.9999"},
 };
+constexpr std::array kAutoKeys = {
+    Key{"plain_sgd", "off", "whether the program's optimiser is SGD without momentum: on or off"},
+};
 
 double momentum(const Options& options, std::string_view key) {
   return options.real(key, 0, 0.9999);
@@ -77,13 +80,17 @@ constexpr std::array kOuters = {
     OuterEntry{"nesterov", "Nesterov's momentum over exchanges (DiLoCo)", kNesterovKeys, nesterov},
     OuterEntry{"iso", "Nesterov's momentum after each matrix has got a flat spectrum (IsoLoCo)", kIsoKeys, iso},
     OuterEntry{"adaptive", "iso with a step that finds its own size for each array", kAdaptiveKeys, adaptive},
-    OuterEntry{"auto", "between neighbours: Nesterov's momentum where that cannot drive the ranks apart", {}, none},
+    OuterEntry{"auto", "between neighbours: Nesterov's momentum where that cannot drive the ranks apart", kAutoKeys, none},
 };
 
 }  // namespace
 
 std::span<const OuterEntry> outer_optimisers() noexcept {
   return kOuters;
+}
+
+bool follows_plain_sgd(std::string_view automatic) {
+  return Options("outer auto", Spec::parse(automatic), kAutoKeys).flag("plain_sgd");
 }
 
 std::optional<OuterRule> outer_rule(std::string_view text, int ranks) {

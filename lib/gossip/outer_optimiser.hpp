@@ -36,6 +36,9 @@ inline constexpr std::array<std::string_view, 3> kDefaultOuters = {"nesterov:rat
 
 std::span<const OuterEntry> outer_optimisers() noexcept;
 
+/// Whether a spec of outer=auto says that the program's own optimiser has no momentum.
+[[nodiscard]] bool follows_plain_sgd(std::string_view automatic);
+
 /// Nothing for "none", and for "auto", which automatic_outer() replaces. Throws `argument` for an unknown optimiser,
 /// key or value.
 std::optional<OuterRule> outer_rule(std::string_view spec, int ranks);

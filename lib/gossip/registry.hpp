@@ -44,8 +44,10 @@ struct NeighbourRounds {
   /// Models of hosts mix only if all hosts have the same number of ranks: on others a model goes only part of the way
   /// of a round, which upsets weights that travel along, and replicas that neighbours have of the model.
   bool wants_even_hosts = false;
-  /// Even without a codec, a round removes only some directions of the differences, or those of the round before.
+  /// Even without a codec, a round removes only some directions of the differences.
   bool delays_pull = false;
+  /// A round removes the differences that the round before has left, and not those of the present models.
+  bool pulls_by_replicas = false;
 };
 
 /// The kind of method whose goss_mix is the mean over all ranks, by the tensor's own all-reduce.

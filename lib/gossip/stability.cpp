@@ -11,12 +11,18 @@
 namespace gossamer {
 namespace {
 
+/// How a round of a method pulls a rank towards its neighbours.
+struct Pull {
+  double step_size = 1;
+  bool by_replicas = false;  ///< See NeighbourRounds.
+};
+
 /// One number on each rank, under gossip with push-sum weights and an outer optimiser. On a doubly stochastic graph
 /// the weights stay 1.
 class ScalarGossip {
  public:
-  ScalarGossip(const OuterRule& rule, double step_size, const Topology& graph)
-      : rule_(rule), step_size_(step_size), graph_(graph.whole()), ranks_(static_cast<std::size_t>(graph.size())) {
+  ScalarGossip(const OuterRule& rule, Pull pull, const Topology& graph)
+      : rule_(rule), pull_(pull), graph_(graph.whole()), ranks_(static_cast<std::size_t>(graph.size())) {
     for (std::size_t i = 0; i < ranks_.size(); ++i) ranks_[i].model = to_unit(RandomStream{}.words(i)[0]);
   }
 
@@ -27,15 +33,16 @@ class ScalarGossip {
     for (std::size_t i = 0; i < ranks_.size(); ++i) {
       const Neighbourhood around = graph_.at(static_cast<int>(i), round);
       Rank& own = ranks_[i];
-      own.weight *= 1 - step_size_ * (1 - around.self_weight);
+      own.weight *= 1 - pull_.step_size * (1 - around.self_weight);
       double pull = 0;
       for (const Edge& edge : around.in) {
         const Rank& other = before[static_cast<std::size_t>(edge.rank)];
-        const double share = step_size_ * edge.weight * other.weight;
+        const double share = pull_.step_size * edge.weight * other.weight;
         own.weight += share;
-        pull += share * (other.model - own.model);
+        pull += share * (pull_.by_replicas ? other.replica - own.replica : other.model - own.model);
       }
       const double move = pull / own.weight;
+      own.replica = own.model + move;
       own.momentum = rule_.beta * own.momentum + move;
       own.model += rule_.alpha * (rule_.nesterov ? move + rule_.beta * own.momentum : own.momentum);
       mean += own.model / static_cast<double>(ranks_.size());
@@ -43,6 +50,7 @@ class ScalarGossip {
     double squares = 0;
     for (Rank& each : ranks_) {
       each.model -= mean;
+      each.replica -= mean;
       squares += each.model * each.model;
     }
     return squares;
@@ -51,22 +59,23 @@ class ScalarGossip {
  private:
   struct Rank {
     double model = 0;
+    double replica = 0;  // The last round has left this model, before the outer step.
     double momentum = 0;
     double weight = 1;
   };
 
   OuterRule rule_;
-  double step_size_;
+  Pull pull_;
   Topology graph_;
   std::vector<Rank> ranks_;
 };
 
 /// Graphs that are directed, or change, have no formula. The differences swing, so the largest of many rounds counts.
-bool dies_away(const OuterRule& rule, double step_size, const Topology& graph) {
+bool dies_away(const OuterRule& rule, Pull pull, const Topology& graph) {
   constexpr double kHuge = 1e100;
   constexpr double kRounding = 1e-24;
   const std::uint64_t rounds = std::max<std::uint64_t>(128, 4 * graph.period());
-  ScalarGossip gossip(rule, step_size, graph);
+  ScalarGossip gossip(rule, pull, graph);
   std::array<double, 4> largest{};
   for (std::uint64_t round = 0; round < largest.size() * rounds; ++round) {
     const double squares = gossip.mix(round);
@@ -79,24 +88,27 @@ bool dies_away(const OuterRule& rule, double step_size, const Topology& graph) {
 }  // namespace
 
 bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& graph) {
-  const double step_size = step_size_of(mixing).value_or(1);
+  const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
+  const Pull pull{step_size_of(mixing).value_or(1), rounds != nullptr && rounds->pulls_by_replicas};
   const std::optional<double> least = graph.least_eigenvalue();
-  if (!least) return dies_away(rule, step_size, graph);
+  if (!least || pull.by_replicas) return dies_away(rule, pull, graph);
   // Along an eigenvector the rule is a momentum method on a parabola of curvature 1 − λ, with its known bound.
-  const double curvature = step_size * (1 - *least);
+  const double curvature = pull.step_size * (1 - *least);
   return rule.alpha * curvature * (rule.nesterov ? 1 + 2 * rule.beta : 1) < 2 * (1 + rule.beta) - 1e-9;
 }
 
 bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor) {
   const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
   if (rounds == nullptr) return false;
-  return rounds->delays_pull || (rounds->compresses && is_coarse(codec, tensor, kTypicalStep));
+  constexpr double kMostLoss = 0.5;  // After two rounds three quarters of a pull have then arrived.
+  return rounds->delays_pull || (rounds->compresses && loses_more_than(kMostLoss, codec, tensor, kTypicalStep));
 }
 
 std::string_view automatic_outer(const GossipChoice& choice, std::string_view codec, const Topology& graph) {
   constexpr std::string_view kMomentum = kDefaultOuters.front();
   const Shape typical{DType::float32, {128, 128}};
-  if (choice.every == 1 || choice.late > 0 || delays_pull(choice.mixing, codec, typical)) return "none";
+  const bool meets_own_momentum = choice.every == 1 && !follows_plain_sgd(choice.outer);
+  if (meets_own_momentum || choice.late > 0 || delays_pull(choice.mixing, codec, typical)) return "none";
   return is_stable(*outer_rule(kMomentum, graph.size()), choice.mixing, graph) ? kMomentum : "none";
 }
 

@@ -20,7 +20,7 @@ namespace gossamer {
 [[nodiscard]] bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor);
 
 /// The spec that outer=auto stands for. After a single local step the momentum of the program's own optimiser would
-/// add to the outer momentum, so every=1 gets none.
+/// add to the outer momentum, so every=1 gets none, unless the spec says that the program has no momentum.
 [[nodiscard]] std::string_view automatic_outer(const GossipChoice& choice, std::string_view codec,
                                                const Topology& graph);
 

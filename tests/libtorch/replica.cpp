@@ -247,6 +247,35 @@ void gossips(const std::string& more) {
   expect(own.equal(seen) && replica.consensus_distance() == 0, "one model after a flush");
 }
 
+/// Each rank has gradients for two of three weights.
+void gossips_by_the_defaults(const std::string& more) {
+  const Tensor target = torch::linspace(-1, 1, 1200);
+  const Tensor is_seen = torch::arange(1200).remainder(kRanks).ne(my_rank());
+  Plain model({torch::zeros({1200})});
+  const Tensor buffer = model.register_buffer("buffer", torch::zeros({1}));
+  goss::Replica replica(model, MPI_COMM_WORLD, goss::gossip_config(more));
+  torch::optim::SGD optimizer(model.p, torch::optim::SGDOptions(0.05).momentum(0.9));
+  for (int step = 0; step < 150; ++step) {
+    model.p[0].mutable_grad() = (model.p[0].detach() - target) * is_seen;
+    optimizer.step();
+    replica.outer_step();
+  }
+  expect(model.p[0].allclose(target, 0, 0.02), "the weights that only other ranks see");
+  buffer.fill_(7 + my_rank());
+  replica.with_mean_model([&] { expect(buffer.item<float>() == 7, "the buffer of rank 0 in the mean model"); });
+  expect(buffer.item<int>() == 7 + my_rank(), "the own buffer afterwards");
+}
+
+/// The momentum must not take the way to the mean for progress.
+void rests_after_a_first_flush_under_outer_momentum() {
+  Plain model({torch::zeros({2})});
+  goss::Replica replica(model, MPI_COMM_WORLD, "mixing=average weights=lazy outer=slowmo");
+  model.p[0].detach().fill_(my_rank());
+  replica.flush();
+  for (int step = 0; step < 3; ++step) replica.outer_step();
+  expect(model.p[0].allclose(torch::ones({2})), "the mean");
+}
+
 void resumes_gossip_from_the_state_of_rank_0(const std::string& folder) {
   Plain model({torch::zeros({2048})});
   goss::Replica replica(model, MPI_COMM_WORLD, "mixing=choco codec=int8");
@@ -487,6 +516,8 @@ int main(int argc, char** argv) {
   names_modules_that_differ_or_change();
   takes_outer_steps();
   for (const char* more : {"", "late=1", "on_failure=continue"}) gossips(more);
+  for (const char* more : {"", "codec=int8"}) gossips_by_the_defaults(more);
+  rests_after_a_first_flush_under_outer_momentum();
   resumes_gossip_from_the_state_of_rank_0(argv[1]);
   trains_a_list_by_lbfgs_as_one_process();
   names_the_mean_loss_to_ranks_that_part();

@@ -136,6 +136,19 @@ class OuterMomentum(Case):
 
         self.assertEqual(self.results(Job(8, work)), [cases] * 8)
 
+    def test_is_the_default_after_each_step_only_beside_an_optimiser_without_momentum(self):
+        def work(rank):
+            found = []
+            for kind, options in ("SGD", {}), ("SGD", {"momentum": 0.9}), ("Adam", {}):
+                model = point()
+                optimizer = getattr(torch.optim, kind)(model.parameters(), 0.1, **options)
+                for named in optimizer, None:
+                    with Outer(model, f"mixing=average {TCP}", optimizer=named) as outer:
+                        found.append(outer.comm.config_value("outer"))
+            return found
+
+        self.assertEqual(self.results(Job(2, work)), [["nesterov:rate=1,momentum=0.75"] * 2 + ["none"] * 4] * 2)
+
     def test_of_a_checkpoint_goes_on_where_the_default_has_none(self):
         def work(rank):
             ends, checkpoint = [], None

@@ -52,9 +52,9 @@ double loss_of(std::string_view codec, const Shape& tensor, float deviation) {
   return squares > 0 ? std::sqrt(error / squares) : 0;
 }
 
-bool is_coarse(std::string_view codec, const Shape& tensor, float deviation) {
+bool loses_more_than(double most, std::string_view codec, const Shape& tensor, float deviation) {
   try {
-    return codec != "identity" && loss_of(codec, tensor, deviation) > 0.05;
+    return codec != "identity" && loss_of(codec, tensor, deviation) > most;
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;
     return true;

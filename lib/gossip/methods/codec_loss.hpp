@@ -10,8 +10,8 @@ namespace gossamer {
 /// first one of some is uncompressed. The same on all ranks.
 double loss_of(std::string_view codec, const Shape& tensor, float deviation);
 
-/// Whether that loss is above 5 %. It counts as such if the codec's options do not fit a sample of the tensor.
-bool is_coarse(std::string_view codec, const Shape& tensor, float deviation);
+/// Whether that loss is above `most`. It counts as such if the codec's options do not fit a sample of the tensor.
+bool loses_more_than(double most, std::string_view codec, const Shape& tensor, float deviation);
 
 /// The standard deviations of typical weights, and of typical steps.
 inline constexpr float kTypicalWeight = 0.05F;

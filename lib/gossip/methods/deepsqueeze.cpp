@@ -16,7 +16,7 @@ constexpr std::array kDeepsqueezeKeys = {
 
 /// The models stay about as far apart as the codec's error, since the compressed vectors do not shrink.
 std::string warning_of_deepsqueeze(const MixerSetup& setup) {
-  if (!is_coarse(setup.codec, setup.shape, kTypicalWeight)) return {};
+  if (!loses_more_than(0.05, setup.codec, setup.shape, kTypicalWeight)) return {};
   return sentence("mixing=deepsqueeze may not converge with codec ", setup.codec,
                   ", since the models stay as far apart as the codec's error: take int8 or fp16, or mixing=choco");
 }

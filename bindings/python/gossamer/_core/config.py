@@ -9,7 +9,6 @@ from .errors import ArgumentError, c_text, check, refuse
 from .library import library
 
 _VALUE_BYTES = 1 << 17  # Linux allows no longer environment variable.
-_WITH_OWN_WEIGHTS = "one-peer-exponential", "base", "moshpit", "matching", "equitopo", "complete", "file"
 
 
 def encoded(config: str) -> bytes:
@@ -51,27 +50,15 @@ def with_defaults(config: str, **defaults: str) -> str:
     return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
 
 
-def with_outer_defaults(config: str) -> str:
+def with_outer_defaults(config: str, has_plain_sgd: Callable[[], bool] = lambda: False) -> str:
     """The configuration of outer steps. outer=adaptive needs the mean of all ranks, so gossip has another default."""
-    is_mean = given(config, "mixing") in (None, "mean")
-    return with_defaults(config, mixing="mean", outer="adaptive" if is_mean else "auto")
+    if given(config, "mixing") in (None, "mean"):
+        return with_defaults(config, mixing="mean", outer="adaptive")
+    is_plain = given(config, "every") in (None, "1") and not says(config, "outer") and has_plain_sgd()
+    return with_defaults(config, outer="auto:plain_sgd=on" if is_plain else "auto")
 
 
 def with_gossip_defaults(config: str) -> str:
-    """The configuration of gossip after each step. The graphs exist for any number of ranks, and their weights suit an
-    optimiser with momentum."""
-    mixing = "average" if given(config, "codec") in (None, "identity") else "choco"
-    config = with_defaults(config, mixing=mixing, outer="none")
-    method = _name_in(config, "mixing")
-    if method == "mean":
-        return config
-    # A directed graph needs all its ranks, and most methods with a memory need a graph that stays.
-    is_plain = method in ("average", "push-sum") and given(config, "on_failure") != "continue"
-    topology = "one-peer-exponential" if is_plain and not says(config, "weights") else "hypercube"
-    config = with_defaults(config, topology="matching" if method == "moshpit" else topology)
-    return config if _name_in(config, "topology") in _WITH_OWN_WEIGHTS else with_defaults(config, weights="lazy")
-
-
-def _name_in(config: str, key: str) -> str:
-    """The name of the spec that the key has."""
-    return (given(config, key) or "").partition(":")[0]
+    """The configuration of gossip after each step."""
+    text = encoded(config)
+    return read_value(lambda *room: library.goss_config_for_gossip(text, *room))

@@ -36,6 +36,7 @@ goss_status goss_comm_set_step(goss_comm* comm, uint64_t step);
 goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity);
 goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity);
 goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
+goss_status goss_config_for_gossip(const char* config, char* text, size_t capacity);
 goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ranks, double* weights, int capacity,
                                  int* count, double* self_weight);
 goss_status goss_comm_spectral_gap(const goss_comm* comm, double* gap);

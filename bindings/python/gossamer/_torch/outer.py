@@ -26,7 +26,7 @@ from .large_states import with_bytes
 from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
 from .moments import save_moments_of_one_rank
-from .optimisers import OneOrSeveral, Optimisers, hides_its_groups
+from .optimisers import OneOrSeveral, Optimisers, has_plain_sgd, hides_its_groups
 from .placement import device_of
 from .selection import expect_known
 from .training_state import TrainingState
@@ -119,7 +119,8 @@ class Outer(Closing):
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)
-            self.comm = Comm(with_outer_defaults(config) + quiet, self._solitude.group)
+            config = with_outer_defaults(config, lambda: has_plain_sgd(island.module, optimisers))
+            self.comm = Comm(config + quiet, self._solitude.group)
         if self.comm.size == 1:
             island.warn_if_only_one()
         if self._masters.foreign_parameters():

@@ -18,7 +18,7 @@ set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
 # Five seconds and more each: scripts/test.sh quick leaves them out.
 string(JOIN "|" slow abandon adaptive alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
   diagnostics_process every_topology failure gossip gossip_failure gossip_graphs group gtopk_oktopk helping_threads host_gossip isotropic
-  laws_test[.][2-7] limits_process mean memory pairwise parsers reduce_auto reduction_plan rendezvous residual shards
+  laws_test[.][2-7] limits_process mean memory pairwise parsers pool_routes reduce_auto reduction_plan rendezvous residual shards
   shards_process simulated_topologies sparse state steps_on_device tampered_messages transport transport_tcp transport_ucx traps
   unlike_ranks values wire_bytes configure ucx_settings)
 
@@ -195,7 +195,7 @@ endif()
 # The Python module, under the system's Python, for which install_deps.sh installs what the tests use.
 if(NOT GOSSAMER_SANITIZE)
   foreach(name gossamer arrays deadlocks torch members waits training weights scripts outer_scripts outer_memory
-      gossip imports)
+      gossip imports pool)
     add_test(NAME python.${name} COMMAND /usr/bin/python3 -B -m unittest tests.test_${name}
       WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/bindings/python)
     set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300

@@ -105,6 +105,7 @@ const std::vector<Rule>& rules() {
       {"lib/tensor/", over_team({"lib/state/", "lib/plan/", "lib/outer/", "lib/tensor/"})},
       {"lib/communicator/", over_team({"transport/", "lib/bootstrap/", "lib/membership/", "lib/state/", "lib/plan/",
                                        "lib/outer/", "lib/tensor/", "lib/communicator/"})},
+      {"lib/pool/", over_team({"lib/state/", "lib/plan/", "lib/communicator/", "lib/pool/"})},
       {"lib/", {"base/", "compress/", "topology/", "transport/", "gossamer/", "lib/"}},
   };
   return kRules;

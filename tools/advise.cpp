@@ -259,14 +259,14 @@ void print_outer(const AdviseOptions& options, const Advice& advice) {
   if (advice.outer) {
     const auto every = static_cast<double>(advice.outer->every);
     const Row& dense = advice.rows.front();
-    text += sentence("\nso that no step waits, write: ", advice.outer->configuration(),
-                     "\n  bytes: ", without_exponent(advice.outer_exchange.bytes * 1e-6, 3), " MB in ",
-                     advice.outer->every, " steps, 1/", fixed(every * dense.bytes / advice.outer_exchange.bytes, 0),
-                     " of uncompressed gradients", "\n  time: ", without_exponent(dense.seconds, 3),
-                     " s once, for the first exchange, which is uncompressed", "\n  loss: ", loss_text(options, advice),
-                     "\n  limit: many ranks with unlike data end with a larger error. Take a smaller every=, or codec=",
-                     advice.best.codec, " for gradients",
-                     "\n  from 16 ranks on: try every_from=30, and a quarter of dense training's learning rate");
+    text += sentence(
+        "\nso that no step waits, write: ", advice.outer->configuration(),
+        "\n  bytes: ", without_exponent(advice.outer_exchange.bytes * 1e-6, 3), " MB in ", advice.outer->every,
+        " steps, 1/", fixed(every * dense.bytes / advice.outer_exchange.bytes, 0), " of uncompressed gradients",
+        "\n  time: ", without_exponent(dense.seconds, 3), " s once, for the first exchange, which is uncompressed",
+        "\n  loss: ", loss_text(options, advice), "\n  limit: many ranks with unlike data end with a larger error",
+        "\n  from 16 ranks on: share samples by a pool (docs/pool.md), and take the learning rate that is ",
+        "best on 4 ranks");
   } else {
     text += ": outer steps would gain little";
   }

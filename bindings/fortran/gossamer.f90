@@ -21,6 +21,7 @@ module gossamer
   integer(c_int), parameter, public :: GOSS_FLOAT32 = 0, GOSS_FLOAT64 = 1
   integer(c_int), parameter, public :: GOSS_SUM = 0, GOSS_MEAN = 1, GOSS_MIN = 2, GOSS_MAX = 3
   integer(c_int), parameter, public :: GOSS_TEXT = 0, GOSS_JSON = 1
+  integer(c_int), parameter, public :: GOSS_KEEP_UNIFORM = 0, GOSS_KEEP_NEWEST = 1
   integer(c_int), parameter :: GOSS_INT32 = 4, GOSS_INT64 = 5, GOSS_THIS_RANK = -1
   character(*), parameter :: dtype_names(0:3) = [character(21) :: "GOSS_FLOAT32, real(4)", "GOSS_FLOAT64, real(8)", &
                                                  "GOSS_FLOAT16", "GOSS_BFLOAT16"]
@@ -37,6 +38,10 @@ module gossamer
   end type
   type, public, bind(c) :: goss_request
     type(c_ptr) :: handle = c_null_ptr
+  end type
+  type, public, bind(c) :: goss_pool
+    type(c_ptr) :: handle = c_null_ptr
+    integer(c_size_t) :: row_bytes = 1
   end type
   type, public, bind(c) :: goss_bootstrap
     integer(c_int) :: rank, size
@@ -103,7 +108,9 @@ module gossamer
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
-  public :: goss_mix_due, goss_mix_steps, goss_mix_mean
+  public :: goss_mix_due, goss_mix_steps, goss_mix_mean, goss_ibroadcast
+  public :: goss_pool_create, goss_pool_destroy, goss_pool_add, goss_pool_deal, goss_pool_ideal, goss_pool_count
+  public :: goss_pool_draw, goss_pool_save, goss_pool_load
   public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_free_lists, goss_or_stop
   public :: goss_comm_describe, goss_comm_report, goss_comm_stats, goss_tensor_stats
 
@@ -332,6 +339,12 @@ module gossamer
   interface goss_broadcast
     module procedure goss_broadcast, long_broadcast
   end interface
+  interface goss_ibroadcast
+    module procedure goss_ibroadcast, long_ibroadcast
+  end interface
+  interface goss_pool_create
+    module procedure goss_pool_create, long_pool_create
+  end interface
   interface goss_comm_broadcast
     module procedure goss_comm_broadcast, long_comm_broadcast
   end interface
@@ -472,6 +485,25 @@ contains
     call move(holes, back=.true.)
   end function
 
+  recursive integer(c_int) function goss_ibroadcast(tensor, data, root, request) result(status) bind(c, name="")
+    type(goss_tensor), intent(in) :: tensor
+    type(*), intent(inout), asynchronous, target :: data(..)
+    integer(c_int), intent(in) :: root
+    type(goss_request), intent(out) :: request
+    interface
+      integer(c_int) function c_ibroadcast(tensor, data, root, request) bind(c, name="goss_ibroadcast")
+        import
+        type(goss_tensor), value :: tensor
+        type(c_ptr), value :: data
+        integer(c_int), value :: root
+        type(goss_request), intent(out) :: request
+      end function
+    end interface
+    status = expect(tensor, c_tensor_dtype(tensor), data)
+    if (.not. is_contiguous(data)) status = refuse_holes("goss_broadcast")
+    if (status == GOSS_OK) status = c_ibroadcast(tensor, c_loc(data), root, request)
+  end function
+
   recursive integer(c_int) function goss_mix(tensor, data) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(inout), target :: data(..)
@@ -521,6 +553,7 @@ contains
   include 'gossamer_state.inc'
   include 'gossamer_bytes.inc'
   include 'gossamer_shards.inc'
+  include 'gossamer_pool.inc'
   include 'gossamer_long_integers.inc'
   include 'gossamer_counting.inc'
   include 'gossamer_reports.inc'

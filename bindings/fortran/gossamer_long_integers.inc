@@ -14,6 +14,14 @@
     status = goss_broadcast(tensor, data, shortened(root))
   end function
 
+  recursive integer(c_int) function long_ibroadcast(tensor, data, root, request) result(status) bind(c, name="")
+    type(goss_tensor), intent(in) :: tensor
+    type(*), intent(inout), asynchronous, target :: data(..)
+    integer(c_int64_t), intent(in) :: root
+    type(goss_request), intent(out) :: request
+    status = goss_ibroadcast(tensor, data, shortened(root), request)
+  end function
+
   recursive integer(c_int) function long_comm_broadcast(comm, data, root) result(status)
     type(goss_comm), intent(in) :: comm
     type(*), intent(inout), target :: data(..)

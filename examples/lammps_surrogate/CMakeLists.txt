@@ -19,7 +19,7 @@ unset(CMAKE_REQUIRED_FLAGS)
 # The sources that the program and its test share.
 add_library(surrogate_parts OBJECT)
 gossamer_sources(surrogate_parts SOURCES adam.cpp archive.cpp dataset.cpp descriptors.cpp exchange.cpp mlp.cpp network.cpp
-  recorder.cpp replica.cpp report.cpp simulation.cpp)
+  recorder.cpp replica.cpp report.cpp sample_pool.cpp simulation.cpp)
 target_include_directories(surrogate_parts PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} PRIVATE ${PROJECT_SOURCE_DIR})
 target_include_directories(surrogate_parts SYSTEM PUBLIC ${LAMMPS_INCLUDE_DIR})
 target_compile_definitions(surrogate_parts PUBLIC LAMMPS_SMALLBIG)

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdio>
 #include <filesystem>
+#include <utility>
 
 #ifdef SURROGATE_GPU
 #include "gpu/gpu_network.hpp"
@@ -48,11 +49,13 @@ Experiment::Experiment(MPI_Comm comm, const Settings& settings)
     replicas_.push_back(std::make_unique<Replica>(ranks_, settings_.training, codec));
     if (codec == dense_codec && !settings_.record.empty()) replicas_.back()->record(rank_file(settings_.record));
   }
+  if (settings_.pool_atoms > 0) pool_.emplace(ranks_, descriptors_.size(), settings_.pool_atoms);
   if (settings_.restart.empty()) {
     simulation_ = std::make_unique<Simulation>(comm, settings_.melt);
     return;
   }
   restore();
+  if (pool_) pool_->load(std::exchange(pool_state_, {}));
   simulation_ = std::make_unique<Simulation>(comm, settings_.melt, md_file(settings_.restart));
 }
 
@@ -92,6 +95,7 @@ void Experiment::simulate(int epoch) {
     }
     normalised_ = true;
   }
+  if (pool_) pool_->deal(concatenate({replay_.end() - settings_.snapshots_per_epoch, replay_.end()}));
   keep_newest(replay_, settings_.replay_snapshots);
   keep_newest(held_out_, settings_.held_out_snapshots);
 }
@@ -105,8 +109,13 @@ void Experiment::take_snapshots() {
   }
 }
 
+Samples Experiment::samples_to_train_on() {
+  Samples own = concatenate(replay_);
+  return pool_ ? concatenate({own, pool_->draw(own.atoms())}) : own;
+}
+
 EpochRecord Experiment::train(int epoch) {
-  const Samples pool = concatenate(replay_);
+  const Samples pool = samples_to_train_on();
   const Samples held_out = concatenate(held_out_);
   EpochRecord record;
   record.epoch = epoch;
@@ -142,6 +151,7 @@ void Experiment::close_epoch(int epoch) {
   const bool keep = !settings_.checkpoint.empty() && epoch == settings_.checkpoint_epoch;
   simulation_->reopen(md_file(keep ? settings_.checkpoint : settings_.output));
   if (!keep) return;
+  if (pool_) pool_state_ = pool_->save();
   Archive saved;
   archive(saved);
   saved.save(rank_file(settings_.checkpoint));
@@ -198,6 +208,7 @@ void Experiment::archive(Archive& archive) {
     archive.bytes(record.codecs);
   });
   for (auto& replica : replicas_) replica->archive(archive);
+  if (pool_) archive.bytes(pool_state_);
 }
 
 void Experiment::finish() {

@@ -2,9 +2,11 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "report.hpp"
+#include "sample_pool.hpp"
 #include "settings.hpp"
 
 namespace surrogate {
@@ -22,6 +24,7 @@ class Experiment {
   void introduce() const;
   void simulate(int epoch);
   void take_snapshots();
+  Samples samples_to_train_on();
   EpochRecord train(int epoch);
   CodecRecord train(int epoch, Replica& replica, const Samples& pool, const Samples& held_out);
   void close_epoch(int epoch);
@@ -42,6 +45,8 @@ class Experiment {
   Normaliser normaliser_;
   bool normalised_ = false;
   std::deque<Samples> replay_, held_out_;
+  std::optional<SamplePool> pool_;
+  std::vector<std::byte> pool_state_;  // A checkpoint has these bytes.
   std::vector<EpochRecord> history_;
 };
 

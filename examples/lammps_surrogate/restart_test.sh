@@ -40,4 +40,8 @@ train restarted --restart half
 for run in saving restarted; do
   cmp -s uninterrupted.hashes "$run.hashes" || fail "the $run run ended with other weights" uninterrupted.out "$run.out"
 done
+train pooled --pool 100 --checkpoint half --checkpoint-epoch 2
+train pooled_again --pool 100 --restart half
+if cmp -s uninterrupted.hashes pooled.hashes; then fail "the pool has changed nothing" pooled.out; fi
+cmp -s pooled.hashes pooled_again.hashes || fail "the restart with a pool ended with other weights" pooled*.out
 echo "uninterrupted, saving and restarted runs end with the same weights: $(tr '\n' ' ' < restarted.hashes)"

@@ -66,6 +66,9 @@ void add_training_options(CLI::App& app, Settings& s) {
   group->add_option("--replay", s.replay_snapshots, "snapshots that training draws from, the most recent ones")
       ->check(CLI::Range(1, 1000000))
       ->capture_default_str();
+  group->add_option("--pool", s.pool_atoms, "take half of each batch from a pool, with so many atoms on each rank")
+      ->check(CLI::Range(1, 1000000000))
+      ->type_name("ATOMS");
   group->add_option("--held-out", s.held_out_snapshots, "held-out snapshots that are tested on, the most recent ones")
       ->check(CLI::Range(1, 1000000))
       ->capture_default_str();
@@ -225,6 +228,7 @@ std::string Settings::fingerprint(int ranks) const {
   for (std::string word; words >> word;)
     text << ' ' << (word == "outer=adaptive" || word == "outer=iso" ? "outer=nesterov:rate=1,momentum=0.75" : word);
   if (training.dense_outer) text << " dense-outer";
+  if (pool_atoms > 0) text << " pool=" << pool_atoms;
   return text.str();
 }
 

@@ -16,6 +16,7 @@ struct Settings {
   int steps_per_snapshot = 25;
   int snapshots_per_epoch = 4;  ///< to train on; one more is held out
   int replay_snapshots = 24;
+  int pool_atoms = 0;  ///< Each rank keeps so many atoms of all ranks and epochs. With 0 there is no pool.
   int held_out_snapshots = 10;
   double radial_cutoff = 6.0;   ///< Å
   double angular_cutoff = 4.5;  ///< Å

@@ -30,8 +30,10 @@ static int world_size(void) {
   return ranks;
 }
 
-static void path_of_step(char path[LONGEST_PATH], const char* folder, int step) {
-  snprintf(path, LONGEST_PATH, "%s/%d.%d", folder, step, world_rank());
+static const char* path_of(const char* folder, int step) {
+  static char path[LONGEST_PATH];
+  snprintf(path, sizeof path, "%s/%d.%d", folder, step, world_rank());
+  return path;
 }
 
 static FILE* open_or_stop(const char* path, const char* mode) {
@@ -68,9 +70,7 @@ int checkpoint_latest(const char* folder) {
 }
 
 FILE* checkpoint_open(const char* folder, int step, const char* mode) {
-  char path[LONGEST_PATH];
-  path_of_step(path, folder, step);
-  return open_or_stop(path, mode);
+  return open_or_stop(path_of(folder, step), mode);
 }
 
 void checkpoint_write(FILE* file, const void* data, size_t bytes) {
@@ -79,6 +79,19 @@ void checkpoint_write(FILE* file, const void* data, size_t bytes) {
 
 void checkpoint_read(FILE* file, void* data, size_t bytes) {
   if (fread(data, 1, bytes, file) != bytes) stop("cannot read the checkpoint", "a file is too short");
+}
+
+void checkpoint_write_state(FILE* file, const void* state, size_t bytes) {
+  checkpoint_write(file, &bytes, sizeof bytes);
+  checkpoint_write(file, state, bytes);
+}
+
+size_t checkpoint_read_state(FILE* file, void* state, size_t capacity) {
+  size_t bytes = 0;
+  if (fread(&bytes, sizeof bytes, 1, file) != 1) return 0;
+  if (bytes > capacity) stop("checkpoint", "a state is too long");
+  checkpoint_read(file, state, bytes);
+  return bytes;
 }
 
 void checkpoint_publish(const char* folder, const char* name, const void* data, size_t bytes) {
@@ -97,7 +110,5 @@ void checkpoint_commit(FILE* file, const char* folder, int step) {
   const Latest latest = {step, world_size()};
   if (world_rank() == 0) checkpoint_publish(folder, "latest", &latest, sizeof latest);
   MPI_Barrier(MPI_COMM_WORLD); /* No job will ask for the checkpoint before. */
-  char path[LONGEST_PATH];
-  path_of_step(path, folder, before);
-  if (before > 0) remove(path);
+  if (before > 0) remove(path_of(folder, before));
 }

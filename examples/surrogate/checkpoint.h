@@ -11,6 +11,9 @@ int checkpoint_latest(const char* folder);
 FILE* checkpoint_open(const char* folder, int step, const char* mode);
 void checkpoint_write(FILE* file, const void* data, size_t bytes);
 void checkpoint_read(FILE* file, void* data, size_t bytes);
+/* Reading returns the state's size, or 0 at the file's end. */
+void checkpoint_write_state(FILE* file, const void* state, size_t bytes);
+size_t checkpoint_read_state(FILE* file, void* state, size_t capacity);
 /* Closes the file, makes `step` the latest, and removes the checkpoint before. Collective over MPI_COMM_WORLD. */
 void checkpoint_commit(FILE* file, const char* folder, int step);
 /* Replaces the file `name` of the folder as a whole: a reader finds the old bytes or the new ones. */

@@ -12,7 +12,6 @@ const Layer layers[LAYERS] = {
 };
 
 void network_start(Network* network) {
-  memset(network, 0, sizeof *network);
   for (const Layer* layer = layers; layer < layers + LAYERS; ++layer) {
     for (size_t i = layer->offset; i < layer->offset + layer->dims[0] * layer->dims[1]; ++i) {
       network->weights[i] = (2 * uniform((uint32_t)i) - 1) / sqrtf((float)layer->dims[0]);
@@ -20,8 +19,9 @@ void network_start(Network* network) {
   }
 }
 
-/* values[k] is the input of layer k, and values[LAYERS][0] becomes the prediction. ReLU follows all but the last. */
-static void forward(const Network* network, float values[LAYERS + 1][WIDTH]) {
+/* Returns the error. values[k] becomes layer k's input. ReLU follows all but the last. */
+static float forward(const Network* network, const Sample* sample, float values[LAYERS + 1][WIDTH]) {
+  memcpy(values[0], sample->around, sizeof sample->around);
   for (int k = 0; k < LAYERS; ++k) {
     const size_t inputs = layers[k].dims[0], outputs = layers[k].dims[1];
     const float* weights = network->weights + layers[k].offset;
@@ -31,6 +31,7 @@ static void forward(const Network* network, float values[LAYERS + 1][WIDTH]) {
     }
     for (size_t j = 0; j < outputs; ++j) values[k + 1][j] = k == LAYERS - 1 || sums[j] > 0 ? sums[j] : 0;
   }
+  return values[LAYERS][0] - sample->change;
 }
 
 /* Adds one sample's gradient. `slope` is the derivative of the loss by the prediction. */
@@ -49,17 +50,21 @@ static void backward(Network* network, float values[LAYERS + 1][WIDTH], float sl
   }
 }
 
-void network_gradient(Network* network, const Rod* rod) {
-  memset(network->gradient, 0, sizeof network->gradient);
+void network_predict(Network* network, const Rod* rod, Sample samples[CELLS]) {
   for (int cell = REACH; cell < REACH + CELLS; ++cell) {
-    float values[LAYERS + 1][WIDTH] = {{0}};
-    for (int i = 0; i < INPUTS; ++i) values[0][i] = rod->before[cell - REACH + i] - rod->before[cell];
-    forward(network, values);
-    const float change = rod->after[cell] - rod->before[cell], error = values[LAYERS][0] - change;
-    backward(network, values, error / CELLS);
-    network->missed += (double)(error * error);
-    network->changed += (double)(change * change);
+    Sample* sample = &samples[cell - REACH];
+    for (int i = 0; i < INPUTS; ++i) sample->around[i] = rod->before[cell - REACH + i] - rod->before[cell];
+    sample->change = rod->after[cell] - rod->before[cell];
+    float values[LAYERS + 1][WIDTH];
+    network->missed += pow((double)forward(network, sample, values), 2);
+    network->changed += pow((double)sample->change, 2);
   }
+}
+
+void network_gradient(Network* network, const Sample batch[CELLS]) {
+  memset(network->gradient, 0, sizeof network->gradient);
+  float values[LAYERS + 1][WIDTH];
+  for (int i = 0; i < CELLS; ++i) backward(network, values, forward(network, &batch[i], values) / CELLS);
 }
 
 void network_update(Network* network, int step) {

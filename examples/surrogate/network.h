@@ -16,16 +16,22 @@ typedef struct Layer {
 
 extern const Layer layers[LAYERS];
 
+typedef struct Sample {
+  float around[INPUTS], change;
+} Sample;
+
 typedef struct Network {
   float weights[WEIGHTS], gradient[WEIGHTS];
   float mean[WEIGHTS], square[WEIGHTS]; /* Adam's moments */
   double missed, changed;               /* sums of squares: of the predictions' errors, and of the true changes */
 } Network;
 
-/* Draws the first weights, which are the same on every rank. */
+/* Draws the first weights. */
 void network_start(Network* network);
-/* Computes the gradient of the mean squared error for the rod's last step, and adds to `missed` and `changed`. */
-void network_gradient(Network* network, const Rod* rod);
+/* Makes the samples of the rod's last step, and adds to `missed` and `changed`. */
+void network_predict(Network* network, const Rod* rod, Sample samples[CELLS]);
+/* Computes the gradient of the mean squared error. */
+void network_gradient(Network* network, const Sample batch[CELLS]);
 /* Takes step number `step` of Adam, counted from 1. */
 void network_update(Network* network, int step);
 

@@ -3,8 +3,7 @@
 
 #include <stdint.h>
 
-/* A random number from 0 to below 1 that depends on `counter` alone, so that a checkpoint needs no generator's state.
- */
+/* A random number from 0 to 1, without a state that a checkpoint would need. */
 static inline float uniform(uint32_t counter) {
   uint32_t bits = counter + 1;
   for (int round = 0; round < 3; ++round) {

@@ -78,6 +78,7 @@ typedef enum goss_op { GOSS_SUM = 0, GOSS_MEAN = 1, GOSS_MIN = 2, GOSS_MAX = 3 }
 typedef struct goss_comm goss_comm;
 typedef struct goss_tensor goss_tensor;
 typedef struct goss_request goss_request;
+typedef struct goss_pool goss_pool;
 
 /* ---- Names and messages: these functions need no communicator, are thread-safe, and never block ---- */
 
@@ -670,9 +671,10 @@ GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
  * in proportion to w, so divide the step by w (docs/gossip.md). Local, but under late= it waits for the round. */
 GOSS_API goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);
 
-/* Copies `data` from rank `root` to all ranks, uncompressed and exactly, for example to start from one model. NaN and
- * Inf are allowed. */
+/* Copy `data` from rank `root` to all ranks, uncompressed and exactly, for example to start from one model. NaN and Inf
+ * are allowed. */
 GOSS_API goss_status goss_broadcast(goss_tensor* tensor, void* data, int root);
+GOSS_API goss_status goss_ibroadcast(goss_tensor* tensor, void* data, int root, goss_request** request);
 
 /* Copies `bytes` bytes of any type from rank `root` to all ranks, without a tensor. All ranks must call
  * goss_comm_broadcast, goss_comm_allgather, goss_alloc and goss_barrier in the same order.
@@ -744,6 +746,73 @@ GOSS_API goss_status goss_test(goss_request** request, int* done);
  * Errors: ARGUMENT (the request already has a `done`). */
 GOSS_API goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status),
                                          void* context);
+
+/* ---- Pools of samples (docs/pool.md) ---- */
+/* A pool holds rows of bytes, such as training samples. A rank adds rows and draws rows by itself. A deal moves the
+ * added rows to random ranks. Rows may be in any memory, and seed= decides all chances. Only one thread at a time may
+ * use a pool. */
+
+/* Which rows a full pool keeps. */
+typedef enum goss_keep {
+  GOSS_KEEP_UNIFORM = 0, /* a uniform sample of all rows that this rank has got */
+  GOSS_KEEP_NEWEST = 1
+} goss_keep;
+
+/* Makes a pool in which this rank keeps up to `capacity` rows. A row has from 1 byte to 64 MiB. `capacity` and `keep`
+ * may differ between the ranks. A rank with the capacity 0 only gives rows.
+ *
+ * Collective and blocking, in the same order as goss_barrier. The call connects each rank to some further ranks: to at
+ * most 24, among up to 4,096 ranks.
+ *
+ * These errors come on all ranks: MISMATCH (`row_bytes` differs), ARGUMENT (`row_bytes` is outside its range, or all
+ * capacities are 0), MEMORY (the capacities of a host's ranks exceed its memory), UNSUPPORTED (on_failure=continue or
+ * shrink), SYSTEM or TIMEOUT (two hosts cannot reach each other). */
+GOSS_API goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity, goss_keep keep,
+                                      goss_pool** pool);
+
+/* Ends a pool, after its deals have ended. goss_comm_destroy ends the pools that are left. Local. */
+GOSS_API void goss_pool_destroy(goss_pool* pool);
+
+/* Copies `count` rows, which wait for the next deal. No rank can draw the rows before. Local; never blocks.
+ *
+ * Errors: ARGUMENT (more than 1 GiB of rows would wait), MEMORY. No row is added then. */
+GOSS_API goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t count);
+
+/* Send each row that was added since the last deal to one rank, by chances that follow the ranks' capacities.
+ * Collective. While the request is in flight, the program may add and draw. The rows that arrive can be drawn once the
+ * request has ended.
+ *
+ * On a rank with the capacity 0 both functions return at once, and *request is NULL. The progress thread makes that
+ * rank's deals, and a later call returns their error. Such a rank waits only while more than 1 GiB of its deals are
+ * queued, or if there is no progress thread.
+ *
+ * Errors: ARGUMENT (the last request has not ended), and those that end the communicator. */
+GOSS_API goss_status goss_pool_deal(goss_pool* pool);
+GOSS_API goss_status goss_pool_ideal(goss_pool* pool, goss_request** request);
+
+/* Returns the number of rows that this rank keeps, or 0 for NULL. Local; never blocks. */
+GOSS_API size_t goss_pool_count(goss_pool* pool);
+
+/* Copies `count` of this rank's rows to `rows`. Each row is chosen anew among all kept rows, so a row may come twice.
+ * Local; never blocks.
+ *
+ * Errors: ARGUMENT (this rank keeps no row). */
+GOSS_API goss_status goss_pool_draw(goss_pool* pool, void* rows, size_t count);
+
+/* Writes this rank's state into `buffer`, and its size to *bytes. The state has the kept rows, and the rows that wait
+ * for a deal. To learn only the size, pass NULL as `buffer`. All ranks must save after the same deal. Local, but a rank
+ * with the capacity 0 first waits for its deals.
+ *
+ * Errors: ARGUMENT (`capacity` is too small, or a request has not ended). */
+GOSS_API goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capacity, size_t* bytes);
+
+/* Replaces the pool's rows by saved rows. `states` has any number of states, one after the other, or none. Each saved
+ * state must go to exactly one rank. If each rank has its own state and its former capacity, the pool goes on with the
+ * same batches. Otherwise the rows are dealt anew. Collective and blocking, in the same order as goss_barrier.
+ *
+ * These errors come on all ranks, and change nothing: CORRUPT (the bytes are incomplete or altered), MISMATCH (a state
+ * is missing, comes twice, is of another deal, or has rows of another size). */
+GOSS_API goss_status goss_pool_load(goss_pool* pool, const void* states, size_t bytes);
 
 /* ---- Fault tolerance: members that come and go (docs/members.md) ---- */
 /* Under on_failure=shrink the ranks of a communicator are the members of a group, which goes on when members die or

@@ -3,8 +3,9 @@
 // Each function has the contract of the C function that its comment names (gossamer.h), and throws goss::Error where
 // that function returns a failure. An empty `codec` stands for the communicator's codec.
 //
-// Comm, Tensor and Request can be moved but not copied, and may be destroyed in any order: a request keeps its tensors
-// alive, and a tensor keeps its communicator alive. get() returns the C handle, for the functions that have no wrapper.
+// Comm, Tensor, Pool and Request can be moved but not copied, and may be destroyed in any order: a request keeps its
+// tensors alive, and a tensor keeps its communicator alive. get() returns the C handle, for the functions that have no
+// wrapper.
 #ifndef GOSSAMER_GOSSAMER_HPP
 #define GOSSAMER_GOSSAMER_HPP
 
@@ -76,6 +77,16 @@ inline std::string elements_in_words(std::size_t count, goss_dtype dtype) {
 
 inline const char* spec_or_null(const std::string& codec) noexcept {
   return codec.empty() ? nullptr : codec.c_str();
+}
+
+template <typename Save, typename Handle>
+std::vector<std::byte> saved_by(Save save, Handle* handle) {
+  std::size_t bytes = 0;
+  check(save(handle, nullptr, 0, &bytes));
+  std::vector<std::byte> state(bytes);
+  check(save(handle, state.data(), state.size(), &bytes));
+  state.resize(bytes);
+  return state;
 }
 
 }  // namespace detail
@@ -181,6 +192,8 @@ class [[nodiscard]] Request {
  private:
   friend class Comm;
   friend class Tensor;
+  template <typename>
+  friend class Pool;
   friend Request iaverage(const std::vector<Item>& items, double weight);
 
   /// The library keeps the address of `weight`, so a call stays in its place when its request moves.
@@ -225,8 +238,13 @@ class Tensor {
     return request;
   }
 
-  /// goss_broadcast.
+  /// goss_broadcast and goss_ibroadcast.
   void broadcast(Array data, int root) { check(goss_broadcast(get(), fitting(data), root)); }
+  Request ibroadcast(Array data, int root) {
+    Request request({handle_});
+    check(goss_ibroadcast(get(), fitting(data), root, &request.call_->handle));
+    return request;
+  }
 
   /// goss_mix and goss_imix.
   void mix(Array data) { check(goss_mix(get(), fitting(data))); }
@@ -279,14 +297,7 @@ class Tensor {
   }
 
   /// goss_tensor_save.
-  [[nodiscard]] std::vector<std::byte> save() const {
-    std::size_t bytes = 0;
-    check(goss_tensor_save(get(), nullptr, 0, &bytes));
-    std::vector<std::byte> state(bytes);
-    check(goss_tensor_save(get(), state.data(), state.size(), &bytes));
-    state.resize(bytes);
-    return state;
-  }
+  [[nodiscard]] std::vector<std::byte> save() const { return detail::saved_by(goss_tensor_save, get()); }
 
   /// goss_tensor_load.
   void load(const void* state, std::size_t bytes) { check(goss_tensor_load(handle_.get(), state, bytes)); }
@@ -376,6 +387,70 @@ inline Request iaverage(const std::vector<Item>& items, double weight = 1) {
   check(goss_iaverage(lists.count, lists.tensors.data(), lists.data.data(), &call.weight, &call.handle));
   return request;
 }
+
+// ---- Pools ----
+
+/// A pool of samples, which Comm::pool makes. A row is a fixed number of values of the type T, such as one struct or
+/// some floats. The ranges are vectors, arrays or spans with the values of whole rows.
+template <typename T>
+class Pool {
+  static_assert(std::is_trivially_copyable_v<T>, "rows travel as bytes: take numbers, or a struct of numbers");
+
+ public:
+  /// Makes an empty handle, like one that was moved from.
+  Pool() = default;
+  Pool(Pool&&) noexcept = default;
+  Pool& operator=(Pool&&) noexcept = default;
+
+  [[nodiscard]] goss_pool* get() const noexcept { return handle_.get(); }
+
+  /// goss_pool_add.
+  template <typename Range>
+  void add(const Range& rows) {
+    const T* const first = std::data(rows);
+    check(goss_pool_add(get(), first, rows_in(rows)));
+  }
+
+  /// goss_pool_deal and goss_pool_ideal.
+  void deal() { check(goss_pool_deal(get())); }
+  Request ideal() {
+    Request request({handle_});
+    check(goss_pool_ideal(get(), &request.call_->handle));
+    return request;
+  }
+
+  /// goss_pool_count.
+  [[nodiscard]] std::size_t count() const noexcept { return goss_pool_count(get()); }
+
+  /// goss_pool_draw.
+  [[nodiscard]] std::vector<T> draw(std::size_t count) {
+    std::vector<T> rows(count * width_);
+    check(goss_pool_draw(get(), rows.data(), rows.size() / width_));
+    return rows;
+  }
+
+  /// goss_pool_save.
+  [[nodiscard]] std::vector<std::byte> save() const { return detail::saved_by(goss_pool_save, get()); }
+
+  /// goss_pool_load.
+  void load(const std::vector<std::byte>& states) { check(goss_pool_load(get(), states.data(), states.size())); }
+
+ private:
+  friend class Comm;
+
+  Pool(std::shared_ptr<goss_pool> handle, std::size_t width) : handle_(std::move(handle)), width_(width) {}
+
+  template <typename Range>
+  [[nodiscard]] std::size_t rows_in(const Range& rows) const {
+    const auto values = static_cast<std::size_t>(std::size(rows));
+    if (values % width_ == 0) return values / width_;
+    throw Error(GOSS_ERR_ARGUMENT,
+                std::to_string(values) + " values are no whole rows of " + std::to_string(width_) + " values");
+  }
+
+  std::shared_ptr<goss_pool> handle_;
+  std::size_t width_ = 1;
+};
 
 // ---- Communicators ----
 
@@ -487,6 +562,15 @@ class Comm {
     check(goss_tensor_create_packed(get(), name.c_str(), dtype, static_cast<int>(sides.size()), flat.data(),
                                     detail::spec_or_null(codec), &made));
     return owning(made, name);
+  }
+
+  /// goss_pool_create, for rows of `width` values.
+  template <typename T>
+  [[nodiscard]] Pool<T> pool(std::size_t capacity, std::size_t width = 1, goss_keep keep = GOSS_KEEP_UNIFORM) const {
+    goss_pool* made = nullptr;
+    check(goss_pool_create(get(), width * sizeof(T), capacity, keep, &made));
+    return {std::shared_ptr<goss_pool>(made, [kept_alive = handle_](goss_pool* each) { goss_pool_destroy(each); }),
+            width};
   }
 
   /// goss_allreduce_arrays. Returns the sum of the ranks' weights and the weighted mean of their losses.

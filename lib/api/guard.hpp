@@ -1,5 +1,6 @@
 #pragma once
 
+#include <mutex>
 #include <string>
 
 #include "base/error.hpp"
@@ -17,6 +18,9 @@ struct goss_comm {
       steps;  ///< null unless on_failure=shrink; gives the communicator a team for each view
   std::unique_ptr<gossamer::IdleKeys> idle_keys;  ///< not null once the communicator is made
   gossamer::ArrayLists array_lists;
+  std::mutex pools_mutex;  ///< It guards the next two fields.
+  std::vector<std::shared_ptr<goss_pool>> pools;
+  std::uint32_t pools_made = 0;
   // Order of memory: these flags only choose who warns, and need no order.
   std::atomic<bool> has_warned_of_codec = false;
   std::atomic<bool> has_warned_of_loss = false;

@@ -117,6 +117,20 @@ Exchange mix_of(goss_tensor* tensor, void* data) {
   return {slot, {values}, true};
 }
 
+TensorSlot& start_broadcast(goss_tensor* tensor, void* data, int root, Form form) {
+  TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");
+  std::byte* values = data_of(slot, data);
+  slot.tensor->expect_allowed(Refused::broadcast);
+  if (root < 0 || root >= slot.comm->team().size) {
+    fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->team().size - 1);
+  }
+  slot.comm->start(slot, "broadcast", form, [&] {
+    slot.tensor->wait_for_exchange();
+    return slot.tensor->plan().broadcast(slot.open(values), root);
+  });
+  return slot;
+}
+
 goss_tensor* tensor_of(goss_request* request) {
   return reinterpret_cast<goss_tensor*>(request);
 }
@@ -262,17 +276,16 @@ goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uint64_t* st
 
 goss_status goss_broadcast(goss_tensor* tensor, void* data, int root) {
   return guard([&] {
-    TensorSlot& slot = slot_between_steps(tensor, "goss_broadcast");
-    std::byte* values = data_of(slot, data);
-    slot.tensor->expect_allowed(Refused::broadcast);
-    if (root < 0 || root >= slot.comm->team().size) {
-      fail(Status::argument, "root ", root, " is not a rank from 0 to ", slot.comm->team().size - 1);
-    }
-    slot.comm->start(slot, "broadcast", Form::blocking, [&] {
-      slot.tensor->wait_for_exchange();
-      return slot.tensor->plan().broadcast(slot.open(values), root);
-    });
+    TensorSlot& slot = start_broadcast(tensor, data, root, Form::blocking);
     slot.comm->wait(slot);
+  });
+}
+
+goss_status goss_ibroadcast(goss_tensor* tensor, void* data, int root, goss_request** request) {
+  return guard([&] {
+    required(request, "request");
+    start_broadcast(tensor, data, root, Form::non_blocking);
+    *request = request_of(tensor);
   });
 }
 

@@ -60,6 +60,8 @@ struct CallHeader {
     all_gather_of_bytes,
     all_gather_of_sizes,
     report,
+    pool,
+    pool_load,
   };
 
   std::int32_t rank = 0;

@@ -212,6 +212,11 @@ bool TensorTable::try_short_call(TensorSlot& slot, FunctionRef<bool()> call) {
   return true;
 }
 
+bool TensorTable::is_idle(const TensorSlot& slot) const {
+  const Lock lock(mutex_);
+  return !is_in_use(slot);
+}
+
 void TensorTable::expect_idle(const TensorSlot& slot) const {
   const Lock lock(mutex_);
   expect_not_in_use(slot);

@@ -109,6 +109,7 @@ class TensorTable {
   /// For a call that could not be started.
   void cancel_call(TensorSlot& slot);
   void end_call(TensorSlot& slot);
+  [[nodiscard]] bool is_idle(const TensorSlot& slot) const;
   /// Throws `argument` if the slot has a call under way.
   void expect_idle(const TensorSlot& slot) const;
   /// Throws `argument` if any slot has a call under way.

@@ -143,6 +143,11 @@ constexpr std::array kRules = {
     Rule{Refused::alloc, "on_failure=shrink", "shared arrays",
          [](const Combination& given) { return given.config.shrinks; },
          "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there"},
+    Rule{
+        Refused::pool, "on_failure=continue, shrink", "a pool",
+        [](const Combination& given) { return given.config.survives || given.config.shrinks; },
+        "a pool does not go with on_failure=continue or shrink, since rows travel through ranks that may die: make the "
+        "pool on a communicator without on_failure="},
     Rule{Refused::sharding, "on_failure=shrink", "a sharded tensor",
          [](const Combination& given) { return given.config.shrinks; },
          "the sharded tensor '{tensor}' does not go with on_failure=shrink: a rank that dies takes its shard with it"},
@@ -256,17 +261,10 @@ std::span<const Rule> rules() noexcept {
 }
 
 std::string_view name_of(Refused refused) noexcept {
-  constexpr std::array<std::string_view, 11> kNames = {"goss_comm_create",
-                                                       "goss_alloc",
-                                                       "goss_tensor_create_sharded",
-                                                       "goss_allreduce",
-                                                       "goss_broadcast",
-                                                       "goss_reduce_scatter",
-                                                       "goss_mix",
-                                                       "goss_push",
-                                                       "goss_allreduce_on",
-                                                       "goss_tensor_set_residual",
-                                                       "goss_tensor_second_moments"};
+  constexpr std::array<std::string_view, 12> kNames = {
+      "goss_comm_create", "goss_alloc",        "goss_pool_create",         "goss_tensor_create_sharded",
+      "goss_allreduce",   "goss_broadcast",    "goss_reduce_scatter",      "goss_mix",
+      "goss_push",        "goss_allreduce_on", "goss_tensor_set_residual", "goss_tensor_second_moments"};
   return kNames[static_cast<std::size_t>(refused)];
 }
 

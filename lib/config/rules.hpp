@@ -17,6 +17,7 @@ namespace gossamer {
 enum class Refused {
   communicator,
   alloc,
+  pool,
   sharding,
   all_reduce,
   broadcast,
@@ -63,7 +64,7 @@ std::span<const Rule> rules() noexcept;
 /// "goss_mix"
 std::string_view name_of(Refused refused) noexcept;
 
-/// Throws if a rule refuses the communicator (`argument`), an allocation or a registration (`unsupported`).
+/// Throws if a rule refuses the communicator (`argument`), an allocation, a pool or a registration (`unsupported`).
 void expect_allowed(Refused what, const Combination& combination);
 
 /// The rules' decisions on a tensor, made when the tensor is registered. A registration does not say which calls will

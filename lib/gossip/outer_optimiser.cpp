@@ -80,7 +80,8 @@ constexpr std::array kOuters = {
     OuterEntry{"nesterov", "Nesterov's momentum over exchanges (DiLoCo)", kNesterovKeys, nesterov},
     OuterEntry{"iso", "Nesterov's momentum after each matrix has got a flat spectrum (IsoLoCo)", kIsoKeys, iso},
     OuterEntry{"adaptive", "iso with a step that finds its own size for each array", kAdaptiveKeys, adaptive},
-    OuterEntry{"auto", "between neighbours: Nesterov's momentum where that cannot drive the ranks apart", kAutoKeys, none},
+    OuterEntry{"auto", "between neighbours: Nesterov's momentum where that cannot drive the ranks apart", kAutoKeys,
+               none},
 };
 
 }  // namespace

@@ -10,6 +10,11 @@
 /// Errors of the status `memory` that name a tensor and its size. The name may be empty.
 namespace gossamer {
 
+/// "1.5 GB"
+[[nodiscard]] std::string size_in_words(double bytes);
+/// The bytes of this host's memory and swap.
+[[nodiscard]] std::size_t installed_memory() noexcept;
+
 /// Returns an error if the tensor's values alone are more than this process can have.
 [[nodiscard]] std::optional<Error> excess_of_memory(std::string_view name, const Shape& shape);
 

@@ -21,8 +21,7 @@ struct Proxies {
   std::vector<int> own;                           ///< This rank's proxies.
 };
 
-/// Collective. Connects all owners to their proxies, unless they are connected already. If some rank cannot connect,
-/// all ranks throw, and the team goes on as before. `call` must be one that all ranks make in the same order.
+/// Collective. Connects all owners to their proxies; see connect_further().
 void connect_proxies(TeamCall& call);
 
 }  // namespace gossamer

@@ -37,7 +37,7 @@ void Team::disconnect() noexcept {
   }
   if (nccl && engine && engine->has_failed()) nccl->abort();  // NCCL would wait for the rank that has failed.
   engine.reset();
-  endpoint_with_proxies.reset();
+  while (!further_endpoints.empty()) further_endpoints.pop_back();
   endpoint.reset();
 }
 

@@ -117,10 +117,10 @@ class Team {
   MessageMemory message_memory;
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().
-  /// Only connect_proxies() uses these two fields. The endpoint is null if `endpoint` reaches all ranks that are
-  /// needed.
   mutable bool reaches_proxies = false;
-  mutable std::unique_ptr<Endpoint> endpoint_with_proxies;
+  /// Only connect_further() uses these two fields. Each endpoint passes on to the endpoint before.
+  mutable std::vector<int> further_peers;
+  mutable std::vector<std::unique_ptr<Endpoint>> further_endpoints;
   std::unique_ptr<Engine> engine;
 
  private:

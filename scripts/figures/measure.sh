@@ -10,6 +10,7 @@
 #   calls        reduce-scatter, all-gather, gossip and encryption
 #   priorities   training steps whose first layers go first, with their picture
 #   small        small calls between hosts, beside Open MPI
+#   deal         a pool's deal between hosts, beside MPI_Alltoallv
 #   ddp          training steps under DistributedDataParallel, beside PyTorch's hooks
 #   far          hosts with a long round trip and lost packets
 #   threads      the speed of codecs, with one thread and with two
@@ -25,6 +26,7 @@
 #   outer        three models with outer steps
 #   ranks        outer steps on up to 64 ranks
 #   periods      outer steps with every=1 to every=100
+#   pool         trainings with and without a pool
 #   ratios       the bytes and errors of all codecs
 #   gossip       a classifier that trains by gossip
 #   race         the time to an error under DDP, outer steps and gossip, over a long round trip
@@ -39,8 +41,8 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-usual=(machine rates local alloc hosts calls priorities small ddp far threads memory footprint exchange late straggler scale)
-long=(topologies gradients outer ranks periods ratios gossip race scattered picture gpu unequal churn simulator homes)
+usual=(machine rates local alloc hosts calls priorities small deal ddp far threads memory footprint exchange late straggler scale)
+long=(topologies gradients outer ranks periods pool ratios gossip race scattered picture gpu unequal churn simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
 for part in "$@"; do
@@ -85,7 +87,7 @@ for part in "$@"; do
     topologies) "$figures/scale_tables.sh" topologies ;;
     gradients) build release; torch_python tests/convergence/compare.py --gradients ;;
     outer) build release; torch_python tests/convergence/compare.py ;;
-    ranks|periods) "$figures/ranks_table.sh" "$part" ;;
+    ranks|periods|pool) "$figures/ranks_table.sh" "$part" ;;
     ratios) "$figures/codec_table.sh" ;;
     gossip) "$figures/convergence_tables.sh" gossip ;;
     picture) "$figures/picture_links.sh" ;;

@@ -184,6 +184,19 @@ def small() -> Rows:
         yield [name, *(f"{1e6 * each[key]:.0f}" for each in results)]
 
 
+def deal() -> Rows:
+    yield ["links", "bytes of a row", "rows of a rank", "`MPI_Alltoallv`, ms", "deal, ms", "deal over MPI"]
+    program = ROOT / "build/release/deal"
+    library = f"-I{ROOT}/include", f"-L{program.parent}", "-lgossamer"
+    output("mpicc.openmpi", "-O2", ROOT / "tests/mpi/deal.c", "-o", program, *library, is_timed=False)
+    for gigabits in 1, 10:
+        with emulated(4, f"{gigabits}gbit") as (_, mpi):
+            for row_bytes, rows, *seconds in map(str.split, output(*mpi, program).splitlines()):
+                rival, own = (float(f"{1e3 * float(each):.3g}") for each in seconds)
+                sizes = f"{int(row_bytes):,}", f"{int(rows):,}"
+                yield [f"{gigabits} Gbit/s", *sizes, f"{rival:g}", f"{own:g}", f"{own / rival:.2f}"]
+
+
 def ddp() -> Rows:
     rows: dict[str, list[str]] = {"ms for a step": []}
     for gigabits in 1, 10:
@@ -409,8 +422,8 @@ def simulated_codecs() -> Rows:
 
 def main() -> None:
     makers = rates, local, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
-    further = footprint, gpu, unequal, race, scattered, churn, simulator, simulated_topologies, simulated_codecs
-    tables = {each.__name__: each for each in (*makers, *further)}
+    further = deal, footprint, gpu, unequal, race, scattered, churn, simulator
+    tables = {each.__name__: each for each in (*makers, *further, simulated_topologies, simulated_codecs)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The exception removes the hosts.

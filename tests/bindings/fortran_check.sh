@@ -72,7 +72,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   optimising=("$compiler" -O2 -I"$work/$compiler" "$work/$compiler/gossamer.o")
   compile "$compiler" "${optimising[@]}" -DNO_MPI -cpp "$calls"
   try "$compiler, no MPI" "$compiler/program"
-  for test in types memory average steps lists kept shapes period gossip; do
+  for test in types memory average steps lists kept shapes period gossip pool; do
     compile "$compiler-$test" "${optimising[@]}" "$sources/tests/bindings/fortran_$test.f90"
   done
   try "$compiler, types" "$compiler-types/program"
@@ -84,6 +84,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   try "$compiler, kept lists" "$compiler-kept/program"
   try "$compiler, period" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-period/program"
   try "$compiler, gossip" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-gossip/program"
+  try "$compiler, pool" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-pool/program"
   try "$compiler, shapes" "$compiler-shapes/program"
   diff <(sed -n 's/^warning wanted: //p' out | sort) \
     <(sed -nE "s/.*warn: [^']*'([a-z_]+)'.*/\1/p; s/.*warn: an array has .* but its (shard).*/\1/p" out | sort)

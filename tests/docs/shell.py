@@ -15,7 +15,7 @@ PYTHON = os.environ.get("GOSSAMER_PYTHON", "/usr/bin/python3")  # Debian's has P
 PROGRAMS = {
     ".c": "mpicc -std=c99 program.c $(pkg-config --cflags --libs gossamer) -ldl -lm -o program && "
     "mpirun -n 2 ./program",
-    ".cpp": f"{HERE}/extend.sh program.cpp",
+    ".cpp": "mpicxx -std=c++17 program.cpp $(pkg-config --cflags --libs gossamer) -o program && mpirun -n 2 ./program",
     ".f90": "mpifort $MODULES/gossamer.f90 $MODULES/gossamer_mpi.F90 program.f90 $(pkg-config --libs gossamer) "
     "-o program && mpirun -n 2 ./program",
     ".py": "mpirun -n 2 python3 program.py",
@@ -107,5 +107,8 @@ class Shell:
     def run_program(self, text: str, suffix: str) -> None:
         """Compiles a program and runs it on two ranks."""
         (self.folder / f"program{suffix}").write_text(text)
+        if suffix == ".cpp" and "int main(" not in text:  # a part of the library
+            self.run(f"{HERE}/extend.sh program.cpp")
+            return
         by_torch = re.search(r"^(import|from) torch", text, re.M)
         self.run("torchrun --nproc_per_node 2 program.py" if by_torch else PROGRAMS[suffix])

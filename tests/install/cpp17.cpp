@@ -69,6 +69,19 @@ void averages_by_weight(const goss::Comm& comm) {
   expect_error(GOSS_ERR_ARGUMENT, "weight", [&] { goss::iaverage({{tensors[0], matrix}}, wrong).wait(); });
 }
 
+/// Rank 0 keeps the samples of all ranks, and its model comes back.
+void pools_samples(const goss::Comm& comm) {
+  goss::Pool<double> pool = comm.pool<double>(comm.rank() == 0 ? 10 : 0, 2);
+  expect_error(GOSS_ERR_ARGUMENT, "3 values", [&] { pool.add(Doubles(3)); });
+  pool.add(Doubles{1.0 + comm.rank(), -1.0 - comm.rank()});
+  pool.ideal().wait();
+  pool.load(pool.save());
+  expect(pool.count() == (comm.rank() == 0 ? 3 : 0), "three rows on rank 0");
+  Doubles model = comm.rank() == 0 ? pool.draw(1) : Doubles(2);
+  comm.tensor("model", GOSS_FLOAT64, {2}).ibroadcast(model, 0).wait();
+  expect(model[0] >= 1 && model[0] == -model[1], "a whole row on all ranks");
+}
+
 void reduces_plain_arrays(const goss::Comm& comm) {
   const int samples = std::array{0, 1, 3}[comm.rank()];
   const double mine = std::array{std::nan(""), 8.0, 4.0}[comm.rank()];
@@ -231,6 +244,7 @@ int main(int argc, char** /*argv*/) {
   resumes_with_the_same_bits(comm);
   mixes_when_due(comm);
   borrows(comm);
+  pools_samples(comm);
   comm.barrier();
   expect(comm.stats().bytes_sent > 0, "statistics");
   ends_in_any_order(std::move(comm));

@@ -120,6 +120,29 @@ void check_shards(const Setting& setting) {
   }
 }
 
+/// Each rank gives the numbers of its own range, and the last rank only gives.
+void check_pool(const Setting& setting) {
+  constexpr std::size_t kRows = 40'000;
+  const auto ranks = static_cast<std::size_t>(setting.team.size());
+  const auto rank = static_cast<std::size_t>(setting.team.rank());
+  goss_pool* pool = nullptr;
+  const std::size_t capacity = rank > 0 && rank + 1 == ranks ? 0 : ranks * kRows;
+  ok(goss_pool_create(setting.comm, sizeof(double), capacity, GOSS_KEEP_UNIFORM, &pool), setting.name);
+  std::vector<double> rows(kRows);
+  std::iota(rows.begin(), rows.end(), static_cast<double>(rank * kRows));
+  ok(goss_pool_add(pool, rows.data(), kRows), setting.name);
+  ok(goss_pool_deal(pool), setting.name);
+  std::vector<double> state(ranks * kRows + 100);
+  std::size_t bytes = 0;
+  ok(goss_pool_save(pool, state.data(), state.size() * sizeof(double), &bytes), setting.name);
+  const std::span<const double> kept = std::span(state).first(bytes / sizeof(double) - 1).last(goss_pool_count(pool));
+  std::vector<double> arrivals(ranks * kRows);
+  for (const double row : kept) arrivals.at(static_cast<std::size_t>(row)) += 1;
+  goss_pool_destroy(pool);
+  setting.team.sum(arrivals);
+  expect(arrivals == std::vector<double>(arrivals.size(), 1), setting.name, ": a row has not arrived exactly once");
+}
+
 void check_many_in_flight(const Setting& setting, int tensors, std::size_t scale) {
   const auto count = static_cast<std::size_t>(tensors);
   const int rank = setting.team.rank();

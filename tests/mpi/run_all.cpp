@@ -24,6 +24,7 @@ void check(const Setting& setting, Extent extent) {
   check_mix(setting, 100'003, 1);
   check_push(setting);
   check_shards(setting);
+  check_pool(setting);
 }
 
 /// For graphs whose all-reduce is that of a ring.
@@ -78,6 +79,7 @@ void check_over_mpi(ForkedRanks& team, Extent extent) {
     check_many_in_flight(setting, 20);
     check_gossip(setting);
     check_shards(setting);
+    check_pool(setting);
   });
   if (extent == Extent::reduced) return;
   for (const std::string more : {"node=2", "node=off topology=auto"}) {

@@ -97,6 +97,7 @@ void check_pace(const Setting& setting);
 void check_pairs(const Setting& setting);
 /// Reduce-scatters and all-gathers of unequal shards, all in flight together.
 void check_shards(const Setting& setting);
+void check_pool(const Setting& setting);
 void check_barrier(const Setting& setting);
 /// The transport is connected to the neighbours only.
 void check_connections(const Setting& setting);

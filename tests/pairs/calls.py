@@ -163,6 +163,32 @@ class Sharded(Call):
         self._shards = copy.deepcopy(state[1])
 
 
+class Pool(AllReduce):
+    """A deal runs beside each all-reduce. The drawn row changes the last bits of the gradient."""
+
+    def begin(self):
+        super().begin()
+        self.pool = self.comm.pool(self.learner.model[:2], capacity=0 if self.comm.rank == 1 else 5)
+
+    def average(self):
+        self.pool.add(self.learner.model[None, :2] + self.comm.rank + self.steps)
+        deal = self.pool.ideal()
+        if len(self.pool) > 0:
+            for gradient in self.learner.gradients.values():
+                gradient *= 1 + 1e-4 * (self.pool.draw(1)[0, 0] % 1)
+        try:
+            super().average()
+        finally:
+            deal.wait()
+
+    def save(self):
+        return super().save(), self.pool.save()
+
+    def load(self, state):
+        super().load(state[0])
+        self.pool.load(state[1])
+
+
 class Mix(Call):
     has_own_model = True
 
@@ -222,6 +248,7 @@ CALLS = {
     "average": Average,
     "arrays": Arrays,
     "sharded": Sharded,
+    "pool": Pool,
     "mix": Mix,
     "push": PushAndPull,
 }

@@ -26,6 +26,7 @@ REFUSED_WITHOUT = [
     ("call=Outer|Gossip", "mixing!=pairwise"),
     ("call=push", f"{LOSSLESS} !granularity mixing!=push-sum|choco-push-sum on_failure!=shrink"),
     ("call=comm.allreduce|arrays|sharded", "on_failure!=shrink"),
+    ("call=pool", "!on_failure"),
     ("call=sharded|Outer|Gossip|OuterGroup", "codec!=signsgd|signum|dgc|sgc"),
     ("call=Group", "!every"),
     ("call=OuterGroup", f"every mixing!={COMPRESSING}|{PLAIN}"),

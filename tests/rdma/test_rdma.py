@@ -124,6 +124,9 @@ class Sums(LabTest):
             with self.subTest(operation):
                 self.check([1, 2, 3], perf("--op", operation), MIB)
 
+    def test_a_pool(self):
+        self.check([1, 2, 3, 4], worker("pool", MIB), MIB)
+
     def test_several_ranks_on_a_host(self):
         for config in "", "node=off":
             with self.subTest(config):

@@ -2,6 +2,7 @@
 //   sums       three all-reduces
 //   loop       all-reduces until a call fails, or until stdin is closed
 //   broadcast  broadcasts from rank 0 until a call fails
+//   pool       three deals, of whose rows each must arrive once
 //   mix        30 mixes, and 10 more once stdin is closed
 //   steps      steps until the group has shrunk, and three more
 //   early      the same, but rank 1 sends its part of the second step at once, and the others once stdin is closed
@@ -73,6 +74,22 @@ class Worker {
 
   void broadcast() {
     for (;; say_ready()) check(goss_broadcast(tensor_, data_, 0));
+  }
+
+  void pool() {
+    const std::size_t all = 3 * count_ * static_cast<std::size_t>(goss_comm_size(comm_));
+    goss_pool* pool = nullptr;
+    check(goss_pool_create(comm_, sizeof(float), all, GOSS_KEEP_UNIFORM, &pool));
+    for (int deal = 0; deal < 3; ++deal) {
+      std::fill_n(data_, count_, 3.0F);
+      check(goss_pool_add(pool, data_, count_));
+      check(goss_pool_deal(pool));
+    }
+    check(goss_pool_draw(pool, data_, count_));
+    expect(std::all_of(data_, data_ + count_, [](float each) { return each > 2.999F && each < 3.001F; }), "a row");
+    auto kept = static_cast<std::int64_t>(goss_pool_count(pool));
+    check(goss_comm_allreduce(comm_, &kept, &kept, 1, GOSS_INT64, GOSS_SUM, nullptr));
+    expect(std::cmp_equal(kept, all), "the number of rows");
   }
 
   void mix() {
@@ -207,9 +224,10 @@ int main(int argc, char** argv) {
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   try {
     const std::map<std::string, void (Worker::*)()> modes = {
-        {"sums", &Worker::sums},     {"loop", &Worker::loop},   {"broadcast", &Worker::broadcast},
-        {"mix", &Worker::mix},       {"steps", &Worker::steps}, {"remap", &Worker::remap},
-        {"mremap", &Worker::mremap}, {"fork", &Worker::fork},   {"early", &Worker::early}};
+        {"sums", &Worker::sums},   {"loop", &Worker::loop},     {"broadcast", &Worker::broadcast},
+        {"pool", &Worker::pool},   {"mix", &Worker::mix},       {"steps", &Worker::steps},
+        {"remap", &Worker::remap}, {"mremap", &Worker::mremap}, {"fork", &Worker::fork},
+        {"early", &Worker::early}};
     expect(argc == 4 && modes.contains(argv[1]), "usage: rdma_worker MODE BYTES CONFIG");
     Worker worker(std::strtoul(argv[2], nullptr, 0));
     worker.create(argv[3]);

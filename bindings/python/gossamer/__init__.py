@@ -11,6 +11,7 @@ from ._core.communicator import Comm, Neighbours, ShardedTensor, Stats, Step, Te
 from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library
 from ._core.pickles import name_modules as _name_modules
+from ._core.pool import Pool
 from ._core.report import Report
 from ._core.requests import Request
 
@@ -25,6 +26,7 @@ __all__ = [
     "Error",
     "Neighbours",
     "PeerError",
+    "Pool",
     "Report",
     "Request",
     "ShardedTensor",

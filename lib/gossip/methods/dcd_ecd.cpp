@@ -164,7 +164,8 @@ GossipMethod dcd_method() noexcept {
           .summary = "replicas of the neighbours' models, moved by compressed differences: mild codecs (DCD-PSGD)",
           .keys = {},
           .graph = {.sums = Stochastic::both, .constant = true},
-          .kind = NeighbourRounds{.make = make_dcd, .compresses = true, .wants_even_hosts = true, .pulls_by_replicas = true}};
+          .kind = NeighbourRounds{
+              .make = make_dcd, .compresses = true, .wants_even_hosts = true, .pulls_by_replicas = true}};
 }
 
 GossipMethod ecd_method() noexcept {
@@ -172,7 +173,8 @@ GossipMethod ecd_method() noexcept {
           .summary = "replicas that extrapolate: unbiased codecs of little noise (ECD-PSGD)",
           .keys = {},
           .graph = {.sums = Stochastic::both, .constant = true},
-          .kind = NeighbourRounds{.make = make_ecd, .compresses = true, .wants_even_hosts = true, .pulls_by_replicas = true}};
+          .kind = NeighbourRounds{
+              .make = make_ecd, .compresses = true, .wants_even_hosts = true, .pulls_by_replicas = true}};
 }
 
 }  // namespace gossamer

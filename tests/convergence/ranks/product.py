@@ -17,7 +17,8 @@ Result = TypeVar("Result")
 
 
 class Ranks(Exchange):
-    def __init__(self, ranks: int, config: str) -> None:
+    def __init__(self, ranks: int, config: str, are_apart: bool = False) -> None:
+        """are_apart: each rank has a communicator of its own."""
         self._threads = ThreadPoolExecutor(ranks)
         self._ranks = range(ranks)
         blobs = [b""] * ranks
@@ -31,7 +32,8 @@ class Ranks(Exchange):
                 barrier.wait()
                 return everybodys
 
-            return gossamer.Comm(f"transport=inproc node=off threads=1 timeout=600 {config}", (rank, ranks, allgather))
+            group = (0, 1, lambda mine: [mine]) if are_apart else (rank, ranks, allgather)
+            return gossamer.Comm(f"transport=inproc node=off threads=1 timeout=600 {config}", group)
 
         self._comms = self._on_all(connect)
 

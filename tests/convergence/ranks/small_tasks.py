@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 
 import torch
 from torch import nn
@@ -142,3 +143,47 @@ class FewRows(Squares):
 
     def optimiser(self, models: torch.Tensor, rate: float) -> torch.optim.Optimizer:
         return torch.optim.AdamW([models], rate, fused=True)
+
+
+class Spreading(Subdomains):
+    """A pattern of Gray and Scott grows from one spot, and each rank has a tile of the present field. The model learns
+    how both species change in 40 of the solver's steps, from 3 × 3 cells. The error is that on all times and places of
+    another run."""
+
+    widths = 18, 48, 48, 2
+    _SIDE, _FRAMES = 64, 60
+
+    def __init__(self, ranks: int) -> None:
+        Perceptron.__init__(self, ranks)
+        self._step = 0
+        self._frames = self._solve(seed=1)
+        some = torch.randint(self._FRAMES * self._SIDE**2, (8192,), generator=torch.Generator().manual_seed(3))
+        self._held_out = [each.flatten(0, 2)[some][None] for each in self._solve(seed=2)]
+
+    @classmethod
+    def _solve(cls, seed: int) -> Batch:
+        """Returns inputs and targets by frame, row and column."""
+        field = torch.stack([torch.ones(cls._SIDE, cls._SIDE), torch.zeros(cls._SIDE, cls._SIDE)])
+        noise = torch.rand(2, 8, 8, generator=torch.Generator().manual_seed(seed))
+        field[:, 10:18, 10:18] = torch.tensor([0.5, 0.25]).view(2, 1, 1) + 0.2 * noise
+        fields = []
+        for _ in range(cls._FRAMES + 1):
+            for _ in range(40):
+                spread = sum(field.roll(shift, side) for side in (1, 2) for shift in (1, -1)) - 4 * field
+                food, reaction = 1 - field[0], field[0] * field[1] * field[1]
+                rates = 0.16 * spread[0] - reaction + 0.035 * food, 0.08 * spread[1] + reaction - 0.095 * field[1]
+                field = field + torch.stack(rates)
+            fields.append(field)
+        frames = torch.stack(fields).movedim(1, -1)
+        centred = 5 * (frames[:-1] - torch.tensor([0.7, 0.15]))
+        around = [centred.roll(shifts, (1, 2)) for shifts in itertools.product((-1, 0, 1), repeat=2)]
+        return torch.cat(around, -1), 30 * frames.diff(dim=0)
+
+    def batch(self, random: torch.Generator) -> Batch:
+        frame = self._step * self._FRAMES // self.steps
+        self._step += 1
+        tiles, rank = math.isqrt(self.ranks), torch.arange(self.ranks)[:, None]
+        width = self._SIDE // tiles
+        corners = width * torch.stack([rank // tiles, rank % tiles])
+        rows, columns = corners + torch.randint(width, (2, self.ranks, SAMPLES), generator=random)
+        return [each[frame, rows, columns] for each in self._frames]

@@ -58,7 +58,9 @@ TEST_CASE("outer=auto has the momentum of released versions beside a mild compre
           gossip::mixed({mixing, "", "ring", more + momentum}, 4, 8));
     CHECK(outcome_of({mixing, "", "ring", more + "auto"}, 4, 200).comes_together);
   }
-  const auto mixed = [](const std::string& outer) { return gossip::mixed({"average", "", "ring", "outer=" + outer}, 4, 8); };
+  const auto mixed = [](const std::string& outer) {
+    return gossip::mixed({"average", "", "ring", "outer=" + outer}, 4, 8);
+  };
   CHECK(mixed("auto:plain_sgd=on") == mixed(momentum));
   CHECK(mixed("auto") == mixed("none"));
 }

@@ -22,6 +22,7 @@ from .errors import Error, Status, c_text, check, kind_of, refuse
 from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
 from .mpi import messages_of
+from .pool import Pool
 from .report import Report, report_of
 from .requests import AverageRequest, Request
 from .signals import heed_ctrl_c, interruptions, raise_interruption
@@ -262,6 +263,15 @@ class Comm(Closing):
         self._check(status)
         self._tensors.add(tensor)
         return tensor
+
+    def pool(self, *row: Any, capacity: int, keep: str = "uniform") -> Pool:
+        """Makes a `Pool` of samples, on all ranks and in the same order as `barrier` (docs/pool.md).
+
+        row: the arrays of one sample, such as `inputs[0], targets[0]`. Only their types and shapes count.
+        capacity: this rank keeps up to so many rows. A rank with the capacity 0 only gives rows.
+        keep: "uniform" keeps a uniform sample of all rows that have come, and "newest" keeps the newest rows.
+        """
+        return Pool(self, row, capacity, keep)
 
     def _packed_tensor(self, name: str, sides: Sequence[tuple[int, int]], dtype: str, codec: Optional[str]) -> Tensor:
         """Registers a vector that consists of arrays with these rows and columns, which outer steps need to know."""
@@ -550,8 +560,8 @@ class Comm(Closing):
         self._requests.add(request)
         return request
 
-    def _end_requests(self, owner: Optional[Tensor] = None) -> None:
-        """Waits for all requests, or for those of a tensor. Their errors are for those who wait for them, too."""
+    def _end_requests(self, owner: Tensor | Pool | None = None) -> None:
+        """Waits for all requests, or for those of one owner. Their errors are for those who wait for them, too."""
         for request in list(self._requests):
             if owner is None or owner in request._tensors:
                 try:
@@ -623,6 +633,14 @@ class Tensor(Closing):
         """Gives all ranks the exact values of rank `root`."""
         self._call(library.goss_broadcast, array, root)
         return array
+
+    def ibroadcast(self, array: Any, root: int = 0) -> Request:
+        """Starts `broadcast`, and returns a `Request`."""
+        request = Request(self._comm, array, self)
+        place = self._place(array)
+        request._places = [place]
+        status = library.goss_ibroadcast(self._handle, place.address, root, ctypes.byref(request._handle))
+        return self._comm._posted(request, status)
 
     def mix(self, array: Any) -> Any:
         """Makes one gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""

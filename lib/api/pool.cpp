@@ -1,0 +1,110 @@
+// The functions on pools.
+#include "lib/pool/pool.hpp"
+
+#include "lib/api/calls.hpp"
+
+using namespace gossamer;
+
+struct goss_pool {
+  goss_comm& comm;
+  Pool pool;
+};
+
+namespace {
+
+Pool& pool_of(goss_pool* handle) {
+  Pool& pool = required(handle, "pool").pool;
+  own(pool.comm());
+  return pool;
+}
+
+/// Returns host memory with the bytes of the caller's array.
+MutableBytes bytes_at(HostView& view, const void* data, std::size_t bytes, const char* name) {
+  if (bytes == 0) return {};
+  required(static_cast<const std::byte*>(data), name);
+  return {view.open(const_cast<void*>(data), bytes), bytes};
+}
+
+}  // namespace
+
+goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity, goss_keep keep, goss_pool** pool) {
+  return guard([&] {
+    Communicator& communicator = comm_of(comm);
+    required(pool, "pool");
+    if (keep != GOSS_KEEP_UNIFORM && keep != GOSS_KEEP_NEWEST) {
+      fail(Status::argument, "keep ", static_cast<int>(keep), " is neither GOSS_KEEP_UNIFORM nor GOSS_KEEP_NEWEST");
+    }
+    const PoolSpec spec{row_bytes, capacity, keep == GOSS_KEEP_NEWEST};
+    const std::shared_ptr<goss_pool> made(new goss_pool{*comm, {communicator, comm->pools_made, spec}});
+    const std::lock_guard lock(comm->pools_mutex);
+    ++comm->pools_made;
+    *pool = comm->pools.emplace_back(made).get();
+  });
+}
+
+void goss_pool_destroy(goss_pool* pool) {
+  if (pool == nullptr || pool->pool.comm().is_of_parent()) return;
+  std::shared_ptr<goss_pool> owned;  // The pool may wait, and so ends after the lock.
+  const std::lock_guard lock(pool->comm.pools_mutex);
+  std::vector<std::shared_ptr<goss_pool>>& pools = pool->comm.pools;
+  const auto place = std::ranges::find_if(pools, [pool](const auto& each) { return each.get() == pool; });
+  owned = std::move(*place);
+  pools.erase(place);
+}
+
+goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t count) {
+  return guard([&] {
+    Pool& own_pool = pool_of(pool);
+    own_pool.expect_room(count);
+    HostView view;
+    own_pool.add(bytes_at(view, rows, count * own_pool.row_bytes(), "rows"));
+  });
+}
+
+goss_status goss_pool_deal(goss_pool* pool) {
+  return guard([&] { pool_of(pool).deal(); });
+}
+
+goss_status goss_pool_ideal(goss_pool* pool, goss_request** request) {
+  return guard([&] {
+    required(request, "request");
+    *request = request_of(reinterpret_cast<goss_tensor*>(pool_of(pool).start_deal()));
+  });
+}
+
+size_t goss_pool_count(goss_pool* pool) {
+  std::size_t count = 0;
+  if (pool != nullptr) guard([&] { count = pool_of(pool).size(); });
+  return count;
+}
+
+goss_status goss_pool_draw(goss_pool* pool, void* rows, size_t count) {
+  return guard([&] {
+    Pool& own_pool = pool_of(pool);
+    if (count > kMostElements / own_pool.row_bytes()) fail(Status::argument, "count ", count, " is too large");
+    HostView view;
+    own_pool.draw(bytes_at(view, rows, count * own_pool.row_bytes(), "rows"));
+    view.write_back();
+  });
+}
+
+goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capacity, size_t* bytes) {
+  return guard([&] {
+    required(bytes, "bytes");
+    const std::size_t needed = pool_of(pool).header().bytes();
+    if (buffer != nullptr) {
+      if (capacity < needed) fail(Status::argument, "capacity is ", capacity, " bytes; the pool's state has ", needed);
+      HostView view;
+      pool_of(pool).save(bytes_at(view, buffer, needed, "buffer"));
+      view.write_back();
+    }
+    *bytes = needed;
+  });
+}
+
+goss_status goss_pool_load(goss_pool* pool, const void* states, size_t bytes) {
+  return guard([&] {
+    HostView view;
+    pool_of(pool).load([&]() -> Bytes { return bytes_at(view, states, bytes, "states"); });
+  });
+}

@@ -1,0 +1,251 @@
+#include "lib/pool/pool.hpp"
+
+#include <numeric>
+
+#include "lib/config/rules.hpp"
+#include "lib/plan/tensor_memory.hpp"
+#include "lib/team/further_connections.hpp"
+
+namespace gossamer {
+namespace {
+
+void expect_valid(const PoolSpec& spec) {
+  if (spec.row_bytes == 0 || spec.row_bytes > Pool::kMostRowBytes) {
+    fail(Status::argument, "a row of ", spec.row_bytes, " bytes is outside 1 to ", Pool::kMostRowBytes,
+         ": a pool is for samples, so cut a larger field into patches");
+  }
+}
+
+/// Throws `memory` if the pools of this host's ranks are more than the host has.
+void expect_memory(const Team& team, std::span<const std::uint64_t> capacities, const PoolSpec& spec) {
+  double bytes = 0;
+  for (int rank = 0; rank < team.size; ++rank) {
+    const auto rows = static_cast<double>(capacities[static_cast<std::size_t>(rank)]);
+    if (team.is_on_this_host(rank)) bytes += rows * static_cast<double>(spec.row_bytes);
+  }
+  const auto installed = static_cast<double>(installed_memory());
+  if (bytes <= installed) return;
+  fail(Status::memory, "this rank's pool has the capacity ", spec.capacity, " for rows of ", spec.row_bytes,
+       " bytes. The ranks of this host need ", size_in_words(bytes), " together, and the host has ",
+       size_in_words(installed), ": take a smaller capacity");
+}
+
+std::vector<int> peers_in(const std::vector<DealHop>& hops) {
+  std::vector<int> peers;
+  for (const DealHop& hop : hops) {
+    for (std::size_t way = 1; way < hop.ways.size(); ++way) peers.push_back(hop.ways[way].rank);
+  }
+  return peers;
+}
+
+}  // namespace
+
+Pool::Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec) : comm_(comm), spec_(spec) {
+  const Team& team = comm.team();
+  expect_allowed(Refused::pool, {team.config});
+  const auto random = [&](std::uint32_t use) {
+    return RandomStream{team.config.seed, 2 * number + use, static_cast<std::uint32_t>(team.rank) + 1};
+  };
+  {
+    TeamCall call(team, CallHeader::Kind::pool);
+    std::vector<DealHop> hops = deal_hops(team.rank, agree(call, random(0)));
+    share_ = static_cast<double>(spec.capacity) / static_cast<double>(hops.front().capacity());
+    connect_further(call, peers_in(hops), "a pool needs connections beside those of the topology");
+    dealer_.emplace(std::move(hops), random(1), team.engine->memory(), spec.row_bytes);
+  }
+  begin_anew(0);
+  slot_ = &comm.create_tensor({sentence("pool #", number + 1), {DType::float64, {0}}, "identity"});
+}
+
+/// Makes the reservoir and returns the capacities of all ranks, or throws on all ranks.
+std::vector<std::uint64_t> Pool::agree(TeamCall& call, const RandomStream& random) {
+  const Team& team = call.team();
+  const std::vector<std::size_t> sizes = call.differences(spec_.row_bytes, error_of([&] { expect_valid(spec_); }));
+  const auto other = std::ranges::find_if(sizes, [&](std::size_t theirs) { return theirs != spec_.row_bytes; });
+  if (other != sizes.end()) {
+    fail(Status::mismatch, "the pool has rows of ", *other, " bytes on rank ", other - sizes.begin(), ", and of ",
+         spec_.row_bytes, " bytes on rank ", team.rank, ": all ranks need one size");
+  }
+  std::vector<std::uint64_t> capacities = call.gather(std::uint64_t{spec_.capacity});
+  if (std::ranges::max(capacities) == 0) {
+    fail(Status::argument, "the pool has the capacity 0 on all ranks: give a capacity to the ranks that train");
+  }
+  const std::optional<Error> lack = error_of([&] {
+    expect_memory(team, capacities, spec_);
+    reservoir_.emplace(spec_, random);
+  });
+  call.differences(0, lack, "has no memory for the capacity of its pool");
+  return capacities;
+}
+
+Pool::~Pool() {
+  if (only_gives()) {
+    if (const std::optional<Error> error = error_of([this] { settle(); })) comm_.team().log.warn(error->what());
+  }
+  comm_.destroy_tensor(*slot_);
+}
+
+// ---- Rows -----------------------------------------------------------------------------------------------------------
+
+std::size_t Pool::size() {
+  take_arrived();
+  return reservoir_->size();
+}
+
+void Pool::expect_room(std::size_t count) const {
+  const std::size_t most = kMostWaitingBytes / spec_.row_bytes;
+  if (count <= most - std::min(most, hand_->size())) return;
+  fail(Status::argument, hand_->size(), " rows wait for the next deal, and ", count, " more would exceed the limit of ",
+       most, " rows, which are 1 GiB: add fewer rows, or deal more often");
+}
+
+void Pool::add(Bytes rows) {
+  const std::size_t before = hand_->size();
+  try {
+    for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) hand_->add(&rows[at]);
+  } catch (...) {
+    hand_->cut_to(before);
+    throw;
+  }
+}
+
+void Pool::draw(MutableBytes rows) {
+  if (size() == 0 && !rows.empty()) {
+    fail(Status::argument, "the pool of rank ", comm_.team().rank, " is empty",
+         spec_.capacity == 0 ? ", since its capacity is 0: draw only on ranks that have a capacity"
+                             : sentence(" after ", deals_, " deals: draw only when its count is above 0"));
+  }
+  for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) {
+    std::memcpy(&rows[at], reservoir_->draw(), spec_.row_bytes);
+  }
+}
+
+// ---- Deals ----------------------------------------------------------------------------------------------------------
+
+void Pool::deal() {
+  if (only_gives()) return queue_deal(Communicator::Form::non_blocking);
+  queue_deal(Communicator::Form::blocking);
+  comm_.wait(*slot_);
+  take_arrived();
+}
+
+TensorSlot* Pool::start_deal() {
+  queue_deal(Communicator::Form::non_blocking);
+  return only_gives() ? nullptr : slot_;
+}
+
+void Pool::queue_deal(Communicator::Form form) {
+  comm_.team().expect_working();
+  if (!only_gives() || queue_.memory_bytes() > kMostWaitingBytes) settle();
+  Hand next = dealer_->hand_for(deals_ + 1);
+  const bool needs_job = queue_.push(deals_, *hand_);
+  hand_ = std::move(next);
+  ++deals_;
+  if (!needs_job) return;
+  settle();
+  comm_.start(*slot_, "deal", form, [this] { return make_queued_deals(slot_->tensor->plan().call()); });
+  has_dealt_ = true;
+}
+
+Task Pool::make_queued_deals(Call& call) {
+  for (std::optional<DealQueue::Deal> next = queue_.pop(); next; next = queue_.pop()) {
+    call.begin("deal", Tag::of_call(slot_->tensor->plan().id(), 0));
+    co_await dealer_->run(call, next->number, std::move(next->hand));
+    comm_.tensors().add_traffic(call.traffic);
+  }
+}
+
+/// The rows of a deal come into the reservoir only when the program has ended the request. So the batches do not depend
+/// on the speed of the network.
+void Pool::take_arrived() {
+  if (!has_dealt_ || !comm_.tensors().is_idle(*slot_)) return;
+  has_dealt_ = false;
+  for_each_in_turn(dealer_->take_arrived(), [this](const std::byte* row) { reservoir_->put(row); });
+}
+
+/// Afterwards no deal is under way. Throws `argument` if the program has a request.
+void Pool::settle() {
+  if (only_gives() && !comm_.tensors().is_idle(*slot_)) comm_.wait(*slot_);
+  comm_.tensors().expect_idle(*slot_);
+  take_arrived();
+}
+
+// ---- Saved states ---------------------------------------------------------------------------------------------------
+
+SavedPool::Header Pool::header() {
+  settle();
+  const Team& team = comm_.team();
+  return {.row_bytes = spec_.row_bytes,
+          .capacity = spec_.capacity,
+          .keeps_newest = spec_.keeps_newest ? 1U : 0U,
+          .rank = static_cast<std::uint64_t>(team.rank),
+          .ranks = static_cast<std::uint64_t>(team.size),
+          .deals = deals_,
+          .got = reservoir_->counts.got,
+          .drawn = reservoir_->counts.drawn,
+          .kept = reservoir_->size(),
+          .waiting = hand_->size()};
+}
+
+void Pool::save(MutableBytes out) {
+  SavedPool::write(out, header(), [this](ByteWriter& writer) {
+    const auto put = [&](const std::byte* row) { writer.put_bytes({row, spec_.row_bytes}); };
+    for (std::size_t row = 0; row < reservoir_->size(); ++row) put((*reservoir_)[row]);
+    hand_->for_each(put);
+  });
+}
+
+void Pool::load(FunctionRef<Bytes()> states) {
+  std::vector<SavedPool> saved;
+  LoadedPools mine;
+  const std::optional<Error> refusal = error_of([&] {
+    const SavedPool::Header now = header();
+    saved = SavedPool::all_in(states());
+    mine = LoadedPools::of(saved);
+    for (const SavedPool& state : saved) {
+      const SavedPool::Header& then = state.header;
+      if (then.row_bytes != now.row_bytes) {
+        fail(Status::mismatch, "the state has rows of ", then.row_bytes, " bytes, and the pool of ", now.row_bytes);
+      }
+      const bool is_own = saved.size() == 1 && then.rank == now.rank && then.ranks == now.ranks;
+      mine.unchanged = is_own && then.capacity == now.capacity && then.keeps_newest == now.keeps_newest ? 1 : 0;
+    }
+  });
+  const LoadedPools all = [&] {
+    TeamCall call(comm_.team(), CallHeader::Kind::pool_load);
+    call.differences(0, refusal, "cannot load its states of the pool");
+    return LoadedPools::of_all(call.gather(mine));
+  }();
+  begin_anew(all.deals);
+  all.unchanged == all.ranks ? restore(saved.front()) : deal_anew(saved, all);
+  for (const SavedPool& state : saved) add(state.waiting);
+}
+
+void Pool::begin_anew(std::uint64_t deals) {
+  reservoir_->clear();
+  deals_ = deals;
+  hand_ = dealer_->hand_for(deals);
+}
+
+void Pool::restore(const SavedPool& own) {
+  for (std::size_t at = 0; at < own.kept.size(); at += spec_.row_bytes) reservoir_->put(&own.kept[at]);
+  reservoir_->counts = {own.header.got, own.header.drawn};
+}
+
+/// The rows travel in slices, so that they keep their ages, and few rows are under way. Afterwards they stand for all
+/// rows that the saved pools had got, or later rows would displace too many of them.
+void Pool::deal_anew(std::span<const SavedPool> states, const LoadedPools& all) {
+  constexpr std::size_t kSlices = 16;
+  for (std::size_t slice = 0; slice < kSlices; ++slice) {
+    for (const SavedPool& state : states) {
+      const auto start = [&](std::size_t number) { return state.header.kept * number / kSlices * spec_.row_bytes; };
+      add(state.kept.subspan(start(slice), start(slice + 1) - start(slice)));
+    }
+    deal();
+    settle();
+  }
+  std::uint64_t& got = reservoir_->counts.got;
+  got = std::max(got, static_cast<std::uint64_t>(std::min(share_ * static_cast<double>(all.got), 0x1p63)));
+}
+
+}  // namespace gossamer

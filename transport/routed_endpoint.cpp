@@ -24,6 +24,7 @@ void RoutedEndpoint::use(Endpoint& endpoint) {
   used_.push_back(&endpoint);
   if (used_.size() == 1) return;  // the kernel would tell events_ of every packet, in vain
   for (const Endpoint* const each : used_) {
+    if (each->event_fd() < 0) continue;  // A simulated rank sleeps on no descriptor.
     epoll_event event{};
     event.events = EPOLLIN;
     if (::epoll_ctl(events_.get(), EPOLL_CTL_ADD, each->event_fd(), &event) != 0 && errno != EEXIST) {

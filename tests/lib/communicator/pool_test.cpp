@@ -79,7 +79,10 @@ auto on_ranks(int ranks, const std::string& config, const Work& work) {
   ThreadGroup group(ranks);
   run_ranks(ranks, [&](int rank) {
     const auto number = static_cast<std::size_t>(rank);
-    results[number] = work(make_comm(group, rank, "transport=inproc " + config).get(), number);
+    results[number] = work(
+        make_comm(group, rank, (config.find("transport=") == std::string::npos ? "transport=inproc " : "") + config)
+            .get(),
+        number);
   });
   return results;
 }

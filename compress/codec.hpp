@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -101,6 +102,9 @@ class Codec : public TensorCodec {
   /// Every chunk begins at a multiple of this many elements, for example the length of a matrix row. Only the tensor's
   /// last chunk may end elsewhere.
   [[nodiscard]] virtual std::size_t grain() const noexcept { return 1; }
+  /// The bytes by which slots count against their share of the memory. A codec that hardly ever fills a slot may say
+  /// less than max_payload(), and then gets longer chunks.
+  [[nodiscard]] virtual std::size_t budgeted_payload(std::size_t count) const noexcept { return max_payload(count); }
   /// Once per call, before begin(): changes this rank's whole gradient in place, before it is scaled and before the
   /// residual is added. For momentum and clipping.
   virtual void condition(Chunk /*gradient*/, const StepContext& /*context*/) {}
@@ -234,10 +238,15 @@ struct CodecEntry {
   std::span<const Key> keys = {};  ///< the codec's own; keys_of() adds those that all codecs have
   /// The settings that reduce=auto chooses from, besides reduce=allgather. Empty: the codec has no such settings.
   std::span<const Alternative> alternatives = {};
-  std::unique_ptr<TensorCodec> (*make)(const Options& options, const Shape& shape);
+  std::function<std::unique_ptr<TensorCodec>(const Options& options, const Shape& shape)> make;
 };
 
+/// The built-in codecs.
 std::span<const CodecEntry> codecs() noexcept;
+/// find_codec() knows the entry from now on, in place of an added entry of the same name. Entries are never destroyed,
+/// since tensors may refer to them. Any thread may call both functions.
+void add_codec(CodecEntry entry);
+void remove_codec(std::string_view name) noexcept;
 /// Throws `argument`, with the known names, for any other name.
 const CodecEntry& find_codec(std::string_view name);
 

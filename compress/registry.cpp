@@ -1,5 +1,8 @@
 #include <algorithm>
 #include <array>
+#include <deque>
+#include <map>
+#include <mutex>
 
 #include "base/error.hpp"
 #include "compress/codec.hpp"
@@ -61,6 +64,18 @@ namespace {
 const std::array kCodecs = {GOSSAMER_CODECS(GOSSAMER_CALL)};
 #undef GOSSAMER_CALL
 
+/// The codecs that the program has added. The object outlives the threads of the library.
+struct AddedCodecs {
+  static AddedCodecs& all() {
+    static auto* const kAll = new AddedCodecs;
+    return *kAll;
+  }
+
+  std::mutex mutex;
+  std::deque<CodecEntry> entries;
+  std::map<std::string_view, const CodecEntry*> by_name;
+};
+
 constexpr Key kReduce = {"reduce", "steps",
                          "how payloads are summed. steps: each hop forms a sum. allgather: every rank's payload goes "
                          "to every rank. auto: the way that sends least"};
@@ -102,11 +117,28 @@ std::span<const CodecEntry> codecs() noexcept {
   return kCodecs;
 }
 
+void add_codec(CodecEntry entry) {
+  AddedCodecs& added = AddedCodecs::all();
+  const std::lock_guard lock(added.mutex);
+  const CodecEntry& kept = added.entries.emplace_back(std::move(entry));
+  added.by_name[kept.name] = &kept;
+}
+
+void remove_codec(std::string_view name) noexcept {
+  const std::lock_guard lock(AddedCodecs::all().mutex);
+  AddedCodecs::all().by_name.erase(name);
+}
+
 const CodecEntry& find_codec(std::string_view name) {
   std::vector<std::string_view> known;
   for (const CodecEntry& entry : kCodecs) {
     if (entry.name == name) return entry;
     known.push_back(entry.name);
+  }
+  const std::lock_guard lock(AddedCodecs::all().mutex);
+  for (const auto& [added, entry] : AddedCodecs::all().by_name) {
+    if (added == name) return *entry;
+    known.push_back(added);
   }
   refuse_unknown("codec", name, known);
 }

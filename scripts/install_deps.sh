@@ -27,6 +27,7 @@ developers=(
   liblammps-dev lammps-data gnuplot-nox                        # the example lammps_surrogate and its picture
   python3-sklearn                                              # handwritten digits for the convergence tests
   python3-torch python3-numpy python3-mpi4py                   # whose arrays, ranks and launcher the Python module takes
+  python3-matplotlib                                           # the picture of gossamer.compare_codecs
   python3-sphinx python3-myst-parser furo                      # the site
 )
 case ${1:-} in

@@ -80,7 +80,8 @@ gossamer_reuse_headers(slow_cases quick_cases)
 add_executable(gossamer_quick_tests)
 add_executable(gossamer_tests)
 target_link_libraries(gossamer_quick_tests PRIVATE quick_cases test_main gossamer_simulation ${LAPACK_LIBRARY})
-target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main gossamer_simulation ${LAPACK_LIBRARY})
+target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main gossamer_simulation gossamer_gradient_files
+  ${LAPACK_LIBRARY})
 add_dependencies(gossamer_tests gossamer_quick_tests)
 # The bits that must not depend on the compiler, for scripts/versions/compilers.sh.
 add_executable(golden_tests EXCLUDE_FROM_ALL compress/golden_test.cpp compress/codec_cases.cpp compat/released_test.cpp
@@ -93,7 +94,8 @@ if(GOSSAMER_SANITIZE MATCHES fuzzer)
     support/paths.cpp)
   target_include_directories(gossamer_fuzzer SYSTEM PRIVATE ${DOCTEST_INCLUDE_DIR})
   target_compile_definitions(gossamer_fuzzer PRIVATE DOCTEST_CONFIG_DISABLE)
-  target_link_libraries(gossamer_fuzzer PRIVATE gossamer_simulation gossamer_warnings -fsanitize=fuzzer)
+  target_link_libraries(gossamer_fuzzer PRIVATE gossamer_simulation gossamer_gradient_files gossamer_warnings
+    -fsanitize=fuzzer)
 endif()
 # CUDA for machines without a GPU.
 add_subdirectory(simt)
@@ -195,7 +197,7 @@ endif()
 # The Python module, under the system's Python, for which install_deps.sh installs what the tests use.
 if(NOT GOSSAMER_SANITIZE)
   foreach(name gossamer arrays deadlocks torch members waits training weights scripts outer_scripts outer_memory
-      gossip imports pool)
+      gossip imports pool own_codecs comparison)
     add_test(NAME python.${name} COMMAND /usr/bin/python3 -B -m unittest tests.test_${name}
       WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/bindings/python)
     set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300
@@ -209,6 +211,8 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME python.pytorch_own COMMAND ${PROJECT_SOURCE_DIR}/bindings/python/tests/pytorch_own_tests.sh
     ${CMAKE_CURRENT_BINARY_DIR}/python)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
+  set_property(TEST python.comparison APPEND PROPERTY LABELS slow)
+  set_property(TEST python.own_codecs APPEND PROPERTY LABELS slow)
   set_tests_properties(python.gossamer python.arrays python.torch python.members python.training python.weights
     python.scripts python.outer_scripts python.outer_memory python.gossip python.pytorch_own python.waits
     PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
@@ -216,6 +220,12 @@ if(NOT GOSSAMER_SANITIZE)
   set_tests_properties(released.checkpoints PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2
     ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
 endif()
+
+# The example of a codec in C, for the tests that load it.
+add_library(my_bf16 MODULE ${PROJECT_SOURCE_DIR}/examples/own_codec/my_bf16.c)
+target_link_libraries(my_bf16 PRIVATE gossamer gossamer_warnings)
+set_target_properties(my_bf16 PROPERTIES C_VISIBILITY_PRESET default)
+target_compile_options(my_bf16 PRIVATE "$<$<CONFIG:Release>:-O3>")
 
 # All pairs of features.
 if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
@@ -425,6 +435,9 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   set_tests_properties(tools.codecs.device PROPERTIES LABELS "tools;device" TIMEOUT 120
     ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda
     PASS_REGULAR_EXPRESSION "int8 .* [0-9.]+ +[0-9.]+\n")
+  add_test(NAME tools.codecs.files COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/tools/gradient_files_check.py
+    $<TARGET_FILE:gossamer_command>)
+  set_tests_properties(tools.codecs.files PROPERTIES LABELS tools TIMEOUT 120)
   add_test(NAME tools.codecs.json
     COMMAND sh -c "$<TARGET_FILE:gossamer_command> codecs --count 5000 --ranks 3 --json | python3 -m json.tool")
   add_test(NAME tools.codecs.markdown

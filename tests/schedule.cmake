@@ -11,7 +11,7 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
 
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs;
 # members under simulated faults.
-string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits)"
+string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits|own_codecs|comparison)"
   released.* pairs.* members[.]simulator)
 
 # A minute and more each.

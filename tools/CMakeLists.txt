@@ -2,7 +2,7 @@
 # link the library statically, because they use its internals. scripts/gpu_check.sh compiles gpu_check/.
 file(GLOB_RECURSE tool_sources CONFIGURE_DEPENDS *.cpp)
 list(FILTER tool_sources EXCLUDE REGEX "/(rival_[a-z]+|gpu_check/(gpu_check|bits|bits_largest|speed))[.]cpp$")
-list(FILTER tool_sources EXCLUDE REGEX "/tools/(main[.]cpp|simulate/[^/]*)$")
+list(FILTER tool_sources EXCLUDE REGEX "/tools/(main[.]cpp|(simulate|gradient_files)/[^/]*)$")
 add_library(gossamer_tool OBJECT main.cpp)
 set(perf_sources ${tool_sources})
 list(FILTER perf_sources INCLUDE REGEX "/tools/perf/")
@@ -12,7 +12,7 @@ gossamer_sources(gossamer_tool SOURCES ${tool_sources} UNIT tools)
 gossamer_reuse_headers(gossamer_tool gossamer_calls)
 target_link_libraries(gossamer_tool PRIVATE Boost::headers)  # for the macros that the precompiled headers have
 target_compile_options(gossamer_tool PRIVATE $<$<CONFIG:Release>:-Og>)  # what the command times is in the library
-target_link_libraries(gossamer_tool PUBLIC gossamer_simulation PRIVATE CLI11::CLI11 gossamer_warnings)
+target_link_libraries(gossamer_tool PUBLIC gossamer_simulation gossamer_gradient_files PRIVATE CLI11::CLI11 gossamer_warnings)
 target_compile_definitions(gossamer_tool PRIVATE GOSSAMER_LIBRARIES="../${CMAKE_INSTALL_LIBDIR}/gossamer")
 gossamer_build_facts(gossamer_tool)
 # main.cpp only reads the command line, and optimising CLI11 would take half a minute.

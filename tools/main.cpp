@@ -215,7 +215,8 @@ void add_codecs(CLI::App& app, CodecsOptions& options) {
                  "codec spec, e.g. topk:ratio=0.01. The option may be repeated. The default is all codecs")
       ->allow_extra_args(false);
   auto* input = app.add_option("-i,--input", options.inputs,
-                               "gradients that lammps_surrogate --record wrote; repeat it for more ranks")
+                               "gradients in a file of NumPy (.npy, .npz), of safetensors, or of lammps_surrogate "
+                               "--record; repeat it for more ranks")
                     ->allow_extra_args(false)
                     ->type_name("FILE");
   add_number(app, "--at-least", options.at_least, OptionRange{Quantity::count, "0", "1P"},

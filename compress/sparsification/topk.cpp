@@ -58,7 +58,7 @@ class TopK final : public SparseUnion, public SendsLargest {
   [[nodiscard]] LargestValues& selection() const noexcept { return static_cast<LargestValues&>(*method().selection); }
 };
 
-std::unique_ptr<TensorCodec> make_topk(const Options& options, const Shape&) {
+std::unique_ptr<TensorCodec> make_topk_by_options(const Options& options, const Shape&) {
   const double ratio = options.real_above("ratio", 0, 1);
   const SparseCoders coders{read_values(options), read_indices(options)};
   const bool reselects = read_reselect(options);
@@ -75,7 +75,7 @@ CodecEntry topk_entry() noexcept {
           .error = 1,
           .keys = kTopkKeys,
           .alternatives = kMergeAlternatives,
-          .make = make_topk};
+          .make = make_topk_by_options};
 }
 
 }  // namespace gossamer

@@ -965,6 +965,48 @@ GOSS_API goss_status goss_comm_report(goss_comm* comm, goss_format format, char*
 GOSS_API goss_status goss_codec_apply(const char* codec, const float* in, float* out, int ndim, const size_t* dims,
                                       uint64_t seed, size_t* payload_bytes);
 
+/* ---- A codec of your own (docs/contributing/extending.md) ---- */
+
+/* The part of a tensor that a callback gets. In a ring the values are partial sums of several ranks. */
+typedef struct goss_chunk {
+  size_t struct_size;   /* the library sets it to sizeof(goss_chunk): later versions only append */
+  size_t offset, count; /* of the values, in the row-major tensor; `count` is above 0 */
+  size_t capacity;      /* a payload may have so many bytes: 4 for each value */
+  uint64_t seed;        /* for `encode`: differs between ranks, calls and chunks; `decode` gets 0 */
+  const size_t* dims;   /* of the whole tensor */
+  int ndim;
+} goss_chunk;
+
+/* Both callbacks return NULL, or the text of an error, which the library copies at once. They run on any thread, for
+ * several tensors at the same time, and must not call the library. Payloads are aligned for any type. */
+typedef struct goss_codec {
+  size_t struct_size; /* the caller sets it to sizeof(goss_codec): later versions only append */
+  const char* name;   /* of the letters a to z, digits and _ */
+  /* Writes the payload of finite values, and sets *bytes to its size. If the payload would exceed chunk->capacity,
+   * `encode` only sets *bytes, and the values travel uncompressed. */
+  const char* (*encode)(void* context, const goss_chunk* chunk, const float* values, void* payload, size_t* bytes);
+  /* Writes chunk->count values, which are zeros before. The same payload must give the same bits on all ranks. The
+   * payload comes from the network, so check its size and its indices. */
+  const char* (*decode)(void* context, const goss_chunk* chunk, const void* payload, size_t bytes, float* values);
+  const char* version; /* must be the same on all ranks; may be NULL */
+  double bits;         /* the usual bits for a value, which choose the size of chunks; 0 stands for 8 */
+  void* context;       /* for the callbacks */
+} goss_codec;
+
+/* Adds a codec to this process. A spec can then name the codec, with the keys ef= (on by default), dense_calls= and
+ * reduce=. All ranks must register the codec before they use it. A second codec of the same name serves the later
+ * tensors. The library copies `codec` and its texts. Local and thread-safe.
+ *
+ * These errors of later calls end the communicator: MISMATCH (a rank has another version, or decodes a payload to other
+ * values) and ARGUMENT (a callback has failed or has decoded NaN, or the residual explodes).
+ *
+ * Errors: ARGUMENT (a field is wrong, or a built-in codec has the name). */
+GOSS_API goss_status goss_codec_register(const goss_codec* codec);
+
+/* Removes the codec, before its callbacks or their context end. Blocks until no callback runs. Later calls of tensors
+ * with this codec fail with ARGUMENT. An unknown name is no error. */
+GOSS_API void goss_codec_unregister(const char* name);
+
 #ifdef __cplusplus
 }
 #endif

@@ -92,7 +92,7 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   const std::size_t shares = partition.gathered ? 1 : partition.ranks;
   const std::size_t whole = aligned(divide_up(std::max<std::size_t>(partition.count, 1), shares), partition.grain);
   const double payload_bytes = static_cast<double>(codec.typical_payload(kLongestChunk)) / kLongestChunk;
-  const double slot_bytes = static_cast<double>(codec.max_payload(kLongestChunk) * slots) / kLongestChunk;
+  const double slot_bytes = static_cast<double>(codec.budgeted_payload(kLongestChunk) * slots) / kLongestChunk;
   const double budget = slot_budget(shape.bytes(), needs.kind);
   const auto affordable = [&](std::size_t pipelines) {
     return static_cast<std::size_t>(budget / (slot_bytes * static_cast<double>(pipelines)));

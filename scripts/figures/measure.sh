@@ -11,6 +11,7 @@
 #   priorities   training steps whose first layers go first, with their picture
 #   small        small calls between hosts, beside Open MPI
 #   deal         a pool's deal between hosts, beside MPI_Alltoallv
+#   own          a codec of one's own, beside the built-in codec that it rebuilds
 #   ddp          training steps under DistributedDataParallel, beside PyTorch's hooks
 #   far          hosts with a long round trip and lost packets
 #   threads      the speed of codecs, with one thread and with two
@@ -41,7 +42,8 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-usual=(machine rates local alloc hosts calls priorities small deal ddp far threads memory footprint exchange late straggler scale)
+usual=(machine rates local alloc hosts calls priorities small deal own ddp far threads memory footprint exchange late
+  straggler scale)
 long=(topologies gradients outer ranks periods pool ratios gossip race scattered picture gpu unequal churn simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"

@@ -184,17 +184,36 @@ def small() -> Rows:
         yield [name, *(f"{1e6 * each[key]:.0f}" for each in results)]
 
 
+def mpi_program(*sources: str) -> Path:
+    program = ROOT / "build/release" / Path(sources[0]).stem
+    library = f"-I{ROOT}/include", f"-L{program.parent}", "-lgossamer"
+    output("mpicc.openmpi", "-O3", *(ROOT / each for each in sources), "-o", program, *library, is_timed=False)
+    return program
+
+
+def race_cells(seconds: list[str]) -> list[str]:
+    """Both times in ms, and the second time over the first."""
+    first, second = (float(f"{1e3 * float(each):.3g}") for each in seconds)
+    return [f"{first:g}", f"{second:g}", f"{second / first:.2f}"]
+
+
+def own() -> Rows:
+    yield ["hosts", "values", "floor, ms", "`bf16`, ms", "`my_bf16:ef=off`, ms", "own over built-in"]
+    program = mpi_program("tests/mpi/own_codec.c", "examples/own_codec/my_bf16.c")
+    for count in 2, 4:
+        with emulated(count, "1gbit") as (_, mpi):
+            for values, *seconds in map(str.split, output(*mpi, program).splitlines()):
+                floor = link_seconds({"wire_bytes": 4 * (1 - 1 / count) * int(values)}, 1)
+                yield [str(count), f"{int(values):,}", f"{1e3 * floor:.3g}", *race_cells(seconds)]
+
+
 def deal() -> Rows:
     yield ["links", "bytes of a row", "rows of a rank", "`MPI_Alltoallv`, ms", "deal, ms", "deal over MPI"]
-    program = ROOT / "build/release/deal"
-    library = f"-I{ROOT}/include", f"-L{program.parent}", "-lgossamer"
-    output("mpicc.openmpi", "-O2", ROOT / "tests/mpi/deal.c", "-o", program, *library, is_timed=False)
+    program = mpi_program("tests/mpi/deal.c")
     for gigabits in 1, 10:
         with emulated(4, f"{gigabits}gbit") as (_, mpi):
             for row_bytes, rows, *seconds in map(str.split, output(*mpi, program).splitlines()):
-                rival, own = (float(f"{1e3 * float(each):.3g}") for each in seconds)
-                sizes = f"{int(row_bytes):,}", f"{int(rows):,}"
-                yield [f"{gigabits} Gbit/s", *sizes, f"{rival:g}", f"{own:g}", f"{own / rival:.2f}"]
+                yield [f"{gigabits} Gbit/s", f"{int(row_bytes):,}", f"{int(rows):,}", *race_cells(seconds)]
 
 
 def ddp() -> Rows:
@@ -422,7 +441,7 @@ def simulated_codecs() -> Rows:
 
 def main() -> None:
     makers = rates, local, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
-    further = deal, footprint, gpu, unequal, race, scattered, churn, simulator
+    further = deal, own, footprint, gpu, unequal, race, scattered, churn, simulator
     tables = {each.__name__: each for each in (*makers, *further, simulated_topologies, simulated_codecs)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")

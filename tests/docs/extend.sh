@@ -23,6 +23,6 @@ mapfile -t command < <(find "$GOSSAMER_BUILD/tools/CMakeFiles/"{gossamer_tool,go
 # shellcheck disable=SC2046  # several options
 g++ -std=c++20 -Wall -Wextra -Werror -Wno-mismatched-new-delete -Wno-subobject-linkage -Iextended.d -I"$sources" \
   -I"$sources/include" "$1" "$unit" "${command[@]}" \
-  "$GOSSAMER_BUILD/"{tools/simulate/libgossamer_simulation.a,libgossamer_core.a} \
+  "$GOSSAMER_BUILD/"{tools/{simulate/libgossamer_simulation,gradient_files/libgossamer_gradient_files}.a,libgossamer_core.a} \
   $(pkg-config --libs hwloc libhwy pugixml) -pthread -ldl -o extended
 ./extended perf --inproc 5 "${options[@]}" --check --begin 64K --end 64K --iterations 2

@@ -390,6 +390,8 @@ constexpr std::array kParsers = {
     Parser{"configuration", read_configuration, some_configurations},
     Parser{"graph", read_graph, some_graphs},
     Parser{"state", read_state, some_states},
+    Parser{"pool", read_pool, some_pools},
+    Parser{"gradients", read_gradients, some_gradient_files},
 };
 
 }  // namespace

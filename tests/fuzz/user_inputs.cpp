@@ -10,11 +10,13 @@
 
 #include "compress/codec.hpp"
 #include "lib/config/config.hpp"
+#include "lib/pool/saved_pool.hpp"
 #include "lib/state/saved_state.hpp"
 #include "tests/compat/released_states.hpp"
 #include "tests/fuzz/script.hpp"
 #include "tests/support/paths.hpp"
 #include "tests/topology/temporary_graph.hpp"
+#include "tools/gradient_files/gradient_file.hpp"
 #include "tools/simulate/world.hpp"
 #include "topology/topology.hpp"
 
@@ -180,6 +182,55 @@ std::vector<Input> some_states() {
     add_move(script, sizeof(SavedState::Header) + offsetof(SavedState::Origin, ranks), 0, bytes_in(std::int32_t{2}));
   }
   return scripts;
+}
+
+void read_pool(Bytes input) {
+  Input state(input.begin(), input.end());
+  append(state, checksum_of(state));
+  simulation::World({.ranks = 2}).run([&](simulation::Rank& rank) {
+    const simulation::Comm comm = rank.connect("");
+    goss_pool* pool = nullptr;
+    simulation::check(goss_pool_create(comm.get(), 4, 3, GOSS_KEEP_UNIFORM, &pool));
+    const goss_status status = goss_pool_load(pool, state.data(), rank.number() == 0 ? state.size() : 0);
+    promise(status == GOSS_OK || status == GOSS_ERR_CORRUPT || status == GOSS_ERR_MISMATCH, goss_last_error());
+    std::array<float, 40> rows{};
+    simulation::check(goss_pool_add(pool, rows.data(), rows.size()));
+    simulation::check(goss_pool_deal(pool));
+    simulation::check(goss_pool_draw(pool, rows.data(), goss_pool_count(pool)));
+    promise(goss_pool_count(pool) <= 3, "a pool keeps no more than its capacity");
+  });
+}
+
+std::vector<Input> some_pools() {
+  Input state;
+  append(state, SavedPool::Header{.row_bytes = 4, .capacity = 3, .ranks = 1, .got = 9, .kept = 3, .waiting = 2});
+  state.resize(state.size() + 20);
+  return {state};
+}
+
+void read_gradients(Bytes input) {
+  const auto expect_memory = [](double bytes) {
+    if (bytes > 1e7) fail(Status::memory, "too large");
+  };
+  try {
+    for (const tools::Gradient& each : tools::parse_gradient_file(input, expect_memory).gradients) {
+      promise(!each.values.empty() && count_of(each.dims) == each.values.size(),
+              "a gradient has the values of its dims");
+      promise(std::ranges::all_of(each.values, [](float value) { return std::isfinite(value); }), "values are finite");
+    }
+  } catch (const Error& error) {
+    promise(error.status() == Status::argument || error.status() == Status::memory, error.what());
+  }
+}
+
+std::vector<Input> some_gradient_files() {
+  std::vector<Input> files;
+  const std::filesystem::directory_iterator folder(source_path("tests/tools/gradient_files"));
+  for (const std::filesystem::path& path : std::set<std::filesystem::path>(begin(folder), end(folder))) {
+    std::ifstream file(path, std::ios::binary);
+    files.push_back(as_input(std::string(std::istreambuf_iterator<char>(file), {})));
+  }
+  return files;
 }
 
 }  // namespace gossamer::test::fuzz

@@ -18,4 +18,12 @@ std::vector<Input> some_graphs();
 void read_state(Bytes input);
 std::vector<Input> some_states();
 
+/// The input is the state of a pool without its checksum. Two ranks load the state, and go on.
+void read_pool(Bytes input);
+std::vector<Input> some_pools();
+
+/// The input is a file for `gossamer codecs --input`.
+void read_gradients(Bytes input);
+std::vector<Input> some_gradient_files();
+
 }  // namespace gossamer::test::fuzz

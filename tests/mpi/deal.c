@@ -2,34 +2,11 @@
  * rows of a rank, and the seconds of MPI and of Gossamer. The rivals take turns, and each figure is the median of the
  * slowest rank's times. MPI gets its rows sorted, and in equal shares. scripts/figures/measure.sh starts the program.
  */
-#include <gossamer/gossamer_mpi.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include "race.h"
 
-enum { kTurns = 15, kMostRanks = 64, kMostBytes = 1 << 24 };
+enum { kMostRanks = 64, kMostBytes = 1 << 24 };
 
 static char given[kMostBytes], got[kMostBytes];
-
-static void check(goss_status status) {
-  if (status == GOSS_OK) return;
-  fprintf(stderr, "%s\n", goss_last_error());
-  MPI_Abort(MPI_COMM_WORLD, 1);
-}
-
-static int compare(const void* a, const void* b) {
-  return (*(const double*)a > *(const double*)b) - (*(const double*)a < *(const double*)b);
-}
-
-static double median_of_slowest(double seconds[kTurns]) {
-  MPI_Allreduce(MPI_IN_PLACE, seconds, kTurns, MPI_DOUBLE, MPI_MAX, MPI_COMM_WORLD);
-  qsort(seconds, kTurns, sizeof *seconds, compare);
-  return seconds[kTurns / 2];
-}
-
-static double start_together(void) {
-  MPI_Barrier(MPI_COMM_WORLD);
-  return MPI_Wtime();
-}
 
 static void race(goss_comm* comm, int row_bytes, int rows) {
   const int ranks = goss_comm_size(comm);

@@ -3,10 +3,15 @@
 import contextlib
 import copy
 import ctypes
+import runpy
 
+import environment
 import gossamer
 from gossamer._core.errors import check
 from gossamer._core.library import library
+
+check(ctypes.CDLL(str(environment.BUILD / "tests/libmy_bf16.so")).register_my_bf16())
+runpy.run_path(str(environment.SOURCES / "examples/own_codec/ternary.py"))
 
 
 class Call:

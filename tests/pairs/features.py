@@ -109,7 +109,7 @@ SPECS = {
 LEADING_CODECS = "int8", "qsgd", "topk", "randomk", "powersgd", "auto"
 
 #: Values that the library takes, but lists in no table.
-UNLISTED = {"codec": ["auto"]}
+UNLISTED = {"codec": ["auto", "my_bf16", "ternary"]}
 
 #: No job is an MPI program.
 NEVER_ACCEPTED = "transport=mpi"

@@ -1,6 +1,8 @@
 #include "tools/codecs/codecs.hpp"
 
 #include <cstdio>
+#include <filesystem>
+#include <fstream>
 #include <optional>
 
 #include "base/error.hpp"
@@ -13,11 +15,48 @@
 namespace gossamer::tools {
 namespace {
 
+std::vector<std::byte> contents_of(const std::string& path, MemoryCheck expect_room) {
+  std::error_code error;
+  const std::uintmax_t size = std::filesystem::file_size(path, error);
+  if (error) fail(Status::argument, "cannot read recording ", path, ": ", error.message());
+  expect_room(2 * static_cast<double>(size));
+  std::ifstream in(path, std::ios::binary);
+  std::vector<std::byte> bytes(size);
+  in.read(reinterpret_cast<char*>(bytes.data()), static_cast<std::streamsize>(bytes.size()));
+  if (!in) fail(Status::argument, "cannot read recording ", path);
+  return bytes;
+}
+
+/// A name in a file must not command the terminal.
+std::string printable(std::string text) {
+  std::ranges::replace_if(
+      text, [](char each) { return (each >= 0 && each < ' ') || each == '\x7f'; }, '?');
+  return text;
+}
+
+std::vector<Gradient> gradients_in(const std::string& path) {
+  const auto expect_room = [&](double bytes) { expect_memory(bytes, 1, "--input " + path, "record fewer tensors"); };
+  const std::vector<std::byte> contents = contents_of(path, expect_room);
+  try {
+    GradientFile file = parse_gradient_file(contents, expect_room);
+    if (!file.left_out.empty()) {
+      const std::string note =
+          sentence(path, ": left out ", file.left_out.size(), " of ", file.left_out.size() + file.gradients.size(),
+                   " arrays; ", file.left_out.front());
+      std::fprintf(stderr, "gossamer: %s\n", printable(note).c_str());
+    }
+    return std::move(file.gradients);
+  } catch (const Error& error) {
+    if (error.status() != Status::argument) throw;
+    fail(Status::argument, path, " ", printable(error.what()));
+  }
+}
+
 Subjects recorded(const CodecsOptions& options) {
   const std::vector<std::string>& paths = options.inputs;
   Subjects subjects;
   for (const std::string& path : paths) {
-    subjects.ranks.push_back(read_recording(path));
+    subjects.ranks.push_back(gradients_in(path));
     std::erase_if(subjects.ranks.back(), [&](const auto& tensor) { return tensor.values.size() < options.at_least; });
     const std::vector<Gradient>& first = subjects.ranks.front();
     const std::vector<Gradient>& last = subjects.ranks.back();

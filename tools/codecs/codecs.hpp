@@ -4,14 +4,14 @@
 #include <string>
 #include <vector>
 
-#include "tools/codecs/recording.hpp"
+#include "tools/gradient_files/gradient_file.hpp"
 
 namespace gossamer::tools {
 
 /// The options of `gossamer codecs`.
 struct CodecsOptions {
   std::vector<std::string> codecs;  ///< specs; empty: every codec with its defaults
-  std::vector<std::string> inputs;  ///< recordings, one per rank; empty: normal values
+  std::vector<std::string> inputs;  ///< files, one per rank; empty: normal values
   std::uint64_t at_least = 0;       ///< recorded tensors with fewer elements are left out
   std::uint64_t count = 4U << 20U;  ///< number of normal values
   int ranks = 8;                    ///< of the ring for which traffic is predicted

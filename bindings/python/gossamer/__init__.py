@@ -7,9 +7,13 @@ with gossamer.Comm("codec=topk:ratio=0.01") as comm:  # under torchrun, mpirun o
     weight.allreduce(gradient, op="mean")             # in place, on all ranks
 """
 
+from ._comparison.compare import compare_codecs
+from ._comparison.table import CodecTable
+from ._comparison.trial import CodecFigures
 from ._core.communicator import Comm, Neighbours, ShardedTensor, Stats, Step, Tensor
 from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library
+from ._core.own_codecs import Chunk, register_codec
 from ._core.pickles import name_modules as _name_modules
 from ._core.pool import Pool
 from ._core.report import Report
@@ -22,6 +26,9 @@ __version__ = _c_library.goss_version().decode()
 
 __all__ = [
     "ArgumentError",
+    "Chunk",
+    "CodecFigures",
+    "CodecTable",
     "Comm",
     "Error",
     "Neighbours",
@@ -36,6 +43,8 @@ __all__ = [
     "Tensor",
     "TimeoutError",
     "codecs",
+    "compare_codecs",
+    "register_codec",
     "topologies",
 ]
 
@@ -49,7 +58,7 @@ def _names(function: str) -> list[str]:
 
 
 def codecs() -> list[str]:
-    """Returns the names of all codecs."""
+    """Returns the names of the built-in codecs."""
     return _names("goss_codec_name")
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
 from . import library as _library
+from . import own_codecs
 from .arrays import DTYPES, FLOATS, View, expect_like, flat_memory, form_like, is_staged_tensor, memory_of, view
 from .closing import Closing
 from .config import encoded, read_value
@@ -868,6 +869,9 @@ class ShardedTensor(Tensor):
 @atexit.register
 def _close_all() -> None:
     # A program that ends by an exception must not say farewell: the other ranks are to hear that it has failed.
-    if getattr(sys, "last_type", None) is None:
-        for comm in reversed(list(_open_communicators)):
-            comm.close()
+    try:
+        if getattr(sys, "last_type", None) is None:
+            for comm in reversed(list(_open_communicators)):
+                comm.close()
+    finally:
+        own_codecs.unregister_all()

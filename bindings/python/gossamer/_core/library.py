@@ -132,6 +132,8 @@ goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats);
 goss_status goss_comm_report(goss_comm* comm, goss_format format, char* text, size_t capacity);
 goss_status goss_codec_apply(const char* codec, const float* in, float* out, int ndim, const size_t* dims,
                              uint64_t seed, size_t* payload_bytes);
+goss_status goss_codec_register(const goss_codec* codec);
+void goss_codec_unregister(const char* name);
 """
 
 AllGather = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_size_t)
@@ -185,6 +187,39 @@ class Stats(ctypes.Structure):
         ("wait_seconds", ctypes.c_double),
         ("residual_norm", ctypes.c_double),
         ("device_seconds", ctypes.c_double),
+    ]
+
+
+class Chunk(ctypes.Structure):
+    """goss_chunk"""
+
+    _fields_ = [
+        ("struct_size", ctypes.c_size_t),
+        ("offset", ctypes.c_size_t),
+        ("count", ctypes.c_size_t),
+        ("capacity", ctypes.c_size_t),
+        ("seed", ctypes.c_uint64),
+        ("dims", ctypes.POINTER(ctypes.c_size_t)),
+        ("ndim", ctypes.c_int),
+    ]
+
+
+_CALLBACK = ctypes.c_void_p, ctypes.c_void_p, ctypes.POINTER(Chunk), ctypes.c_void_p  # the result, and three arguments
+Encode = ctypes.CFUNCTYPE(*_CALLBACK, ctypes.c_void_p, ctypes.POINTER(ctypes.c_size_t))
+Decode = ctypes.CFUNCTYPE(*_CALLBACK, ctypes.c_size_t, ctypes.c_void_p)
+
+
+class Codec(ctypes.Structure):
+    """goss_codec"""
+
+    _fields_ = [
+        ("struct_size", ctypes.c_size_t),
+        ("name", ctypes.c_char_p),
+        ("encode", Encode),
+        ("decode", Decode),
+        ("version", ctypes.c_char_p),
+        ("bits", ctypes.c_double),
+        ("context", ctypes.c_void_p),
     ]
 
 

@@ -32,7 +32,7 @@ def warn_for_job(comm: Comm, text: str, category: type[Warning] = UserWarning, s
         warnings.warn(text, category, stacklevel + 1)
 
 
-def _write(line: str) -> None:
+def write_line(line: str) -> None:
     """A line that cannot be written ends no job."""
     if sys.stderr is not None:
         with contextlib.suppress(OSError, ValueError):
@@ -42,7 +42,7 @@ def _write(line: str) -> None:
 def warn_of_idle_key(comm: Comm, key: str, why_not: str) -> None:
     """As the library does for the keys that it can judge."""
     if _speaks(comm) and comm.config_value("log") != "error":
-        _write(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
+        write_line(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
 
 
 def tell_of_checkpoint(comm: Comm, step: Optional[int], rank: int, host: str) -> None:
@@ -50,7 +50,7 @@ def tell_of_checkpoint(comm: Comm, step: Optional[int], rank: int, host: str) ->
     newcomer says nothing, since it gets the members' state."""
     if comm.rank >= 0 and _speaks(comm) and comm.config_value("log") != "error":
         resumes = "resumes" if step is None else f"resumes at step {step},"
-        _write(f"gossamer[{comm.rank}] info: {resumes} from the checkpoint of rank {rank} (host {host})\n")
+        write_line(f"gossamer[{comm.rank}] info: {resumes} from the checkpoint of rank {rank} (host {host})\n")
 
 
 def tell_of_own_checkpoint(comm: Comm, step: Optional[int] = None) -> None:

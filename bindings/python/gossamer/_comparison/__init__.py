@@ -1,0 +1,1 @@
+"""Compares codecs on a program's own gradients."""

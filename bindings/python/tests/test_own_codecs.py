@@ -1,0 +1,233 @@
+"""Codecs that a program registers: the two examples, and codecs that misbehave."""
+
+import contextlib
+import ctypes
+import os
+import pathlib
+import runpy
+import threading
+import unittest
+
+import numpy
+
+import gossamer
+from gossamer import Status
+from tests.ranks import run_processes, run_threads
+
+EXAMPLES = pathlib.Path(__file__).resolve().parents[3] / "examples/own_codec"
+BUILD = pathlib.Path(os.environ["GOSSAMER_LIBRARY"]).parent
+
+
+def setUpModule():
+    assert ctypes.CDLL(str(BUILD / "tests/libmy_bf16.so")).register_my_bf16() == 0
+    runpy.run_path(str(EXAMPLES / "ternary.py"))
+
+
+def normal(seed, count, dtype="float32"):
+    return numpy.random.default_rng(seed).standard_normal(count).astype(dtype)
+
+
+def distance(values, exact):
+    return numpy.linalg.norm(values - exact) / numpy.linalg.norm(exact)
+
+
+def as_halves(values, _chunk):
+    return values.astype("float16")
+
+
+def from_halves(payload, _chunk):
+    return numpy.frombuffer(payload, "float16")
+
+
+def sums(ranks, codec, count, calls=1, dtype="float32", config="", transport="inproc"):
+    """Returns the bytes of each rank's results. Each rank has the same values in all calls."""
+
+    def body(comm):
+        tensor = comm.tensor("t", normal(0, count, dtype), codec=codec)
+        return b"".join(tensor.allreduce(normal(comm.rank, count, dtype)).tobytes() for _ in range(calls))
+
+    return run_threads(ranks, body, f"node=off log=error {config}", transport)
+
+
+def errors_of(ranks, codec, calls=1):
+    """No rank closes its communicator before all ranks have returned from their calls."""
+    all_are_back = threading.Barrier(ranks, timeout=60)
+
+    def body(comm):
+        tensor = comm.tensor("t", normal(0, 5000), codec=codec)
+        try:
+            for _ in range(calls):
+                tensor.allreduce(normal(comm.rank, 5000))
+        except gossamer.Error as error:
+            return error
+        finally:
+            all_are_back.wait()
+        return None
+
+    return run_threads(ranks, body, "node=off log=error timeout=170", "tcp")
+
+
+class TheExampleInC(unittest.TestCase):
+    def test_gives_the_bits_of_the_built_in_codec(self):
+        for ranks in range(1, 9):
+            for count in 0, 1, 7, 1009, 20011:
+                with self.subTest(ranks=ranks, count=count):
+                    self.assertEqual(sums(ranks, "my_bf16:ef=off", count), sums(ranks, "bf16", count))
+
+    def test_gives_these_bits_with_error_feedback_in_all_types_and_by_tcp(self):
+        for dtype in "float16", "float32", "float64":
+            for config, transport in ("", "inproc"), ("topology=torus:2x2", "inproc"), ("", "tcp"):
+                with self.subTest(dtype=dtype, config=config, transport=transport):
+                    how = 3001, 3, dtype, config, transport
+                    self.assertEqual(sums(4, "my_bf16", *how), sums(4, "bf16:ef=on", *how))
+
+    def test_gives_these_bits_for_a_tensor_of_many_chunks(self):
+        self.assertEqual(sums(3, "my_bf16:ef=off", 3_000_017), sums(3, "bf16", 3_000_017))
+
+    def test_gives_these_bits_under_choco_and_in_outer_steps(self):
+        def body(comm):
+            model = normal(0, 3001)
+            tensor = comm.tensor("t", model)
+            for step in range(6):
+                model += normal(10 * step + comm.rank, model.size)
+                tensor.mix(model)
+            return model.tobytes()
+
+        for config in "mixing=choco:gamma=0.5 topology=ring", "mixing=mean outer=nesterov every=2":
+            with self.subTest(config):
+                own, built_in = (run_threads(5, body, f"node=off {config} codec={x}") for x in ("my_bf16", "bf16:ef=on"))
+                self.assertEqual(own, built_in)
+
+
+class TheExampleInPython(unittest.TestCase):
+    def test_agrees_on_all_ranks_and_error_feedback_delivers_the_sum(self):
+        for ranks in 2, 3, 8:
+            results = sums(ranks, "ternary", 2003, calls=60)
+            self.assertEqual(len(set(results)), 1)
+            calls = numpy.frombuffer(results[0], "float32").reshape(60, -1)
+            exact = sum(normal(rank, 2003) for rank in range(ranks))
+            self.assertGreater(distance(calls[0], exact), 0.3)
+            self.assertLess(distance(calls.mean(axis=0), exact), 0.1)
+
+    def test_resumes_from_a_saved_state(self):
+        def body(comm):
+            tensor = comm.tensor("t", normal(0, 2003))
+            tensor.allreduce(normal(comm.rank, 2003))
+            state = tensor.save()
+            unbroken = tensor.allreduce(normal(comm.rank, 2003))
+            tensor.close()
+            tensor = comm.tensor("t", normal(0, 2003))
+            tensor.load(state)
+            self.assertEqual(tensor.allreduce(normal(comm.rank, 2003)).tobytes(), unbroken.tobytes())
+
+        run_threads(3, body, "node=off codec=ternary")
+
+    def test_trains_under_ddp(self):
+        program = f"import sys, runpy; sys.path.append({str(EXAMPLES)!r}); runpy.run_module('train')"
+        first, second = run_processes(2, program)
+        self.assertEqual((first.returncode, second.returncode), (0, 0), first.stderr + second.stderr)
+        self.assertRegex(first.stdout, r"learnt, with \d\d? times fewer bytes")
+
+
+class Registration(unittest.TestCase):
+    def test_takes_the_place_of_no_built_in_codec(self):
+        for name in "bf16", "auto":
+            with self.assertRaisesRegex(gossamer.ArgumentError, f"take another name, such as my_{name}"):
+                gossamer.register_codec(name, as_halves, from_halves)
+
+    def test_refuses_what_no_spec_can_name(self):
+        for name in "", "a b", "a:b", "8bit", "é", "a" * 65:
+            with self.assertRaisesRegex(gossamer.ArgumentError, "is no name for a codec"):
+                gossamer.register_codec(name, as_halves, from_halves)
+
+    def test_tells_the_functions_of_their_chunk(self):
+        chunks = []
+        gossamer.register_codec("seeing", lambda x, chunk: chunks.append(chunk) or as_halves(x, chunk), from_halves)
+        matrix = numpy.ones((30, 41), "float32")
+        run_threads(3, lambda comm: comm.tensor("t", matrix).allreduce(matrix.copy()), "node=off codec=seeing")
+        self.assertEqual({each.shape for each in chunks}, {(30, 41)})
+        self.assertEqual({at for each in chunks for at in range(each.offset, each.offset + each.count)}, {*range(1230)})
+        self.assertEqual(len({each.seed for each in chunks}), len(chunks))
+
+
+class AStrangersCodec(unittest.TestCase):
+    def test_fails_on_all_ranks_with_the_text_of_an_exception_on_one_rank(self):
+        for role, function in ("encode", as_halves), ("decode", from_halves):
+            causes = [KeyError("no table for this shape")]
+
+            def failing(*arguments, function=function, causes=causes):
+                with contextlib.suppress(IndexError):
+                    raise causes.pop()
+                return function(*arguments)
+
+            gossamer.register_codec("failing", **{"encode": as_halves, "decode": from_halves, role: failing})
+            for error in errors_of(4, "failing"):
+                self.assertIn(f"codec failing has failed in {role}: KeyError: 'no table for this shape'", str(error))
+
+    def test_is_told_of_wrong_results(self):
+        for encode, decode, words in [
+            (lambda *_: None, from_halves, "encode has returned NoneType"),
+            (as_halves, lambda *_: [1.0, 2.0], "decode has returned 2 of float64"),
+            (as_halves, lambda _, chunk: numpy.full(chunk.count, numpy.nan), "has decoded finite values as NaN"),
+        ]:
+            gossamer.register_codec("wrong", encode, decode)
+            for error in errors_of(3, "wrong"):
+                self.assertIn(words, str(error))
+
+    def test_gives_a_mismatch_if_decoding_is_random(self):
+        gossamer.register_codec("noisy", as_halves, lambda *given: from_halves(*given) + numpy.random.rand())
+        errors = errors_of(3, "noisy")
+        self.assertIn(Status.MISMATCH, {each.status for each in errors})
+        for error in errors:
+            self.assertIn("codec noisy decodes a payload to other values", str(error))
+
+    def test_sends_the_values_in_place_of_a_payload_that_is_too_long(self):
+        gossamer.register_codec("long", lambda values, _: values.astype("float64"), lambda *_: 1 / 0, bits=1)
+        exact = sum(normal(rank, 700_001) for rank in range(3))
+        for result in sums(3, "long", 700_001):
+            self.assertLess(distance(numpy.frombuffer(result, "float32"), exact), 1e-6)
+
+    def test_is_named_if_its_residual_explodes(self):
+        gossamer.register_codec("overshooting", lambda x, _: 3 * x, lambda x, _: numpy.frombuffer(x, "float32"))
+        for error in errors_of(3, "overshooting", calls=30):
+            self.assertIn("codec overshooting lets the residual explode", str(error))
+
+    def test_is_not_blamed_for_a_residual_that_only_piles_up(self):
+        gossamer.register_codec("silent", lambda *_: b"", lambda _, chunk: numpy.zeros(chunk.count))
+        self.assertEqual(errors_of(2, "silent", calls=2500), [None, None])
+
+
+PROGRAM = """
+import os, sys, time, numpy, gossamer
+
+def encode(values, chunk):
+    time.sleep(0.01)
+    return values.astype("float16")
+
+version = os.environ["RANK"] if sys.argv[1] == "versions" else "1"
+gossamer.register_codec("slow", encode, lambda payload, _: numpy.frombuffer(payload, "float16"), version=version)
+comm = gossamer.Comm("codec=slow node=off progress=thread timeout=170")
+arrays = {str(number): numpy.ones(5000, "float32") for number in range(8)}
+tensors = comm.tensors(arrays)
+requests = [tensors[name].iallreduce(array) for name, array in arrays.items()]
+if sys.argv[1] == "raises":
+    raise RuntimeError("the program's own")
+if sys.argv[1] == "drops":
+    del requests, tensors, comm
+elif sys.argv[1] != "ends":
+    for request in requests:
+        request.wait()
+    assert all((each == comm.size).all() for each in arrays.values())
+"""
+
+
+class Processes(unittest.TestCase):
+    def test_with_other_versions_get_a_mismatch(self):
+        for ended in run_processes(2, PROGRAM, ["versions"]):
+            self.assertEqual(ended.returncode, 1)
+            self.assertIn("another version of codec slow", ended.stderr)
+
+    def test_end_while_the_progress_thread_calls_python(self):
+        for way, code in ("waits", 0), ("ends", 0), ("drops", 0), ("raises", 1):
+            for ended in run_processes(2, PROGRAM, [way], seconds=120):
+                self.assertEqual(ended.returncode, code, f"{way}: {ended.stderr}")

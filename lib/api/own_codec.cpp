@@ -1,0 +1,250 @@
+#include "lib/api/own_codec.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <mutex>
+#include <utility>
+
+#include "base/error.hpp"
+#include "base/number.hpp"
+#include "compress/kernels/kernels.hpp"
+#include "lib/state/saved_state.hpp"
+
+namespace gossamer {
+namespace {
+
+/// Tells a residual that feeds on itself from a residual that only follows large gradients. A rank's residual also has
+/// errors of other ranks' values, so a large residual alone proves nothing.
+class ResidualWatch {
+ public:
+  void add_error(double squares) noexcept { squares_ += squares; }
+
+  /// Ends the last call. Returns by which factor the residual has exploded, or 0.
+  double begin_call(double gradient_norm, const StepContext& context) noexcept {
+    const double residual =
+        std::sqrt(std::exchange(squares_, 0)) / static_cast<double>(std::exchange(scale_, context.input_scale));
+    const bool has_grown = last_ > 0 && residual > last_;
+    rises_ = has_grown ? rises_ + 1 : 0;
+    if (!has_grown) start_ = residual;
+    last_ = residual;
+    largest_gradient_ = std::max(largest_gradient_, gradient_norm);
+    const bool explodes =
+        rises_ >= kRises && residual > kGrowth * start_ && residual > kGrowth * context.ranks * largest_gradient_;
+    // A codec that only delays values lets the residual grow by at most a gradient in a call.
+    return explodes && residual > 2.0 * rises_ * context.ranks * largest_gradient_ ? residual / start_ : 0;
+  }
+
+ private:
+  static constexpr int kRises = 4;
+  static constexpr double kGrowth = 1000;
+
+  double squares_ = 0;  // The encoder has made these errors in this call.
+  float scale_ = 1;
+  double last_ = 0;
+  double start_ = 0;  // The residual has grown in each of the `rises_` calls since it had this norm.
+  int rises_ = 0;
+  double largest_gradient_ = 0;
+};
+
+/// Payload: u32 hash of the name and the version, whose lowest bit says that the values follow raw; u32 checksum of the
+/// values as the sender has decoded them; the body.
+class OwnCodec final : public Codec {
+ public:
+  OwnCodec(std::shared_ptr<CodecDefinition> definition, const Shape& shape, bool has_error_feedback)
+      : definition_(std::move(definition)), dims_(shape.dims), watches_(has_error_feedback) {
+    const std::string words = sentence(definition_->name, " ", definition_->version, " ", definition_->given.bits);
+    identity_ = static_cast<std::uint32_t>(fnv1a(words.data(), words.size()) >> 8) & ~kIsRaw;
+  }
+
+  [[nodiscard]] std::string_view name() const noexcept override { return definition_->name; }
+  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
+  void reset() override { watch_ = {}; }
+  [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override {
+    return sizeof(Header) + count * sizeof(float);
+  }
+  [[nodiscard]] std::size_t typical_payload(std::size_t count) const noexcept override {
+    return sizeof(Header) +
+           static_cast<std::size_t>(std::ceil(static_cast<double>(count) * definition_->given.bits / 8));
+  }
+  [[nodiscard]] std::size_t budgeted_payload(std::size_t count) const noexcept override {
+    return typical_payload(count);
+  }
+  [[nodiscard]] bool surveys() const noexcept override { return false; }
+
+  void condition(Chunk gradient, const StepContext& context) override {
+    if (!watches_) return;
+    is_watched_ = true;
+    const double growth = watch_.begin_call(std::sqrt(kernels::sum_of_squares(gradient.floats())), context);
+    if (growth == 0) return;
+    refuse(sentence("lets the residual explode, which has grown ", fixed(growth, 0),
+                    " times: error feedback needs a codec whose error is well below its input. Take more bits, or ",
+                    name(), ":ef=off"));
+  }
+  void begin(Chunk /*tensor*/, const StepContext& context) override { random_ = context.own; }
+
+  Bytes encode(Chunk chunk, MutableBytes slot) override {
+    Bytes body = std::as_bytes(chunk.floats());
+    const bool is_raw = chunk.count == 0 || !call_encode(chunk);
+    std::span<const float> decoded = chunk.floats();
+    if (!is_raw) {
+      decoded = call_decode(chunk);
+      body = last_body();
+      if (!kernels::all_finite(decoded)) refuse("has decoded finite values as NaN or Inf");
+      if (is_watched_) watch_.add_error(squared_distance(decoded, chunk.floats()));
+    }
+    ByteWriter writer(slot);
+    writer.put(Header{identity_ | (is_raw ? kIsRaw : 0), is_raw ? checksum(decoded) : decoded_checksum_});
+    writer.put_bytes(body);
+    return writer.written();
+  }
+
+  void accumulate(Bytes payload, float scale, Chunk out) const override {
+    ByteReader reader(payload);
+    const auto header = reader.get<Header>();
+    const Bytes body = reader.take(reader.remaining());
+    if ((header.identity & ~kIsRaw) != identity_) {
+      fail(Status::mismatch, "another rank has another version of codec ", name(), " than '", definition_->version,
+           "', or other bits: register the same codec on all ranks");
+    }
+    const bool is_raw = (header.identity & kIsRaw) != 0;
+    if (is_raw ? body.size() != out.count * sizeof(float) : body.size() > out.count * sizeof(float)) {
+      fail(Status::corrupt, "a payload of ", out.count, " values of codec ", name(), " has ", body.size(), " bytes");
+    }
+    const std::span<const float> values = is_raw ? raw_values(body) : decoded_values(body, out);
+    if (header.checksum != decoded_checksum_) {
+      fail(Status::mismatch, "codec ", name(), " decodes a payload to other values than it did on the sender: decode ",
+           "must depend on nothing but its arguments, and give the same bits on all hosts");
+    }
+    const std::span<float> sums = out.floats();
+    for (std::size_t i = 0; i < sums.size(); ++i) sums[i] += scale * values[i];
+  }
+
+ private:
+  struct Header {
+    std::uint32_t identity;
+    std::uint32_t checksum;
+  };
+  static constexpr std::uint32_t kIsRaw = 1;
+  static constexpr std::size_t kPadding = 64;  // Libraries for bit streams work on whole words, and so beyond the end.
+
+  static std::uint32_t checksum(std::span<const float> values) noexcept {
+    return static_cast<std::uint32_t>(checksum_of(std::as_bytes(values)));
+  }
+  static double squared_distance(std::span<const float> one, std::span<const float> other) noexcept {
+    std::array<float, 1024> differences;
+    double squares = 0;
+    for (std::size_t at = 0; at < one.size(); at += differences.size()) {
+      const std::size_t count = std::min(differences.size(), one.size() - at);
+      for (std::size_t i = 0; i < count; ++i) differences[i] = one[at + i] - other[at + i];
+      squares += kernels::sum_of_squares({differences.data(), count});
+    }
+    return squares;
+  }
+
+  [[noreturn]] void refuse(std::string_view words) const { fail(Status::argument, "codec ", name(), " ", words); }
+
+  [[nodiscard]] goss_chunk described(Chunk chunk) const noexcept {
+    return {sizeof(goss_chunk),
+            chunk.offset,
+            chunk.count,
+            chunk.count * sizeof(float),
+            0,
+            dims_.data(),
+            static_cast<int>(dims_.size())};
+  }
+
+  template <typename Callback>
+  void call(const char* what, const Callback& callback) const {
+    const std::shared_lock lock(definition_->mutex);
+    if (definition_->is_withdrawn) refuse("is no longer registered");
+    std::string words;
+    try {
+      const char* const error = callback(definition_->given);
+      if (error == nullptr) return;
+      words = error;
+    } catch (const std::exception& error) {
+      words = error.what();
+    }
+    refuse(sentence("has failed in ", what, ": ", words));
+  }
+
+  /// Returns whether the body is in body_. Otherwise it is too long.
+  bool call_encode(Chunk chunk) {
+    goss_chunk about = described(chunk);
+    const std::array<std::uint32_t, 4> words = random_.words(chunk.offset);
+    about.seed = std::uint64_t{words[0]} << 32 | words[1];
+    make_room(chunk.count);
+    body_bytes_ = SIZE_MAX;
+    call("encode", [&](const goss_codec& codec) {
+      return codec.encode(codec.context, &about, chunk.floats().data(), body_.data(), &body_bytes_);
+    });
+    if (body_bytes_ == SIZE_MAX) refuse("has not set *bytes in encode");
+    return body_bytes_ <= about.capacity;
+  }
+
+  /// Decodes body_.
+  std::span<const float> call_decode(Chunk chunk) const {
+    const goss_chunk about = described(chunk);
+    const std::span<float> values = std::span(decoded_).first(chunk.count);
+    std::ranges::fill(values, 0.0F);
+    std::fill_n(&body_[body_bytes_], kPadding, std::byte{0});
+    call("decode", [&](const goss_codec& codec) {
+      return codec.decode(codec.context, &about, body_.data(), body_bytes_, values.data());
+    });
+    decoded_checksum_ = checksum(values);
+    decoded_chunk_ = {chunk.offset, chunk.count};
+    return values;
+  }
+
+  /// A rank mostly decodes its own payload next, whose values it has already.
+  std::span<const float> decoded_values(Bytes body, Chunk chunk) const {
+    if (decoded_chunk_ == std::pair(chunk.offset, chunk.count) && body.size() == body_bytes_ &&
+        std::memcmp(body.data(), body_.data(), body_bytes_) == 0) {
+      return std::span(decoded_).first(chunk.count);
+    }
+    make_room(chunk.count);
+    body_bytes_ = body.size();
+    std::ranges::copy(body, body_.begin());
+    return call_decode(chunk);
+  }
+
+  std::span<const float> raw_values(Bytes body) const {
+    make_room(body.size() / sizeof(float));
+    const std::span<float> values = std::span(decoded_).first(body.size() / sizeof(float));
+    std::ranges::copy(body, std::as_writable_bytes(values).begin());
+    decoded_checksum_ = checksum(values);
+    return values;
+  }
+
+  /// Forgets the last payload.
+  void make_room(std::size_t count) const {
+    decoded_chunk_.reset();
+    body_.resize(std::max(body_.size(), count * sizeof(float) + kPadding));
+    decoded_.resize(std::max(decoded_.size(), count + kPadding / sizeof(float)));
+  }
+  [[nodiscard]] Bytes last_body() const noexcept { return Bytes(body_).first(body_bytes_); }
+
+  std::shared_ptr<CodecDefinition> definition_;
+  std::vector<std::size_t> dims_;
+  std::uint32_t identity_ = 0;
+  RandomStream random_;
+  bool watches_;
+  bool is_watched_ = false;  // Only all-reduces show their gradients.
+  ResidualWatch watch_;
+
+  // The callbacks write only into these buffers, which have the last payload and its values.
+  mutable std::vector<std::byte> body_;
+  mutable std::size_t body_bytes_ = 0;
+  mutable std::vector<float> decoded_;
+  mutable std::uint32_t decoded_checksum_ = 0;
+  mutable std::optional<std::pair<std::size_t, std::size_t>> decoded_chunk_;
+};
+
+}  // namespace
+
+std::unique_ptr<Codec> make_own_codec(std::shared_ptr<CodecDefinition> definition, const Shape& shape,
+                                      bool has_error_feedback) {
+  return std::make_unique<OwnCodec>(std::move(definition), shape, has_error_feedback);
+}
+
+}  // namespace gossamer

@@ -1,0 +1,109 @@
+"""gradient_files_check.py GOSSAMER: `gossamer codecs --input` reads what NumPy and safetensors write.
+
+The oracle is the command's result for the same values as plain float32. The files in gradient_files/ are by NumPy 1.24
+and safetensors, and have values(): the fuzzer starts from them, too.
+"""
+
+import json
+import pathlib
+import pickle
+import subprocess
+import sys
+import tempfile
+import unittest
+import zipfile
+
+import numpy
+
+GOSSAMER = sys.argv.pop(1)
+SAMPLES = pathlib.Path(__file__).with_name("gradient_files")
+
+
+def values():
+    """Floats of 8 bits hold these values exactly."""
+    places = numpy.arange(3 * 7 * 53)
+    return ((places * places % 7 - 3) * 2.0 ** (places % 5)).reshape(3, 7, 53)
+
+
+def run(path):
+    """The errors of blocks and of low ranks depend on the order of the values, and on the shape."""
+    codecs = "--codec", "efsign:block=8", "--codec", "powersgd:rank=1"
+    return subprocess.run([GOSSAMER, "codecs", "--json", *codecs, "--input", path], capture_output=True, text=True)
+
+
+class Files(unittest.TestCase):
+    def setUp(self):
+        self.path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "my gradients"
+        self.plain = self.figures(self.saved(numpy.save, values().astype("float32")))
+
+    def saved(self, save, *arguments, **options):
+        with self.path.open("wb") as file:
+            save(file, *arguments, **options)
+        return self.path
+
+    def figures(self, path):
+        ended = run(path)
+        self.assertEqual(ended.returncode, 0, ended.stderr)
+        return [(each["ratio"], each["error"]) for each in json.loads(ended.stdout)["codecs"]]
+
+    def assert_refused(self, path, words):
+        ended = run(path)
+        self.assertEqual(ended.returncode, 1, ended.stderr)
+        self.assertIn(words, ended.stderr)
+
+    def test_the_oracle_sees_the_order(self):
+        self.assertNotEqual(self.figures(self.saved(numpy.save, values().T.reshape(values().shape))), self.plain)
+
+    def test_numpys_types_orders_and_archives(self):
+        for dtype in "<f2", ">f2", ">f4", "<f8", ">f8", "longdouble":
+            for order in "CF":
+                for save in numpy.save, numpy.savez, numpy.savez_compressed:
+                    with self.subTest(dtype=dtype, order=order, save=save.__name__):
+                        self.assertEqual(self.figures(self.saved(save, values().astype(dtype, order))), self.plain)
+
+    def test_later_versions_of_the_header(self):
+        for version in (2, 0), (3, 0):
+            self.assertEqual(self.figures(self.saved(numpy.lib.format.write_array, values(), version)), self.plain)
+
+    def test_the_samples(self):
+        samples = list(SAMPLES.iterdir())
+        self.assertEqual({each.suffix for each in samples}, {".npy", ".npz", ".safetensors"})
+        for path in samples:
+            self.assertEqual(self.figures(path), self.plain, path.name)
+
+    def test_arrays_without_floats_are_left_out_with_a_note(self):
+        path = self.saved(numpy.savez, step=7, weight=values(), empty=numpy.zeros((0, 3)))
+        self.assertEqual(self.figures(path), self.plain)
+        self.assertIn("left out 2 of 3 arrays; 'step' has integers", run(path).stderr)
+
+    def test_other_contents_get_their_cause(self):
+        def like_torch(file, _):
+            with zipfile.ZipFile(file, "w") as archive:
+                archive.writestr("archive/data.pkl", b"")
+
+        for save, contents, words in [
+            (numpy.save, numpy.arange(3), "has integers"),
+            (numpy.save, 1j * values(), "complex numbers"),
+            (numpy.save, {"weight": values()}, "Python's objects"),
+            (numpy.save, numpy.zeros(3, "f4,f4"), "records with named fields"),
+            (numpy.save, [numpy.nan], "NaN or Inf"),
+            (numpy.save, [1e300], "beyond float32"),
+            (numpy.savez, numpy.zeros(0), "has no values"),
+            (numpy.savetxt, [1.0], "unknown format"),
+            (lambda file, x: [numpy.save(file, x) for _ in range(2)], values(), "several arrays in a row"),
+            (lambda file, x: pickle.dump(x, file), values(), "is a pickle"),
+            (like_torch, None, "is a file of torch.save"),
+            (lambda *_: None, None, "is empty"),
+        ]:
+            with self.subTest(words):
+                self.assert_refused(self.saved(save, contents), words)
+
+    def test_a_file_that_was_cut_off_is_refused(self):
+        for sample in SAMPLES.iterdir():
+            whole = sample.read_bytes()
+            for size in 20, len(whole) // 2, len(whole) - 1:
+                self.path.write_bytes(whole[:size])
+                self.assert_refused(self.path, f"is no whole {sample.suffix.replace('.safe', 'safe')} file")
+
+
+unittest.main()

@@ -24,8 +24,11 @@ class Reservoir {
     std::uint64_t drawn = 0;
   };
 
+  /// Takes all pages at once. So the process does not grow later, and no deal waits for page faults.
   Reservoir(const PoolSpec& spec, const RandomStream& random)
-      : spec_(spec), places_(random, 0), draws_(random, 1), memory_(spec.capacity * spec.row_bytes) {}
+      : spec_(spec), places_(random, 0), draws_(random, 1), memory_(spec.capacity * spec.row_bytes) {
+    std::memset(memory_.bytes().data(), 0, memory_.bytes().size());
+  }
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   /// If the reservoir keeps the newest rows, row 0 is the oldest.

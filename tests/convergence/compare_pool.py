@@ -98,7 +98,8 @@ $rows << END
 {lines}END
         set terminal svg size 860,420 font "sans-serif,15" background "white"
         set border 3 linecolor "#666666"; set tics nomirror; set key bottom right; set style fill solid noborder
-        set xrange [0:*]; set xlabel "error over dense training's"; set yrange [{len(rows)} - 0.4:-0.6]; set ytics scale 0
+        set xrange [0:*]; set xlabel "error over dense training's"
+        set yrange [{len(rows)} - 0.4:-0.6]; set ytics scale 0
         set arrow from 1, graph 0 to 1, graph 1 nohead front dashtype 2 linecolor "#333333"
         plot $rows using 2:0:(0):2:($0 - 0.36):($0):ytic(1) with boxxyerror linecolor "#bbbbbb" title "without", \\
             $rows using 3:0:(0):3:($0):($0 + 0.36) with boxxyerror linecolor "#0072b2" title "with a pool"

@@ -69,7 +69,7 @@ class Gradients(unittest.TestCase):
     def test_give_the_same_figures_in_all_forms(self):
         array = steps(1)[0]["weight"].astype("float16")
         tensor = torch.from_numpy(array)
-        forms = array, [array, None], {"a": {"b": array}}, [[array]], numpy.asfortranarray(array), iter([tensor.double()])
+        forms = array, [array, None], {"a": {"b": array}}, [[array]], array.copy("F"), iter([tensor.double()])
         figures = {compare_codecs(each, "bf16", ranks=2, calls=2)[0][:7] for each in forms}
         self.assertEqual(len(figures), 1)
 

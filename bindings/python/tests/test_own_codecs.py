@@ -95,8 +95,8 @@ class TheExampleInC(unittest.TestCase):
 
         for config in "mixing=choco:gamma=0.5 topology=ring", "mixing=mean outer=nesterov every=2":
             with self.subTest(config):
-                own, built_in = (run_threads(5, body, f"node=off {config} codec={x}") for x in ("my_bf16", "bf16:ef=on"))
-                self.assertEqual(own, built_in)
+                start = f"node=off log=error {config} codec="
+                self.assertEqual(run_threads(5, body, start + "my_bf16"), run_threads(5, body, start + "bf16:ef=on"))
 
 
 class TheExampleInPython(unittest.TestCase):

@@ -32,7 +32,7 @@ class Pools(Ranks):
 
 
 class Pooled(Task):
-    """Before each deal a rank adds the last `given` of its samples. Until the first deal it has only its own samples."""
+    """Before each deal a rank adds its last `given` samples. Until the first deal it has only its own samples."""
 
     def __init__(self, task: Task, pools: Pools, given: int, drawn: int) -> None:
         super().__init__(task.ranks)
@@ -54,8 +54,8 @@ class Pooled(Task):
         self._recent.append(own)
         if not self._ahead:
             return own
-        pairs = zip(own, self._ahead, strict=True)
-        return [torch.cat([new[:, : SAMPLES - self._drawn], old[:, first : first + self._drawn]], 1) for new, old in pairs]
+        pairs, fresh = zip(own, self._ahead, strict=True), SAMPLES - self._drawn
+        return [torch.cat([new[:, :fresh], old[:, first : first + self._drawn]], 1) for new, old in pairs]
 
     def loss(self, weights: Weights, batch: Batch) -> torch.Tensor:
         return self._task.loss(weights, batch)

@@ -43,14 +43,16 @@ def _floats(name: str, array: Any) -> Any:
     return values
 
 
+def _step_of(given: Any) -> Step:
+    present = [(name, each) for name, each in _named(given) if each is not None and 0 not in each.shape]
+    return {name or "array": _floats(name, each) for name, each in present}
+
+
 def steps_of(gradients: Any) -> list[Step]:
     """A list of dicts, lists or modules has several steps. Everything else is one step."""
     given = list(gradients) if isinstance(gradients, Iterator) else gradients
     is_one_step = not isinstance(given, (list, tuple)) or any(each is None or _is_array(each) for each in given)
-    steps = [
-        {name or "array": _floats(name, each) for name, each in _named(step) if each is not None and 0 not in each.shape}
-        for step in ([given] if is_one_step else given)
-    ]
+    steps = [_step_of(each) for each in ([given] if is_one_step else given)]
     if not steps or not steps[0]:
         refuse("there are no gradients: call backward() first, and do not call zero_grad() before the comparison")
     shapes = [{name: each.shape for name, each in step.items()} for step in steps]

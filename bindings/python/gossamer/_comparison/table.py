@@ -65,6 +65,6 @@ class CodecTable(list[CodecFigures]):
     def __repr__(self) -> str:
         table = [_HEAD, *map(_cells, self)]
         widths = [max(map(len, column)) for column in zip(*table)]
-        aligns = str.ljust, str.rjust, str.rjust, str.rjust, str.rjust, str.ljust, str.rjust
-        lines = ["  ".join(align(*cell) for align, *cell in zip(aligns, row, widths)).rstrip() for row in table]
+        formats = [f"{side}{width}" for side, width in zip("<>>>><>", widths)]
+        lines = ["  ".join(map(format, row, formats)).rstrip() for row in table]
         return "\n".join([*lines, *(f"{each.codec} has failed: {each.failure}" for each in self if each.failure)])

@@ -50,7 +50,7 @@ class _Ring(contextlib.ExitStack):
         super().__init__()
         self._ranks, self._threads = range(ranks), self.enter_context(ThreadPoolExecutor(ranks))
         self.comms: dict[int, Comm] = {}
-        self.callback(self._on_all, lambda rank: rank in self.comms and self.comms[rank].close())
+        self.callback(self._on_all, self._close)
         self._config = " ".join(final_word(key, value) for key, value in {**_RING, "codec": codec}.items())
         self._like, self._blobs, self._gate = like, [b""] * ranks, threading.Barrier(ranks, timeout=600)
 
@@ -74,6 +74,10 @@ class _Ring(contextlib.ExitStack):
 
         self.comms[rank] = Comm(self._config, (rank, len(self._ranks), allgather))
         return self.comms[rank].tensors(self._like)
+
+    def _close(self, rank: int) -> None:
+        if rank in self.comms:
+            self.comms[rank].close()
 
     def _on_all(self, work: Callable[[int], Any]) -> list[Any]:
         """Raises the error of a rank that has failed by itself."""

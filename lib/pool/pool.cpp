@@ -49,7 +49,6 @@ Pool::Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec) : com
   {
     TeamCall call(team, CallHeader::Kind::pool);
     std::vector<DealHop> hops = deal_hops(team.rank, agree(call, random(0)));
-    share_ = static_cast<double>(spec.capacity) / static_cast<double>(hops.front().capacity());
     connect_further(call, peers_in(hops), "a pool needs connections beside those of the topology");
     dealer_.emplace(std::move(hops), random(1), team.engine->memory(), spec.row_bytes);
   }
@@ -245,7 +244,8 @@ void Pool::deal_anew(std::span<const SavedPool> states, const LoadedPools& all) 
     settle();
   }
   std::uint64_t& got = reservoir_->counts.got;
-  got = std::max(got, static_cast<std::uint64_t>(std::min(share_ * static_cast<double>(all.got), 0x1p63)));
+  const double stands_for = all.kept == 0 ? 1 : static_cast<double>(all.got) / static_cast<double>(all.kept);
+  got = std::max(got, static_cast<std::uint64_t>(std::min(stands_for * static_cast<double>(got), 0x1p63)));
 }
 
 }  // namespace gossamer

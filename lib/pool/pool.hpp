@@ -58,7 +58,6 @@ class Pool {
 
   Communicator& comm_;
   PoolSpec spec_;
-  double share_ = 0;  // This rank has this part of all capacity.
   std::optional<Reservoir> reservoir_;
   std::optional<Dealer> dealer_;
   std::optional<Hand> hand_;  // These rows wait for the next deal.

@@ -39,7 +39,9 @@ class Reservoir {
   void put(const std::byte* row) noexcept {
     std::size_t place = size_;
     if (size_ < spec_.capacity) {
-      ++size_;
+      // A sample from a smaller pool has only a part of the earlier rows, so it takes the same part of later rows.
+      const bool takes = spec_.keeps_newest || size_ == counts.got || places_.below(counts.got, counts.got) < size_;
+      place = takes ? size_++ : spec_.capacity;
     } else if (spec_.keeps_newest) {
       place = oldest_;
       oldest_ = oldest_ + 1 == size_ ? 0 : oldest_ + 1;

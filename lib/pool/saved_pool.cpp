@@ -59,6 +59,7 @@ void LoadedPools::add(const LoadedPools& more) {
   ranks = more.ranks;
   deals = more.deals;
   got += more.got;
+  kept += more.kept;
   unchanged += more.unchanged;
 }
 
@@ -66,7 +67,7 @@ LoadedPools LoadedPools::of(std::span<const SavedPool> states) {
   LoadedPools sum;
   for (const SavedPool& state : states) {
     const SavedPool::Header& header = state.header;
-    sum.add({1, hash_of_saver(header.rank), header.ranks, header.deals, header.got});
+    sum.add({1, hash_of_saver(header.rank), header.ranks, header.deals, header.got, header.kept});
   }
   return sum;
 }
@@ -81,8 +82,9 @@ LoadedPools LoadedPools::of_all(std::span<const LoadedPools> all) {
   }
   std::uint64_t savers = 0;
   for (std::uint64_t rank = 0; rank < sum.ranks; ++rank) savers += hash_of_saver(rank);
-  if (savers != sum.savers)
+  if (savers != sum.savers) {
     fail(Status::mismatch, "a state of the pool is loaded twice, and another is missing", kCure);
+  }
   return sum;
 }
 

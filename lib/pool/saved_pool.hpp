@@ -54,6 +54,7 @@ struct LoadedPools {
   std::uint64_t ranks = 0;
   std::uint64_t deals = 0;
   std::uint64_t got = 0;
+  std::uint64_t kept = 0;
   std::uint64_t unchanged = 0;  ///< So many ranks have only their own state, and the same PoolSpec as then.
 
  private:

@@ -67,6 +67,18 @@ class Rows(unittest.TestCase):
 
 
 class Ranks(unittest.TestCase):
+    def test_all_ranks_hear_of_a_bad_argument_on_one_rank(self):
+        def body(comm):
+            with self.assertRaisesRegex(gossamer.Error, "capacity is -1"):
+                comm.pool(numpy.zeros(2), capacity=comm.rank - 1)
+            pool = comm.pool(numpy.zeros(2), capacity=5)
+            state = pool.save()
+            with self.assertRaisesRegex(gossamer.Error, "a state is of type list"):
+                pool.load([state] if comm.rank == 1 else state)
+            pool.load(state)
+
+        run_threads(3, body, "timeout=60")
+
     def test_a_solver_gives_samples_and_gets_the_model(self):
         def body(comm):
             pool = comm.pool(torch.zeros(2), capacity=50 * comm.rank)

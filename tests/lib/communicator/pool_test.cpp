@@ -318,6 +318,25 @@ TEST_CASE("on other numbers of ranks a pool stays uniform over all times, or kee
   }
 }
 
+TEST_CASE("a pool that resumes with more capacity stays uniform over all times") {
+  const std::vector<State> states = on_ranks(2, "", [&](goss_comm* comm, std::size_t rank) {
+    const IdPool pool(comm, 1500);
+    pool.add(0, rank == 0 ? 60'000 : 0);
+    pool.deal();
+    return pool.save();
+  });
+  for (const std::size_t later : {std::size_t{20'000}, std::size_t{180'000}}) {
+    const Ids kept = sorted_union(on_ranks(4, "", [&](goss_comm* comm, std::size_t rank) {
+      const IdPool pool(comm, 1500);
+      ok(pool.load(joined(states, rank, 4)), "goss_pool_load");
+      pool.add(60'000, rank == 0 ? later : 0);
+      pool.deal();
+      return pool.kept();
+    }));
+    CHECK(is_uniform(kept, 60'000 + later));
+  }
+}
+
 TEST_CASE("the states in the format GOSSPOL1 open") {
   std::ifstream file(source_path("tests/compat/pool-GOSSPOL1.bin"), std::ios::binary);
   const std::string bytes(std::istreambuf_iterator<char>(file), {});

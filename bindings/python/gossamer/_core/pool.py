@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import itertools
 import operator
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from .closing import Closing
-from .errors import Error, Status, kind_of, refuse
+from .errors import ArgumentError, Error, Status, kind_of, refuse
 from .library import library
 from .requests import Request
 from .rows import Field
@@ -31,14 +32,14 @@ class Pool(Closing):
     PyTorch. `len(pool)` is the number of rows that this rank keeps."""
 
     def __init__(self, comm: Comm, row: Sequence[Any], capacity: int, keep: str) -> None:
-        if keep not in _KEEPS:
-            refuse(f"keep is {keep!r}: 'uniform' and 'newest' are known")
-        self._comm = comm
-        self._fields = [Field(each) for each in row]
-        self._ends = list(itertools.accumulate((each.bytes for each in self._fields), initial=0))
-        self._handle = ctypes.c_void_p()
-        arguments = self._ends[-1], _count("capacity", capacity), _KEEPS[keep], ctypes.byref(self._handle)
+        self._comm, self._handle = comm, ctypes.c_void_p()
+        with self._refused_by_all():
+            if keep not in _KEEPS:
+                refuse(f"keep is {keep!r}: 'uniform' and 'newest' are known")
+            self._fields, capacity = [Field(each) for each in row], _count("capacity", capacity)
         self._expect_same_fields()
+        self._ends = list(itertools.accumulate((each.bytes for each in self._fields), initial=0))
+        arguments = self._ends[-1], capacity, _KEEPS[keep], ctypes.byref(self._handle)
         comm._check(library.goss_pool_create(comm._handle, *arguments))
         comm._before_close.append(self.close)
 
@@ -92,9 +93,10 @@ class Pool(Closing):
     def load(self, *states: bytes) -> None:
         """Replaces the rows by saved rows. All ranks call this, and each saved state must go to exactly one rank. On
         another number of ranks, a rank passes several states or none."""
-        for state in states:
-            if not isinstance(state, (bytes, bytearray, memoryview)):
-                refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
+        with self._refused_by_all():
+            for state in states:
+                if not isinstance(state, (bytes, bytearray, memoryview)):
+                    refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
         joined = b"".join(states)
         self._comm._check(library.goss_pool_load(self._open(), joined, len(joined)))
 
@@ -108,6 +110,18 @@ class Pool(Closing):
         if not self._handle:
             refuse("the pool or its communicator is closed: make the call before close()")
         return self._handle
+
+    @contextlib.contextmanager
+    def _refused_by_all(self) -> Iterator[None]:
+        """If the block refuses an argument on one rank, the other ranks raise an error, too."""
+        try:
+            yield
+        except ArgumentError as error:
+            self._comm.allgather(str(error).encode(errors="replace"))
+            raise
+        for rank, words in enumerate(self._comm.allgather(b"")):
+            if words:
+                raise Error(Status.MISMATCH, f"rank {rank} has refused an argument for the pool: {words.decode()}")
 
     def _expect_same_fields(self) -> None:
         """The library compares only the sizes of the rows."""

@@ -570,7 +570,8 @@ if(NOT GOSSAMER_SANITIZE)
     add_mpi_test(transport_mpi.laws ${flavour} 4 ${laws} multiple whole)
   endforeach()
   if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
-    foreach(case multiple.close multiple.forget multiple.interrupt multiple.finally serialized.finalize single.raise)
+    foreach(case multiple.close multiple.forget multiple.interrupt multiple.finally serialized.finalize single.raise
+        single.codec)
       string(REPLACE . ";" arguments ${case})
       # A rank that raises must not make mpirun kill the other ranks.
       add_mpi_test(transport_mpi.mpi4py.${case} openmpi 3 sh -c "\"$@\" || true" sh env

@@ -58,6 +58,10 @@ void RoutedEndpoint::halt() noexcept {
   for (Endpoint* const endpoint : used_) endpoint->halt();
 }
 
+void RoutedEndpoint::announce_failure() noexcept {
+  for (Endpoint* const endpoint : used_) endpoint->announce_failure();
+}
+
 bool RoutedEndpoint::reads_peers_memory() const noexcept {
   return std::ranges::any_of(used_, &Endpoint::reads_peers_memory);
 }

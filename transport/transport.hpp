@@ -102,6 +102,8 @@ class Endpoint {
   /// and waits for no peer. Then only abandon(), describe() and the destructor are called. For endpoints that touch no
   /// buffer after abandon() there is nothing to do.
   virtual void halt() noexcept {}
+  /// Before halt(), if no control connection tells of the failure: lets the peers' transfers with this rank fail.
+  virtual void announce_failure() noexcept {}
   /// Whether a receive may read the sender's memory even after the sender has halted. The sender's program may have
   /// changed that memory by then. The answer stays the same from the last connect() on.
   [[nodiscard]] virtual bool reads_peers_memory() const noexcept { return false; }

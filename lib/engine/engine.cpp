@@ -217,9 +217,12 @@ bool Engine::publish_finished() {
 }
 
 /// The endpoint halts before a caller hears that its call has failed, since the caller may then free the call's
-/// buffers.
+/// buffers. Of a timeout the peers need not hear, since each peer has a timeout of its own.
 void Engine::halt_endpoint() noexcept {
-  if (!std::exchange(halted_, true)) endpoint_->halt();
+  if (std::exchange(halted_, true)) return;
+  const bool is_news = has_failed_.load() && fatal_failure_ && fatal_failure_->status != Status::timeout;
+  if (is_news && detector_ == nullptr) endpoint_->announce_failure();
+  endpoint_->halt();
 }
 
 // ---- Coroutines that wait ------------------------------------------------------------------------------------------

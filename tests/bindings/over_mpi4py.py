@@ -1,6 +1,6 @@
-"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL close|forget|finalize|raise|interrupt|finally
+"""transport=mpi through mpi4py:  mpirun -n 3 python3 over_mpi4py.py LEVEL ENDING
 
-The second argument says how the program ends. Each rank prints "ok"."""
+The program ends by close, forget, finalize, raise, interrupt, finally or codec. Each rank prints "ok"."""
 
 import atexit
 import signal
@@ -78,6 +78,14 @@ elif ending == "finally":
         left.iallreduce(own)  # The end of the program waits for this call, until rank 1 leaves.
     else:
         atexit.register(time.sleep, 6)
+elif ending == "codec":  # The codec fails on rank 1, which keeps its communicator.
+    gossamer.register_codec("own", lambda *_: bytes(1 // (comm.rank != 1)), lambda _, chunk: numpy.zeros(chunk.count))
+    try:
+        comm.tensor("t", values, codec="own").allreduce(values)
+        sys.exit("a sum has ended without rank 1")
+    except gossamer.Error as error:
+        assert "ZeroDivisionError" in str(error) if comm.rank == 1 else isinstance(error, gossamer.PeerError), error
+    ranks.Barrier()
 elif ending == "raise":
     if comm.rank == 0:
         sys.excepthook = lambda *_: print("ok")

@@ -45,6 +45,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override { linger_seconds_ = 0; }
+  void announce_failure() noexcept override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] std::string_view failure() const noexcept override { return failure_; }
@@ -68,7 +69,10 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void on_packet(int peer, const Head& head, Bytes piece) override { peer_of(peer).inbox.on_packet(head, piece); }
   bool awaits(int peer) override { return peer_of(peer).inbox.is_waiting(); }
   void on_sent(int peer) override { peer_of(peer).outbox.on_sent(); }
-  void on_farewell(int peer) override { leaving_.emplace_back(peer, Deadline::in(kLingerSeconds)); }
+  void on_farewell(int peer, bool has_failed) override {
+    const auto place = has_failed ? leaving_.begin() + static_cast<std::ptrdiff_t>(gone_) : leaving_.end();
+    leaving_.emplace(place, peer, Deadline::in(has_failed ? 0 : kLingerSeconds));
+  }
 
   Peer& peer_of(int rank);
   Status status_of_new_transfer(const Peer& peer);
@@ -160,6 +164,15 @@ void MpiEndpoint::abandon(Transfer& transfer) noexcept {
   const bool is_receive = transfer.handle != nullptr;
   is_receive ? peer.inbox.abandon(transfer) : peer.outbox.abandon(transfer);
   transfer.handle = nullptr;
+}
+
+void MpiEndpoint::announce_failure() noexcept {
+  const std::unique_lock lock = channel_.lock();
+  try {
+    if (!packets_.is_broken() && channel_.obstacle().empty()) packets_.say_farewell(true);
+  } catch (const std::exception&) {
+    // The peers then wait for their timeout.
+  }
 }
 
 Received MpiEndpoint::received_from(int peer) const noexcept {

@@ -9,7 +9,7 @@ namespace gossamer::mpi {
 namespace {
 
 constexpr std::uint64_t kFarewellOffset = UINT64_MAX;
-constexpr Head kFarewellHead{.offset = kFarewellOffset};
+constexpr std::uint64_t kFailedTag = 1;  // of a farewell
 
 }  // namespace
 
@@ -54,9 +54,10 @@ bool Packets::poll(PacketHandler* handler, bool block) {
   return has_moved;
 }
 
-void Packets::say_farewell() {
+void Packets::say_farewell(bool has_failed) {
   if (std::exchange(has_said_farewell_, true)) return;
-  for (const auto& [rank, peer] : peers_) send(rank, kFarewellHead, {});
+  for (const auto& [rank, peer] : peers_)
+    send(rank, {.tag = has_failed ? kFailedTag : 0, .offset = kFarewellOffset}, {});
 }
 
 void Packets::give_up() noexcept {
@@ -122,7 +123,7 @@ void Packets::hand_over(Peer& peer, PacketHandler* handler) {
     const Head head = packet.head();
     const Bytes piece = packet.long_piece.empty() ? Bytes(packet.front).subspan(sizeof head) : packet.long_piece;
     if (handler != nullptr && head.offset == kFarewellOffset) {
-      handler->on_farewell(peer.rank);
+      handler->on_farewell(peer.rank, head.tag == kFailedTag);
     } else if (handler != nullptr) {
       handler->on_packet(peer.rank, head, piece.first(head.bytes));
     }

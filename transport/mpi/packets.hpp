@@ -39,7 +39,7 @@ class PacketHandler {
   /// MPI has finished with the oldest packet to this peer. The handler may send further packets.
   virtual void on_sent(int peer) = 0;
   /// The peer sends nothing more.
-  virtual void on_farewell(int peer) = 0;
+  virtual void on_farewell(int peer, bool has_failed) = 0;
 };
 
 /// The traffic of one endpoint, as MPI sees it. A packet is a head and a piece. Heads have one MPI tag, and one receive
@@ -71,7 +71,7 @@ class Packets {
   /// Returns whether any request has completed. Without a handler the packets are dropped.
   bool poll(PacketHandler* handler, bool block);
   /// Sends the last packet to every peer. A second call does nothing.
-  void say_farewell();
+  void say_farewell(bool has_failed = false);
   /// Cancels the receives that wait for heads. Nothing may be called afterwards.
   void give_up() noexcept;
 

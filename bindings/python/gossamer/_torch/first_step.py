@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import warnings
 from collections.abc import Mapping
 from typing import Any
@@ -13,6 +12,7 @@ from .._core.communicator import Comm
 from .module_weights import ModuleWeights
 from .moments import mend_loaded_moments
 from .optimisers import parameters_of
+from .step_hook import StepHook
 
 
 class FirstStep:
@@ -31,9 +31,8 @@ class FirstStep:
         """When the training begins, and when it resumes."""
         self.close()
         self._checked.clear()
-        register = getattr(importlib.import_module("torch.optim.optimizer"), "register_optimizer_step_pre_hook", None)
-        if register is not None:
-            self._hooks = [register(self._before_step)]
+        if StepHook.is_possible():
+            self._hooks = [StepHook(self._before_step)]
         else:  # In PyTorch 1.13 the backward pass is the last thing before the step that takes a hook.
             trained = self._weights.selection.trained().values()
             hook = torch.utils.hooks.unserializable_hook(lambda _: self._before_any_step())
@@ -55,7 +54,7 @@ class FirstStep:
             self._before_step(optimiser)
 
     def _before_step(self, optimiser: torch.optim.Optimizer, *_: Any) -> None:
-        if _is_being_compiled() or id(optimiser) in self._checked:
+        if id(optimiser) in self._checked:
             return
         ours = {*map(id, self._weights.module.parameters()), *map(id, self._weights.optimisers.parameters())}
         if ours.isdisjoint(map(id, parameters_of(optimiser))):
@@ -89,8 +88,3 @@ class FirstStep:
 
     def _warn(self, text: str) -> None:
         warnings.warn(f"gossamer: the module of rank {self._comm.rank} {text}", RuntimeWarning, stacklevel=2)
-
-
-def _is_being_compiled() -> bool:
-    """`torch.compile` of an optimiser's step would trace the hook, too."""
-    return hasattr(torch, "compiler") and hasattr(torch.compiler, "is_compiling") and torch.compiler.is_compiling()

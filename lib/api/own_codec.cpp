@@ -13,37 +13,38 @@
 namespace gossamer {
 namespace {
 
-/// Tells a residual that feeds on itself from a residual that only follows large gradients. A rank's residual also has
-/// errors of other ranks' values, so a large residual alone proves nothing.
+/// Tells a residual that feeds on itself from a residual that only follows growing gradients. A residual can feed on
+/// itself only if the codec's error is larger than the codec's input.
 class ResidualWatch {
  public:
-  void add_error(double squares) noexcept { squares_ += squares; }
+  void add(double input_squares, double error_squares) noexcept {
+    input_squares_ += input_squares;
+    error_squares_ += error_squares;
+  }
 
   /// Ends the last call. Returns by which factor the residual has exploded, or 0.
-  double begin_call(double gradient_norm, const StepContext& context) noexcept {
+  double begin_call(const StepContext& context) noexcept {
+    const bool amplifies = error_squares_ > kAboveRounding * std::exchange(input_squares_, 0);
     const double residual =
-        std::sqrt(std::exchange(squares_, 0)) / static_cast<double>(std::exchange(scale_, context.input_scale));
+        std::sqrt(std::exchange(error_squares_, 0)) / static_cast<double>(std::exchange(scale_, context.input_scale));
     const bool has_grown = last_ > 0 && residual > last_;
     rises_ = has_grown ? rises_ + 1 : 0;
     if (!has_grown) start_ = residual;
     last_ = residual;
-    largest_gradient_ = std::max(largest_gradient_, gradient_norm);
-    const bool explodes =
-        rises_ >= kRises && residual > kGrowth * start_ && residual > kGrowth * context.ranks * largest_gradient_;
-    // A codec that only delays values lets the residual grow by at most a gradient in a call.
-    return explodes && residual > 2.0 * rises_ * context.ranks * largest_gradient_ ? residual / start_ : 0;
+    return amplifies && rises_ >= kRises && residual > kGrowth * start_ ? residual / start_ : 0;
   }
 
  private:
   static constexpr int kRises = 4;
   static constexpr double kGrowth = 1000;
+  static constexpr double kAboveRounding = 1.001;
 
-  double squares_ = 0;  // The encoder has made these errors in this call.
+  double input_squares_ = 0;  // The encoder has got these values in this call.
+  double error_squares_ = 0;
   float scale_ = 1;
   double last_ = 0;
   double start_ = 0;  // The residual has grown in each of the `rises_` calls since it had this norm.
   int rises_ = 0;
-  double largest_gradient_ = 0;
 };
 
 /// Payload: u32 hash of the name and the version, whose lowest bit says that the values follow raw; u32 checksum of the
@@ -71,10 +72,10 @@ class OwnCodec final : public Codec {
   }
   [[nodiscard]] bool surveys() const noexcept override { return false; }
 
-  void condition(Chunk gradient, const StepContext& context) override {
+  void condition(Chunk /*gradient*/, const StepContext& context) override {
     if (!watches_) return;
     is_watched_ = true;
-    const double growth = watch_.begin_call(std::sqrt(kernels::sum_of_squares(gradient.floats())), context);
+    const double growth = watch_.begin_call(context);
     if (growth == 0) return;
     refuse(sentence("lets the residual explode, which has grown ", fixed(growth, 0),
                     " times: error feedback needs a codec whose error is well below its input. Take more bits, or ",
@@ -90,7 +91,7 @@ class OwnCodec final : public Codec {
       decoded = call_decode(chunk);
       body = last_body();
       if (!kernels::all_finite(decoded)) refuse("has decoded finite values as NaN or Inf");
-      if (is_watched_) watch_.add_error(squared_distance(decoded, chunk.floats()));
+      if (is_watched_) watch_.add(kernels::sum_of_squares(chunk.floats()), squared_distance(decoded, chunk.floats()));
     }
     ByteWriter writer(slot);
     writer.put(Header{identity_ | (is_raw ? kIsRaw : 0), is_raw ? checksum(decoded) : decoded_checksum_});
@@ -229,7 +230,7 @@ class OwnCodec final : public Codec {
   std::uint32_t identity_ = 0;
   RandomStream random_;
   bool watches_;
-  bool is_watched_ = false;  // Only all-reduces show their gradients.
+  bool is_watched_ = false;  // Only all-reduces tell where a call begins.
   ResidualWatch watch_;
 
   // The callbacks write only into these buffers, which have the last payload and its values.

@@ -71,6 +71,12 @@ class Files(unittest.TestCase):
         for path in samples:
             self.assertEqual(self.figures(path), self.plain, path.name)
 
+    def test_safetensors_that_begin_like_an_archive(self):
+        whole = (SAMPLES / "float32.safetensors").read_bytes()
+        end, length = 8 + int.from_bytes(whole[:8], "little"), int.from_bytes(b"PK", "little")
+        self.path.write_bytes(length.to_bytes(8, "little") + whole[8:end].ljust(length) + whole[end:])
+        self.assertEqual(self.figures(self.path), self.plain)
+
     def test_arrays_without_floats_are_left_out_with_a_note(self):
         path = self.saved(numpy.savez, step=7, weight=values(), empty=numpy.zeros((0, 3)))
         self.assertEqual(self.figures(path), self.plain)

@@ -43,10 +43,10 @@ GradientFile parse_gradient_file(Bytes contents, MemoryCheck expect_memory) {
     read_as("recording of gradients", [&] { read_recording(contents, file); });
   } else if (text.starts_with("\x93NUMPY")) {
     read_as("whole .npy file", [&] { read_npy("array", contents, file); });
-  } else if (text.starts_with("PK")) {
-    read_as("whole .npz file", [&] { read_npz(contents, expect_memory, file); });
   } else if (text.size() > 8 && text[8] == '{' && text[7] == '\0') {
     read_as("whole safetensors file", [&] { read_safetensors(contents, file); });
+  } else if (text.starts_with("PK")) {  // The length of a header of safetensors may begin with these bytes, too.
+    read_as("whole .npz file", [&] { read_npz(contents, expect_memory, file); });
   } else {
     refuse_other_format(text);
   }

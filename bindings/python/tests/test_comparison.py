@@ -48,7 +48,7 @@ class Figures(unittest.TestCase):
 
     def test_do_not_depend_on_the_environment(self):
         plain = compare_codecs(steps(2), "int4", ranks=3, calls=2)[0]
-        with mock.patch.dict(os.environ, GOSSAMER_CODEC="bf16", GOSSAMER_TOPOLOGY="complete"):
+        with mock.patch.dict(os.environ, GOSSAMER_CODEC="bf16", GOSSAMER_MIN_COMPRESS="1000000"):
             self.assertEqual(compare_codecs(steps(2), "int4", ranks=3, calls=2)[0][:7], plain[:7])
 
 
@@ -81,6 +81,7 @@ class Gradients(unittest.TestCase):
             ({"a": numpy.nan * ones}, "'a' has NaN"),
             ({"a": ones.astype("int32")}, "'a' has int32"),
             ([{"a": ones}, {"b": ones}], "step 1 differs from step 0 in 'a'"),
+            (ones, "no array has 1024 values"),
             ("gradients.npz", "pass a module"),
         ]:
             with self.assertRaisesRegex(gossamer.ArgumentError, words):

@@ -196,6 +196,27 @@ class AStrangersCodec(unittest.TestCase):
         gossamer.register_codec("silent", lambda *_: b"", lambda _, chunk: numpy.zeros(chunk.count))
         self.assertEqual(errors_of(2, "silent", calls=2500), [None, None])
 
+    def test_is_not_blamed_for_the_growing_gradients_of_other_ranks(self):
+        def body(comm):
+            tensor = comm.tensor("t", normal(0, 5000))
+            for call in range(14):
+                tensor.allreduce(normal(comm.rank, 5000) * (1e-8 * 5**call if comm.rank != 2 else 0))
+
+        run_threads(4, body, "node=off codec=ternary")
+
+    def test_lets_ctrl_c_through(self):
+        program = """
+import signal, numpy, gossamer
+gossamer.register_codec("hit", lambda *_: signal.raise_signal(signal.SIGINT), print)
+signal.signal(signal.SIGINT, signal.default_int_handler)
+tensor = gossamer.Comm("codec=hit progress=polling").tensor("t", numpy.ones(5000, "float32"))
+try:
+    tensor.allreduce(numpy.ones(5000, "float32"))
+except KeyboardInterrupt:
+    print("interrupted")
+"""
+        self.assertEqual(run_processes(1, program)[0].stdout, "interrupted\n")
+
 
 PROGRAM = """
 import os, sys, time, numpy, gossamer

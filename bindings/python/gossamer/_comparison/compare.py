@@ -15,7 +15,7 @@ from .._core.library import library
 from .._core.news import write_line
 from .gradients import steps_of
 from .table import CodecTable
-from .trial import Trial
+from .trial import MIN_COMPRESS, Trial
 
 
 def _all_codecs() -> list[str]:
@@ -63,6 +63,8 @@ def compare_codecs(
     for spec in specs:
         _expect_known(spec)
     steps, progress, rows = steps_of(gradients), _Progress(), []
+    if all(each.size < MIN_COMPRESS for each in steps[0].values()):
+        refuse(f"no array has {MIN_COMPRESS} values, and smaller arrays travel uncompressed: join the arrays into one")
     for number, spec in enumerate(specs, 1):
         title = f"codec {number} of {len(specs)}, {spec}"
         rows.append(Trial(spec, steps, ranks).run(calls, lambda call: progress.show(f"{title}: call {call + 1}")))

@@ -17,9 +17,11 @@ from .._core.errors import ArgumentError, Error, PeerError, Status, check
 from .._core.library import library
 from .gradients import Step, gradients_of
 
+MIN_COMPRESS = 1024  # values, as by default
 # GOSSAMER_ variables must not change the comparison.
 _RING = {"transport": "inproc", "topology": "ring", "node": "off", "shortcuts": "off", "threads": "1", "log": "error"}
 _RING.update(progress="polling", on_failure="fail", granularity="tensor", nonfinite="error", timeout="600")
+_RING.update(min_compress=str(MIN_COMPRESS))
 _EXPLODED = 1e4  # gradients in the residual
 
 
@@ -93,7 +95,7 @@ def _speed(codec: str, step: Step) -> float:
     size, fastest = ctypes.c_size_t(), 0.0
     for _ in range(2):
         seconds = done = 0.0
-        for array in [each for each in step.values() if each.size >= 1024] or step.values():
+        for array in [each for each in step.values() if each.size >= MIN_COMPRESS]:
             dims, out = (ctypes.c_size_t * array.ndim)(*array.shape), array.copy()
             arrays, start = (array.ctypes.data, out.ctypes.data), time.thread_time()
             with contextlib.suppress(ArgumentError):

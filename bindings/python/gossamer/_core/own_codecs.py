@@ -11,6 +11,7 @@ from typing import Any, Callable, NamedTuple, Optional
 from . import library as _library
 from .errors import c_text, check, kind_of, refuse
 from .library import library
+from .signals import keep_interruption
 
 registered: dict[str, None] = {}  # The names are in the order of their registration.
 _kept: list[_library.Codec] = []  # Tensors may use the callbacks of a codec that has been replaced.
@@ -39,6 +40,8 @@ def _reporting(work: Callable[..., None]) -> Callable[..., Optional[int]]:
         try:
             work(chunk.contents, *arguments)
         except BaseException as error:
+            if not isinstance(error, Exception):
+                keep_interruption(error)
             own = [each for each in traceback.extract_tb(error.__traceback__) if each.filename != __file__]
             place = f" ({os.path.basename(own[0].filename)}, line {own[0].lineno})" if own else ""
             words = traceback.format_exception_only(type(error), error)[-1].strip() + place

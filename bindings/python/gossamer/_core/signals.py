@@ -44,6 +44,12 @@ def heed_ctrl_c() -> None:
         library.goss_set_interrupt(_is_asked)
 
 
+def keep_interruption(error: BaseException) -> None:
+    """For a callback, which cannot raise. The call raises the error when it has returned from the library."""
+    if _is_main_thread():
+        interruptions.append(error)
+
+
 def raise_interruption() -> None:
     """Raises what has interrupted a wait of the calling thread, if anything has."""
     if interruptions and _is_main_thread():

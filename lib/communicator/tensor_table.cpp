@@ -24,8 +24,9 @@ Cargo cargo_of(const TensorSlot& slot) noexcept {
   const Tensor& tensor = *slot.tensor;
   const bool is_compressed = std::string_view(tensor.codec_spec()) != "identity";
   const bool is_small = tensor.shape().count() < tensor.team().config.min_compress;
-  if (operation == "gossip")
+  if (operation == "gossip" || operation == "mean of the models") {
     return is_compressed || is_small || !slot.codec.empty() ? Cargo::other_mixes : Cargo::mixes;
+  }
   if (operation == "push" || operation == "pull") return Cargo::pushes;
   if (operation == "broadcast" || operation == "all-gather") return Cargo::other;
   if (is_compressed) return Cargo::compressed_sums;

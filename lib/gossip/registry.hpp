@@ -33,6 +33,7 @@ struct MixerSetup {
   const Topology& topology;
   int rank = 0;
   bool survives = false;  ///< neighbours may fail without ending the communicator (on_failure=continue)
+  bool has_outer_momentum = false;
 };
 
 /// The kind of method whose goss_mix is a round of messages between neighbours.

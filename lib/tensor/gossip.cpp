@@ -68,7 +68,7 @@ Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
     team.warn_once(sentence("the loaded state goes on with outer=", outer, ", which may not converge on topology ",
                             team.mixing_graph().spec(), ". Load the model without that state"));
   }
-  if (delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
+  if (delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape(), team.gossip.chooses_outer)) {
     team.warn_once(sentence("outer=", outer, " may not converge under mixing=", team.gossip.mixing, " with codec ",
                             plan.codec_spec(), ": the method delays the pull towards the neighbours, and momentum ",
                             "then overshoots. Take outer=none, or mixing=choco with int8"));

@@ -10,8 +10,8 @@ namespace gossamer {
 namespace {
 
 std::unique_ptr<Mixer> mixer_of(const Team& team, const MixingGraph& graph, const NeighbourExchange::Values& values) {
-  return make_mixer(team.gossip.mixing,
-                    {values.shape, values.codec, graph.topology, graph.vertex, team.config.survives});
+  return make_mixer(team.gossip.mixing, {values.shape, values.codec, graph.topology, graph.vertex, team.config.survives,
+                                         team.gossip.outer != "none"});
 }
 
 }  // namespace

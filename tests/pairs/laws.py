@@ -120,7 +120,8 @@ class Trial:
     # ---- A key that only observes changes no bit and no outcome ------------------------------------------------------
 
     def only_observes(self, trouble):
-        fields = "end bits" if self.is_repeatable else "end"
+        races_with_exchange = trouble is troubles.DEPARTURE and self.job["late"]  # The exchange may just have ended.
+        fields = "end bits" if self.is_repeatable and not races_with_exchange else "end"
         for timeout in _timeouts_for(trouble, self.job):
             script = dataclasses.replace(self.short, trouble=trouble, timeout=timeout)
             observed = self.run(self.job, script)

@@ -29,6 +29,18 @@ class Module(torch.nn.Module):
         return sum((parameter * gradient).sum() for parameter, gradient in self.pairs())
 
 
+class Optimizer(torch.optim.Optimizer):
+    """Applies the learner's update. That update has a momentum, so the optimiser must not pass for plain SGD."""
+
+    def __init__(self, parameters):
+        super().__init__(parameters, {"lr": 1})
+
+    @torch.no_grad()
+    def step(self):
+        for parameter in self.param_groups[0]["params"]:
+            parameter -= parameter.grad
+
+
 class TorchCall(calls.Call):
     """A subclass makes `self.wrapper`, the object of the class under test."""
 
@@ -37,7 +49,7 @@ class TorchCall(calls.Call):
     def __init__(self, learner, config, group):
         self.learner, self.steps = learner, 0
         self.module = Module(learner)
-        self.optimizer = torch.optim.SGD(self.module.parameters(), lr=1)
+        self.optimizer = Optimizer(self.module.parameters())
         self.wrapper = self.wrap(config, group)
         self.comm = self.wrapper.comm
 

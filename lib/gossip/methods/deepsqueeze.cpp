@@ -14,9 +14,11 @@ constexpr std::array kDeepsqueezeKeys = {
         "the consensus step size, in (0, 1]. auto: the first round measures the step size, and divergence halves it"},
 };
 
-/// The models stay about as far apart as the codec's error, since the compressed vectors do not shrink.
+/// The models stay about as far apart as the codec's error, since the compressed vectors do not shrink. An outer
+/// momentum keeps the models several times further apart.
 std::string warning_of_deepsqueeze(const MixerSetup& setup) {
-  if (!loses_more_than(0.05, setup.codec, setup.shape, kTypicalWeight)) return {};
+  const double most_loss = setup.has_outer_momentum ? 0.0125 : 0.05;
+  if (!loses_more_than(most_loss, setup.codec, setup.shape, kTypicalWeight)) return {};
   return sentence("mixing=deepsqueeze may not converge with codec ", setup.codec,
                   ", since the models stay as far apart as the codec's error: take int8 or fp16, or mixing=choco");
 }

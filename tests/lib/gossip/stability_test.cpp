@@ -80,6 +80,8 @@ TEST_CASE("an outer momentum is warned of beside a coarse compression, and outer
           gossip::mixed({mixing, "", "ring", more + "none"}, 4, 8));
   }
   CHECK(outcome_of({"choco", "int8", "ring", "outer=bmuf"}, 4, 1).warnings == "");
+  CHECK(outcome_of({"choco", "topk:ratio=0.3", "ring", "outer=bmuf"}, 4, 1).warnings != "");
+  CHECK(outcome_of({"deepsqueeze", "fp8", "ring", "outer=slowmo"}, 4, 1).warnings != "");
 }
 
 TEST_CASE("dcd and deepsqueeze name a codec that loses too much for them") {

@@ -64,11 +64,11 @@
     integer(c_size_t), intent(in) :: bytes
     ! Between these sizes glibc may or may not give a block a mapping of its own, which ends with the block.
     integer(c_size_t), parameter :: never_mapped = 2**17, always_mapped = 2**25
-    integer(c_size_t), parameter :: cached = 1032 ! Up to this size glibc first hands out seven blocks of its cache.
+    integer(c_size_t), parameter :: cached = 1032 ! Up to this size glibc first hands out other blocks that it has kept.
     type :: block
       integer(c_int8_t), allocatable :: bytes(:)
     end type
-    type(block), target :: blocks(8)
+    type(block), target :: blocks(32)
     integer(c_int8_t), target :: on_the_stack
     integer(c_intptr_t) :: address
     integer :: i, failure

@@ -56,7 +56,7 @@ ctest "${arguments[@]}" "$@" >"$log" 2>&1 || code=1
 
 # A sanitizer's report fails the run even if no test has noticed.
 for report in "$logs/$preset".report.*; do
-  [ -e "$report" ] || continue
+  grep -qsv "doesn't fully support makecontext" "$report" || continue  # The fibers tell the sanitizer of their stacks.
   echo "== A sanitizer has written ${report#"$root"/}"
   head -n 40 "$report"
   code=1

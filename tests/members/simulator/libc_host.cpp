@@ -60,7 +60,11 @@ SIMULATED FILE* fopen64(const char* /*path*/, const char* /*mode*/) {
   return nullptr;
 }
 
-SIMULATED int getrlimit(__rlimit_resource_t /*resource*/, rlimit* /*limit*/) noexcept {
+/// The address sanitizer asks for these limits before it can check any access.
+SIMULATED __attribute__((no_sanitize("address"))) int getrlimit(__rlimit_resource_t resource, rlimit* limit) noexcept {
+  if (resource == RLIMIT_CORE || resource == RLIMIT_STACK) {
+    return static_cast<int>(syscall(SYS_prlimit64, 0, resource, nullptr, limit));
+  }
   return result_of(-ENOSYS);
 }
 

@@ -133,6 +133,7 @@ SIMULATED int usleep(useconds_t microseconds) {
 
 /// The hosts are busy, so a yield costs a time slice. The engine then learns to sleep instead of spinning.
 SIMULATED int sched_yield() noexcept {
+  if (Thread::running() == nullptr) return static_cast<int>(syscall(SYS_sched_yield));
   Thread::running()->sleep(this_process().timeline.random.between(1ms, 3ms));
   return 0;
 }

@@ -220,7 +220,10 @@ bool Engine::publish_finished() {
 /// buffers. Of a timeout the peers need not hear, since each peer has a timeout of its own.
 void Engine::halt_endpoint() noexcept {
   if (std::exchange(halted_, true)) return;
-  const bool is_news = has_failed_.load() && fatal_failure_ && fatal_failure_->status != Status::timeout;
+  const bool is_news = [this] {
+    const Lock lock(mutex_);
+    return fatal_failure_ && fatal_failure_->status != Status::timeout;
+  }();
   if (is_news && detector_ == nullptr) endpoint_->announce_failure();
   endpoint_->halt();
 }

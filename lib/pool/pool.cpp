@@ -159,7 +159,9 @@ Task Pool::make_queued_deals(Call& call) {
 void Pool::take_arrived() {
   if (!has_dealt_ || !comm_.tensors().is_idle(*slot_)) return;
   has_dealt_ = false;
-  for_each_in_turn(dealer_->take_arrived(), [this](const std::byte* row) { reservoir_->put(row); });
+  dealer_->take_arrived([this](std::span<const Rows> rows) {
+    reservoir_->put([rows](const auto& visit) { for_each_in_turn(rows, visit); });
+  });
 }
 
 /// Afterwards no deal is under way. Throws `argument` if the program has a request.
@@ -227,7 +229,9 @@ void Pool::begin_anew(std::uint64_t deals) {
 }
 
 void Pool::restore(const SavedPool& own) {
-  for (std::size_t at = 0; at < own.kept.size(); at += spec_.row_bytes) reservoir_->put(&own.kept[at]);
+  reservoir_->put([&](const auto& visit) {
+    for (std::size_t at = 0; at < own.kept.size(); at += spec_.row_bytes) visit(&own.kept[at]);
+  });
   reservoir_->counts = {own.header.got, own.header.drawn};
 }
 

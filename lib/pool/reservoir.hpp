@@ -1,7 +1,11 @@
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <cstring>
+#include <span>
+#include <utility>
 
 #include "lib/engine/buffer.hpp"
 #include "lib/pool/chance.hpp"
@@ -36,20 +40,24 @@ class Reservoir {
     return at((oldest_ + row) % spec_.capacity);
   }
 
-  void put(const std::byte* row) noexcept {
-    std::size_t place = size_;
-    if (size_ < spec_.capacity) {
-      // A sample from a smaller pool has only a part of the earlier rows, so it takes the same part of later rows.
-      const bool takes = spec_.keeps_newest || size_ == counts.got || places_.below(counts.got, counts.got) < size_;
-      place = takes ? size_++ : spec_.capacity;
-    } else if (spec_.keeps_newest) {
-      place = oldest_;
-      oldest_ = oldest_ + 1 == size_ ? 0 : oldest_ + 1;
-    } else {
-      place = places_.below(counts.got + 1, counts.got);
-    }
-    ++counts.got;
-    if (place < spec_.capacity) std::memcpy(at(place), row, spec_.row_bytes);
+  /// for_each(visit) must call visit(row) for each new row, and the rows must outlive this call. The places of many
+  /// rows are drawn before the first of them is copied. So the cache misses overlap, and no branch depends on chance.
+  template <typename ForEach>
+  void put(const ForEach& for_each) {
+    std::array<std::pair<std::byte*, const std::byte*>, kCopiesAtOnce> copies;
+    std::size_t count = 0;
+    const auto copy_all = [&] {
+      for (const auto& [to, from] : std::span(copies).first(count)) __builtin_prefetch(to, 1);
+      for (const auto& [to, from] : std::span(copies).first(count)) std::memcpy(to, from, spec_.row_bytes);
+      count = 0;
+    };
+    for_each([&](const std::byte* row) {
+      const std::size_t place = std::min(next_place(), spec_.capacity);
+      copies[count] = {at(place), row};
+      count += place < spec_.capacity ? 1 : 0;
+      if (count == copies.size()) copy_all();
+    });
+    copy_all();
   }
   /// The reservoir must have rows.
   [[nodiscard]] const std::byte* draw() noexcept { return (*this)[draws_.below(size_, counts.drawn++)]; }
@@ -61,7 +69,23 @@ class Reservoir {
   Counts counts;
 
  private:
-  [[nodiscard]] std::byte* at(std::size_t place) const noexcept { return &memory_.bytes()[place * spec_.row_bytes]; }
+  static constexpr std::size_t kCopiesAtOnce = 64;
+
+  [[nodiscard]] std::byte* at(std::size_t place) const noexcept {
+    return memory_.bytes().data() + place * spec_.row_bytes;
+  }
+
+  /// Counts a new row, and returns its place. A place from the capacity on drops the row.
+  std::size_t next_place() noexcept {
+    const std::uint64_t before = counts.got++;
+    if (size_ < spec_.capacity) {
+      // A sample from a smaller pool has only a part of the earlier rows, so it takes the same part of later rows.
+      const bool takes = spec_.keeps_newest || size_ == before || places_.below(before, before) < size_;
+      return takes ? size_++ : spec_.capacity;
+    }
+    if (spec_.keeps_newest) return std::exchange(oldest_, oldest_ + 1 == size_ ? 0 : oldest_ + 1);
+    return places_.below(before + 1, before);
+  }
 
   PoolSpec spec_;
   Chance places_;

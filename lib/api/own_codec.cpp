@@ -1,14 +1,16 @@
 #include "lib/api/own_codec.hpp"
 
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <cmath>
+#include <cstring>
 #include <mutex>
 #include <utility>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "compress/kernels/kernels.hpp"
-#include "lib/state/saved_state.hpp"
 
 namespace gossamer {
 namespace {
@@ -46,6 +48,26 @@ class ResidualWatch {
   double start_ = 0;  // The residual has grown in each of the `rises_` calls since it had this norm.
   int rises_ = 0;
 };
+
+/// The words go into several hashes in turn, so that no multiplication waits for the one before.
+std::uint32_t checksum(std::span<const float> values) noexcept {
+  const auto mixed = [](std::uint64_t hash, std::uint64_t word) {
+    return std::rotl((hash ^ word) * 0x9e3779b97f4a7c15ULL, 29);
+  };
+  std::array<std::uint64_t, 8> hashes{};
+  Bytes bytes = std::as_bytes(values);
+  for (; bytes.size() >= sizeof hashes; bytes = bytes.subspan(sizeof hashes)) {
+#pragma GCC unroll 8
+    for (std::size_t lane = 0; lane < hashes.size(); ++lane) {
+      std::uint64_t word = 0;
+      std::memcpy(&word, &bytes[lane * sizeof word], sizeof word);
+      hashes[lane] = mixed(hashes[lane], word);
+    }
+  }
+  std::uint64_t all = fnv1a(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  for (const std::uint64_t hash : hashes) all = mixed(all, hash);
+  return static_cast<std::uint32_t>(all ^ all >> 32);
+}
 
 /// Payload: u32 hash of the name and the version, whose lowest bit says that the values follow raw; u32 checksum of the
 /// values as the sender has decoded them; the body.
@@ -128,9 +150,6 @@ class OwnCodec final : public Codec {
   static constexpr std::uint32_t kIsRaw = 1;
   static constexpr std::size_t kPadding = 64;  // Libraries for bit streams work on whole words, and so beyond the end.
 
-  static std::uint32_t checksum(std::span<const float> values) noexcept {
-    return static_cast<std::uint32_t>(checksum_of(std::as_bytes(values)));
-  }
   static double squared_distance(std::span<const float> one, std::span<const float> other) noexcept {
     std::array<float, 1024> differences;
     double squares = 0;

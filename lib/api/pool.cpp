@@ -38,6 +38,7 @@ goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity,
     const std::shared_ptr<goss_pool> made(new goss_pool{*comm, {communicator, comm->pools_made, spec}});
     const std::lock_guard lock(comm->pools_mutex);
     ++comm->pools_made;
+    comm->idle_keys->note(Use::chance);
     *pool = comm->pools.emplace_back(made).get();
   });
 }

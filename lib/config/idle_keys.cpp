@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "base/quotes.hpp"
+#include "lib/config/chance.hpp"
 #include "lib/config/codec_choice.hpp"
 #include "lib/gossip/registry.hpp"
 #include "transport/transport.hpp"
@@ -117,6 +118,15 @@ constexpr std::array kKeyRules = {
               return facts.config.granularity != Granularity::model || facts.has(Use::compression);
             },
             "no tensor is compressed. Uncompressed tensors travel together under granularity=bundle"},
+    KeyRule{{"seed"},
+            [](const KeyFacts& facts) {
+              const bool gossips = facts.has(Use::mix) || facts.has(Use::push);
+              return facts.has(Use::chance) || is_automatic(facts.config.codec) ||
+                     (gossips && is_random_mixing(facts.config.mixing)) ||
+                     (facts.uses_graph() && is_random_topology(facts.config.topology));
+            },
+            "no codec, graph or gossip method in use draws random numbers, and the program has no pool",
+            KeyVariables::are_excused},
     KeyRule{{"codec"},
             [](const KeyFacts& facts) { return is_automatic(facts.config.codec) || facts.has(Use::common_codec); },
             "each tensor has a codec of its own, is smaller than min_compress, has a shape that this codec does not "
@@ -176,6 +186,7 @@ void IdleKeys::note_codec(std::string_view asked, std::string_view in_use, std::
   if (!asked.empty() && asked != "identity") note(Use::own_codec);
   if (in_use == "identity") return;
   note(Use::compression);
+  if (is_automatic(asked) || is_random_codec(in_use)) note(Use::chance);
   if (count < kUsualMinCompress) note(Use::small_compression);
   if (asked.empty()) note(Use::common_codec);
 }

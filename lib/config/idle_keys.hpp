@@ -25,6 +25,7 @@ enum class Use : unsigned {
   small_tensor,       ///< a tensor is smaller than the default of min_compress=
   small_compression,  ///< such a tensor is compressed
   compressed_mix,     ///< a mix of a tensor with a lossy codec
+  chance,             ///< a codec or a pool draws random numbers
 };
 
 /// Finds the keys of a configuration that have no effect, and names each in one warning. Some keys contradict others,
@@ -58,7 +59,8 @@ class IdleKeys {
 
   /// Only the end shows that no tensor will come with these.
   static constexpr unsigned of_later_tensors() noexcept {
-    return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec) | bit(Use::small_compression);
+    return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec) | bit(Use::small_compression) |
+           bit(Use::chance);
   }
   void note_first(Use use);
   void warn(unsigned uses);

@@ -122,10 +122,6 @@ constexpr std::array kRules = {
     Rule{Refused::communicator, "on_failure=continue", "a mixing= that needs every rank",
          [](const Combination& given) { return given.config.survives && !survives(method_of(given)); },
          "mixing={method} cannot go on without a rank that dies, as on_failure=continue asks; these can: {surviving}"},
-    Rule{Refused::communicator, "on_failure=continue", "a mixing= with the step size auto",
-         [](const Combination& given) { return given.config.survives && !step_size_of(given.config.mixing); },
-         "mixing={mixing} has all ranks agree on a step size, which they cannot once one has died: under "
-         "on_failure=continue give it as a number, as in {method}:{step_size}=0.3"},
     Rule{Refused::communicator, "on_failure=shrink", "transport=inproc",
          [](const Combination& given) {
            return given.config.shrinks && find_transport(Spec::parse(given.config.transport).name).same_process;
@@ -231,7 +227,6 @@ std::string value_of(std::string_view word, const Combination& given) {
   if (word == "mixing") return config.mixing;
   if (word == "outer") return Spec::parse(config.outer).name;
   if (word == "method") return std::string(method_of(given).name);
-  if (word == "step_size") return std::string(method_of(given).keys.front().name);
   if (word == "staleness") return std::to_string(config.staleness.value_or(0));
   if (word == "topology") return config.topology;
   if (word == "transport") return config.transport;

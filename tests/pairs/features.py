@@ -117,6 +117,10 @@ NEVER_ACCEPTED = "transport=mpi"
 #: Under these features the clock has a say in the bits.
 BY_CLOCK = "call=push", "mixing=pairwise", "staleness", "period", "codec=auto", "topology=auto"
 
+#: Under these features the clock has a say in the bits once a rank leaves. A late exchange may just have ended, and
+#: a neighbour hears of the departure before its round or in its round.
+RACE_WITH_DEPARTURE = "late", "on_failure=continue"
+
 #: These codecs learn from call to call, and mixing=mean takes them.
 LEARNING_CODECS = "powersgd", "lowrank", "gradzip", "gradiveq", "oktopk", "variance"
 

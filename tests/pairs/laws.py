@@ -120,8 +120,8 @@ class Trial:
     # ---- A key that only observes changes no bit and no outcome ------------------------------------------------------
 
     def only_observes(self, trouble):
-        races_with_exchange = trouble is troubles.DEPARTURE and self.job["late"]  # The exchange may just have ended.
-        fields = "end bits" if self.is_repeatable and not races_with_exchange else "end"
+        is_race = trouble is troubles.DEPARTURE and _has_any(self.job, features.RACE_WITH_DEPARTURE)
+        fields = "end bits" if self.is_repeatable and not is_race else "end"
         for timeout in _timeouts_for(trouble, self.job):
             script = dataclasses.replace(self.short, trouble=trouble, timeout=timeout)
             observed = self.run(self.job, script)

@@ -294,7 +294,8 @@ class MeanModel(GraphCase):
                 gossip.flush()
             return own, distance, mean, whole(model), flat(kept)
 
-        for config, dead in ("", [0]), ("late=1 topology=ring", [2, 3]), ("mixing=choco:gamma=0.5 codec=int8", [4]):
+        compressed = ("mixing=choco:gamma=0.5 codec=int8", [4]), ("codec=int4", [1])
+        for config, dead in ("", [0]), ("late=1 topology=ring", [2, 3]), *compressed:
             job = Job(6, work, config, dead)
             results = [each.result() for rank, each in enumerate(job.ranks) if rank not in dead]
             self.assertEqual([each for each in results if isinstance(each, Exception)], [], config)

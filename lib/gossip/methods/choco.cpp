@@ -26,7 +26,7 @@ Choco::Choco(const Options& options, const MixerSetup& setup)
       rest_(allocate_saved(setup.shape.count())),
       estimate_(allocate_saved(setup.shape.count())),
       sum_(allocate_saved(setup.shape.count())),
-      step_(options, "gamma", setup.topology, allocate_saved(StepSize::kFloats)) {
+      step_(options, "gamma", setup, allocate_saved(StepSize::kFloats)) {
   if (!setup.survives) return;
   const Neighbourhood around = setup.topology.at(setup.rank, 0);
   for (const Edge& edge : around.in) {

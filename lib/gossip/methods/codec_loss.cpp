@@ -24,17 +24,20 @@ Shape sample_of(const Shape& shape) {
   return {shape.dtype, rows < count / rows ? std::vector{smaller, larger} : std::vector{larger, smaller}};
 }
 
-}  // namespace
+/// Sums over a sample v and its decoded values Q(v).
+struct Products {
+  double values = 0;   // ‖v‖²
+  double errors = 0;   // ‖Q(v) − v‖²
+  double decoded = 0;  // ‖Q(v)‖²
+};
 
-double loss_of(std::string_view codec, const Shape& tensor, float deviation) {
+Products products_of(std::string_view codec, const Shape& tensor, float deviation) {
   const Shape shape = sample_of(tensor);
   std::vector<float> values(shape.count());
-  double squares = 0;
   for (std::size_t i = 0; i < values.size(); ++i) {
     float sum = -2;
     for (const std::uint32_t word : RandomStream{}.words(i)) sum += to_unit(word);
     values[i] = deviation * std::sqrt(3.0F) * sum;
-    squares += static_cast<double>(values[i]) * static_cast<double>(values[i]);
   }
   const std::unique_ptr<PayloadStream> stream = make_payload_stream(codec, shape);
   std::vector<std::byte> slot(stream->capacity());
@@ -47,9 +50,33 @@ double loss_of(std::string_view codec, const Shape& tensor, float deviation) {
       stream->add(-1, std::span(lost).subspan(stream->first(message), stream->count(message)));
     }
   }
-  double error = 0;
-  for (const float value : lost) error += static_cast<double>(value) * static_cast<double>(value);
-  return squares > 0 ? std::sqrt(error / squares) : 0;
+  Products sums;
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    const auto value = static_cast<double>(values[i]);
+    const auto error = static_cast<double>(lost[i]);
+    sums.values += value * value;
+    sums.errors += error * error;
+    sums.decoded += (value - error) * (value - error);
+  }
+  return sums;
+}
+
+}  // namespace
+
+double loss_of(std::string_view codec, const Shape& tensor, float deviation) {
+  const Products sums = products_of(codec, tensor, deviation);
+  return sums.values > 0 ? std::sqrt(sums.errors / sums.values) : 0;
+}
+
+double contraction_of(std::string_view codec, const Shape& tensor, float deviation) {
+  try {
+    const Products sums = products_of(codec, tensor, deviation);
+    const double inner = (sums.values + sums.decoded - sums.errors) / 2;
+    return sums.decoded > 0 ? inner * inner / (sums.values * sums.decoded) : 0;
+  } catch (const Error& error) {
+    if (error.status() != Status::argument) throw;
+    return 0;
+  }
 }
 
 bool loses_more_than(double most, std::string_view codec, const Shape& tensor, float deviation) {

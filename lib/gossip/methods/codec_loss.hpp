@@ -13,6 +13,10 @@ double loss_of(std::string_view codec, const Shape& tensor, float deviation);
 /// Whether that loss is above `most`. It counts as such if the codec's options do not fit a sample of the tensor.
 bool loses_more_than(double most, std::string_view codec, const Shape& tensor, float deviation);
 
+/// The part of ‖v‖² that the best multiple of Q(v) keeps, for the same v. The part is 0 if the codec sends nothing, or
+/// if its options do not fit a sample of the tensor.
+double contraction_of(std::string_view codec, const Shape& tensor, float deviation);
+
 /// The standard deviations of typical weights, and of typical steps.
 inline constexpr float kTypicalWeight = 0.05F;
 inline constexpr float kTypicalStep = 0x1p-10F;

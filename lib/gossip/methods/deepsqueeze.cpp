@@ -31,7 +31,7 @@ class DeepSqueeze final : public CompressingMixer {
   DeepSqueeze(const Options& options, const MixerSetup& setup)
       : CompressingMixer(setup, Sends::scaled_payloads),
         error_(allocate_saved(setup.shape.count())),
-        step_(options, "eta", setup.topology, allocate_saved(StepSize::kFloats)),
+        step_(options, "eta", setup, allocate_saved(StepSize::kFloats)),
         change_(setup.shape.count()),
         warning_(warning_of_deepsqueeze(setup)) {}
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/error.hpp"
+#include "lib/gossip/methods/codec_loss.hpp"
 
 namespace gossamer {
 namespace {
@@ -19,15 +20,25 @@ constexpr float kRoomToRise = 8;      // δ/γ, from which γ is doubled
 // halvings.
 constexpr float kMostHalvingsForLoss = 3;
 
+float step_size_for(float contraction) noexcept {
+  return contraction > kLossless ? 1.0F : contraction / 2;
+}
+
+/// A codec with a threshold may keep nothing of the sample, and much of the real values. Doublings then raise γ.
+float step_size_by_sample(const MixerSetup& setup) {
+  constexpr double kLeast = 0x1p-10;
+  return step_size_for(static_cast<float>(std::max(contraction_of(setup.codec, setup.shape, kTypicalWeight), kLeast)));
+}
+
 }  // namespace
 
 /// The graph of all rounds is connected, so every period of a window brings the news to one more rank at least.
-StepSize::StepSize(const Options& options, std::string_view key, const Topology& topology, std::span<float> memory)
+StepSize::StepSize(const Options& options, std::string_view key, const MixerSetup& setup, std::span<float> memory)
     : fixed_(options.text(key) == "auto" ? 0.0F : static_cast<float>(options.real_above(key, 0, 1))),
-      window_(std::max(kShortestWindow, static_cast<std::uint64_t>(topology.size()) * topology.period())),
+      window_(std::max(kShortestWindow, static_cast<std::uint64_t>(setup.topology.size()) * setup.topology.period())),
       state_(memory) {
   State fresh;
-  fresh.gamma = fixed_;
+  fresh.gamma = fixed_ == 0 && setup.survives ? step_size_by_sample(setup) : fixed_;
   state_.set(fresh);
 }
 
@@ -79,7 +90,7 @@ void StepSize::settle(std::span<const float> proposals) noexcept {
   }
   if (least > 1) return;  // no rank has sent anything: the next round measures again
   State state = state_.get();
-  state.gamma = least > kLossless ? 1.0F : least / 2;
+  state.gamma = step_size_for(least);
   state_.set(state);
 }
 

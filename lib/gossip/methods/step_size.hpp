@@ -9,6 +9,7 @@
 #include "base/spec.hpp"
 #include "lib/gossip/methods/length_sketch.hpp"
 #include "lib/gossip/mixer.hpp"
+#include "lib/gossip/registry.hpp"
 #include "lib/gossip/saved_value.hpp"
 
 namespace gossamer {
@@ -26,6 +27,9 @@ namespace gossamer {
 ///
 /// A codec with a threshold keeps little of a model that begins near zero, and much of later changes. So all ranks
 /// double γ after a window in whose notes every rank has said that its δ is far above γ.
+///
+/// Under on_failure=continue a rank may die before the ranks have agreed. So each rank takes the first δ from the same
+/// made-up values. The notes of a window still reach all survivors that are connected.
 class StepSize {
  public:
   /// What is saved with the tensor.
@@ -46,7 +50,7 @@ class StepSize {
 
   /// The option `key` is "auto" or a number in (0, 1]. `memory`: kFloats floats that outlive this object, for the
   /// State.
-  StepSize(const Options& options, std::string_view key, const Topology& topology, std::span<float> memory);
+  StepSize(const Options& options, std::string_view key, const MixerSetup& setup, std::span<float> memory);
 
   /// γ; 0 before the ranks have agreed.
   [[nodiscard]] float value() const noexcept { return state_.get().gamma; }

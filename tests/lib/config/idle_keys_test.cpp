@@ -5,6 +5,7 @@
 
 #include <set>
 
+#include "compress/codec.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/warnings.hpp"
 #include "tests/support/world.hpp"
@@ -65,6 +66,8 @@ std::vector<IdleCase> idle_cases() {
            {mix, compression, common_codec, small_tensor, small_compression}},
           {"nonfinite=pass", "mixing=choco", {mix, compressed_mix}, "", {mix}},
           {"nonfinite=pass", "mixing=mean", {mix, compressed_mix}, "mixing=mean", {mix}},
+          {"seed=7", "topology=ring", {mix}, "topology=matching", {mix}},
+          {"seed=7", "", {all_reduce, compression}, "", {all_reduce, chance}},
           {"meet=node1", "", {}, "on_failure=shrink", {}},
           {"patience=2", "", {}, "on_failure=shrink", {}},
           {"quorum=majority", "", {}, "on_failure=shrink", {}},
@@ -89,7 +92,7 @@ TEST_CASE("a key is named once where it has no effect, and never where it has on
 }
 
 TEST_CASE("every key has a case, or is known to have an effect wherever hosts and data allow one") {
-  std::set<std::string> keys = {"bootstrap", "device",  "log",   "node",      "progress", "secret_file",   "seed",
+  std::set<std::string> keys = {"bootstrap", "device",  "log",   "node",      "progress", "secret_file",
                                 "threads",   "timeout", "trace", "transport", "report",   "max_norm_ratio"};
   for (const IdleCase& each : idle_cases()) keys.insert(each.setting.substr(0, each.setting.find('=')));
   for (const Key& key : config_keys()) CHECK_MESSAGE(keys.contains(std::string(key.name)), key.name);
@@ -131,6 +134,45 @@ TEST_CASE("a program hears of every= under all-reduces once, after some calls or
   CHECK(in_all == early);
   CHECK(warnings_of_program("every=8 codec=int4", 2, false) == std::pair(std::string(), early));
   CHECK(warnings_of_program("every=8 codec=int4 mixing=mean outer=nesterov", 40, true).second == "");
+}
+
+/// The values of all ranks after some calls, and what the ranks have written to stderr.
+std::pair<std::vector<std::vector<float>>, std::string> seeded_program(const std::string& config, bool mixes) {
+  constexpr int kRanks = 6;
+  const CapturedStderr warnings;
+  std::vector<std::vector<float>> values(kRanks, std::vector<float>(64 * 64));
+  ThreadGroup group(kRanks);
+  run_ranks(kRanks, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc " + config);
+    const TensorHandle tensor = make_tensor(comm.get(), "model", {64, 64}, "");
+    std::vector<float>& own = values[static_cast<std::size_t>(rank)];
+    for (std::uint32_t call = 0; call < 4; ++call) {
+      const RandomStream random{1, call, static_cast<std::uint32_t>(rank)};
+      for (std::size_t i = 0; i < own.size(); ++i) own[i] = own[i] / 2 + to_unit(random.words(i)[0]) - 0.5F;
+      ok(mixes ? goss_mix(tensor.get(), own.data()) : goss_allreduce(tensor.get(), own.data(), GOSS_MEAN), "a call");
+    }
+  });
+  return {values, warnings.text()};
+}
+
+void check_seed(const std::string& config, bool mixes) {
+  const auto [values, said] = seeded_program(config + " seed=7", mixes);
+  const bool is_named = said.find("seed=7 has no effect") != std::string::npos;
+  CHECK_MESSAGE(is_named == (values == seeded_program(config, mixes).first), config);
+}
+
+TEST_CASE("seed= is named exactly where another seed gives the same bits") {
+  for (const CodecEntry& codec : codecs()) {
+    check_seed(sentence("codec=", codec.name, codec.name == "gradiveq" ? ":slice=16,dims=8,refresh=2" : ""), false);
+  }
+  check_seed("codec=int8:rounding=stochastic", false);
+  for (const char* graph : {"ring", "exponential", "one-peer-exponential", "base", "star", "moshpit:2x3", "matching",
+                            "equitopo", "erdos-renyi:p=0.5", "random-regular:degree=3", "small-world:k=2,p=0.5"}) {
+    check_seed(sentence("topology=", graph), true);
+  }
+  for (const char* method : {"choco codec=topk", "choco codec=qsgd", "moniqua:theta=4", "powergossip"}) {
+    check_seed(sentence("mixing=", method), true);
+  }
 }
 
 }  // namespace

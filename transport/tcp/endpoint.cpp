@@ -177,6 +177,7 @@ void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
   }
   begin_burst(to, data.size());
   dial_for(to, data.size());
+  activate(to);
   Send& send = to.out.post(tag, data, transfer);
   if (to.awaits_flush || transfer.may_wait) {
     if (!std::exchange(to.awaits_flush, true)) to_flush_.push_back(&to);
@@ -189,6 +190,7 @@ void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transf
 void TcpEndpoint::receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
   Peer& from = connected_peer(peer);
   dial_for(from, buffer.size());
+  activate(from);
   const bool was_full = from.in.is_full();
   from.in.post(tag, buffer, transfer);
   if (from.failed && transfer.state == Transfer::State::pending) {
@@ -223,8 +225,49 @@ Received TcpEndpoint::received_from(int peer) const noexcept {
   return index < peers_.size() && peers_[index] != nullptr ? peers_[index]->in.received() : Received();
 }
 
+void TcpEndpoint::activate(Peer& peer) {
+  if (!peer.is_active) active_.push_back(&peer);
+  peer.is_active = true;
+}
+
+/// Returns the peer if all pending transfers are receives from a single stream, as in a step of a ring.
+TcpEndpoint::Peer* TcpEndpoint::only_sender() noexcept {
+  std::erase_if(active_, [](Peer* peer) {
+    peer->is_active = peer->in.has_receives() || !peer->out.empty();
+    return !peer->is_active;
+  });
+  if (active_.size() != 1 || source_->is_connecting()) return nullptr;
+  Peer& peer = *active_.front();
+  const bool has_one_stream = !peer.failed && peer.streams.size() == 1 && !peer.streams.front()->has_ended();
+  return has_one_stream && peer.out.empty() ? &peer : nullptr;
+}
+
+/// A read without epoll gets a message one system call sooner. Some turns still ask epoll, for all other events.
 bool TcpEndpoint::progress() {
+  constexpr unsigned kDirectReadsInARow = 15;
   bool moved = flush_waiting();
+  if (Peer* const sender = only_sender(); sender != nullptr && direct_reads_ > 0) {
+    --direct_reads_;
+    moved |= read(*sender, *sender->streams.front());
+  } else {
+    direct_reads_ = kDirectReadsInARow;
+    moved |= serve_events();
+  }
+  if (any_broken_) {
+    fail_broken();
+    moved = true;
+  }
+  if (!moved) check_stalls();
+  return moved;
+}
+
+bool TcpEndpoint::arm() {
+  direct_reads_ = 0;  // Any event ends the sleep.
+  return !any_broken_ && to_flush_.empty();
+}
+
+bool TcpEndpoint::serve_events() {
+  bool moved = false;
   std::array<epoll_event, 16> events;
   const int count = ::epoll_wait(events_.get(), events.data(), static_cast<int>(events.size()), 0);
   bool has_handshakes = source_->is_connecting();
@@ -238,11 +281,6 @@ bool TcpEndpoint::progress() {
     if (!peer.failed) moved |= serve(peer, *peer.streams[event.data.u64 & 0xFFFFFFFF], event.events);
   }
   if (has_handshakes) moved |= meet();
-  if (any_broken_) {
-    fail_broken();
-    moved = true;
-  }
-  if (!moved) check_stalls();
   return moved;
 }
 

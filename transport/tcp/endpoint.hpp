@@ -31,7 +31,7 @@ class TcpEndpoint final : public Endpoint {
   [[nodiscard]] std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   [[nodiscard]] int event_fd() const noexcept override { return events_.get(); }
-  bool arm() override { return !any_broken_ && to_flush_.empty(); }
+  bool arm() override;
   [[nodiscard]] std::string describe() const override;
 
  private:
@@ -46,6 +46,7 @@ class TcpEndpoint final : public Endpoint {
     bool failed = false;
     bool is_lost = false;       ///< A stream has broken, and take_lost_peer() has yet to say so.
     bool awaits_flush = false;  ///< The peer is in to_flush_.
+    bool is_active = false;     ///< The peer is in active_.
     std::string no_route;
     Inbox in;
     Outbox out;
@@ -64,6 +65,9 @@ class TcpEndpoint final : public Endpoint {
   void add_stream(StreamSource::Arrival arrival);
   void dial_for(Peer& peer, std::size_t bytes);
   static void begin_burst(Peer& peer, std::size_t bytes) noexcept;
+  void activate(Peer& peer);
+  Peer* only_sender() noexcept;
+  bool serve_events();
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
   bool end(Peer& peer, Stream& stream);
@@ -88,6 +92,8 @@ class TcpEndpoint final : public Endpoint {
   std::unique_ptr<StreamSource> source_;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null until either side connects
   std::vector<Peer*> to_flush_;               ///< Sends to these peers wait for progress().
+  std::vector<Peer*> active_;                 ///< All peers with pending transfers are here.
+  unsigned direct_reads_ = 0;                 ///< progress() may leave epoll out so many more times.
   std::size_t connected_ = 0;
   bool any_broken_ = false;
   bool any_lost_ = false;

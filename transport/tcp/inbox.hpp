@@ -22,6 +22,7 @@ class Inbox {
   /// Bytes of a segment have come.
   void count(std::size_t bytes) noexcept { received_.bytes += bytes; }
   [[nodiscard]] const Received& received() const noexcept { return received_; }
+  [[nodiscard]] bool has_receives() const noexcept { return pending_ > 0; }
   /// Whether so many bytes wait for their receives that the peer should wait, too. Never while a receive is pending:
   /// its message may be behind the others.
   [[nodiscard]] bool is_full() const noexcept { return waiting_bytes_ > kEnoughWaiting && pending_ == 0; }

@@ -52,6 +52,8 @@ inline constexpr std::size_t kShortMessageBytes = std::size_t{64} << 10;
 inline constexpr std::size_t kShortestChunk = 4096;
 /// The slots may take this part of a tensor's bytes.
 inline constexpr double kSlotShare = 0.245;
+/// The slots for uncompressed values may take as much as so many messages, however short the tensor is.
+inline constexpr std::size_t kLeastMessagesInSlots = 2;
 /// The slots for merged payloads may take so many bytes, unless the tensor has fewer.
 inline constexpr std::size_t kMergeSlotBytes = std::size_t{2} << 20;
 /// Between far hosts so many slabs are under way at once.

@@ -34,9 +34,12 @@ double longest_share(const std::vector<double>& borders) noexcept {
 
 /// The bytes that all slots may take: a quarter of the tensor, less the headers. A slot for merged payloads must hold a
 /// dense chunk, but is nearly empty. A quarter of a small tensor would then give dozens of messages of a few hundred
-/// bytes.
-double slot_budget(std::size_t tensor_bytes, ReducerKind kind) noexcept {
-  const std::size_t least = kind == ReducerKind::merge ? std::min(tensor_bytes, limits::kMergeSlotBytes) : 0;
+/// bytes. Uncompressed values cost so little work that their time is that of the system calls, so their messages are
+/// long, too.
+double slot_budget(std::size_t tensor_bytes, const PipelineNeeds& needs) noexcept {
+  std::size_t least = 0;
+  if (needs.kind == ReducerKind::merge) least = std::min(tensor_bytes, limits::kMergeSlotBytes);
+  if (needs.kind == ReducerKind::in_place) least = limits::kLeastMessagesInSlots * needs.message_bytes;
   return std::max(static_cast<double>(tensor_bytes) * limits::kSlotShare, static_cast<double>(least));
 }
 
@@ -93,7 +96,7 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   const std::size_t whole = aligned(divide_up(std::max<std::size_t>(partition.count, 1), shares), partition.grain);
   const double payload_bytes = static_cast<double>(codec.typical_payload(kLongestChunk)) / kLongestChunk;
   const double slot_bytes = static_cast<double>(codec.budgeted_payload(kLongestChunk) * slots) / kLongestChunk;
-  const double budget = slot_budget(shape.bytes(), needs.kind);
+  const double budget = slot_budget(shape.bytes(), needs);
   const auto affordable = [&](std::size_t pipelines) {
     return static_cast<std::size_t>(budget / (slot_bytes * static_cast<double>(pipelines)));
   };
@@ -104,7 +107,12 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   const auto message_bytes = static_cast<double>(needs.message_bytes);
   const auto wanted = static_cast<std::size_t>(message_bytes / std::max(payload_bytes, 1e-3));
   const auto longest = static_cast<std::size_t>(kLongestChunk * (message_bytes / limits::kMessageBytes));
-  const std::size_t chunk = std::min({longest, wanted, affordable(pipelines)});
+  std::size_t chunk = std::min({longest, wanted, affordable(pipelines)});
+  // Among more than two ranks a slab has many steps, whose latencies only a second slab hides.
+  const std::size_t half = aligned(divide_up(whole, 2), partition.grain);
+  if (in_place && needs.ranks > 2 && static_cast<double>(half) * payload_bytes >= limits::kShortMessageBytes) {
+    chunk = std::min(chunk, half);
+  }
   const std::size_t bounded = std::clamp(chunk, std::min(limits::kShortestChunk / stretch, whole), whole);
   const std::size_t unit = unit_of(bounded, partition.grain);
   partition.chunk_count = bounded == whole ? whole : std::max<std::size_t>(1, bounded / unit) * unit;

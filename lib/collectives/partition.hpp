@@ -44,7 +44,8 @@ struct PipelineNeeds {
 };
 
 /// Chooses chunks whose messages have the wanted length, if the tensor is long enough. All slots together take at most
-/// a quarter of the tensor, unless the tensor is too small for that to matter, or up to limits::kMergeSlotBytes.
+/// a quarter of the tensor, unless the tensor is too small for that to matter, or up to limits::kMergeSlotBytes for
+/// merges, or limits::kLeastMessagesInSlots messages of uncompressed values.
 Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds& needs);
 
 }  // namespace gossamer

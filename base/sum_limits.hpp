@@ -32,6 +32,14 @@ inline constexpr std::size_t kMostPiggybackBytesOnOneHost = std::size_t{24} << 1
 /// The bucket of an average has no other way that is as quick.
 inline constexpr std::size_t kMostPiggybackBytesOfBucket = std::size_t{256} << 10;
 
+// ---- Ranks of one host ----------------------------------------------------------------------------------------------
+
+/// A host with more ranks is *full*. On 8 caches of 8 ranks, each rank reads 0.22 times a tensor's bytes from other
+/// caches if ranks sum by cache, and 1.75 times if not. No host of that size has been timed.
+inline constexpr std::size_t kFewRanksOnHost = 16;
+/// A share leaves its host in messages of its own. So a full host cuts no shorter shares.
+inline constexpr std::size_t kShortestShareBytes = std::size_t{4} << 10;
+
 // ---- Shortcuts ------------------------------------------------------------------------------------------------------
 
 /// Between far hosts, payloads of so many bytes take shortcuts.

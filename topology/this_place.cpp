@@ -68,6 +68,20 @@ int numa_node() {
   return node < 0 ? 0 : node;
 }
 
+/// Whether this thread may run only on `cores`, which is a list such as "0-7,64-71".
+bool is_bound_to(const std::string& cores) {
+  const BitmapHandle listed(hwloc_bitmap_alloc(), hwloc_bitmap_free);
+  cpu_set_t allowed;
+  if (!listed || hwloc_bitmap_list_sscanf(listed.get(), cores.c_str()) != 0 ||
+      ::sched_getaffinity(0, sizeof allowed, &allowed) != 0) {
+    return true;
+  }
+  for (unsigned core = 0; core < CPU_SETSIZE; ++core) {
+    if (CPU_ISSET(core, &allowed) && hwloc_bitmap_isset(listed.get(), core) == 0) return false;
+  }
+  return true;
+}
+
 /// See Place::cache. Linux says it within microseconds; hwloc would look at every core.
 int last_level_cache() {
   const std::string caches = sentence("/sys/devices/system/cpu/cpu", ::sched_getcpu(), "/cache/index");
@@ -77,6 +91,7 @@ int last_level_cache() {
     if (sharing.empty()) break;
     cores = sharing;
   }
+  if (!cores.empty() && !is_bound_to(cores)) return Place::kAnyCache;
   return parse_number<int>(std::string_view(cores).substr(0, cores.find_first_of(",-"))).value_or(0);
 }
 

@@ -22,7 +22,9 @@ class Links;
 struct Place {
   std::uint64_t host = 0;
   int numa = 0;
-  int cache = 0;  ///< the first core that shares its last-level cache
+  int cache = 0;  ///< the first core that shares its last-level cache, or kAnyCache
+
+  static constexpr int kAnyCache = -1;  ///< The rank may run on the cores of several caches.
 };
 
 /// How the ranks of a dimension sum: by messages, or on their GPUs by NCCL.

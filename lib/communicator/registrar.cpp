@@ -1,6 +1,7 @@
 #include "lib/communicator/registrar.hpp"
 
 #include "compress/common_codec.hpp"
+#include "lib/host/common_slots.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/sums/host_sum.hpp"
 #include "lib/plan/tensor_memory.hpp"
@@ -13,14 +14,16 @@ namespace {
 
 constexpr std::size_t kLongestBundled = 4096;  // To copy more elements takes as long as messages of their own.
 
-std::vector<std::shared_ptr<HostBoard>> boards_for(TeamCall& call, std::span<const Registration> wanted) {
+std::vector<std::shared_ptr<HostBoard>> boards_for(TeamCall& call, std::span<const Registration> wanted,
+                                                   const std::shared_ptr<CommonSlots>& common) {
   if (!call.team().host || wanted.empty()) return std::vector<std::shared_ptr<HostBoard>>(wanted.size());
   std::vector<HostBoard::Layout> layouts;
   for (const Registration& each : wanted) {
     layouts.push_back(each.rows ? sharded_board_layout(call.team(), each.shape)
                                 : board_layout(call.team(), each.shape, each.choice));
   }
-  return open_boards(call, sentence("'", wanted.front().name, wanted.size() == 1 ? "'" : "' and others"), layouts);
+  return open_boards(call, sentence("'", wanted.front().name, wanted.size() == 1 ? "'" : "' and others"), layouts,
+                     common);
 }
 
 /// Collective, for ranks that have compared their registrations.
@@ -51,7 +54,10 @@ std::optional<Error> refuse_too_large(std::span<Registration> wanted) {
 Registrar::Registrar(const Team& team) : team_(team) {
   if (!team.host) return;
   TeamCall call(team, CallHeader::Kind::registration);
-  unregistered_board_ = open_boards(call, "calls without a tensor", {unregistered_board_layout(team)}).front();
+  const std::vector<std::shared_ptr<HostBoard>> boards =
+      open_boards(call, "calls without a tensor", {unregistered_board_layout(team), common_slots_layout(team)});
+  unregistered_board_ = boards.front();
+  common_slots_ = std::make_shared<CommonSlots>(boards.back());
 }
 
 // ---- Names ----------------------------------------------------------------------------------------------------------
@@ -119,7 +125,7 @@ std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std
     for (Registration& each : wanted) {
       if (each.rows) each.shards = shards_for(call, each);
     }
-    std::vector<std::shared_ptr<HostBoard>> boards = boards_for(call, wanted);
+    std::vector<std::shared_ptr<HostBoard>> boards = boards_for(call, wanted, common_slots_);
     std::vector<std::unique_ptr<Tensor>> tensors;
     for (std::size_t i = 0; i < wanted.size(); ++i) {
       allocating_for(wanted[i].name, wanted[i].shape,

@@ -54,6 +54,7 @@ class Registrar {
   const Team& team_;
   std::shared_ptr<HostBoard> unregistered_board_;  // It is null where ranks share no memory.
   Turns turns_;                                    // Calls take these turns on that board.
+  std::shared_ptr<CommonSlots> common_slots_;      // Only full hosts use them.
   // Order of memory: this count is relaxed, since it publishes no data. The program orders its calls itself.
   std::atomic<std::uint64_t> unregistered_calls_ = 0;
 

@@ -24,11 +24,12 @@ std::size_t HostBoard::Layout::region_bytes(std::size_t ranks) const noexcept {
 }
 
 HostBoard::HostBoard(Engine& engine, HostRanks& ranks, const Layout& layout, std::shared_ptr<SharedRegion> region,
-                     std::size_t offset)
+                     std::size_t offset, std::shared_ptr<CommonSlots> common)
     : engine_(engine),
       ranks_(ranks),
       layout_(layout),
       region_(std::move(region)),
+      common_(std::move(common)),
       memory_(region_->data() + offset),
       all_(all_places(ranks.group().ranks.size)),
       reached_(engine) {}
@@ -87,7 +88,8 @@ void HostBoard::wake_for(const Awaited& awaited) const noexcept {
 
 bool HostBoard::on_progress() {
   if (const std::size_t late = first_missing(awaited_); late < size()) {
-    reached_.blame(group().ranks.peers[late]);
+    const std::size_t next = (group().ranks.digit + 1) % size();  // See first_missing().
+    reached_.blame(group().ranks.peers[awaited_.is_for_all && awaited_.is_late(next) ? next : late]);
     return false;
   }
   engine_.remove_handler(*this);
@@ -108,7 +110,7 @@ void HostBoard::show_with_record(Bytes values) const noexcept {
 
 HostBoard::Awaited HostBoard::show_record(Bytes own) {
   const std::uint64_t call = gathered_ + 1;
-  const Awaited awaited{&head(0, call).calls, layout_.head_distance(), all_, call};
+  const Awaited awaited = records_shown(all_, call);
   if (!std::exchange(is_shown_, true)) {
     Head& mine = head(group().ranks.digit, call);
     mine.data = std::exchange(data_, {});
@@ -131,6 +133,30 @@ Task HostBoard::gather(Call& call, MutableBytes records, std::size_t used) {
   for (std::size_t place = 0; place < size(); ++place) {
     std::copy_n(record(place, gathered_), records_of(place).size(), records_of(place).data());
   }
+}
+
+Task HostBoard::await_children(Call& call) {
+  call.at("agreement in shared memory", 0, 2);
+  return reach(call, records_shown(ranks_.tree().children, gathered_ + 1));
+}
+
+void HostBoard::list_children(std::vector<const std::byte*>& records) const {
+  for (const std::size_t child : ranks_.tree().children) records.push_back(record(child, gathered_ + 1));
+}
+
+/// A sleeping parent is woken by its last child, since the bell wakes all sleepers.
+Task HostBoard::get_from_root(Call& call, MutableBytes own) {
+  const HostTree& tree = ranks_.tree();
+  show_record(own);
+  ++gathered_;
+  is_shown_ = false;
+  std::atomic_thread_fence(std::memory_order_seq_cst);  // Of two last children, at least one sees the other's store.
+  if (is_root() || (ranks_.is_asleep(*tree.parent) && first_missing(records_shown(tree.siblings, gathered_)) == size()))
+    ranks_.wake_sleepers();
+  call.at("agreement in shared memory", 1, 2);
+  co_await reach(call, records_shown(all().first(1), gathered_));
+  read_by_all_ = first_step_;
+  std::copy_n(record(0, gathered_), own.size(), own.data());
 }
 
 bool HostBoard::try_to_gather(Bytes own, Bytes values, FunctionRef<bool(Bytes)> accepts, double& seconds) {
@@ -177,6 +203,11 @@ std::span<std::byte* const> HostBoard::find_data(const std::byte* data) {
 Task HostBoard::begin_step(Call& call, std::size_t step, Places readers) {
   if (may_begin_step(step)) return {};
   return reach(call, stage_ended(kLast, readers, first_step_ + step + 1 - layout_.slots));
+}
+
+Task HostBoard::await_earlier_calls(Call& call) {
+  co_await reach(call, stage_ended(kLast, all_, first_step_));
+  read_by_all_ = first_step_;
 }
 
 Task HostBoard::await_failure(Call& call) {

@@ -12,15 +12,18 @@
 
 namespace gossamer {
 
+class CommonSlots;
+
 /// Memory in which the ranks of a host show each other what a call needs: a record of each rank, then values, step by
 /// step. For calls that come in the same order on all ranks, one at a time.
 class HostBoard final : private ProgressHandler {
  public:
   /// Bytes for each rank.
   struct Layout {
-    std::size_t records = 0;  ///< that a rank shows in gather()
-    std::size_t slot = 0;     ///< multiple of 64
-    std::size_t slots = 3;    ///< of a rank, filled in turn; as many as a step has stages
+    std::size_t records = 0;          ///< that a rank shows in gather()
+    std::size_t slot = 0;             ///< multiple of 64
+    std::size_t slots = 3;            ///< of a rank, filled in turn; as many as a step has stages
+    bool takes_common_slots = false;  ///< The board then has no slots of its own.
 
     [[nodiscard]] std::size_t region_bytes(std::size_t ranks) const noexcept;
     /// From a rank's Head to that of the next rank.
@@ -28,12 +31,14 @@ class HostBoard final : private ProgressHandler {
   };
 
   /// `region` is the same memory on all ranks, and was zero before them. The board takes region_bytes() from `offset`
-  /// on, a multiple of 64. `ranks` must outlive this object.
+  /// on, a multiple of 64. `ranks` must outlive this object. `common` is null unless the layout takes such slots.
   HostBoard(Engine& engine, HostRanks& ranks, const Layout& layout, std::shared_ptr<SharedRegion> region,
-            std::size_t offset = 0);
+            std::size_t offset, std::shared_ptr<CommonSlots> common);
 
   [[nodiscard]] const HostGroup& group() const noexcept { return ranks_.group(); }
   [[nodiscard]] std::size_t slot_bytes() const noexcept { return layout_.slot; }
+  /// Null unless the values of the calls go through these slots.
+  [[nodiscard]] CommonSlots* common_slots() const noexcept { return common_.get(); }
   /// Of the slots that this rank fills.
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return layout_.slots * layout_.slot; }
 
@@ -44,6 +49,15 @@ class HostBoard final : private ProgressHandler {
   /// whether all ranks have come, and whether `accepts` their records. If not, the function returns false, and the
   /// rank must go on to gather() the same record with the same values. The wait is added to `seconds`.
   bool try_to_gather(Bytes record, Bytes values, FunctionRef<bool(Bytes)> accepts, double& seconds);
+
+  // Instead of gather(), the ranks can merge their records along the HostTree. Each rank calls await_children(), merges
+  // the children's records into its own record, and calls get_from_root().
+  [[nodiscard]] bool is_root() const noexcept { return !ranks_.tree().parent; }
+  Task await_children(Call& call);
+  /// Appends the addresses of the children's records, which stay valid until get_from_root().
+  void list_children(std::vector<const std::byte*>& records) const;
+  /// Shows `own` to the parent, and replaces it by the record that the root shows.
+  Task get_from_root(Call& call, MutableBytes own);
 
   // A few values can stand behind a short record, so that the other ranks wait only once for both.
   static constexpr std::size_t kShortRecord = 32;
@@ -93,6 +107,8 @@ class HostBoard final : private ProgressHandler {
     }
     has_begun_ = true;
   }
+  /// For calls without a gather on this board. Returns when no rank needs the slots of earlier calls any more.
+  Task await_earlier_calls(Call& call);
   /// Between calls: whether the last call was refused.
   [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
   [[nodiscard]] std::byte* slot(std::size_t place, std::size_t step) const noexcept;
@@ -128,6 +144,7 @@ class HostBoard final : private ProgressHandler {
     std::size_t distance = 0;     ///< The counter of the next place lies so many bytes further.
     Places places;
     std::uint64_t count = 0;
+    bool is_for_all = false;  ///< These ranks in turn wait for all other ranks.
 
     [[nodiscard]] bool is_late(std::size_t place) const noexcept {
       const std::byte* const counter = static_cast<const std::byte*>(first) + place * distance;
@@ -165,6 +182,9 @@ class HostBoard final : private ProgressHandler {
   [[nodiscard]] MutableBytes values_of(std::size_t place, std::uint64_t call, std::size_t bytes) const noexcept {
     return {record(place, call) + kShortRecord + (bytes > kBesideHead ? kBesideHead : 0), bytes};
   }
+  [[nodiscard]] Awaited records_shown(Places places, std::uint64_t call) const noexcept {
+    return {&head(0, call).calls, layout_.head_distance(), places, call, true};
+  }
   /// Shows this rank's record of the next call, and returns what the rank must wait for. Wakes no rank.
   Awaited show_record(Bytes own);
 
@@ -172,6 +192,7 @@ class HostBoard final : private ProgressHandler {
   HostRanks& ranks_;
   Layout layout_;
   std::shared_ptr<SharedRegion> region_;
+  std::shared_ptr<CommonSlots> common_;
   std::byte* memory_;                      // of this board in region_
   SharedArrays::Address data_;             // of the next call; region 0: the others cannot read them
   std::vector<std::byte*> data_by_place_;  // see find_data()

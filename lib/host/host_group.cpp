@@ -7,13 +7,10 @@
 #include <unordered_map>
 
 #include "base/error.hpp"
+#include "lib/collectives/record_merge.hpp"
 
 namespace gossamer {
 namespace {
-
-// So few ranks sum at once. On 8 caches of 8 ranks, each rank reads 0.22 times a tensor's bytes from other caches if
-// ranks sum by cache, and 1.75 times if not. No host of that size has been measured.
-constexpr std::size_t kFewRanks = 16;
 
 /// The ranks of each group, in the topology's order.
 std::vector<std::vector<int>> groups_of(const Topology& topology, std::span<const Place> places, std::size_t most) {
@@ -38,16 +35,19 @@ std::vector<std::vector<std::size_t>> caches_of(const std::vector<int>& ranks, s
     const auto cache = static_cast<std::size_t>(places[static_cast<std::size_t>(ranks[place])].cache);
     by_cache[size.value_or(0) > 0 ? place / *size : cache].push_back(place);
   }
-  const std::size_t each = by_cache.begin()->second.size();
-  const bool even = std::ranges::all_of(by_cache, [&](const auto& cache) { return cache.second.size() == each; });
-  const bool wanted = size ? *size > 0 : ranks.size() > kFewRanks;
-  if (!wanted || !even || each == 1) return {all_places(ranks.size())};
+  const bool wanted = size ? *size > 0 : ranks.size() > limits::kFewRanksOnHost && are_bound(ranks, places);
+  if (!wanted || by_cache.size() == ranks.size()) return {all_places(ranks.size())};
   std::vector<std::vector<std::size_t>> caches;
   for (auto& [cache, members] : by_cache) caches.push_back(std::move(members));
   return caches;
 }
 
 }  // namespace
+
+bool are_bound(const std::vector<int>& ranks, std::span<const Place> places) {
+  return std::ranges::none_of(
+      ranks, [&](int rank) { return places[static_cast<std::size_t>(rank)].cache == Place::kAnyCache; });
+}
 
 std::vector<std::size_t> all_places(std::size_t ranks) {
   std::vector<std::size_t> places(ranks);
@@ -98,6 +98,10 @@ HostGroup HostGroup::of(int rank, const Topology& topology, std::span<const Plac
   return group;
 }
 
+bool HostGroup::merges_records() const noexcept {
+  return even() && gossamer::merges_records(hosts * ranks.size);
+}
+
 std::vector<int> HostGroup::leaders() const {
   std::vector<int> leaders;
   for (const std::vector<int>& each : ranks_of) leaders.push_back(each.front());
@@ -106,7 +110,9 @@ std::vector<int> HostGroup::leaders() const {
 
 std::string HostGroup::describe() const {
   std::string text = sentence(ranks.size, ranks.size == 1 ? " rank" : " ranks", " in shared memory");
-  if (caches.size() > 1) text += sentence(", ", caches.front().size(), " at a time");
+  std::size_t most = 0;
+  for (const std::vector<std::size_t>& cache : caches) most = std::max(most, cache.size());
+  if (caches.size() > 1) text += sentence(most * caches.size() == ranks.size ? ", " : ", up to ", most, " at a time");
   if (hosts == 1) return text;
   text += sentence(", then ", hosts, " such groups");
   for (const RankDimension& dimension : between) text += " " + dimension.describe();

@@ -4,6 +4,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/sum_limits.hpp"
 #include "lib/collectives/dimension.hpp"
 #include "topology/links.hpp"
 
@@ -15,6 +16,8 @@ Topology graph_of_hosts(std::string_view spec, std::span<const int> leaders, Gra
 /// That along which hosts sum: a ring if the ranks' graph is none for so many hosts.
 Topology sum_graph_of_hosts(const Topology& ranks, std::span<const int> leaders, const Links& links);
 
+/// Whether each of these ranks runs on the cores of a single cache.
+bool are_bound(const std::vector<int>& ranks, std::span<const Place> places);
 /// The places 0, 1, … of all ranks of a host.
 std::vector<std::size_t> all_places(std::size_t ranks);
 
@@ -22,7 +25,7 @@ std::vector<std::size_t> all_places(std::size_t ranks);
 struct GroupSizes {
   std::size_t host = 0;  ///< at most; 0: all of a host
   /// Ranks that sum first, before the sums of such groups are summed; 0: all sum at once. Nothing: those that share a
-  /// cache, where a host has more than 16 ranks.
+  /// cache, on a full host whose ranks are bound.
   std::optional<std::size_t> cache = std::nullopt;
 };
 
@@ -40,12 +43,17 @@ struct HostGroup {
   std::size_t largest = 1;                   ///< ranks on the host that has most
   std::size_t host = 0;                      ///< number of this rank's
   std::vector<std::vector<int>> ranks_of{};  ///< by host
-  /// The places of the ranks that sum first because they share a cache, as many in each list. One list: all sum at
-  /// once.
+  /// The places of the ranks that sum first because they share a cache. One list: all sum at once.
   std::vector<std::vector<std::size_t>> caches{};
 
   /// Whether there are as many ranks on each host.
   [[nodiscard]] bool even() const noexcept { return sharing == largest; }
+  /// See limits::kFewRanksOnHost.
+  [[nodiscard]] bool is_full() const noexcept { return ranks.size > limits::kFewRanksOnHost; }
+  /// Whether the ranks merge their records on a board, instead of gathering them.
+  [[nodiscard]] bool merges_records() const noexcept;
+  /// Whether a short sum travels in the records. Otherwise every rank reads the values of all ranks on the board.
+  [[nodiscard]] bool sums_in_records() const noexcept { return hosts > 1 || merges_records(); }
   /// The first rank of each host.
   [[nodiscard]] std::vector<int> leaders() const;
 

@@ -8,6 +8,7 @@
 #include "lib/engine/sleeper.hpp"
 #include "lib/host/host_bell.hpp"
 #include "lib/host/host_group.hpp"
+#include "lib/host/host_tree.hpp"
 #include "lib/host/shared_arrays.hpp"
 #include "lib/host/shared_region.hpp"
 
@@ -31,9 +32,14 @@ class HostRanks {
   void hide() noexcept { region_->hide(); }
 
   [[nodiscard]] const HostGroup& group() const noexcept { return group_; }
+  [[nodiscard]] const HostTree& tree() const noexcept { return tree_; }
   [[nodiscard]] const SharedArrays& arrays() const noexcept { return arrays_; }
   /// To be called after each store that others may wait for.
   void wake_sleepers() noexcept;
+  /// To be called after a store that only this rank waits for, and a seq_cst fence.
+  [[nodiscard]] bool is_asleep(std::size_t place) const noexcept {
+    return asleep(place).load(std::memory_order_relaxed);
+  }
 
   /// Says that this rank's calls fail. Its program may then change the arrays, and its later calls the slots, which a
   /// slower rank has yet to read.
@@ -49,7 +55,8 @@ class HostRanks {
   // Order of memory: Sleeper has the argument for this flag. Where HostBoard::wake_for() leaves the waking to the last
   // rank, every rank has a seq_cst fence after its store. The rank whose fence is last sees all stores. It also sees
   // the flag of each sleeper that has missed one of them.
-  struct alignas(64) Asleep {
+  // The flags share cache lines, since a waker reads them all, and only a rank that sleeps writes its flag.
+  struct Asleep {
     std::atomic<bool> flag;
   };
   // Order of memory: a release fence keeps a rank's later writes behind its store to `number`. A reader has an acquire
@@ -64,6 +71,7 @@ class HostRanks {
   }
 
   HostGroup group_;
+  HostTree tree_{group_};
   std::shared_ptr<Sleeper> sleeper_;
   const SharedArrays& arrays_;
   std::unique_ptr<SharedRegion> region_;  // a Withdrawn, and then an Asleep for each rank

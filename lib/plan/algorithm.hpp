@@ -31,7 +31,7 @@ struct SumFacts {
   std::size_t element_bytes = 4;
   Codec codec = Codec::none;
   int ranks = 1;               ///< of the team
-  bool sends_messages = true;  ///< The ranks are several, and do not all share memory.
+  bool sends_messages = true;  ///< The ranks are several, and do not all read each other's records in shared memory.
   bool has_slots = false;      ///< The ranks of each host have shared memory for this sum.
   bool is_sharded = false;
   bool flattens = false;        ///< The sum is an outer step that flattens matrices.

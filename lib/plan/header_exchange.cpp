@@ -17,10 +17,6 @@ bool takes_records(const std::shared_ptr<HostBoard>& board) noexcept {
   return board != nullptr && board->group().even();
 }
 
-bool merges_on_board(const HostGroup& group) noexcept {
-  return group.hosts > 1 && merges_records(group.hosts * group.ranks.size);
-}
-
 /// Takes the magnitude out of a record's header.
 Magnitudes take_magnitude(CallHeader& header) noexcept {
   const Magnitudes packed{.leader = static_cast<std::uint32_t>(header.rank)};
@@ -48,15 +44,14 @@ HeaderExchange::HeaderExchange(MessageMemory& memory, const std::vector<RankDime
       board_(std::move(board)),
       record_bytes_(extras.record_bytes(false)),
       records_(memory),
-      summaries_(memory) {
+      own_summary_(memory) {
   const auto ranks = static_cast<std::size_t>(ranks_);
-  if (board_ ? merges_on_board(board_->group()) : merges_records(ranks)) {
+  if (board_ ? board_->group().merges_records() : merges_records(ranks)) {
     const std::size_t each = extras.record_bytes(true);
     merge_.emplace(memory, dimensions, each);
     record_bytes_ -= extras.shown_bytes;
-    summaries_.resize((board_ ? board_->group().ranks.size : 1) * each);
-    for (std::size_t at = 0; board_ && at < summaries_.size(); at += each) of_board_.push_back(&summaries_[at]);
-    shown_.push_back(own_summary().data() + sizeof(HeaderSummary));
+    own_summary_.resize(each);
+    shown_.push_back(own_summary_.data() + sizeof(HeaderSummary));
     return;
   }
   records_.resize(ranks * record_bytes_);
@@ -67,7 +62,7 @@ HeaderExchange::HeaderExchange(MessageMemory& memory, const std::vector<RankDime
 
 std::size_t HeaderExchange::board_bytes(const HostGroup& group, std::size_t shown_bytes) noexcept {
   const Extras most{true, shown_bytes, true};
-  return merges_on_board(group) ? most.record_bytes(true) : group.hosts * most.record_bytes(false);
+  return group.merges_records() ? most.record_bytes(true) : group.hosts * most.record_bytes(false);
 }
 
 Task HeaderExchange::run(Call& call, CallHeader mine, Measured measured, Bytes data) {
@@ -154,28 +149,30 @@ void HeaderExchange::summarise_records() {
 
 // ---- Merging --------------------------------------------------------------------------------------------------------
 
-MutableBytes HeaderExchange::own_summary() noexcept {
-  const std::size_t each = extras_.record_bytes(true);
-  return MutableBytes(summaries_).subspan(board_ ? board_->group().ranks.digit * each : 0, each);
-}
-
-/// The details do not go by the board, since the sum that may follow relies on the board's last gather.
+/// On a board the ranks of a host merge first, and only the roots exchange messages. The details do not go by the
+/// board, since the sum that may follow relies on the board's last gather.
 Task HeaderExchange::merge(Call& call, CallHeader mine, Measured measured, Bytes data) {
   records_ = MessageVector<>(call.engine.memory());
-  ByteWriter writer(own_summary());
+  ByteWriter writer(own_summary_);
   HeaderSummary of_rank = HeaderSummary::of(mine, extras_.measures ? measured : Measured(), note_);
   of_rank.magnitudes = Magnitudes::of(mine.rank, magnitude_);
   writer.put(of_rank);
   writer.put_bytes(data);
   const auto into_own = [&](const std::vector<const std::byte*>& all) { merge_into_own(all, mine, data.size()); };
-  const MergedRecord own{own_summary(), into_own};
-  Task by_messages = piggyback_ != nullptr ? piggyback_->merge(call, own) : merge_->run(call, own);
-  co_await by_messages;
+  const MergedRecord own{own_summary_, into_own};
   if (board_) {
-    co_await board_->gather(call, summaries_, sizeof(HeaderSummary) + data.size());
+    co_await board_->await_children(call);
+    of_board_.assign(1, own_summary_.data());
+    board_->list_children(of_board_);
     into_own(of_board_);
   }
-  summary_ = ByteReader(own_summary()).get<HeaderSummary>();
+  if (!board_ || board_->is_root()) {
+    Task by_messages = piggyback_ != nullptr ? piggyback_->merge(call, own) : merge_->run(call, own);
+    co_await by_messages;
+  }
+  if (board_) co_await board_->get_from_root(call, own.own.first(sizeof(HeaderSummary) + data.size()));
+  summary_ = ByteReader(own_summary_).get<HeaderSummary>();
+  summary_.header = mine;
   if (summary_.is_plain != 0) co_return;
   records_.resize(static_cast<std::size_t>(ranks_) * record_bytes_);
   write_record(record(own_record(of_all_)), mine, measured);
@@ -191,7 +188,7 @@ void HeaderExchange::merge_into_own(const std::vector<const std::byte*>& all, co
   HeaderSummary together = summary_at(all.front());
   for (std::size_t i = 1; i < all.size(); ++i) together.add(summary_at(all[i]));
   together.header = mine;
-  const MutableBytes own = own_summary();
+  const MutableBytes own = own_summary_;
   ByteWriter(own).put(together);
   const MutableBytes values = own.subspan(sizeof together, data_bytes);
   if (!is_exact(mine.reduction)) {

@@ -18,7 +18,7 @@ static_assert(sizeof(CallHeader) + sizeof(AverageNote) <= HostBoard::kShortRecor
 
 /// Compares the headers of the calls that the ranks are about to make on a tensor.
 ///
-/// Few ranks, and the ranks of a single host, gather the records of all ranks. Many ranks merge their records into a
+/// Few ranks gather the records of all ranks. Many ranks merge their records into a
 /// HeaderSummary, and gather the headers only if the summary is not plain.
 class HeaderExchange {
  public:
@@ -78,7 +78,6 @@ class HeaderExchange {
   [[nodiscard]] MutableBytes record(std::size_t number) noexcept {
     return MutableBytes(records_).subspan(number * record_bytes_, record_bytes_);
   }
-  [[nodiscard]] MutableBytes own_summary() noexcept;
   void write_record(MutableBytes out, const CallHeader& mine, const Measured& measured) const;
   Task gather(Call& call, const CallHeader& mine, const Measured& measured, Bytes data);
   Task gather_between_hosts(Call& call);
@@ -102,8 +101,8 @@ class HeaderExchange {
   Magnitude magnitude_ = 0;
   NormWatch* watch_ = nullptr;
   MessageVector<> records_;
-  MessageVector<> summaries_;  // Each rank of the board has a summary and data here.
-  std::vector<const std::byte*> of_board_;
+  MessageVector<> own_summary_;             // The data follow the summary.
+  std::vector<const std::byte*> of_board_;  // These are the summaries of this rank and its children.
   std::vector<const std::byte*> shown_;
   HeaderSummary summary_;
 };

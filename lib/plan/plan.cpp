@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "lib/collectives/gather_broadcast.hpp"
+#include "lib/gossip/registry.hpp"
 #include "lib/plan/device/device_magnitude.hpp"
 #include "lib/plan/sharded/sharded_levels.hpp"
 #include "lib/plan/tensor_memory.hpp"
@@ -32,11 +33,14 @@ HostBoard::Layout board_layout(const Team& team, const Shape& shape, const Codec
   // A bucket takes the board of its first tensor, and fragments take the board of their model.
   const bool is_alone = team.config.granularity == Granularity::tensor && !team.gossip.in_fragments();
   const std::size_t longest = is_alone ? share_shape(shape, group.sharing, group.sharing - 1).bytes() : SIZE_MAX / 2;
-  std::size_t slot_bytes = sums ? MemorySum::slot_bytes(group.sharing, longest) : 0;
+  const bool takes_common_slots = sums && group.is_full() && !team.gossip.is_isotropic;
+  std::size_t slot_bytes = sums && !takes_common_slots ? MemorySum::slot_bytes(group.sharing, longest) : 0;
   if (team.gossip.is_isotropic)
     slot_bytes = std::max(slot_bytes, MemorySum::slot_bytes_for_shards(group.ranks.size, longest));
-  if (!is_alone) return layout_with(group, slot_bytes, most_shown);
-  return layout_with(group, slot_bytes, shape.bytes() <= most_shown ? shape.bytes() : 0);
+  const std::size_t own_shown = shape.bytes() <= most_shown ? shape.bytes() : 0;
+  HostBoard::Layout layout = layout_with(group, slot_bytes, is_alone ? own_shown : most_shown);
+  layout.takes_common_slots = takes_common_slots;
+  return layout;
 }
 
 HostBoard::Layout sharded_board_layout(const Team& team, const Shape& shape) {
@@ -48,6 +52,11 @@ HostBoard::Layout unregistered_board_layout(const Team& team) {
   const HostGroup& group = team.host->group();
   return layout_with(group, MemorySum::slot_bytes(group.sharing),
                      std::max(UnregisteredCalls::shown_bytes(team.size), MemorySum::most_summed_by_all(group)));
+}
+
+HostBoard::Layout common_slots_layout(const Team& team) {
+  const HostGroup& group = team.host->group();
+  return {.slot = group.is_full() ? MemorySum::slot_bytes(group.sharing) : 0, .slots = MemorySum::slots(group)};
 }
 
 Plan::Plan(const Team& team, PlanSpec spec)
@@ -64,6 +73,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       codec_(spec.codec.spec),
       random_(team, name(), team.size),
       unregistered_(spec.unregistered),
+      shares_(cut(spec)),
       choice_(choose(spec)),
       local_(make_local_level(spec)),
       state_(local_ ? local_->share_shape() : shape_, spec.codec, network_ranks().summed()),
@@ -84,6 +94,22 @@ Plan::Plan(const Team& team, PlanSpec spec)
 
 Plan::~Plan() = default;
 
+/// Shares are spread only for a tensor that travels alone, since load_state() can give only such a tensor the shares
+/// that a released version has saved.
+Shares Plan::cut(const PlanSpec& spec) const {
+  if (team_.sums_by_nccl()) return {shape_, team_.dimensions.front().size};
+  if (!team_.host) return {shape_, 1};
+  const HostGroup& group = team_.host->group();
+  const bool is_alone = team_.config.granularity == Granularity::tensor && !team_.gossip.in_fragments();
+  const bool compresses = !is_uncompressed(*spec.codec.codec) && compresses_sums(team_, codec_);
+  const bool mixes = team_.host_mixing && !sends_plain_values(find_gossip_method(team_.config.mixing));
+  const bool has_shares = group.hosts > 1 && !spec.shards && !is_between_ranks_ && !unregistered_;
+  if (!is_alone || !has_shares || !(compresses || mixes) || spec.leaves_rest_to_last) return {shape_, group.sharing};
+  const bool keeps_matrix =
+      find_codec(Spec::parse(codec_).name).needs_matrix || team_.config.mixing.starts_with("powergossip");
+  return Shares::spread(shape_, group.sharing, fnv1a(name().data(), name().size()), keeps_matrix);
+}
+
 /// Sets codec_. A single host compresses no sums, and a codec may refuse the shape of a share.
 AlgorithmChoice Plan::choose(PlanSpec& spec) {
   const bool may_split = !spec.shards && !is_between_ranks_;
@@ -93,7 +119,7 @@ AlgorithmChoice Plan::choose(PlanSpec& spec) {
   if (spec.shards ? team_.size == 1 || has_one_host : (by_nccl || of_sums) && has_one_host) {
     codec_ = "identity";
   } else if (by_nccl || (of_sums && !unregistered_)) {
-    codec_ = codec_of_shares(codec_, shape_, by_nccl ? team_.dimensions.front().size : team_.host->group().sharing);
+    codec_ = shares_.codec(codec_);
   }
   if (of_sums && codec_ == "identity") spec.codec = make_codec(codec_, shape_);
   SumFacts facts = whole_setup().facts(*spec.codec.codec);
@@ -108,7 +134,7 @@ std::unique_ptr<LocalLevel> Plan::make_local_level(PlanSpec& spec) {
   const Algorithm algorithm = choice_.algorithm;
   if (algorithm == Algorithm::shards || algorithm == Algorithm::host_codec) spec.codec = make_codec("identity", shape_);
   if (algorithm != Algorithm::nccl && algorithm != Algorithm::host_shares) return nullptr;
-  auto level = std::make_unique<LocalLevel>(team_, call_, board_, shape_);
+  auto level = std::make_unique<LocalLevel>(team_, call_, board_, shares_);
   spec.codec = make_codec(codec_, level->share_shape());
   choice_below_ =
       choose_algorithm(SumParts{level->ranks_below(), board_, level->share_shape()}.facts(spec.codec.codec.get()));
@@ -163,7 +189,8 @@ Task Plan::sum_bucket(std::string_view title, const SumRequest& request, CallHea
 /// Ranks with different lists go on afterwards, and the board must count that call alike on all of them. So a bucket
 /// begins a call on the board even if it is short enough to travel in the record.
 Task Plan::sum_bucket_in_turn(std::byte* data, CallHeader header) {
-  if (board_ && board_->group().hosts > 1 && bytes_ <= UnregisteredCalls::shown_bytes(team_.size)) board_->begin_call();
+  if (board_ && board_->group().sums_in_records() && bytes_ <= UnregisteredCalls::shown_bytes(team_.size))
+    board_->begin_call();
   const SumRequest request{data};
   co_await network_.all_reduce(request, header);
 }
@@ -416,7 +443,7 @@ void Plan::take_second_moments(std::span<const float> moments) {
   taker->second_moments(local_ ? moments.subspan(local_->share().offset, local_->share().count) : moments);
 }
 
-std::uint64_t Plan::placement() const noexcept {
+std::uint64_t Plan::placement_of_ranks() const noexcept {
   const std::string& topology = team_.topology->spec();
   std::uint64_t hash = sharded_ ? shards()->hash() : 0;
   if (board_ == nullptr) return team_.sums_by_nccl() && !sharded_ ? fnv1a(topology.data(), topology.size()) : hash;

@@ -40,8 +40,9 @@ struct PlanSpec {
   std::uint32_t layout = 0;            ///< The ranks compare this hash in each all-reduce.
   bool is_between_ranks = false;       ///< Each rank compresses and mixes its own values, even if it shares memory.
   std::optional<UnregisteredCalls> unregistered{};
-  std::optional<Shards> shards{};  ///< It is empty unless the tensor is sharded.
-  Matrices matrices{};             ///< A vector consists of these matrices. If there are none, the shape decides.
+  std::optional<Shards> shards{};    ///< It is empty unless the tensor is sharded.
+  Matrices matrices{};               ///< A vector consists of these matrices. If there are none, the shape decides.
+  bool leaves_rest_to_last = false;  ///< The shares are not spread, as in the states of released versions.
 };
 
 /// Whether the lossy codec compresses the sums of a host's ranks, and not each rank's values. A single host then
@@ -171,8 +172,14 @@ class Plan {
   [[nodiscard]] const std::string& registered_codec() const noexcept { return registered_codec_; }
   [[nodiscard]] bool exact() const noexcept { return network_.exact(); }
   [[nodiscard]] std::uint32_t dense_calls() const noexcept { return network_.dense_calls(); }
+  /// How the ranks of a host cut the array before they compress it.
+  [[nodiscard]] const Shares& shares() const noexcept { return shares_; }
   /// A hash of which ranks sum together before they compress anything, and of the shards.
-  [[nodiscard]] std::uint64_t placement() const noexcept;
+  [[nodiscard]] std::uint64_t placement_of_ranks() const noexcept;
+  /// The same hash, but another one for spread shares.
+  [[nodiscard]] std::uint64_t placement() const noexcept {
+    return placement_of_ranks() + (shares_.is_spread() ? 1 : 0);
+  }
   [[nodiscard]] TensorTotals& totals() noexcept { return totals_; }
   /// The bytes of slots, staging and residual.
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
@@ -183,6 +190,7 @@ class Plan {
   [[nodiscard]] CoroutineHome& home() noexcept { return call_; }
 
  private:
+  [[nodiscard]] Shares cut(const PlanSpec& spec) const;
   [[nodiscard]] AlgorithmChoice choose(PlanSpec& spec);
   [[nodiscard]] std::unique_ptr<LocalLevel> make_local_level(PlanSpec& spec);
   [[nodiscard]] SumRanks network_ranks() const noexcept;
@@ -213,6 +221,7 @@ class Plan {
   std::string codec_;
   RandomStreams random_;
   std::optional<UnregisteredCalls> unregistered_;
+  Shares shares_;
   AlgorithmChoice choice_;
   std::optional<AlgorithmChoice> choice_below_;  // The hosts sum the shares of a local level in this way.
   std::unique_ptr<LocalLevel> local_;            // It may be null.
@@ -237,5 +246,7 @@ HostBoard::Layout board_layout(const Team& team, const Shape& shape, const Codec
 HostBoard::Layout sharded_board_layout(const Team& team, const Shape& shape);
 /// The same for all calls without a tensor.
 HostBoard::Layout unregistered_board_layout(const Team& team);
+/// The same for the CommonSlots. Only a full host has any.
+HostBoard::Layout common_slots_layout(const Team& team);
 
 }  // namespace gossamer

@@ -32,7 +32,8 @@ std::unique_ptr<SharedRegion> open_region(TeamCall& call, const std::string& pur
 }  // namespace
 
 std::vector<std::shared_ptr<HostBoard>> open_boards(TeamCall& call, const std::string& purpose,
-                                                    const std::vector<HostBoard::Layout>& layouts) {
+                                                    const std::vector<HostBoard::Layout>& layouts,
+                                                    const std::shared_ptr<CommonSlots>& common) {
   const Team& team = call.team();
   const std::size_t ranks = team.host->group().ranks.size;
   std::size_t bytes = 0;
@@ -41,7 +42,8 @@ std::vector<std::shared_ptr<HostBoard>> open_boards(TeamCall& call, const std::s
   std::vector<std::shared_ptr<HostBoard>> boards;
   std::size_t offset = 0;
   for (const HostBoard::Layout& layout : layouts) {
-    boards.push_back(std::make_shared<HostBoard>(*team.engine, *team.host, layout, region, offset));
+    boards.push_back(std::make_shared<HostBoard>(*team.engine, *team.host, layout, region, offset,
+                                                 layout.takes_common_slots ? common : nullptr));
     offset += layout.region_bytes(ranks);
   }
   return boards;

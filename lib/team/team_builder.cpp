@@ -119,6 +119,7 @@ class TeamBuilder {
   void make_topology(const Links* links);
   Links choose_topology();
   void share_memory(const Links& links);
+  void warn_of_unbound_ranks() const;
   void mix_by_hosts(const Links& links);
   void mind_outer_momentum();
   [[nodiscard]] std::vector<int> shortcut_members() const;
@@ -426,12 +427,26 @@ void TeamBuilder::share_memory(const Links& links) {
   });
   if (std::ranges::count(refused, 0) == team_.size) {
     team_.host->hide();
+    warn_of_unbound_ranks();
     return mix_by_hosts(links);
   }
   if (std::ranges::find(refused, 1) - refused.begin() == team_.rank)
     team_.log.info("ranks of a host exchange messages: ", refusal);
   team_.sleeper = std::make_shared<Sleeper>();  // the old one may show in the memory that goes now
   team_.host.reset();
+}
+
+/// The first rank of the first such host speaks for all hosts.
+void TeamBuilder::warn_of_unbound_ranks() const {
+  const HostGroup& group = team_.host->group();
+  const auto lacks_caches = [this](const std::vector<int>& ranks) {
+    return ranks.size() > limits::kFewRanksOnHost && !are_bound(ranks, team_.places);
+  };
+  const auto first = std::ranges::find_if(group.ranks_of, lacks_caches);
+  if (config_.ranks_of_cache || first == group.ranks_of.end() || first->front() != team_.rank) return;
+  team_.log.warn("the ", first->size(), " ranks of this host are not all bound to cores, so they cannot sum by cache. ",
+                 "Several times as many bytes then cross between the caches. Bind the ranks, as by mpirun --bind-to "
+                 "core or srun --cpu-bind=cores, or set caches=off");
 }
 
 /// Lets gossip go between hosts, if the method allows that and the graph exists for so many hosts.

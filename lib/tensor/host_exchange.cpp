@@ -6,8 +6,9 @@ namespace gossamer {
 namespace {
 
 /// Uncompressed values may be cut anywhere. Other methods and codecs need the rows of a matrix.
-Shape shape_to_cut(const Shape& shape, const GossipMethod& method) {
-  return std::get<NeighbourRounds>(method.kind).own_type ? Shape{shape.dtype, {shape.count()}} : shape;
+Shares shares_to_mix(const Plan& plan, const GossipMethod& method) {
+  if (!sends_plain_values(method)) return plan.shares();
+  return {{plan.shape().dtype, {plan.shape().count()}}, plan.board()->group().sharing};
 }
 
 }  // namespace
@@ -15,10 +16,9 @@ Shape shape_to_cut(const Shape& shape, const GossipMethod& method) {
 HostExchange::HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t fingerprint)
     : plan_(plan),
       board_(plan.board()),
-      sum_(board_, shape_to_cut(plan.shape(), method)),
+      sum_(board_, shares_to_mix(plan, method)),
       exchange_(plan, method, fingerprint,
-                {sum_.share(), codec_of_shares(plan.codec_spec(), plan.shape(), board_->group().sharing),
-                 board_->group().between}),
+                {sum_.share(), plan.shares().codec(plan.codec_spec()), board_->group().between}),
       share_(sum_.share().bytes()),
       before_(plan.host_mixing()->mixing_part() < 1 ? share_.size() : 0),
       records_(board_->group().ranks.size * sizeof(CallHeader)) {}
@@ -64,6 +64,7 @@ Task HostExchange::agree(Call& call, const CallData& model, std::optional<Culpri
       .kind = CallHeader::Kind::gossip,
       .refusal = static_cast<std::uint8_t>(model.refusal.status()),
       .is_finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {model.data, shape.bytes()}),
+      .argument = plan_.shares().is_spread() ? 1 : 0,
       .step = static_cast<std::uint32_t>(plan_.progress().rounds)};
   std::memcpy(records_.data() + board_->group().ranks.digit * sizeof mine, &mine, sizeof mine);
   co_await board_->gather(call, records_);

@@ -8,8 +8,14 @@ namespace {
 /// How a state's tensor was planned.
 struct SavedPlan {
   std::string codec;
-  bool is_between_ranks = false;  ///< See PlanSpec.
+  bool is_between_ranks = false;     ///< See PlanSpec.
+  bool leaves_rest_to_last = false;  ///< See PlanSpec.
 };
+
+/// Whether the ranks are where they were, as far as the state says, and its shares were not spread.
+bool left_rest_to_last(const Plan& plan, const SavedState::Origin& from) noexcept {
+  return from.ranks == 0 || from.placement == plan.placement_of_ranks();
+}
 
 /// Returns true if each rank compressed or mixed its own values when the state was saved, while this tensor would do so
 /// with the sums or means of hosts. The ranks must be where they were, as far as the state says. Under node=on hosts
@@ -17,7 +23,7 @@ struct SavedPlan {
 bool went_between_ranks(Plan& plan, const SavedState& state, const SavedState::Origin& from) {
   const Team& team = plan.team();
   if (!team.host || team.config.node == Node::on || from.grouped != 0) return false;
-  if (from.ranks > 0 && from.placement != plan.placement()) return false;
+  if (!left_rest_to_last(plan, from)) return false;
   return plan.share().has_value() ||
          (team.host_mixing && state.header().gossip == Gossip::fingerprint_of(team, team.gossip.outer));
 }
@@ -44,13 +50,14 @@ std::optional<SavedPlan> other_plan_of(const SavedState& state, Tensor& tensor, 
     const std::optional<SavedState::Origin> from =
         state.origin_for({.name = tensor.name(), .shape = tensor.shape(), .codec = codec});
     if (!from) continue;
-    SavedPlan saved{codec, went_between_ranks(tensor.plan(), state, *from)};
+    SavedPlan saved{codec, went_between_ranks(tensor.plan(), state, *from), left_rest_to_last(tensor.plan(), *from)};
     const bool had_feedback = from->feedback == SavedState::Feedback::on;
     if (from->feedback != SavedState::Feedback::exact && had_feedback != choice.error_feedback &&
         codec.find("ef=") == std::string::npos) {
       saved.codec += sentence(codec.find(':') == std::string::npos ? ":" : ",", "ef=", had_feedback ? "on" : "off");
     }
-    if (saved.codec == tensor.codec_spec() && !saved.is_between_ranks) return std::nullopt;
+    const bool has_other_shares = saved.leaves_rest_to_last && tensor.plan().shares().is_spread();
+    if (saved.codec == tensor.codec_spec() && !saved.is_between_ranks && !has_other_shares) return std::nullopt;
     return saved;
   }
   return std::nullopt;
@@ -75,7 +82,8 @@ std::unique_ptr<Tensor> load_state(Tensor& tensor, const SavedState& state, bool
                 .board = tensor.plan().board(),
                 .layout = static_cast<std::uint32_t>(hash),
                 .is_between_ranks = saved->is_between_ranks,
-                .matrices = tensor.plan().matrices()};
+                .matrices = tensor.plan().matrices(),
+                .leaves_rest_to_last = saved->leaves_rest_to_last};
   if (const Shards* const shards = tensor.plan().shards()) spec.shards = *shards;
   auto anew = std::make_unique<Tensor>(team, std::move(spec), tensor.role());
   Checkpoint(*anew).load(state);

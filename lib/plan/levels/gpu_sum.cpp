@@ -8,7 +8,7 @@
 namespace gossamer {
 
 GpuSum::GpuSum(GpuGroup& group, const Shape& shape)
-    : GroupSum(shape, group.ranks().size, group.ranks().digit),
+    : GroupSum({shape, group.ranks().size}, group.ranks().digit),
       group_(group),
       each_(elements_per_share(shape, group.ranks().size)),
       rest_(shape.count() - each_ * group.ranks().size),

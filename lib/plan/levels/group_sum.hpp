@@ -12,9 +12,9 @@ namespace gossamer {
 /// of a matrix, a range of a vector. One call at a time.
 class GroupSum {
  public:
-  /// The first `shares` ranks of the group get a share; this rank has number `place`.
-  GroupSum(const Shape& shape, std::size_t shares, std::size_t place)
-      : offset_(share_range(shape, shares, place).offset), share_(share_shape(shape, shares, place)) {}
+  /// This rank has the number `place`.
+  GroupSum(const Shares& shares, std::size_t place)
+      : offset_(shares.range(place).offset), share_(shares.shape(place)) {}
   virtual ~GroupSum() = default;
   GroupSum(const GroupSum&) = delete;
   GroupSum& operator=(const GroupSum&) = delete;

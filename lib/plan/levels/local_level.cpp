@@ -7,9 +7,9 @@ namespace gossamer {
 namespace {
 
 std::unique_ptr<GroupSum> make_group_sum(const Team& team, const std::shared_ptr<HostBoard>& board,
-                                         const Shape& shape) {
-  if (team.sums_by_nccl()) return std::make_unique<GpuSum>(*team.gpus, shape);
-  return std::make_unique<MemorySum>(board, shape);
+                                         const Shares& shares) {
+  if (team.sums_by_nccl()) return std::make_unique<GpuSum>(*team.gpus, shares.whole());
+  return std::make_unique<MemorySum>(board, shares);
 }
 
 std::unique_ptr<Summation> make_host_data_sum(const Team& team, const Shape& shape) {
@@ -22,16 +22,17 @@ std::unique_ptr<Summation> make_host_data_sum(const Team& team, const Shape& sha
 
 }  // namespace
 
-LocalLevel::LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> board, const Shape& shape)
+LocalLevel::LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> board, const Shares& shares)
     : team_(team),
       call_(call),
       board_(std::move(board)),
       between_(team.sums_by_nccl() ? std::vector(team.dimensions.begin() + 1, team.dimensions.end())
                                    : board_->group().between),
-      sum_(make_group_sum(team, board_, shape)),
-      host_data_sum_(make_host_data_sum(team, shape)),
-      headers_(team, board_, {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0, .dtype = shape.dtype}),
-      bytes_(shape.bytes()) {}
+      sum_(make_group_sum(team, board_, shares)),
+      host_data_sum_(make_host_data_sum(team, shares.whole())),
+      headers_(team, board_,
+               {.shown_bytes = host_data_sum_ ? host_data_sum_->shown_bytes() : 0, .dtype = shares.whole().dtype}),
+      bytes_(shares.whole().bytes()) {}
 
 void LocalLevel::stack_on(NetworkLevel& network) {
   network_ = &network;

@@ -15,7 +15,7 @@ namespace gossamer {
 class LocalLevel {
  public:
   /// `board` is null if the team sums by NCCL. `call` must outlive this object.
-  LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> board, const Shape& shape);
+  LocalLevel(const Team& team, Call& call, std::shared_ptr<HostBoard> board, const Shares& shares);
   /// To be called once, with the level below. Allocates the memory for the share.
   void stack_on(NetworkLevel& network);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <cmath>
 #include <utility>
 
 #include "base/threads.hpp"
@@ -81,27 +82,34 @@ std::size_t MemorySum::slots(const HostGroup& group) noexcept {
   return group.caches.size() > 1 ? Plans::kAllReduceByCache.size() : Plans::kAllReduce.size();
 }
 
-MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape, bool has_own_cuts)
-    : GroupSum(shape, board->group().sharing, board->group().ranks.digit),
+MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shares& shares, bool has_own_cuts)
+    : GroupSum(shares, board->group().ranks.digit),
       board_(std::move(board)),
-      places_(board_->group(), size_of(shape.dtype) == 2),
+      common_(board_->common_slots()),
+      slots_(common_ != nullptr ? common_->board() : *board_),
+      places_(board_->group()),
       has_own_cuts_(has_own_cuts),
-      sharing_(has_own_cuts ? board_->group().sharing : ranks()),
-      part_elements_(board_->slot_bytes() / sharing_ / kLine * kLine / size_of(shape.dtype)),
       shares_(ranks()) {
+  const std::size_t part_bytes = slots_.slot_bytes() / shares.count() / kLine * kLine;
+  part_elements_ = part_bytes / (widens() ? sizeof(float) : size_of(share().dtype));
+  for (std::size_t place = 0; place < ranks(); ++place) {
+    parts_.push_back(std::min(shares.number(place), shares.count() - 1) * part_bytes);
+  }
+  if (widens()) widened_.resize(part_elements_);
   summands_.reserve(ranks());
 }
 
-MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape) : MemorySum(std::move(board), shape, true) {
+MemorySum::MemorySum(std::shared_ptr<HostBoard> board, const Shares& shares)
+    : MemorySum(std::move(board), shares, true) {
   std::vector<ElementRange> ranges;
-  for (std::size_t place = 0; place < ranks(); ++place) ranges.push_back(share_range(shape, sharing_, place));
+  for (std::size_t place = 0; place < ranks(); ++place) ranges.push_back(shares.range(place));
   set_shares(ranges);
-  is_short_ = board_->group().hosts == 1 &&
-              shape.bytes() <= std::min(most_summed_by_all(board_->group()), board_->most_values_with_record());
+  is_short_ = !board_->group().sums_in_records() &&
+              bytes_of(count_) <= std::min(most_summed_by_all(board_->group()), board_->most_values_with_record());
 }
 
-MemorySum::MemorySum(std::shared_ptr<HostBoard> board, DType dtype)
-    : MemorySum(std::move(board), {dtype, {0}}, false) {}
+MemorySum::MemorySum(const std::shared_ptr<HostBoard>& board, DType dtype)
+    : MemorySum(board, Shares({dtype, {0}}, board->group().ranks.size), false) {}
 
 void MemorySum::set_shares(std::span<const ElementRange> shares) noexcept {
   std::ranges::copy(shares, shares_.begin());
@@ -114,28 +122,37 @@ void MemorySum::set_shares(std::span<const ElementRange> shares) noexcept {
 }
 
 std::size_t MemorySum::most_summed_by_all(const HostGroup& group) noexcept {
-  if (group.hosts > 1) return 0;
+  if (group.sums_in_records()) return 0;
   return group.ranks.size == 2 ? kSummedByBoth : std::min(kSummedByAll, kReadAtMost / group.ranks.size);
 }
 
 Task MemorySum::prepare(Call& call, const std::byte* data) {
-  board_->begin_call();
+  if (common_ == nullptr || summed_by_all()) board_->begin_call();
   values_ = {.in = data};
   arrays_ = {};
   if (summed_by_all()) {
     board_->show_with_record({data, bytes_of(count_)});
     return {};
   }
-  shown_ = has_own_cuts_ && board_->show(data, bytes_of(count_));
+  shown_ = has_own_cuts_ && !widens() && board_->show(data, bytes_of(count_));
   // Calls without a tensor share a board: in the last one all ranks may have read this slot.
-  return shown_ ? Task() : write_first_step(call, board_->all());
+  return shown_ || common_ != nullptr ? Task() : write_first_step(call, board_->all());
 }
 
 Task MemorySum::meet(Call& call) {
   finite_ = true;
-  if (!shown_) return {};
-  arrays_ = board_->find_data(values_.in);
-  return arrays_.empty() ? write_first_step(call, places_.readers) : Task();
+  if (shown_) arrays_ = board_->find_data(values_.in);
+  if (common_ != nullptr) return meet_in_turn(call);
+  return shown_ && arrays_.empty() ? write_first_step(call, places_.readers) : Task();
+}
+
+Task MemorySum::meet_in_turn(Call& call) {
+  co_await common_->take_turn(call, *board_);
+  if (arrays_.empty()) co_await write_first_step(call, places_.readers);
+}
+
+void MemorySum::pass_turn() {
+  if (common_ != nullptr) common_->pass_turn();
 }
 
 HostBoard::Places MemorySum::places_of(Awaited awaited) const noexcept {
@@ -162,19 +179,20 @@ Task MemorySum::run(Call& call, const Plan& plan) {
       if (step >= steps) continue;
       const Stage& stage = stages[i];
       if (i == 0) {
-        co_await board_->begin_step(call, step, places_.readers);
+        co_await slots_.begin_step(call, step, places_.readers);
       } else {
-        co_await board_->reach(call, i - 1, step, places_of(stage.awaited));
+        co_await slots_.reach(call, i - 1, step, places_of(stage.awaited));
       }
       {
         const Stopwatch watch(call.time.*stage.clock);
         (this->*stage.work)(step);
       }
-      if (!board_->are_reads_valid()) co_await board_->await_failure(call);
-      board_->end_stage(i + 1 < stages.size() ? i : HostBoard::kLast, step);
+      if (!board_->are_reads_valid()) co_await slots_.await_failure(call);
+      slots_.end_stage(i + 1 < stages.size() ? i : HostBoard::kLast, step);
     }
   }
-  board_->end_call(steps);
+  slots_.end_call(steps);
+  pass_turn();
 }
 
 Task MemorySum::reduce_scatter(Call& call, const std::byte* data, std::byte* share, bool mean) {
@@ -196,19 +214,23 @@ Task MemorySum::all_gather(Call& call, const std::byte* share, std::byte* data, 
   values_ = {.in = share, .sum = data};
   finite_ = true;  // whatever reduce_scatter() has found: nonfinite=pass lets NaN through
   const bool in_place = !arrays_.empty();
+  if (common_ != nullptr) co_await common_->take_turn(call, *board_);
   // All ranks hear of a sum that is not finite before any of them changes its data.
   call.at("check of the sums in shared memory", 0, 1);
-  co_await board_->begin_step(call, 0, places_.readers);
+  co_await slots_.begin_step(call, 0, places_.readers);
   if (!in_place) write_sum(0);
   tell_finite(finite);
-  board_->end_stage(0, 0);
-  co_await board_->reach(call, 0, 0, board_->all());
+  slots_.end_stage(0, 0);
+  co_await slots_.reach(call, 0, 0, board_->all());
   const bool all_finite = board_->all_finite();
   if (in_place || !all_finite) {
-    board_->end_stage(HostBoard::kLast, 0);
-    board_->end_call(1);
+    slots_.end_stage(HostBoard::kLast, 0);
+    slots_.end_call(1);
   }
-  if (!all_finite) fail_for_sum(call.name());
+  if (!all_finite) {
+    pass_turn();
+    fail_for_sum(call.name());
+  }
   co_await run(call, Plans::all_gather);
 }
 
@@ -234,8 +256,8 @@ Traffic MemorySum::traffic() const noexcept {
   if (summed_by_all()) return {all, (ranks() - 1) * all};
   const std::size_t own_share = bytes_of_share(own());
   std::size_t in_cache = 0;  // the shares that this rank sums over its cache
-  for (const std::size_t sharer : places_.counterparts) in_cache += bytes_of_share(sharer);
-  const std::size_t summed = (places_.cache.size() - 1) * in_cache + (places_.counterparts.size() - 1) * own_share;
+  for (const std::size_t sharer : places_.summed) in_cache += bytes_of_share(sharer);
+  const std::size_t summed = (places_.cache.size() - 1) * in_cache + (places_.summers.size() - 1) * own_share;
   const std::size_t theirs = in_cache - own_share;  // first their sums over this cache, then those over all caches
   if (!arrays_.empty()) return {theirs + (places_.cache.size() - 1) * in_cache, summed + theirs};
   return {all + theirs, summed + all - own_share};
@@ -274,23 +296,21 @@ MutableBytes MemorySum::part_in_slot(std::size_t place, std::size_t sharer, std:
   const std::size_t before = bytes_of(step * part_elements_);
   const std::size_t all = bytes_of_share(sharer);
   const std::size_t size = std::min(all - std::min(all, before), bytes_of(part_elements_));
-  return {board_->slot(place, step) + bytes_of(sharer * part_elements_), size};
+  return {slots_.slot(place, step) + parts_[sharer], size};
 }
 
 template <typename Work>
 void MemorySum::for_each_share(const Work& work) const {
-  for (std::size_t i = 0; i < places_.cache.size(); ++i) {
-    for (const std::vector<std::size_t>& cache : places_.caches) {
-      if (cache[i] < sharing_) work(places_.cache[i], cache[i]);
-    }
+  for (std::size_t sharer = 0; sharer < shares_.size(); ++sharer) {
+    if (shares_[sharer].count > 0) work(places_.summer[sharer], sharer);
   }
 }
 
 Task MemorySum::write_first_step(Call& call, Places readers) {
-  co_await board_->begin_step(call, 0, readers);
+  co_await slots_.begin_step(call, 0, readers);
   const Stopwatch watch(call.time.encode);
   write_values(0);
-  board_->end_stage(0, 0);
+  slots_.end_stage(0, 0);
 }
 
 void MemorySum::write_values(std::size_t step) {
@@ -321,17 +341,40 @@ void MemorySum::sum_share(std::size_t step) {
 }
 
 void MemorySum::sum_in_cache(std::size_t step) {
-  for (const std::size_t sharer : places_.counterparts) {
-    if (sharer >= sharing_) continue;
+  for (const std::size_t sharer : places_.summed) {
     collect_values(sharer, step);
-    kernels::sum(share().dtype, summands_, values_.scale, sums_in_slot(own(), sharer, step), nullptr);
+    const MutableBytes sums = sums_in_slot(own(), sharer, step);
+    if (!widens()) {
+      kernels::sum(share().dtype, summands_, values_.scale, sums, nullptr);
+      continue;
+    }
+    const std::span<float> floats = std::span(widened_).first(sums.size() / size_of(share().dtype));
+    std::ranges::fill(floats, 0.0F);
+    for (const std::byte* const values : summands_) {
+      kernels::add_widened(share().dtype, {values, sums.size()}, static_cast<float>(values_.scale), floats);
+    }
+    kernels::copy(std::as_bytes(floats), sums.data());
   }
 }
 
 void MemorySum::sum_over_caches(std::size_t step) {
   summands_.clear();
-  for (const std::size_t place : places_.counterparts) summands_.push_back(sums_in_slot(place, own(), step).data());
-  sum_to_share(1, step);
+  for (const std::size_t place : places_.summers) summands_.push_back(sums_in_slot(place, own(), step).data());
+  widens() ? sum_widened_over_caches(step) : sum_to_share(1, step);
+}
+
+void MemorySum::sum_widened_over_caches(std::size_t step) {
+  const DType half = share().dtype;
+  const MutableBytes shown = sums_in_slot(own(), own(), step);
+  const MutableBytes sums(values_.share + bytes_of(step * part_elements_), shown.size());
+  const std::span<float> floats = std::span(widened_).first(sums.size() / size_of(half));
+  kernels::sum(DType::float32, summands_, 1, std::as_writable_bytes(floats), nullptr);
+  // A sum beyond the type's range is infinite, and narrow() would keep it finite.
+  const float beyond = half == DType::float16 ? 0x1.ffep15F : 0x1.ffp127F;
+  for (float& each : floats) each = std::abs(each) >= beyond ? std::copysign(INFINITY, each) : each;
+  kernels::narrow(half, floats, sums);
+  if (values_.sum != nullptr) kernels::copy(sums, shown.data());
+  tell_finite(kernels::all_finite(floats));
 }
 
 void MemorySum::write_sum(std::size_t step) {
@@ -340,8 +383,8 @@ void MemorySum::write_sum(std::size_t step) {
 }
 
 void MemorySum::fetch_sums(std::size_t step) {
-  for (const std::size_t sharer : places_.counterparts) {
-    if (sharer >= sharing_ || sharer == own()) continue;
+  for (const std::size_t sharer : places_.summed) {
+    if (sharer == own()) continue;
     kernels::copy(sums_in_slot(sharer, sharer, step), sums_in_slot(own(), sharer, step).data());
   }
 }
@@ -410,13 +453,13 @@ void MemorySum::sum_share_in_place(std::size_t /*step*/) {
 }
 
 void MemorySum::sum_in_place_in_cache(std::size_t /*step*/) {
-  for (const std::size_t sharer : places_.counterparts) {
+  for (const std::size_t sharer : places_.summed) {
     sum_arrays(places_.cache, sharer, values_.scale, arrays_[own()] + offset_of(sharer), {});
   }
 }
 
 void MemorySum::sum_in_place_over_caches(std::size_t /*step*/) {
-  tell_finite(sum_arrays(places_.counterparts, own(), 1, values_.share, {}));
+  tell_finite(sum_arrays(places_.summers, own(), 1, values_.share, {}));
 }
 
 void MemorySum::put_sum(std::size_t /*step*/) {
@@ -425,7 +468,7 @@ void MemorySum::put_sum(std::size_t /*step*/) {
 }
 
 void MemorySum::spread_sums(std::size_t /*step*/) {
-  for (const std::size_t sharer : places_.counterparts) {
+  for (const std::size_t sharer : places_.summed) {
     const std::byte* const from = arrays_[sharer] + offset_of(sharer);
     in_pieces(bytes_of_share(sharer), kPieceBytes, [&](std::size_t first, std::size_t size) {
       for (const std::size_t place : places_.cache) {

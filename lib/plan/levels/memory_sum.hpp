@@ -8,7 +8,7 @@
 
 #include "lib/collectives/call_header.hpp"
 #include "lib/host/cache_ranks.hpp"
-#include "lib/host/host_board.hpp"
+#include "lib/host/common_slots.hpp"
 #include "lib/plan/levels/group_sum.hpp"
 
 namespace gossamer {
@@ -22,7 +22,7 @@ namespace gossamer {
 /// ranks of each cache read all sums from each other. With ranks 0 and 1 on one cache and 2 and 3 on another, 0 and 2
 /// are counterparts: rank 0 adds shares 0 and 2 over ranks 0 and 1, rank 2 adds them over 2 and 3. Then rank 0 adds the
 /// two sums of share 0, and rank 2 those of share 2. They get each other's result, and rank 1 reads both from rank 0.
-/// Types of 16 bits are summed at once, as they would be rounded twice.
+/// The sums of a cache are float32 for types of 16 bits, which so are rounded only once. See also CacheRanks.
 class MemorySum final : public GroupSum {
  public:
   /// A board needs slots of this size for so many shares, of which none has more than `longest` bytes.
@@ -33,9 +33,9 @@ class MemorySum final : public GroupSum {
   /// Of each rank on that board.
   static std::size_t slots(const HostGroup& group) noexcept;
 
-  MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape);
+  MemorySum(std::shared_ptr<HostBoard> board, const Shares& shares);
   /// Every rank of the host gets a share, which set_shares() names before each prepare() and each all_gather().
-  MemorySum(std::shared_ptr<HostBoard> board, DType dtype);
+  MemorySum(const std::shared_ptr<HostBoard>& board, DType dtype);
   /// `shares` has a range of the data for each place. The ranges may lie anywhere, and the data are only read.
   void set_shares(std::span<const ElementRange> shares) noexcept;
 
@@ -63,7 +63,7 @@ class MemorySum final : public GroupSum {
  private:
   using Places = HostBoard::Places;
 
-  MemorySum(std::shared_ptr<HostBoard> board, const Shape& shape, bool has_own_cuts);
+  MemorySum(std::shared_ptr<HostBoard> board, const Shares& shares, bool has_own_cuts);
 
   enum class Awaited { all, cache, counterparts };
   /// What a rank does with each step of a call, once the awaited ranks have ended the stage before.
@@ -87,7 +87,9 @@ class MemorySum final : public GroupSum {
 
   [[nodiscard]] std::size_t ranks() const noexcept { return board_->group().ranks.size; }
   [[nodiscard]] std::size_t own() const noexcept { return board_->group().ranks.digit; }
-  [[nodiscard]] bool by_cache() const noexcept { return places_.counterparts.size() > 1; }
+  [[nodiscard]] bool by_cache() const noexcept { return board_->group().caches.size() > 1; }
+  /// Whether the sums of a cache are floats, and the values are not.
+  [[nodiscard]] bool widens() const noexcept { return by_cache() && size_of(share().dtype) == 2; }
   /// Where the rank's share begins in a tensor's values.
   [[nodiscard]] std::size_t offset_of(std::size_t place) const noexcept { return bytes_of(shares_[place].offset); }
   [[nodiscard]] std::size_t bytes_of_share(std::size_t place) const noexcept { return bytes_of(shares_[place].count); }
@@ -97,6 +99,9 @@ class MemorySum final : public GroupSum {
 
   /// To be called when the ranks have agreed, unless summed_by_all(): finds out whether all can sum in place.
   Task meet(Call& call);
+  Task meet_in_turn(Call& call);
+  /// After the last step of a reduce-scatter, an all-gather or an all-reduce.
+  void pass_turn();
   Task all_reduce_by_shares(Call& call, bool check);
   /// Tells the other ranks whether the sums of this rank's share are finite, as far as they are known.
   void tell_finite(bool finite) noexcept;
@@ -112,8 +117,8 @@ class MemorySum final : public GroupSum {
   [[nodiscard]] std::size_t offset_of(std::size_t sharer, std::size_t step) const noexcept {
     return offset_of(sharer) + bytes_of(step * part_elements_);
   }
-  /// Calls work(place, sharer) for each share: `sharer` is the rank that gets the share, `place` that of its
-  /// counterparts which sums it for this rank's cache.
+  /// Calls work(place, sharer) for each share that has elements: `sharer` is the rank that gets the share, `place` its
+  /// summer in this rank's cache.
   template <typename Work>
   void for_each_share(const Work& work) const;
   /// `readers`: the ranks that may still read what was in the slot.
@@ -126,6 +131,7 @@ class MemorySum final : public GroupSum {
   void sum_share(std::size_t step);
   void sum_in_cache(std::size_t step);
   void sum_over_caches(std::size_t step);
+  void sum_widened_over_caches(std::size_t step);
   void write_sum(std::size_t step);
   void fetch_sums(std::size_t step);
   void read_sums(std::size_t step);
@@ -144,10 +150,12 @@ class MemorySum final : public GroupSum {
   bool sum_arrays(Places from, std::size_t sharer, double scale, std::byte* out, std::span<const std::size_t> also);
 
   std::shared_ptr<HostBoard> board_;
+  CommonSlots* common_;  // It may be null.
+  HostBoard& slots_;     // The steps take place on this board, which is board_ or that of common_.
   CacheRanks places_;
   bool has_own_cuts_;                 // The constructor has cut a tensor into shares.
   bool is_short_ = false;             // See summed_by_all().
-  std::size_t sharing_;               // So many ranks get a share.
+  std::vector<std::size_t> parts_;    // By place: a slot has the part of that rank's share at this offset.
   std::size_t part_elements_;         // of each share in a slot
   std::vector<ElementRange> shares_;  // by place
   std::size_t count_ = 0;             // of all shares
@@ -164,6 +172,7 @@ class MemorySum final : public GroupSum {
   bool shown_ = false;                      // the others can read this rank's data where they are
   std::span<std::byte* const> arrays_;      // the data of all ranks, by place; empty: the call goes through the slots
   bool finite_ = true;                      // the sums of this rank's share so far
+  std::vector<float> widened_;              // It has room for a part if widens().
   std::vector<const std::byte*> summands_;  // while they are added
 };
 

@@ -4,12 +4,13 @@
 
 namespace gossamer {
 
-ProxyLevel::ProxyLevel(Call& call, std::shared_ptr<HostBoard> board, const Shards& shards, const Proxies& proxies)
+ProxyLevel::ProxyLevel(Call& call, const std::shared_ptr<HostBoard>& board, const Shards& shards,
+                       const Proxies& proxies)
     : call_(call),
       shards_(shards),
       proxies_(proxies),
       direct_reads_(*board),
-      sum_(std::move(board), shards.dtype()),
+      sum_(board, shards.dtype()),
       ranges_(proxies.owners_by_place.size()) {}
 
 void ProxyLevel::begin_round(std::size_t round, std::size_t stride) {

@@ -16,7 +16,7 @@ namespace gossamer {
 class ProxyLevel {
  public:
   /// All arguments must outlive this object.
-  ProxyLevel(Call& call, std::shared_ptr<HostBoard> board, const Shards& shards, const Proxies& proxies);
+  ProxyLevel(Call& call, const std::shared_ptr<HostBoard>& board, const Shards& shards, const Proxies& proxies);
 
   /// To be called before the ranks compare the headers of a reduce-scatter.
   Task prepare(const ShardArrays& arrays);

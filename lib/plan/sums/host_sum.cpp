@@ -3,6 +3,14 @@
 #include "compress/kernels/kernels.hpp"
 
 namespace gossamer {
+namespace {
+
+/// A single host sends no messages, so all its ranks share the work.
+Shares shares_on(const HostGroup& group, const Shape& shape) {
+  return group.hosts == 1 ? Shares(shape, group.sharing) : Shares::spread(shape, group.sharing, shape.count());
+}
+
+}  // namespace
 
 CodecChoice without_memory(CodecChoice choice) noexcept {
   choice.automatic = false;
@@ -16,7 +24,7 @@ HostSum::HostSum(const Team& team, std::shared_ptr<HostBoard> board, const Shape
     : board_(std::move(board)),
       ranks_{team, board_->group().between},
       bytes_(shape.bytes()),
-      sum_(board_, lossy_codec.empty() ? Shape{shape.dtype, {shape.count()}} : shape) {
+      sum_(board_, shares_on(board_->group(), lossy_codec.empty() ? Shape{shape.dtype, {shape.count()}} : shape)) {
   if (!lossy_codec.empty()) {
     CodecChoice choice = without_memory(make_codec(lossy_codec, sum_.share()));
     state_.emplace(sum_.share(), choice, ranks_.summed());

@@ -15,8 +15,9 @@ SumFacts SumParts::facts(TensorCodec* of_sum) const noexcept {
   SumFacts facts{.bytes = shape.bytes(),
                  .element_bytes = size_of(shape.dtype),
                  .ranks = ranks.team.size,
-                 .sends_messages = ranks.team.size > 1 && (board == nullptr || board->group().hosts > 1),
-                 .has_slots = board != nullptr && board->slot_bytes() > 0 && ranks.are_all()};
+                 .sends_messages = ranks.team.size > 1 && (board == nullptr || board->group().sums_in_records()),
+                 .has_slots = board != nullptr && (board->slot_bytes() > 0 || board->common_slots() != nullptr) &&
+                              ranks.are_all()};
   if (of_sum != nullptr && !is_uncompressed(*of_sum))
     facts.codec = of_sum->linear() != nullptr ? SumFacts::Codec::linear : SumFacts::Codec::stepwise;
   return facts;

@@ -27,7 +27,7 @@ std::vector<int> in_turn(std::size_t ranks, int caches) {
 
 }  // namespace
 
-TEST_CASE("more than 16 ranks of a host are divided by their caches, if those have as many each") {
+TEST_CASE("more than 16 ranks of a host are divided by their caches, if the ranks are bound") {
   const Caches four = group_on(in_turn(32, 4)).caches;
   REQUIRE(four.size() == 4);
   CHECK(four[0] == std::vector<std::size_t>{0, 4, 8, 12, 16, 20, 24, 28});
@@ -36,13 +36,15 @@ TEST_CASE("more than 16 ranks of a host are divided by their caches, if those ha
   CHECK(group_on(in_turn(16, 4)).caches.size() == 1);
   CHECK(group_on(in_turn(32, 1)).caches.size() == 1);
   CHECK(group_on(in_turn(32, 32)).caches.size() == 1);
-  CHECK(group_on(in_turn(33, 4)).caches.size() == 1);
-  CHECK(group_on(in_turn(33, 4)).caches.front().size() == 33);
+  CHECK(group_on(in_turn(33, 4)).describe() == "33 ranks in shared memory, up to 9 at a time");
+  std::vector<int> one_unbound = in_turn(32, 4);
+  one_unbound.back() = Place::kAnyCache;
+  CHECK(group_on(one_unbound).caches.size() == 1);
 }
 
 TEST_CASE("caches= divides neighbours, wherever they run") {
   CHECK(group_on(in_turn(6, 1), 3).caches == Caches{{0, 1, 2}, {3, 4, 5}});
-  CHECK(group_on(in_turn(6, 1), 4).caches.size() == 1);
+  CHECK(group_on(in_turn(6, 1), 4).caches == Caches{{0, 1, 2, 3}, {4, 5}});
   CHECK(group_on(in_turn(32, 4), 0).caches.size() == 1);
 }
 
@@ -53,19 +55,18 @@ TEST_CASE("each rank's counterparts are one of each cache, wherever the ranks ru
   by_cache.caches = {{1, 2, 5, 6}, {0, 3, 4, 7}};
   for (std::size_t place = 0; place < 8; ++place) {
     by_cache.ranks.digit = place;
-    const CacheRanks ranks(by_cache, false);
+    const CacheRanks ranks(by_cache);
     CHECK(std::ranges::count(ranks.cache, place) == 1);
     CHECK(std::ranges::count(ranks.counterparts, place) == 1);
     CHECK(std::ranges::is_sorted(ranks.counterparts));
     CHECK(ranks.next.size() == 3);
-    CHECK(CacheRanks(by_cache, true).cache.size() == 8);
   }
   by_cache.ranks.digit = 0;
-  CHECK(CacheRanks(by_cache, false).counterparts == std::vector<std::size_t>{0, 1});
+  CHECK(CacheRanks(by_cache).counterparts == std::vector<std::size_t>{0, 1});
 }
 
 TEST_CASE("sums by cache are those of the ranks, for all sizes") {
-  for (const std::string config : {"node=on caches=2", "node=on caches=4", "node=4 caches=2"}) {
+  for (const std::string config : {"node=on caches=2", "node=on caches=4", "node=4 caches=2", "caches=3", "caches=7"}) {
     constexpr std::size_t kRanks = 8;
     ThreadGroup group(kRanks);
     run_ranks(kRanks, [&](int rank) {
@@ -129,6 +130,13 @@ TEST_CASE("values of 16 bits are rounded once, between calls with other types") 
          "16");
       expect(std::ranges::count(halves, 0) == kCount, "not zero");
     }
+    // The first cache has 259, and the second has 3. In bfloat16 259 would become 260, and 263 would become 264.
+    std::vector<std::uint16_t> values(kCount, rank == 0 ? 0x4380 : rank == 7 ? 0 : 0x3f80);
+    ok(goss_comm_allreduce(comm.get(), values.data(), values.data(), kCount, GOSS_BFLOAT16, GOSS_SUM, "identity"), "b");
+    expect(std::ranges::count(values, 0x4383) == kCount, "not 262, but the bits ", values[0]);
+    std::ranges::fill(values, 0x7800);
+    fails(goss_comm_allreduce(comm.get(), values.data(), values.data(), kCount, GOSS_FLOAT16, GOSS_SUM, "identity"),
+          GOSS_ERR_NUMERIC, {}, "beyond float16");
   });
 }
 

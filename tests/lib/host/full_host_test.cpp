@@ -197,7 +197,7 @@ TEST_CASE("ResNet-50 takes less than half a GiB of shared memory on 128 ranks") 
     if (rank == 0) bytes = shared_bytes();
     ok(goss_barrier(comm.get()), "goss_barrier");
   });
-  MESSAGE(bytes >> 20, " MiB");
+  MESSAGE(bytes / 1024 / 1024, " MiB");
   CHECK(bytes > 0);
   CHECK(bytes <= std::size_t{512} << 20);
 }
@@ -259,7 +259,7 @@ TEST_CASE("full hosts sum tensors that their ranks start in different orders") {
           ok(goss_iallreduce(tensors[i].get(), data[i].data(), GOSS_SUM, &requests[i]), "goss_iallreduce");
         }
         for (std::size_t i = 0; i < shapes.size(); ++i) {
-          const goss_status status = goss_wait(requests[i]);
+          const goss_status status = goss_wait(&requests[i]);
           expect(status == (call == 1 && i == 5 ? GOSS_ERR_NUMERIC : GOSS_OK), goss_last_error());
           if (status == GOSS_OK)
             expect_sum(data[i], job.ranks, job.config.find("codec") == std::string::npos ? 0 : 0.02F);

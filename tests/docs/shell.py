@@ -12,12 +12,13 @@ HERE = pathlib.Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 BUILD = pathlib.Path(os.environ.get("GOSSAMER_BUILD", SOURCES / "build/release")).resolve()
 PYTHON = os.environ.get("GOSSAMER_PYTHON", "/usr/bin/python3")  # Debian's has PyTorch
+LINK = "$(pkg-config --cflags --libs gossamer) -Wl,-rpath,$(pkg-config --variable=libdir gossamer)"
+MODULES = "$(pkg-config --variable=prefix gossamer)/share/gossamer/fortran"
 PROGRAMS = {
-    ".c": "mpicc -std=c99 program.c $(pkg-config --cflags --libs gossamer) -ldl -lm -o program && "
+    ".c": f"mpicc -std=c99 program.c {LINK} -ldl -lm -o program && mpirun -n 2 ./program",
+    ".cpp": f"mpicxx -std=c++17 program.cpp {LINK} -o program && mpirun -n 2 ./program",
+    ".f90": f"mpifort {MODULES}/gossamer.f90 {MODULES}/gossamer_mpi.F90 program.f90 {LINK} -o program && "
     "mpirun -n 2 ./program",
-    ".cpp": "mpicxx -std=c++17 program.cpp $(pkg-config --cflags --libs gossamer) -o program && mpirun -n 2 ./program",
-    ".f90": "mpifort $MODULES/gossamer.f90 $MODULES/gossamer_mpi.F90 program.f90 $(pkg-config --libs gossamer) "
-    "-o program && mpirun -n 2 ./program",
     ".py": "mpirun -n 2 python3 program.py",
     ".sh": "bash -e program.sh",
 }
@@ -62,17 +63,19 @@ class Shell:
         (folder / "gossamer").symlink_to(prefix)  # ~/gossamer
         (package,) = prefix.rglob("gossamer.pc")
         libraries = package.parent.parent
-        own = {name: value for name, value in os.environ.items() if not name.startswith("GOSSAMER_")}
+        hidden = ("GOSSAMER_", "LD_LIBRARY_PATH", "CMAKE_PREFIX_PATH")  # would find what a page's commands do not
+        own = {name: value for name, value in os.environ.items() if not name.startswith(hidden)}
         self.environment = own | {
-            "HOME": str(folder),
+            # What docs/install.md tells the reader to set.
             "PATH": f"{HERE / 'bin'}:{prefix / 'bin'}:{os.path.dirname(PYTHON)}:/usr/bin:{os.environ['PATH']}",
             "PKG_CONFIG_PATH": str(package.parent),
-            "CMAKE_PREFIX_PATH": str(prefix),
-            "LD_LIBRARY_PATH": f"{libraries}:{BUILD / 'tests/fake_cuda'}",
-            "MODULES": str(prefix / "share/gossamer/fortran"),
+            # In place of `pip install`.
             "PYTHONPATH": str(SOURCES / "bindings/python"),
-            "PYTHONDONTWRITEBYTECODE": "1",
             "GOSSAMER_LIBRARY": str(libraries / "libgossamer.so"),
+            # In place of the reader's machine. None of these variables leads to a file of the installation.
+            "HOME": str(folder),
+            "LD_LIBRARY_PATH": str(BUILD / "tests/fake_cuda"),  # the driver of a GPU
+            "PYTHONDONTWRITEBYTECODE": "1",
             "GOSSAMER_BUILD": str(BUILD),
             "OMP_NUM_THREADS": "1",  # about which torchrun warns otherwise
             "TF_CPP_MIN_LOG_LEVEL": "2",

@@ -38,7 +38,8 @@ contents = {
     ],
     "Reference": [
         "docs/reference/specs", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "docs/reference/python",
-        "docs/reference/command", "docs/reference/methods", "docs/reference/details", "CHANGELOG",
+        "docs/reference/command", "docs/reference/methods", "docs/reference/details", "docs/reference/switching",
+        "CHANGELOG",
     ],
     "Measurements": ["docs/measurements"],
     "For contributors": ["docs/contributing"],

@@ -62,7 +62,7 @@ for part in "$@"; do
     pages)
       check=(env "GOSSAMER_PYTHON=$environment/bin/python" /usr/bin/python3 -B)
       row "their pages" "${check[@]}" tests/docs/check_pages.py docs/{sharded,keras,horovod}.md
-      row "their rows in docs/start.md" "${check[@]}" tests/docs/tables.py
+      row "their rows in docs/reference/switching.md" "${check[@]}" tests/docs/tables.py
       ;;
   esac
 done

@@ -1,4 +1,4 @@
-"""Tables whose cells are checked, too. As a program: the rows of docs/start.md that need GOSSAMER_PYTHON."""
+"""Tables whose cells are checked, too. As a program: the rows of SWITCHING that need GOSSAMER_PYTHON."""
 
 import json
 import pathlib
@@ -10,6 +10,8 @@ import typing
 from pages import SOURCES, Page, read_page
 from shell import Failed, Shell
 
+SWITCHING = "docs/reference/switching.md"
+
 
 def rows(text: str) -> list[list[str]]:
     """The cells of a table's rows, without the heading and what is no table."""
@@ -17,7 +19,7 @@ def rows(text: str) -> list[list[str]]:
     return table[1:]
 
 
-def start(page: Page, shell: Shell, folder: str = "rows") -> None:
+def switching(page: Page, shell: Shell, folder: str = "rows") -> None:
     """Puts the code of each row into the program in the folder that is named after its first words, and runs that."""
     table = rows(page.text.partition("## You have, you write")[2])
     codes = {re.sub(r"\W", "_", re.split("[:,]", have)[0].lower()): (have, write) for have, write in table}
@@ -49,11 +51,11 @@ def codecs(page: Page, shell: Shell) -> None:
 
 CHECKS: dict[str, typing.Callable[[Page, Shell], None]] = {
     "docs/reference/methods.md": codecs,
-    "docs/start.md": start,
+    SWITCHING: switching,
 }
 
 if __name__ == "__main__":
-    start_page = read_page(SOURCES / "docs/start.md")
+    table_page = read_page(SOURCES / SWITCHING)
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as place:
-        start(start_page, Shell(pathlib.Path(place)), "framework_rows")
-    sys.exit("\n\n".join(start_page.failures) or 0)
+        switching(table_page, Shell(pathlib.Path(place)), "framework_rows")
+    sys.exit("\n\n".join(table_page.failures) or 0)

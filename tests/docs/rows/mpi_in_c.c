@@ -1,4 +1,4 @@
-/* The sums by MPI and by Gossamer must be the same. */
+/* The sums by MPI and by Gossamer must be the same, although the communicator has a codec. */
 #include <gossamer/gossamer_mpi.h>
 
 int main(int argc, char** argv) {
@@ -9,7 +9,7 @@ int main(int argc, char** argv) {
   goss_comm* comm = NULL;
   MPI_Init(&argc, &argv);
   MPI_Comm_rank(MPI_COMM_WORLD, &rank);
-  if (goss_comm_create_mpi(MPI_COMM_WORLD, "", &comm)) return 1;
+  if (goss_comm_create_mpi(MPI_COMM_WORLD, "codec=int8", &comm)) return 1;
   for (i = 0; i < n; ++i) by_mpi[i] = by_gossamer[i] = (float)(rank + i);
   x = by_mpi;
   YOU_HAVE;

@@ -14,8 +14,6 @@ int main(int argc, char** argv) {
   for (int i = 0; i < SIZE; ++i) gradient[i] = (float)rank;
   EXAMPLE
   for (int i = 0; i < SIZE; ++i) wrong += gradient[i] < 0.49F || gradient[i] > 0.51F;
-  goss_tensor_destroy(weight);
-  goss_comm_destroy(comm);
   MPI_Finalize();
   return wrong > 0;
 }

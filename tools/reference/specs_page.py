@@ -43,21 +43,26 @@ SAMENESS = {
 
 #: The page that explains a key.
 PAGES = {
-    "codecs": "codec min_compress",
-    "outer": "every outer every_from period fragments late",
-    "errors": "timeout log nonfinite max_norm_ratio trace",
+    "codecs": "codec",
+    "reference/details/codecs": "min_compress",
+    "outer": "every outer",
+    "reference/details/outer": "every_from period fragments late",
+    "errors": "timeout log nonfinite max_norm_ratio",
+    "reference/details/speed": "trace",
     "start": "report",
     "average": "empty_loss",
-    "members": "on_failure meet patience quorum",
-    "security": "secret_file encrypt",
-    "transports": "interface transport",
+    "members": "on_failure meet patience",
+    "reference/details/members": "quorum",
+    "security": "secret_file",
+    "reference/details/security": "encrypt",
+    "reference/details/networks": "interface transport",
     "topologies": "topology node",
     "reference/methods/topologies": "shortcuts caches",
-    "c_api": "granularity",
+    "reference/details/tensors": "granularity",
     "reference/details/threads": "threads progress",
-    "gpu": "device message_kib",
-    "gossip": "mixing weights staleness",
-    "cluster": "bootstrap",
+    "reference/details/gpu": "device message_kib",
+    "reference/details/gossip": "mixing weights staleness",
+    "reference/details/clusters": "bootstrap",
     "reference/details/groups": "job port",
 }
 
@@ -81,14 +86,14 @@ REGISTRIES = [
         "codecs", "Codecs", "`codec=` takes these specs, or `auto`. [Codecs](../codecs.md) compares them."
     ),
     Registry(
-        "topologies", "Topologies", "`topology=` takes these specs. [Topologies](../topologies.md) compares them."
+        "topologies", "Topologies", "`topology=` takes these specs. [Topologies](details/topologies.md) compares them."
     ),
-    Registry("mixings", "Gossip methods", "`mixing=` takes these specs. [Gossip](../gossip.md) explains the methods."),
+    Registry("mixings", "Gossip methods", "`mixing=` takes these specs. [Gossip](details/gossip.md) compares them."),
     Registry(
         "outer_optimisers", "Outer optimisers", "`outer=` takes these specs. [Outer steps](../outer.md) has the rules."
     ),
     Registry(
-        "transports", "Transports", "`transport=` takes these specs. [Transports](../transports.md) compares them."
+        "transports", "Transports", "`transport=` takes these specs. [Networks](details/networks.md) compares them."
     ),
 ]
 

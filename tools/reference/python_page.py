@@ -113,6 +113,8 @@ def module_parts(module: str, package: Package) -> Iterator[str]:
     if module in STAND_INS:
         yield markup.paragraph(f"The module has these of Horovod's names: {', '.join(f'`{x}`' for x in public)}.")
         return
+    if module != "gossamer":  # An adapter may hand on names of the package, which have their sections there.
+        public = {name: each for name, each in public.items() if name not in package.public("gossamer")}
     public = {name: public[name] for name in [*MAIN, *public] if name in public}
     links = (f"[`{name}`]({markup.anchor(f'{module}.{name}')})" for name in public)
     yield markup.paragraph(f"The module has {', '.join(links)}.")

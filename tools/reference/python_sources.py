@@ -45,7 +45,10 @@ class Package:
     def public(self, name: str) -> dict[str, Definition | None]:
         """A module's public names in alphabetical order, classes first. None stands for a constant or a module."""
         module = self.module(name)
-        return {each: self._find(module, each) for each in sorted(self._public_names(module))}
+        names = self._listed_names(module)
+        if missing := self._offered_names(module) - names:
+            raise SystemExit(f"{name} needs these names in its __all__: {', '.join(sorted(missing))}")
+        return {each: self._find(module, each) for each in sorted(names)}
 
     def methods(self, definition: Definition) -> dict[str, Function]:
         """The methods of a class, with those that it inherits from bases that are not public."""
@@ -68,10 +71,17 @@ class Package:
         return [(name, self._find(definition.module, name)) for name in map(ast.unparse, definition.node.bases)]
 
     def _public_names(self, module: Module) -> set[str]:
-        """Those of `__all__`. Without it: what the module defines, and what it imports by `*` or as `x as x`."""
+        """Those that an import by `*` is meant to give. A private module may lack `__all__`."""
+        return self._listed_names(module) or self._offered_names(module)
+
+    def _listed_names(self, module: Module) -> set[str]:
         for node in module.tree.body:
             if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
                 return set(ast.literal_eval(node.value))
+        return set()
+
+    def _offered_names(self, module: Module) -> set[str]:
+        """What the module defines, and what it imports by `*` or as `x as x`."""
         names = {node.name for node in module.tree.body if isinstance(node, ast.ClassDef | Function)}
         for source, alias in module.imports():
             if alias.name == "*":

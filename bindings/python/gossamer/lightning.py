@@ -10,6 +10,8 @@ from lightning.pytorch.strategies import DDPStrategy
 
 from ._trainers import strategy
 
+__all__ = ["Outer"]
+
 
 class Outer(strategy.Outer, DDPStrategy):
     """A strategy by which the ranks take outer steps, instead of averaging their gradients in every step.

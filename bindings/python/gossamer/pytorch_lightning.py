@@ -10,6 +10,8 @@ from pytorch_lightning.strategies import DDPStrategy
 
 from ._trainers import strategy
 
+__all__ = ["Outer"]
+
 
 class Outer(strategy.Outer, DDPStrategy):
     """The same strategy as `gossamer.lightning.Outer`, for a `pytorch_lightning.Trainer`.

@@ -24,8 +24,7 @@ import gossamer_torch
 from ._checks.replicas import expect_all_or_none_weighted, find_drift, is_check_due
 from ._core.arrays import View
 from ._core.closing import Closing
-from ._core.communicator import Comm  # noqa: F401 (programs import it from here)
-from ._core.communicator import Stats, Tensor, as_weight
+from ._core.communicator import Comm, Stats, Tensor, as_weight
 from ._core.config import with_defaults
 from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
@@ -33,13 +32,19 @@ from ._core.report import Report
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.ctrl_c import heeding_ctrl_c
 from ._torch.finisher import Finisher, result_of
-from ._torch.gossip import Gossip as Gossip
-from ._torch.group import Group as Group
+from ._torch.gossip import Gossip
+from ._torch.group import Group
 from ._torch.launch_order import LaunchOrder, sums_by_nccl
-from ._torch.outer import Outer as Outer
+from ._torch.outer import Outer
 from ._torch.placement import comm_for, device_of, make_room
-from ._torch.sharded import ShardedState as ShardedState
+from ._torch.sharded import ShardedState
 from ._training.tensors import SMALL, codecs_by_name, register
+
+__all__ = [
+    "Gossip", "Group", "Outer", "ShardedState", "State", "ddp_class", "hook",
+    # These names are those of `gossamer`, but programs also import them from here.
+    "ArgumentError", "Comm", "Error", "Report", "Stats", "Status", "Tensor",
+]  # fmt: skip
 
 
 def _stale(change: str) -> Error:

@@ -22,6 +22,8 @@ from ._trainers.local_layers import LocalLayers, gather
 from ._trainers.training import Training, is_in_signal_handler, wrapped
 from ._training.rules import Rule, has_period
 
+__all__ = ["Outer"]
+
 _STATE, _LOCAL_LAYERS = "gossamer_outer.pt", "gossamer_local_layers.pt"  # files in checkpoints
 
 

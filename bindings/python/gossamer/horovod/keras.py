@@ -18,9 +18,19 @@ from .._core.config import with_defaults
 from .._core.errors import refuse
 from ..keras import _callbacks, _optimizer
 from . import _job, _missing
-from . import _keras_callbacks as callbacks  # noqa: F401
+from . import _keras_callbacks as callbacks
 from ._compression import codec_of
 from ._job import *  # noqa: F403
+
+# ruff: noqa: F405 (most of these names come from the import by *)
+__all__ = [
+    "Average", "Compression", "DistributedOptimizer", "HorovodInternalError", "Max", "Min", "ProcessSet", "Product",
+    "Sum", "add_process_set", "allgather", "allgather_object", "allreduce", "barrier", "broadcast", "broadcast_object",
+    "broadcast_variables", "callbacks", "ccl_built", "cross_rank", "cross_size", "cuda_built", "ddl_built",
+    "global_process_set", "gloo_built", "gloo_enabled", "init", "is_homogeneous", "is_initialized", "join",
+    "load_model", "local_rank", "local_size", "mpi_built", "mpi_enabled", "mpi_threads_supported", "nccl_built", "rank",
+    "remove_process_set", "rocm_built", "shutdown", "size",
+]  # fmt: skip
 
 
 def DistributedOptimizer(

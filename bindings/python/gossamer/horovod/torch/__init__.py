@@ -19,6 +19,20 @@ from .._torch_collectives import broadcast_async_, synchronize
 from .._torch_optimizer import DistributedOptimizer as DistributedOptimizer
 from . import mpi_ops as mpi_ops
 
+# ruff: noqa: F405 (most of these names come from the imports by *)
+__all__ = [
+    "Average", "Compression", "DistributedOptimizer", "HorovodInternalError", "Max", "Min", "ProcessSet", "Product",
+    "Sum", "add_process_set", "allgather", "allgather_async", "allgather_object", "allreduce", "allreduce_",
+    "allreduce_async", "allreduce_async_", "barrier", "broadcast", "broadcast_", "broadcast_async", "broadcast_async_",
+    "broadcast_object", "broadcast_optimizer_state", "broadcast_parameters", "ccl_built", "cross_rank", "cross_size",
+    "cuda_built", "ddl_built", "global_process_set", "gloo_built", "gloo_enabled", "grouped_allgather",
+    "grouped_allgather_async", "grouped_allreduce", "grouped_allreduce_", "grouped_allreduce_async",
+    "grouped_allreduce_async_", "grouped_reducescatter", "grouped_reducescatter_async", "init", "is_homogeneous",
+    "is_initialized", "join", "local_rank", "local_size", "mpi_built", "mpi_enabled", "mpi_ops",
+    "mpi_threads_supported", "nccl_built", "poll", "rank", "reducescatter", "reducescatter_async", "remove_process_set",
+    "rocm_built", "shutdown", "size", "sparse_allreduce_async", "synchronize",
+]  # fmt: skip
+
 
 def broadcast_parameters(params: Any, root_rank: int, process_set: _job.ProcessSet = _job.global_process_set) -> None:
     """Gives all ranks the tensors of `root_rank`, in place.

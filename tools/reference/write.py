@@ -1,7 +1,7 @@
 """Writes the generated pages of docs/reference/: python3 tools/reference/write.py
 
 The pages come from the Python sources, and from the `gossamer` command in build/release, or in the build that
-GOSSAMER_BUILD names.
+GOSSAMER_BUILD names. The page on Fortran gets its list of the functions that the modules lack.
 """
 
 import argparse
@@ -11,11 +11,13 @@ import pathlib
 import sys
 
 import command_page
+import fortran_list
 import python_page
 import specs_page
 
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 SCRIPT = "tools/reference/write.py"
+FORTRAN = "docs/reference/details/fortran.md"
 
 
 def pages(gossamer: pathlib.Path) -> dict[str, str]:
@@ -26,7 +28,8 @@ def pages(gossamer: pathlib.Path) -> dict[str, str]:
         "command": command_page.parts(gossamer),
     }
     notice = f"<!-- {SCRIPT} writes this page. Change the sources, and run that script. -->"
-    return {f"docs/reference/{name}.md": "\n\n".join([notice, *each]) + "\n" for name, each in parts.items()}
+    whole = {f"docs/reference/{name}.md": "\n\n".join([notice, *each]) + "\n" for name, each in parts.items()}
+    return whole | {FORTRAN: fortran_list.filled((SOURCES / FORTRAN).read_text(encoding="utf-8"), SOURCES)}
 
 
 def differences(name: str, text: str) -> list[str]:

@@ -6,7 +6,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 case ${1:-} in '') ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
-require_tool sphinx-build
+command -v sphinx-build >/dev/null || "$root/scripts/install_deps.sh" --library python3-sphinx python3-myst-parser furo
 cd "$root"
 site=$root/build/site
 rm -rf "$site"

@@ -32,7 +32,7 @@ contents = {
         "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/average", "docs/c_api", "docs/cpp",
         "docs/fortran", "docs/mpi_programs", "docs/gpu",
     ],
-    "Guide: your method": ["docs/codecs", "docs/outer", "docs/pool", "docs/members", "docs/topologies", "docs/gossip"],
+    "Guide: your method": ["docs/codecs", "docs/outer", "docs/gossip", "docs/pool", "docs/members", "docs/topologies"],
     "Guide: your job": [
         "docs/configuration", "docs/cluster", "docs/transports", "docs/security", "docs/errors", "docs/limitations",
     ],

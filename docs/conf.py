@@ -32,13 +32,14 @@ contents = {
         "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/average", "docs/c_api", "docs/cpp",
         "docs/fortran", "docs/mpi_programs", "docs/gpu",
     ],
-    "Guide: your method": ["docs/codecs", "docs/outer", "docs/pool", "docs/members", "docs/topologies", "docs/gossip"],
+    "Guide: your method": ["docs/codecs", "docs/outer", "docs/gossip", "docs/pool", "docs/members", "docs/topologies"],
     "Guide: your job": [
         "docs/configuration", "docs/cluster", "docs/transports", "docs/security", "docs/errors", "docs/limitations",
     ],
     "Reference": [
         "docs/reference/specs", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "docs/reference/python",
-        "docs/reference/command", "docs/reference/methods", "docs/reference/details", "CHANGELOG",
+        "docs/reference/command", "docs/reference/methods", "docs/reference/details", "docs/reference/switching",
+        "docs/reference/upgrading", "CHANGELOG",
     ],
     "Measurements": ["docs/measurements"],
     "For contributors": ["docs/contributing"],

@@ -269,6 +269,17 @@ if(NOT GOSSAMER_SANITIZE)
   set_tests_properties(gpu_check.rehearsal PROPERTIES LABELS "device;slow" TIMEOUT 300)
 endif()
 
+# The program at the head of gossamer.h.
+if(NOT GOSSAMER_SANITIZE)
+  set(header ${PROJECT_SOURCE_DIR}/include/gossamer/gossamer.h)
+  add_custom_command(OUTPUT header_program.c DEPENDS ${header} VERBATIM
+    COMMAND sh -c "sed -n '/^ [*]     #include <gossamer/,/^ [*]     }/s/^ [*]//p' \"$0\" >header_program.c" ${header})
+  add_executable(header_program header_program.c)
+  target_link_libraries(header_program PRIVATE gossamer gossamer_warnings)
+  add_test(NAME header_program COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/run_env.sh 2 29703 $<TARGET_FILE:header_program>)
+  set_tests_properties(header_program PROPERTIES LABELS processes TIMEOUT 60)
+endif()
+
 # The C API from C99 under every MPI, and without one.
 file(GLOB c99_sources CONFIGURE_DEPENDS install/*_c99.c)
 if(GOSSAMER_SANITIZE)

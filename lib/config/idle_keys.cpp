@@ -129,8 +129,8 @@ constexpr std::array kKeyRules = {
             KeyVariables::are_excused},
     KeyRule{{"codec"},
             [](const KeyFacts& facts) { return is_automatic(facts.config.codec) || facts.has(Use::common_codec); },
-            "each tensor has a codec of its own, is smaller than min_compress, has a shape that this codec does not "
-            "compress, or is summed exactly within one host",
+            "each tensor has a codec of its own, is smaller than min_compress (under PyTorch also than 4096 elements), "
+            "has a shape that this codec does not compress, or is summed exactly within one host",
             KeyVariables::are_excused},
     KeyRule{{"min_compress"},
             [](const KeyFacts& facts) { return facts.config.codec != "identity" || facts.has(Use::own_codec); },

@@ -4,8 +4,10 @@
 # Without a PART it measures these, in about twenty minutes:
 #   machine      the processor and the versions
 #   rates        codecs on links of several rates, beside the predictions of `gossamer simulate` and `gossamer advise`
-#   local        two ranks of one host, beside Open MPI, MPICH and Intel MPI
-#   alloc        the same ranks with data from goss_alloc
+#   local        two ranks of one host, beside Open MPI, UCC, MVAPICH, Intel MPI and oneCCL
+#   loopback     the same over TCP
+#   backend      the backend of torch.distributed on one host, beside Gloo
+#   alloc        two ranks of one host with data from goss_alloc
 #   hosts        ResNet-50's gradients on four hosts, beside Open MPI
 #   calls        reduce-scatter, all-gather, gossip and encryption
 #   priorities   training steps whose first layers go first, with their picture
@@ -42,8 +44,8 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-usual=(machine rates local alloc hosts calls priorities small deal own ddp far threads memory footprint exchange late
-  straggler scale)
+usual=(machine rates local loopback backend alloc hosts calls priorities small deal own ddp far threads memory footprint
+  exchange late straggler scale)
 long=(topologies gradients outer ranks periods pool ratios gossip race scattered picture gpu unequal churn simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
@@ -70,6 +72,14 @@ machine_table() {
   echo "| rivals | Open MPI $(mpirun.openmpi --version | sed -n '1s/.* //p'), PyTorch ${torch#*==} |"
 }
 
+# rivals_table local|loopback
+rivals_table() {
+  local open_mpi mvapich intel=
+  open_mpi=$(with_conda openmpi=5 ucc) && mvapich=$(with_conda mvapich) || return
+  [ "$(uname -m)" != x86_64 ] || intel=$(with_packages oneccl oneccl-devel impi-rt impi-devel) || return
+  /usr/bin/python3 -B "$figures/rivals.py" "$1" "$open_mpi" "$mvapich" "$intel"
+}
+
 # torch_python ARGUMENT…
 torch_python() {
   local folder
@@ -82,7 +92,8 @@ quietly build-release.log Building cmake --build --preset release --target gossa
 for part in "$@"; do
   case $part in
     machine) write machine machine_table ;;
-    ddp|unequal|race|scattered) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
+    local|loopback) write "$part" rivals_table "$part" ;;
+    backend|ddp|unequal|race|scattered) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
     churn) build release members_worker; write churn /usr/bin/python3 -B "$figures/timing_tables.py" churn ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;
     scale) "$figures/scale_tables.sh" codecs ;;

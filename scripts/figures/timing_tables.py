@@ -111,20 +111,6 @@ def rates() -> Rows:
             yield ["", name, *with_speedup(medians)]
 
 
-def local() -> Rows:
-    """Each MPI races Gossamer in a run of its own. The table has the worst of Gossamer's three ratios."""
-    with tempfile.TemporaryDirectory() as prefix:
-        Path(prefix, "include").symlink_to(ROOT / "include")
-        Path(prefix, "lib").symlink_to(ROOT / "build/release")
-        races = output(ROOT / "scripts/figures/small_calls.sh", prefix, "one").split("== ")[1:]
-    lines = [[line.split() for line in race.splitlines() if re.fullmatch(r"[ \d.]+", line)] for race in races]
-    yield ["bytes", *["Open MPI", "MPICH", "Intel MPI"][: len(races)], "Gossamer", "speed-up over the fastest MPI"]
-    for runs in zip(*lines, strict=True):
-        times = [*(float(run[1]) for run in runs), statistics.median(float(run[2]) for run in runs)]
-        cells = [f"{each:.{1 if each < 100 else 0}f}" for each in times]
-        yield [f"{int(runs[0][0]):,}", *cells, f"{min(float(run[3]) for run in runs):.2f}"]
-
-
 def alloc() -> Rows:
     yield ["µs for data from", "`malloc`", "`goss_alloc`"]
     for size in "64K", "1M", "16M":
@@ -225,6 +211,15 @@ def ddp() -> Rows:
                 name, milliseconds = line.split("\t")
                 rows.setdefault(name, []).append(milliseconds)
     return ([name, *cells] for name, cells in rows.items())
+
+
+def backend() -> Rows:
+    yield ["ms", "Gloo", "Gossamer", "speed-up"]
+    ranks = ROOT / "tests/install/run_env.sh", 2, 29701, "env", "GLOO_SOCKET_IFNAME=lo"
+    for line in output(*ranks, sys.executable, "-B", PROGRAMS / "backend_steps.py").splitlines():
+        name, *seconds = line.split("\t")
+        own, theirs, ratio = race_cells(seconds[::-1])
+        yield [name, theirs, own, ratio]
 
 
 def far() -> Rows:
@@ -439,17 +434,21 @@ def simulated_codecs() -> Rows:
             yield [name, f"{gigabits} Gbit/s", *simulated_ms(f"{options} --bandwidth {gigabits}gbit")]
 
 
+def print_table(rows: Rows) -> None:
+    for number, cells in enumerate(rows):
+        print("| " + " | ".join(cells) + " |", flush=True)
+        if number == 0:
+            print("|---|" + "---:|" * (len(cells) - 1))
+
+
 def main() -> None:
-    makers = rates, local, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
+    makers = rates, backend, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
     further = deal, own, footprint, gpu, unequal, race, scattered, churn, simulator
     tables = {each.__name__: each for each in (*makers, *further, simulated_topologies, simulated_codecs)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The exception removes the hosts.
-    for number, cells in enumerate(tables[sys.argv[1]]()):
-        print("| " + " | ".join(cells) + " |", flush=True)
-        if number == 0:
-            print("|---|" + "---:|" * (len(cells) - 1))
+    print_table(tables[sys.argv[1]]())
 
 
 if __name__ == "__main__":

@@ -39,7 +39,7 @@ class Bottleneck(nn.Module):
         return torch.relu(self.path(x) + self.shortcut(x))
 
 
-def resnet50(bucket_mib: int | None = None) -> DistributedDataParallel:
+def resnet50(bucket_mib: int | None = None, group: dist.ProcessGroup | None = None) -> DistributedDataParallel:
     layers = [convolution(3, 64, 7, 2), nn.ReLU(), nn.MaxPool2d(3, 2, 1)]
     channels = 64
     for inner, blocks, stride in (64, 3, 1), (128, 4, 2), (256, 6, 2), (512, 3, 2):
@@ -48,7 +48,7 @@ def resnet50(bucket_mib: int | None = None) -> DistributedDataParallel:
             channels = 4 * inner
     network = nn.Sequential(*layers, nn.AdaptiveAvgPool2d(1), nn.Flatten(), nn.Linear(channels, 1000))
     options = {"broadcast_buffers": False, "gradient_as_bucket_view": True, "bucket_cap_mb": bucket_mib}
-    return DistributedDataParallel(network, **options)
+    return DistributedDataParallel(network, process_group=group, **options)
 
 
 def hooked(state: Any, hook: Any, bucket_mib: int | None = None) -> DistributedDataParallel:

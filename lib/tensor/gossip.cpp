@@ -108,6 +108,7 @@ std::uint32_t Gossip::state_fingerprint() const {
   const std::string& graph = hosts->hosts().spec();
   std::uint64_t hash = fnv1a(graph.data(), graph.size(), fingerprint() ^ hosts->hosts().fingerprint());
   hash = fnv1a(reinterpret_cast<const char*>(partners.data()), partners.size_bytes(), hash);
+  if (plan_.shares().is_spread()) ++hash;
   return static_cast<std::uint32_t>(hash ^ hash >> 32);
 }
 

@@ -10,6 +10,11 @@ struct SavedPlan {
   std::string codec;
   bool is_between_ranks = false;     ///< See PlanSpec.
   bool leaves_rest_to_last = false;  ///< See PlanSpec.
+
+  /// A tensor that has made calls changes nothing else of its plan.
+  [[nodiscard]] bool has_only_other_shares(const Tensor& tensor) const {
+    return codec == tensor.codec_spec() && !is_between_ranks;
+  }
 };
 
 /// Whether the ranks are where they were, as far as the state says, and its shares were not spread.
@@ -57,7 +62,7 @@ std::optional<SavedPlan> other_plan_of(const SavedState& state, Tensor& tensor, 
       saved.codec += sentence(codec.find(':') == std::string::npos ? ":" : ",", "ef=", had_feedback ? "on" : "off");
     }
     const bool has_other_shares = saved.leaves_rest_to_last && tensor.plan().shares().is_spread();
-    if (saved.codec == tensor.codec_spec() && !saved.is_between_ranks && !has_other_shares) return std::nullopt;
+    if (saved.has_only_other_shares(tensor) && !has_other_shares) return std::nullopt;
     return saved;
   }
   return std::nullopt;
@@ -68,8 +73,8 @@ std::optional<SavedPlan> other_plan_of(const SavedState& state, Tensor& tensor, 
 std::unique_ptr<Tensor> load_state(Tensor& tensor, const SavedState& state, bool is_chosen) {
   const Team& team = tensor.team();
   const bool is_alone = !team.sums_by_nccl() && team.config.granularity == Granularity::tensor;
-  const bool is_new = tensor.plan().totals().calls == 0;
-  const std::optional<SavedPlan> saved = is_alone && is_new ? other_plan_of(state, tensor, is_chosen) : std::nullopt;
+  std::optional<SavedPlan> saved = is_alone ? other_plan_of(state, tensor, is_chosen) : std::nullopt;
+  if (saved && tensor.plan().totals().calls > 0 && !saved->has_only_other_shares(tensor)) saved.reset();
   if (!saved) {
     Checkpoint(tensor).load(state);
     return nullptr;
@@ -86,6 +91,7 @@ std::unique_ptr<Tensor> load_state(Tensor& tensor, const SavedState& state, bool
                 .leaves_rest_to_last = saved->leaves_rest_to_last};
   if (const Shards* const shards = tensor.plan().shards()) spec.shards = *shards;
   auto anew = std::make_unique<Tensor>(team, std::move(spec), tensor.role());
+  anew->plan().totals() = tensor.plan().totals();
   Checkpoint(*anew).load(state);
   anew->plan().call().urgency = tensor.plan().call().urgency;
   if (saved->is_between_ranks && team.rank == 0) {

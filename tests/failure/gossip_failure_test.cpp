@@ -262,6 +262,7 @@ TEST_CASE("push-sum goes on, and the survivors account for their weights") {
 TEST_CASE("compressed gossip goes on") {
   run_each({{"complete", "deepsqueeze:eta=0.5", 1, 40, 0.5, "int8"},
             {"torus:2x4", "choco:gamma=0.3", 2, 80, 1.0, "topk:ratio=0.3"},
+            {"torus:2x4", "choco", 2, 80, 1.0, "topk:ratio=0.3"},
             {"exponential", "choco-push-sum:gamma=0.3", 3, 80, 1.0, "topk:ratio=0.3"}},
            20261300);
 }

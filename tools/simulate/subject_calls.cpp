@@ -33,7 +33,9 @@ std::unique_ptr<DryRun> make_dry_run(const Team& team, const Subject& subject, s
   const std::string codec = make_codec(subject.codec, shape, team.config.min_compress).spec;
   if (sharers == 1) return std::make_unique<DryRun>(team, team.dimensions, shape, codec);
   const HostGroup& host = team.host->group();
-  return std::make_unique<DryRun>(team, host.between, share_shape(shape, sharers, host.ranks.digit), codec);
+  const bool keeps_matrix = find_codec(Spec::parse(codec).name).needs_matrix;
+  const Shares shares = host.hosts == 1 ? Shares(shape, sharers) : Shares::spread(shape, sharers, 0, keeps_matrix);
+  return std::make_unique<DryRun>(team, host.between, shares.shape(host.ranks.digit), codec);
 }
 
 }  // namespace

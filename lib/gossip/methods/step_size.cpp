@@ -66,6 +66,7 @@ void StepSize::write_note(Note& note) const noexcept {
 void StepSize::read_notes(std::span<const Note> notes) noexcept {
   State state = state_.get();
   for (const Note& note : notes) {
+    if (note.weight == 0) continue;  // Only the neighbours hear of a failure, so it must not count as an objection.
     if ((note.flags & Note::grew) != 0) state.grew = 1;
     if ((note.flags & Note::may_rise) == 0) state.may_rise = 0;
   }

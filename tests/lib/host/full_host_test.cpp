@@ -166,7 +166,7 @@ TEST_CASE("a rank of a full host reads few cache lines for a sum of 8 bytes") {
       }
       MESSAGE(ranks, " ranks, ", cores_of_cache, " on a cache: ", most, " lines");
       CHECK(children == ranks - 1);
-      if (ranks > 64) CHECK(most <= (ranks <= 128 ? 32 : 36));
+      if (ranks > 64) CHECK(most <= 32);
     }
   }
 }
@@ -197,7 +197,7 @@ TEST_CASE("ResNet-50 takes less than half a GiB of shared memory on 128 ranks") 
     if (rank == 0) bytes = shared_bytes();
     ok(goss_barrier(comm.get()), "goss_barrier");
   });
-  MESSAGE(bytes / 1024 / 1024, " MiB");
+  MESSAGE(sentence(bytes >> 20, " MiB"));
   CHECK(bytes > 0);
   CHECK(bytes <= std::size_t{512} << 20);
 }
@@ -307,6 +307,8 @@ TEST_CASE("a state whose last share has the rest goes on with the same bits") {
         const auto own = static_cast<std::size_t>(rank);
         const CommHandle comm = make_comm(group, rank, "transport=inproc node=4 log=error " + config + granularity);
         const TensorHandle tensor = make_tensor(comm.get(), "matrix", dims, "");
+        std::vector<float> weights(count_of(dims));
+        if (first_call == 4) ok(goss_broadcast(tensor.get(), weights.data(), 0), "a call before the load");
         if (first_call > 0) load(tensor.get(), states[own]);
         for (int call = first_call; call < end; ++call) {
           std::vector<float>& data = results[own] = normal_values(1, rank, call, count_of(dims));

@@ -6,6 +6,7 @@
 #include <array>
 #include <fstream>
 #include <memory>
+#include <sstream>
 
 #include "base/error.hpp"
 #include "base/number.hpp"
@@ -70,16 +71,16 @@ int numa_node() {
 
 /// Whether this thread may run only on `cores`, which is a list such as "0-7,64-71".
 bool is_bound_to(const std::string& cores) {
-  const BitmapHandle listed(hwloc_bitmap_alloc(), hwloc_bitmap_free);
   cpu_set_t allowed;
-  if (!listed || hwloc_bitmap_list_sscanf(listed.get(), cores.c_str()) != 0 ||
-      ::sched_getaffinity(0, sizeof allowed, &allowed) != 0) {
-    return true;
+  if (::sched_getaffinity(0, sizeof allowed, &allowed) != 0) return true;
+  std::istringstream list(cores);
+  for (std::string range; std::getline(list, range, ',');) {
+    const std::size_t dash = range.find('-');
+    const auto first = parse_number<unsigned>(range.substr(0, dash)).value_or(0);
+    const auto last = dash == std::string::npos ? first : parse_number<unsigned>(range.substr(dash + 1)).value_or(0);
+    for (unsigned core = first; core <= last; ++core) CPU_CLR(core, &allowed);
   }
-  for (unsigned core = 0; core < CPU_SETSIZE; ++core) {
-    if (CPU_ISSET(core, &allowed) && hwloc_bitmap_isset(listed.get(), core) == 0) return false;
-  }
-  return true;
+  return CPU_COUNT(&allowed) == 0;
 }
 
 /// See Place::cache. Linux says it within microseconds; hwloc would look at every core.

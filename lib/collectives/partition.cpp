@@ -39,7 +39,8 @@ double longest_share(const std::vector<double>& borders) noexcept {
 double slot_budget(std::size_t tensor_bytes, const PipelineNeeds& needs) noexcept {
   std::size_t least = 0;
   if (needs.kind == ReducerKind::merge) least = std::min(tensor_bytes, limits::kMergeSlotBytes);
-  if (needs.kind == ReducerKind::in_place) least = limits::kLeastMessagesInSlots * needs.message_bytes;
+  if (needs.kind == ReducerKind::in_place && !needs.is_rare)
+    least = limits::kLeastMessagesInSlots * needs.message_bytes;
   return std::max(static_cast<double>(tensor_bytes) * limits::kSlotShare, static_cast<double>(least));
 }
 
@@ -115,7 +116,9 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   }
   const std::size_t bounded = std::clamp(chunk, std::min(limits::kShortestChunk / stretch, whole), whole);
   const std::size_t unit = unit_of(bounded, partition.grain);
-  partition.chunk_count = bounded == whole ? whole : std::max<std::size_t>(1, bounded / unit) * unit;
+  // Uncompressed chunks are rounded up. Otherwise a tensor of 2^k elements would end with a tiny slab.
+  const std::size_t units = in_place ? divide_up(bounded, unit) : std::max<std::size_t>(1, bounded / unit);
+  partition.chunk_count = bounded == whole ? whole : units * unit;
   partition.pipelines = std::max<std::size_t>(1, std::min(pipelines, partition.slabs()));
   return partition;
 }

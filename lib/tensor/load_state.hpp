@@ -11,7 +11,8 @@ namespace gossamer {
 ///
 /// A tensor that travels alone is made anew before its first call, if the run that saved the state had another plan.
 /// That run may have had another ef=, no sums of hosts or, if `is_chosen` says that the library chooses the codec,
-/// another codec. If the function throws, nothing has changed.
+/// another codec. The tensor gets the shares of the state after calls, too. If the function throws, nothing has
+/// changed.
 std::unique_ptr<Tensor> load_state(Tensor& tensor, const SavedState& state, bool is_chosen);
 
 }  // namespace gossamer

@@ -316,14 +316,23 @@ TEST_CASE("as long as no rank fails, on_failure=continue changes nothing") {
   }
 }
 
-TEST_CASE("a step size on which all ranks have to agree is refused where ranks may fail") {
-  for (const char* mixing : {"choco", "deepsqueeze:eta=auto"}) {
-    ThreadGroup group(2);
-    run_ranks(2, [&](int rank) {
-      const std::string config = std::string("transport=inproc on_failure=continue mixing=") + mixing;
-      fails(try_comm(group, rank, config), GOSS_ERR_ARGUMENT, {mixing, "on_failure=continue", "step size", "=0.3"},
-            mixing);
-    });
+TEST_CASE("where ranks may fail, the step size auto needs no agreement, and is about the measured one") {
+  for (const char* mixing : {"choco", "deepsqueeze"}) {
+    std::array<double, 2> gammas{};
+    for (const bool survives : {false, true}) {
+      ThreadGroup group(2);
+      run_ranks(2, [&](int rank) {
+        const std::string config = sentence("transport=inproc mixing=", mixing, survives ? " on_failure=continue" : "");
+        const CommHandle comm = make_comm(group, rank, config);
+        const TensorHandle tensor = make_tensor(comm.get(), "model", {20000}, "topk:ratio=0.1");
+        std::vector<float> model = normal_values(1, rank, 0, 20000);
+        ok(goss_mix(tensor.get(), model.data()), "goss_mix");
+        const std::string text = describe(comm.get());
+        if (rank == 0) gammas[survives ? 1 : 0] = std::stod(text.substr(text.find("step size ") + 10));
+        ok(goss_barrier(comm.get()), "goss_barrier");
+      });
+    }
+    CHECK(gammas[1] == doctest::Approx(gammas[0]).scale(0).epsilon(0.1));
   }
 }
 

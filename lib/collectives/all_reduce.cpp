@@ -33,7 +33,8 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   const std::size_t payloads = (framed ? 1 : 0) + reducer_slots(kind, reducer);
   const std::size_t slots = (messages * message_chunks + payloads) * options.budget;
   const std::span<const double> shares = dimensions.size() == 1 ? dimensions.front().shares : std::span<const double>();
-  partition = choose_partition(codec, shape, {ranks, slots, kind, options.message_bytes, shares, options.budget > 1});
+  partition = choose_partition(codec, shape,
+                               {ranks, slots, kind, options.message_bytes, shares, !lossy && !options.is_of_codec});
   in_place = !lossy && !on_device;
   is_batched = lossy && !on_device;
   if (!lossy && !in_place) {

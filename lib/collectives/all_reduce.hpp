@@ -23,7 +23,8 @@ struct AllReduceOptions {
   bool gathered = false;   ///< every rank gets every rank's payload; no partial sums are sent
   std::size_t budget = 1;  ///< slots take at most a quarter of the tensor, divided by this number
   std::size_t message_bytes = limits::kMessageBytes;
-  bool on_device = false;  ///< The tensor is in device memory.
+  bool on_device = false;    ///< The tensor is in device memory.
+  bool is_of_codec = false;  ///< A linear codec sums several such arrays for a tensor, and each gets little memory.
 };
 
 /// Buffer and message sizes of an all-reduce, computed before any memory is allocated.

@@ -39,8 +39,7 @@ double longest_share(const std::vector<double>& borders) noexcept {
 double slot_budget(std::size_t tensor_bytes, const PipelineNeeds& needs) noexcept {
   std::size_t least = 0;
   if (needs.kind == ReducerKind::merge) least = std::min(tensor_bytes, limits::kMergeSlotBytes);
-  if (needs.kind == ReducerKind::in_place && !needs.is_rare)
-    least = limits::kLeastMessagesInSlots * needs.message_bytes;
+  if (needs.wants_long_messages) least = limits::kLeastMessagesInSlots * needs.message_bytes;
   return std::max(static_cast<double>(tensor_bytes) * limits::kSlotShare, static_cast<double>(least));
 }
 
@@ -111,13 +110,15 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   std::size_t chunk = std::min({longest, wanted, affordable(pipelines)});
   // Among more than two ranks a slab has many steps, whose latencies only a second slab hides.
   const std::size_t half = aligned(divide_up(whole, 2), partition.grain);
-  if (in_place && needs.ranks > 2 && static_cast<double>(half) * payload_bytes >= limits::kShortMessageBytes) {
+  if (needs.wants_long_messages && needs.ranks > 2 &&
+      static_cast<double>(half) * payload_bytes >= limits::kShortMessageBytes) {
     chunk = std::min(chunk, half);
   }
   const std::size_t bounded = std::clamp(chunk, std::min(limits::kShortestChunk / stretch, whole), whole);
   const std::size_t unit = unit_of(bounded, partition.grain);
   // Uncompressed chunks are rounded up. Otherwise a tensor of 2^k elements would end with a tiny slab.
-  const std::size_t units = in_place ? divide_up(bounded, unit) : std::max<std::size_t>(1, bounded / unit);
+  const std::size_t units =
+      needs.wants_long_messages ? divide_up(bounded, unit) : std::max<std::size_t>(1, bounded / unit);
   partition.chunk_count = bounded == whole ? whole : units * unit;
   partition.pipelines = std::max<std::size_t>(1, std::min(pipelines, partition.slabs()));
   return partition;

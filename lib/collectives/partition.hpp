@@ -41,7 +41,7 @@ struct PipelineNeeds {
   ReducerKind kind = ReducerKind::in_place;
   std::size_t message_bytes = limits::kMessageBytes;  ///< about as long should messages be
   std::span<const double> shares = {};                ///< see Dimension::shares
-  bool is_rare = false;                               ///< Memory matters more than the length of messages.
+  bool wants_long_messages = false;                   ///< See limits::kLeastMessagesInSlots.
 };
 
 /// Chooses chunks whose messages have the wanted length, if the tensor is long enough. All slots together take at most

@@ -269,14 +269,15 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
   const double chunks = ranks_ / static_cast<double>(route.front().size);  // of the longest message
   const double slots = buffers * chunks + (load.is_merged ? 2 + chunks : 0);
   double least = load.is_merged ? std::min<double>(bytes, limits::kMergeSlotBytes) : 0;
-  if (!load.payload_bytes) least = limits::kLeastMessagesInSlots * limits::kMessageBytes;
+  const bool has_long_messages = !load.payload_bytes && !is_far_;
+  if (has_long_messages) least = limits::kLeastMessagesInSlots * limits::kMessageBytes;
   const double budget = std::max(limits::kSlotShare * bytes, least);
   const double room = budget / (load.slack * slots);
   const double pipelines = !load.payload_bytes && room / 2 < limits::kShortMessageBytes ? 1 : 2;
   double chunk = std::max(std::min<double>(limits::kMessageBytes, room / pipelines),
                           limits::kShortestChunk * sizeof(float) * payload / bytes);
   const double half = payload / ranks_ / 2;
-  if (!load.payload_bytes && ranks_ > 2 && half >= limits::kShortMessageBytes) chunk = std::min(chunk, half);
+  if (has_long_messages && ranks_ > 2 && half >= limits::kShortMessageBytes) chunk = std::min(chunk, half);
   return {.payload_bytes = payload,
           .bytes = std::min(chunk * ranks_, payload),
           .slack = load.slack,

@@ -34,7 +34,7 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   const std::size_t slots = (messages * message_chunks + payloads) * options.budget;
   const std::span<const double> shares = dimensions.size() == 1 ? dimensions.front().shares : std::span<const double>();
   partition = choose_partition(codec, shape,
-                               {ranks, slots, kind, options.message_bytes, shares, !lossy && !options.is_of_codec});
+                               {ranks, slots, kind, options.message_bytes, shares, !lossy && !options.saves_memory});
   in_place = !lossy && !on_device;
   is_batched = lossy && !on_device;
   if (!lossy && !in_place) {

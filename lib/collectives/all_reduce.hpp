@@ -23,8 +23,10 @@ struct AllReduceOptions {
   bool gathered = false;   ///< every rank gets every rank's payload; no partial sums are sent
   std::size_t budget = 1;  ///< slots take at most a quarter of the tensor, divided by this number
   std::size_t message_bytes = limits::kMessageBytes;
-  bool on_device = false;    ///< The tensor is in device memory.
-  bool is_of_codec = false;  ///< A linear codec sums several such arrays for a tensor, and each gets little memory.
+  bool on_device = false;  ///< The tensor is in device memory.
+  /// Uncompressed values get no more slots than others. A linear codec sums several arrays for a tensor, and between
+  /// far hosts many short slabs go at once.
+  bool saves_memory = false;
 };
 
 /// Buffer and message sizes of an all-reduce, computed before any memory is allocated.

@@ -20,6 +20,7 @@ class Shortcuts {
   /// shortcuts keep. `far`: the same on all of them. `everybody`: all ranks in the order of their records, if they get
   /// a graph of their own besides that of the members. Calls without a board in shared memory need that graph.
   Shortcuts(std::span<const int> members, int rank, bool far, std::span<const int> everybody = {});
+  [[nodiscard]] bool are_far() const noexcept { return far_; }
   /// The peers that `rank` may have, near or far.
   static std::vector<int> possible_peers(std::span<const int> members, int rank, std::span<const int> everybody = {});
 

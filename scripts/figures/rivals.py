@@ -55,7 +55,8 @@ def rivals_in(open_mpi: str, mvapich: str, intel: str) -> list[Rival]:
         Rival("MVAPICH", mvapich, "mpiexec -bind-to core", "", f"MPIR_CVAR_NOLOCAL=1 MPIR_CVAR_CH4_NETMOD=ofi {tcp}"),
     ]
     if platform.machine() == "x86_64":
-        rivals.append(Rival("Intel MPI", intel, "mpiexec", impi + "shm", f"{impi}ofi {tcp}"))
+        by_messages = "I_MPI_COLL_INTRANODE=pt2pt"  # Otherwise its sums take shared memory under every fabric.
+        rivals.append(Rival("Intel MPI", intel, "mpiexec", impi + "shm", f"{impi}ofi {tcp} {by_messages}"))
         rivals.append(dataclasses.replace(rivals[-1], name="oneCCL", flags="-DWITH_CCL -lccl"))
     return rivals
 

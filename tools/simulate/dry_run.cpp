@@ -48,7 +48,7 @@ DryRun::DryRun(const Team& team, const std::vector<RankDimension>& dimensions, c
     : choice_(make_codec(codec, shape)),
       codec_(*choice_.codec->stepwise()),
       plan_(SumRanks{team, dimensions}.dimensions_for(codec_, shape.count()), codec_, shape,
-            {.message_bytes = team.config.message_bytes}),
+            {.message_bytes = team.config.message_bytes, .saves_memory = team.shortcuts.are_far()}),
       tensor_(shape.bytes()),
       slot_memory_(plan_.slot_bytes),
       slots_(slot_memory_.bytes()),

@@ -4,6 +4,18 @@
 #include <cstring>
 
 namespace gossamer::tcp {
+namespace {
+
+/// The C library copies longer blocks by `rep movsb`. On AMD's processors that can take ten times as long, because a
+/// head shifts the bytes against their target.
+void copy_in_pieces(Bytes bytes, std::byte* to) noexcept {
+  constexpr std::size_t kPiece = 2048;
+  for (std::size_t at = 0; at < bytes.size(); at += kPiece) {
+    std::memmove(to + at, &bytes[at], std::min(kPiece, bytes.size() - at));
+  }
+}
+
+}  // namespace
 
 Stream::Stream(ByteStream bytes)
     : bytes_(std::move(bytes)), staging_(std::make_unique_for_overwrite<std::byte[]>(kStaging)) {}
@@ -77,9 +89,8 @@ void Stream::absorb(Inbox& inbox, Bytes bytes) {
       if (head_bytes_ == sizeof head_) take_head(inbox);
     } else {
       used = std::min<std::size_t>(bytes.size(), head_.length - segment_read_);
-      if (message_->target != nullptr) {
-        std::memcpy(message_->target + head_.offset + segment_read_, bytes.data(), used);
-      }
+      if (message_->target != nullptr)
+        copy_in_pieces(bytes.first(used), message_->target + head_.offset + segment_read_);
       arrive(inbox, used);
     }
     bytes = bytes.subspan(used);

@@ -65,7 +65,9 @@ class DeviceSteps final : public DeviceMethod {
 std::unique_ptr<DeviceMethod> make_device_steps(const SumRanks& ranks, const Shape& shape, Codec& codec,
                                                 const DeviceWork& work) {
   const AllReducePlan plan(ranks.dimensions_for(codec, shape.count()), codec, shape,
-                           {.message_bytes = ranks.team.config.message_bytes, .on_device = true});
+                           {.message_bytes = ranks.team.config.message_bytes,
+                            .on_device = true,
+                            .saves_memory = ranks.team.shortcuts.are_far()});
   return std::make_unique<DeviceSteps>(ranks, plan, work);
 }
 

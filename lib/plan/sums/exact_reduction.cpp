@@ -8,7 +8,8 @@ ExactReduction::ExactReduction(const Team& team, Reduction reduction, const Shap
     : reduction_(reduction), dtype_(shape.dtype), bytes_(shape.bytes()), codec_(make_combination(reduction, dtype_)) {
   if (bytes_ <= most_shown) return;
   all_reduce_.emplace(*team.engine, AllReducePlan(team.shortcuts.for_sum(team.dimensions, bytes_), *codec_, shape,
-                                                  {.message_bytes = team.config.message_bytes}));
+                                                  {.message_bytes = team.config.message_bytes,
+                                                   .saves_memory = team.shortcuts.are_far()}));
 }
 
 Task ExactReduction::run(Call& call, std::byte* data, double /*mean*/, SumContext /*context*/) {

@@ -7,7 +7,10 @@ ExactSum::ExactSum(const Team& team, const std::vector<RankDimension>& dimension
       nonfinite_is_error_(team.config.nonfinite_is_error),
       identity_(make_codec("identity", shape).codec),
       all_reduce_(*team.engine,
-                  {dimensions, *identity_->stepwise(), shape, {.message_bytes = team.config.message_bytes}}) {}
+                  {dimensions,
+                   *identity_->stepwise(),
+                   shape,
+                   {.message_bytes = team.config.message_bytes, .saves_memory = team.shortcuts.are_far()}}) {}
 
 Task ExactSum::run(Call& call, std::byte* data, double mean, SumContext /*context*/) {
   // The sum of 16-bit floats may overflow: for a mean they are divided first.

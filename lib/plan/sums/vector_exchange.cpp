@@ -9,7 +9,7 @@ VectorExchange::VectorExchange(const SumRanks& ranks, const Shape& shape, Linear
     identity_ = make_codec("identity", shape).codec;
     // Has the same message tags as the first vector's all-reduce: a call makes only one of the two. Such calls are
     // rare, and so get little memory.
-    const AllReducePlan plan(ranks.dimensions, *identity_->stepwise(), shape, {.budget = 4, .is_of_codec = true});
+    const AllReducePlan plan(ranks.dimensions, *identity_->stepwise(), shape, {.budget = 4, .saves_memory = true});
     all_tensors_ = std::make_unique<AllReduce>(*ranks.team.engine, plan);
   }
   std::size_t longest = 0;
@@ -17,7 +17,7 @@ VectorExchange::VectorExchange(const SumRanks& ranks, const Shape& shape, Linear
     const Shape vector{DType::float32, {floats}};
     std::unique_ptr<TensorCodec> wire = make_codec(codec.wire(), vector).codec;
     const AllReducePlan plan(ranks.dimensions_for(*wire->stepwise(), floats), *wire->stepwise(), vector,
-                             {.round = static_cast<int>(vectors_.size()), .is_of_codec = true});
+                             {.round = static_cast<int>(vectors_.size()), .saves_memory = true});
     auto all_reduce = std::make_unique<AllReduce>(*ranks.team.engine, plan);
     vectors_.push_back({std::vector<float>(floats), std::move(wire), std::move(all_reduce)});
     longest = std::max(longest, floats);

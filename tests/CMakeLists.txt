@@ -277,7 +277,8 @@ if(NOT GOSSAMER_SANITIZE)
   add_executable(header_program header_program.c)
   target_link_libraries(header_program PRIVATE gossamer gossamer_warnings)
   add_test(NAME header_program COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/run_env.sh 2 29703 $<TARGET_FILE:header_program>)
-  set_tests_properties(header_program PROPERTIES LABELS processes TIMEOUT 60)
+  add_test(NAME unbound COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lib/host/unbound_check.sh $<TARGET_FILE:header_program>)
+  set_tests_properties(header_program unbound PROPERTIES LABELS processes TIMEOUT 60 SKIP_RETURN_CODE 77)
 endif()
 
 # The C API from C99 under every MPI, and without one.
@@ -319,8 +320,9 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME crowd.default COMMAND ${run_crowd})
   add_test(NAME crowd.messages COMMAND ${run_crowd} node=off)
   add_test(NAME crowd.one_by_one COMMAND ${run_crowd} node=auto one-by-one)
+  add_test(NAME crowd.caches COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install/run_env.sh 32 29707 $<TARGET_FILE:crowd> caches=6)
   add_test(NAME crowd.hosts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lib/bootstrap/tree_hosts_check.sh $<TARGET_FILE:crowd>)
-  set_tests_properties(crowd.default crowd.messages crowd.one_by_one crowd.hosts
+  set_tests_properties(crowd.default crowd.messages crowd.one_by_one crowd.caches crowd.hosts
     PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()
 

@@ -1,7 +1,7 @@
 // Times sums of float32 in place by the MPI that the program is compiled with, and by Gossamer. With -DWITH_CCL oneCCL
 // takes the place of MPI. The rivals take turns, and every rank writes new values before each call, as a training does.
-// Prints a line for each size: the bytes, and the seconds of the rival and of Gossamer. Each figure is the median of the
-// slowest rank's times. scripts/figures/rivals.py starts the program.
+// Prints a line for each size: the bytes, and the seconds of the rival and of Gossamer. Each figure is the median of
+// the slowest rank's times. scripts/figures/rivals.py starts the program.
 //
 //   rivals CONFIG
 #include <gossamer/gossamer_mpi.h>

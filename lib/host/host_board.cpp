@@ -23,14 +23,13 @@ std::size_t HostBoard::Layout::region_bytes(std::size_t ranks) const noexcept {
   return ranks * (sizeof(Progress) + 2 * head_distance() + slots * slot);
 }
 
-HostBoard::HostBoard(Engine& engine, HostRanks& ranks, const Layout& layout, std::shared_ptr<SharedRegion> region,
-                     std::size_t offset, std::shared_ptr<CommonSlots> common)
+HostBoard::HostBoard(Engine& engine, HostRanks& ranks, const Layout& layout, Memory memory)
     : engine_(engine),
       ranks_(ranks),
       layout_(layout),
-      region_(std::move(region)),
-      common_(std::move(common)),
-      memory_(region_->data() + offset),
+      region_(std::move(memory.region)),
+      common_(std::move(memory.common)),
+      memory_(region_->data() + memory.offset),
       all_(all_places(ranks.group().ranks.size)),
       reached_(engine) {}
 

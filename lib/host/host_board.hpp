@@ -31,9 +31,15 @@ class HostBoard final : private ProgressHandler {
   };
 
   /// `region` is the same memory on all ranks, and was zero before them. The board takes region_bytes() from `offset`
-  /// on, a multiple of 64. `ranks` must outlive this object. `common` is null unless the layout takes such slots.
-  HostBoard(Engine& engine, HostRanks& ranks, const Layout& layout, std::shared_ptr<SharedRegion> region,
-            std::size_t offset, std::shared_ptr<CommonSlots> common);
+  /// on, a multiple of 64.
+  struct Memory {
+    std::shared_ptr<SharedRegion> region;
+    std::size_t offset = 0;
+    std::shared_ptr<CommonSlots> common;  ///< It is null unless the layout takes common slots.
+  };
+
+  /// `ranks` must outlive this object.
+  HostBoard(Engine& engine, HostRanks& ranks, const Layout& layout, Memory memory);
 
   [[nodiscard]] const HostGroup& group() const noexcept { return ranks_.group(); }
   [[nodiscard]] std::size_t slot_bytes() const noexcept { return layout_.slot; }

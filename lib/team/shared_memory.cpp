@@ -42,8 +42,8 @@ std::vector<std::shared_ptr<HostBoard>> open_boards(TeamCall& call, const std::s
   std::vector<std::shared_ptr<HostBoard>> boards;
   std::size_t offset = 0;
   for (const HostBoard::Layout& layout : layouts) {
-    boards.push_back(std::make_shared<HostBoard>(*team.engine, *team.host, layout, region, offset,
-                                                 layout.takes_common_slots ? common : nullptr));
+    HostBoard::Memory memory{region, offset, layout.takes_common_slots ? common : nullptr};
+    boards.push_back(std::make_shared<HostBoard>(*team.engine, *team.host, layout, std::move(memory)));
     offset += layout.region_bytes(ranks);
   }
   return boards;

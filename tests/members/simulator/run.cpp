@@ -62,6 +62,7 @@ void Run::start(std::size_t host, bool has_rank) {
   Program& program = programs_.emplace_back(process, plan_.job, oracle_);
   places_[host].program = &program;
   places_[host].full_steps = 0;
+  places_[host].step_ends.fill(Time::max());
   const std::string name = sentence("p", process.number, " on h", host);
   if (timeline_.now() > 0s) story_.tell(name + (has_rank ? " starts with the founder's variables" : " starts"));
   process.longest_wake = plan_.longest_wake;
@@ -90,6 +91,7 @@ void Run::note_commit(const Program& program, std::uint64_t step, const Oracle::
   story_.add_detail(
       sentence("p", program.process.number, " ends step ", step, " as rank ", result.rank, " of ", result.size));
   Place& own = places_[program.process.host.number];
+  own.step_ends = {timeline_.now(), own.step_ends.front()};
   if (!own.is_half_broken) last_commit_ = timeline_.now();
   if (step >= steps_) {
     if (declared_ended_) throw BrokenPromise("a process has been told that all members have ended, but they go on");
@@ -136,7 +138,7 @@ void Run::judge(const Program& program, const FailedCall& failure) {
     losses_.push_back(timeline_.now());
   } else if (says(failure, "all members have ended")) {
     declared_ended_ = true;
-  } else if (lacks_quorum(failure)) {
+  } else if (lacks_quorum(places_[host], failure)) {
     outcome_ = Outcome::too_few;
   } else if (may_try_again(failure)) {
     timeline_.after(0s, [this, host] { start(host, false); });
@@ -149,9 +151,10 @@ bool Run::stands_still() const noexcept {
   return timeline_.now() - last_commit_ > Plan::kTimeout / 2;
 }
 
-/// Earlier losses concern no view that still matters. A half-broken host may have been a member all along.
-std::size_t Run::recent_losses() const noexcept {
-  const auto is_recent = [this](Time loss) { return loss >= step_before_ended_; };
+/// Earlier losses concern no view that still matters, unless a process has been left behind `since` then. A half-broken
+/// host may have been a member all along.
+std::size_t Run::recent_losses(Time since) const noexcept {
+  const auto is_recent = [&](Time loss) { return loss >= std::min(since, step_before_ended_); };
   return static_cast<std::size_t>(std::ranges::count_if(losses_, is_recent) +
                                   std::ranges::count(places_, true, &Place::is_half_broken));
 }
@@ -161,12 +164,13 @@ bool Run::has_only(std::initializer_list<Fault::Kind> kinds) const {
 }
 
 /// Departures alone end no group, and half of the members go on if kernels have proven the other deaths.
-bool Run::lacks_quorum(const FailedCall& failure) const {
+bool Run::lacks_quorum(const Place& place, const FailedCall& failure) const {
   using enum Fault::Kind;
   const std::optional<Votes> votes = votes_in(failure.error);
   if (!votes || !stands_still() || has_only({leave, join})) return false;
   const bool half_will_do = has_only({kill, leave}) && !plan_.hits_founding && !says(failure, "quorum=majority");
-  return 2 * votes->left + (half_will_do ? 1 : 0) <= votes->all && votes->all - votes->left <= recent_losses();
+  return 2 * votes->left + (half_will_do ? 1 : 0) <= votes->all &&
+         votes->all - votes->left <= recent_losses(std::ranges::min(place.step_ends));
 }
 
 /// A process that is not in a group yet gives a silent connection ten seconds, which is longer than Plan::kTimeout.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <deque>
 
 #include "tests/members/simulator/network_faults.hpp"
@@ -34,6 +35,7 @@ class Run {
     bool is_half_broken = false;  // for good
     bool has_power = true;
     std::uint64_t full_steps = 0;  // The process has ended so many steps in a row with all others, after the faults.
+    std::array<Time, 2> step_ends{Time::max(), Time::max()};  // of the last step of the process, and of the step before
   };
 
   void start(std::size_t host, bool has_rank);
@@ -41,9 +43,9 @@ class Run {
   void note_end(Program& program, const std::optional<FailedCall>& failure);
   void judge(const Program& program, const FailedCall& failure);
   [[nodiscard]] bool stands_still() const noexcept;
-  [[nodiscard]] std::size_t recent_losses() const noexcept;
+  [[nodiscard]] std::size_t recent_losses(Time since = Time::max()) const noexcept;
   [[nodiscard]] bool has_only(std::initializer_list<Fault::Kind> kinds) const;
-  [[nodiscard]] bool lacks_quorum(const FailedCall& failure) const;
+  [[nodiscard]] bool lacks_quorum(const Place& place, const FailedCall& failure) const;
   [[nodiscard]] bool may_try_again(const FailedCall& failure) const;
   [[nodiscard]] bool cannot_join(const FailedCall& failure) const;
   void plan_next_fault();

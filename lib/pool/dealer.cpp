@@ -27,19 +27,17 @@ Task receive_rows(Call& call, int peer, Rows& rows) {
 }  // namespace
 
 Dealer::Dealer(std::vector<DealHop> hops, RandomStream random, MessageMemory& memory, std::size_t row_bytes)
-    : hops_(std::move(hops)), random_(random), store_(memory, row_bytes) {}
+    : hops_(std::move(hops)), random_(random), memory_(memory), row_bytes_(row_bytes) {}
 
-Hand Dealer::hand_for(std::uint64_t deal, std::size_t hop) {
-  return {hops_[hop], Chance(random_, deal * hops_.size() + hop), store_};
+Hand Dealer::hand_for(std::uint64_t deal, std::size_t hop) const {
+  return {hops_[hop], Chance(random_, deal * hops_.size() + hop), memory_, row_bytes_};
 }
 
 Task Dealer::run(Call& call, std::uint64_t deal, Hand hand) {
   for (std::size_t hop = 0; hop < hops_.size(); ++hop) {
     if (hop > 0) {
       hand = hand_for(deal, hop);
-      take_arrived([&hand](std::span<const Rows> rows) {
-        for_each_in_turn(rows, [&hand](const std::byte* row) { hand.add(row); });
-      });
+      for_each_in_turn(take_arrived(), [&hand](const std::byte* row) { hand.add(row); });
     }
     call.at("exchange of rows", hop, hops_.size());
     co_await exchange(call, hops_[hop], hand);
@@ -47,21 +45,17 @@ Task Dealer::run(Call& call, std::uint64_t deal, Hand hand) {
 }
 
 Task Dealer::exchange(Call& call, const DealHop& hop, Hand& hand) {
-  has_ended_ = false;
   arrived_.clear();
   arrived_.reserve(hop.ways.size());
   arrived_.push_back(std::move(hand.by_way().front()));
   std::vector<Task> tasks;
   for (std::size_t way = 1; way < hop.ways.size(); ++way) {
-    tasks.push_back(receive_rows(call, hop.ways[way].rank, arrived_.emplace_back(store_)));
+    tasks.push_back(receive_rows(call, hop.ways[way].rank, arrived_.emplace_back(memory_, row_bytes_)));
   }
   for (std::size_t way = 1; way < hop.ways.size(); ++way) {
     tasks.push_back(send_rows(call, hop.ways[way].rank, hand.by_way()[way]));
   }
   co_await side_by_side(call, tasks);
-  has_ended_ = true;
-  store_.trim();
-  for (Rows& sent : std::span(hand.by_way()).subspan(1)) sent.recycle();
 }
 
 }  // namespace gossamer

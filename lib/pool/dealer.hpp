@@ -14,28 +14,22 @@ class Dealer {
   Dealer(std::vector<DealHop> hops, RandomStream random, MessageMemory& memory, std::size_t row_bytes);
 
   /// Returns an empty hand for the deal with this number. Any thread may call this function.
-  [[nodiscard]] Hand hand_for(std::uint64_t deal) { return hand_for(deal, 0); }
+  [[nodiscard]] Hand hand_for(std::uint64_t deal) const { return hand_for(deal, 0); }
   /// Every way carries at least one message, even if that message is empty. So no rank gets more than a deal ahead of
   /// its peers, and no messages pile up.
   Task run(Call& call, std::uint64_t deal, Hand hand);
-  /// Calls take(rows) with the rows that the last deal has brought to this rank, and forgets them.
-  template <typename Take>
-  void take_arrived(const Take& take) {
-    std::vector<Rows> arrived = std::exchange(arrived_, {});
-    take(std::span<const Rows>(arrived));
-    if (!has_ended_) return;
-    for (Rows& rows : arrived) rows.recycle();
-  }
+  /// Returns the rows that the last deal has brought to this rank, and forgets them.
+  [[nodiscard]] std::vector<Rows> take_arrived() noexcept { return std::exchange(arrived_, {}); }
 
  private:
-  [[nodiscard]] Hand hand_for(std::uint64_t deal, std::size_t hop);
+  [[nodiscard]] Hand hand_for(std::uint64_t deal, std::size_t hop) const;
   Task exchange(Call& call, const DealHop& hop, Hand& hand);
 
   std::vector<DealHop> hops_;
   RandomStream random_;
-  BlockStore store_;
+  MessageMemory& memory_;
+  std::size_t row_bytes_;
   std::vector<Rows> arrived_;  // The last hop has brought these rows, by way.
-  bool has_ended_ = false;     // After a hop that has failed, a transfer may still use their blocks.
 };
 
 }  // namespace gossamer

@@ -2,9 +2,10 @@
 
 namespace gossamer {
 
-Hand::Hand(const DealHop& hop, Chance chance, BlockStore& store) : hop_(&hop), chance_(chance) {
+Hand::Hand(const DealHop& hop, Chance chance, MessageMemory& memory, std::size_t row_bytes)
+    : hop_(&hop), chance_(chance) {
   by_way_.reserve(hop.ways.size());
-  while (by_way_.size() < hop.ways.size()) by_way_.emplace_back(store);
+  while (by_way_.size() < hop.ways.size()) by_way_.emplace_back(memory, row_bytes);
 }
 
 void Hand::cut_to(std::size_t size) noexcept {

@@ -12,8 +12,8 @@ namespace gossamer {
 /// The rows that a rank sends in one hop. Each row gets its way when the row is added.
 class Hand {
  public:
-  /// `hop` and `store` must outlive this object.
-  Hand(const DealHop& hop, Chance chance, BlockStore& store);
+  /// `hop` must outlive this object.
+  Hand(const DealHop& hop, Chance chance, MessageMemory& memory, std::size_t row_bytes);
 
   void add(const std::byte* row) {
     by_way_[way_of(size_)].append(row);

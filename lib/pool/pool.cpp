@@ -159,9 +159,8 @@ Task Pool::make_queued_deals(Call& call) {
 void Pool::take_arrived() {
   if (!has_dealt_ || !comm_.tensors().is_idle(*slot_)) return;
   has_dealt_ = false;
-  dealer_->take_arrived([this](std::span<const Rows> rows) {
-    reservoir_->put([rows](const auto& visit) { for_each_in_turn(rows, visit); });
-  });
+  const std::vector<Rows> arrived = dealer_->take_arrived();
+  reservoir_->put([&](const auto& visit) { for_each_in_turn(arrived, visit); });
 }
 
 /// Afterwards no deal is under way. Throws `argument` if the program has a request.

@@ -1,6 +1,15 @@
 #include "lib/pool/rows.hpp"
 
+#include <bit>
+
+#include "base/sum_limits.hpp"
+
 namespace gossamer {
+
+Rows::Rows(MessageMemory& memory, std::size_t row_bytes) noexcept
+    : memory_(&memory),
+      row_bytes_(row_bytes),
+      shift_(std::countr_zero(std::bit_floor(std::max<std::size_t>(limits::kShortMessageBytes / row_bytes, 1)))) {}
 
 Bytes Rows::message(std::size_t number) const noexcept {
   const std::size_t bytes = std::min(size_ * row_bytes_ - number * block_bytes(), block_bytes());

@@ -4,10 +4,9 @@
 #include <cstddef>
 #include <cstring>
 #include <span>
-#include <utility>
 #include <vector>
 
-#include "lib/pool/block_store.hpp"
+#include "lib/engine/buffer.hpp"
 
 namespace gossamer {
 
@@ -15,28 +14,22 @@ namespace gossamer {
 /// the last, so the ranks need not tell each other how many rows will come.
 class Rows {
  public:
-  /// `store` must outlive this object.
-  explicit Rows(BlockStore& store) noexcept : store_(&store), row_bytes_(store.row_bytes()), shift_(store.shift()) {}
+  Rows(MessageMemory& memory, std::size_t row_bytes) noexcept;
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] const std::byte* operator[](std::size_t row) const noexcept { return place_of(row); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return blocks_.size() * block_bytes(); }
 
   void append(const std::byte* row) {
-    if (size_ >> shift_ == blocks_.size()) blocks_.push_back(store_->take());
+    if (size_ >> shift_ == blocks_.size()) blocks_.emplace_back(*memory_, block_bytes());
     std::memcpy(place_of(size_++), row, row_bytes_);
   }
   void drop_last() noexcept { --size_; }
-  /// Drops all rows, and leaves their blocks to later rows. No transfer may still use the blocks.
-  void recycle() {
-    size_ = 0;
-    store_->give_back(std::exchange(blocks_, {}));
-  }
 
   [[nodiscard]] std::size_t messages() const noexcept { return (size_ >> shift_) + 1; }
   [[nodiscard]] Bytes message(std::size_t number) const noexcept;
   /// Returns the memory for the next message that arrives.
-  MutableBytes landing() { return blocks_.emplace_back(store_->take()).bytes(); }
+  MutableBytes landing() { return blocks_.emplace_back(*memory_, block_bytes()).bytes(); }
   /// Takes the rows of that message, and returns whether a further message follows. Throws `corrupt`.
   bool take_landed(std::size_t bytes);
 
@@ -46,9 +39,9 @@ class Rows {
     return blocks_[row >> shift_].bytes().data() + (row & ((std::size_t{1} << shift_) - 1)) * row_bytes_;
   }
 
-  BlockStore* store_;
+  MessageMemory* memory_;
   std::size_t row_bytes_;
-  int shift_;
+  int shift_;  // A block has two to this power of rows.
   std::vector<MessageBuffer> blocks_;
   std::size_t size_ = 0;
 };

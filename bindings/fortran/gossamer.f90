@@ -101,14 +101,14 @@ module gossamer
   end type
 
   public :: goss_comm_create, goss_comm_create_env, goss_comm_destroy, goss_comm_rank, goss_comm_size, goss_barrier
-  public :: goss_tensor_create, goss_tensor_create_all, goss_tensor_destroy
+  public :: goss_tensor_create, goss_tensor_create_packed, goss_tensor_create_all, goss_tensor_destroy
   public :: goss_tensor_residual, goss_tensor_set_residual, goss_tensor_save, goss_tensor_load
   public :: goss_comm_broadcast, goss_comm_allgather
   public :: goss_tensor_set_priority, goss_alloc, goss_free
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
-  public :: goss_mix_due, goss_mix_steps, goss_mix_mean, goss_ibroadcast
+  public :: goss_mix_due, goss_mix_steps, goss_mix_mean, goss_mix_in_place, goss_ibroadcast
   public :: goss_pool_create, goss_pool_destroy, goss_pool_add, goss_pool_deal, goss_pool_ideal, goss_pool_count
   public :: goss_pool_draw, goss_pool_save, goss_pool_load
   public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_free_lists, goss_or_stop
@@ -151,6 +151,15 @@ module gossamer
       character(kind=c_char), intent(in) :: codec(*)
       type(goss_tensor), intent(out) :: tensor
     end function
+    integer(c_int) function c_tensor_create_packed(comm, name, dtype, count, sides, codec, tensor) &
+      bind(c, name="goss_tensor_create_packed")
+      import
+      type(goss_comm), value :: comm
+      character(kind=c_char), intent(in) :: name(*), codec(*)
+      integer(c_int), value :: dtype, count
+      integer(c_size_t), intent(in) :: sides(*)
+      type(goss_tensor), intent(out) :: tensor
+    end function
     integer(c_int) function c_tensor_create_all(comm, count, descriptors, tensors) bind(c, name="goss_tensor_create_all")
       import
       type(goss_comm), value :: comm
@@ -168,6 +177,10 @@ module gossamer
       integer(c_int), value :: priority
     end function
     integer(c_int) function goss_mix_flush(tensor) bind(c, name="goss_mix_flush")
+      import
+      type(goss_tensor), value :: tensor
+    end function
+    integer(c_int) function goss_mix_in_place(tensor) bind(c, name="goss_mix_in_place")
       import
       type(goss_tensor), value :: tensor
     end function
@@ -329,6 +342,9 @@ module gossamer
   ! These take integers of 4 or of 8 bytes, since a program may have -fdefault-integer-8 whether the module has or not.
   interface goss_tensor_create
     module procedure goss_tensor_create, long_tensor_create
+  end interface
+  interface goss_tensor_create_packed
+    module procedure goss_tensor_create_packed, long_tensor_create_packed
   end interface
   interface goss_tensor_create_sharded
     module procedure goss_tensor_create_sharded, long_tensor_create_sharded

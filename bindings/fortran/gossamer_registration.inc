@@ -24,6 +24,37 @@
                              int(dims(size(dims):1:-1), c_size_t), spec, tensor)
   end function
 
+  ! `sides` has two numbers for each array in the vector: shape(matrix), or a vector's size and 1.
+  recursive integer(c_int) function goss_tensor_create_packed(comm, name, dtype, sides, tensor, codec) result(status)
+    type(goss_comm), intent(in) :: comm
+    character(*), intent(in) :: name
+    integer(c_int), intent(in) :: dtype
+    integer(c_int32_t), intent(in) :: sides(:)
+    type(goss_tensor), intent(out) :: tensor
+    character(*), intent(in), optional :: codec
+    status = long_tensor_create_packed(comm, name, dtype, int(sides, c_int64_t), tensor, codec)
+  end function
+
+  recursive integer(c_int) function long_tensor_create_packed(comm, name, dtype, sides, tensor, codec) result(status)
+    type(goss_comm), intent(in) :: comm
+    character(*), intent(in) :: name
+    integer(c_int), intent(in) :: dtype
+    integer(c_int64_t), intent(in) :: sides(:)
+    type(goss_tensor), intent(out) :: tensor
+    character(*), intent(in), optional :: codec
+    character(kind=c_char), allocatable :: spec(:)
+    integer(c_size_t) :: row_major(size(sides))
+    if (mod(size(sides), 2) /= 0) then
+      status = refuse("sides has an odd length: pass two sides for each array, and for a vector its size and 1")
+      return
+    end if
+    row_major(1::2) = int(sides(2::2), c_size_t)
+    row_major(2::2) = int(sides(1::2), c_size_t)
+    call spell(codec, spec)
+    status = c_tensor_create_packed(comm, trim(name) // c_null_char, dtype, int(size(sides) / 2, c_int), row_major, &
+                                    spec, tensor)
+  end function
+
   ! As many tensors as descriptors, in one agreement of the ranks.
   recursive integer(c_int) function goss_tensor_create_all(comm, descriptors, tensors) result(status)
     type(goss_comm), intent(in) :: comm

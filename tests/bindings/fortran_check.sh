@@ -72,7 +72,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   optimising=("$compiler" -O2 -I"$work/$compiler" "$work/$compiler/gossamer.o")
   compile "$compiler" "${optimising[@]}" -DNO_MPI -cpp "$calls"
   try "$compiler, no MPI" "$compiler/program"
-  for test in types memory average steps lists kept shapes period gossip pool; do
+  for test in types memory average steps lists kept shapes period packed gossip pool; do
     compile "$compiler-$test" "${optimising[@]}" "$sources/tests/bindings/fortran_$test.f90"
   done
   try "$compiler, types" "$compiler-types/program"
@@ -83,6 +83,7 @@ for compiler in gfortran gfortran-11 flang-22; do
   grep -q "gossamer: array 1 of the list is a section with holes" out || { cat out; exit 1; }
   try "$compiler, kept lists" "$compiler-kept/program"
   try "$compiler, period" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-period/program"
+  try "$compiler, packed" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-packed/program"
   try "$compiler, gossip" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-gossip/program"
   try "$compiler, pool" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-pool/program"
   try "$compiler, shapes" "$compiler-shapes/program"

@@ -7,17 +7,17 @@ program outer_steps
   integer, parameter :: steps = 900
   type(goss_comm) :: comm
   type(goss_tensor) :: tensor
-  real :: layer(64, 64) = 0
+  real :: model(4096) = 0
   integer :: step
   call MPI_Init()
   EXAMPLE
-  if (any(abs(layer - 1) > 0.3)) error stop "the ranks have not learnt from each other"
+  if (any(abs(model - 1) > 0.3)) error stop "the ranks have not learnt from each other"
   call goss_tensor_destroy(tensor)
   call goss_comm_destroy(comm)
   call MPI_Finalize()
 contains
   subroutine take_optimiser_step(weights)
-    real, intent(inout) :: weights(:, :)
+    real, intent(inout) :: weights(:)
     weights = weights + 0.1 * (2 * goss_comm_rank(comm) - weights)
   end subroutine
 end program

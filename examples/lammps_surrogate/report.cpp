@@ -59,7 +59,8 @@ void Report::table(const EpochRecord& last, const std::vector<std::uint64_t>& ha
   }
   std::printf(
       "ratio: bytes of %s over the codec's. waiting: part of the training spent in goss_wait_all, or goss_push and "
-      "goss_pull.\n",
+      "goss_pull.\nWithout --config node=off, ranks of one host sum uncompressed gradients in shared memory, with "
+      "fewer bytes than a ring.\n",
       codecs_[0].c_str());
   std::fflush(stdout);
 }

@@ -111,7 +111,8 @@ void add_run(CLI::App& app, PerfOptions& options) {
   inproc->excludes(ranks)->excludes(against);
   ranks->excludes(against);
   app.add_flag("--check", options.check,
-               "exit with 1 if ranks disagree, mass is lost, or an error is above the codec's bound. A round of gossip "
+               "exit with 1 if ranks disagree, result and residuals miss the sum, or an error is above the codec's "
+               "bound. A round of gossip "
                "must follow the mixing matrix, and keep the sum")
       ->group("Run");
   auto* explain = app.add_flag("--explain", options.explain,
@@ -194,15 +195,16 @@ void add_advise(CLI::App& app, AdviseOptions& options) {
       ->required();
   add_number(app, "--step", options.step_seconds, seconds("1us", "1000000s"),
              "time for which a rank computes in a step. Adds advice on outer steps");
-  auto* ranks = add_number(app, "--ranks", options.ranks, counts(1, 65536),
-                           "start this many processes here, without mpirun; with --link: suppose this many");
+  auto* ranks =
+      add_number(app, "--ranks", options.ranks, counts(1, 65536),
+                 "start this many processes here, without mpirun; with --link: the number of ranks to predict for");
   OptionRange rates_with_unit = rates("1bit");
   rates_with_unit.needs_unit = true;
   auto* link = add_number(app, "--link", options.link, rates_with_unit,
-                          "suppose this rate of each host's link, e.g. 1gbit, instead of measuring between ranks")
+                          "predict for this rate of each host's link, e.g. 1gbit, instead of measuring between ranks")
                    ->needs(ranks);
   add_number(app, "--hosts", options.hosts, counts(1, 65536),
-             "suppose this many hosts. By default each rank has its own host")
+             "the number of hosts to predict for. By default each rank has its own host")
       ->needs(link);
   add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "latency of the supposed links")
       ->needs(link);
@@ -222,7 +224,7 @@ void add_codecs(CLI::App& app, CodecsOptions& options) {
   add_number(app, "--at-least", options.at_least, OptionRange{Quantity::count, "0", "1P"},
              "leave out recorded tensors with fewer elements")
       ->needs(input);
-  add_number(app, "--count", options.count, elements("4G"), "measure on a matrix of so many normal values")
+  add_number(app, "--count", options.count, elements("4G"), "measure on a matrix of this many normal values")
       ->excludes(input);
   add_number(app, "--ranks", options.ranks, counts(1, 65536),
              "ranks of the ring for which the ratio of bytes sent is predicted");
@@ -312,10 +314,10 @@ CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
 }
 
 const CLI::App* add_perf_command(CLI::App& app, PerfOptions& options) {
-  CLI::App* perf = app.add_subcommand(
-      "perf",
-      "Time all-reduces, their two halves, or gossip. Ranks come from mpirun (Open MPI, MPICH), from torchrun "
-      "--no_python, from --ranks or from --inproc.");
+  CLI::App* perf = app.add_subcommand("perf",
+                                      "Time all-reduces, reduce-scatters, all-gathers or gossip. Ranks come from "
+                                      "mpirun (Open MPI, MPICH), from torchrun "
+                                      "--no_python, from --ranks or from --inproc.");
   perf->option_defaults()->always_capture_default();
   add_sizes(*perf, options);
   add_subject(*perf, options);

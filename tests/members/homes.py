@@ -146,13 +146,13 @@ def main():
     alone = Run(None, options).train()
     assert calm.loss < alone.loss, f"eight hosts end with the loss {calm.loss}, and one alone with {alone.loss}"
     lost = (churn.loss - calm.loss) / (alone.loss - calm.loss)
-    print("| run | loss on held-out text | gain lost | members' time in the library |\n|---|---:|---:|---:|")
+    print("| run | loss on held-out text | benefit lost | members' time in the library |\n|---|---:|---:|---:|")
     print(f"| one host alone | {alone.loss:.3f} | 100 % | |")
     print(f"| eight hosts, undisturbed | {calm.loss:.3f} | | {100 * calm.waiting():.1f} % |")
     print(f"| each host dies and returns | {churn.loss:.3f} | {100 * lost:.1f} % | {100 * churn.waiting():.1f} % |")
     draw(alone, calm, churn, options.picture)
     if lost > 0.05:
-        sys.exit("The deaths have cost more than 5 % of the gain")
+        sys.exit("The deaths have cost more than 5 % of the benefit")
 
 
 if __name__ == "__main__":

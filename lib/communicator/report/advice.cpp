@@ -11,7 +11,9 @@ bool is_of_mixes(Cargo cargo) {
 }
 
 std::string way_to_fewer_mixes(const Config& config) {
-  if (config.period_seconds) return "raise every= and period=";
+  if (config.period_seconds) {  // every_from= must then stay a multiple of every=.
+    return config.every_from > 0 ? "raise every=, every_from= and period= by one factor" : "raise every= and period=";
+  }
   if (config.late > 0) return "raise every= and late=";
   const bool is_mean = std::holds_alternative<MeanOfAll>(find_gossip_method(config.mixing).kind);
   return is_mean ? "raise every=, or hide the exchange by late=" : "raise every=";

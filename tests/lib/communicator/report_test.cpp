@@ -277,6 +277,8 @@ TEST_CASE("advice on a slow link can be followed, and then shortens the wait") {
       {mix, "mixing=choco:gamma=0.5", "value, or raise every=.", "mixing=choco:gamma=0.5 codec=int8"},
       {mix, "mixing=mean every=2 codec=int8", "time. Raise every=, or hide the exchange by late=.",
        "mixing=mean every=4 codec=int8 late=1"},
+      {mix, "every=2 every_from=2 period=9", "time. Raise every=, every_from= and period= by one factor.",
+       "every=8 every_from=8 period=36"},
       {mix, "mixing=mean codec=int8 late=1", "time. Raise every= and late=.", "mixing=mean codec=int8 every=4 late=4"}};
   for (const Case& each : cases) {
     Job job{.cluster = {.ranks = 4, .link = {1e-5, 25.0 * static_cast<double>(each.count)}},

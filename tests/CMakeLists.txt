@@ -211,13 +211,12 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME python.pytorch_own COMMAND ${PROJECT_SOURCE_DIR}/bindings/python/tests/pytorch_own_tests.sh
     ${CMAKE_CURRENT_BINARY_DIR}/python)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
-  set_property(TEST python.comparison APPEND PROPERTY LABELS slow)
-  set_property(TEST python.own_codecs APPEND PROPERTY LABELS slow)
   set_tests_properties(python.gossamer python.arrays python.torch python.members python.training python.weights
     python.scripts python.outer_scripts python.outer_memory python.gossip python.pytorch_own python.waits
-    PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
+    python.comparison python.own_codecs PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
   add_test(NAME released.checkpoints COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/checkpoints.sh)
-  set_tests_properties(released.checkpoints PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2
+  # The first run downloads PyTorch.
+  set_tests_properties(released.checkpoints PROPERTIES LABELS "python;slow" TIMEOUT 2700 PROCESSORS 2
     ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
 endif()
 

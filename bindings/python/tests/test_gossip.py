@@ -10,7 +10,8 @@ import torch
 
 import gossamer
 from gossamer.torch import Gossip, Outer
-from tests.forks import Job
+from tests.forks import CONTEXT, Job
+from tests.ranks import HANG_SECONDS
 from tests.test_training import Case
 
 TCP = "transport=tcp timeout=120"
@@ -279,10 +280,11 @@ class MeanModel(GraphCase):
             self.expect_error(survivor.result(), "rank 2")
 
     def test_is_that_of_the_ranks_that_live(self):
-        def work(rank, config, dead):
+        def work(rank, config, dead, made):
             model, optimizer = with_batch_norm()
             kept = point()
             with Gossip(model, optimizer, f"on_failure=continue log=error {config} {TCP}", keep=[kept]) as gossip:
+                made.wait(HANG_SECONDS)  # The constructor needs all ranks, and three steps need only near ranks.
                 kept[0].data.fill_(rank)
                 train(model, optimizer, gossip, rank, range(3))
                 if rank in dead:
@@ -296,7 +298,8 @@ class MeanModel(GraphCase):
 
         compressed = ("mixing=choco:gamma=0.5 codec=int8", [4]), ("codec=int4", [1])
         for config, dead in ("", [0]), ("late=1 topology=ring", [2, 3]), *compressed:
-            job = Job(6, work, config, dead)
+            made = CONTEXT.Barrier(6)
+            job = Job(6, work, config, dead, made)
             results = [each.result() for rank, each in enumerate(job.ranks) if rank not in dead]
             self.assertEqual([each for each in results if isinstance(each, Exception)], [], config)
             owns, distances, means, ends, kept = zip(*results)

@@ -96,12 +96,13 @@ class CtrlC(unittest.TestCase):
 
     def test_arrives_once_at_the_descriptor_by_which_asyncio_runs_its_handlers(self) -> None:
         first, _ = Job(self, 2).start_all(
-            f"{PLAIN}import time\n"
+            f"{PLAIN}import select, time\n"
             "heard, told = os.pipe2(os.O_NONBLOCK)\n"
             "signal.set_wakeup_fd(told)\n"
             "signal.signal(signal.SIGINT, lambda *_: None)\n"
             "time.sleep(1.5) if rank else soon()\n"
             "comm.barrier()\n"
+            "rank or select.select([heard], [], [])\n"
             "rank or print(list(os.read(heard, 100)), flush=True)"
         )
         self.assertEqual(first.stdout.readline(), f"[{signal.SIGINT.value}]\n")

@@ -18,7 +18,7 @@ case ${1:-} in
     rate=${2:-}
     [[ $rate =~ ^[0-9.]+[kmg]bit$ ]] || { echo "demo.sh: --links is '$rate', should be a rate such as 100mbit"; exit 2; }
     shift 2
-    [ $# -gt 0 ] || set -- --epochs 15 --codecs identity int8 topk:ratio=0.01 powersgd:rank=4
+    [ $# -gt 0 ] || set -- --epochs 15 --codecs identity topk:ratio=0.01 powersgd:rank=4
     ;;
   '')
     # Under node=off uncompressed gradients go round the ring, too, so that all codecs' bytes can be compared.

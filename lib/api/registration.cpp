@@ -53,6 +53,7 @@ goss_tensor* gossamer::handle_of(TensorSlot& slot, const goss_comm& comm) {
                              compresses_anywhere ? slot.tensor->plan().registered_codec() : slot.tensor->codec_spec(),
                              slot.tensor->shape().count());
   if (slot.tensor->shape().dims.size() > 1) slot.idle_keys->note(Use::shapes);
+  if (slot.tensor->role().bucket) slot.idle_keys->note(Use::bucket);
   return reinterpret_cast<goss_tensor*>(&slot);
 }
 

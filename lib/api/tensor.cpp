@@ -71,6 +71,13 @@ UnregisteredKind kind_of(std::size_t count, goss_dtype dtype, goss_op op, const 
   return kind;
 }
 
+bool is_coarse_and_biased(std::string_view codec) {
+  constexpr double kErrorOfEightBits = 0.125;
+  const CodecEntry& entry = find_codec(Spec::parse(codec).name);
+  const bool keeps_errors = entry.error_feedback || entry.name == "sgc";  // sgc keeps them in its own state.
+  return keeps_errors && entry.error > kErrorOfEightBits;
+}
+
 /// The communicator's codec is usually chosen for gradients, and a sum without a tensor may be of anything. The preload
 /// makes non-blocking calls, and its user has set GOSSAMER_CODEC for just these calls.
 void warn_of_common_codec(goss_comm& comm, const Tensor& tensor, Form form) {
@@ -81,7 +88,8 @@ void warn_of_common_codec(goss_comm& comm, const Tensor& tensor, Form form) {
   if ((is_from_environment && form == Form::non_blocking) || comm.has_warned_of_codec.exchange(true)) return;
   team.log.warn("goss_comm_allreduce compresses ", tensor.shape().count(), " values by the communicator's codec ",
                 tensor.codec_spec(), ", without error feedback. Pass the codec \"identity\" for an exact result, or ",
-                "name the lossy codec in the call. For gradients take goss_allreduce_arrays");
+                "name the lossy codec in the call. For gradients take goss_allreduce_arrays",
+                is_coarse_and_biased(tensor.codec_spec()) ? ", or the training may not converge" : "");
 }
 
 /// Prepares an all-reduce without a tensor. Throws before the call gets its number if the arguments are wrong: the

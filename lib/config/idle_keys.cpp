@@ -83,8 +83,8 @@ constexpr std::array kKeyRules = {
             "need goss_mix, or in Python Outer"},
     KeyRule{{"outer"},
             [](const KeyFacts& facts) { return !facts.config.is_isotropic || facts.has(Use::shapes); },
-            "nothing is flattened, since all tensors are vectors. Register matrices with their dims, or a model's "
-            "vector by goss_tensor_create_packed"},
+            "nothing is orthogonalised, since all tensors are vectors. Register matrices with their dims, or a "
+            "model's vector by goss_tensor_create_packed"},
     KeyRule{{"mixing"},
             [](const KeyFacts& facts) { return facts.has(facts.is_pairwise() ? Use::push : Use::mix); },
             "the program has not made the call of this method: goss_mix, or goss_push for mixing=pairwise"},
@@ -118,6 +118,12 @@ constexpr std::array kKeyRules = {
               return facts.config.granularity != Granularity::model || facts.has(Use::compression);
             },
             "no tensor is compressed. Uncompressed tensors travel together under granularity=bundle"},
+    KeyRule{{"granularity"},
+            [](const KeyFacts& facts) { return facts.has(Use::bucket); },
+            "it joins none of the program's tensors. Sharded tensors, matrices under a low-rank codec and all-reduces "
+            "without a tensor travel alone. The small arrays of a list travel together anyway. A bundle has only "
+            "uncompressed tensors of up to 4096 float32 elements",
+            KeyVariables::are_excused},
     KeyRule{{"seed"},
             [](const KeyFacts& facts) {
               const bool gossips = facts.has(Use::mix) || facts.has(Use::push);
@@ -138,11 +144,11 @@ constexpr std::array kKeyRules = {
             KeyVariables::are_excused},
     KeyRule{{"min_compress"},
             [](const KeyFacts& facts) {
-              const bool is_judged =
-                  facts.has(Use::compression) && (facts.has(Use::small_tensor) || facts.has(Use::mix));
-              return facts.config.min_compress > kUsualMinCompress || !is_judged || facts.has(Use::small_compression);
+              return facts.config.min_compress > kUsualMinCompress || !facts.has(Use::compression) ||
+                     facts.has(Use::small_compression);
             },
-            "the compressed tensors are large, and would be compressed anyway",
+            "the compressed tensors are large, and would be compressed anyway. Under PyTorch gradients of fewer than "
+            "4096 elements always stay uncompressed",
             KeyVariables::are_excused},
 };
 
@@ -182,7 +188,6 @@ IdleKeys::~IdleKeys() {
 }
 
 void IdleKeys::note_codec(std::string_view asked, std::string_view in_use, std::size_t count) {
-  if (count < kUsualMinCompress) note(Use::small_tensor);
   if (!asked.empty() && asked != "identity") note(Use::own_codec);
   if (in_use == "identity") return;
   note(Use::compression);

@@ -22,8 +22,8 @@ enum class Use : unsigned {
   shapes,             ///< a tensor has several dims, or is packed
   list,               ///< goss_allreduce_arrays
   plain_sum,          ///< a sum or mean of floats without a tensor
-  small_tensor,       ///< a tensor is smaller than the default of min_compress=
-  small_compression,  ///< such a tensor is compressed
+  bucket,             ///< a tensor travels in a bucket of granularity=
+  small_compression,  ///< a compressed tensor is smaller than the default of min_compress=
   compressed_mix,     ///< a mix of a tensor with a lossy codec
   chance,             ///< a codec or a pool draws random numbers
 };
@@ -60,7 +60,7 @@ class IdleKeys {
   /// Only the end shows that no tensor will come with these.
   static constexpr unsigned of_later_tensors() noexcept {
     return bit(Use::compression) | bit(Use::common_codec) | bit(Use::own_codec) | bit(Use::small_compression) |
-           bit(Use::chance);
+           bit(Use::chance) | bit(Use::bucket);
   }
   void note_first(Use use);
   void warn(unsigned uses);

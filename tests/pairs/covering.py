@@ -191,10 +191,12 @@ class Coverage:
         return self.pairs.difference(*(map(frozenset, itertools.combinations(job.features, 2)) for job in accepted))
 
     def _open_pairs(self):
-        """A pair that can work stays open while the library names one of its keys as idle."""
+        """A pair that can work stays open while the library names one of its keys as idle. Where the clock may
+        choose the idle keys, they do not count: each run of the test must have the same jobs."""
         covered = set()
         for job, verdict in self.verdicts.items():
+            idle = () if any(map(job.matches, features.CHOSEN_BY_CLOCK)) else verdict.idle
             for pair in () if verdict.refusal else pairs_of(job):
-                if not (any(key in verdict.idle for key, _ in pair) and self._working.can_meet(pair)):
+                if not (any(key in idle for key, _ in pair) and self._working.can_meet(pair)):
                     covered.add(pair)
         return self.pairs - covered

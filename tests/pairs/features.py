@@ -114,8 +114,11 @@ UNLISTED = {"codec": ["auto", "my_bf16", "ternary"]}
 #: No job is an MPI program.
 NEVER_ACCEPTED = "transport=mpi"
 
+#: Under these features the library chooses by measured times.
+CHOSEN_BY_CLOCK = "codec=auto", "topology=auto"
+
 #: Under these features the clock has a say in the bits.
-BY_CLOCK = "call=push", "mixing=pairwise", "staleness", "period", "codec=auto", "topology=auto"
+BY_CLOCK = "call=push", "mixing=pairwise", "staleness", "period", *CHOSEN_BY_CLOCK
 
 #: Under these features the clock has a say in the bits once a rank leaves. A late exchange may just have ended, and
 #: a neighbour hears of the departure before its round or in its round.
@@ -123,6 +126,9 @@ RACE_WITH_DEPARTURE = "late", "on_failure=continue"
 
 #: These codecs learn from call to call, and mixing=mean takes them.
 LEARNING_CODECS = "powersgd", "lowrank", "gradzip", "gradiveq", "oktopk", "variance"
+
+#: The result of these jobs' all-reduces is the sign of the majority, and no mean.
+VOTES = "codec=signsgd|signum call!=mix|push|Gossip"
 
 #: These features delay, distort or amplify the updates, so their user chooses the learning rate anew.
 LOWER_RATE = "codec codec!=identity", "every", "late", "outer outer!=none"

@@ -161,6 +161,7 @@ class Trial:
         """Any job may take more steps. Only a job that names a reason may take a lower rate."""
         least_squares = problem.problem_of(self.job["model"], self.job.ranks, self.job.seed)
         may_lower = _has_any(self.job, features.LOWER_RATE)
+        distance_of = least_squares.distance_under_vote if self.job.matches(features.VOTES) else least_squares.distance
         counted = int(self.job["every"]) if self.job["period"] else 1  # A rank may make only one step in a period.
         for steps, rate in ((60, 1), (180, 1 / 3), (600, 1 / 8), (1800, 1 / 24)):
             script = Script(steps * counted, rate=rate if may_lower else 1)
@@ -168,7 +169,7 @@ class Trial:
             if run.failure:
                 sentence, is_astray = run.failure, True
             else:
-                distance = max(least_squares.distance(each.model) for each in run.results)
+                distance = max(distance_of(each.model) for each in run.results)
                 farthest = max(each.farthest for each in run.results)
                 is_astray = not farthest < ASTRAY
                 if distance < NEAR and not is_astray:

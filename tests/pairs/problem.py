@@ -37,6 +37,15 @@ class Problem:
         """From the optimum. The start has the distance 1."""
         return norm(model - self.optimum) / norm(self.start - self.optimum)
 
+    def distance_under_vote(self, model):
+        """A majority of signs leads to a median of the ranks' own optima. An array that is too small to be compressed
+        has no vote, and goes to the common optimum."""
+        ordered = numpy.sort(self.targets, axis=0)
+        median = model.clip(ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2])
+        voted, summed = self.parts(model - median), self.parts(model - self.optimum)
+        errors = (min(norm(voted[name]), norm(summed[name])) for name in self.shapes)
+        return math.hypot(*errors) / norm(self.start - self.optimum)
+
     def parts(self, vector):
         """The model's arrays by name, as views of a vector."""
         ends = numpy.cumsum([math.prod(shape) for shape in self.shapes.values()])

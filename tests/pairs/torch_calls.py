@@ -86,7 +86,11 @@ class State(TorchCall):
     def wrap(self, config, group):
         state = gossamer.torch.State(self.module, config, group)
         alone = torch.distributed.ProcessGroupGloo(torch.distributed.HashStore(), 0, 1)  # Only the hook communicates.
-        self._parallel = torch.nn.parallel.DistributedDataParallel(self.module, process_group=alone)
+        self._parallel = torch.nn.parallel.DistributedDataParallel(
+            self.module,
+            process_group=alone,
+            find_unused_parameters=True,  # keeps the buckets, so that a resumed job has the same bits (docs/python.md)
+        )
         self._parallel.register_comm_hook(state, gossamer.torch.hook)
         return state
 

@@ -53,6 +53,15 @@ void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block) 
   stage_out(type, floats, values);
 }
 
+/// Error feedback delivers the other ranks' changes as a few long directions, which flattening shortens. The owner's
+/// own change is not compressed, and so prevails.
+void warn_of_low_rank(const Plan& plan) {
+  if (!find_codec(Spec::parse(plan.codec_spec()).name).needs_matrix) return;
+  plan.team().warn_once(sentence("outer=", plan.team().gossip.outer, " may not converge with codec ", plan.codec_spec(),
+                                 ": if the ranks have unlike data, each matrix learns mostly the data of one rank. ",
+                                 "Use codec=int4, or outer=nesterov"));
+}
+
 }  // namespace
 
 IsotropicMean::IsotropicMean(Plan& plan)
@@ -70,6 +79,7 @@ IsotropicMean::IsotropicMean(Plan& plan)
   codec_.codec.reset();  // The streams have codecs of their own.
   codec_.error_feedback &= is_lossy;
   if (!is_lossy) return;
+  if (!proxies_.own.empty()) warn_of_low_rank(plan);
   means_ = memory_.emplace(plan.codec_spec(), shards_.shapes_of(proxies_.owners()), proxies_.own.size()).make_streams();
 }
 

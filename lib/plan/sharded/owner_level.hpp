@@ -50,6 +50,7 @@ class OwnerLevel {
   };
   Task all_gather(Values values, Once once);
 
+  [[nodiscard]] std::size_t message_bytes() const noexcept { return message_bytes_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return exchange_.memory_bytes() + room_.bytes().size(); }
   [[nodiscard]] CoroutineHome& home() noexcept { return call_; }
 

@@ -275,7 +275,8 @@ std::size_t ShardedLevels::memory_bytes() const noexcept {
 
 std::string ShardedLevels::describe() const {
   return sentence("this rank's shard has ", shards_.of(team_.rank).count, " elements and ", proxies_.own.size(),
-                  proxies_.own.size() == 1 ? " proxy" : " proxies");
+                  proxies_.own.size() == 1 ? " proxy" : " proxies", ", uncompressed messages of up to ",
+                  owner_level_.message_bytes(), " bytes");
 }
 
 }  // namespace gossamer

@@ -343,7 +343,7 @@ TEST_CASE("a process that would share another file than the one meant refuses") 
 
 TEST_CASE("a rank whose NCCL fails does not leave the others waiting") {
   const auto fail_on = fail_nccl_on();
-  run_job({4, 2, "nccl", "timeout=2"}, [&](int rank, goss_comm* comm) {
+  run_job({4, 2, "nccl", "timeout=15"}, [&](int rank, goss_comm* comm) {  // also limits the setup of NCCL
     const TensorHandle tensor = make_tensor(comm, "w", {1024}, "int8");
     Array<float> data(normal_values(7, rank, 0, 1024), true);
     ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "before");

@@ -186,11 +186,6 @@ void Tensor::go_on_from(MutableBytes mean) {
 void Tensor::prepare_mailbox() {
   if (mailbox_) return;
   expect_allowed(Refused::push);
-  if (Spec::parse(team().gossip.mixing).name != "pairwise" && team().topology->at(team().rank, 0).self_weight < -1e-9) {
-    team().warn_once(sentence("mixing=", team().gossip.mixing,
-                              " may not converge in goss_pull, since weights=laplacian ",
-                              "gives this rank's own model a negative weight: take weights=metropolis"));
-  }
   // The mailbox takes two of the tensor's 64 call numbers. Other calls may have the same numbers, but another phase.
   const std::uint64_t number = 2 * (role_.generation % 31);
   mailbox_ = allocating_for(name(), shape(), [&] {

@@ -99,8 +99,9 @@ class Run:
     def failure(self):
         """Why some rank has not come to its end. A cause comes before the timeouts that follow from it."""
         failed = [(rank, each) for rank, each in enumerate(self.results) if each.end != "finished" or each.mishaps]
-        for rank, each in sorted(failed, key=lambda one: "TIMEOUT" in one[1].error):
-            return f"rank {rank}, after {each.steps} steps: {each.error or each.end}"
+        for rank, each in sorted(failed, key=lambda one: (not one[1].mishaps, "TIMEOUT" in one[1].error)):
+            mishaps = f", with NUMERIC from step {each.mishaps[0]}" if each.mishaps else ""
+            return f"rank {rank}, after {each.steps} steps{mishaps}: {each.error or each.end}"
         return None
 
 

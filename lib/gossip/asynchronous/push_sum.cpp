@@ -42,11 +42,13 @@ void AsynchronousPushSum::open() {
 Task AsynchronousPushSum::push(Call& call, Bytes model) {
   const Neighbourhood around = topology_.at(rank_, state_.pushes++);
   ++pushes_;
-  const double whole = state_.weight;
+  // A negative weight could cancel an arriving share, and mix() divides by their sum. So a negative own edge weight
+  // counts by its size, and all shares shrink to make room for it.
+  const double whole = state_.weight / (1 - 2 * std::min(around.self_weight, 0.0));
   for (const Edge& edge : around.out) {
     if (call.engine.failed(edge.rank)) continue;
     Link& link = *std::ranges::find(outgoing_, edge.rank, &Link::rank);
-    const Header header{edge.weight * whole, pushes_};
+    const Header header{std::min(edge.weight * whole, state_.weight), pushes_};
     if (link.flight.under_way() || link.credit.under_way() || !(header.share > kLeastShare)) {
       if (staleness_) co_await send_notice(call, link);
       continue;

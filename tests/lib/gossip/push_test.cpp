@@ -1,6 +1,7 @@
 // Push-sum without rounds (goss_push, goss_pull): no rank waits for another, and no mass is lost.
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cmath>
@@ -58,7 +59,8 @@ TEST_CASE("weights and masses are conserved, and models come together, on every 
     std::size_t count;
   };
   for (const Case& one : {Case{"ring", 1009}, Case{"exponential", 70001}, Case{"one-peer-exponential", 1009},
-                          Case{"star weights=out-uniform", 1009}, Case{"complete", 1}, Case{"matching", 0}}) {
+                          Case{"star weights=out-uniform", 1009}, Case{"star weights=laplacian", 1009},
+                          Case{"complete", 1}, Case{"matching", 0}}) {
     for (const int ranks : {1, 2, 5, 8}) {
       ThreadGroup group(ranks);
       Ledger ledger(ranks);
@@ -79,6 +81,25 @@ TEST_CASE("weights and masses are conserved, and models come together, on every 
       INFO(one.graph << ", " << ranks << " ranks, " << one.count << " elements, " << arrivals << " at the end");
       CHECK(std::abs(ledger.weight() - ranks) < 1e-12 * ranks);
       CHECK(ledger.missing(sum_of_starts(ranks, one.count)) < 1e-4);
+    }
+  }
+}
+
+TEST_CASE("a rank gives away no more weight than it has, also where its own edge weight is 0 or negative") {
+  for (const std::string weights : {"laplacian", "max-degree"}) {
+    for (int ranks = 2; ranks <= 8; ++ranks) {
+      ThreadGroup group(ranks);
+      Ledger ledger(ranks);
+      run_ranks(ranks, [&](int rank) {
+        const CommHandle comm = make_comm(group, rank, "transport=inproc topology=star weights=" + weights);
+        const TensorHandle tensor = make_tensor(comm.get(), "w", {7}, "identity");
+        std::vector<float> model = normal_values(kSeed, rank, 0, 7);
+        push(tensor.get(), model);
+        ledger.enter(rank, tensor.get(), model);
+        group.barrier();
+      });
+      INFO(weights << ", " << ranks << " ranks");
+      CHECK(std::ranges::min(ledger.weights) >= 0);
     }
   }
 }

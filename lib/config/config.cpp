@@ -304,6 +304,9 @@ Config Config::parse(std::string_view text) {
     options.refuse("codec", "auto, or a codec such as int8");  // No list of codecs has that word.
   }
   config.mixing = options.text("mixing");
+  // Of the candidates of topology=auto, only this one has the groups that the method needs.
+  if (Spec::parse(config.mixing).name == "moshpit" && Spec::parse(config.topology).name == "auto")
+    config.topology = "complete";
   read_local_steps(options, config);
   if (options.text("staleness") != "none")
     config.staleness = static_cast<std::uint64_t>(options.integer("staleness", 0, INT64_MAX));

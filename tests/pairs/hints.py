@@ -41,7 +41,7 @@ REFUSED_WITHOUT = [
     (f"mixing={COMPRESSING}|{PLAIN}", "!granularity"),
     ("mixing=choco|choco-push-sum|dcd|ecd|powergossip", f"topology!={CHANGING}"),
     ("mixing=powergossip|pairwise", f"topology!={DIRECTED}|one-peer-exponential"),
-    ("mixing=moshpit", "topology=moshpit|matching|complete"),
+    ("mixing=moshpit", "topology=moshpit|matching|complete|auto"),
     ("mixing=pairwise", "!staleness"),
     ("staleness", f"topology!={CHANGING}"),
     ("weights", f"topology!={CHANGING}"),

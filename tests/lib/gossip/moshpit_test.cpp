@@ -120,6 +120,17 @@ TEST_CASE("moshpit takes any graph of groups, where it does what average does, a
   });
 }
 
+TEST_CASE("moshpit: topology=auto gives groups, also where a ring would sum as fast") {
+  ThreadGroup group(5);
+  run_ranks(5, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=moshpit topology=auto:bytes=1000000000000");
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {1}, "identity");
+    auto model = static_cast<float>(rank);
+    ok(goss_mix(tensor.get(), &model), "goss_mix");
+    CHECK(model == doctest::Approx(2));
+  });
+}
+
 TEST_CASE("moshpit: NaN fails the round of its group only, whose models stay; the state knows which axis comes next") {
   ThreadGroup group(6);
   Models models(6);

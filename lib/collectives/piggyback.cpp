@@ -133,6 +133,7 @@ Task Piggyback::gather_along_all(Call& call, Records records, Bytes values) {
   std::size_t share = values.size();  // Unlike the lengths of the parts, this number is the same on all ranks.
   for (std::size_t i = 0; i < steps_.size(); ++i) {
     Step& step = steps_[i];
+    if (i > 0) kernels::sum(dtype_, summands_, 1, room_for_sums_.subspan(first_, sums_.size()), nullptr);
     step.range = {first_, sums_.size()};
     step.halves = share > step.longest_whole;
     if (step.halves) share /= step.dimension.size;
@@ -178,7 +179,8 @@ Bytes Piggyback::take_records(ByteReader& message, const RankDimension& dimensio
   return records.all.subspan((own_record_ + (digit - dimension.digit) * dimension.chunks_per_digit) * records.size);
 }
 
-/// All ranks add in the order of the digits, and so get the same bits.
+/// Finds the summands, which the next step or finish() adds. All ranks add in the order of the digits, and so get the
+/// same bits.
 void Piggyback::take_along(Step& step, Records records) {
   const RankDimension& dimension = step.dimension;
   const Range own = part_of(step, dimension.digit);
@@ -196,9 +198,7 @@ void Piggyback::take_along(Step& step, Records records) {
     }
   }
   if (merged_.merge) merged_.merge(to_be_merged_);
-  const MutableBytes sums = room_for_sums_.subspan(own.offset, own.bytes);
-  are_sums_finite_ = kernels::sum(dtype_, summands_, 1, sums, nullptr);
-  sums_ = sums;
+  sums_ = room_for_sums_.subspan(own.offset, own.bytes);
   first_ = own.offset;
 }
 
@@ -206,7 +206,7 @@ void Piggyback::take_along(Step& step, Records records) {
 
 Task Piggyback::finish(Call& call, MutableBytes out, double scale) {
   const MutableBytes own = out.subspan(first_, sums_.size());
-  kernels::copy(sums_, own.data());
+  are_sums_finite_ = kernels::sum(dtype_, summands_, 1, own, nullptr);
   if (scale != 1) kernels::rescale(dtype_, own, scale);
   return sums_.size() == out.size() ? Task() : abandoning(call, gather_sums(call, out));
 }

@@ -16,7 +16,7 @@ namespace gossamer {
 /// Along each dimension a rank exchanges one message with each peer: the records that the rank has so far, and values.
 /// Gathered records travel without their unused ends, after 64 bits that say how many bytes of each record are used.
 /// While the values are long, a peer gets only the part that this peer sums (recursive halving). Then every peer gets
-/// all that is left (recursive doubling). The sums stay in this object until finish(), so a refused call changes
+/// all that is left (recursive doubling). Only finish() writes the result, so a refused call changes
 /// nothing. Ranks that make other calls send other values or none, and only their records count.
 class Piggyback {
  public:
@@ -31,7 +31,7 @@ class Piggyback {
   /// `dimensions` must outlive this object.
   Piggyback(Engine& engine, const std::vector<RankDimension>& dimensions, const Sizes& sizes);
 
-  /// The next gather() or merge() carries these values, and only reads them.
+  /// The next gather() or merge() carries these values, and only reads them. They must stay until finish().
   void load(DType dtype, Bytes values) noexcept;
   /// Like gather_records(), for records that begin with a CallHeader. This rank sends only the first `used` bytes of
   /// each record.
@@ -91,7 +91,7 @@ class Piggyback {
   DType dtype_ = DType::float32;
   Bytes loaded_;
   bool are_sums_finite_ = true;
-  Bytes sums_;  // gather() has found these sums, of the values from `first_` on.
+  Bytes sums_;  // The next step begins with these sums, of the values from `first_` on.
   std::size_t first_ = 0;
 };
 

@@ -5,10 +5,13 @@ import os
 import pickle
 import signal
 import tempfile
+from unittest import mock
 
 import torch
 
 import gossamer
+from gossamer._checks import replicas
+from gossamer._torch import limits
 from gossamer.torch import Gossip, Outer
 from tests.forks import CONTEXT, Job
 from tests.ranks import HANG_SECONDS
@@ -101,6 +104,36 @@ class Learning(Case):
             worst = {case: max(each[case] for each in results) for case in results[0]}
             self.assertEqual({case: error for case, error in worst.items() if not error < 0.2}, {}, f"{size} ranks")
             self.assertEqual([each.warnings for each in job.ranks], [[]] * size)
+
+
+class WorkOfAStep(Case):
+    def test_no_step_hashes_the_model_and_few_steps_search_it_for_limits(self):
+        def work(rank):
+            model, optimizer = with_batch_norm()
+            with Gossip(model, optimizer, f"late=1 {TCP}") as gossip:
+                train(model, optimizer, gossip, rank, range(20))
+                hashing = mock.patch.object(replicas, "fingerprint", wraps=replicas.fingerprint)
+                searching = mock.patch.object(limits, "_limits_of", wraps=limits._limits_of)
+                with hashing as hashes, searching as searches:
+                    train(model, optimizer, gossip, rank, range(20, 52))
+            return hashes.call_count, searches.call_count / len(list(model.parameters()))
+
+        self.assertEqual(self.results(Job(2, work)), [(0, 2)] * 2)
+
+    def test_a_flush_restores_a_limit_that_came_late_and_forgets_a_limit_that_has_gone(self):
+        def work(rank, clamped):
+            model = point(2048)
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), f"outer=nesterov node=off {TCP}") as gossip:
+                for step in range(45):
+                    model[0].data += torch.randn(2048, generator=torch.Generator().manual_seed(2 * step + rank))
+                    if step in clamped:
+                        model[0].data.clamp_(max=1)
+                    gossip.step()
+                gossip.flush()
+            return float(model[0].detach().max())
+
+        self.assertEqual(self.results(Job(2, work, range(20, 45))), [1, 1])
+        self.assertGreater(min(self.results(Job(2, work, range(20, 43)))), 2)
 
 
 class Graph(Case):

@@ -206,7 +206,7 @@ def _with_fingerprints(tensors: Mapping[str, torch.Tensor]) -> dict[str, list[An
 def is_finite(tensor: torch.Tensor) -> bool:
     """Unlike `isfinite`, this needs no memory for each element. A sum takes a single pass, but may overflow."""
     values = real(tensor)
-    return bool(values.sum().isfinite()) or bool(values.min().isfinite() & values.max().isfinite())
+    return math.isfinite(values.sum().item()) or bool(values.min().isfinite() & values.max().isfinite())
 
 
 def is_check_due(step: int) -> bool:

@@ -14,6 +14,7 @@ from .._core.communicator import Comm
 _NO_LIMITS = [-math.inf, math.inf]
 _LEAST_AT_LIMIT = 3  # weights of one parameter; training by itself hardly gives two float32 weights the same value
 _ROW = 1024  # weights
+_SEARCH_PERIOD = 16  # exchanges, if every step has an exchange
 
 
 def _end_of(values: torch.Tensor, highest: bool) -> tuple[torch.Tensor, torch.Tensor]:
@@ -54,15 +55,23 @@ class Limits:
     def __init__(self) -> None:
         self._last: dict[str, list[float]] = {}
         self._seen: Optional[dict[str, list[float]]] = None  # These limits have not moved between two exchanges.
+        self._exchanges = 0
 
-    def see(self, parameters: Mapping[str, torch.Tensor]) -> None:
-        """After a step of the program, and before the exchange."""
-        before, self._last = self._last, {name: _limits_of(each) for name, each in parameters.items()}
+    def see(self, parameters: Mapping[str, torch.Tensor], *, in_each_step: bool) -> None:
+        """After a step of the program, and before the exchange. A search of all parameters `in_each_step` would cost
+        as much as the optimiser's step. So most steps then only check the limits that are known."""
+        searches = not in_each_step or self._exchanges < _SEARCH_PERIOD or self._exchanges % _SEARCH_PERIOD == 0
+        self._exchanges += 1
+        before = self._last
+        self._last = {
+            name: _limits_of(each) if searches or before.get(name) != _NO_LIMITS else _NO_LIMITS
+            for name, each in parameters.items()
+        }
         limits = {name: _common([each, before[name]]) for name, each in self._last.items() if name in before}
         self._seen = {name: each for name, each in limits.items() if each != _NO_LIMITS} if before else None
 
     def forget(self) -> None:
-        self._last, self._seen = {}, None
+        self._last, self._seen, self._exchanges = {}, None, 0
 
     def restore(self, comm: Comm, parameters: Mapping[str, torch.Tensor]) -> None:
         """Collective."""

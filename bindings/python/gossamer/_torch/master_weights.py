@@ -116,6 +116,8 @@ class MasterWeights:
     def _masters_in(self, optimiser: torch.optim.Optimizer) -> list[tuple[torch.Tensor, torch.Tensor]]:
         """Pairs of a parameter and its master. A master is among the optimiser's parameters, or in its state."""
         halves = self._halves()
+        if not halves:
+            return []
         kept = [
             (name, half, each, mark)
             for half in halves

@@ -77,6 +77,7 @@ class ModuleWeights(Weights):
         self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
         self._has_other_sides = False  # than the registered vectors
         self._limits = Limits()
+        self._gossips = False
         self._piece = piece_length(module.parameters())
         self._copies: dict[int, torch.Tensor] = {}  # parts of the vectors, by the parameter's id
         self._frozen_steps: dict[str, int] = {}  # for how long each exchanged parameter has been frozen and unchanged
@@ -98,6 +99,7 @@ class ModuleWeights(Weights):
         if self._splits_stacks is None:
             self._splits_stacks = not self._is_fixed and comm.config_value("outer").startswith("adaptive")
         self._has_other_sides = False
+        self._gossips = comm.config_value("mixing") != "mean"
         name, parameters = f"{VECTORS} {self.shard}".strip(), list(self.parameters.values())
         vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
         self.survivors = self.survivors or Survivors(comm)
@@ -123,7 +125,7 @@ class ModuleWeights(Weights):
     def have_rested(self, steps: int, period: float) -> bool:
         trained = self.selection.look_for_gradients()
         if steps:
-            self._limits.see(self.parameters)
+            self._limits.see(self.parameters, in_each_step=self._gossips and steps == 1)
         frozen = {name: each for name, each in self.parameters.items() if not (each.requires_grad or name in trained)}
         unmoved = [name for name, each in frozen.items() if not self._has_moved(each)]
         self._frozen_steps = {name: self._frozen_steps.get(name, 0) + steps for name in unmoved}

@@ -75,18 +75,21 @@ class Selection:
         return {name: each for name, each in self._module.named_parameters() if each.requires_grad}
 
     def wanted(self) -> Tensors:
+        return self._wanted_among(dict(self._module.named_parameters()))
+
+    def _wanted_among(self, present: Tensors) -> Tensors:
+        learning = ((name, each) for name, each in present.items() if each.requires_grad)
         if self.takes_ignored:
-            trained = {name: each for name, each in self.trained().items() if not _is_named(name, self._local)}
+            trained = {name: each for name, each in learning if not _is_named(name, self._local)}
         else:
-            trained = self.shared(self.trained().items())
-        named = self._module.named_parameters()
-        return {name: each for name, each in named if name in trained or self._staying.get(name) is each}
+            trained = self.shared(learning)
+        return {name: each for name, each in present.items() if name in trained or self._staying.get(name) is each}
 
     def frozen(self) -> Tensors:
         """The parameters that the ranks have alike without exchanges."""
-        wanted = self.wanted()
-        named = self._module.named_parameters()
-        return self.shared((name, each) for name, each in named if name not in wanted and has_values(each))
+        present = dict(self._module.named_parameters())
+        wanted = self._wanted_among(present)
+        return self.shared((name, each) for name, each in present.items() if name not in wanted and has_values(each))
 
     def is_new(self, parameter: torch.Tensor) -> bool:
         """Whether the parameter has come since the last registration, so that the ranks' values are unrelated."""
@@ -95,8 +98,8 @@ class Selection:
 
     def change(self) -> Optional[str]:
         """The first change since the parameters were registered, in words."""
-        now = self.wanted()
         present = dict(self._module.named_parameters())
+        now = self._wanted_among(present)
         for name in {**self.parameters, **now}:
             if name in self.parameters and present.get(name, self.parameters[name]) is not self.parameters[name]:
                 return f"'{name}' was replaced"
@@ -114,7 +117,7 @@ class Selection:
     def look_for_gradients(self) -> set[str]:
         """Selects the frozen parameters that have had a gradient since the last call, and returns their names."""
         seen, self._with_gradients = self._with_gradients, set()
-        trained = {name: each for name, each in self._module.named_parameters() if id(each) in seen}
+        trained = {name: each for name, each in self._module.named_parameters() if id(each) in seen} if seen else {}
         self._staying = self.shared({**self._staying, **trained}.items())
         self.watch_frozen()
         return set(trained)

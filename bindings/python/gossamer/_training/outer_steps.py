@@ -188,7 +188,8 @@ class OuterSteps:
             self._register()
         self.drop_state()
         self.accept_weights()
-        self._same_steps.start()
+        if self._notes is not None:  # The checksums travel with the notes.
+            self._same_steps.start()
 
     def end_of_period(self, steps: int) -> int:
         """Under period= a new beginning leaves out the rest of a period, so that all ranks reach each multiple of

@@ -133,6 +133,7 @@ class WorkOfAStep(Case):
             return float(model[0].detach().max())
 
         self.assertEqual(self.results(Job(2, work, range(20, 45))), [1, 1])
+        self.assertEqual(self.results(Job(2, work, set(range(45)) - {38})), [1, 1])
         self.assertGreater(min(self.results(Job(2, work, range(20, 43)))), 2)
 
 

@@ -56,17 +56,19 @@ class Limits:
         self._last: dict[str, list[float]] = {}
         self._seen: Optional[dict[str, list[float]]] = None  # These limits have not moved between two exchanges.
         self._exchanges = 0
+        self._limited: set[str] = set()  # These parameters have had a limit at some time.
 
     def see(self, parameters: Mapping[str, torch.Tensor], *, in_each_step: bool) -> None:
         """After a step of the program, and before the exchange. A search of all parameters `in_each_step` would cost
-        as much as the optimiser's step. So most steps then only check the limits that are known."""
+        as much as the optimiser's step. So most steps then search only the parameters that have had a limit."""
         searches = not in_each_step or self._exchanges < _SEARCH_PERIOD or self._exchanges % _SEARCH_PERIOD == 0
         self._exchanges += 1
         before = self._last
         self._last = {
-            name: _limits_of(each) if searches or before.get(name) != _NO_LIMITS else _NO_LIMITS
+            name: _limits_of(each) if searches or name in self._limited else _NO_LIMITS
             for name, each in parameters.items()
         }
+        self._limited.update(name for name, each in self._last.items() if each != _NO_LIMITS)
         limits = {name: _common([each, before[name]]) for name, each in self._last.items() if name in before}
         self._seen = {name: each for name, each in limits.items() if each != _NO_LIMITS} if before else None
 

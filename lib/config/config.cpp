@@ -11,6 +11,7 @@
 #include "base/quotes.hpp"
 #include "base/text.hpp"
 #include "lib/config/slips.hpp"
+#include "topology/topology.hpp"
 
 namespace gossamer {
 namespace {
@@ -305,8 +306,10 @@ Config Config::parse(std::string_view text) {
   }
   config.mixing = options.text("mixing");
   // Of the candidates of topology=auto, only this one has the groups that the method needs.
-  if (Spec::parse(config.mixing).name == "moshpit" && Spec::parse(config.topology).name == "auto")
+  if (Spec::parse(config.mixing).name == "moshpit" && Spec::parse(config.topology).name == "auto") {
+    static_cast<void>(Topology::wants_links(config.topology));  // refuses unknown options
     config.topology = "complete";
+  }
   read_local_steps(options, config);
   if (options.text("staleness") != "none")
     config.staleness = static_cast<std::uint64_t>(options.integer("staleness", 0, INT64_MAX));

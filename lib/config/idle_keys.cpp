@@ -145,7 +145,7 @@ constexpr std::array kKeyRules = {
     KeyRule{{"min_compress"},
             [](const KeyFacts& facts) {
               return facts.config.min_compress > kUsualMinCompress || !facts.has(Use::compression) ||
-                     facts.has(Use::small_compression);
+                     facts.has(Use::small_compression) || is_automatic(facts.config.codec);
             },
             "the compressed tensors are large, and would be compressed anyway. Under PyTorch gradients of fewer than "
             "4096 elements always stay uncompressed",

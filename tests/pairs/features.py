@@ -117,6 +117,9 @@ NEVER_ACCEPTED = "transport=mpi"
 #: Under these features the library chooses by measured times.
 CHOSEN_BY_CLOCK = "codec=auto", "topology=auto"
 
+#: Gossip without codecs refuses just those runs of a job in which codec=auto compresses.
+REFUSAL_OF_A_CODEC = re.compile(r"after 0 steps: UNSUPPORTED: .* takes? uncompressed tensors: register")
+
 #: Under these features the clock has a say in the bits.
 BY_CLOCK = "call=push", "mixing=pairwise", "staleness", "period", *CHOSEN_BY_CLOCK
 

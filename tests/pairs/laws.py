@@ -90,6 +90,8 @@ class Trial:
         self.verdict.idle = frozenset(first.idle)
         for law, check in [("runs", lambda: first.failure)] if first.failure else self._checks():
             if is_wanted(law) and (sentence := check()):
+                if self.job["codec"] == "auto" and features.REFUSAL_OF_A_CODEC.search(sentence):
+                    return Verdict(refusal=sentence)
                 self.verdict.failures[law] = sentence
         return self.verdict
 
@@ -149,6 +151,8 @@ class Trial:
         for larger, timeout, value in itertools.product(jobs, _timeouts_for(kind.under, job), values):
             script = dataclasses.replace(self.short, trouble=kind.under, timeout=timeout)
             with_key = self.run(larger.with_(**{key: value}), script)
+            if key in with_key.idle and _has_any(job, features.CHOSEN_BY_CLOCK):
+                return None
             without = self.run(larger.with_(**{key: None}), script)
             if bool(with_key.refusal) != bool(without.refusal) or with_key.of(fields) != without.of(fields):
                 self.verdict.effective.add(key)
@@ -166,6 +170,8 @@ class Trial:
         for steps, rate in ((60, 1), (180, 1 / 3), (600, 1 / 8), (1800, 1 / 24)):
             script = Script(steps * counted, rate=rate if may_lower else 1)
             run = self._long_run(script)
+            if self._is_doubted_by_chance(run):
+                return None
             if run.failure:
                 sentence, is_astray = run.failure, True
             else:
@@ -186,6 +192,8 @@ class Trial:
         at_first = spread(problem.problem_of(self.job["model"], self.job.ranks, self.job.seed).targets)
         for steps in (24, 96, 384, 1536):
             run = self._long_run(Script(steps, learner=problem.Mixer))
+            if self._is_doubted_by_chance(run):
+                return None
             if run.failure:
                 return run.failure
             apart = spread([each.unflushed for each in run.results]) / at_first
@@ -194,6 +202,10 @@ class Trial:
             if not apart < ASTRAY:
                 break
         return f"after {steps} steps without a gradient the ranks are {apart:.2g} times as far apart as at first"
+
+    def _is_doubted_by_chance(self, run):
+        """The library may choose another graph or codec than in the short run, and warn of that choice."""
+        return run.is_doubted and _has_any(self.job, features.CHOSEN_BY_CLOCK)
 
     def _long_run(self, script):
         return runs.run(self._quick_twin() if script.steps > 60 else self.job, script)

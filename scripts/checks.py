@@ -22,7 +22,7 @@ RECORD = "scripts/checks/passed.txt"
 RECORD_HEAD = "# By scripts/checks.py alone: each check, the commit of its last pass, and its seconds. Oldest first.\n"
 
 # What the words of the list's column `reads` stand for, as git's pathspecs.
-_ALL = [".", f":!{RECORD}", ":!.github"]
+_ALL = [".", f":!{LIST}", f":!{RECORD}", ":!.github"]
 _CODE = [*_ALL, ":!docs", ":!*.md"]
 READS = {
     "all": _ALL,
@@ -44,12 +44,20 @@ class Check:
 
     def is_stale(self) -> bool:
         """A commit that this clone lacks, as after a rebase, makes the check stale."""
-        return self.commit is None or git("diff", "--quiet", self.commit, "HEAD", "--", *self.reads).returncode != 0
+        if self.commit is None or not self.has_command_of(self.commit):
+            return True
+        return git("diff", "--quiet", self.commit, "HEAD", "--", *self.reads).returncode != 0
+
+    def has_command_of(self, commit: str) -> bool:
+        """Of the list only the check's own command counts."""
+        lines = git("show", f"{commit}:{LIST}").stdout.removeprefix("\ufeff").splitlines()
+        return any(line.strip().split(maxsplit=3)[::3] == [self.name, self.command] for line in lines)
 
     def reads_only(self, commit: str) -> bool:
         """Whether the files that the check reads are those of this commit."""
         new = git("ls-files", "--others", "--exclude-standard", "--", *self.reads).stdout
-        return not new and git("diff", "--quiet", commit, "--", *self.reads).returncode == 0
+        are_same = not new and git("diff", "--quiet", commit, "--", *self.reads).returncode == 0
+        return are_same and self.has_command_of(commit)
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess[str]:

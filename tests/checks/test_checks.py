@@ -49,6 +49,11 @@ class Checks(unittest.TestCase):
         self.commit("code.cpp")
         self.assertEqual(self.ran(), "acb")
 
+    def test_a_new_command_makes_only_its_own_check_stale_and_a_new_estimate_none(self):
+        self.ran()
+        self.set_list("a 9 code echo ran a", "b 30 all echo ran B", "c 1 code echo ran c")
+        self.assertEqual(self.ran(), "B")
+
     def test_each_check_gets_its_turn_however_short_the_runs_are(self):
         self.assertEqual(self.ran("--minutes", "10"), "a")
         self.commit("code.cpp")

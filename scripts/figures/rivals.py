@@ -28,17 +28,17 @@ class Rival:
     flags: str = ""  # for the compiler
 
     def build(self, program: Path) -> None:
-        includes = f"-I{ROOT}/include", f"-I{self.folder}/include"
+        includes = f"-I{ROOT}", f"-I{ROOT}/include", f"-I{self.folder}/include"
         libraries = f"-L{self.folder}/lib", f"-Wl,-rpath,{self.folder}/lib", f"-L{ROOT}/build/release"
         words = "-O2", "-std=c++20", "-DOMPI_SKIP_MPICXX", *includes, ROOT / "tests/mpi/rivals.cpp", "-o", program
         output("c++", *words, *libraries, *self.flags.split(), "-lmpi", "-lgossamer", is_timed=False)
 
-    def race(self, program: Path, way: str) -> dict[int, tuple[float, float]]:
-        """By bytes: the seconds of this rival, and of Gossamer."""
-        variables, config = (self.local, "") if way == "local" else (self.loopback, "node=off transport=tcp")
+    def race(self, program: Path, way: str) -> dict[int, list[float]]:
+        """By bytes: the seconds of this rival, of Gossamer, and over the loopback of a bare socket."""
+        variables, *words = (self.local, "") if way == "local" else (self.loopback, "node=off transport=tcp", "socket")
         launcher, *options = self.launch.split()
-        printed = output("env", *variables.split(), f"{self.folder}/bin/{launcher}", "-n", 2, *options, program, config)
-        return {int(size): (float(a), float(b)) for size, a, b in matches(r"(?m)^(\d+) (\S+) (\S+)$", printed)}
+        printed = output("env", *variables.split(), f"{self.folder}/bin/{launcher}", "-n", 2, *options, program, *words)
+        return {int(size): [*map(float, times.split())] for size, times in matches(r"(?m)^(\d+) (.+)$", printed)}
 
 
 def rivals_in(open_mpi: str, mvapich: str, intel: str) -> list[Rival]:
@@ -62,22 +62,23 @@ def rivals_in(open_mpi: str, mvapich: str, intel: str) -> list[Rival]:
 
 
 def table(way: str, rivals: list[Rival]) -> Rows:
-    """The machine's speed varies between runs. So a row has the two times of one run: of each rival the run with the
+    """The machine's speed varies between runs. So a row has the times of one run: of each rival the run with the
     median ratio counts, and the row shows the rival against which Gossamer has done worst."""
     with tempfile.TemporaryDirectory() as folder:
         programs = [Path(folder, str(number)) for number in range(len(rivals))]
         for rival, program in zip(rivals, programs, strict=True):
             rival.build(program)
         rounds = [[rival.race(each, way) for rival, each in zip(rivals, programs, strict=True)] for _ in range(RUNS)]
-    yield ["bytes", "closest rival", "its µs", "Gossamer's µs", "speed-up"]
+    heads = ["bytes", "closest rival", "its µs", "Gossamer's µs", "speed-up"]
+    yield heads if way == "local" else [*heads, "a bare socket's µs"]
     for size in rounds[0][0]:
         medians = []
         for number, rival in enumerate(rivals):
             runs = sorted((each[number][size] for each in rounds), key=lambda times: times[0] / times[1])
-            theirs, own = (float(f"{1e6 * seconds:.3g}") for seconds in runs[RUNS // 2])
-            medians.append((theirs / own, rival.name, theirs, own))
-        ratio, name, theirs, own = min(medians)
-        yield [f"{size:,}", name, f"{theirs:g}", f"{own:g}", f"{ratio:.2f}"]
+            theirs, own, *floor = (float(f"{1e6 * seconds:.3g}") for seconds in runs[RUNS // 2])
+            medians.append((theirs / own, rival.name, theirs, own, floor))
+        ratio, name, theirs, own, floor = min(medians)
+        yield [f"{size:,}", name, f"{theirs:g}", f"{own:g}", f"{ratio:.2f}", *(f"{each:g}" for each in floor)]
 
 
 def main() -> None:

@@ -3,19 +3,23 @@
 // Prints a line for each size: the bytes, and the seconds of the rival and of Gossamer. Each figure is the median of
 // the slowest rank's times. scripts/figures/rivals.py starts the program.
 //
-//   rivals CONFIG
+//   rivals CONFIG [socket]
+//
+// With `socket`, for two ranks, a BareSocket takes turns too, and its seconds end the line.
 #include <gossamer/gossamer_mpi.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
+#include <optional>
 #include <span>
 #include <vector>
 #ifdef WITH_CCL
 #include <oneapi/ccl.hpp>
 #endif
+
+#include "tests/mpi/bare_socket.hpp"
 
 namespace {
 
@@ -51,27 +55,33 @@ double median_of_slowest(std::vector<double> seconds) {
 }
 
 /// The first call of a turn is checked, and not timed.
-void race(goss_comm* comm, const Sum& rival, std::size_t bytes) {
-  constexpr int kTurns = 11;
+void race(goss_comm* comm, const Sum& rival, std::optional<BareSocket>& socket, std::size_t bytes) {
+  constexpr std::size_t kTurns = 11;
   const int calls = bytes <= 1 << 16 ? 40 : bytes <= 1 << 20 ? 8 : 2;
   std::vector<float> values(bytes / sizeof(float));
   const std::size_t count = values.size();
   goss_tensor* tensor = nullptr;
   check(goss_tensor_create(comm, "values", GOSS_FLOAT32, 1, &count, nullptr, &tensor));
   const Sum own = [tensor](std::span<float> data) { check(goss_allreduce(tensor, data.data(), GOSS_SUM)); };
-  std::array<std::vector<double>, 2> seconds;
-  for (int turn = 0; turn < 2 * kTurns; ++turn) {
+  std::vector<Sum> sums = {rival, own};
+  if (socket) sums.emplace_back([&](std::span<float> data) { socket->sum(data); });
+  std::vector<std::vector<double>> seconds(sums.size());
+  for (std::size_t turn = 0; turn < sums.size() * kTurns; ++turn) {
     for (int call = 0; call < calls; ++call) {
-      const double time = timed_call(comm, turn % 2 == 0 ? rival : own, values, call);
-      if (call > 0) seconds[turn % 2].push_back(time);
+      const double time = timed_call(comm, sums[turn % sums.size()], values, call);
+      if (call > 0) seconds[turn % sums.size()].push_back(time);
     }
   }
   goss_tensor_destroy(tensor);
-  const std::array medians = {median_of_slowest(seconds[0]), median_of_slowest(seconds[1])};
-  if (goss_comm_rank(comm) == 0) std::printf("%zu %g %g\n", bytes, medians[0], medians[1]);
+  std::vector<double> medians(seconds.size());
+  std::ranges::transform(seconds, medians.begin(), median_of_slowest);
+  if (goss_comm_rank(comm) != 0) return;
+  std::printf("%zu", bytes);
+  for (const double median : medians) std::printf(" %g", median);
+  std::printf("\n");
 }
 
-void race_all(const char* config) {
+void race_all(const char* config, bool has_socket) {
   goss_comm* comm = nullptr;
   check(goss_comm_create_mpi(MPI_COMM_WORLD, config, &comm));
 #ifdef WITH_CCL
@@ -89,7 +99,9 @@ void race_all(const char* config) {
     MPI_Allreduce(MPI_IN_PLACE, data.data(), static_cast<int>(data.size()), MPI_FLOAT, MPI_SUM, MPI_COMM_WORLD);
   };
 #endif
-  for (std::size_t bytes = 64; bytes <= 1 << 24; bytes *= 4) race(comm, rival, bytes);
+  std::optional<BareSocket> socket;
+  if (has_socket) socket.emplace(goss_comm_rank(comm));
+  for (std::size_t bytes = 64; bytes <= 1 << 24; bytes *= 4) race(comm, rival, socket, bytes);
   goss_comm_destroy(comm);
 }
 
@@ -104,5 +116,5 @@ int main(int argc, char** argv) {
   MPI_Init(&argc, &argv);
 #endif
   std::atexit([] { MPI_Finalize(); });  // oneCCL's objects end before.
-  race_all(argc > 1 ? argv[1] : "");
+  race_all(argc > 1 ? argv[1] : "", argc > 2);
 }

@@ -17,6 +17,7 @@ from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import FSDPModule, MixedPrecisionPolicy, fully_shard
 
 import gossamer.torch
+from gossamer._core.pickles import is_state
 from gossamer.torch import ShardedState
 
 dist.init_process_group("gloo")
@@ -288,7 +289,7 @@ class Cases:
         with self.assertWarnsRegex(UserWarning, "no gradient"):
             training.backward(0)
         (saved,) = training.state.state_dict().values()
-        self.assertEqual([name for name, state in saved.items() if state], ["b.weight"])
+        self.assertEqual([name for name, state in saved.items() if is_state(state)], ["b.weight"])
 
     def test_hosts_with_different_models_are_told(self):
         training = self.training("codec=int8", net=Net(seed=RANK // 2))

@@ -157,11 +157,11 @@ TEST_CASE("a dealt row arrives whole on exactly one rank, by chances that follow
   };
   for (const int ranks : {1, 2, 3, 4, 5, 6, 7, 8, 23}) check(ranks, "", 13, 3001);
   for (const char* config : {"transport=tcp", "transport=tcp node=off", "transport=ucx", "progress=polling"}) {
-    check(5, config, 1024, 701);
+    check(5, config, 4096, 701);
   }
   check(4, "", 4, 1);
-  check(2, "", 65536, 9);
-  check(4, "transport=tcp", 100'003, 7);
+  check(2, "", 262'144, 9);
+  check(4, "transport=tcp", 300'007, 7);
 }
 
 TEST_CASE("a full pool keeps a uniform sample of all rows, and draws all kept rows alike") {

@@ -23,13 +23,32 @@ RECORD_HEAD = "# By scripts/checks.py alone: each check, the commit of its last 
 
 # What the words of the list's column `reads` stand for, as git's pathspecs.
 _ALL = [".", f":!{LIST}", f":!{RECORD}", ":!.github"]
-_CODE = [*_ALL, ":!docs", ":!*.md"]
+_CODE = [*_ALL, ":!docs", ":!*.md", ":!scripts/checks.py", ":!tests/checks", ":!scripts/release.sh"]
 READS = {
     "all": _ALL,
     "code": _CODE,
     "native": [*_CODE, ":!bindings/python/tests", ":!tests/pairs", ":!scripts/figures"],
     "ballots": ["base", "lib/membership/group", "tests/lib/membership/group", "scripts/labs/ballots.sh"],
     "workflow": [".github", "scripts/checks/workflow.sh"],
+}
+# Files that serve only some checks, after a pattern of these checks' names. The checks that read `all` read them too.
+OWN_FILES = {
+    "arm[.].*": ["scripts/versions/arm.sh"],
+    "ballots": ["scripts/labs/ballots.sh"],
+    "compilers": ["scripts/versions/compilers.sh"],
+    "conda-libraries": ["scripts/versions/conda_libraries.sh"],
+    "flaws": ["scripts/labs/flaws.sh"],
+    "fuzz": ["scripts/labs/fuzz.sh"],
+    "libtorch": ["scripts/versions/libtorch.sh"],
+    "mpi[.].*": ["scripts/versions/mpi.sh"],
+    "rdma[.].*": ["scripts/versions/rdma.sh", "scripts/labs/rdmalab*", "tests/rdma/*.py"],
+    "sharded|trainers": ["scripts/versions/frameworks.sh"],
+    "simgrid": ["scripts/labs/check_simulator.sh"],
+    "slurm": ["scripts/labs/slurm.sh"],
+    "torch[.].*": ["scripts/versions/torch.sh"],
+    "trainings": ["tests/convergence/*.py"],
+    "ucx": ["scripts/versions/ucx.sh"],
+    "wheel[.].*": ["scripts/packaging", "tests/install/wheel_check.sh"],
 }
 SKIPPED_TEST = re.compile(rb"^\s*\d+ - \S+ \(Skipped\)")  # in ctest's summary
 
@@ -76,13 +95,18 @@ def rows_of(name: str, pattern: str) -> list[tuple[str, ...]]:
     return rows
 
 
+def pathspecs_of(name: str, reads: str) -> list[str]:
+    of_others = [path for owners, paths in OWN_FILES.items() if not re.fullmatch(owners, name) for path in paths]
+    return READS[reads] if reads == "all" else [*READS[reads], *(f":!{path}" for path in of_others)]
+
+
 def read_checks() -> list[Check]:
     """All checks. Those that have never passed come first, and the others follow in the order of their passes."""
     checks: dict[str, Check] = {}
     for name, minutes, reads, command in rows_of(LIST, rf"([^#\s]+)\s+(\d+)\s+({'|'.join(READS)})\s+(.+)"):
         if name in checks:
             sys.exit(f"{LIST} has two checks with the name {name}")
-        checks[name] = Check(name, READS[reads], command, 60 * int(minutes))
+        checks[name] = Check(name, pathspecs_of(name, reads), command, 60 * int(minutes))
     for name, commit, seconds in rows_of(RECORD, r"([^#\s]+)\s+([0-9a-f]+)\s+(\d+)"):
         if name in checks:
             checks[name] = dataclasses.replace(checks.pop(name), commit=commit, seconds=int(seconds))

@@ -25,6 +25,7 @@ class Checks(unittest.TestCase):
         subprocess.run(["git", *settings, *arguments], cwd=self.root, check=True, capture_output=True)
 
     def commit(self, name, text="changed"):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         (self.root / name).write_bytes(text.encode())
         self.git("add", "--all")
         self.git("commit", "-m", "a change")
@@ -53,6 +54,25 @@ class Checks(unittest.TestCase):
         self.ran()
         self.set_list("a 9 code echo ran a", "b 30 all echo ran B", "c 1 code echo ran c")
         self.assertEqual(self.ran(), "B")
+
+    def test_a_file_that_serves_some_checks_leaves_the_others_fresh(self):
+        self.set_list("rdma.x 1 native echo ran r", "ucx 1 native echo ran u", "pages 1 all echo ran p")
+        self.ran()
+        self.commit("tests/rdma/test_rdma.py")
+        self.assertEqual(self.ran(), "rp")
+        self.commit("scripts/versions/ucx.sh")
+        self.assertEqual(self.ran(), "up")
+        self.commit("scripts/versions/unknown.sh")
+        self.assertEqual(self.ran(), "rup")
+
+    def test_each_real_check_reads_its_own_script(self):
+        rows = [line.split() for line in (SOURCES / "scripts/checks/list.txt").read_text().splitlines()]
+        rows = [row for row in rows if row[0] != "#"]
+        self.set_list(*(f"{name} 1 {reads} echo ran {name}" for name, _, reads, *_ in rows))
+        for name, _, _, script, *_ in rows:
+            self.ran(name)
+            self.commit(script, name)
+            self.ran("--verify", name, code=1)
 
     def test_each_check_gets_its_turn_however_short_the_runs_are(self):
         self.assertEqual(self.ran("--minutes", "10"), "a")

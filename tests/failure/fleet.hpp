@@ -19,13 +19,14 @@
 namespace gossamer::failure {
 
 /// A listening socket on a loopback port below those that the kernel gives to outgoing connections, so that none of
-/// these takes the port between release() and its use.
+/// these takes the port between release() and its use. The numbers count up, so jobs that start together get
+/// different ports.
 class LoopbackPort {
  public:
   LoopbackPort() {
-    static std::minstd_rand random(static_cast<unsigned>(getpid()));
+    static auto next = std::minstd_rand(static_cast<unsigned>(getpid()))();
     for (int attempt = 0; attempt < 1000; ++attempt) {
-      port_ = 20000 + static_cast<int>(random() % 12000);
+      port_ = 20000 + static_cast<int>(next++ % 12000);
       socket_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
       sockaddr_in address{};
       address.sin_family = AF_INET;

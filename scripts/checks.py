@@ -42,6 +42,7 @@ OWN_FILES = {
     "libtorch": ["scripts/versions/libtorch.sh"],
     "mpi[.].*": ["scripts/versions/mpi.sh"],
     "rdma[.].*": ["scripts/versions/rdma.sh", "scripts/labs/rdmalab*", "tests/rdma/*.py"],
+    "rest[.]library|[at]san[.].*|arm[.].*|compilers|lint|ucx": ["tests/*_test.cpp", "tests/failure/*.[ch]pp"],
     "sharded|trainers": ["scripts/versions/frameworks.sh"],
     "simgrid": ["scripts/labs/check_simulator.sh"],
     "slurm": ["scripts/labs/slurm.sh"],

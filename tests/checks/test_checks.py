@@ -65,6 +65,14 @@ class Checks(unittest.TestCase):
         self.commit("scripts/versions/unknown.sh")
         self.assertEqual(self.ran(), "rup")
 
+    def test_a_unit_test_makes_stale_only_the_checks_that_run_unit_tests(self):
+        self.set_list("asan.x 1 native echo ran a", "wheel.x 1 code echo ran w")
+        self.ran()
+        self.commit("tests/lib/tensor/laws_test.cpp")
+        self.assertEqual(self.ran(), "a")
+        self.commit("tests/support/paths.cpp")
+        self.assertEqual(self.ran(), "wa")
+
     def test_each_real_check_reads_its_own_script(self):
         rows = [line.split() for line in (SOURCES / "scripts/checks/list.txt").read_text().splitlines()]
         rows = [row for row in rows if row[0] != "#"]

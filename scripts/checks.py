@@ -39,6 +39,7 @@ OWN_FILES = {
     "conda-libraries": ["scripts/versions/conda_libraries.sh"],
     "flaws": ["scripts/labs/flaws.sh"],
     "fuzz": ["scripts/labs/fuzz.sh"],
+    "gpu": ["scripts/gpu_check.sh", "tests/gpu/*.py"],
     "libtorch": ["scripts/versions/libtorch.sh"],
     "mpi[.].*": ["scripts/versions/mpi.sh"],
     "rdma[.].*": ["scripts/versions/rdma.sh", "scripts/labs/rdmalab*", "tests/rdma/*.py"],

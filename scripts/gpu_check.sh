@@ -184,7 +184,8 @@ for part in "$@"; do
   [ "${PIPESTATUS[0]}" = 0 ] || failed+=("$part")
   set -e
 done
-skipped=$(for part in "$@"; do [ "$part" = kernels ] || [ -z "$has_torch" ] || cat "$out/$part.log"; done | grep -c " skipped '" || true)
+skipped=$(for part in "$@"; do [ "$part" = kernels ] || [ -z "$has_torch" ] || cat "$out/$part.log"; done |
+  grep -c " skipped ['\"]" || true)
 notes=
 [ "$skipped" = 0 ] || notes=" $skipped tests were skipped, and say why."
 [ ${#left_out[@]} = 0 ] || notes=" $python has no PyTorch that finds a GPU, so these parts have not run: ${left_out[*]}."

@@ -1,5 +1,6 @@
-"""scripts/checks.py, in a repository of its own whose checks only say that they have run."""
+"""The verdicts of scripts/checks.py and gpu_check.sh, in trees of their own whose checks do no real work."""
 
+import os
 import pathlib
 import shutil
 import subprocess
@@ -130,6 +131,27 @@ class Checks(unittest.TestCase):
         self.assertTrue(rows)
         for row in rows:
             self.assertTrue(shutil.which(SOURCES / row.split(" min  ")[1].split()[0]), row)
+
+
+class GpuVerdict(unittest.TestCase):
+    TESTS = """
+import unittest
+class Tests(unittest.TestCase):
+    def test_passes(self): pass
+    def test_plain(self): self.skipTest("two GPUs")
+    def test_apostrophe(self): self.skipTest("NVIDIA's GPUs")
+"""
+
+    def test_each_skipped_test_counts(self):
+        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        shutil.copytree(SOURCES / "scripts", root / "scripts")
+        (root / "bindings/python").mkdir(parents=True)
+        (root / "tests/gpu").mkdir(parents=True)
+        (root / "tests/gpu/test_arrays.py").write_text(self.TESTS)
+        (root / "torch.py").write_text("class cuda: is_available = lambda: True")
+        variables = {**os.environ, "PYTHON": sys.executable, "PYTHONPATH": str(root), "GOSSAMER_LIBRARY": "unused"}
+        said = subprocess.check_output([root / "scripts/gpu_check.sh", "arrays"], env=variables, text=True, timeout=120)
+        self.assertIn("Verdict: passed. 2 tests were skipped", said)
 
 
 if __name__ == "__main__":

@@ -74,6 +74,16 @@ class Essentials(LabTest):
         for rank in ranks[::2]:
             self.assert_says(rank, PEER + ".*rank 1")
 
+    def test_a_receiver_dies_during_a_rendezvous(self):
+        broadcasts = worker("broadcast", 4 * MIB)
+        for locked_memory, command in ("unlimited", broadcasts), ("limited", as_user(16384, broadcasts)):
+            with self.subTest(locked_memory=locked_memory):
+                ranks = self.start([1, 2], command, UCX_RNDV_THRESH="16k")
+                self.await_first_call()
+                kill_within_a_message(ranks[1])
+                self.assert_codes([1, -signal.SIGKILL])
+                self.assert_says(ranks[0], PEER + ".*rank 1")
+
     def test_gossip_goes_on_without_the_host_that_is_cut_off(self):
         ranks = self.start([1, 2, 3], worker("mix", MIB // 4, "on_failure=continue"))
         self.await_first_call()

@@ -13,6 +13,13 @@ constexpr std::size_t kProbeBytes = 4096;  // The kernel rounds up to a page.
 
 }  // namespace
 
+bool has_memory_events() noexcept {
+  const ucm_event_callback_t ignore = [](ucm_event_type_t, ucm_event_t*, void*) {};
+  if (api().ucm_set_event_handler(UCM_EVENT_VM_UNMAPPED, 0, ignore, nullptr) != UCS_OK) return false;
+  api().ucm_unset_event_handler(UCM_EVENT_VM_UNMAPPED, ignore, nullptr);
+  return true;
+}
+
 CacheGuard::CacheGuard() : page_(::mmap(nullptr, kProbeBytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)) {
   if (page_ == MAP_FAILED) fail(Status::memory, "transport ucx cannot map a page of memory");
   const ucs_status_t status =

@@ -8,6 +8,10 @@
 
 namespace gossamer::ucx {
 
+/// Whether UCX accepts a handler for unmapped memory. Without such a handler UCX has no cache of registrations. The
+/// question installs UCX's hooks, as a context with a cache would.
+bool has_memory_events() noexcept;
+
 /// Keeps UCX from using old registrations of an endpoint's buffers.
 ///
 /// UCX caches registrations by address, and relies on being told when memory is unmapped. Open MPI promises to tell,

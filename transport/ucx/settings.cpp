@@ -6,6 +6,7 @@
 #include <iterator>
 
 #include "transport/rdma.hpp"
+#include "transport/ucx/cache_guard.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
@@ -195,12 +196,21 @@ std::string choose_devices(const EndpointContext& context, Configuration& config
   return devices;
 }
 
-void suggest_defaults(const Settings& settings, Configuration& configuration) {
-  if (includes_single_copy(settings.tls)) {
-    configuration.suggest(kSingleCopyThreshold);
+/// When a connection over a network ends during a rendezvous, UCX 1.16 to 1.21 remove the buffer from their cache of
+/// registrations. They crash if they have no such cache.
+bool rendezvous_may_crash(const Configuration& configuration) {
+  if (!is_at_least(1, 16) || is_at_least(1, 22)) return false;
+  return configuration.own("RCACHE_ENABLE") == "n" || !has_memory_events();
+}
+
+void suggest_defaults(const Settings& settings, const EndpointContext& context, Configuration& configuration) {
+  const bool uses_network = context.any_other_host || !settings.shared_memory;
+  const bool single_copy = includes_single_copy(settings.tls);
+  if (!single_copy) configuration.suggest(kNoZeroCopy);
+  if (uses_network && rendezvous_may_crash(configuration)) {
+    configuration.insist(kNoRendezvous);
   } else {
-    configuration.suggest(kNoZeroCopy);
-    configuration.suggest(kNoRendezvous);
+    configuration.suggest(single_copy ? kSingleCopyThreshold : kNoRendezvous);
   }
   if (includes_tcp(settings.tls)) {
     for (const Setting& setting : kTcp) configuration.suggest(setting);
@@ -248,7 +258,7 @@ Settings make_settings(const Options& options, const EndpointContext& context) {
          "tls=self+tcp");
   }
   settings.devices = choose_devices(context, configuration);
-  suggest_defaults(settings, configuration);
+  suggest_defaults(settings, context, configuration);
   return finished(std::move(settings), configuration);
 }
 
@@ -265,6 +275,9 @@ Settings make_rdma_settings(const EndpointContext& context) {
   for (const Setting& setting : kRdma) configuration.suggest(setting);
   suggest_patience(context, configuration);
   if (is_at_least(1, 18)) configuration.suggest(kAnyRoute);
+  // Since UCX 1.16 kNoRemoteAccess also takes the lanes for the copies away.
+  const bool rendezvous_may_hang = context.rdma.copies && is_at_least(1, 16);
+  if (rendezvous_may_hang || rendezvous_may_crash(configuration)) configuration.insist(kNoRendezvous);
   if (context.rdma.copies) {
     // UCX 1.13 ends the process when it cannot register a buffer.
     configuration.insist(kNoZeroCopy);

@@ -27,9 +27,11 @@ expect UCX_TLS=self,tcp 'TLS self,tcp' 2
 device=$(ip -o -4 address show up scope global | awk 'NR == 1 {print $2}')
 expect "UCX_NET_DEVICES=${device:-lo}" "devices ${device:-lo}" 2
 for setting in $(sed -n 's/.*settings: //p' <<<"$chosen"); do
-  key=${setting%=*}
+  key=${setting%=*} kept=0
+  # A rendezvous between hosts could crash these versions.
+  if [[ $key = RNDV_THRESH && $chosen =~ UCX\ 1[.](1[6-9]|2[01])[.] ]]; then kept=1; fi
   # A file with UCX's own default looks like none.
-  [ "$key" = TCP_CONN_NB ] || expect "UCX_$key=4096" " $key=" 0
+  [ "$key" = TCP_CONN_NB ] || expect "UCX_$key=4096" " $key=" $kept
 done
 
 # between_hosts SETTING PATTERN: what the default transport makes of a setting, in ucx.conf or a variable.

@@ -121,7 +121,7 @@ class Script:
         optimisers = ["SGD", "momentum", "two", *["AdamW"] * (dtype != torch.float16)]  # float16 is too narrow for Adam
         if (way, ending) == ("Group with outer steps", "newcomer"):
             optimisers = ["SGD"]  # the newcomer would get a part of each member's moments
-        if way == "State" and dtype == torch.bfloat16 and torch.__version__ < "2":
+        if way == "State" and dtype == torch.bfloat16 and torch.__version__ < "2.1":
             dtype = torch.float32  # Gloo cannot broadcast it there
         changes = dict(zip(draw.sample(range(1, 6), 2), draw.sample(CHANGES, draw.randrange(3))))
         if way != "Outer" and draw.random() < 0.5:  # refusals should not be the most scripts

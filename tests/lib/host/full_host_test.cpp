@@ -190,13 +190,15 @@ TEST_CASE("ResNet-50 takes less than half a GiB of shared memory on 128 ranks") 
   constexpr int kRanks = 128;
   ThreadGroup group(kRanks);
   std::size_t bytes = 0;
-  run_ranks(kRanks, [&](int rank) {
+  const auto make_tensors = [&](int rank) {
     const CommHandle comm = make_comm(group, rank, "transport=inproc caches=8");
     std::vector<TensorHandle> tensors;
     for (const Layer& layer : resnet50()) tensors.push_back(make_tensor(comm.get(), layer.name, layer.dims, ""));
     if (rank == 0) bytes = shared_bytes();
     ok(goss_barrier(comm.get()), "goss_barrier");
-  });
+  };
+  constexpr double kHangSeconds = 300;  // Under a sanitizer the work alone comes near the usual deadline.
+  run_ranks(kRanks, make_tensors, kHangSeconds);
   MESSAGE(sentence(bytes >> 20, " MiB"));
   CHECK(bytes > 0);
   CHECK(bytes <= std::size_t{512} << 20);

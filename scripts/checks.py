@@ -23,11 +23,14 @@ RECORD_HEAD = "# By scripts/checks.py alone: each check, the commit of its last 
 
 # What the words of the list's column `reads` stand for, as git's pathspecs.
 _ALL = [".", f":!{LIST}", f":!{RECORD}", ":!.github"]
-_CODE = [*_ALL, ":!docs", ":!*.md", ":!scripts/checks.py", ":!tests/checks", ":!scripts/release.sh"]
+_RELEASE = ["packaging", "scripts/release.sh", "scripts/packaging/conda.sh", "scripts/packaging/package.sh"]
+_CODE = [*_ALL, ":!docs", ":!*.md", ":!scripts/checks.py", ":!tests/checks", *(f":!{path}" for path in _RELEASE)]
+_NATIVE = [*_CODE, ":!bindings/python/tests", ":!tests/pairs", ":!scripts/figures"]
 READS = {
     "all": _ALL,
     "code": _CODE,
-    "native": [*_CODE, ":!bindings/python/tests", ":!tests/pairs", ":!scripts/figures"],
+    "native": _NATIVE,
+    "library": [*_NATIVE, ":!bindings", ":!examples"],
     "ballots": ["base", "lib/membership/group", "tests/lib/membership/group", "scripts/labs/ballots.sh"],
     "workflow": [".github", "scripts/checks/workflow.sh"],
 }
@@ -44,13 +47,14 @@ OWN_FILES = {
     "mpi[.].*": ["scripts/versions/mpi.sh"],
     "rdma[.].*": ["scripts/versions/rdma.sh", "scripts/labs/rdmalab*", "tests/rdma/*.py"],
     "rest[.]library|[at]san[.].*|arm[.].*|compilers|lint|ucx": ["tests/*_test.cpp", "tests/failure/*.[ch]pp"],
-    "sharded|trainers": ["scripts/versions/frameworks.sh"],
+    "sharded|trainers": ["scripts/versions/frameworks.sh", "bindings/python/tests/frameworks"],
     "simgrid": ["scripts/labs/check_simulator.sh"],
     "slurm": ["scripts/labs/slurm.sh"],
     "torch[.].*": ["scripts/versions/torch.sh"],
+    "torch[.].*|gpu": ["bindings/python/tests/test_*.py"],
     "trainings": ["tests/convergence/*.py"],
     "ucx": ["scripts/versions/ucx.sh"],
-    "wheel[.].*": ["scripts/packaging", "tests/install/wheel_check.sh"],
+    "wheel[.].*": ["scripts/packaging/wheel.sh", "tests/install/wheel_check.sh"],
 }
 SKIPPED_TEST = re.compile(rb"^\s*\d+ - \S+ \(Skipped\)")  # in ctest's summary
 

@@ -74,14 +74,34 @@ class Checks(unittest.TestCase):
         self.commit("tests/support/paths.cpp")
         self.assertEqual(self.ran(), "wa")
 
-    def test_each_real_check_reads_its_own_script(self):
+    def set_real_list(self):
+        """The real names and what they read, with commands that do nothing. Returns each check's real script."""
         rows = [line.split() for line in (SOURCES / "scripts/checks/list.txt").read_text().splitlines()]
         rows = [row for row in rows if row[0] != "#"]
         self.set_list(*(f"{name} 1 {reads} echo ran {name}" for name, _, reads, *_ in rows))
-        for name, _, _, script, *_ in rows:
+        return {name: script for name, _, _, script, *_ in rows}
+
+    def test_each_real_check_reads_its_own_script(self):
+        for name, script in self.set_real_list().items():
             self.ran(name)
             self.commit(script, name)
             self.ran("--verify", name, code=1)
+
+    def test_bindings_their_tests_and_recipes_make_stale_only_the_checks_that_use_them(self):
+        self.set_real_list()
+        names = ["tsan.threads", "torch.newest", "trainers", "wheel.x86_64"]
+        self.ran(*names)
+        for file, stale in {
+            "bindings/python/tests/test_torch.py": ["torch.newest"],
+            "bindings/python/tests/frameworks/trainers.py": ["trainers"],
+            "packaging/debian/rules": [],
+            "bindings/python/gossamer/torch.py": names[1:],
+            "lib/api/comm.cpp": names,
+        }.items():
+            self.commit(file)
+            said = self.call("--verify", *names).stderr
+            self.assertEqual([name for name in names if name in said], stale, file)
+            self.ran(*names)
 
     def test_each_check_gets_its_turn_however_short_the_runs_are(self):
         self.assertEqual(self.ran("--minutes", "10"), "a")

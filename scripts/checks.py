@@ -45,6 +45,7 @@ OWN_FILES = {
     "gpu": ["scripts/gpu_check.sh", "tests/gpu/*.py"],
     "libtorch": ["scripts/versions/libtorch.sh"],
     "mpi[.].*": ["scripts/versions/mpi.sh"],
+    "mpi[.].*|rest[.]mpi": ["tests/bindings/*_check.sh"],
     "rdma[.].*": ["scripts/versions/rdma.sh", "scripts/labs/rdmalab*", "tests/rdma/*.py"],
     "rest[.]library|[at]san[.].*|arm[.].*|compilers|lint|ucx": ["tests/*_test.cpp", "tests/failure/*.[ch]pp"],
     "sharded|trainers": ["scripts/versions/frameworks.sh", "bindings/python/tests/frameworks"],

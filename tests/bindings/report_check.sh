@@ -8,6 +8,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 export OMPI_MCA_rmaps_base_oversubscribe=1
+# The ranks' whole stderr is compared. Open MPI 5 complains there of some networks, unless the ranks do without TCP.
+export OMPI_MCA_btl=self,vader
 
 "mpicc.$flavour" -shared -fPIC -DFORTRAN_LIBRARY "$here/reported.c" -o libfortran.so
 "mpicc.$flavour" "$here/reported.c" "$work/libfortran.so" -o solver

@@ -3,6 +3,7 @@
 # Builds for aarch64 with Debian's cross compiler, and runs the tests under QEMU. That takes Linux 6.7 or later. Parts:
 #   kernels  the tests of the codecs, under NEON and under SVE with 256 and 512 bits (this is quick)
 #   mixed    jobs with ranks on x86-64 and on aarch64, which must agree
+#   files    the test of files with gradients, under NumPy for aarch64
 #   1 to 6   a sixth of the quick tests, but for those in Python, and those that compile or count instructions
 # The default is all parts. Prints a row of a Markdown table for each. Exit status 1 if one has failed.
 # shellcheck source=scripts/environments.sh
@@ -10,7 +11,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in
   quick) set -- kernels ;;
-  '') set -- kernels mixed {1..6} ;;
+  '') set -- kernels mixed files {1..6} ;;
   -*) usage; exit 2 ;;
 esac
 
@@ -41,7 +42,7 @@ not_emulated='(no_memfd|token|users|tree)_process_test|seeds_test|job_identity_t
 
 # The tests of the codecs take each instruction set that the processor has.
 check() {
-  local left_out='slow|mpi|large|long|convergence|rdma|python|docs|install' codecs bits
+  local left_out='slow|mpi|large|long|convergence|rdma|python|docs|install' codecs bits numpy
   case $1 in
     kernels)
       codecs=$(find "$root/tests/compress" "$root/tests/compat" -name '*_test.cpp' -printf '%f\n' | sed 's/.cpp$//' | paste -sd '|')
@@ -55,7 +56,11 @@ check() {
       emulated max,pauth=off,sve-default-vector-length=32 /usr/bin/python3 -B "$root/tests/compat/mixed_processors.py" \
         "$root/build/release/libgossamer.so" "$sysroot/usr/bin/python3" "$out/libgossamer.so"
       ;;
-    [1-6]) run_tests neoverse-n1 -LE "$left_out" -E "^($not_emulated)\$" -I "$1,,6" ;;
+    files)  # Each processor has its own format of longdouble, and NumPy's files do not name the format.
+      numpy=$(with_debian arm64 python3-numpy) &&
+        emulated neoverse-n1 "$numpy/usr/bin/python3" -B "$root/tests/tools/gradient_files_check.py" "$out/tools/gossamer"
+      ;;
+    [1-6]) run_tests neoverse-n1 -LE "$left_out" -E "^($not_emulated|tools[.]codecs[.]files)\$" -I "$1,,6" ;;
     *) usage >&2; exit 2 ;;
   esac
 }

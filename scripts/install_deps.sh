@@ -14,6 +14,7 @@ mpi=(openmpi-bin libopenmpi-dev gfortran)                      # mpicc, mpifort,
 quick=(
   doctest-dev nlohmann-json3-dev liblapack-dev locales         # libraries and locales of the tests
   make gfortran help2man git                                   # projects that use the library; man pages; checks.py
+  python3-numpy                                                # arrays of the Python module, files of gradients
   python3 iproute2 graphviz valgrind                           # scripts, emulated hosts, files of graphs, instructions
 )
 developers=(
@@ -26,7 +27,7 @@ developers=(
   python3-venv                                                 # environments of Python, and the wheel
   liblammps-dev lammps-data gnuplot-nox                        # the example lammps_surrogate and its picture
   python3-sklearn                                              # handwritten digits for the convergence tests
-  python3-torch python3-numpy python3-mpi4py                   # whose arrays, ranks and launcher the Python module takes
+  python3-torch python3-mpi4py                                 # whose arrays, ranks and launcher the Python module takes
   python3-matplotlib                                           # the picture of gossamer.compare_codecs
   python3-sphinx python3-myst-parser furo                      # the site
 )

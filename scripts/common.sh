@@ -39,6 +39,31 @@ quietly() {
 # usage: prints the comment at the top of the script that calls it.
 usage() { sed -n '2,/^[^#]/{/^# shellcheck/d; s/^# //p}' "$running_script"; }
 
+# cannot_run WHY: a script that this machine cannot run ends with 77. That is a skip for ctest, and never a pass.
+cannot_run() {
+  echo "Skipped: $1" >&2
+  exit 77
+}
+
+unexpected_skip() { echo "Skipped, which counts as a failure: $1" >&2; }
+
+# skips_in LOG: a line for each skipped test, with ctest's name, or with the name and reason of `unittest --verbose`.
+skips_in() { sed -nE "s/^\s*[0-9]+ - (\S+) \(Skipped\).*/\1/p; s/^(.* )?skipped (['\"].*)/\1\2/p" "$1"; }
+
+# report_skips LOG [EXPECTED]: names the skipped tests. Fails unless the regular expression EXPECTED matches each.
+report_skips() {
+  local skipped code=0
+  while read -r skipped; do
+    if [[ $skipped =~ ^(${2:-})$ ]]; then
+      echo "Skipped, as expected here: $skipped" >&2
+    else
+      unexpected_skip "$skipped"
+      code=1
+    fi
+  done < <(skips_in "$1")
+  return $code
+}
+
 # require_tool TOOL: installs all packages that the scripts need if TOOL is missing.
 require_tool() { command -v "$1" >/dev/null || "$root/scripts/install_deps.sh"; }
 

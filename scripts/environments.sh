@@ -82,6 +82,14 @@ conda_tool() {
   }
 }
 
+# newest_of_conda PACKAGE[=VERSION]: prints PACKAGE==VERSION, with the newest such version that conda-forge has.
+newest_of_conda() {
+  command -v micromamba >/dev/null || { echo "Finding the newest $1 takes micromamba, which is not in PATH" >&2; return 1; }
+  micromamba search --override-channels --channel conda-forge "$1" |
+    awk -v name="${1%%=*}" '$1 == "Version" && !n++ { print name "==" $2 }' | grep . ||
+    { echo "micromamba finds no version of $1: is conda-forge in reach?" >&2; return 1; }
+}
+
 from_conda_forge() { "$(conda_tool)" create --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"; }
 
 # with_conda PACKAGE…: prints the folder of an environment with these packages of conda-forge.

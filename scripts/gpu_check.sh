@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/gpu_check.sh [--rehearse] [PART…]
-# Shows whether Gossamer works on this machine's GPU, and ends with one verdict. Exit status 1 if a part has failed. All
-# parts run unless some are named:
+# Shows whether Gossamer works on this machine's GPU, and ends with one verdict. Exit status 1 if a part has failed or
+# cannot run. All parts run unless some are named:
 #   kernels  compares the kernels' bits with the processor's, and prints a table of their speeds. It needs an NVIDIA GPU
 #            and g++ 11 or later, but no nvcc.
 #   arrays streams hook outer sharded scripts libtorch
@@ -174,22 +174,30 @@ check_programs() {
 
 # ---- The verdict ------------------------------------------------------------------------------------------------------
 
-failed=() left_out=()
+# expected_skips PART: the reasons of tests/gpu/machine.py that hold here.
+expected_skips() {
+  if [ -z "$simulated" ]; then
+    echo '.*(only the simulated GPU|GPUs only|NCCL takes a GPU).*'
+  elif [ "$1" = staged ]; then
+    echo '.*GPUs only.*'
+  fi
+}
+
+failed=() left_out=() skipped=0
 has_torch=yes
 [ -n "$simulated" ] || "$python" -c 'import torch; assert torch.cuda.is_available()' 2>/dev/null || has_torch=
 for part in "$@"; do
   [ "$part" = kernels ] || [ -n "$has_torch" ] || { left_out+=("$part"); continue; }
   set +e  # A failure ends only its own part.
   (set -e; if [ "$part" = kernels ]; then check_kernels; else check_programs "$part"; fi) | tee "$out/$part.log"
-  [ "${PIPESTATUS[0]}" = 0 ] || failed+=("$part")
+  [ "${PIPESTATUS[0]}" = 0 ] && report_skips "$out/$part.log" "$(expected_skips "$part")" || failed+=("$part")
   set -e
+  skipped=$((skipped + $(skips_in "$out/$part.log" | wc -l)))
 done
-skipped=$(for part in "$@"; do [ "$part" = kernels ] || [ -z "$has_torch" ] || cat "$out/$part.log"; done |
-  grep -c " skipped ['\"]" || true)
 notes=
 [ "$skipped" = 0 ] || notes=" $skipped tests were skipped, and say why."
 [ ${#left_out[@]} = 0 ] || notes=" $python has no PyTorch that finds a GPU, so these parts have not run: ${left_out[*]}."
-if [ ${#failed[@]} -gt 0 ] || [ ${#left_out[@]} = $# ]; then
+if [ ${#failed[@]} -gt 0 ] || [ ${#left_out[@]} -gt 0 ]; then
   echo "Verdict: failed${failed[*]:+ in ${failed[*]}; the logs are in ${out#"$root"/}}.$notes"
   exit 1
 fi

@@ -13,7 +13,8 @@
 #   debug       all tests of the unoptimised build
 #   asan, tsan  the library's tests, with threads and with processes, under the address and undefined-behaviour, or the
 #               thread sanitizer; scripts/test.sh asan 2/6 runs only the second sixth of them
-# Prints a summary, and for failed tests their output and how to run them again.
+# Prints a summary, and for failed tests their output and how to run them again. A skipped test counts as a failure,
+# but for the few quick tests that need root.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
@@ -52,7 +53,6 @@ arguments=(--preset "$preset" --no-label-summary -j $((2 * $(nproc))) "${selecti
 rm -f "$logs/$preset".report.*
 code=0
 ctest "${arguments[@]}" "$@" >"$log" 2>&1 || code=1
-! { [ "$what" = core ] && grep -q '(Skipped)$' "$log"; } || code=1  # The core runs whole, or fails.
 
 # A sanitizer's report fails the run even if no test has noticed.
 for report in "$logs/$preset".report.*; do
@@ -67,5 +67,13 @@ if [ $code != 0 ]; then
   echo "== $preset: some tests failed; all output is in ${log#"$root"/}"
   echo "Again, only those: ctest --preset $preset --rerun-failed --output-on-failure"
 fi
-sed -n '/tests passed,/,$p' "$log" | grep -v '^Errors while\|^$' || tail -n 4 "$log"
+sed -n '/tests passed,/,$p' "$log" | grep -v '^Errors while\|^$\|did not run:$\|(Skipped)$' || tail -n 4 "$log"
+
+# The quick tests are also for users who are not root, and for containers.
+expected=
+if [ "$what" = quick ] && ! unshare --net --mount --uts true 2>/dev/null; then
+  expected='netlab|without_ucx|unbound|(released|job_identity|users_process|seeds)_test'
+fi
+[ "$(nproc)" -gt 1 ] || expected+='|unbound'
+report_skips "$log" "$expected" || code=1
 exit $code

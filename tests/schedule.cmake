@@ -30,6 +30,13 @@ foreach(name ${names})
   if(name MATCHES "^(${core})$")
     set_property(TEST ${name} APPEND PROPERTY LABELS core)
   endif()
+  # A test that this machine cannot run ends with 77. A skip within Python's unittest would look like a pass.
+  set_property(TEST ${name} PROPERTY SKIP_RETURN_CODE 77)
+  if(name STREQUAL python.torch)  # Debian's PyTorch is too old for one of its tests.
+    set_property(TEST ${name} APPEND PROPERTY FAIL_REGULAR_EXPRESSION "OK [(]skipped=([2-9]|1[0-9])")
+  else()
+    set_property(TEST ${name} APPEND PROPERTY FAIL_REGULAR_EXPRESSION "OK [(]skipped=")
+  endif()
   get_test_property(${name} TIMEOUT deadline)
   if(deadline AND CMAKE_CROSSCOMPILING)  # An emulator runs the test.
     math(EXPR deadline "5 * ${deadline}")

@@ -37,8 +37,10 @@ emulated() {
 
 run_tests() { emulated "$1" ctest --test-dir "$out" -j $((2 * $(nproc))) --output-on-failure --no-tests=error "${@:2}"; }
 
-# These tests need what the emulation lacks: seccomp, a second user, TCP's counters, a compiler, or a real speed.
+# These tests need what the emulation lacks: seccomp, a second user, TCP's counters, a compiler, a real speed, or named
+# network namespaces.
 not_emulated='(no_memfd|token|users|tree)_process_test|seeds_test|job_identity_test|loading|tools[.]advise'
+not_emulated+='|netlab|without_ucx'
 
 # The tests of the codecs take each instruction set that the processor has.
 check() {
@@ -69,8 +71,8 @@ check() {
 unset ${!GOSSAMER_@}
 failed=0
 for part in "$@"; do
-  outcome=passed
-  check "$part" >"$logs/aarch64-$part.log" 2>&1 || { outcome="failed (build/logs/aarch64-$part.log)" failed=1; }
+  log=$logs/aarch64-$part.log outcome=passed
+  { check "$part" >"$log" 2>&1 && report_skips "$log"; } || { outcome="failed (${log#"$root"/})" failed=1; }
   echo "| aarch64, $part | $outcome |"
 done
 exit "$failed"

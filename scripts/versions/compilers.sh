@@ -15,13 +15,14 @@ esac
 
 # choose COMPILER: sets CC, CXX, CFLAGS and LDFLAGS. The compilers of conda-forge take Debian's libraries.
 choose() {
-  local folder libraries=/usr/lib/x86_64-linux-gnu
+  local package folder libraries=/usr/lib/x86_64-linux-gnu
   CFLAGS=-ffast-math LDFLAGS=
   case $1 in
     gcc-11) "$root/scripts/install_deps.sh" g++-11 && CC=gcc-11 CXX=g++-11 ;;
     clang) "$root/scripts/install_deps.sh" clang-22 && CC=clang-22 CXX=clang++-22 ;;
     gcc-newest)
-      folder=$(with_conda gxx_linux-64)
+      package=$(newest_of_conda gxx_linux-64)
+      folder=$(with_conda "$package")
       CC=$folder/bin/x86_64-conda-linux-gnu-gcc CXX=$folder/bin/x86_64-conda-linux-gnu-g++
       CFLAGS+=" --sysroot=/ -idirafter /usr/include/x86_64-linux-gnu -B$libraries"
       LDFLAGS="-Wl,-rpath,$folder/lib -Wl,-rpath-link,$libraries"

@@ -20,7 +20,8 @@ done
 # row WHAT COMMAND…
 row() {
   local log=frameworks-${1//[^a-zA-Z0-9.]/-}.log outcome=passed
-  "${@:2}" >"$logs/$log" 2>&1 || { outcome="failed (build/logs/$log)" failed=1; tail -n 40 "$logs/$log" >&2; }
+  { "${@:2}" >"$logs/$log" 2>&1 && report_skips "$logs/$log"; } ||
+    { outcome="failed (build/logs/$log)" failed=1; tail -n 40 "$logs/$log" >&2; }
   echo "| $1 | $outcome |"
 }
 

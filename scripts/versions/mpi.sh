@@ -29,8 +29,10 @@ provide() {
 # ctest's arguments for the tests that are `left_out`.
 prepare_conda() {
   local openmpi mpich
-  openmpi=$(with_conda openmpi=5)
-  mpich=$(with_conda mpich=5 gfortran_impl_linux-64=15)  # Debian's gfortran cannot read MPICH's modules
+  openmpi=$(newest_of_conda openmpi=5)
+  openmpi=$(with_conda "$openmpi")
+  mpich=$(newest_of_conda mpich=5)
+  mpich=$(with_conda "$mpich" gfortran_impl_linux-64=15)  # Debian's gfortran cannot read MPICH's modules
   build=$root/build/mpi5 left_out=()
   provide mpicc.openmpi "${openmpi@Q}/bin/mpicc"
   provide mpifort.openmpi "${openmpi@Q}/bin/mpifort"
@@ -51,7 +53,8 @@ prepare_conda() {
 
 prepare_intel() {
   local intel modules
-  intel=$(with_packages impi-rt impi-devel)
+  intel=$(newest impi-rt)
+  intel=$(with_packages "$intel" "${intel/-rt/-devel}")
   modules=("$intel/include/mpi/gfortran/$(gfortran -dumpversion)".*)  # PyPI's mpif90 looks in another folder
   build=$root/build/intel_mpi
   left_out=(-E '^survivors.mpich.warned$')  # Intel's launcher hides its options from the ranks, so no rank can warn.
@@ -94,6 +97,7 @@ for flavour in "${flavours[@]}"; do
   if [ $# -le 1 ] && [ "$flavour" != abi ]; then  # Debian's MPIs lack the standard ABI.
     exchange_preloads >>"$log" 2>&1 || passed=
   fi
+  report_skips "$log" || passed=
   if [ -n "$passed" ]; then echo "| $name | passed |"; else echo "| $name | failed (${log#"$root"/}) |" && code=1; fi
 done
 exit $code

@@ -17,11 +17,9 @@ build release >&2
 
 # conda_ucx VERSION: prints the folder with its libraries.
 conda_ucx() {
-  local version=$1 folder
-  command -v micromamba >/dev/null || { echo "conda-forge's UCX takes micromamba, which is not in PATH" >&2; return 1; }
-  [ "$version" != newest ] ||
-    version=$(micromamba search --override-channels --channel conda-forge ucx | awk '$1 == "Version" && !n++ {print $2}')
-  folder=$(with_conda "ucx==${version:?conda-forge is out of reach}") || return
+  local package=ucx==$1 folder
+  [ "$1" != newest ] || package=$(newest_of_conda ucx) || return
+  folder=$(with_conda "$package") || return
   echo "$folder/lib"
 }
 
@@ -33,7 +31,7 @@ for version in "${versions[@]}"; do
   # Only the programs in the lab get these libraries, among which are other versions of the system's.
   GOSSAMER_UCX_LIBRARIES=$libraries ctest --preset release -R "^rdma[.]($tests)\$" >"$log" 2>&1 ||
     { outcome="failed (${log#"$root"/})" code=1; tail -n 100 "$log" >&2; }
-  ! grep -q Skipped "$log" || { outcome="not run: see scripts/labs/rdmalab.sh --help" code=1; }
+  report_skips "$log" || { outcome="not run: see scripts/labs/rdmalab.sh --help" code=1; }
   echo "| RDMA, UCX $version | $outcome |"
 done
 exit $code

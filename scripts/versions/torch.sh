@@ -20,13 +20,14 @@ case ${1:-} in
   *) versions=("$@") ;;
 esac
 
-# row PYTHON LOG: runs the tests with this Python, and prints its row.
+# row PYTHON LOG SKIPS: runs the tests with this Python, and prints its row. SKIPS are the expected skips.
 row() {
   local log=$logs/$2 version outcome=passed
   version=$("$1" -c 'import torch; print("PyTorch", torch.__version__.partition("+")[0])' 2>"$log") ||
     version="PyTorch of $1"
-  (cd "$root/bindings/python" && "$1" -B -m unittest "${tests[@]}") >>"$log" 2>&1 ||
+  (cd "$root/bindings/python" && "$1" -B -m unittest --verbose "${tests[@]}") >>"$log" 2>&1 ||
     outcome="failed: $(sed -nE 's/^(ERROR|FAIL): ([a-z_A-Z]*).*/\2/p' "$log" | sort -u | paste -sd ' ') (build/logs/$2)"
+  report_skips "$log" "$3" || outcome="failed: tests were skipped (build/logs/$2)"
   echo "| $version | $outcome |"
   [ "$outcome" = passed ]
 }
@@ -35,9 +36,9 @@ build release gossamer
 export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so
 failed=0
 for version in "${versions[@]}"; do
-  requirement=torch==$version
-  [ "$version" != newest ] || requirement=$(newest torch)
+  requirement=torch==$version skips='.* has no _reconfigure.*'
+  [ "$version" != newest ] || { skips= && requirement=$(newest torch); }
   environment=$(with_torch "$requirement")
-  row "$environment/bin/python" "$requirement.log" || failed=1
+  row "$environment/bin/python" "$requirement.log" "$skips" || failed=1
 done
 exit "$failed"

@@ -49,11 +49,12 @@ alone() {
     exec "$@"' sh "$@"
 }
 
-# try WHAT COMMAND…: adds WHAT to `failures` if the command fails. Exit code 77: this machine cannot run it.
+# try WHAT COMMAND…: adds WHAT to `failures` if the command fails, or if this machine cannot run it.
 try() {
   local code=0
   "${@:2}" >"$logs/ucx-$version-$1.log" 2>&1 || code=$?
-  [ $code = 0 ] || [ $code = 77 ] || failures+=("$1")
+  [ $code != 77 ] || unexpected_skip "$1"
+  [ $code = 0 ] || failures+=("$1")
 }
 
 code=0

@@ -2,8 +2,8 @@
 # scripts/release.sh [FOLDER]
 # Builds all packages of the last commit in a clean clone, tries each, and collects them in FOLDER (default:
 # build/release-packages) with their checksums: the source package, the wheels for x86-64 and aarch64, the Debian
-# packages and the conda package. Publishes nothing: docs/contributing.md says how. Refuses while a long check of
-# scripts/checks.py is stale. Needs Debian 12, and micromamba.
+# packages and the conda package. Publishes nothing: docs/contributing.md says how. Refuses unless every long check
+# has passed on this commit. Needs Debian 12, and micromamba.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/environments.sh"
 

@@ -7,6 +7,7 @@
 #include <numeric>
 #include <set>
 
+#include "net/socket.hpp"
 #include "tests/failure/checks.hpp"
 #include "tests/support/paths.hpp"
 
@@ -192,16 +193,15 @@ TEST_CASE("a rank that never starts is named by all others") {
   for (const int absent : {0, 2}) {
     INFO("absent: rank " << absent);
     Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
-    const int port = LoopbackPort().release();
     for (int rank = 0; rank < trial.ranks; ++rank) {
-      if (rank != absent) fleet.start(rank, "127.0.0.1", port);
+      if (rank != absent) fleet.start(rank);
     }
     CHECK(fleet.reach(Stage::gone, kHangSeconds, absent));
     for (int rank = 0; rank < trial.ranks; ++rank) {
       if (rank == absent) continue;
       INFO("rank " << rank << " said: " << fleet.report(rank).said);
       CHECK(fleet.report(rank).status == GOSS_ERR_TIMEOUT);
-      const std::string wanted = absent == 0 ? std::to_string(port) : std::to_string(absent);
+      const std::string wanted = absent == 0 ? std::to_string(fleet.port()) : std::to_string(absent);
       CHECK(std::string(fleet.report(rank).said).find(wanted) != std::string::npos);
       CHECK(fleet.exit_code(rank, kHangSeconds) == 0);
     }
@@ -210,14 +210,15 @@ TEST_CASE("a rank that never starts is named by all others") {
 
 TEST_CASE("a port that is taken is a system error that names it") {
   const Trial trial{kShared + " timeout=1", 2};
-  const LoopbackPort taken;
   Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
-  fleet.start(0, "127.0.0.1", taken.number());
-  fleet.start(1, "127.0.0.1", taken.number());
+  const Fd taken = listen_at("127.0.0.1", fleet.port());
+  REQUIRE(taken.valid());
+  fleet.start(0);
+  fleet.start(1);
   CHECK(fleet.reach(Stage::gone, kHangSeconds));
   INFO("rank 0 said: " << fleet.report(0).said);
   CHECK(fleet.report(0).status == GOSS_ERR_SYSTEM);
-  CHECK(std::string(fleet.report(0).said).find(std::to_string(taken.number())) != std::string::npos);
+  CHECK(std::string(fleet.report(0).said).find(std::to_string(fleet.port())) != std::string::npos);
   INFO("rank 1 said: " << fleet.report(1).said);
   CHECK(fleet.report(1).status == GOSS_ERR_TIMEOUT);  // the socket that has the port does not answer
 }

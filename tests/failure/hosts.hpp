@@ -12,8 +12,6 @@
 /// GOSSAMER_LAB.
 namespace gossamer::failure {
 
-constexpr int kPort = 29533;
-
 inline std::string lab() {
   const char* name = std::getenv("GOSSAMER_LAB");
   return name == nullptr ? "" : name;
@@ -35,7 +33,7 @@ inline void in_lab(const std::string& name, const std::string& command) {
 inline void start_on(Fleet& fleet, int rank, int host, const std::vector<std::string>& words = {}) {
   std::vector<std::string> before = {test::source_path("scripts/labs/netlab.sh"), "-l", lab(), "enter-pmi", "--"};
   before.insert(before.end(), words.begin(), words.end());
-  fleet.start(rank, address_of(0), kPort, before, {"PMI_RANK=" + std::to_string(host)});
+  fleet.start(rank, address_of(0), before, {{"PMI_RANK", std::to_string(host)}});
 }
 
 inline void start_one_on_each(Fleet& fleet) {

@@ -10,6 +10,7 @@
 #include "lib/membership/group/local_node.hpp"
 #include "tests/fuzz/processes.hpp"
 #include "tests/support/processes.hpp"
+#include "tests/support/reserved_port.hpp"
 #include "transport/tcp/inbox.hpp"
 
 namespace gossamer::test::limits_process_test {
@@ -151,7 +152,8 @@ TEST_CASE("a stream keeps no bytes that a slow reader has taken") {
 
 TEST_CASE("rank 0 ends a rendezvous at which a rank sends without end") {
   const Outcome outcome = under_a_cap([](std::size_t cap) {
-    const Rendezvous rendezvous = fuzz::rendezvous_of(0, 2, local_port(fuzz::listen_on_loopback()));
+    const ReservedPort port;
+    const Rendezvous rendezvous = fuzz::rendezvous_of(0, 2, port);
     auto root = std::async(std::launch::async, [&] { root_rendezvous(rendezvous, fuzz::kSilent)->allgather({}); });
     fuzz::Caller member(rendezvous.ports.front());
     fuzz::take_second_seat(member);

@@ -12,6 +12,7 @@
 #include "tests/fuzz/processes.hpp"
 #include "tests/fuzz/script.hpp"
 #include "tests/fuzz/user_inputs.hpp"
+#include "tests/support/reserved_port.hpp"
 #include "transport/tcp/stream.hpp"
 
 namespace gossamer::test::fuzz {
@@ -163,7 +164,8 @@ void make_exchanges(const Rendezvous& rendezvous) {
 }
 
 void read_blobs(Bytes input) {
-  const Rendezvous rendezvous = rendezvous_of(0, 2, local_port(listen_on_loopback()));
+  const ReservedPort port;
+  const Rendezvous rendezvous = rendezvous_of(0, 2, port);
   const std::jthread root(make_exchanges, rendezvous);
   Caller member(rendezvous.ports.front());
   take_second_seat(member);

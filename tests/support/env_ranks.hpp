@@ -11,13 +11,12 @@
 #include "lib/bootstrap/bootstrap.hpp"
 #include "net/socket.hpp"
 #include "tests/support/processes.hpp"
+#include "tests/support/reserved_port.hpp"
 
 /// Ranks that meet by environment variables. They are forked processes, since each needs an environment of its own.
 namespace gossamer::test {
 
 constexpr double kPatienceSeconds = 30;
-
-using Variables = std::vector<std::pair<const char*, std::string>>;
 
 /// Sets these variables and unsets all others that tell a process its rank or its job.
 inline void set_variables(const Variables& variables) {
@@ -30,13 +29,6 @@ inline void set_variables(const Variables& variables) {
   for (const auto& [name, value] : variables) setenv(name, value.c_str(), 1);
 }
 
-inline Variables rank_variables(int rank, int size, std::uint16_t port, const std::string& host = "127.0.0.1") {
-  return {{"RANK", std::to_string(rank)},
-          {"WORLD_SIZE", std::to_string(size)},
-          {"MASTER_ADDR", host},
-          {"MASTER_PORT", std::to_string(port)}};
-}
-
 inline void set_ranks(int rank, int size, std::uint16_t port, const std::string& host = "127.0.0.1") {
   set_variables(rank_variables(rank, size, port, host));
 }
@@ -45,10 +37,6 @@ inline std::unique_ptr<Bootstrap> meet_within(double seconds) {
   EnvBootstrapOptions options;
   options.timeout_seconds = seconds;
   return env_bootstrap(options);
-}
-
-inline std::uint16_t free_port() {
-  return local_port(listen_on(0));
 }
 
 inline std::vector<std::byte> blob_of(int rank, std::size_t bytes) {

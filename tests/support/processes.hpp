@@ -10,6 +10,7 @@
 #include <csignal>
 #include <cstddef>
 #include <cstring>
+#include <deque>
 #include <exception>
 #include <functional>
 #include <string>
@@ -19,6 +20,7 @@
 #include "base/bytes.hpp"
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "tests/support/child_process.hpp"
 
 namespace gossamer::test {
 
@@ -86,10 +88,9 @@ inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
   void* memory = mmap(nullptr, sizeof(ForkedRanks), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) fail(Status::memory, "no shared memory for ", ranks, " processes");
   ForkedRanks& team = *new (memory) ForkedRanks(ranks);
-  std::fflush(nullptr);  // Under the thread sanitizer each child would write the buffers again.
+  std::deque<ChildProcess> children;
   for (int rank = 0; rank < ranks; ++rank) {
-    const pid_t child = fork();
-    if (child == 0) {
+    children.emplace_back([&] {
       team.pid[rank] = getpid();
       try {
         team.say(rank, Status::ok, body(rank, team));
@@ -98,9 +99,8 @@ inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
       } catch (const std::exception& error) {
         team.say(rank, Status::internal, error.what());
       }
-      _exit(0);
-    }
-    team.pid[rank] = child;
+    });
+    team.pid[rank] = children.back().pid();
   }
   std::vector<Outcome> outcomes(static_cast<std::size_t>(ranks));
   const Deadline deadline = Deadline::in(deadline_seconds);
@@ -108,11 +108,12 @@ inline std::vector<Outcome> run_processes(int ranks, double deadline_seconds,
     const bool over = deadline.expired();
     for (int rank = 0; rank < ranks; ++rank) {
       if (team.pid[rank] <= 0) continue;
-      if (over) kill(team.pid[rank], SIGKILL);
-      int status = 0;
-      if (waitpid(team.pid[rank], &status, over ? 0 : WNOHANG) != team.pid[rank]) continue;
+      ChildProcess& child = children[static_cast<std::size_t>(rank)];
+      if (over) child.kill();
+      const std::optional<int> code = child.poll();
+      if (!code) continue;
       const ForkedRanks::Said& said = team.said_[rank];
-      outcomes[static_cast<std::size_t>(rank)] = {!over, WIFSIGNALED(status) ? WTERMSIG(status) : 0, said.status,
+      outcomes[static_cast<std::size_t>(rank)] = {!over, std::max(-*code, 0), said.status,
                                                   said.whole ? said.text : "(said nothing)"};
       team.pid[rank] = 0;
       --left;

@@ -2,13 +2,12 @@
 
 #include <signal.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include <new>
 #include <string>
 #include <vector>
 
+#include "tests/support/processes.hpp"
 #include "tests/transport/transport_world.hpp"
 
 namespace gossamer::test {
@@ -34,37 +33,24 @@ class SharedMemoryBoard {
 
 namespace detail {
 
-[[noreturn]] inline void child_main(int rank, int size, SharedBoard& board, const RankMain& rank_main) {
-  int code = 0;
-  {
-    World world(rank, size, board);
-    try {
-      rank_main(world);
-    } catch (const std::exception& error) {
-      fail_rank(board, rank, error.what());
-      code = 1;
-    }
+/// Returns "ok" unless the rank has failed.
+inline std::string run_rank(int rank, int size, SharedBoard& board, const RankMain& rank_main) {
+  World world(rank, size, board);
+  try {
+    rank_main(world);
+    return "ok";
+  } catch (const std::exception& error) {
+    fail_rank(board, rank, error.what());
+    return "failed";
   }
-  std::fflush(nullptr);
-  ::_exit(code);
 }
 
-/// How the process `child` ended: "" if as expected. Kills the process if it is still running at the deadline.
-inline std::string verdict(pid_t child, const Deadline& deadline, int expected_signal) {
-  int status = 0;
-  while (::waitpid(child, &status, WNOHANG) == 0) {
-    if (deadline.expired()) {
-      ::kill(child, SIGKILL);
-      ::waitpid(child, &status, 0);
-      return "did not end in time";
-    }
-    ::usleep(2000);
-  }
-  if (WIFSIGNALED(status)) {
-    return WTERMSIG(status) == expected_signal ? "" : sentence("died of signal ", WTERMSIG(status));
-  }
+/// How a process ended: "" if as expected.
+inline std::string verdict(const Outcome& outcome, int expected_signal) {
+  if (!outcome.in_time) return "did not end in time";
+  if (outcome.signal != 0) return outcome.signal == expected_signal ? "" : sentence("died of signal ", outcome.signal);
   if (expected_signal != 0) return sentence("ended by itself instead of by signal ", expected_signal);
-  return WEXITSTATUS(status) == 0 ? "" : sentence("ended with code ", WEXITSTATUS(status));
+  return outcome.said == "ok" ? "" : outcome.said;
 }
 
 }  // namespace detail
@@ -73,18 +59,15 @@ inline std::string verdict(pid_t child, const Deadline& deadline, int expected_s
 /// Rank `doomed` (none by default) is expected to die of SIGKILL.
 inline void run_processes(int size, const RankMain& rank_main, int doomed = -1) {
   SharedMemoryBoard board;
-  std::vector<pid_t> children;
-  std::fflush(nullptr);
-  for (int rank = 0; rank < size; ++rank) {
-    const pid_t child = ::fork();
-    if (child == 0) detail::child_main(rank, size, *board, rank_main);
-    children.push_back(child);
-  }
-  const Deadline deadline = Deadline::in(2 * World::kPatienceSeconds);
+  const auto outcomes = run_processes(size, 2 * World::kPatienceSeconds, [&](int rank, ForkedRanks&) {
+    std::string said = detail::run_rank(rank, size, *board, rank_main);
+    std::fflush(nullptr);
+    return said;
+  });
   std::string failures;
   for (int rank = 0; rank < size; ++rank) {
     const auto index = static_cast<std::size_t>(rank);
-    const std::string verdict = detail::verdict(children[index], deadline, rank == doomed ? SIGKILL : 0);
+    const std::string verdict = detail::verdict(outcomes[index], rank == doomed ? SIGKILL : 0);
     if (!verdict.empty()) {
       failures += sentence("\n  rank ", rank, ' ', verdict, ": ", (*board).failure_texts[index].data());
     }

@@ -8,6 +8,7 @@
 
 #include "net/contact.hpp"
 #include "net/frame_stream.hpp"
+#include "tests/support/reserved_port.hpp"
 #include "tests/transport/transport_conformance.hpp"
 #include "tests/transport/transport_failures.hpp"
 #include "tests/transport/transport_processes.hpp"
@@ -233,19 +234,22 @@ TEST_CASE("tcp: strangers who say nothing take no more than so many connections"
 
 TEST_CASE("tcp listens on a port of the range that is asked for, or that the site has set for UCX") {
   const auto port = [](const Endpoint& endpoint) { return int{contact_of(endpoint).port}; };
-  const auto first = open_tcp("tcp:ports=28610-28612");
-  const auto second = open_tcp("tcp:ports=28610-28612");
-  CHECK(port(*first) >= 28610);
-  CHECK(port(*first) <= 28612);
+  const ReservedPort own(3);
+  const auto first = open_tcp(sentence("tcp:ports=", own.number(0), "-", own.number(2)));
+  const auto second = open_tcp(sentence("tcp:ports=", own.number(0), "-", own.number(2)));
+  CHECK(port(*first) >= own.number(0));
+  CHECK(port(*first) <= own.number(2));
   CHECK(port(*first) != port(*second));
   const std::string taken = sentence("tcp:ports=", port(*first));
   CHECK_THROWS_WITH_AS(open_tcp(taken), doctest::Contains("cannot listen"), Error);
-  setenv("UCX_TCP_PORT_RANGE", "28620-28629", 1);
+  const ReservedPort site(10);
+  setenv("UCX_TCP_PORT_RANGE", sentence(site.number(0), "-", site.number(9)).c_str(), 1);
   const auto third = open_tcp("tcp");
   setenv("UCX_TCP_PORT_RANGE", "many", 1);
   CHECK_THROWS_WITH_AS(open_tcp("tcp"), doctest::Contains("UCX_TCP_PORT_RANGE is 'many'"), Error);
   unsetenv("UCX_TCP_PORT_RANGE");
-  CHECK(port(*third) / 10 == 2862);
+  CHECK(port(*third) >= site.number(0));
+  CHECK(port(*third) <= site.number(9));
 }
 
 TEST_CASE("tcp: the description says if the kernel cuts a buffer") {

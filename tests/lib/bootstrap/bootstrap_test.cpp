@@ -23,7 +23,7 @@ Error error_of(Function function) {
 TEST_CASE("env bootstrap: every rank gets all blobs in rank order") {
   for (int size : {1, 2, 3, 8}) {
     CAPTURE(size);
-    const std::uint16_t port = free_port();
+    const ReservedPort port;
     const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks&) {
       set_ranks(rank, size, port, rank % 2 == 0 ? "127.0.0.1" : "localhost");
       return exchange_twice(*meet_within(kPatienceSeconds), 300'000);
@@ -33,7 +33,7 @@ TEST_CASE("env bootstrap: every rank gets all blobs in rank order") {
 }
 
 TEST_CASE("env bootstrap: ranks wait for a rank 0 that starts last") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 3, port);
     if (rank == 0) usleep(300'000);
@@ -43,7 +43,7 @@ TEST_CASE("env bootstrap: ranks wait for a rank 0 that starts last") {
 }
 
 TEST_CASE("env bootstrap: every rank names the ranks that do not arrive") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 4, port);
     return exchange_twice(*meet_within(2), 1);
@@ -53,7 +53,7 @@ TEST_CASE("env bootstrap: every rank names the ranks that do not arrive") {
 }
 
 TEST_CASE("env bootstrap: a rank that does not find rank 0 says at which address it tried") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(1, kHangSeconds, [&](int, ForkedRanks&) {
     set_ranks(1, 2, port);
     return exchange_twice(*meet_within(0.3), 1);
@@ -85,7 +85,7 @@ TEST_CASE("rank 0 takes the port of port= instead of MASTER_PORT") {
 }
 
 TEST_CASE("a rank that dies between exchanges is named on all ranks") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   auto outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     set_ranks(rank, 4, port);
     const std::unique_ptr<Bootstrap> bootstrap = meet_within(kPatienceSeconds);
@@ -100,7 +100,7 @@ TEST_CASE("a rank that dies between exchanges is named on all ranks") {
 }
 
 TEST_CASE("when rank 0 dies, all other ranks name it") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     set_ranks(rank, 3, port);
     const std::unique_ptr<Bootstrap> bootstrap = meet_within(kPatienceSeconds);
@@ -113,7 +113,7 @@ TEST_CASE("when rank 0 dies, all other ranks name it") {
 }
 
 TEST_CASE("a rank that stays away from an exchange is named on all ranks that wait") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     set_ranks(rank, 3, port);
     const std::unique_ptr<Bootstrap> bootstrap = meet_within(3);
@@ -128,7 +128,7 @@ TEST_CASE("a rank that stays away from an exchange is named on all ranks that wa
 }
 
 TEST_CASE("in a tree every rank names the ranks that do not arrive") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(
       12, kHangSeconds, [&](int rank, ForkedRanks&) { return exchange_twice(*meet_in_tree(rank, 14, port, 3), 1); });
   check_all(outcomes, Status::timeout, {"ranks 12, 13 of 14 did not arrive at 127.0.0.1:" + std::to_string(port)});
@@ -137,7 +137,7 @@ TEST_CASE("in a tree every rank names the ranks that do not arrive") {
 TEST_CASE("in a tree a rank that stays away from an exchange is named on all ranks, also on those below it") {
   constexpr int kRanks = 16;
   for (const Position position : {Position::inner, Position::leaf}) {
-    const std::uint16_t port = free_port();
+    const ReservedPort port;
     const auto outcomes = run_processes(kRanks, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
       const std::size_t before = sockets_of(getpid()).size();
       const std::unique_ptr<Bootstrap> bootstrap = meet_in_tree(rank, kRanks, port, 3);
@@ -154,7 +154,7 @@ TEST_CASE("in a tree a rank that stays away from an exchange is named on all ran
 }
 
 TEST_CASE("blobs of different sizes are refused on all ranks") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     set_ranks(rank, 3, port);
     meet_within(kPatienceSeconds)->allgather(blob_of(rank, rank == 2 ? 9 : 8));

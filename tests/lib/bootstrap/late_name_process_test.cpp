@@ -25,7 +25,7 @@ extern "C" int getaddrinfo(const char* node, const char* service, const addrinfo
 namespace gossamer::test::late_name_process_test {
 
 TEST_CASE("ranks wait for the name in MASTER_ADDR as they wait for rank 0") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) {
     lookups_until_known = 3 * rank;
     set_ranks(rank, 3, port, kLate);

@@ -20,7 +20,7 @@ void limit_files(rlim_t more, bool strictly) {
 }  // namespace
 
 TEST_CASE("rank 0 raises its soft limit of open files to what its connections need") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(12, kHangSeconds, [&](int rank, ForkedRanks&) {
     if (rank == 0) limit_files(6, false);
     set_ranks(rank, 12, port);
@@ -30,7 +30,7 @@ TEST_CASE("rank 0 raises its soft limit of open files to what its connections ne
 }
 
 TEST_CASE("where the limit cannot be raised, the sentence has ulimit -n and the number that is needed") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(1, kHangSeconds, [&](int rank, ForkedRanks&) {
     limit_files(6, true);
     set_ranks(rank, 12, port);

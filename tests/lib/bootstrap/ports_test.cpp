@@ -50,15 +50,12 @@ std::string serve(const Fd& listener, Stranger kind, const Gate& over) {
 }  // namespace
 
 TEST_CASE("two torchruns with neighbouring ports: each job meets, and touches neither store") {
-  Fd first = listen_on(0);
-  Fd second = listen_on(static_cast<std::uint16_t>(local_port(first) + 1));
-  while (!second.valid()) {  // the next port is taken
-    first = listen_on(0);
-    second = listen_on(static_cast<std::uint16_t>(local_port(first) + 1));
-  }
-  const std::uint16_t port = local_port(first);
+  const ReservedPort port(2);
+  const Fd first = listen_on(port);
+  const Fd second = listen_on(port.number(1));
+  REQUIRE((first.valid() && second.valid()));
   const auto outcomes = run_processes(4, kHangSeconds, [&](int process, ForkedRanks&) {
-    return meet_under_torchrun(process / 2, static_cast<std::uint16_t>(port + process % 2));
+    return meet_under_torchrun(process / 2, port.number(process % 2));
   });
   check_all(outcomes, Status::ok, {"ok"});
   CHECK(!accept_on(first).valid());
@@ -69,7 +66,8 @@ TEST_CASE("where rank 0 may choose its port, the others find it behind whatever 
   for (const Stranger kind : {Stranger::silent, Stranger::closes, Stranger::chats}) {
     CAPTURE(static_cast<int>(kind));
     const Fd taken = listen_on(0);
-    const std::vector<std::uint16_t> ports = {local_port(taken), free_port()};
+    const ReservedPort vacant;
+    const std::vector<std::uint16_t> ports = {local_port(taken), vacant};
     const Gate met;
     const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
       if (process == 2) return serve(taken, kind, met);
@@ -82,7 +80,9 @@ TEST_CASE("where rank 0 may choose its port, the others find it behind whatever 
 }
 
 TEST_CASE("where rank 0 may choose its port, a rank that finds only another job's is told of both jobs") {
-  const std::vector<std::uint16_t> ports = {free_port(), free_port()};
+  const ReservedPort first;
+  const ReservedPort second;
+  const std::vector<std::uint16_t> ports = {first, second};
   const Gate refused;
   const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
     if (process == 1) refused.pass();

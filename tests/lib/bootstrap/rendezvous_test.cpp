@@ -57,19 +57,12 @@ Fd accept_one(const Fd& listener) {
 /// The hello that a rank sends to rank 0, intercepted.
 Frame hello_of(int rank, int size) {
   const Fd listener = listen_on(0);
-  const pid_t child = fork();
-  if (child == 0) {
+  const ChildProcess child([&] {
     set_ranks(rank, size, local_port(listener));
-    try {
-      meet();
-    } catch (const Error&) {
-    }
-    _exit(0);
-  }
+    meet();
+  });
   FrameStream stream(accept_one(listener), kLargestFrame);
   const std::optional<Frame> hello = receive(stream);
-  kill(child, SIGKILL);
-  waitpid(child, nullptr, 0);
   if (!hello) fail(Status::internal, "a rank sent nothing");
   return *hello;
 }
@@ -97,7 +90,7 @@ void wait_until_turned_away(const Fd& socket) {
 }
 
 TEST_CASE("a rank with another WORLD_SIZE is refused at once, and the others name it when their timeout ends") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, rank == 2 ? 8 : 3, port);
     return meet(rank == 2 ? kPatienceSeconds : 5);
@@ -111,7 +104,7 @@ TEST_CASE("a rank with another WORLD_SIZE is refused at once, and the others nam
 }
 
 TEST_CASE("of two processes with one rank the second is refused at once; the others name it when their timeout ends") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) {
     set_ranks(std::min(process, 1), 3, port);
     return meet(5);
@@ -126,7 +119,7 @@ TEST_CASE("of two processes with one rank the second is refused at once; the oth
 }
 
 TEST_CASE("whatever strangers send to the port, the ranks of the job meet") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const Gate gate;
   const auto outcomes = run_processes(4, kHangSeconds, [&](int process, ForkedRanks&) {
     if (process < 3) {
@@ -171,7 +164,7 @@ void stop(pid_t process) {
 }
 
 TEST_CASE("a flood of connections does not push out a rank that has sent its hello") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     if (rank == 0) {
       set_ranks(0, 2, port);
@@ -196,7 +189,7 @@ TEST_CASE("a flood of connections does not push out a rank that has sent its hel
 }
 
 TEST_CASE("a rank whose connection ends before all ranks have met connects again") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 2, port);
     if (rank == 0) accept_one(listen_on(port));

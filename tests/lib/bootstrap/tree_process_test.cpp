@@ -47,16 +47,6 @@ void limit_files(rlim_t files) {
   if (setrlimit(RLIMIT_NOFILE, &limit) != 0) fail(Status::system, "no limit of ", files, " files");
 }
 
-/// A port that refuses connections as long as the socket lives.
-Fd bound_socket() {
-  Fd bound(socket(AF_INET, SOCK_STREAM, 0));
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  if (bind(bound.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) fail(Status::system, "no port");
-  return bound;
-}
-
 Fd reach(std::uint16_t port) {
   const Deadline deadline = Deadline::in(kHangSeconds);
   int error = 0;
@@ -120,7 +110,7 @@ constexpr const char* kSecret = "sixteen letters and more";
 TEST_CASE("trees of any size give every rank all blobs in rank order, with a secret and without, whoever starts last") {
   for (const int size : {2, 3, 4, 7, 16}) {
     CAPTURE(size);
-    const std::uint16_t port = free_port();
+    const ReservedPort port;
     const auto outcomes = run_processes(size, kHangSeconds, [&](int rank, ForkedRanks&) {
       secret_of(size % 2 == 0 ? kSecret : nullptr);
       if (rank == (size == 7 ? 0 : 1)) usleep(20'000);
@@ -136,7 +126,7 @@ TEST_CASE("trees of any size give every rank all blobs in rank order, with a sec
 TEST_CASE("a rank of a binary tree has three connections at most, and moves less than five times the result") {
   constexpr int kRanks = 16;
   constexpr std::size_t kBytes = 1000;
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(kRanks, kHangSeconds, [&](int rank, ForkedRanks& team) {
     const std::size_t before = sockets_of(getpid()).size();
     const std::uint64_t moved_before = bytes_moved();
@@ -157,7 +147,7 @@ TEST_CASE("1,201 ranks meet though rank 0 may have 512 files, and rank 0 moves l
   constexpr int kThreads = 80;
   constexpr int kRanks = 1 + 15 * kThreads;
   constexpr std::size_t kBytes = 40;
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto exchange = [&](int rank) {
     const Rendezvous usual{.rank = rank, .size = kRanks, .job = {7, "job 7"}, .address = "127.0.0.1", .ports = {port}};
     std::unique_ptr<Bootstrap> bootstrap = meet_at(usual);
@@ -198,7 +188,7 @@ TEST_CASE("when the root, an inner rank or a leaf dies between exchanges, all ot
   constexpr int kRanks = 16;
   for (const Position position : {Position::root, Position::inner, Position::leaf}) {
     CAPTURE(static_cast<int>(position));
-    const std::uint16_t port = free_port();
+    const ReservedPort port;
     auto outcomes = run_processes(kRanks, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
       const std::size_t before = sockets_of(getpid()).size();
       const std::unique_ptr<Bootstrap> bootstrap = meet_in_tree(rank, kRanks, port);
@@ -217,7 +207,7 @@ TEST_CASE("when the root, an inner rank or a leaf dies between exchanges, all ot
 }
 
 TEST_CASE("a leaf's blob of another size is refused on all ranks") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(12, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     const std::size_t before = sockets_of(getpid()).size();
     const std::unique_ptr<Bootstrap> bootstrap = meet_in_tree(rank, 12, port);
@@ -231,7 +221,7 @@ TEST_CASE("a rank with children, or the root, may be killed and started again wh
   constexpr int kRanks = 8;  // The last rank comes after the restart, which one more process makes.
   for (const bool kills_root : {false, true}) {
     CAPTURE(kills_root);
-    const std::uint16_t port = free_port();
+    const ReservedPort port;
     const Gate restarted;
     auto outcomes = run_processes(kRanks + 1, kHangSeconds, [&](int process, ForkedRanks& team) {
       int rank = process;
@@ -254,7 +244,7 @@ TEST_CASE("a rank with children, or the root, may be killed and started again wh
 }
 
 TEST_CASE("a rendezvous that is called off ends on all ranks of the tree") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const Gate called_off;
   const auto outcomes = run_processes(8, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     team.barrier();
@@ -273,7 +263,7 @@ TEST_CASE("a rendezvous that is called off ends on all ranks of the tree") {
 
 TEST_CASE("ranks that cannot reach their parent stay with the root") {
   constexpr int kRanks = 6;
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const Gate seated;
   const auto outcomes = run_processes(kRanks, kHangSeconds, [&](int rank, ForkedRanks&) -> std::string {
     secret_of(nullptr);
@@ -281,9 +271,9 @@ TEST_CASE("ranks that cannot reach their parent stay with the root") {
     chain.radix = 1;
     std::vector<std::byte> all;
     if (rank == 1) {  // This rank comes first, and its port is closed.
-      const Fd closed = bound_socket();
+      const ReservedPort closed;
       FrameStream root(reach(port), wire::kLargestFailure);
-      root.send(wire::hello, bytes_in(wire::Hello{wire::kVersion, 1, chain.job.id, kRanks, local_port(closed), 5, {}}));
+      root.send(wire::hello, bytes_in(wire::Hello{wire::kVersion, 1, chain.job.id, kRanks, closed, 5, {}}));
       root.send(wire::response, await(root, wire::challenge));
       for (int other = 2; other < kRanks; ++other) seated.open();
       await(root, wire::welcome);

@@ -25,7 +25,7 @@ std::string first_step_of(goss_comm* comm, float value) {
 }
 
 TEST_CASE("a process is in two groups at once, and in a third while another rank is still in the first") {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     set_ranks(rank, 2, port);
     CommHandle first = group_by_environment("");
@@ -45,7 +45,8 @@ TEST_CASE("runs that the rendezvous tells apart found a group each, and a rank o
     const char* differs;
     std::array<std::string, 2> values;
   };
-  const std::array<std::string, 2> ports = {std::to_string(free_port()), std::to_string(free_port())};
+  const ReservedPort two(2);
+  const std::array<std::string, 2> ports = {std::to_string(two.number(0)), std::to_string(two.number(1))};
   const std::pair<const char*, std::string> slurm = {"SLURM_JOB_ID", std::to_string(random_token())};
   const std::vector<Case> cases = {
       {{"RANK", "WORLD_SIZE"}, {}, "GOSSAMER_PORT", ports},
@@ -55,13 +56,13 @@ TEST_CASE("runs that the rendezvous tells apart found a group each, and a rank o
       {{"OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE"}, {slurm}, "PMIX_NAMESPACE", {"a", "b"}}};
   for (const Case& each : cases) {
     INFO(each.differs);
-    const std::string port = std::to_string(free_port());
+    const ReservedPort port;
     // Processes 0 and 1 are the first run, 2 and 3 the second, and 4 is rank 1 of the second again.
     const auto outcomes = run_processes(5, kHangSeconds, [&](int process, ForkedRanks& team) {
       Variables variables = {{each.numbering[0], process == 4 ? "1" : std::to_string(process % 2)},
                              {each.numbering[1], "2"},
                              {"MASTER_ADDR", "127.0.0.1"},
-                             {"MASTER_PORT", port},
+                             {"MASTER_PORT", std::to_string(port)},
                              {each.differs, each.values[process < 2 ? 0 : 1]}};
       variables.insert(variables.end(), each.common.begin(), each.common.end());
       set_variables(variables);

@@ -30,7 +30,7 @@ struct Launch {
 /// of the first job starts when that of the other job has ended.
 std::vector<Outcome> meet_beside(const std::function<std::string(int, std::uint16_t)>& ours,
                                  const std::function<std::string(std::uint16_t)>& other) {
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const Gate gate;
   return run_processes(3, kHangSeconds, [&](int process, ForkedRanks&) {
     if (process == 1) gate.pass();
@@ -121,7 +121,7 @@ TEST_CASE("jobs of different users are different, unless the users have named th
                               return meet_as("", 1, port);
                             }),
                 {"of user 0 ", "of user 65534 "});
-  const std::uint16_t port = free_port();
+  const ReservedPort port;
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     if (rank == 1) become_nobody();
     return meet_as("melt", rank, port);
@@ -144,7 +144,7 @@ TEST_CASE("ranks of one job meet although some variables of their launchers diff
   };
   for (const Case& expected : cases) {
     CAPTURE(expected.first.front().first);
-    const std::uint16_t port = free_port();
+    const ReservedPort port;
     const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
       Launch{.job = rank == 0 ? expected.first : expected.second}.set(rank, port);
       return meet();

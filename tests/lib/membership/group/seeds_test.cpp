@@ -15,6 +15,7 @@
 #include "lib/membership/group/background_task.hpp"
 #include "net/tls.hpp"
 #include "tests/support/library_cases.hpp"
+#include "tests/support/reserved_port.hpp"
 
 namespace gossamer::group::seeds_test {
 namespace {
@@ -92,10 +93,10 @@ TEST_CASE("members write all their addresses, through a symbolic link") {
 }
 
 TEST_CASE("members leave the port of the rendezvous to rank 0") {
-  const std::uint16_t port = local_port(listen_on(0));
-  const Seeds seeds(sentence("127.0.0.1:", port), 1, 0, port);
+  const test::ReservedPort port(Seeds::kPorts);
+  const Seeds seeds(sentence("127.0.0.1:", port.number()), 1, 0, port);
   CHECK(local_port(seeds.listen()) != port);
-  for (const auto& place : seeds.addresses()) CHECK(place.front().text() != sentence("127.0.0.1:", port));
+  for (const auto& place : seeds.addresses()) CHECK(place.front().text() != sentence("127.0.0.1:", port.number()));
 }
 
 TEST_CASE("an errand that is held up holds up nobody, and only the last of those that wait for it runs") {
@@ -133,8 +134,8 @@ TEST_CASE("members rewrite a file of their own, and only read a list that the us
 }
 
 TEST_CASE("members listen on the port that the user's list names") {
-  const std::uint16_t port = local_port(listen_on(0));
-  CHECK(local_port(Seeds(File(sentence("127.0.0.1:", port, "\n")).path, 1).listen()) == port);
+  const test::ReservedPort port(Seeds::kPorts);
+  CHECK(local_port(Seeds(File(sentence("127.0.0.1:", port.number(), "\n")).path, 1).listen()) == port);
 }
 
 TEST_CASE("a search says that a file is missing, or that a name has no address") {

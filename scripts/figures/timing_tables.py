@@ -215,7 +215,7 @@ def ddp() -> Rows:
 
 def backend() -> Rows:
     yield ["ms", "Gloo", "Gossamer", "speed-up"]
-    ranks = ROOT / "tests/install/run_env.sh", 2, 29701, "env", "GLOO_SOCKET_IFNAME=lo"
+    ranks = ROOT / "tests/support/launch.py", 2, "env", "GLOO_SOCKET_IFNAME=lo"
     for line in output(*ranks, sys.executable, "-B", PROGRAMS / "backend_steps.py").splitlines():
         name, *seconds = line.split("\t")
         own, theirs, ratio = race_cells(seconds[::-1])

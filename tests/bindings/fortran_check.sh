@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # fortran_check.sh LIBRARY: the Fortran modules with gfortran under both MPIs and without; with an older gfortran, whose
 # descriptors of arrays differ; with flang, which can read no module of an installed MPI, by MPICH's mpif.h; and the
-# example. In C what gossamer_mpi.h refuses.
+# example. In C what gossamer_mpi.h refuses. MASTER_PORT names a reserved port.
 set -euo pipefail
 library=$(realpath "$1")
+port=$MASTER_PORT
+unset MASTER_PORT
 sources=$(cd "$(dirname "$0")/../.." && pwd)
 modules=$sources/bindings/fortran
 work=$(mktemp -d)
@@ -65,7 +67,7 @@ for mpi in openmpi mpich; do
   try "$mpi, mistakes in C" "${run[@]}" -n 2 "$mpi-mistakes/program"
 done
 
-export MASTER_ADDR=127.0.0.1 MASTER_PORT=29795 WORLD_SIZE=1 RANK=0
+export MASTER_ADDR=127.0.0.1 MASTER_PORT=$port WORLD_SIZE=1 RANK=0
 for compiler in gfortran gfortran-11 flang-22; do
   mkdir "$compiler"
   (cd "$compiler" && "$compiler" -O2 -c "$modules/gossamer.f90")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # fortran_flags_check.sh LIBRARY: the Fortran modules under the flags of simulation codes, compiled by hand together
-# with the program; and beside the program's own MPI.
+# with the program; and beside the program's own MPI. MASTER_PORT names a reserved port.
 set -euo pipefail
 library=$(dirname "$(realpath "$1")")
 here=$(cd "$(dirname "$0")" && pwd)
@@ -22,9 +22,9 @@ without_mpi() {
   for test in lists average types; do
     try "$@" -w "$here/fortran_$test.f90" gossamer.o "${link[@]}" -o "$test"
   done
-  MASTER_PORT=29794 try mpirun.mpich -n 3 ./lists
-  MASTER_PORT=29794 try mpirun.mpich -n 3 ./average
-  MASTER_ADDR=127.0.0.1 MASTER_PORT=29794 WORLD_SIZE=1 RANK=0 try ./types
+  try mpirun.mpich -n 3 ./lists
+  try mpirun.mpich -n 3 ./average
+  MASTER_ADDR=127.0.0.1 WORLD_SIZE=1 RANK=0 try ./types
 }
 
 # with_mpi MPI FLAG…
@@ -60,7 +60,7 @@ with_mpi mpich -DSESSION -DGOSSAMER_MPIF_H
 begin "the modules are Fortran 2018, and serve a program in Fortran 2008"
 try mpifort.openmpi -std=f2018 -pedantic -Wall -Wextra -Werror -c "$modules/gossamer.f90" "$modules/gossamer_mpi.F90"
 try mpifort.openmpi -std=f2008 "$here/fortran_lists.f90" gossamer.o "${link[@]}"
-MASTER_PORT=29794 try mpirun.mpich -n 3 ./a.out
+try mpirun.mpich -n 3 ./a.out
 
 begin "flags that change the kinds of C are refused"
 for flag in -freal-4-real-8 -freal-8-real-16 -finteger-4-integer-8; do

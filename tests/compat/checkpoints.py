@@ -6,12 +6,9 @@
 An archive also has the weights that its version has reached after it has resumed from each checkpoint."""
 
 import argparse
-import os
-import socket
 import sys
 import tarfile
 import tempfile
-import traceback
 import warnings
 from pathlib import Path
 from typing import NamedTuple
@@ -22,6 +19,9 @@ import torch.distributed.checkpoint as dcp
 from torch import nn
 
 import gossamer.torch
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+import launch
 
 RANKS = 2
 SAVED_AT, END = 5, 11
@@ -162,21 +162,14 @@ def check(folder):
 
 def on_ranks(work, folders):
     """Returns whether work(folder) has succeeded for all folders, on all ranks."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    for rank in range(RANKS):
-        if os.fork() == 0:
-            try:
-                os.environ.update(RANK=str(rank), WORLD_SIZE=str(RANKS), MASTER_ADDR="127.0.0.1", MASTER_PORT=str(port))
-                dist.init_process_group("gloo")
-                for folder in folders:
-                    work(folder)
-                dist.barrier()
-            except BaseException:
-                traceback.print_exc()
-                os._exit(1)
-            os._exit(0)
-    return not any([os.wait()[1] for _ in range(RANKS)])
+
+    def run(_):
+        dist.init_process_group("gloo")
+        for folder in folders:
+            work(folder)
+        dist.barrier()
+
+    return launch.run_forks(RANKS, run)
 
 
 def main(scratch):

@@ -8,12 +8,13 @@ import array
 import hashlib
 import itertools
 import json
-import os
 import pathlib
 import random
-import socket
 import subprocess
 import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+import launch
 
 RANKS, ROWS, COLUMNS = 3, 67, 83
 #: The last bits of sums over many values depend on the length of the processor's vectors, also within x86-64.
@@ -51,18 +52,9 @@ def rank_main():
 
 
 def job(machines):
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        place = {"MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(server.getsockname()[1]), "WORLD_SIZE": str(RANKS)}
-    place["PYTHONPATH"] = str(pathlib.Path(__file__).parents[2] / "bindings/python")
-    ranks = [
-        subprocess.Popen(
-            [python, "-B", __file__],
-            env={**os.environ, **place, "RANK": str(rank), "GOSSAMER_LIBRARY": library},
-            stdout=subprocess.PIPE,
-        )
-        for rank, (python, library) in enumerate(machines)
-    ]
-    return [json.loads(each.communicate(timeout=900)[0]) for each in ranks]
+    package = {"PYTHONPATH": str(pathlib.Path(__file__).parents[2] / "bindings/python")}
+    commands = [["env", f"GOSSAMER_LIBRARY={library}", python, "-B", __file__] for python, library in machines]
+    return [json.loads(each.stdout) for each in launch.run(commands, 900, package, stdout=subprocess.PIPE)]
 
 
 def main(library, other_python, other_library):

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import argparse
 import math
-import os
-import socket
+import sys
 from pathlib import Path
 
 import numpy
@@ -18,6 +17,9 @@ from torch import nn
 from torch.nn import functional
 
 import gossamer.torch
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+import launch
 
 RANKS = 4
 CHARACTERS = 96
@@ -75,7 +77,6 @@ def optimiser_of(model: Model, options: argparse.Namespace) -> torch.optim.Optim
 
 
 def train(rank: int, pieces: torch.Tensor, options: argparse.Namespace) -> None:
-    os.environ["RANK"] = str(rank)
     torch.manual_seed(options.seed)
     model = Model()
     optimiser = optimiser_of(model, options)
@@ -119,12 +120,11 @@ def main() -> None:
     parser.add_argument("--half", choices=["tuning", "test"], default="tuning", help="of the held-out text")
     parser.add_argument("--text", type=Path, default=Path("/usr/lib/python3.11"), help="a folder with Python files")
     options = parser.parse_args()
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        os.environ.update(WORLD_SIZE=str(RANKS), MASTER_ADDR="127.0.0.1", MASTER_PORT=str(free.getsockname()[1]))
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)
     optimiser_of(Model(), options)  # imports for seconds, which the ranks then need not
-    torch.multiprocessing.start_processes(train, (pieces_of(options.text), options), RANKS, start_method="fork")
+    if not launch.run_forks(RANKS, train, pieces_of(options.text), options):
+        sys.exit("a rank has failed")
 
 
 if __name__ == "__main__":

@@ -5,9 +5,9 @@ A sleep gives each step its length. Prints the seconds, the error, and each rank
 
 from __future__ import annotations
 
-import os
-import socket
+import sys
 import time
+from pathlib import Path
 
 import numpy
 import torch
@@ -15,13 +15,15 @@ from ranks.small_tasks import LikeData
 
 import gossamer.torch
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+import launch
+
 SPEEDS = 1, 1, 1 / 2, 1 / 5
 STEP_SECONDS = 0.02  # of the fastest ranks
 EVERY = 30
 
 
 def train(rank: int, config: str, steps: int) -> None:
-    os.environ["RANK"] = str(rank)
     torch.manual_seed(1)
     task = LikeData(1)
     task.steps = steps
@@ -55,10 +57,8 @@ def main() -> None:
     torch.set_num_threads(1)
     torch.optim.Adam([torch.zeros(1)])  # imports for seconds, which the ranks then need not
     for config, steps in ("", 720), (f"period={EVERY * STEP_SECONDS:g}", 1620):
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = str(free.getsockname()[1])
-        os.environ.update(WORLD_SIZE=str(len(SPEEDS)), MASTER_ADDR="127.0.0.1", MASTER_PORT=port)
-        torch.multiprocessing.start_processes(train, (config, steps), len(SPEEDS), start_method="fork")
+        if not launch.run_forks(len(SPEEDS), train, config, steps):
+            sys.exit("a rank has failed")
 
 
 if __name__ == "__main__":

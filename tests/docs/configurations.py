@@ -2,44 +2,27 @@
 
 import re
 import sys
-import threading
+from pathlib import Path
 
 import gossamer
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+from rank_threads import run_on_threads
+
 SIZES = (4, 2, 8, 6, 3, 12, 16, 9, 32)
-
-
-class Rank(threading.Thread):
-    def __init__(self, rank: int, size: int, config: str, blobs: list, meeting: threading.Barrier) -> None:
-        super().__init__()
-        self.place = (rank, size, self.allgather)
-        self.config = config
-        self.blobs = blobs
-        self.meeting = meeting
-        self.error = None
-        self.start()
-
-    def allgather(self, blob: bytes) -> list:
-        self.blobs[self.place[0]] = blob
-        self.meeting.wait()
-        everybody = list(self.blobs)
-        self.meeting.wait()
-        return everybody
-
-    def run(self) -> None:
-        try:
-            with gossamer.Comm(self.config, self.place) as comm:
-                comm.tensor("layer1", shape=(128, 128), dtype="float32")
-        except gossamer.Error as error:
-            self.error = error
+HANG_SECONDS = 120
 
 
 def error_of(config: str, size: int) -> object:
-    blobs, meeting = [b""] * size, threading.Barrier(size, timeout=30)
-    ranks = [Rank(rank, size, config, blobs, meeting) for rank in range(size)]
-    for rank in ranks:
-        rank.join()
-    return next((rank.error for rank in ranks if rank.error), None)
+    def run(group: tuple) -> object:
+        try:
+            with gossamer.Comm(config, group) as comm:
+                comm.tensor("layer1", shape=(128, 128), dtype="float32")
+        except gossamer.Error as error:
+            return error
+        return None
+
+    return next(filter(None, run_on_threads(size, run, HANG_SECONDS)), None)
 
 
 failed = False

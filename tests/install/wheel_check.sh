@@ -14,13 +14,7 @@ env/bin/python -m zipfile -e "$wheel" unpacked
 diff -r "$root/licenses" unpacked/*.dist-info/licenses/licenses
 
 # on_two_ranks COMMAND…
-on_two_ranks() {
-  export WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 MASTER_PORT=29790
-  RANK=1 timeout 100 "$@" &
-  RANK=0 timeout 100 "$@"
-  wait $!
-  unset WORLD_SIZE MASTER_ADDR MASTER_PORT
-}
+on_two_ranks() { "$root/tests/support/launch.py" 2 timeout 100 "$@"; }
 
 # sum_over TRANSPORT: two ranks make a sum, and `auto` has chosen this transport.
 sum_over() {

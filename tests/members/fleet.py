@@ -6,15 +6,16 @@ import contextlib
 import itertools
 import os
 import signal
-import socket
 import subprocess
 import sys
-import threading
 import time
 import uuid
 from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+import launch
 
 NETLAB = Path(__file__).resolve().parents[2] / "scripts/labs/netlab.sh"
 WORKER = os.environ.get("MEMBERS_WORKER", str(NETLAB.parents[2] / "build/release/tests/members_worker"))
@@ -40,25 +41,20 @@ class Ended(NamedTuple):
     fate: str
 
 
-class Process:
+class Process(launch.WatchedProcess):
     def __init__(self, command, environment, host=None):
         self.host = host
         self.begun, self.ended, self.words = [], [], []
-        output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        self.popen = subprocess.Popen(command, env=environment, start_new_session=True, **output)
-        self._reader = threading.Thread(target=self._read, daemon=True)
-        self._reader.start()
+        super().__init__(command, environment, HANG_SECONDS, stderr=subprocess.STDOUT, start_new_session=True)
 
-    def _read(self):
-        with self.popen.stdout as lines:
-            for line in lines:
-                when, kind, *rest = line.split() if " " in line.strip() else ("", "")
-                if kind == "begin":
-                    self.begun.append(Begun(float(when), *map(int, rest)))
-                elif kind == "end":
-                    self.ended.append(Ended(float(when), *map(int, rest[:-1]), rest[-1]))
-                else:
-                    self.words.append(line)
+    def hear(self, line):
+        when, kind, *rest = line.split() if " " in line.strip() else ("", "")
+        if kind == "begin":
+            self.begun.append(Begun(float(when), *map(int, rest)))
+        elif kind == "end":
+            self.ended.append(Ended(float(when), *map(int, rest[:-1]), rest[-1]))
+        else:
+            self.words.append(line)
 
     @property
     def said(self):
@@ -84,21 +80,10 @@ class Process:
         self.send(signal.SIGKILL)
         self.wait()
 
-    def wait(self):
-        code = self.popen.wait(HANG_SECONDS)
-        self._reader.join(HANG_SECONDS)
-        return code
-
     def end_all(self):
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.popen.pid, signal.SIGKILL)
         self.wait()
-
-
-def free_port():
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]
 
 
 class Lab:
@@ -164,17 +149,17 @@ class Lab:
         self.set_firewalls(dict.fromkeys(range(self.hosts)))
 
 
-class Fleet:
+class Fleet(launch.Job):
     """One job."""
 
     def __init__(self, config="", lab=None, **arguments):
+        super().__init__(size=0)
         self.lab = lab
         self.processes = []
         self.arguments = arguments
         meet = ",".join(map(lab.address, range(lab.hosts))) if lab else "127.0.0.1"
         self.defaults = {"job": uuid.uuid4().hex, "meet": meet, "patience": "2", "timeout": "60"}
         self.config = config
-        self.port = free_port()
         self.founders = 0
 
     def __enter__(self):
@@ -183,6 +168,7 @@ class Fleet:
     def __exit__(self, kind, *_):
         for process in self.processes:
             process.end_all()
+        self.close()
         if kind is None:
             self.check_laws()
         else:
@@ -196,9 +182,7 @@ class Fleet:
         command = [*wrapper, WORKER, *(f"{key}={value}" for key, value in arguments.items())]
         if self.lab:
             command = [*self.lab.netlab, "on", str(host), "--", *command]
-        variables = {**os.environ, "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(self.port), **dict(environment)}
-        if rank is not None:
-            variables.update(RANK=str(rank), WORLD_SIZE=str(self.founders))
+        variables = {**self.variables(rank, self.founders), **dict(environment)}
         self.processes.append(Process(command, variables, host if self.lab else None))
         return self.processes[-1]
 

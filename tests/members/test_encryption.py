@@ -9,8 +9,9 @@ import subprocess
 import threading
 import unittest
 
-from fleet import HANG_SECONDS, Fleet, free_port
+from fleet import HANG_SECONDS, Fleet
 from proxy import Proxy
+from reserved_port import ReservedPort
 
 SECRET = "a text of more than sixteen letters"
 TCP = "transport=tcp node=off"
@@ -132,7 +133,8 @@ class Meddling(unittest.TestCase):
             self.assertNotIn("entered in", members[0].said)
 
     def test_a_newcomer_that_is_relayed_to_another_job_with_the_same_secret_stays_out(self):
-        member_port, other = free_port(), free_port()
+        ports = ReservedPort(16)  # Each job looks at eight ports.
+        member_port, other = ports.number, ports.number + 8
         with watched(f"meet=127.0.0.1:{member_port} log=info", size=1) as (proxy, fleet, members):
             proxy.route = lambda port: member_port if port == other else port
             config = f"job=another meet=127.0.0.1:{other} timeout=2"

@@ -7,7 +7,8 @@ import unittest
 import uuid
 from pathlib import Path
 
-from fleet import HANG_SECONDS, WORKER, Fleet, Process, free_port
+from fleet import HANG_SECONDS, WORKER, Fleet, Process
+from launch import Job
 
 # Rank 1 is killed when it has said that step 5 has ended, long before the last one.
 VICTIM = """
@@ -31,7 +32,8 @@ class Launchers(unittest.TestCase):
         self.survives("mpirun.openmpi", "--oversubscribe", "--enable-recovery", "-n", "3")
 
     def test_mpich(self):
-        os.environ.update(MASTER_ADDR="127.0.0.1", MASTER_PORT=str(free_port()))
+        job = Job(3)
+        os.environ.update(job.variables())
         self.addCleanup(lambda: [os.environ.pop(name) for name in ("MASTER_ADDR", "MASTER_PORT")])
         self.survives("mpirun.mpich", "-n", "3", "sh", "-c", '"$@"; exit 0', "sh")
 

@@ -11,7 +11,6 @@ import multiprocessing
 import os
 import random
 import signal
-import socket
 import sys
 import traceback
 from typing import NamedTuple
@@ -41,21 +40,11 @@ class Trial(NamedTuple):
     k: int = 0  # 0 refuses nothing, and a negative k all requests from number -k on
 
 
-def quiet_port() -> int:
-    """Returns a port that no connection of another trial takes by chance, since the system hands out higher ones."""
-    for port in range(10000 + os.getpid() % 1000 * 10, 20000):
-        with socket.socket() as listener, contextlib.suppress(OSError):
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            listener.bind(("", port))
-            return port
-    raise OSError("no port from 10000 to 19999 is free")
-
-
 class Group:
     def __init__(self, processes: Fleet, trial: Trial) -> None:
         self.fleet, self.trial = processes, trial
         self.refusal = {"refuse": trial.resource, "k": trial.k}
-        self.fleet.founders, self.fleet.port = MEMBERS, quiet_port()
+        self.fleet.founders = MEMBERS
         rank = {"proposer": 0, "voter": 1, "sleeper": 1}.get(trial.role)
         self.members = [self.fleet.start(i, **(self.refusal if i == rank else {})) for i in range(MEMBERS)]
         self.founders = list(self.members)

@@ -9,7 +9,8 @@ import unittest
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "members"))
-from fleet import HANG_SECONDS, Fleet, free_port
+from fleet import HANG_SECONDS, Fleet
+from launch import Job, start
 
 GOSSAMER = os.environ.get("GOSSAMER_COMMAND", str(Path(__file__).resolve().parents[2] / "build/release/tools/gossamer"))
 PERF = [GOSSAMER, "perf", "--transport", "tcp", "--end", "64", "-n", "1"]
@@ -29,8 +30,8 @@ class Policies(unittest.TestCase):
         return str(path)
 
     def start(self, command: list[str], **environment: str) -> subprocess.Popen[str]:
-        whole = {**os.environ, **SECRET, "GOSSAMER_TIMEOUT": "2", **environment}
-        process = subprocess.Popen(command, env=whole, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        whole = {**SECRET, "GOSSAMER_TIMEOUT": "2", **environment}
+        process = start(command, whole, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         self.addCleanup(process.kill)
         return process
 
@@ -49,9 +50,10 @@ class Policies(unittest.TestCase):
             ((OLD_TLS, USUAL), ("(no protocols available|unsupported protocol)", "alert")),
             ((USUAL, OLD_TLS), ("(alert|unexpected message)", "no protocols available")),
         ):
-            meeting = {"WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(free_port())}
+            job = Job(2)
+            self.addCleanup(job.close)
             for rank, (line, reason) in enumerate(zip(policies, reasons)):
-                jobs.append((self.start(PERF, RANK=str(rank), OPENSSL_CONF=self.policy(line), **meeting), reason))
+                jobs.append((self.start(PERF, OPENSSL_CONF=self.policy(line), **job.variables(rank)), reason))
         for process, reason in jobs:
             self.assert_fails(process, reason)
 

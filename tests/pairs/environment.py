@@ -18,3 +18,4 @@ os.environ.update(
     OMP_NUM_THREADS="1",
 )
 sys.path.insert(0, str(SOURCES / "bindings/python"))
+sys.path.insert(0, str(SOURCES / "tests/support"))

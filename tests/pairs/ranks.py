@@ -2,12 +2,13 @@
 
 import multiprocessing
 import os
-import queue
 import signal
-import threading
 import time
+import traceback
 
+import launch
 import machine
+from rank_threads import run_on_threads
 
 _FROZEN_SECONDS = 0.4
 
@@ -16,9 +17,9 @@ class Died(str):
     """Stands for the result of a rank whose process has ended early."""
 
 
-def _members(size, make_queue):
-    """For each rank the `group` of a communicator."""
-    queues = [[make_queue() for _ in range(size)] for _ in range(size)]
+def _members(size):
+    """For each rank that is a process the `group` of a communicator."""
+    queues = [[multiprocessing.SimpleQueue() for _ in range(size)] for _ in range(size)]
 
     def member(rank):
         def allgather(mine):
@@ -33,47 +34,48 @@ def _members(size, make_queue):
 
 def as_threads(size, body):
     """Returns body(group) of all ranks."""
-    results = [Died("an exception")] * size
 
     def run(group):
-        results[group[0]] = body(group)
+        try:
+            return body(group)
+        except Exception:
+            traceback.print_exc()
+            return Died("an exception")
 
-    threads = [threading.Thread(target=run, args=[group]) for group in _members(size, queue.SimpleQueue)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    return results
+    return run_on_threads(size, run, hang_seconds=None)  # workers.py ends a job that hangs.
 
 
 class _Child:
     def __init__(self, function):
         self._result, sender = multiprocessing.Pipe(duplex=False)
-        self._pid = os.fork()
-        if self._pid == 0:
+
+        def main():
             try:
                 machine.end_with_parent()
                 sender.send(function())
             finally:
                 os._exit(0)
+
+        self._process = launch.fork(main)
         sender.close()
 
     def result(self):
         while not self._result.poll(0.05):
-            if os.waitid(os.P_PID, self._pid, os.WSTOPPED | os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            if os.waitid(os.P_PID, self._process.pid, os.WSTOPPED | os.WEXITED | os.WNOHANG | os.WNOWAIT):
                 time.sleep(_FROZEN_SECONDS)
-                os.kill(self._pid, signal.SIGCONT)
+                os.kill(self._process.pid, signal.SIGCONT)
         with self._result:
             try:
                 result = self._result.recv()
             except EOFError:
                 result = None
-        code = os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
+        self._process.join()
+        code = self._process.exitcode
         return Died(signal.Signals(-code).name) if code < 0 else result or Died("an exception")
 
 
 def as_processes(size, body):
-    children = [_Child(lambda: body(group)) for group in _members(size, multiprocessing.SimpleQueue)]
+    children = [_Child(lambda: body(group)) for group in _members(size)]
     return [child.result() for child in reversed(children)][::-1]  # The last rank may have to be woken.
 
 

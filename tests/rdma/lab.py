@@ -4,18 +4,20 @@ import itertools
 import os
 import re
 import subprocess
+import sys
 import threading
 import time
 import unittest
 from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+import launch
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("GOSSAMER_BUILD", ROOT / "build/release"))
 GOSSAMER = str(BUILD / "tools/gossamer")
 HANG_SECONDS = 240
 MIB = 1 << 20
-
-_ports = itertools.count(21000)
 
 
 def lab(*words):
@@ -49,32 +51,24 @@ class Traffic:
         return {name: count - self._before[port][name] for name, count in self._read()[port].items()}
 
 
-class Rank:
+class Rank(launch.WatchedProcess):
     def __init__(self, command, environment):
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        self.process = subprocess.Popen(command, env={**os.environ, **environment}, **pipes)
         self.text = ""
         self.has_started = threading.Event()
-        self._reader = threading.Thread(target=self._read, daemon=True)
-        self._reader.start()
+        super().__init__(command, environment, HANG_SECONDS, stdin=subprocess.PIPE, stderr=subprocess.STDOUT)
 
-    def _read(self):
-        for line in self.process.stdout:
-            self.text += line
-            if line == "ready\n":
-                self.has_started.set()
+    def hear(self, line):
+        self.text += line
+        if line == "ready\n":
+            self.has_started.set()
+
+    def read(self):
+        super().read()
         self.has_started.set()
 
-    def wait(self):
-        code = self.process.wait(HANG_SECONDS)
-        self._reader.join(HANG_SECONDS)
-        return code
-
     def end(self):
-        self.process.kill()
-        self.wait()
-        self.process.stdin.close()
-        self.process.stdout.close()
+        super().end()
+        self.popen.stdin.close()
 
     def port(self):
         return re.search(r"devices (rxe\S*)", self.text).group(1)
@@ -130,12 +124,13 @@ class LabTest(unittest.TestCase):
 
     def start(self, hosts, command, **environment):
         """A rank on each of these hosts. In the command and the environment, {host} is the rank's host."""
-        meeting = {"WORLD_SIZE": str(len(hosts)), "MASTER_ADDR": f"h{hosts[0]}", "MASTER_PORT": str(next(_ports))}
+        job = launch.Job(len(hosts), f"h{hosts[0]}")
+        self.addCleanup(job.close)
         self.ranks = []
         for number, host in enumerate(hosts):
             own = {name: value.format(host=host) for name, value in environment.items()}
             words = [word.format(host=host) for word in command]
-            self.ranks.append(Rank(["lab", "on", str(host), "--", *words], {**meeting, "RANK": str(number), **own}))
+            self.ranks.append(Rank(["lab", "on", str(host), "--", *words], {**job.variables(number), **own}))
             self.addCleanup(self.ranks[-1].end)
         return self.ranks
 
@@ -149,7 +144,7 @@ class LabTest(unittest.TestCase):
     def codes(self):
         """Lets the workers end, and waits for them."""
         for rank in self.ranks:
-            rank.process.stdin.close()
+            rank.popen.stdin.close()
         try:
             return [rank.wait() for rank in self.ranks]
         except subprocess.TimeoutExpired:

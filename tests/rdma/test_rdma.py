@@ -29,9 +29,9 @@ def conformance(*arguments):
 
 def kill_within_a_message(rank):
     """A rank that is merely killed is seldom in the middle of a message."""
-    rank.process.send_signal(signal.SIGSTOP)
+    rank.popen.send_signal(signal.SIGSTOP)
     time.sleep(2)
-    rank.process.kill()
+    rank.popen.kill()
 
 
 class Essentials(LabTest):
@@ -104,7 +104,7 @@ class Conformance(LabTest):
 
     def test_the_suite_of_all_transports(self):
         traffic = Traffic()
-        self.start([1], conformance("--test-case=conformance*"))[0].process.wait()  # each case has its own deadline
+        self.start([1], conformance("--test-case=conformance*"))[0].popen.wait()  # each case has its own deadline
         self.assert_codes([0])
         self.assertGreater(traffic.of(1)["packets"], 30 * MIB / 4200)
 
@@ -305,7 +305,7 @@ class Rails(LabTest):
         traffic, deadline = Traffic(), time.monotonic() + HANG_SECONDS
         while traffic.of(2, rail=2)["roce_bytes"] < MIB:
             self.assertLess(time.monotonic(), deadline, self.said())
-            self.assertEqual([rank.process.poll() for rank in ranks], [None] * 3, self.said())
+            self.assertEqual([rank.popen.poll() for rank in ranks], [None] * 3, self.said())
             time.sleep(1)
 
     def test_a_dead_rail_is_left_out(self):
@@ -437,9 +437,9 @@ class Stalls(LabTest):
     def test_a_rank_may_stop_for_longer_than_ucx_would_wait(self):
         ranks = self.start([1, 2], worker("loop", MIB, "timeout==300"))
         self.await_first_call()
-        ranks[1].process.send_signal(signal.SIGSTOP)
+        ranks[1].popen.send_signal(signal.SIGSTOP)
         time.sleep(60)  # UCX's own keepalive gives up after 50 s
-        ranks[1].process.send_signal(signal.SIGCONT)
+        ranks[1].popen.send_signal(signal.SIGCONT)
         self.assert_codes([0, 0])
 
     def test_a_rank_that_stops_is_named_after_the_timeout(self):
@@ -447,9 +447,9 @@ class Stalls(LabTest):
             with self.subTest(hosts=hosts):
                 ranks = self.start(hosts, worker("broadcast", 4 * MIB, "timeout==20"))
                 self.await_first_call()
-                ranks[1].process.send_signal(signal.SIGSTOP)
+                ranks[1].popen.send_signal(signal.SIGSTOP)
                 ranks[0].wait(), ranks[2].wait()
-                ranks[1].process.kill()
+                ranks[1].popen.kill()
                 self.assert_codes([1, -signal.SIGKILL, 1])
                 self.assert_says(ranks[0], TIMEOUT + ".*rank 1 did not answer")
 
@@ -470,9 +470,9 @@ class Stalls(LabTest):
     def test_the_members_go_on_without_a_member_that_stops(self):
         ranks = self.start([1, 2, 3], worker("steps", 4 * MIB, "on_failure=shrink patience=10"))
         self.await_first_call()
-        ranks[1].process.send_signal(signal.SIGSTOP)
+        ranks[1].popen.send_signal(signal.SIGSTOP)
         ranks[0].wait(), ranks[2].wait()
-        ranks[1].process.kill()
+        ranks[1].popen.kill()
         self.assert_codes([0, -signal.SIGKILL, 0])
 
     def test_an_endpoint_closes_while_its_peer_never_answers(self):
@@ -526,7 +526,7 @@ class Cuts(LabTest):
     def test_gossip_goes_on_when_a_cut_follows_a_death(self):
         ranks = self.start([1, 2, 3, 4], worker("mix", MIB // 4, "on_failure=continue topology=complete"))
         self.await_first_call()
-        ranks[1].process.kill()
+        ranks[1].popen.kill()
         self.change("cable", 1, "cut")
         self.assert_codes([1, -signal.SIGKILL, 0, 0])
 

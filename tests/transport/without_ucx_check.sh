@@ -38,7 +38,7 @@ echo "== one rank of a host has no UCX"
 # shellcheck disable=SC2016  # the inner shell expands
 mixed=(sh -c '[ "$RANK" != "$WITHOUT" ] || exec "$OTHER" "$@"; exec "$0" "$@"' "$gossamer" "${sum[@]}" --config node=off)
 export OTHER=$built_without
-job=("$here/../install/run_env.sh" 3 29707 "${mixed[@]}")
+job=("$here/../support/launch.py" 3 "${mixed[@]}")
 WITHOUT=none expect passes 'transport ucx: UCX' "${job[@]}"
 WITHOUT=0 expect passes 'transport tcp' "${job[@]}"
 WITHOUT=2 expect passes 'transport tcp' "${job[@]}"

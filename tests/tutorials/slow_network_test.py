@@ -3,12 +3,10 @@
 The machines are forks of this process, so PyTorch is imported once.
 """
 
-import multiprocessing
 import os
 import pathlib
 import re
 import signal
-import socket
 import sys
 import tempfile
 import time
@@ -17,6 +15,8 @@ import unittest
 import torch
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "examples"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+import launch  # noqa: E402
 import slow_network  # noqa: E402
 
 MACHINES = 4
@@ -33,21 +33,14 @@ def lines_of_page():
     return [r"\S+".join(map(re.escape, re.split(varying, line))) for line in lines]
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
-
-
 class Machine:
     def __init__(self, folder, variables, steps):
         folder.mkdir(exist_ok=True)
         self.log = folder / "log"
         self.log.write_text("")
-        self.process = multiprocessing.get_context("fork").Process(target=self._run, args=(folder, variables, steps))
-        self.process.start()
+        self.process = launch.fork(self._run, folder, steps, variables=variables)
 
-    def _run(self, folder, variables, steps):
-        os.environ.update(variables)
+    def _run(self, folder, steps):
         with self.log.open("a") as log:
             os.dup2(log.fileno(), sys.stdout.fileno())
             os.dup2(log.fileno(), sys.stderr.fileno())
@@ -83,16 +76,14 @@ class Machine:
 class SlowNetwork(unittest.TestCase):
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.job = launch.Job(MACHINES)
         self.variables = {
-            "WORLD_SIZE": str(MACHINES),
-            "MASTER_ADDR": "127.0.0.1",
-            "MASTER_PORT": str(free_port()),
             "GOSSAMER_JOB": self.folder.name,
             "GOSSAMER_PATIENCE": "60",  # A busy host must not look like a dead machine.
         }
 
     def start(self, rank, steps):
-        machine = Machine(self.folder / str(rank), {**self.variables, "RANK": str(rank)}, steps)
+        machine = Machine(self.folder / str(rank), {**self.variables, **self.job.variables(rank)}, steps)
         self.addCleanup(machine.kill)
         return machine
 

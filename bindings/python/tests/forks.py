@@ -1,18 +1,16 @@
 """Ranks for tests of PyTorch that are forked from this process, which spares each of them the seconds of an import.
 This process itself must neither train nor make a communicator: threads do not survive a fork."""
 
-import multiprocessing
-import os
 import pickle
 import traceback
 import warnings
 
+import launch
 import torch
+from launch import CONTEXT
 
 import gossamer
-from tests.ranks import HANG_SECONDS, free_port
-
-CONTEXT = multiprocessing.get_context("fork")
+from tests.ranks import HANG_SECONDS
 
 torch.set_num_threads(1)
 torch.optim.SGD([torch.zeros(1)], lr=1)  # imports what optimisers need, once for all ranks
@@ -26,7 +24,6 @@ class Fork:
         self._pipe, theirs = CONTEXT.Pipe(False)
 
         def main():
-            os.environ.update(environment)
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
                 try:
@@ -38,8 +35,7 @@ class Fork:
             texts = [str(each.message) for each in caught if each.category is RuntimeWarning]
             theirs.send_bytes(pickle.dumps((result, texts)))
 
-        self._process = CONTEXT.Process(target=main, daemon=True)
-        self._process.start()
+        self._process = launch.fork(main, variables=environment)
         theirs.close()
 
     def result(self):
@@ -60,7 +56,7 @@ class Job:
 
     def __init__(self, size, work, *arguments):
         self._work, self._arguments = work, arguments
-        self._place = {"MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(free_port())}
+        self._job = launch.Job(size)
         self.ranks = []
         for _ in range(size):
             self.add(size)
@@ -68,11 +64,11 @@ class Job:
     def add(self, size=None):
         """Without `size`: a newcomer."""
         rank = len(self.ranks)
-        place = {**self._place, "RANK": str(rank), "WORLD_SIZE": str(size or rank + 1)}
+        place = self._job.variables(rank, size or rank + 1)
         self.ranks.append(Fork(self._work, rank, *self._arguments, **place))
 
     def add_without_rank(self):
-        self.ranks.append(Fork(self._work, len(self.ranks), *self._arguments, **self._place))
+        self.ranks.append(Fork(self._work, len(self.ranks), *self._arguments, **self._job.variables()))
 
     def results(self):
         return [each.result() for each in self.ranks]

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import statistics
-import subprocess
 import sys
-import threading
 import time
 import unittest
 import uuid
@@ -14,27 +11,22 @@ import weakref
 from collections import defaultdict
 from pathlib import Path
 
+import launch
 import numpy
 
 import gossamer
-from tests.ranks import HANG_SECONDS, free_port, run_threads
+from tests.ranks import HANG_SECONDS, own_modules, run_threads
 
 WORKER = (Path(__file__).parent / "members_worker.py").read_text()
 
 
-class Rank:
+class Rank(launch.WatchedProcess):
     def __init__(self, arguments: list[str], **environment: str) -> None:
-        variables = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **environment}
-        self.process = subprocess.Popen(
-            [sys.executable, "-c", WORKER, *arguments], env=variables, stdout=subprocess.PIPE
-        )
         self.lines: list[list[str]] = []
-        self.reader = threading.Thread(target=self.read)
-        self.reader.start()
+        super().__init__([sys.executable, "-c", WORKER, *arguments], {**own_modules(), **environment}, HANG_SECONDS)
 
-    def read(self) -> None:
-        for line in self.process.stdout:
-            self.lines.append(line.decode().split())
+    def hear(self, line: str) -> None:
+        self.lines.append(line.split())
 
     def wait_for(self, condition) -> None:
         deadline = time.monotonic() + HANG_SECONDS
@@ -42,29 +34,23 @@ class Rank:
             assert time.monotonic() < deadline and self.reader.is_alive(), f"a rank has come to {self.lines[-1:]}"
             time.sleep(0.01)
 
-    def end(self) -> None:
-        self.process.kill()
-        self.reader.join()
-        self.process.communicate()
-
 
 class Groups(unittest.TestCase):
     def train(self, config: str, optimiser: str, every: int, *habits: str) -> None:
         """Two founders, of which rank 0 is killed; a third process has been waiting to join then."""
         arguments = [f"{config} job={uuid.uuid4().hex} meet=127.0.0.1 patience=5 timeout=120", optimiser, "403"]
         arguments += habits
-        place = {"WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": str(free_port())}
+        job = launch.Job(2)
         newcomer = Rank(arguments)
         self.addCleanup(newcomer.end)
         newcomer.wait_for(lambda line: line == ["ready"])
-        first, second = (Rank(arguments, RANK=str(rank), **place) for rank in range(2))
+        first, second = (Rank(arguments, **job.variables(rank)) for rank in range(2))
         for founder in first, second:
             self.addCleanup(founder.end)
         newcomer.wait_for(lambda line: line[2:4] == ["2", "3"])
-        first.process.kill()
+        first.popen.kill()
         for rank in second, newcomer:
-            self.assertEqual(rank.process.wait(HANG_SECONDS), 0)
-            rank.reader.join()
+            self.assertEqual(rank.wait(), 0)
         self.assertEqual(second.lines[-1], newcomer.lines[-1])
         self.assertEqual([int(line[0]) for line in second.lines[1:-1]], list(range(403)))
         self.assertEqual(second.lines[-2][2:4], ["0", "2"])

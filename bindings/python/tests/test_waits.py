@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import socket
 import subprocess
@@ -11,7 +10,9 @@ import threading
 import unittest
 import uuid
 
-from tests.ranks import HANG_SECONDS, free_port
+import launch
+
+from tests.ranks import HANG_SECONDS, own_modules
 
 PRELUDE = """
 import array, os, signal, sys, threading, gossamer
@@ -29,19 +30,18 @@ PLAIN = "comm = gossamer.Comm('timeout=1000'); tensor = comm.tensor('w', shape=8
 MEMBER = "comm = gossamer.Comm(config); tensor = comm.tensor('w', shape=8)\n"
 
 
-class Job:
+class Job(launch.Job):
     """A process that does not do what is expected is killed long before its timeout."""
 
     def __init__(self, test: unittest.TestCase, size: int) -> None:
-        self.test, self.size, self.port, self.name = test, size, free_port(), uuid.uuid4().hex
+        super().__init__(size)
+        self.test, self.name = test, uuid.uuid4().hex
+        test.addCleanup(self.close)
 
     def start(self, rank: int | None, program: str) -> subprocess.Popen[str]:
-        variables = dict(os.environ, JOB=self.name, PYTHONPATH=os.pathsep.join(sys.path))
-        if rank is not None:
-            variables.update(WORLD_SIZE=str(self.size), MASTER_ADDR="127.0.0.1", MASTER_PORT=str(self.port))
-            variables.update(RANK=str(rank))
+        variables = {"JOB": self.name, **own_modules(), **({} if rank is None else self.variables(rank))}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-        process = subprocess.Popen([sys.executable, "-c", PRELUDE + program], env=variables, text=True, **pipes)
+        process = launch.start([sys.executable, "-c", PRELUDE + program], variables, text=True, **pipes)
         guard = threading.Timer(HANG_SECONDS, process.kill)
         guard.start()
         for cleanup in process.communicate, process.kill, guard.cancel:

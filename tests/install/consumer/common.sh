@@ -15,12 +15,8 @@ libdir=$(pkg-config --variable=libdir gossamer)
 # shellcheck disable=SC2034  # for the scripts that source this file
 read -ra link <<<"$(pkg-config --libs gossamer) -Wl,-rpath,$libdir"
 
-# on_ranks COUNT COMMAND…: the port is a free one, since several of these checks may run at a time.
-on_ranks() {
-  local port
-  port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
-  "$(dirname "${BASH_SOURCE[0]}")/../run_env.sh" "$1" "$port" "${@:2}"
-}
+# on_ranks COUNT COMMAND…
+on_ranks() { "$(dirname "${BASH_SOURCE[0]}")/../../support/launch.py" "$@"; }
 
 # expect_own_symbols [PATTERN]: all symbols in the output of nm, which comes in, begin with goss or match the pattern.
 expect_own_symbols() {

@@ -15,7 +15,7 @@ done
 
 # warnings COMMAND…: prints how often the ranks warn.
 warnings() {
-  "$(dirname "$0")/../../install/run_env.sh" 17 29704 "$@" 2>"$work/said" || { cat "$work/said" >&2; exit 1; }
+  "$(dirname "$0")/../../support/launch.py" 17 "$@" 2>"$work/said" || { cat "$work/said" >&2; exit 1; }
   grep -c 'not all bound to cores' "$work/said" || true
 }
 first_core=$(taskset -pc $$ | sed -E 's/.*: ([0-9]+).*/\1/')

@@ -239,7 +239,7 @@ target_compile_options(my_bf16 PRIVATE "$<$<CONFIG:Release>:-O3>")
 if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   foreach(part calls torch)
     add_test(NAME pairs.${part} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/pairs/check.py ${part})
-    set_tests_properties(pairs.${part} PROPERTIES LABELS "pairs;python;slow" TIMEOUT 1200 SKIP_RETURN_CODE 77
+    set_tests_properties(pairs.${part} PROPERTIES LABELS "pairs;python;slow" TIMEOUT 1200
       ENVIRONMENT GOSSAMER_BUILD=${PROJECT_BINARY_DIR})
   endforeach()
 endif()
@@ -286,7 +286,7 @@ if(NOT GOSSAMER_SANITIZE)
   target_link_libraries(header_program PRIVATE gossamer gossamer_warnings)
   add_test(NAME header_program COMMAND ${launch_ranks} 2 $<TARGET_FILE:header_program>)
   add_test(NAME unbound COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lib/host/unbound_check.sh $<TARGET_FILE:header_program>)
-  set_tests_properties(header_program unbound PROPERTIES LABELS processes TIMEOUT 60 SKIP_RETURN_CODE 77)
+  set_tests_properties(header_program unbound PROPERTIES LABELS processes TIMEOUT 60)
 endif()
 
 # The C API from C99 under every MPI, and without one.
@@ -327,7 +327,7 @@ if(NOT GOSSAMER_SANITIZE)
   add_test(NAME crowd.caches COMMAND ${launch_ranks} 32 $<TARGET_FILE:crowd> caches=6)
   add_test(NAME crowd.hosts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lib/bootstrap/tree_hosts_check.sh $<TARGET_FILE:crowd>)
   set_tests_properties(crowd.default crowd.messages crowd.one_by_one crowd.caches crowd.hosts
-    PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+    PROPERTIES LABELS "processes;slow" TIMEOUT 300 RUN_SERIAL ON)
 endif()
 
 # gossamer.hpp from C++17, without MPI and with each: an MPI_Comm is a pointer in Open MPI, and an int in MPICH.
@@ -501,9 +501,9 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   set_tests_properties(tools.predictions PROPERTIES LABELS tools TIMEOUT 300)
   add_test(NAME netlab COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/netlab_check.sh $<TARGET_FILE:gossamer_command>)
   # Alone, since the library measures links in this test.
-  set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+  set_tests_properties(netlab PROPERTIES LABELS processes TIMEOUT 120 RUN_SERIAL ON)
   add_test(NAME networks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/networks_check.sh $<TARGET_FILE:gossamer_command>)
-  set_tests_properties(networks PROPERTIES LABELS "processes;slow" TIMEOUT 120 SKIP_RETURN_CODE 77)
+  set_tests_properties(networks PROPERTIES LABELS "processes;slow" TIMEOUT 120)
   add_test(NAME ucx_settings
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/settings_check.sh $<TARGET_FILE:gossamer_command>)
   set_tests_properties(ucx_settings PROPERTIES LABELS processes TIMEOUT 60)
@@ -512,10 +512,10 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   target_link_libraries(gossamer_without_ucx PRIVATE gossamer_tool gossamer_warnings)
   add_test(NAME without_ucx COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/transport/without_ucx_check.sh
     $<TARGET_FILE:gossamer_command> $<TARGET_FILE:gossamer_without_ucx>)
-  set_tests_properties(without_ucx PROPERTIES LABELS processes TIMEOUT 120 SKIP_RETURN_CODE 77)
+  set_tests_properties(without_ucx PROPERTIES LABELS processes TIMEOUT 120)
   add_test(NAME torchrun COMMAND ${with_master_port} ${CMAKE_CURRENT_SOURCE_DIR}/install/torchrun_check.sh
     $<TARGET_FILE:gossamer_command> $<TARGET_FILE:c_api_c99.env>)
-  set_tests_properties(torchrun PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
+  set_tests_properties(torchrun PROPERTIES LABELS "processes;slow" TIMEOUT 300)
   foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_mpi_test(tools.perf.against_mpi ${flavour} 2
       $<TARGET_FILE:gossamer_command> perf --against mpi ${perf_sizes})
@@ -653,7 +653,7 @@ add_test(NAME failure.hosts
 add_test(NAME far
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/failure/far_check.sh $<TARGET_FILE:laws_far> $<TARGET_FILE:failure_hosts>)
 set_tests_properties(failure.hosts far
-  PROPERTIES LABELS "processes;slow" TIMEOUT 300 SKIP_RETURN_CODE 77)
+  PROPERTIES LABELS "processes;slow" TIMEOUT 300)
 
 # Groups of processes whose members come and go: on this host, on emulated ones, and under scripts/labs/churn.sh.
 add_executable(members_worker members/worker.cpp members/sudden_death.cpp)
@@ -665,7 +665,7 @@ endforeach()
 add_test(NAME members.churn COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/members/churn.py --minutes 1)
 set_tests_properties(members.processes members.phases members.launchers members.hosts members.far members.nat
   members.encryption members.churn PROPERTIES
-  LABELS "processes;slow" TIMEOUT 600 SKIP_RETURN_CODE 77
+  LABELS "processes;slow" TIMEOUT 600
   ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};MEMBERS_WORKER=$<TARGET_FILE:members_worker>")
 # PMIx leaks memory of its own.
 set_property(TEST members.launchers PROPERTY ENVIRONMENT_MODIFICATION ASAN_OPTIONS=string_append::detect_leaks=0)
@@ -692,7 +692,7 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   foreach(name Essentials Conformance Sums Programs Mpi Pages Libfabric Rails Choice Stalls Cuts Memory)
     string(TOLOWER rdma.${name} test)
     add_test(NAME ${test} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/rdma/test_rdma.py ${name})
-    set_tests_properties(${test} PROPERTIES LABELS rdma TIMEOUT 1200 SKIP_RETURN_CODE 77
+    set_tests_properties(${test} PROPERTIES LABELS rdma TIMEOUT 1200
       ENVIRONMENT GOSSAMER_BUILD=${PROJECT_BINARY_DIR})
   endforeach()
 endif()

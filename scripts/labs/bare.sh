@@ -31,7 +31,7 @@ install_debian() {
   apt-config dump | grep -E '^Acquire::(Check-|https?::)' >"$logs/bare-apt.conf" || true
   rm -rf "$machine"
   quietly bare.log "Making the bare machine" unshare --mount mmdebstrap --variant=minbase --include=sudo \
-    --aptopt="$logs/bare-apt.conf" bookworm "$machine" \
+    --aptopt="$logs/bare-apt.conf" --dpkgopt=force-unsafe-io bookworm "$machine" \
     "deb $debian bookworm main" "deb $debian bookworm-updates main" "deb $debian-security bookworm-security main"
   for file in /etc/hosts /etc/pip.conf /usr/local/share/ca-certificates; do
     [ ! -e $file ] || cp --recursive --dereference --parents $file "$machine"

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "base/progress_bar.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/warnings.hpp"
 
 namespace gossamer::test::long_wait_test {
@@ -63,7 +64,7 @@ TEST_CASE("a progress bar shows on a terminal, and in no file") {
   CHECK(file.text() == "");
 
   const Fd screen(posix_openpt(O_RDWR | O_NOCTTY));
-  if (!screen.valid() || unlockpt(screen.get()) != 0) return;  // This machine has no terminals.
+  if (!screen.valid() || unlockpt(screen.get()) != 0) return test::skip("this machine has no terminals");
   const Fd terminal(open(ptsname(screen.get()), O_WRONLY | O_NOCTTY));
   REQUIRE(terminal.valid());
   ProgressBar("state", terminal.get()).show(1'000'000, 4'000'000);

@@ -8,6 +8,7 @@
 #include "base/number.hpp"
 #include "tests/compat/released_states.hpp"
 #include "tests/support/paths.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/thread_host.hpp"
 
 namespace gossamer::test::released_test {
@@ -28,7 +29,7 @@ std::vector<fs::path> released_versions() {
 bool has_thread_hosts() {
   bool permitted = false;
   std::thread([&] { permitted = move_to_host("elsewhere"); }).join();
-  if (!permitted) MESSAGE("skipped: ranks on several hosts, which are threads with host names of their own, need root");
+  if (!permitted) skip("ranks on several hosts, which are threads with host names of their own, need root");
   return permitted;
 }
 

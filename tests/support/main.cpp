@@ -1,5 +1,22 @@
-#define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN
+#define DOCTEST_CONFIG_IMPLEMENT
 #include <doctest/doctest.h>
+
+#include "tests/support/skip.hpp"
+
+namespace {
+constexpr int kSkipped = 77;
+bool has_skipped = false;
+}  // namespace
+
+void gossamer::test::skip(const char* reason) {
+  MESSAGE("Skipped: ", doctest::String(reason));
+  has_skipped = true;
+}
+
+int main(int count, char** arguments) {
+  const int code = doctest::Context(count, arguments).run();
+  return code == 0 && has_skipped ? kSkipped : code;
+}
 
 #ifdef GOSSAMER_SANITIZED
 /// Up to GCC 13 the sanitizer guesses the extent of a loaded library's thread-local variables. The guess is wrong if

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "tests/support/paths.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/topology/graphs_cases.hpp"
 #include "tests/topology/temporary_graph.hpp"
 #include "topology/graphs/readers/graph_file.hpp"
@@ -192,7 +193,8 @@ TEST_CASE("Graphviz's language, all of it") {
   }
 }
 
-TEST_CASE("Graphviz finds the same edges" * doctest::skip(std::system("command -v dot >/dev/null 2>&1") != 0)) {
+TEST_CASE("Graphviz finds the same edges") {
+  if (std::system("command -v dot >/dev/null 2>&1") != 0) return test::skip("Graphviz is not installed");
   for (const Case& expected : dot_cases()) {
     INFO(expected.text);
     CHECK(edges_by_graphviz(expected.text) == expected.edges);

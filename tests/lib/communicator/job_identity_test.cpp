@@ -6,6 +6,7 @@
 
 #include "lib/config/config.hpp"
 #include "tests/support/env_ranks.hpp"
+#include "tests/support/skip.hpp"
 
 namespace gossamer::test::job_identity_test {
 namespace {
@@ -114,7 +115,7 @@ void become_nobody() {
 }
 
 TEST_CASE("jobs of different users are different, unless the users have named them alike") {
-  if (getuid() != 0) return;  // only root can change its user
+  if (getuid() != 0) return test::skip("only root can change its user");
   check_refused(meet_beside([](int rank, std::uint16_t port) { return meet_as("", rank, port); },
                             [](std::uint16_t port) {
                               become_nobody();

@@ -2,12 +2,13 @@
 #include <doctest/doctest.h>
 #include <unistd.h>
 
+#include "tests/support/skip.hpp"
 #include "tests/support/team_world.hpp"
 
 namespace gossamer::test::users_process_test {
 
 TEST_CASE("ranks of two users on one host sum") {
-  if (getuid() != 0) return;  // only root can change its user
+  if (getuid() != 0) return test::skip("only root can change its user");
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
     if (rank == 1) expect(setuid(65534) == 0, "cannot be user 65534");
     const CommHandle comm = meet(team, rank, "timeout=20");

@@ -3,11 +3,13 @@
 
 #include "lib/plan/tensor_memory.hpp"
 #include "tests/support/library_cases.hpp"
+#include "tests/support/skip.hpp"
 
 namespace gossamer::test::refusals_test {
 
 TEST_CASE("a tensor beyond the memory is refused at once with its name and size, and the other ranks hear of it") {
-  if (!excess_of_memory("", {DType::float32, {std::size_t{1} << 50}})) return;  // CUDA is loaded.
+  if (!excess_of_memory("", {DType::float32, {std::size_t{1} << 50}}))
+    return test::skip("an earlier test has loaded CUDA");
   for (const char* codec : {"identity", "topk"}) {
     ThreadGroup group(2);
     run_ranks(2, [&](int rank) {

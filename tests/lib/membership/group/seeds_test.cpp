@@ -16,6 +16,7 @@
 #include "net/tls.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/reserved_port.hpp"
+#include "tests/support/skip.hpp"
 
 namespace gossamer::group::seeds_test {
 namespace {
@@ -189,6 +190,8 @@ TEST_CASE("a group may read a secret only in a file of root, as Kubernetes provi
   if (getuid() == 0) {
     CHECK(read_secret(file.path).is_set());
     REQUIRE(chown(file.path.c_str(), 1000, 1000) == 0);
+  } else {
+    test::skip("only root can write a file of root");
   }
   CHECK_THROWS_WITH(read_secret(file.path), Contains("GOSSAMER_SECRET"));
 }

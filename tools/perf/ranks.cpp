@@ -17,6 +17,7 @@
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "net/open_files.hpp"
+#include "net/socket.hpp"
 #include "tools/perf/session.hpp"
 
 namespace gossamer::tools {
@@ -57,17 +58,17 @@ int gather_in_memory(void* context, const void* mine, void* all, std::size_t byt
   return 0;
 }
 
-int free_port() {
-  const int socket_fd = socket(AF_INET, SOCK_STREAM, 0);
+/// Binds a free port, which no other program gets while the socket is open. SO_REUSEADDR lets rank 0 listen there.
+Fd reserve_port() {
+  Fd held(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   sockaddr_in address{};
   address.sin_family = AF_INET;
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  socklen_t length = sizeof address;
-  const bool bound = socket_fd >= 0 && bind(socket_fd, reinterpret_cast<sockaddr*>(&address), length) == 0 &&
-                     getsockname(socket_fd, reinterpret_cast<sockaddr*>(&address), &length) == 0;
-  if (socket_fd >= 0) close(socket_fd);
-  if (!bound) fail(Status::system, "no free port on the loopback device: ", std::strerror(errno));
-  return ntohs(address.sin_port);
+  const int on = 1;
+  if (!held.valid() || bind(held.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 ||
+      setsockopt(held.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0) {
+    fail(Status::system, "no free port: ", std::strerror(errno));
+  }
+  return held;
 }
 
 goss_comm* join(const std::string& config) {
@@ -108,7 +109,8 @@ int run_threads(int ranks, const std::string& config, const RankMain& rank_main,
 
 int run_children(int ranks, const std::string& config, const RankMain& rank_main, const BeforeRank& before) {
   setenv("MASTER_ADDR", "127.0.0.1", 1);
-  setenv("GOSSAMER_PORT", std::to_string(free_port()).c_str(), 1);
+  const Fd reservation = reserve_port();
+  setenv("GOSSAMER_PORT", std::to_string(local_port(reservation)).c_str(), 1);
   setenv("WORLD_SIZE", std::to_string(ranks).c_str(), 1);
   std::vector<pid_t> children;
   for (int rank = 0; rank < ranks; ++rank) {

@@ -4,8 +4,8 @@
 # run as a user who may use sudo, or with --root as root. The first command that fails ends the run.
 #
 # The machine has Debian's required packages and sudo. From this machine it gets only the way to the package servers
-# (proxies and certificates), and a copy of ccache's objects. After a failure the machine stays, and --again runs other
-# commands on it. The main job of CI, for example:
+# (proxies and certificates), and copies of ccache's objects and of clang-tidy's verdicts. After a failure the machine
+# stays, and --again runs other commands on it. This runs the main job of CI:
 #   scripts/labs/bare.sh --root '.ci/run --core'
 # Needs root. Exit code 77: this machine cannot do it.
 # shellcheck source=scripts/common.sh
@@ -46,7 +46,8 @@ furnish_home() {
   fi
   git clone --quiet --no-hardlinks "$root" "$machine$home/checkout"
   objects=$(ccache --get-config cache_dir)
-  mkdir -p "$machine$home/.cache"
+  mkdir -p "$machine$home/.cache/gossamer"
+  [ ! -d "$cache/verdicts" ] || cp --archive "$cache/verdicts" "$machine$home/.cache/gossamer"
   [ ! -d "$objects" ] || cp --archive "$objects" "$machine$home/.cache/ccache" 2>/dev/null || true  # Builds may run.
   chroot "$machine" chown --recursive $user: $home
 }

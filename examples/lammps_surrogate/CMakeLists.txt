@@ -53,8 +53,8 @@ if(GOSSAMER_BUILD_TESTS)
   add_mpi_test(surrogate openmpi 3 $<TARGET_FILE:surrogate_test> -tc=*unequal*)
   add_test(NAME surrogate_restart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/restart_test.sh
     $<TARGET_FILE:lammps_surrogate> ${MPIRUN_openmpi} --oversubscribe -n 4)
-  add_test(NAME surrogate_members COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/members.sh $<TARGET_FILE:lammps_members>
-    ${CMAKE_CURRENT_BINARY_DIR}/members.svg)
+  add_test(NAME surrogate_members COMMAND ${PROJECT_SOURCE_DIR}/tests/support/reserved_port.py
+    ${CMAKE_CURRENT_SOURCE_DIR}/members.sh $<TARGET_FILE:lammps_members> ${CMAKE_CURRENT_BINARY_DIR}/members.svg)
   set(surrogate_tests surrogate_restart surrogate_members)
   if(TARGET gossamer_command)
     add_test(NAME surrogate_record COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/record_test.sh

@@ -4,8 +4,8 @@
 # run as a user who may use sudo, or with --root as root. The first command that fails ends the run.
 #
 # The machine has Debian's required packages and sudo. From this machine it gets only the way to the package servers
-# (proxies and certificates), and copies of ccache's objects and of clang-tidy's verdicts. After a failure the machine
-# stays, and --again runs other commands on it. This runs the main job of CI:
+# (proxies and certificates). ccache's objects and clang-tidy's verdicts last from run to run, as in the workflow. After
+# a failure the machine stays, and --again runs other commands on it. This runs the main job of CI:
 #   scripts/labs/bare.sh --root '.ci/run --core'
 # Needs root. Exit code 77: this machine cannot do it.
 # shellcheck source=scripts/common.sh
@@ -39,23 +39,22 @@ install_debian() {
 }
 
 furnish_home() {
-  local objects
   if [ $user != root ]; then
     chroot "$machine" useradd --create-home --groups sudo $user
     echo "$user ALL=(ALL) NOPASSWD: ALL" >"$machine/etc/sudoers.d/$user"
   fi
   git clone --quiet --no-hardlinks "$root" "$machine$home/checkout"
-  objects=$(ccache --get-config cache_dir)
-  mkdir -p "$machine$home/.cache/gossamer"
-  [ ! -d "$cache/verdicts" ] || cp --archive "$cache/verdicts" "$machine$home/.cache/gossamer"
-  [ ! -d "$objects" ] || cp --archive "$objects" "$machine$home/.cache/ccache" 2>/dev/null || true  # Builds may run.
+  mkdir -p "$machine$home"/.cache/{ccache,gossamer/verdicts} "$cache"/bare/{ccache,verdicts}
   chroot "$machine" chown --recursive $user: $home
+  chown --recursive --reference="$machine$home" "$cache/bare"
 }
 
-# enter FOLDER COMMAND…: the kernel allows no user namespaces after chroot, so this takes pivot_root.
+# enter COMMAND…: the kernel allows no user namespaces after chroot, so this takes pivot_root.
 enter() {
-  mount --bind "$1" "$1"
-  cd "$1"
+  mount --bind "$machine" "$machine"
+  cd "$machine"
+  mount --bind "$cache/bare/ccache" ".$home/.cache/ccache"
+  mount --bind "$cache/bare/verdicts" ".$home/.cache/gossamer/verdicts"
   mount -t proc proc proc
   mount --rbind /sys sys
   mount --rbind /dev dev
@@ -64,7 +63,7 @@ enter() {
   pivot_root . mnt
   hash -r
   umount --lazy /mnt
-  "${@:2}"
+  "$@"
   exit  # This shell stays the first process, and reaps orphans.
 }
 
@@ -77,7 +76,8 @@ path=/usr/local/bin:/usr/bin:/bin
 [ $user != root ] || path=/usr/local/sbin:/usr/sbin:/sbin:$path
 mapfile -t proxies < <(env | grep -iE '^(https?|no)_proxy=')
 code=0
-unshare --mount --pid --fork --kill-child bash -ec "$(declare -f enter); enter \"\$@\"" bash "$machine" \
+unshare --mount --pid --fork --kill-child \
+  bash -ec "$(declare -p machine cache home; declare -f enter); enter \"\$@\"" bash \
   setpriv --reuid $user --regid $user --init-groups \
   env --ignore-environment --chdir $home/checkout HOME=$home USER=$user PATH=$path "${proxies[@]}" \
   bash -eo pipefail -c "$1" </dev/null || code=$?

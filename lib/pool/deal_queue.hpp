@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "base/mutex.hpp"
-#include "lib/pool/hand.hpp"
+#include "lib/pool/send_buffers.hpp"
 
 namespace gossamer {
 
@@ -13,14 +13,14 @@ class DealQueue {
  public:
   struct Deal {
     std::uint64_t number;
-    Hand hand;
+    SendBuffers buffers;
   };
 
   /// Returns whether the caller must start a job, since the last job has found the queue empty.
-  [[nodiscard]] bool push(std::uint64_t number, Hand& hand) {
+  [[nodiscard]] bool push(std::uint64_t number, SendBuffers& buffers) {
     const Lock lock(mutex_);
-    const std::size_t bytes = hand.memory_bytes();
-    deals_.emplace_back(number, std::move(hand));
+    const std::size_t bytes = buffers.memory_bytes();
+    deals_.emplace_back(number, std::move(buffers));
     bytes_ += bytes;
     return !std::exchange(has_job_, true);
   }
@@ -31,7 +31,7 @@ class DealQueue {
     if (!has_job_) return std::nullopt;
     Deal next{deals_.front().first, std::move(deals_.front().second)};
     deals_.pop_front();
-    bytes_ -= next.hand.memory_bytes();
+    bytes_ -= next.buffers.memory_bytes();
     return next;
   }
   [[nodiscard]] std::size_t memory_bytes() const {
@@ -41,7 +41,7 @@ class DealQueue {
 
  private:
   mutable Mutex mutex_;
-  std::deque<std::pair<std::uint64_t, Hand>> deals_ GOSSAMER_GUARDED_BY(mutex_);
+  std::deque<std::pair<std::uint64_t, SendBuffers>> deals_ GOSSAMER_GUARDED_BY(mutex_);
   std::size_t bytes_ GOSSAMER_GUARDED_BY(mutex_) = 0;
   bool has_job_ GOSSAMER_GUARDED_BY(mutex_) = false;
 };

@@ -10,8 +10,8 @@ namespace gossamer {
 namespace {
 
 void expect_valid(const PoolSpec& spec) {
-  if (spec.row_bytes == 0 || spec.row_bytes > Pool::kMostRowBytes) {
-    fail(Status::argument, "a row of ", spec.row_bytes, " bytes is outside 1 to ", Pool::kMostRowBytes,
+  if (spec.row_bytes == 0 || spec.row_bytes > Pool::kMaxRowBytes) {
+    fail(Status::argument, "a row of ", spec.row_bytes, " bytes is outside 1 to ", Pool::kMaxRowBytes,
          ": a pool is for samples, so cut a larger field into patches");
   }
 }
@@ -33,7 +33,7 @@ void expect_memory(const Team& team, std::span<const std::uint64_t> capacities, 
 std::vector<int> peers_in(const std::vector<DealHop>& hops) {
   std::vector<int> peers;
   for (const DealHop& hop : hops) {
-    for (std::size_t way = 1; way < hop.ways.size(); ++way) peers.push_back(hop.ways[way].rank);
+    for (std::size_t to = 1; to < hop.destinations.size(); ++to) peers.push_back(hop.destinations[to].rank);
   }
   return peers;
 }
@@ -50,9 +50,9 @@ Pool::Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec) : com
     TeamCall call(team, CallHeader::Kind::pool);
     std::vector<DealHop> hops = deal_hops(team.rank, agree(call, random(0)));
     connect_further(call, peers_in(hops), "a pool needs connections beside those of the topology");
-    dealer_.emplace(std::move(hops), random(1), team.engine->memory(), spec.row_bytes);
+    all_to_all_.emplace(std::move(hops), random(1), team.engine->memory(), spec.row_bytes);
   }
-  begin_anew(0);
+  reset(0);
   slot_ = &comm.create_tensor({sentence("pool #", number + 1), {DType::float64, {0}}, "identity"});
 }
 
@@ -79,7 +79,7 @@ std::vector<std::uint64_t> Pool::agree(TeamCall& call, const RandomStream& rando
 
 Pool::~Pool() {
   if (only_gives()) {
-    if (const std::optional<Error> error = error_of([this] { settle(); })) comm_.team().log.warn(error->what());
+    if (const std::optional<Error> error = error_of([this] { wait_for_deals(); })) comm_.team().log.warn(error->what());
   }
   comm_.destroy_tensor(*slot_);
 }
@@ -92,18 +92,18 @@ std::size_t Pool::size() {
 }
 
 void Pool::expect_room(std::size_t count) const {
-  const std::size_t most = kMostWaitingBytes / spec_.row_bytes;
-  if (count <= most - std::min(most, hand_->size())) return;
-  fail(Status::argument, hand_->size(), " rows wait for the next deal, and ", count, " more would exceed the limit of ",
-       most, " rows, which are 1 GiB: add fewer rows, or deal more often");
+  const std::size_t most = kMaxWaitingBytes / spec_.row_bytes;
+  if (count <= most - std::min(most, added_->size())) return;
+  fail(Status::argument, added_->size(), " rows wait for the next deal, and ", count,
+       " more would exceed the limit of ", most, " rows, which are 1 GiB: add fewer rows, or deal more often");
 }
 
 void Pool::add(Bytes rows) {
-  const std::size_t before = hand_->size();
+  const std::size_t before = added_->size();
   try {
-    for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) hand_->add(&rows[at]);
+    for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) added_->add(&rows[at]);
   } catch (...) {
-    hand_->cut_to(before);
+    added_->cut_to(before);
     throw;
   }
 }
@@ -135,13 +135,13 @@ TensorSlot* Pool::start_deal() {
 
 void Pool::queue_deal(Communicator::Form form) {
   comm_.team().expect_working();
-  if (!only_gives() || queue_.memory_bytes() > kMostWaitingBytes) settle();
-  Hand next = dealer_->hand_for(deals_ + 1);
-  const bool needs_job = queue_.push(deals_, *hand_);
-  hand_ = std::move(next);
+  if (!only_gives() || queue_.memory_bytes() > kMaxWaitingBytes) wait_for_deals();
+  SendBuffers next = all_to_all_->buffers_for(deals_ + 1);
+  const bool needs_job = queue_.push(deals_, *added_);
+  added_ = std::move(next);
   ++deals_;
   if (!needs_job) return;
-  settle();
+  wait_for_deals();
   comm_.start(*slot_, "deal", form, [this] { return make_queued_deals(slot_->tensor->plan().call()); });
   has_dealt_ = true;
 }
@@ -149,7 +149,7 @@ void Pool::queue_deal(Communicator::Form form) {
 Task Pool::make_queued_deals(Call& call) {
   for (std::optional<DealQueue::Deal> next = queue_.pop(); next; next = queue_.pop()) {
     call.begin("deal", Tag::of_call(slot_->tensor->plan().id(), 0));
-    co_await dealer_->run(call, next->number, std::move(next->hand));
+    co_await all_to_all_->run(call, next->number, std::move(next->buffers));
     comm_.tensors().add_traffic(call.traffic);
   }
 }
@@ -159,12 +159,12 @@ Task Pool::make_queued_deals(Call& call) {
 void Pool::take_arrived() {
   if (!has_dealt_ || !comm_.tensors().is_idle(*slot_)) return;
   has_dealt_ = false;
-  const std::vector<Rows> arrived = dealer_->take_arrived();
+  const std::vector<Rows> arrived = all_to_all_->take_arrived();
   reservoir_->put([&](const auto& visit) { for_each_in_turn(arrived, visit); });
 }
 
 /// Afterwards no deal is under way. Throws `argument` if the program has a request.
-void Pool::settle() {
+void Pool::wait_for_deals() {
   if (only_gives() && !comm_.tensors().is_idle(*slot_)) comm_.wait(*slot_);
   comm_.tensors().expect_idle(*slot_);
   take_arrived();
@@ -173,7 +173,7 @@ void Pool::settle() {
 // ---- Saved states ---------------------------------------------------------------------------------------------------
 
 SavedPool::Header Pool::header() {
-  settle();
+  wait_for_deals();
   const Team& team = comm_.team();
   return {.row_bytes = spec_.row_bytes,
           .capacity = spec_.capacity,
@@ -184,14 +184,14 @@ SavedPool::Header Pool::header() {
           .got = reservoir_->counts.got,
           .drawn = reservoir_->counts.drawn,
           .kept = reservoir_->size(),
-          .waiting = hand_->size()};
+          .waiting = added_->size()};
 }
 
 void Pool::save(MutableBytes out) {
   SavedPool::write(out, header(), [this](ByteWriter& writer) {
     const auto put = [&](const std::byte* row) { writer.put_bytes({row, spec_.row_bytes}); };
     for (std::size_t row = 0; row < reservoir_->size(); ++row) put((*reservoir_)[row]);
-    hand_->for_each(put);
+    added_->for_each(put);
   });
 }
 
@@ -216,15 +216,15 @@ void Pool::load(FunctionRef<Bytes()> states) {
     call.differences(0, refusal, "cannot load its states of the pool");
     return LoadedPools::of_all(call.gather(mine));
   }();
-  begin_anew(all.deals);
-  all.unchanged == all.ranks ? restore(saved.front()) : deal_anew(saved, all);
+  reset(all.deals);
+  all.unchanged == all.ranks ? restore(saved.front()) : redistribute(saved, all);
   for (const SavedPool& state : saved) add(state.waiting);
 }
 
-void Pool::begin_anew(std::uint64_t deals) {
+void Pool::reset(std::uint64_t deals) {
   reservoir_->clear();
   deals_ = deals;
-  hand_ = dealer_->hand_for(deals);
+  added_ = all_to_all_->buffers_for(deals);
 }
 
 void Pool::restore(const SavedPool& own) {
@@ -236,7 +236,7 @@ void Pool::restore(const SavedPool& own) {
 
 /// The rows travel in slices, so that they keep their ages, and few rows are under way. Afterwards they stand for all
 /// rows that the saved pools had got, or later rows would displace too many of them.
-void Pool::deal_anew(std::span<const SavedPool> states, const LoadedPools& all) {
+void Pool::redistribute(std::span<const SavedPool> states, const LoadedPools& all) {
   constexpr std::size_t kSlices = 16;
   for (std::size_t slice = 0; slice < kSlices; ++slice) {
     for (const SavedPool& state : states) {
@@ -244,7 +244,7 @@ void Pool::deal_anew(std::span<const SavedPool> states, const LoadedPools& all) 
       add(state.kept.subspan(start(slice), start(slice + 1) - start(slice)));
     }
     deal();
-    settle();
+    wait_for_deals();
   }
   std::uint64_t& got = reservoir_->counts.got;
   const double stands_for = all.kept == 0 ? 1 : static_cast<double>(all.got) / static_cast<double>(all.kept);

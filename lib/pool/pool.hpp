@@ -4,20 +4,20 @@
 #include <span>
 
 #include "lib/communicator/communicator.hpp"
+#include "lib/pool/all_to_all.hpp"
 #include "lib/pool/deal_queue.hpp"
-#include "lib/pool/dealer.hpp"
 #include "lib/pool/reservoir.hpp"
 #include "lib/pool/saved_pool.hpp"
 
 namespace gossamer {
 
-/// A goss_pool. A row goes from the hand, by the dealer, into the reservoir of some rank. The deals run as calls on a
-/// tensor without elements, so their requests are like all others. One thread at a time may call the functions, which
-/// throw Error.
+/// A goss_pool. A row goes from the send buffers, by an all-to-all, into the reservoir of some rank. The deals run as
+/// calls on a tensor without elements, so their requests are like all others. One thread at a time may call the
+/// functions, which throw Error.
 class Pool {
  public:
-  static constexpr std::size_t kMostRowBytes = std::size_t{1} << 26;
-  static constexpr std::size_t kMostWaitingBytes = std::size_t{1} << 30;
+  static constexpr std::size_t kMaxRowBytes = std::size_t{1} << 26;
+  static constexpr std::size_t kMaxWaitingBytes = std::size_t{1} << 30;
 
   /// Collective. `number` tells the communicator's pools apart.
   Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec);
@@ -51,16 +51,16 @@ class Pool {
   void queue_deal(Communicator::Form form);
   Task make_queued_deals(Call& call);
   void take_arrived();
-  void settle();
-  void begin_anew(std::uint64_t deals);
+  void wait_for_deals();
+  void reset(std::uint64_t deals);
   void restore(const SavedPool& own);
-  void deal_anew(std::span<const SavedPool> states, const LoadedPools& all);
+  void redistribute(std::span<const SavedPool> states, const LoadedPools& all);
 
   Communicator& comm_;
   PoolSpec spec_;
   std::optional<Reservoir> reservoir_;
-  std::optional<Dealer> dealer_;
-  std::optional<Hand> hand_;  // These rows wait for the next deal.
+  std::optional<AllToAll> all_to_all_;
+  std::optional<SendBuffers> added_;  // These rows wait for the next deal.
   DealQueue queue_;
   std::uint64_t deals_ = 0;
   TensorSlot* slot_ = nullptr;

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "lib/engine/buffer.hpp"
-#include "lib/pool/chance.hpp"
+#include "lib/pool/counter_random.hpp"
 
 namespace gossamer {
 
@@ -30,7 +30,7 @@ class Reservoir {
 
   /// Takes all pages at once. So the process does not grow later, and no deal waits for page faults.
   Reservoir(const PoolSpec& spec, const RandomStream& random)
-      : spec_(spec), places_(random, 0), draws_(random, 1), memory_(spec.capacity * spec.row_bytes) {
+      : spec_(spec), slots_(random, 0), draws_(random, 1), memory_(spec.capacity * spec.row_bytes) {
     std::memset(memory_.bytes().data(), 0, memory_.bytes().size());
   }
 
@@ -40,7 +40,7 @@ class Reservoir {
     return at((oldest_ + row) % spec_.capacity);
   }
 
-  /// for_each(visit) must call visit(row) for each new row, and the rows must outlive this call. The places of many
+  /// for_each(visit) must call visit(row) for each new row, and the rows must outlive this call. The slots of many
   /// rows are drawn before the first of them is copied. So the cache misses overlap, and no branch depends on chance.
   template <typename ForEach>
   void put(const ForEach& for_each) {
@@ -52,9 +52,9 @@ class Reservoir {
       count = 0;
     };
     for_each([&](const std::byte* row) {
-      const std::size_t place = std::min(next_place(), spec_.capacity);
-      copies[count] = {at(place), row};
-      count += place < spec_.capacity ? 1 : 0;
+      const std::size_t slot = std::min(next_slot(), spec_.capacity);
+      copies[count] = {at(slot), row};
+      count += slot < spec_.capacity ? 1 : 0;
       if (count == copies.size()) copy_all();
     });
     copy_all();
@@ -71,25 +71,25 @@ class Reservoir {
  private:
   static constexpr std::size_t kCopiesAtOnce = 64;
 
-  [[nodiscard]] std::byte* at(std::size_t place) const noexcept {
-    return memory_.bytes().data() + place * spec_.row_bytes;
+  [[nodiscard]] std::byte* at(std::size_t slot) const noexcept {
+    return memory_.bytes().data() + slot * spec_.row_bytes;
   }
 
-  /// Counts a new row, and returns its place. A place from the capacity on drops the row.
-  std::size_t next_place() noexcept {
+  /// Counts a new row, and returns its slot. A slot from the capacity on drops the row.
+  std::size_t next_slot() noexcept {
     const std::uint64_t before = counts.got++;
     if (size_ < spec_.capacity) {
       // A sample from a smaller pool has only a part of the earlier rows, so it takes the same part of later rows.
-      const bool takes = spec_.keeps_newest || size_ == before || places_.below(before, before) < size_;
+      const bool takes = spec_.keeps_newest || size_ == before || slots_.below(before, before) < size_;
       return takes ? size_++ : spec_.capacity;
     }
     if (spec_.keeps_newest) return std::exchange(oldest_, oldest_ + 1 == size_ ? 0 : oldest_ + 1);
-    return places_.below(before + 1, before);
+    return slots_.below(before + 1, before);
   }
 
   PoolSpec spec_;
-  Chance places_;
-  Chance draws_;
+  CounterRandom slots_;
+  CounterRandom draws_;
   Buffer memory_;
   std::size_t size_ = 0;
   std::size_t oldest_ = 0;

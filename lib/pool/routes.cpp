@@ -10,15 +10,16 @@ namespace {
 /// Returns the number of parts in a cut. It gives the fewest hops whose peers stay few.
 std::size_t parts_for(std::size_t ranks) noexcept {
   constexpr std::size_t kPeers = 18;  // Parts of unequal sizes add some peers.
-  constexpr std::size_t kFewestParts = 4;
+  constexpr std::size_t kMinParts = 4;
   for (std::size_t hops = 1;; ++hops) {
     const std::size_t parts = 1 + kPeers / hops;
-    if (parts <= kFewestParts || std::pow(parts, hops) >= static_cast<double>(ranks)) return parts;
+    if (parts <= kMinParts || std::pow(parts, hops) >= static_cast<double>(ranks)) return parts;
   }
 }
 
-/// Consecutive ranks in parts whose sizes differ by at most one. Ranks with the same place in their parts are peers.
-/// The last rank of a longer part has no such peer in a shorter part, and takes a rank that other last ranks leave.
+/// Consecutive ranks in parts whose sizes differ by at most one. Ranks with the same local rank in their parts are
+/// peers. The last rank of a longer part has no such peer in a shorter part, and takes a rank that other last ranks
+/// leave.
 struct Cut {
   std::size_t first;
   std::size_t size;
@@ -29,8 +30,8 @@ struct Cut {
   [[nodiscard]] std::size_t part_of(std::size_t rank) const noexcept { return ((rank - first + 1) * parts - 1) / size; }
   /// The rank of `part` to which `rank` sends.
   [[nodiscard]] std::size_t peer(std::size_t rank, std::size_t part) const noexcept {
-    const std::size_t place = rank - start(part_of(rank));
-    return start(part) + (place < size_of(part) ? place : part_of(rank) % size_of(part));
+    const std::size_t local_rank = rank - start(part_of(rank));
+    return start(part) + (local_rank < size_of(part) ? local_rank : part_of(rank) % size_of(part));
   }
 };
 
@@ -43,9 +44,9 @@ DealHop hop_in(const Cut& cut, std::size_t rank, std::span<const std::uint64_t> 
     const std::span<const std::uint64_t> of_part = capacities.subspan(cut.start(part), cut.size_of(part));
     end = std::accumulate(of_part.begin(), of_part.end(), end);
     const std::size_t peer = cut.peer(rank, part);
-    hop.ways.push_back({static_cast<int>(peer), end});
+    hop.destinations.push_back({static_cast<int>(peer), end});
     const std::size_t last = cut.start(part + 1) - 1;
-    if (last != peer && cut.peer(last, own) == rank) hop.ways.push_back({static_cast<int>(last), end});
+    if (last != peer && cut.peer(last, own) == rank) hop.destinations.push_back({static_cast<int>(last), end});
   }
   return hop;
 }
@@ -59,7 +60,7 @@ std::vector<DealHop> deal_hops(int rank, std::span<const std::uint64_t> capaciti
   for (Cut cut{0, capacities.size(), std::min(parts, capacities.size())};;) {
     hops.push_back(hop_in(cut, own, capacities));
     const std::size_t size = cut.size_of(cut.part_of(own));
-    if (size == 1 || hops.back().ways.front().end == 0) return hops;
+    if (size == 1 || hops.back().destinations.front().end == 0) return hops;
     cut = {cut.start(cut.part_of(own)), size, std::min(parts, size)};
   }
 }

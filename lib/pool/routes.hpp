@@ -11,19 +11,19 @@ namespace gossamer {
 
 /// Where a rank's rows go in one hop.
 struct DealHop {
-  struct Way {
+  struct Destination {
     int rank = 0;
-    std::uint64_t end = 0;  ///< This is the sum of the capacities to which this way and the earlier ways lead.
+    std::uint64_t end = 0;  ///< The sum of the capacities to which this and the earlier destinations lead.
   };
-  /// The first way is that of the rows that stay. If a rank has a way to another rank, that rank has a way back. Such a
-  /// way may lead to no capacity.
-  std::vector<Way> ways;
+  /// The first destination is this rank. Two ranks are destinations of each other, or neither is. So a destination
+  /// may lead to no capacity.
+  std::vector<Destination> destinations;
 
-  [[nodiscard]] std::uint64_t capacity() const noexcept { return ways.back().end; }
-  /// Returns the number of the way for a lot below capacity().
-  [[nodiscard]] std::size_t way_of(std::uint64_t lot) const noexcept {
+  [[nodiscard]] std::uint64_t capacity() const noexcept { return destinations.back().end; }
+  /// Returns the index of the destination for a random number below capacity().
+  [[nodiscard]] std::size_t destination_of(std::uint64_t random) const noexcept {
     std::size_t number = 0;
-    for (const Way& way : ways) number += way.end <= lot ? 1 : 0;
+    for (const Destination& to : destinations) number += to.end <= random ? 1 : 0;
     return number;
   }
 };

@@ -23,7 +23,7 @@ Bytes Rows::message(std::size_t number) const noexcept {
   return bytes == 0 ? Bytes() : blocks_[number].bytes().first(bytes);
 }
 
-bool Rows::take_landed(std::size_t bytes) {
+bool Rows::take_received(std::size_t bytes) {
   if (bytes % row_bytes_ != 0) fail(Status::corrupt, "rows of ", row_bytes_, " bytes arrived as ", bytes, " bytes");
   size_ += bytes / row_bytes_;
   return bytes == block_bytes();

@@ -17,25 +17,25 @@ class Rows {
   Rows(MessageMemory& memory, std::size_t row_bytes) noexcept;
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
-  [[nodiscard]] const std::byte* operator[](std::size_t row) const noexcept { return place_of(row); }
+  [[nodiscard]] const std::byte* operator[](std::size_t row) const noexcept { return address_of(row); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return blocks_.size() * block_bytes(); }
 
   void append(const std::byte* row) {
     if (size_ >> shift_ == blocks_.size()) blocks_.emplace_back(*memory_, block_bytes());
-    std::memcpy(place_of(size_++), row, row_bytes_);
+    std::memcpy(address_of(size_++), row, row_bytes_);
   }
   void drop_last() noexcept { --size_; }
 
   [[nodiscard]] std::size_t messages() const noexcept { return (size_ >> shift_) + 1; }
   [[nodiscard]] Bytes message(std::size_t number) const noexcept;
   /// Returns the memory for the next message that arrives.
-  MutableBytes landing() { return blocks_.emplace_back(*memory_, block_bytes()).bytes(); }
+  MutableBytes receive_buffer() { return blocks_.emplace_back(*memory_, block_bytes()).bytes(); }
   /// Takes the rows of that message, and returns whether a further message follows. Throws `corrupt`.
-  bool take_landed(std::size_t bytes);
+  bool take_received(std::size_t bytes);
 
  private:
   [[nodiscard]] std::size_t block_bytes() const noexcept { return row_bytes_ << shift_; }
-  [[nodiscard]] std::byte* place_of(std::size_t row) const noexcept {
+  [[nodiscard]] std::byte* address_of(std::size_t row) const noexcept {
     return blocks_[row >> shift_].bytes().data() + (row & ((std::size_t{1} << shift_) - 1)) * row_bytes_;
   }
 

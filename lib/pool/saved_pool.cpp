@@ -1,7 +1,7 @@
 #include "lib/pool/saved_pool.hpp"
 
 #include "base/error.hpp"
-#include "lib/pool/chance.hpp"
+#include "lib/pool/counter_random.hpp"
 #include "lib/state/saved_state.hpp"
 
 namespace gossamer {
@@ -30,7 +30,7 @@ SavedPool first_pool_in(Bytes bytes) {
 }
 
 std::uint64_t hash_of_saver(std::uint64_t rank) noexcept {
-  return Chance({}, 0).below(UINT64_MAX, rank);
+  return CounterRandom({}, 0).below(UINT64_MAX, rank);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// The ways of a pool's rows among many ranks.
+// The routes of a pool's rows among many ranks.
 #include <doctest/doctest.h>
 
 #include <malloc.h>
@@ -22,7 +22,7 @@ std::vector<std::vector<DealHop>> hops_of_all(const std::vector<std::uint64_t>& 
   return all;
 }
 
-/// Follows all ways of a row that `rank` has in a hop, and adds the row's chances to end on each rank.
+/// Follows all routes of a row that `rank` has in a hop, and adds the row's chances to end on each rank.
 void follow(const std::vector<std::vector<DealHop>>& all, std::size_t rank, std::size_t hop, double chance,
             std::vector<double>& ends) {
   if (hop == all[rank].size()) {
@@ -31,19 +31,19 @@ void follow(const std::vector<std::vector<DealHop>>& all, std::size_t rank, std:
   }
   const DealHop& here = all[rank][hop];
   std::uint64_t start = 0;
-  for (const DealHop::Way& way : here.ways) {
-    const double share = static_cast<double>(way.end - start) / static_cast<double>(here.capacity());
-    if (share > 0) follow(all, static_cast<std::size_t>(way.rank), hop + 1, chance * share, ends);
-    start = way.end;
+  for (const DealHop::Destination& to : here.destinations) {
+    const double share = static_cast<double>(to.end - start) / static_cast<double>(here.capacity());
+    if (share > 0) follow(all, static_cast<std::size_t>(to.rank), hop + 1, chance * share, ends);
+    start = to.end;
   }
 }
 
-bool have_ways_back(const std::vector<std::vector<DealHop>>& all) {
+bool are_symmetric(const std::vector<std::vector<DealHop>>& all) {
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     for (std::size_t hop = 0; hop < all[rank].size(); ++hop) {
-      for (const DealHop::Way& way : all[rank][hop].ways) {
-        const std::vector<DealHop::Way>& back = all[static_cast<std::size_t>(way.rank)].at(hop).ways;
-        if (std::ranges::count(back, static_cast<int>(rank), &DealHop::Way::rank) != 1) return false;
+      for (const DealHop::Destination& to : all[rank][hop].destinations) {
+        const std::vector<DealHop::Destination>& back = all[static_cast<std::size_t>(to.rank)].at(hop).destinations;
+        if (std::ranges::count(back, static_cast<int>(rank), &DealHop::Destination::rank) != 1) return false;
       }
     }
   }
@@ -54,7 +54,7 @@ std::size_t most_peers(const std::vector<std::vector<DealHop>>& all) {
   std::size_t most = 0;
   for (const std::vector<DealHop>& hops : all) {
     std::size_t peers = 0;
-    for (const DealHop& hop : hops) peers += hop.ways.size() - 1;
+    for (const DealHop& hop : hops) peers += hop.destinations.size() - 1;
     most = std::max(most, peers);
   }
   return most;
@@ -79,7 +79,7 @@ TEST_CASE("a row ends on each rank by that rank's share of the capacity, and no 
         error += std::abs(ends[rank] - 3 * static_cast<double>(capacities[rank]) / total);
       INFO(ranks, " ranks, of which each ", stride, "th has a capacity");
       CHECK(error < 1e-9);
-      CHECK(have_ways_back(all));
+      CHECK(are_symmetric(all));
       CHECK(most_peers(all) <= 24);
     }
   }

@@ -3,20 +3,20 @@
 #include <vector>
 
 #include "base/function_ref.hpp"
-#include "lib/pool/chance.hpp"
+#include "lib/pool/counter_random.hpp"
 #include "lib/pool/routes.hpp"
 #include "lib/pool/rows.hpp"
 
 namespace gossamer {
 
-/// The rows that a rank sends in one hop. Each row gets its way when the row is added.
-class Hand {
+/// The rows that a rank sends in one hop. Each row gets its destination when the row is added.
+class SendBuffers {
  public:
   /// `hop` must outlive this object.
-  Hand(const DealHop& hop, Chance chance, MessageMemory& memory, std::size_t row_bytes);
+  SendBuffers(const DealHop& hop, CounterRandom random, MessageMemory& memory, std::size_t row_bytes);
 
   void add(const std::byte* row) {
-    by_way_[way_of(size_)].append(row);
+    by_destination_[destination_of(size_)].append(row);
     ++size_;
   }
   /// Keeps only the first rows.
@@ -26,16 +26,16 @@ class Hand {
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
-  [[nodiscard]] std::vector<Rows>& by_way() noexcept { return by_way_; }
+  [[nodiscard]] std::vector<Rows>& by_destination() noexcept { return by_destination_; }
 
  private:
-  [[nodiscard]] std::size_t way_of(std::size_t row) const noexcept {
-    return hop_->way_of(chance_.below(hop_->capacity(), row));
+  [[nodiscard]] std::size_t destination_of(std::size_t row) const noexcept {
+    return hop_->destination_of(random_.below(hop_->capacity(), row));
   }
 
   const DealHop* hop_;
-  Chance chance_;
-  std::vector<Rows> by_way_;
+  CounterRandom random_;
+  std::vector<Rows> by_destination_;
   std::size_t size_ = 0;
 };
 

@@ -8,10 +8,10 @@ namespace gossamer {
 
 /// Random numbers that depend only on a key and an index, so that a saved pool needs no generator's state. The numbers
 /// are those of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). Philox would take longer than the copy of a short row.
-class Chance {
+class CounterRandom {
  public:
   /// Each `use` of a stream gives other numbers.
-  Chance(const RandomStream& stream, std::uint64_t use) noexcept {
+  CounterRandom(const RandomStream& stream, std::uint64_t use) noexcept {
     const std::array<std::uint32_t, 4> words = stream.words(use);
     key_ = std::uint64_t{words[0]} << 32 | words[1];
   }

@@ -1,7 +1,9 @@
 """Outer steps beside what programs do: layers that take turns, master weights, teachers, limits, checkpoints, and ranks
 of unequal speed. test_scripts.py compares whole trainings with an oracle."""
 
+import contextlib
 import copy
+import io
 import os
 import re
 import tempfile
@@ -529,6 +531,30 @@ class Wrappers(Case):
             return stacked(model)
 
         self.expect_close(Fork(work).result(), torch.tensor(1.0))
+
+
+class Defaults(Case):
+    def test_a_text_that_says_nothing_of_the_exchange_gets_one_warning(self):
+        def work(rank, texts, environment):
+            os.environ.update(environment)
+            with contextlib.redirect_stderr(io.StringIO()) as said, Outer(square(), *texts) as outer:
+                for _ in range(3):
+                    outer.step()
+                return said.getvalue().count('"every=30 codec=int4"'), outer.comm.config_value("every")
+
+        for texts, environment, wanted in (
+            (["timeout=600"], {}, (1, "1")),
+            (["outer=nesterov"], {}, (1, "1")),
+            ([""], {}, (1, "1")),
+            ([], {}, (0, "30")),
+            (["timeout=600 every=1"], {}, (0, "1")),
+            (["codec=int8"], {}, (0, "1")),
+            (["mixing=average"], {}, (0, "1")),
+            (["timeout=600 log=error"], {}, (0, "1")),
+            (["timeout=600"], {"GOSSAMER_EVERY": "5"}, (0, "5")),
+        ):
+            with self.subTest(texts=texts, environment=environment):
+                self.assertEqual(self.results(Job(2, work, texts, environment))[0], wanted)
 
 
 class Alone(Case):

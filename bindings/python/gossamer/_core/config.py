@@ -50,6 +50,10 @@ def with_defaults(config: str, **defaults: str) -> str:
     return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
 
 
+def says_nothing_of_exchange(config: str) -> bool:
+    return not any(says(config, key) for key in ("every", "codec", "mixing"))
+
+
 def with_outer_defaults(config: str, has_plain_sgd: Callable[[], bool] = lambda: False) -> str:
     """The configuration of outer steps. outer=adaptive needs the mean of all ranks, so gossip has another default."""
     if given(config, "mixing") in (None, "mean"):

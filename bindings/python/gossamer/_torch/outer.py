@@ -14,7 +14,7 @@ from .._core.communicator import Comm, Stats
 from .._core.config import final_word, with_outer_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
-from .._core.news import tell_of_own_checkpoint, warn_for_job
+from .._core.news import tell_of_own_checkpoint, warn_for_job, warn_of_dropped_defaults
 from .._core.report import Report
 from .._training.outer_steps import OuterSteps
 from .._training.rules import Rule, has_period
@@ -82,8 +82,9 @@ class Outer(Closing):
 
     Args:
         module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
-        config: Settings as text (docs/configuration.md). Unless the text names these keys, it gets
-            `mixing=mean outer=adaptive`. Under another `mixing=` it gets `outer=auto`.
+        config: Settings as text (docs/configuration.md). The text replaces the default, so name `every=` and `codec=`
+            in it. A text without `mixing=` and `outer=` gets `mixing=mean outer=adaptive`. Under another `mixing=` it
+            gets `outer=auto`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         optimizer: The module's optimiser, or a list of its optimisers. Their master weights get the results of the
             exchanges, and their moments are cleared after a NaN. Without the argument `Outer` searches the process for
@@ -119,8 +120,10 @@ class Outer(Closing):
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)
-            config = with_outer_defaults(config, lambda: has_plain_sgd(island.module, optimisers))
-            self.comm = Comm(config + quiet, self._solitude.group)
+            completed = with_outer_defaults(config, lambda: has_plain_sgd(island.module, optimisers))
+            self.comm = Comm(completed + quiet, self._solitude.group)
+        if self._speaks_for_island():
+            warn_of_dropped_defaults(self.comm, config)
         if self.comm.size == 1:
             island.warn_if_only_one()
         if self._masters.foreign_parameters():
@@ -192,7 +195,7 @@ class Outer(Closing):
         self._steps.load_state_dict(with_bytes(state))
         self._first_step.expect()
         self._hand_round([])
-        if not self._island.is_parallel or torch.distributed.get_rank() == 0:  # Each shard has a rank 0 of its own.
+        if self._speaks_for_island():
             tell_of_own_checkpoint(self.comm, self.steps)
 
     def stats(self) -> Stats:
@@ -237,6 +240,10 @@ class Outer(Closing):
         self._island.hand_weights_round(names)
         if isinstance(steps, _ReplicasSteps):
             steps.steps, steps.steps_since_anew = counts
+
+    def _speaks_for_island(self) -> bool:
+        """Each shard has a rank 0 of its own."""
+        return not self._island.is_parallel or torch.distributed.get_rank() == 0
 
     def _on_device(self) -> contextlib.AbstractContextManager[Any]:
         """NCCL sends Python's objects by the current device."""

@@ -13,7 +13,7 @@ from .._checks.replicas import checksum, gather_json
 from .._core.communicator import Comm
 from .._core.config import with_defaults, with_outer_defaults
 from .._core.groups import Group, or_alone
-from .._core.news import tell_of_own_checkpoint
+from .._core.news import tell_of_own_checkpoint, warn_of_dropped_defaults
 from .._training.outer_steps import OuterSteps
 from .._training.rules import Rule, has_period
 from .._training.tensors import Tensors
@@ -185,8 +185,9 @@ class Outer(keras.callbacks.Callback):
         super().__init__()
         if has_period(config):
             Rule.KERAS_WITH_PERIOD.refuse()
-        config = with_outer_defaults(with_defaults(config, timeout=DEFAULTS["timeout"]))
-        self.state = _OuterState(Comm(config, or_alone(group, config)))
+        completed = with_outer_defaults(with_defaults(config, timeout=DEFAULTS["timeout"]))
+        self.state = _OuterState(Comm(completed, or_alone(group, completed)))
+        warn_of_dropped_defaults(self.state.comm, config)
         self._weights: Optional[_ModelWeights] = None
 
     def on_train_begin(self, logs: Any = None) -> None:

@@ -375,6 +375,13 @@ class OuterSteps(Case):
         self.assertTrue(numpy.isfinite(flat(model)).all())
         self.expect_same(model)
 
+    def test_a_text_that_says_nothing_of_the_exchange_gets_one_warning(self):
+        for config, wanted in ("timeout=600", 1), ("timeout=600 every=1", 0):
+            with contextlib.redirect_stderr(io.StringIO()) as said:
+                model, outer = self.plain(config)
+                fit(model, [outer])
+            self.assertEqual(said.getvalue().count('"every=30 codec=int4"'), wanted)
+
     def test_a_checkpoint_goes_on_to_the_bit(self):
         (model, outer), (again, later) = (self.plain("every=3 codec=int4 node=off") for _ in range(2))
         fit(model, [outer])

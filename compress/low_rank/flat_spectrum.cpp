@@ -269,7 +269,7 @@ double best_scale(const ColumnProducts& products, std::span<const float> by_colu
 
 }  // namespace
 
-void flatten_spectrum(std::span<float> matrix, std::size_t columns) {
+void flatten_spectrum(std::span<float> matrix, std::size_t columns, float kept_share) {
   const std::vector<double> rows_of_d = squares_of_rows(matrix, columns);
   const double norm = std::sqrt(std::reduce(rows_of_d.begin(), rows_of_d.end()));
   if (!(norm > 1e-30 && norm < 1e35)) return;
@@ -282,10 +282,15 @@ void flatten_spectrum(std::span<float> matrix, std::size_t columns) {
   const std::vector<float> by_row = limiting_factors(keep_zeros(q, matrix, columns), rows_of_d);
   const ColumnProducts products = products_of_columns(q, matrix, by_row);
   const std::vector<float> by_column = limiting_factors(products.q_q, products.d_d);
-  const auto scale = static_cast<float>(norm * best_scale(products, by_column));
+  const float scale = (1 - kept_share) * static_cast<float>(norm * best_scale(products, by_column));
+  const float kept = kept_share * static_cast<float>(norm);
   for (std::size_t i = 0; i < by_row.size(); ++i) {
     const float factor = scale * by_row[i];
-    for (std::size_t j = 0; j < columns; ++j) matrix[i * columns + j] = q[i * columns + j] * by_column[j] * factor;
+    for (std::size_t j = 0; j < columns; ++j) {
+      const float flat = q[i * columns + j] * by_column[j] * factor;
+      float& value = matrix[i * columns + j];
+      value = kept_share == 0 ? flat : flat + kept * value;  // Adding 0 would change the sign of a zero.
+    }
   }
 }
 

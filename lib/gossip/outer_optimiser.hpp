@@ -20,6 +20,7 @@ struct OuterRule {
   bool nesterov = false;
   bool is_isotropic = false;  ///< The matrices of m get flat spectra first; see IsotropicMean.
   bool is_adaptive = false;   ///< Each array has an alpha and a beta of its own in each step; see Gains.
+  bool blends = false;        ///< Early steps are nearer to a plain mean; see Gains::kept_share() and warming().
 };
 
 /// One line of the registry of `outer=`.
@@ -30,9 +31,13 @@ struct OuterEntry {
   OuterRule (*rule)(const Options& options, int ranks);
 };
 
+/// The step that outer=adaptive made before it blended. The states of that time have the name `adaptive`.
+inline constexpr std::string_view kUnblendedOuter = "adaptive:blend=off";
+
 /// The bindings and examples have taken these optimisers by default, one after the other. Under outer=iso and
 /// outer=adaptive a state that was saved with one of them goes on with it.
-inline constexpr std::array<std::string_view, 3> kDefaultOuters = {"nesterov:rate=1,momentum=0.75", "iso", "adaptive"};
+inline constexpr std::array<std::string_view, 4> kDefaultOuters = {"nesterov:rate=1,momentum=0.75", "iso",
+                                                                   kUnblendedOuter, "adaptive"};
 
 std::span<const OuterEntry> outer_optimisers() noexcept;
 

@@ -86,11 +86,12 @@ auto sum_blocks(const CommonModel::Part& part, DType precision, const Look& look
 }  // namespace
 
 CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rule,
-                         const std::vector<Gains::Arrays>& fragments)
+                         const std::vector<Gains::Arrays>& fragments, std::uint64_t every_from)
     : type_(shape.dtype), count_(shape.count()), rule_(rule) {
   state_.weights.resize(count_ * size_of(precision()));
   if (rule) state_.momentum.resize(state_.weights.size());
-  if (adapts()) state_.gains = Gains(fragments);
+  if (adapts()) state_.gains = Gains(fragments, every_from);
+  state_.blends = rule && rule->blends;
 }
 
 MutableBytes CommonModel::under(const Part& part, std::vector<std::byte>& numbers) const noexcept {
@@ -171,10 +172,18 @@ void CommonModel::find_squares(const Part& moves, std::span<double> squares) con
   });
 }
 
+void CommonModel::find_kept_shares(ElementRange fragment, double steps, std::span<float> shares) const {
+  const std::size_t number = state_.gains.fragment_of(fragment);
+  for (std::size_t i = 0; i < shares.size(); ++i)
+    shares[i] = state_.blends ? state_.gains.kept_share(*rule_, number, i, steps) : 0;
+}
+
 bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
   const Gains::Arrays& arrays = arrays_of(moves.elements());
   if (own.squares.size() != arrays.size()) fail(Status::corrupt, "a move has other arrays than the common model");
   const std::size_t fragment = state_.gains.fragment_of(moves.elements());
+  const OuterRule rule =
+      state_.blends ? state_.gains.warming(*rule_, fragment, static_cast<double>(own.steps)) : *rule_;
   const bool diverges = state_.gains.brake_if_diverging(fragment, own);
   std::vector<Gains::Products> products(arrays.size());
   for (std::size_t i = 0; i < arrays.size(); ++i) {
@@ -187,7 +196,7 @@ bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
                              .a_a = inner_product(block.type, common, common)};
     });
   }
-  const std::vector<OuterRule> rules = state_.gains.adapt(*rule_, fragment, own, products);
+  const std::vector<OuterRule> rules = state_.gains.adapt(rule, fragment, own, products);
   for (std::size_t i = 0; i < arrays.size(); ++i) apply(rules[i], moves.only(arrays[i]));
   return diverges;
 }

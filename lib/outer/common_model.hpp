@@ -49,11 +49,13 @@ class CommonModel {
     std::vector<std::byte> momentum;  ///< These numbers are −u, the direction of a gradient. They need a rule.
     Gains gains;                      ///< It has no fragments unless the rule is adaptive.
     bool is_known = false;
+    bool blends = false;  ///< It begins as the rule says, and a loaded state brings its own.
   };
 
-  /// Only an adaptive rule needs the arrays of the `fragments`. A model that is exchanged whole is one fragment.
+  /// Only an adaptive rule needs the arrays of the `fragments`, and `every_from`. A model that is exchanged whole is
+  /// one fragment.
   CommonModel(const Shape& shape, const std::optional<OuterRule>& rule,
-              const std::vector<Gains::Arrays>& fragments = {});
+              const std::vector<Gains::Arrays>& fragments = {}, std::uint64_t every_from = 0);
   CommonModel(CommonModel&&) = delete;
 
   /// The type in which a and u are kept for a tensor of type `type`.
@@ -90,6 +92,8 @@ class CommonModel {
   [[nodiscard]] const Gains::Arrays& arrays_of(ElementRange fragment) const;
   /// Writes the squared length of each array of `moves`.
   void find_squares(const Part& moves, std::span<double> squares) const;
+  /// Writes Gains::kept_share() for each array of the fragment, or zeros unless the steps blend.
+  void find_kept_shares(ElementRange fragment, double steps, std::span<float> shares) const;
   /// The gains of a fragment's arrays.
   [[nodiscard]] std::span<const float> gains(ElementRange fragment) const {
     return state_.gains.of(state_.gains.fragment_of(fragment));

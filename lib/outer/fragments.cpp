@@ -31,7 +31,7 @@ std::vector<Gains::Arrays> arrays_of_fragments(const Plan& plan, const OuterRule
 
 // The states of fragments have a momentum under outer=none, too.
 Fragments::Fragments(Plan& plan, const OuterRule& rule)
-    : plan_(plan), common_(plan.shape(), rule, arrays_of_fragments(plan, rule)) {
+    : plan_(plan), common_(plan.shape(), rule, arrays_of_fragments(plan, rule), plan.team().gossip.every_from) {
   OuterStep::flattens(plan, rule) ? cut_between_blocks() : cut_evenly();
   std::size_t longest = 0;
   for (const Fragment& fragment : fragments_) {

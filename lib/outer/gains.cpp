@@ -25,6 +25,15 @@ constexpr double kMostSlope = 2;
 // Under a linear warm-up a length is at most three times the mean of the earlier lengths.
 constexpr double kJump = 4;
 constexpr double kBrake = 0.25;
+// Early moves are long and soon out of date, so a momentum of them overshoots.
+constexpr double kWarmUpSteps = 360;
+// Until the gains have grown, only the kept share brings a move along few directions to the model. A share that stays
+// longer delays the training of attention.
+constexpr double kBlendSteps = 180;
+// Gains grow by exchanges, so a long period must not end the warm-up at once.
+constexpr double kMaxStepsOfExchange = 30;
+// The first share exceeds what a plain mean would bring, since the same exchange may still lower the gain.
+constexpr double kFirstShare = 1.3;
 
 double sum_of(const std::vector<double>& values) noexcept {
   return std::accumulate(values.begin(), values.end(), 0.0);
@@ -63,7 +72,7 @@ double next_gain(double gain, double cosine, std::uint64_t ranks) noexcept {
 
 }  // namespace
 
-Gains::Gains(const std::vector<Arrays>& fragments) {
+Gains::Gains(const std::vector<Arrays>& fragments, std::uint64_t every_from) : every_from_(every_from) {
   for (const Arrays& arrays : fragments) fragments_.push_back({arrays, {}, std::vector<float>(arrays.size(), 1.0F)});
 }
 
@@ -80,6 +89,27 @@ std::size_t Gains::fragment_of(ElementRange elements) const {
   });
   if (found == fragments_.end()) fail(Status::corrupt, "a move is of no fragment of the common model");
   return static_cast<std::size_t>(found - fragments_.begin());
+}
+
+double Gains::age_in_steps(std::size_t fragment, double steps) const noexcept {
+  const double exchanges = fragments_[fragment].history.exchanges;
+  const double single_steps = std::min(exchanges, static_cast<double>(every_from_));
+  return single_steps + (exchanges - single_steps) * std::min(steps, kMaxStepsOfExchange);
+}
+
+OuterRule Gains::warming(const OuterRule& rule, std::size_t fragment, double steps) const noexcept {
+  OuterRule warm = rule;
+  warm.beta *= std::min(age_in_steps(fragment, steps) / kWarmUpSteps, 1.0);
+  warm.alpha *= (1 + rule.beta) / (1 + warm.beta);
+  return warm;
+}
+
+// The division undoes the amplification, so what is kept reaches the model about as under a plain mean.
+float Gains::kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array, double steps) const noexcept {
+  const OuterRule warm = warming(rule, fragment, steps);
+  const double amplification = warm.alpha * static_cast<double>(fragments_[fragment].gains[array]) / (1 - warm.beta);
+  const double fade = std::max(1 - age_in_steps(fragment, steps) / kBlendSteps, 0.0);
+  return static_cast<float>(std::min(fade * kFirstShare / amplification, 1.0));
 }
 
 // A single jump may come from the learning rate. A jump that far exceeds the last jump is growth without end.

@@ -52,7 +52,8 @@ class Gains {
   };
 
   Gains() = default;
-  explicit Gains(const std::vector<Arrays>& fragments);
+  /// The first `every_from` exchanges follow single steps.
+  Gains(const std::vector<Arrays>& fragments, std::uint64_t every_from);
 
   /// The histories and the gains are saved with the tensor.
   [[nodiscard]] std::span<Fragment> fragments() noexcept { return fragments_; }
@@ -61,6 +62,15 @@ class Gains {
   [[nodiscard]] std::size_t fragment_of(ElementRange elements) const;
   [[nodiscard]] const Arrays& arrays(std::size_t fragment) const noexcept { return fragments_[fragment].arrays; }
   [[nodiscard]] std::span<const float> of(std::size_t fragment) const noexcept { return fragments_[fragment].gains; }
+
+  // The next two functions are for steps that blend. The ranks take `steps` steps between two exchanges.
+  /// How much of what orthogonalising drops an array keeps in the fragment's next exchange, from 0 to 1.
+  [[nodiscard]] float kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array,
+                                 double steps) const noexcept;
+  /// The rule of the fragment's next exchange while the momentum warms up. The newest move has the same weight in the
+  /// step as under `rule`.
+  [[nodiscard]] OuterRule warming(const OuterRule& rule, std::size_t fragment, double steps) const noexcept;
+
   /// Begins a fragment's step. Returns true if the training diverges: this step and all later steps are then smaller.
   bool brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexcept;
   /// Adapts the gains of the fragment's arrays. Returns `rule` for each array, with the factors for that array's step.
@@ -68,7 +78,10 @@ class Gains {
                                std::span<const Products> products);
 
  private:
+  [[nodiscard]] double age_in_steps(std::size_t fragment, double steps) const noexcept;
+
   std::vector<Fragment> fragments_;
+  std::uint64_t every_from_ = 0;
 };
 
 }  // namespace gossamer

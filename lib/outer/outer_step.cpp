@@ -9,7 +9,9 @@ namespace gossamer {
 OuterStep::OuterStep(Plan& plan, ElementRange elements, CommonModel& common, MoveJournal& journal, bool model_flattens)
     : plan_(plan), common_(common), journal_(journal) {
   if (model_flattens && !plan.matrices().empty()) isotropic_.emplace(plan);
-  if (common.adapts() && elements.count > 0) own_moves_.emplace(plan, common, elements);
+  if (!common.adapts() || elements.count == 0) return;
+  own_moves_.emplace(plan, common, elements);
+  kept_shares_.resize(common.arrays_of(elements).size());
 }
 
 Task OuterStep::run(Call& call, const Exchange& exchange) {
@@ -41,7 +43,8 @@ Task OuterStep::average(const Exchange& exchange) {
                            .refusal = exchange.refusal,
                            .transcript = journal_.next_transcript()};
   if (exchange.step != CommonModel::Step::outer) return plan_.reduce(request);
-  Task mean = isotropic_ ? isotropic_->run(request) : plan_.reduce(request);
+  if (own_moves_) common_.find_kept_shares(exchange.changes.elements(), exchange.own_steps, kept_shares_);
+  Task mean = isotropic_ ? isotropic_->run(request, kept_shares_) : plan_.reduce(request);
   if (!own_moves_) return mean;
   return own_moves_->run_after(std::move(mean), exchange.changes, exchange.own_steps);
 }

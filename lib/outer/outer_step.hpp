@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "lib/outer/common_model.hpp"
 #include "lib/outer/gossip_state.hpp"
@@ -62,6 +63,7 @@ class OuterStep {
   MoveJournal& journal_;
   std::optional<IsotropicMean> isotropic_;  // It exists if the model is flattened, and this part has matrices.
   std::optional<OwnMovesSum> own_moves_;    // It exists if the rule is adaptive, and this part has elements.
+  std::vector<float> kept_shares_;          // Under an adaptive rule each array of this part has one.
 };
 
 }  // namespace gossamer

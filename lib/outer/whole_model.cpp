@@ -5,7 +5,8 @@ namespace gossamer {
 WholeModel::WholeModel(Plan& plan, const std::optional<OuterRule>& rule)
     : plan_(plan),
       outlasts_teams_(rule && plan.team().config.shrinks && plan.team().config.granularity == Granularity::tensor),
-      common_(plan.shape(), rule, {plan.matrices().arrays_in({0, plan.shape().count()})}),
+      common_(plan.shape(), rule, {plan.matrices().arrays_in({0, plan.shape().count()})},
+              plan.team().gossip.every_from),
       changes_(plan.shape().bytes()),
       outer_step_(plan, {0, common_.count()}, common_, journal_, OuterStep::flattens(plan, rule)) {}
 

@@ -58,7 +58,7 @@ std::uint64_t outer_in_floats_of(const Tensor& tensor) noexcept {
 std::string_view outer_after(const SavedState::Origin& from, const GossipChoice& choice) noexcept {
   for (const std::string_view outer : kDefaultOuters) {
     const std::uint64_t hash = outer_of(choice, outer);
-    const bool is_other = choice.is_isotropic && !choice.outer.starts_with(outer);
+    const bool is_other = choice.is_isotropic && (!choice.outer.starts_with(outer) || choice.outer == kUnblendedOuter);
     if (is_other && (from.outer == hash || from.outer == ~hash)) return outer;
   }
   return choice.outer;

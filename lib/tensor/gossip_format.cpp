@@ -34,7 +34,7 @@ void visit_gossip(const GossipState& state, GossipParts parts, File& file) {
       file.plain(std::as_writable_bytes(std::span(&fragment.history, 1)));
       floats(fragment.gains);
     }
-    file.flag(model->is_known);
+    file.flags(*model);
   }
 }
 
@@ -45,11 +45,13 @@ struct GossipCounter {
   void plain(Bytes part) noexcept { bytes += part.size(); }
   void numbers(Bytes part) noexcept { bytes += widens ? part.size() / 2 : part.size(); }
   void stage(const LateResult& /*late*/) noexcept { bytes += sizeof(float); }
-  void flag(bool /*is_set*/) noexcept { bytes += sizeof(float); }
+  void flags(const CommonModel::State& /*model*/) noexcept { bytes += sizeof(float); }
 };
 
 // The stage of a late exchange is one float. Its whole part counts the fragments from 1. Its sign is negative while the
 // exchange is owed, and a newcomer adds a half.
+//
+// The flags of a common model are one float, too: the sum of 1 if the model is known, and 2 if its steps blend.
 
 struct GossipOutput {
   ByteWriter& writer;
@@ -69,7 +71,9 @@ struct GossipOutput {
         return writer.put(number);
     }
   }
-  void flag(bool is_set) const { writer.put(is_set ? 1.0F : 0.0F); }
+  void flags(const CommonModel::State& model) const {
+    writer.put((model.is_known ? 1.0F : 0.0F) + (model.blends ? 2.0F : 0.0F));
+  }
 };
 
 struct GossipInput {
@@ -93,7 +97,11 @@ struct GossipInput {
     const LateResult::Stage if_owed = saved == std::trunc(saved) ? owed : owed_by_newcomer;
     late.enter(saved > 0 ? arrived : if_owed, static_cast<std::size_t>(number) - 1);
   }
-  void flag(bool& is_set) { is_set = reader.get<float>() != 0; }
+  void flags(CommonModel::State& model) {
+    const auto sum = reader.get<float>();
+    model.blends = sum >= 2;
+    model.is_known = sum != 0 && sum != 2;
+  }
 };
 
 }  // namespace

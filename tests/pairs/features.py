@@ -90,6 +90,7 @@ SPECS = {
     "topology=random-regular": "random-regular:degree=2",
     "topology=small-world": "small-world:k=2,p=0.3",
     "outer=nesterov": "nesterov:rate=1,momentum=0.75",
+    "outer=unblended": "adaptive:blend=off",
     "mixing=moniqua": "moniqua:theta=4,bits=12",
     "mixing=powergossip": "powergossip:rank=8",
     **{
@@ -109,7 +110,7 @@ SPECS = {
 LEADING_CODECS = "int8", "qsgd", "topk", "randomk", "powersgd", "auto"
 
 #: Values that the library takes, but lists in no table.
-UNLISTED = {"codec": ["auto", "my_bf16", "ternary"]}
+UNLISTED = {"codec": ["auto", "my_bf16", "ternary"], "outer": ["unblended"]}
 
 #: No job is an MPI program.
 NEVER_ACCEPTED = "transport=mpi"

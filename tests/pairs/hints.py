@@ -35,7 +35,7 @@ REFUSED_WITHOUT = [
     ("late", "mixing=mean|average|push-sum"),
     ("outer=auto", "mixing mixing!=mean"),
     ("period", "every"),
-    ("outer=iso|adaptive", "mixing=mean"),
+    ("outer=iso|adaptive|unblended", "mixing=mean"),
     ("mixing=mean", "codec!=signsgd|signum|dgc|sgc"),
     (f"mixing={PLAIN}", LOSSLESS),
     (f"mixing={COMPRESSING}|{PLAIN}", "!granularity"),

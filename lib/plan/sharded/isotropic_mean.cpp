@@ -41,15 +41,26 @@ std::size_t threads_to_flatten(const Team& team, std::size_t elements) noexcept 
   return std::min(team.cores.count / team.ranks_on_cores, elements / kElementsOfThread);
 }
 
-void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block) {
+/// Returns the number of the array in which each block of the shard lies.
+std::vector<std::size_t> arrays_of(std::span<const Matrices::Matrix> blocks, ElementRange shard, const Matrices& all) {
+  const std::vector<ElementRange> arrays = all.arrays_in({0, all.count()});
+  std::vector<std::size_t> numbers;
+  for (const Matrices::Matrix& block : blocks) {
+    const auto array = std::ranges::upper_bound(arrays, shard.offset + block.offset, {}, &ElementRange::end);
+    numbers.push_back(static_cast<std::size_t>(array - arrays.begin()));
+  }
+  return numbers;
+}
+
+void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block, float kept_share) {
   const MutableBytes values(shard + block.offset * size_of(type), block.count() * size_of(type));
   if (type == DType::float32)
-    return flatten_spectrum({reinterpret_cast<float*>(values.data()), block.count()}, block.columns);
+    return flatten_spectrum({reinterpret_cast<float*>(values.data()), block.count()}, block.columns, kept_share);
   std::vector<float> floats(block.count());
   stage_in(type, values, floats);
   const float largest = kernels::max_abs(floats);
   if (!(largest > 1 / kLargestChange && largest < kLargestChange)) return;  // Floats do not hold all doubles.
-  flatten_spectrum(floats, block.columns);
+  flatten_spectrum(floats, block.columns, kept_share);
   stage_out(type, floats, values);
 }
 
@@ -72,6 +83,7 @@ IsotropicMean::IsotropicMean(Plan& plan)
       random_(plan.team(), plan.name(), 1),  // Payloads are never merged, so codecs encode as for a single rank.
       owner_level_(plan.team(), plan.call(), shards_, proxies_),
       blocks_(plan.matrices().within(shards_.of(plan.team().rank)).blocks()),
+      array_of_block_(arrays_of(blocks_, shards_.of(plan.team().rank), plan.matrices())),
       staged_(shards_.dtype() == plan.shape().dtype ? 0 : plan.shape().count()),
       values_(proxies_.owners().size()) {
   if (sums_by_hosts(plan, codec_)) proxy_level_.emplace(plan.call(), plan.board(), shards_, proxies_);
@@ -83,7 +95,8 @@ IsotropicMean::IsotropicMean(Plan& plan)
   means_ = memory_.emplace(plan.codec_spec(), shards_.shapes_of(proxies_.owners()), proxies_.own.size()).make_streams();
 }
 
-Task IsotropicMean::run(SumRequest request) {
+Task IsotropicMean::run(SumRequest request, std::span<const float> kept_shares) {
+  kept_shares_ = kept_shares;
   std::byte* const changes = request.data;
   Call& call = plan_.call();
   call.engine.expect_all_ranks(call);  // After a death the memory must stay where it is.
@@ -172,7 +185,9 @@ Task IsotropicMean::compressed_mean(ShardArrays arrays, std::span<float> residua
 void IsotropicMean::flatten(std::byte* shard, std::span<float> residual) {
   const Stopwatch watch(plan_.call().time.reduce);
   const Threads at_least(threads_to_flatten(plan_.team(), shards_.of(plan_.team().rank).count));
-  share_work(blocks_.size(), [&](std::size_t i) { flatten_block(shards_.dtype(), shard, blocks_[i]); });
+  share_work(blocks_.size(), [&](std::size_t i) {
+    flatten_block(shards_.dtype(), shard, blocks_[i], kept_shares_.empty() ? 0 : kept_shares_[array_of_block_[i]]);
+  });
   // An owner encodes only results, so its residual is flat already. Flattening would blow that rounding up.
   const std::span<float> own = part_of(residual, plan_.team().rank);
   in_pieces(own.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t count) {

@@ -23,7 +23,10 @@ class IsotropicMean {
 
   /// Replaces `changes`, which have the plan's shape, as a part of a call that has begun on the plan. If a codec
   /// compresses, changes of 2¹⁰⁰ and more count as infinite, since their sums might be.
-  Task run(SumRequest request);
+  ///
+  /// `kept_shares` says for each of the plan's arrays how much the owner keeps of what orthogonalising drops. The span
+  /// must outlive the coroutine. If it is empty, the owner keeps nothing.
+  Task run(SumRequest request, std::span<const float> kept_shares);
 
   /// The memory of a codec that learns from call to call. That memory is of use only on this rank of this team.
   [[nodiscard]] std::vector<std::span<float>> state();
@@ -53,11 +56,13 @@ class IsotropicMean {
   std::optional<ShardMemory> memory_;     // It is empty if nothing is compressed.
   ShardMemory::Streams means_;            // These streams carry the all-gather.
   std::vector<Matrices::Matrix> blocks_;  // This rank's shard has these blocks.
-  std::vector<float> staged_;             // It is empty if the shards have the plan's type.
+  std::vector<std::size_t> array_of_block_;
+  std::vector<float> staged_;  // It is empty if the shards have the plan's type.
 
   // These fields belong to the call under way.
   std::vector<std::byte*> values_;  // The values of each of Proxies::owners() lie here.
   std::vector<std::span<float>> residuals_;
+  std::span<const float> kept_shares_;
 };
 
 }  // namespace gossamer

@@ -58,6 +58,18 @@ TEST_CASE("a flattened matrix is that of the formulas, for any sides and ranks, 
   }
 }
 
+TEST_CASE("a kept share leads in a straight line from the orthogonalised matrix to the given one") {
+  const std::vector<float> given = matrix_of(48, 47, 3);
+  const std::vector<float> flat = flattened(given, 47);
+  for (const float share : {0.3F, 1.0F}) {
+    std::vector<double> wanted(given.size());
+    for (std::size_t i = 0; i < given.size(); ++i) wanted[i] = static_cast<double>(std::lerp(flat[i], given[i], share));
+    std::vector<float> found = given;
+    flatten_spectrum(found, 47, share);
+    CHECK(relative_error(found, wanted) < 1e-6);
+  }
+}
+
 TEST_CASE("singular values from 1 to 100 end within a factor of two") {
   constexpr std::size_t kSide = 16;
   // The singular vectors are the rows of a Hadamard matrix, so all rows and columns are equally long.

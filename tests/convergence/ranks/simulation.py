@@ -11,6 +11,7 @@ from .training import Exchange, Layout
 
 RATE, MOMENTUM = 1.2, 0.65
 PULL = 0.07
+WARM_UP_STEPS, BLEND_STEPS = 360, 180
 TINY = 1e-30
 
 
@@ -56,6 +57,8 @@ class OuterSteps(Exchange):
         self._residuals = torch.zeros_like(models)
         self.gains = torch.ones(len(layout.sizes))
         self.steps = 0  # since the last exchange
+        self.exchanges = 0
+        self.largest_beta = 0.0
 
     def after_step(self, models: torch.Tensor, step: int, is_last: bool) -> None:
         self.steps += 1
@@ -85,7 +88,7 @@ class OuterSteps(Exchange):
         cosines = cosines - 0.05 / crowd
         wanted = (1 - PULL) * self.gains * (4 + cosines) / (4 - cosines) + PULL * min(math.sqrt(crowd), 2)
         self.gains = wanted.clamp(0.25, 4 * math.sqrt(self.ranks))
-        return torch.full_like(cosines, MOMENTUM)
+        return torch.full_like(cosines, self.largest_beta)
 
     def sums(self, vector: torch.Tensor) -> torch.Tensor:
         """One for each array."""
@@ -104,20 +107,25 @@ class OuterSteps(Exchange):
         if flushes:
             self.common += mean
             return
-        for tensor in self.layout.tensors(mean).values():
+        age = self.exchanges * min(self.steps, 30)
+        self.exchanges += 1
+        self.largest_beta = MOMENTUM * min(age / WARM_UP_STEPS, 1)
+        rate = RATE * (1 + MOMENTUM) / (1 + self.largest_beta)
+        shares = 1.3 * max(1 - age / BLEND_STEPS, 0) * (1 - self.largest_beta) / (rate * self.gains)
+        for tensor, share in zip(self.layout.tensors(mean).values(), shares.clamp(max=1), strict=True):
             matrix = tensor.view(len(tensor), -1)
             if min(matrix.shape) >= 8:
-                matrix.copy_(self.flattened(matrix))
+                matrix.copy_(self.flattened(matrix).lerp(matrix, share))
         mean = through_codec(mean, self._owners_residual)
 
         own_squares, mean_squares = self.sums(moves.square().mean(0)), self.sums(mean**2)
-        least_bound = self._bound(own_squares.sum(), mean_squares.sum()).clamp(max=2 * RATE / (1 - MOMENTUM))
+        least_bound = self._bound(own_squares.sum(), mean_squares.sum()).clamp(max=2 * rate / (1 - self.largest_beta))
         bounds = self._bound(own_squares, mean_squares).maximum(least_bound)
         betas = self.adapt(self.cosines(mean, models), mean_squares).minimum(1 - 1 / bounds)
         for_lengths = (self.sums(self.common**2) / (mean_squares + TINY)) ** 0.25 / 2
-        self.gains = self.gains.minimum(for_lengths.clamp((1 - betas) / RATE, bounds * (1 - betas) / RATE))
+        self.gains = self.gains.minimum(for_lengths.clamp((1 - betas) / rate, bounds * (1 - betas) / rate))
 
         beta, gain = (each.repeat_interleave(torch.tensor(self.layout.sizes)) for each in (betas, self.gains))
         self.momentum = beta * self.momentum + mean
-        self.move_before_last, self.last_move = self.last_move, RATE * gain * (mean + beta * self.momentum)
+        self.move_before_last, self.last_move = self.last_move, rate * gain * (mean + beta * self.momentum)
         self.common += self.last_move

@@ -51,15 +51,24 @@ class Oracle {
       arrays_.push_back({Doubles(rows * columns, start), Doubles(rows * columns)});
   }
 
+  Oracle& without_blend() {
+    blends_ = false;
+    return *this;
+  }
   /// The fragments have equally many arrays.
   Oracle& train(int ranks, std::pair<int, int> periods, int every) {
     for (int period = periods.first; period < periods.second; ++period) {
-      find_means(ranks, period);
+      const double age = blends_ ? age_ : 360;
+      age_ += std::min(every, 30);
+      const double momentum = 0.65 * std::min(age / 360, 1.0);
+      const double rate = 1.2 * 1.65 / (1 + momentum);
+      find_means(ranks, period, 1.3 * std::max(1 - age / 180, 0.0) * (1 - momentum) / rate);
       const std::size_t each = arrays_.size() / fragments_;
       for (std::size_t first = 0; first < arrays_.size(); first += each) {
         const std::span<Array> fragment = std::span(arrays_).subspan(first, each);
-        const double least_bound = std::min(bound_of(fragment, every), 2 * 1.2 / 0.35);
-        for (Array& array : fragment) array.step(std::max(bound_of({&array, 1}, every), least_bound), ranks);
+        const double least_bound = std::min(bound_of(fragment, every), 2 * rate / (1 - momentum));
+        for (Array& array : fragment)
+          array.step(std::max(bound_of({&array, 1}, every), least_bound), ranks, rate, momentum);
       }
     }
     return *this;
@@ -78,16 +87,16 @@ class Oracle {
     Doubles m{};
     double own_squares = 0;
 
-    void step(double bound, int ranks) {
-      const double beta = std::min(0.65, 1 - 1 / bound);
+    void step(double bound, int ranks, double rate, double momentum) {
+      const double beta = std::min(momentum, 1 - 1 / bound);
       double cosine = dot(u, u) > 0 ? dot(m, u) / std::sqrt(dot(m, m) * dot(u, u)) : 0;
       cosine -= std::min(0.05, 0.2 / ranks);
       gain = 0.93 * gain * (4 + cosine) / (4 - cosine) + 0.07 * std::clamp(std::sqrt(ranks) / 2, 1.0, 2.0);
-      gain = std::min(std::clamp(gain, 0.25, 4 * std::sqrt(ranks)), bound * (1 - beta) / 1.2);
-      gain = std::min(gain, std::max(std::pow(dot(common, common) / dot(m, m), 0.25) / 2, (1 - beta) / 1.2));
+      gain = std::min(std::clamp(gain, 0.25, 4 * std::sqrt(ranks)), bound * (1 - beta) / rate);
+      gain = std::min(gain, std::max(std::pow(dot(common, common) / dot(m, m), 0.25) / 2, (1 - beta) / rate));
       for (std::size_t i = 0; i < m.size(); ++i) {
         u[i] = beta * u[i] + m[i];
-        common[i] += 1.2 * gain * (m[i] + beta * u[i]);
+        common[i] += rate * gain * (m[i] + beta * u[i]);
       }
     }
   };
@@ -103,7 +112,7 @@ class Oracle {
     return 1 + disagreement * std::min({disagreement, every / 15.0, 2.0});
   }
 
-  void find_means(int ranks, int period) {
+  void find_means(int ranks, int period, double share_at_unit_gain) {
     for (std::size_t k = 0, offset = 0; k < model_.size(); offset += arrays_[k++].common.size()) {
       Array& array = arrays_[k];
       array.m.assign(array.common.size(), 0);
@@ -115,19 +124,26 @@ class Oracle {
           array.own_squares += std::pow(static_cast<double>(move[offset + i]), 2) / ranks;
         }
       }
-      if (std::min(model_[k][0], model_[k][1]) >= 8) flatten_plainly(array.m, model_[k][1]);
+      if (std::min(model_[k][0], model_[k][1]) < 8) continue;
+      Doubles flat = array.m;
+      flatten_plainly(flat, model_[k][1]);
+      for (std::size_t i = 0; i < flat.size(); ++i)
+        array.m[i] = std::lerp(flat[i], array.m[i], std::min(share_at_unit_gain / array.gain, 1.0));
     }
   }
 
   Sides model_;
   std::size_t fragments_;
   std::vector<Array> arrays_;
+  bool blends_ = true;
+  int age_ = 0;
 };
 
 constexpr int kPeriods = 7;
 
 Floats trained(int ranks, const std::string& config, const Sides& model, int every, goss_dtype dtype = GOSS_FLOAT32) {
-  return on_ranks(ranks, sentence(config, " outer=adaptive every=", every), [&](goss_comm* comm, int rank) {
+  const char* const outer = config.find("outer=") == std::string::npos ? " outer=adaptive" : "";
+  return on_ranks(ranks, sentence(config, outer, " every=", every), [&](goss_comm* comm, int rank) {
     Trainee own(make_packed(comm, model, dtype), count_in(model), rank, static_cast<DType>(dtype));
     own.flush();
     train(own, model, rank, {0, kPeriods}, every);
@@ -146,6 +162,46 @@ TEST_CASE("outer=adaptive follows its formulas, by messages and in shared memory
         CHECK(relative_error(trained(ranks, config + " codec=int8", model, every), wanted) < 0.03);
       }
     }
+  }
+}
+
+TEST_CASE("the kept share fades, and the warm-up of the momentum ends") {
+  const Floats found = on_ranks(3, "node=off outer=adaptive every=50", [&](goss_comm* comm, int rank) {
+    Trainee own(make_packed(comm, small_model()), count_in(small_model()), rank);
+    own.flush();
+    train(own, small_model(), rank, {0, 15}, 50);
+    return own.values();
+  });
+  CHECK(relative_error(found, Oracle(small_model()).train(3, {0, 15}, 50).common()) < 1e-4);
+}
+
+TEST_CASE("under blend=off nothing warms up, and nothing is kept") {
+  const Doubles wanted = Oracle(small_model()).without_blend().train(3, {0, kPeriods}, 30).common();
+  CHECK(relative_error(trained(3, "node=off outer=adaptive:blend=off", small_model(), 30), wanted) < 1e-4);
+}
+
+TEST_CASE("a matrix that all ranks move along one direction gets at least as far as under a plain mean") {
+  // The matrix is large enough to be cut between owners and between fragments.
+  const Sides model = {{1, 7}, {512, 128}};
+  constexpr float kMove = 0x1p-8F;
+  for (const std::string config : {"node=off", "node=2 codec=int4", "node=off fragments=2 late=1"}) {
+    const Floats found = on_ranks(4, config + " outer=adaptive every=30", [&](goss_comm* comm, int) {
+      Trainee own(make_packed(comm, model), count_in(model), 0);
+      own.set(Floats(count_in(model), 1));
+      own.flush();
+      for (int period = 0; period < 2; ++period) {
+        // The ranks' move has a little of all other directions, which is all that orthogonalising leaves.
+        Floats moved = normal_values(3, 0, period, count_in(model));
+        std::ranges::transform(moved, own.values(), moved.begin(),
+                               [](float noise, float x) { return x + kMove * (1 + noise / 4); });
+        own.set(moved);
+        for (int step = 0; step < 30; ++step) ok(own.mix(), "goss_mix");
+      }
+      own.flush();
+      return own.values();
+    });
+    const double mean = std::accumulate(found.begin(), found.end(), 0.0) / static_cast<double>(found.size());
+    CHECK_MESSAGE(mean - 1 >= 2 * static_cast<double>(kMove), config);
   }
 }
 
@@ -406,8 +462,11 @@ TEST_CASE("the gains go on among another number of ranks") {
 
 TEST_CASE("a state of a default optimiser goes on with the optimiser that has saved it") {
   using Outers = std::pair<std::string, std::string>;
-  for (const auto& [saved, now] :
-       {Outers{"iso", "adaptive"}, {"nesterov:rate=1,momentum=0.75", "adaptive"}, {"adaptive", "iso"}}) {
+  for (const auto& [saved, now] : {Outers{"iso", "adaptive"},
+                                   {"nesterov:rate=1,momentum=0.75", "adaptive"},
+                                   {"adaptive", "iso"},
+                                   {"adaptive:blend=off", "adaptive"},
+                                   {"adaptive", "adaptive:blend=off"}}) {
     for (const std::string config : {"codec=int4 node=off outer=", "codec=int4 node=2 fragments=2 late=1 outer="}) {
       for (const goss_dtype dtype : {GOSS_FLOAT32, GOSS_FLOAT64}) {
         INFO(config, saved, ", then ", now);

@@ -29,9 +29,13 @@
     end interface
     kept = GOSS_KEEP_UNIFORM
     if (present(keep)) kept = keep
-    status = expect_size(row)
-    if (capacity < 0) status = refuse("the capacity is negative: pass a number of rows, from 0")
-    if (status == GOSS_OK) status = c_pool_create(comm, bytes_of(row), int(capacity, c_size_t), kept, pool%handle)
+    if (capacity < 0 .or. count_of(row) < 0) then
+      status = c_pool_create(comm, 0_c_size_t, 0_c_size_t, kept, pool%handle) ! The other ranks hear of this refusal.
+      status = expect_size(row)
+      if (capacity < 0) status = refuse("the capacity is negative: pass a number of rows, from 0")
+      return
+    end if
+    status = c_pool_create(comm, bytes_of(row), int(capacity, c_size_t), kept, pool%handle)
     if (status == GOSS_OK) pool%row_bytes = bytes_of(row)
   end function
 

@@ -275,6 +275,9 @@ GOSS_API goss_status goss_ibroadcast(goss_tensor* tensor, void* data, int root, 
  * number of `bytes`, which may be 0. `sizes` gets these numbers, one for each rank, unless `sizes` is NULL. To learn
  * only the sizes, pass NULL as `all` on all ranks. `mine` may point into `all`.
  *
+ * A rank that alone needs the sizes first passes NULL as `all` and SIZE_MAX as `capacity`, and then calls again with
+ * its memory. The other ranks answer both calls in one.
+ *
  * The rule for the order of calls and the errors are those of goss_comm_broadcast. A `capacity` that is too small is
  * ARGUMENT. */
 GOSS_API goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
@@ -453,6 +456,19 @@ typedef enum goss_keep {
  * shrink), SYSTEM or TIMEOUT (two hosts cannot reach each other). */
 GOSS_API goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity, goss_keep keep,
                                       goss_pool** pool);
+
+/* Further settings of a pool. Set struct_size to sizeof(goss_pool_options). In all other fields 0 is the default. */
+typedef struct goss_pool_options {
+  size_t struct_size;
+  goss_keep keep;
+  const char* row_type; /* any words for the layout of a row, which must be the same on all ranks that give some */
+} goss_pool_options;
+
+/* Like goss_pool_create, with options, which are only read during the call. Other ranks may call goss_pool_create.
+ *
+ * Further errors, on all ranks: ARGUMENT (an option is outside its range), MISMATCH (`row_type` differs). */
+GOSS_API goss_status goss_pool_create_with(goss_comm* comm, size_t row_bytes, size_t capacity,
+                                           const goss_pool_options* options, goss_pool** pool);
 
 /* Ends a pool, after its deals have ended. goss_comm_destroy ends the pools that are left. Local. */
 GOSS_API void goss_pool_destroy(goss_pool* pool);
@@ -647,7 +663,8 @@ GOSS_API goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* st
  * residual_norm is the square root of the sum of the squared norms. */
 GOSS_API goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats);
 
-typedef enum goss_format { GOSS_TEXT = 0, GOSS_JSON = 1 } goss_format;
+/* GOSS_JSON_AND_TEXT writes the JSON with its NUL, and then the text. It needs up to twice GOSS_REPORT_BYTES. */
+typedef enum goss_format { GOSS_TEXT = 0, GOSS_JSON = 1, GOSS_JSON_AND_TEXT = 2 } goss_format;
 #define GOSS_REPORT_BYTES 4096
 
 /* Writes what the exchange has cost so far into `text`, with a final NUL: the time that ranks have waited, the bytes

@@ -25,16 +25,40 @@ MutableBytes bytes_at(HostView& view, const void* data, std::size_t bytes, const
   return {view.open(const_cast<void*>(data), bytes), bytes};
 }
 
+PoolSpec pool_spec_of(size_t row_bytes, size_t capacity, const goss_pool_options* given) {
+  const goss_pool_options& options = required(given, "options");
+  if (options.struct_size < sizeof options) {
+    fail(Status::argument, "options has struct_size ", options.struct_size, ": set it to sizeof(goss_pool_options)");
+  }
+  if (options.keep != GOSS_KEEP_UNIFORM && options.keep != GOSS_KEEP_NEWEST) {
+    fail(Status::argument, "keep ", static_cast<int>(options.keep),
+         " is neither GOSS_KEEP_UNIFORM nor GOSS_KEEP_NEWEST");
+  }
+  PoolSpec spec{.row_bytes = row_bytes,
+                .capacity = capacity,
+                .keeps_newest = options.keep == GOSS_KEEP_NEWEST,
+                .row_type = std::string(text_of(options.row_type))};
+  spec.expect_valid();
+  return spec;
+}
+
 }  // namespace
 
 goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity, goss_keep keep, goss_pool** pool) {
+  goss_pool_options options{};
+  options.struct_size = sizeof options;
+  options.keep = keep;
+  return goss_pool_create_with(comm, row_bytes, capacity, &options, pool);
+}
+
+goss_status goss_pool_create_with(goss_comm* comm, size_t row_bytes, size_t capacity, const goss_pool_options* options,
+                                  goss_pool** pool) {
   return guard([&] {
     Communicator& communicator = comm_of(comm);
-    required(pool, "pool");
-    if (keep != GOSS_KEEP_UNIFORM && keep != GOSS_KEEP_NEWEST) {
-      fail(Status::argument, "keep ", static_cast<int>(keep), " is neither GOSS_KEEP_UNIFORM nor GOSS_KEEP_NEWEST");
-    }
-    const PoolSpec spec{row_bytes, capacity, keep == GOSS_KEEP_NEWEST};
+    const auto spec = [&] {
+      required(pool, "pool");
+      return pool_spec_of(row_bytes, capacity, options);
+    };
     const std::shared_ptr<goss_pool> made(new goss_pool{*comm, {communicator, comm->pools_made, spec}});
     const std::lock_guard lock(comm->pools_mutex);
     ++comm->pools_made;

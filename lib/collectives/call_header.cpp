@@ -76,7 +76,7 @@ std::string CallHeader::describe() const {
 }
 
 std::string_view name_of(CallHeader::Kind kind) noexcept {
-  constexpr std::array<std::string_view, 16> kNames = {"all-reduce",
+  constexpr std::array<std::string_view, 15> kNames = {"all-reduce",
                                                        "broadcast",
                                                        "gossip",
                                                        "all-reduce",
@@ -88,7 +88,6 @@ std::string_view name_of(CallHeader::Kind kind) noexcept {
                                                        "goss_alloc",
                                                        "goss_comm_broadcast",
                                                        "goss_comm_allgather",
-                                                       "goss_comm_allgather with all NULL",
                                                        "goss_comm_report, or goss_comm_destroy under report=",
                                                        "goss_pool_create",
                                                        "goss_pool_load"};

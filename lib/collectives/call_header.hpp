@@ -58,7 +58,6 @@ struct CallHeader {
     allocation,
     broadcast_of_bytes,
     all_gather_of_bytes,
-    all_gather_of_sizes,
     report,
     pool,
     pool_load,

@@ -9,13 +9,6 @@
 namespace gossamer {
 namespace {
 
-void expect_valid(const PoolSpec& spec) {
-  if (spec.row_bytes == 0 || spec.row_bytes > Pool::kMaxRowBytes) {
-    fail(Status::argument, "a row of ", spec.row_bytes, " bytes is outside 1 to ", Pool::kMaxRowBytes,
-         ": a pool is for samples, so cut a larger field into patches");
-  }
-}
-
 /// Throws `memory` if the pools of this host's ranks are more than the host has.
 void expect_memory(const Team& team, std::span<const std::uint64_t> capacities, const PoolSpec& spec) {
   double bytes = 0;
@@ -40,7 +33,7 @@ std::vector<int> peers_in(const std::vector<DealHop>& hops) {
 
 }  // namespace
 
-Pool::Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec) : comm_(comm), spec_(spec) {
+Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spec) : comm_(comm) {
   const Team& team = comm.team();
   expect_allowed(Refused::pool, {team.config});
   const auto random = [&](std::uint32_t use) {
@@ -48,33 +41,19 @@ Pool::Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec) : com
   };
   {
     TeamCall call(team, CallHeader::Kind::pool);
-    std::vector<DealHop> hops = deal_hops(team.rank, agree(call, random(0)));
+    call.differences(0, error_of([&] { spec_ = spec(); }));
+    const PoolRanks ranks = compare_specs(call, spec_);
+    const std::optional<Error> lack = error_of([&] {
+      expect_memory(team, ranks.capacities, spec_);
+      reservoir_.emplace(spec_, random(0));
+    });
+    call.differences(0, lack, "has no memory for the capacity of its pool");
+    std::vector<DealHop> hops = deal_hops(team.rank, ranks.capacities);
     connect_further(call, peers_in(hops), "a pool needs connections beside those of the topology");
-    all_to_all_.emplace(std::move(hops), random(1), team.engine->memory(), spec.row_bytes);
+    all_to_all_.emplace(std::move(hops), random(1), team.engine->memory(), spec_.row_bytes);
   }
   reset(0);
   slot_ = &comm.create_tensor({sentence("pool #", number + 1), {DType::float64, {0}}, "identity"});
-}
-
-/// Makes the reservoir and returns the capacities of all ranks, or throws on all ranks.
-std::vector<std::uint64_t> Pool::agree(TeamCall& call, const RandomStream& random) {
-  const Team& team = call.team();
-  const std::vector<std::size_t> sizes = call.differences(spec_.row_bytes, error_of([&] { expect_valid(spec_); }));
-  const auto other = std::ranges::find_if(sizes, [&](std::size_t theirs) { return theirs != spec_.row_bytes; });
-  if (other != sizes.end()) {
-    fail(Status::mismatch, "the pool has rows of ", *other, " bytes on rank ", other - sizes.begin(), ", and of ",
-         spec_.row_bytes, " bytes on rank ", team.rank, ": all ranks need one size");
-  }
-  std::vector<std::uint64_t> capacities = call.gather(std::uint64_t{spec_.capacity});
-  if (std::ranges::max(capacities) == 0) {
-    fail(Status::argument, "the pool has the capacity 0 on all ranks: give a capacity to the ranks that train");
-  }
-  const std::optional<Error> lack = error_of([&] {
-    expect_memory(team, capacities, spec_);
-    reservoir_.emplace(spec_, random);
-  });
-  call.differences(0, lack, "has no memory for the capacity of its pool");
-  return capacities;
 }
 
 Pool::~Pool() {

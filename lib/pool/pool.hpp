@@ -16,11 +16,11 @@ namespace gossamer {
 /// functions, which throw Error.
 class Pool {
  public:
-  static constexpr std::size_t kMaxRowBytes = std::size_t{1} << 26;
   static constexpr std::size_t kMaxWaitingBytes = std::size_t{1} << 30;
 
-  /// Collective. `number` tells the communicator's pools apart.
-  Pool(Communicator& comm, std::uint32_t number, const PoolSpec& spec);
+  /// Collective. `number` tells the communicator's pools apart. `spec` is called once, and its error is reported to all
+  /// ranks.
+  Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spec);
   ~Pool();
   Pool(Pool&&) = delete;
 
@@ -45,7 +45,6 @@ class Pool {
   void load(FunctionRef<Bytes()> states);
 
  private:
-  [[nodiscard]] std::vector<std::uint64_t> agree(TeamCall& call, const RandomStream& random);
   /// Such a rank needs nothing from a deal, so the progress thread makes the deals.
   [[nodiscard]] bool only_gives() const noexcept { return spec_.capacity == 0 && comm_.team().config.progress_thread; }
   void queue_deal(Communicator::Form form);

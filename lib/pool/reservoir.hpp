@@ -9,15 +9,9 @@
 
 #include "lib/engine/buffer.hpp"
 #include "lib/pool/counter_random.hpp"
+#include "lib/pool/pool_spec.hpp"
 
 namespace gossamer {
-
-/// What a rank asks of its part of a pool.
-struct PoolSpec {
-  std::size_t row_bytes = 0;
-  std::size_t capacity = 0;  ///< In rows.
-  bool keeps_newest = false;
-};
 
 /// The rows that a rank keeps: a uniform sample of the rows that it has got (Vitter's algorithm R), or the newest rows.
 class Reservoir {

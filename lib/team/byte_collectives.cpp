@@ -20,9 +20,22 @@ struct BroadcastArguments {
 };
 
 struct GatherArguments {
+  enum class Wants : std::uint64_t { bytes, sizes, sizes_first };
   std::uint64_t bytes = 0;
   std::uint64_t capacity = 0;
+  Wants wants = Wants::bytes;
 };
+
+/// Returns whether a rank asks for the sizes, and will then call again.
+bool has_second_call(const std::vector<GatherArguments>& all) {
+  using enum GatherArguments::Wants;
+  const auto first_that = [&](auto wants) { return std::ranges::find(all, wants, &GatherArguments::wants); };
+  if (first_that(sizes) != all.end() && first_that(bytes) != all.end()) {
+    fail(Status::mismatch, "rank ", first_that(sizes) - all.begin(), " calls goss_comm_allgather with all NULL, rank ",
+         first_that(bytes) - all.begin(), " with memory: pass NULL on all ranks, or on none");
+  }
+  return first_that(sizes_first) != all.end();
+}
 
 /// Throws `argument` if some rank has too little room for the bytes of all ranks.
 void expect_capacity(const std::vector<GatherArguments>& all) {
@@ -80,7 +93,8 @@ Traffic broadcast_bytes(const Team& team, void* data, std::size_t bytes, int roo
 
 Traffic all_gather_bytes(const Team& team, const ByteGather& given, std::vector<std::size_t>& sizes) {
   const bool only_sizes = given.all == nullptr;
-  TeamCall call(team, only_sizes ? CallHeader::Kind::all_gather_of_sizes : CallHeader::Kind::all_gather_of_bytes);
+  using Wants = GatherArguments::Wants;
+  const Wants wants = !only_sizes ? Wants::bytes : given.capacity == SIZE_MAX ? Wants::sizes_first : Wants::sizes;
   HostView input(team.config.copies_device_memory);
   HostView output(team.config.copies_device_memory);
   const std::byte* mine = nullptr;
@@ -91,14 +105,18 @@ Traffic all_gather_bytes(const Team& team, const ByteGather& given, std::vector<
     mine = input.open(const_cast<void*>(given.mine), given.bytes);
     place = output.open(given.all, given.capacity);
   });
-  const std::vector<GatherArguments> all = call.compare(GatherArguments{given.bytes, given.capacity}, refusal);
-  sizes.resize(all.size());
-  std::ranges::transform(all, sizes.begin(), &GatherArguments::bytes);
-  if (only_sizes) return {};
-  expect_capacity(all);
-  gather_parts(call, mine, place, sizes);
-  output.write_back();
-  return call.traffic();
+  for (;;) {
+    TeamCall call(team, CallHeader::Kind::all_gather_of_bytes);
+    const std::vector<GatherArguments> all = call.compare(GatherArguments{given.bytes, given.capacity, wants}, refusal);
+    if (has_second_call(all) && !only_sizes) continue;
+    sizes.resize(all.size());
+    std::ranges::transform(all, sizes.begin(), &GatherArguments::bytes);
+    if (only_sizes) return {};
+    expect_capacity(all);
+    gather_parts(call, mine, place, sizes);
+    output.write_back();
+    return call.traffic();
+  }
 }
 
 }  // namespace gossamer

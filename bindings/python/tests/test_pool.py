@@ -69,11 +69,11 @@ class Rows(unittest.TestCase):
 class Ranks(unittest.TestCase):
     def test_all_ranks_hear_of_a_bad_argument_on_one_rank(self):
         def body(comm):
-            with self.assertRaisesRegex(gossamer.Error, "capacity is -1"):
+            with self.assertRaisesRegex(gossamer.ArgumentError, "rank 0 cannot" if comm.rank else "capacity is -1"):
                 comm.pool(numpy.zeros(2), capacity=comm.rank - 1)
             pool = comm.pool(numpy.zeros(2), capacity=5)
             state = pool.save()
-            with self.assertRaisesRegex(gossamer.Error, "a state is of type list"):
+            with self.assertRaisesRegex(gossamer.ArgumentError, "of type list" if comm.rank == 1 else "rank 1 cannot"):
                 pool.load([state] if comm.rank == 1 else state)
             pool.load(state)
 

@@ -374,6 +374,21 @@ TEST_CASE("a pool that cannot be made is refused on all ranks, and the communica
   }
 }
 
+TEST_CASE("the types of a row are compared among the ranks that name them") {
+  on_ranks(3, "", [](goss_comm* comm, std::size_t rank) {
+    const auto make = [&](const char* last) {
+      goss_pool_options options{};
+      options.struct_size = sizeof options;
+      options.row_type = std::array<const char*, 3>{nullptr, "int32 [2]", last}.at(rank);
+      goss_pool* pool = nullptr;
+      return goss_pool_create_with(comm, 8, 5, &options, &pool);
+    };
+    fails(make("float64 []"), GOSS_ERR_MISMATCH, {"int32 [2] on rank 1", "float64 [] on rank 2"}, "other types");
+    ok(make("int32 [2]"), "the same types");
+    return 0;
+  });
+}
+
 TEST_CASE("wrong calls on a pool lose no row") {
   const std::vector<State> states = some_states();
   const std::vector<Ids> kept = on_ranks(3, "", [&](goss_comm* comm, std::size_t rank) {

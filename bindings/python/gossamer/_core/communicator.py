@@ -30,6 +30,7 @@ from .signals import heed_ctrl_c, interruptions, raise_interruption
 
 _SUMS = {"sum": 0, "mean": 1}  # goss_op
 _OPS = {**_SUMS, "min": 2, "max": 3}  # Minima and maxima are only for all-reduces without a tensor.
+_SIZES_FIRST = ctypes.c_size_t(-1).value  # With this capacity, ranks in other languages need not ask for the sizes.
 # A communicator that nobody has closed may have requests under way. In the order of creation, the same on all ranks.
 _open_communicators: dict[Comm, None] = {}
 
@@ -392,7 +393,7 @@ class Comm(Closing):
         mine = memoryview(data).tobytes()
         sizes = (ctypes.c_size_t * self.size)()
         with self._blocking_call("comm.allgather()"):
-            self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, 0, sizes))
+            self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, _SIZES_FIRST, sizes))
             gathered = ctypes.create_string_buffer(sum(sizes))
             self._check(library.goss_comm_allgather(self._handle, mine, len(mine), gathered, len(gathered), None))
         ends = itertools.accumulate(sizes)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import functools
 import os
 import sys
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ from typing import Any, Callable, Optional, Tuple, Union
 from .config import says
 from .errors import refuse
 from .library import AllGather, Bootstrap
+from .mpi import allgather_by_mpi
 
 #: An mpi4py communicator, a torch process group, or (rank, size, allgather): `allgather(blob)` returns the blobs of all
 #: ranks, in their order. None: the ranks meet by the process group that torch.distributed has of all ranks, if the
@@ -38,6 +40,8 @@ def or_alone(group: Group, config: str, *, may_join: bool = False) -> Group:
 def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
     if isinstance(group, tuple) and len(group) == 3 and callable(group[2]):
         return group
+    if hasattr(group, "Get_rank") and hasattr(group, "Allgather"):
+        return group.Get_rank(), group.Get_size(), functools.partial(allgather_by_mpi, group)
     if hasattr(group, "Get_rank") and hasattr(group, "allgather"):
         return group.Get_rank(), group.Get_size(), group.allgather
     dist = sys.modules.get("torch.distributed")

@@ -106,6 +106,8 @@ goss_status goss_wait_on(goss_request** request, void* stream);
 goss_status goss_test(goss_request** request, int* done);
 goss_status goss_request_notify(goss_request* request, void (*done)(void* context, goss_status status), void* context);
 goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity, goss_keep keep, goss_pool** pool);
+goss_status goss_pool_create_with(goss_comm* comm, size_t row_bytes, size_t capacity, const goss_pool_options* options,
+                                  goss_pool** pool);
 void goss_pool_destroy(goss_pool* pool);
 goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t count);
 goss_status goss_pool_deal(goss_pool* pool);
@@ -162,6 +164,16 @@ class TensorDescriptor(ctypes.Structure):
         ("ndim", ctypes.c_int),
         ("dims", ctypes.POINTER(ctypes.c_size_t)),
         ("codec", ctypes.c_char_p),
+    ]
+
+
+class PoolOptions(ctypes.Structure):
+    """goss_pool_options"""
+
+    _fields_ = [
+        ("struct_size", ctypes.c_size_t),
+        ("keep", ctypes.c_int),
+        ("row_type", ctypes.c_char_p),
     ]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import array
 import atexit
 import ctypes
 import functools
@@ -53,6 +54,14 @@ def _has_world(mpi: Any) -> bool:
     return bool(mpi.Is_initialized() and not mpi.Is_finalized())
 
 
+def allgather_by_mpi(group: Any, mine: bytes) -> list[bytes]:
+    """One MPI_Allgather of MPI_BYTE, as ranks in C and Fortran make it. mpi4py's `allgather` would send pickles."""
+    byte = sys.modules["mpi4py.MPI"].BYTE
+    blobs = bytearray(len(mine) * group.Get_size())
+    group.Allgather([mine, byte], [blobs, byte])
+    return [bytes(blobs[rank * len(mine) : (rank + 1) * len(mine)]) for rank in range(group.Get_size())]
+
+
 class _Channel:
     def __init__(self, group: Any, end: Callable[[], None]) -> None:
         self.mpi: Any = sys.modules["mpi4py.MPI"]
@@ -86,7 +95,9 @@ class _Channel:
         """Nothing tells a library of the end of the program's session, so this session must outlive that session."""
         self._session = self.mpi.Session.Init()
         everybody = self._session.Create_group("mpi://WORLD")
-        members = everybody.Incl(group.allgather(everybody.rank))
+        ranks = array.array("i", [0]) * group.Get_size()
+        group.Allgather(array.array("i", [everybody.rank]), ranks)
+        members = everybody.Incl(ranks.tolist())
         comm = self.mpi.Intracomm.Create_from_group(members, "gossamer")
         members.Free()
         everybody.Free()

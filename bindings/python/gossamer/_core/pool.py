@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import itertools
 import operator
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from .closing import Closing
-from .errors import ArgumentError, Error, Status, kind_of, refuse
-from .library import library
+from .errors import ArgumentError, kind_of, refuse
+from .library import PoolOptions, library
 from .requests import Request
 from .rows import Field
 
@@ -33,14 +32,17 @@ class Pool(Closing):
 
     def __init__(self, comm: Comm, row: Sequence[Any], capacity: int, keep: str) -> None:
         self._comm, self._handle = comm, ctypes.c_void_p()
-        with self._refused_by_all():
+        options, made = PoolOptions(ctypes.sizeof(PoolOptions)), ctypes.byref(self._handle)
+        try:
             if keep not in _KEEPS:
                 refuse(f"keep is {keep!r}: 'uniform' and 'newest' are known")
             self._fields, capacity = [Field(each) for each in row], _count("capacity", capacity)
-        self._expect_same_fields()
+        except ArgumentError:
+            library.goss_pool_create_with(comm._handle, 0, 0, None, made)  # The other ranks hear of this refusal.
+            raise
+        options.keep, options.row_type = _KEEPS[keep], " and ".join(each.words for each in self._fields).encode()
         self._ends = list(itertools.accumulate((each.bytes for each in self._fields), initial=0))
-        arguments = self._ends[-1], capacity, _KEEPS[keep], ctypes.byref(self._handle)
-        comm._check(library.goss_pool_create(comm._handle, *arguments))
+        comm._check(library.goss_pool_create_with(comm._handle, self._ends[-1], capacity, ctypes.byref(options), made))
         comm._before_close.append(self.close)
 
     def add(self, *arrays: Any) -> None:
@@ -93,10 +95,10 @@ class Pool(Closing):
     def load(self, *states: bytes) -> None:
         """Replaces the rows by saved rows. All ranks call this, and each saved state must go to exactly one rank. On
         another number of ranks, a rank passes several states or none."""
-        with self._refused_by_all():
-            for state in states:
-                if not isinstance(state, (bytes, bytearray, memoryview)):
-                    refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
+        for state in states:
+            if not isinstance(state, (bytes, bytearray, memoryview)):
+                library.goss_pool_load(self._open(), None, 1)  # The other ranks hear of this refusal.
+                refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
         joined = b"".join(states)
         self._comm._check(library.goss_pool_load(self._open(), joined, len(joined)))
 
@@ -110,23 +112,3 @@ class Pool(Closing):
         if not self._handle:
             refuse("the pool or its communicator is closed: make the call before close()")
         return self._handle
-
-    @contextlib.contextmanager
-    def _refused_by_all(self) -> Iterator[None]:
-        """If the block refuses an argument on one rank, the other ranks raise an error, too."""
-        try:
-            yield
-        except ArgumentError as error:
-            self._comm.allgather(str(error).encode(errors="replace"))
-            raise
-        for rank, words in enumerate(self._comm.allgather(b"")):
-            if words:
-                raise Error(Status.MISMATCH, f"rank {rank} has refused an argument for the pool: {words.decode()}")
-
-    def _expect_same_fields(self) -> None:
-        """The library compares only the sizes of the rows."""
-        mine = " and ".join(each.words for each in self._fields)
-        for rank, theirs in enumerate(each.decode() for each in self._comm.allgather(mine.encode())):
-            if theirs != mine:
-                words = f"a row of the pool is {theirs} on rank {rank}, and {mine} on rank {self._comm.rank}"
-                raise Error(Status.MISMATCH, f"{words}: all ranks need the same types and shapes")

@@ -9,7 +9,7 @@ from typing import Any
 from .errors import check
 from .library import library
 
-_TEXT, _JSON = 0, 1  # goss_format
+_JSON_AND_TEXT = 2  # goss_format
 _BYTES = 4096  # GOSS_REPORT_BYTES
 
 
@@ -24,11 +24,9 @@ class Report(dict[str, Any]):
 
 
 def report_of(handle: ctypes.c_void_p) -> Report:
-    def written(form: int) -> str:
-        text = ctypes.create_string_buffer(_BYTES)
-        check(library.goss_comm_report(handle, form, text, len(text)))
-        return text.value.decode(errors="replace").rstrip()
-
-    report = Report(json.loads(written(_JSON)))
-    report._text = written(_TEXT)
+    both = ctypes.create_string_buffer(2 * _BYTES)
+    check(library.goss_comm_report(handle, _JSON_AND_TEXT, both, len(both)))
+    figures, text, _ = both.raw.decode(errors="replace").split("\0", 2)
+    report = Report(json.loads(figures))
+    report._text = text.rstrip()
     return report

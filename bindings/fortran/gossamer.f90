@@ -21,7 +21,7 @@ module gossamer
   integer(c_int), parameter, public :: GOSS_FLOAT32 = 0, GOSS_FLOAT64 = 1
   integer(c_int), parameter, public :: GOSS_SUM = 0, GOSS_MEAN = 1, GOSS_MIN = 2, GOSS_MAX = 3
   integer(c_int), parameter, public :: GOSS_TEXT = 0, GOSS_JSON = 1
-  integer(c_int), parameter, public :: GOSS_KEEP_UNIFORM = 0, GOSS_KEEP_NEWEST = 1
+  integer(c_int), parameter, public :: GOSS_KEEP_UNIFORM = 0, GOSS_KEEP_NEWEST = 1, GOSS_FULL_WAIT = 0, GOSS_FULL_DROP = 1
   integer(c_int), parameter :: GOSS_INT32 = 4, GOSS_INT64 = 5, GOSS_THIS_RANK = -1
   character(*), parameter :: dtype_names(0:3) = [character(21) :: "GOSS_FLOAT32, real(4)", "GOSS_FLOAT64, real(8)", &
                                                  "GOSS_FLOAT16", "GOSS_BFLOAT16"]
@@ -42,6 +42,22 @@ module gossamer
   type, public, bind(c) :: goss_pool
     type(c_ptr) :: handle = c_null_ptr
     integer(c_size_t) :: row_bytes = 1
+  end type
+  type, public :: goss_pool_info
+    logical :: has_ended = .false.
+    integer(c_int64_t) :: dropped_rows = 0, waits = 0, model = 0
+  end type
+  type, bind(c) :: c_pool_info
+    integer(c_size_t) :: struct_size = 0
+    integer(c_int) :: has_ended = 0, padding = 0
+    integer(c_int64_t) :: dropped_rows = 0, waits = 0, model = 0
+  end type
+  type, bind(c) :: c_pool_options
+    integer(c_size_t) :: struct_size = 0
+    integer(c_int) :: keep = GOSS_KEEP_UNIFORM, padding = 0
+    type(c_ptr) :: row_type = c_null_ptr
+    integer(c_int) :: stream = 0, when_full = GOSS_FULL_WAIT
+    integer(c_size_t) :: queue_rows = 0, min_rows = 0, model_bytes = 0
   end type
   type, public, bind(c) :: goss_bootstrap
     integer(c_int) :: rank, size
@@ -111,6 +127,7 @@ module gossamer
   public :: goss_mix_due, goss_mix_steps, goss_mix_mean, goss_mix_in_place, goss_ibroadcast
   public :: goss_pool_create, goss_pool_destroy, goss_pool_add, goss_pool_deal, goss_pool_ideal, goss_pool_count
   public :: goss_pool_draw, goss_pool_save, goss_pool_load
+  public :: goss_pool_finish, goss_pool_query, goss_pool_publish, goss_pool_fetch
   public :: goss_allreduce_arrays, goss_tensors_of_arrays, goss_free_lists, goss_or_stop
   public :: goss_comm_describe, goss_comm_report, goss_comm_stats, goss_tensor_stats
 

@@ -1,41 +1,64 @@
   ! Pools of samples. The last dimension of an array counts its rows. Part of the module `gossamer`, which includes this
   ! file.
 
-  ! `row` is one sample of any type, such as samples(:, 1). Only its size counts.
-  recursive integer(c_int) function goss_pool_create(comm, row, capacity, pool, keep) result(status)
+  ! `row` is one sample of any type, such as samples(:, 1). Only its size counts, and only the size of `model`. The
+  ! optional arguments are the fields of goss_pool_options.
+  recursive integer(c_int) function goss_pool_create(comm, row, capacity, pool, keep, stream, when_full, queue_rows, &
+                                                     min_rows, model) result(status)
     type(goss_comm), intent(in) :: comm
     type(*), intent(in) :: row(..)
     integer(c_int), intent(in) :: capacity
     type(goss_pool), intent(out) :: pool
-    integer(c_int), intent(in), optional :: keep
-    status = long_pool_create(comm, row, int(capacity, c_int64_t), pool, keep)
+    integer(c_int), intent(in), optional :: keep, when_full
+    logical, intent(in), optional :: stream
+    integer, intent(in), optional :: queue_rows, min_rows
+    type(*), intent(in), optional :: model(..)
+    status = long_pool_create(comm, row, int(capacity, c_int64_t), pool, keep, stream, when_full, queue_rows, &
+                              min_rows, model)
   end function
 
-  recursive integer(c_int) function long_pool_create(comm, row, capacity, pool, keep) result(status)
+  recursive integer(c_int) function long_pool_create(comm, row, capacity, pool, keep, stream, when_full, queue_rows, &
+                                                     min_rows, model) result(status)
     type(goss_comm), intent(in) :: comm
     type(*), intent(in) :: row(..)
     integer(c_int64_t), intent(in) :: capacity
     type(goss_pool), intent(out) :: pool
-    integer(c_int), intent(in), optional :: keep
-    integer(c_int) :: kept
+    integer(c_int), intent(in), optional :: keep, when_full
+    logical, intent(in), optional :: stream
+    integer, intent(in), optional :: queue_rows, min_rows
+    type(*), intent(in), optional :: model(..)
+    type(c_pool_options) :: options
+    character(80) :: flaw
     interface
-      integer(c_int) function c_pool_create(comm, row_bytes, capacity, keep, pool) bind(c, name="goss_pool_create")
+      integer(c_int) function c_pool_create(comm, row_bytes, capacity, options, pool) bind(c, name="goss_pool_create_with")
         import
         type(goss_comm), value :: comm
         integer(c_size_t), value :: row_bytes, capacity
-        integer(c_int), value :: keep
+        type(c_pool_options), intent(in) :: options
         type(c_ptr), intent(inout) :: pool
       end function
     end interface
-    kept = GOSS_KEEP_UNIFORM
-    if (present(keep)) kept = keep
-    if (capacity < 0 .or. count_of(row) < 0) then
-      status = c_pool_create(comm, 0_c_size_t, 0_c_size_t, kept, pool%handle) ! The other ranks hear of this refusal.
-      status = expect_size(row)
-      if (capacity < 0) status = refuse("the capacity is negative: pass a number of rows, from 0")
+    options = c_pool_options(struct_size=c_sizeof(options))
+    if (present(keep)) options%keep = keep
+    if (present(stream)) options%stream = merge(1_c_int, 0_c_int, stream)
+    if (present(when_full)) options%when_full = when_full
+    if (present(queue_rows)) options%queue_rows = queue_rows
+    if (present(min_rows)) options%min_rows = min_rows
+    flaw = ""
+    if (present(model)) then
+      options%model_bytes = bytes_of(model)
+      if (count_of(model) < 0) flaw = "array(*) has no size: pass array(:n)"
+    end if
+    if (count_of(row) < 0) flaw = "array(*) has no size: pass array(:n)"
+    if (options%queue_rows < 0) flaw = "queue_rows is negative: pass a number of rows, from 0"
+    if (options%min_rows < 0) flaw = "min_rows is negative: pass a number of rows, from 0"
+    if (capacity < 0) flaw = "the capacity is negative: pass a number of rows, from 0"
+    if (flaw /= "") then
+      status = c_pool_create(comm, 0_c_size_t, 0_c_size_t, options, pool%handle) ! The other ranks hear of this refusal.
+      status = refuse(flaw)
       return
     end if
-    status = c_pool_create(comm, bytes_of(row), int(capacity, c_size_t), kept, pool%handle)
+    status = c_pool_create(comm, bytes_of(row), int(capacity, c_size_t), options, pool%handle)
     if (status == GOSS_OK) pool%row_bytes = bytes_of(row)
   end function
 
@@ -104,6 +127,69 @@
       end function
     end interface
     status = c_pool_ideal(pool%handle, request)
+  end function
+
+  recursive integer(c_int) function goss_pool_finish(pool) result(status)
+    type(goss_pool), intent(in) :: pool
+    interface
+      integer(c_int) function c_pool_finish(pool) bind(c, name="goss_pool_finish")
+        import
+        type(c_ptr), value :: pool
+      end function
+    end interface
+    status = c_pool_finish(pool%handle)
+  end function
+
+  recursive integer(c_int) function goss_pool_query(pool, info) result(status)
+    type(goss_pool), intent(in) :: pool
+    type(goss_pool_info), intent(out) :: info
+    type(c_pool_info) :: filled
+    interface
+      integer(c_int) function c_pool_query(pool, info) bind(c, name="goss_pool_query")
+        import
+        type(c_ptr), value :: pool
+        type(c_pool_info), intent(inout) :: info
+      end function
+    end interface
+    filled = c_pool_info(struct_size=c_sizeof(filled))
+    status = c_pool_query(pool%handle, filled)
+    info = goss_pool_info(filled%has_ended /= 0, filled%dropped_rows, filled%waits, filled%model)
+  end function
+
+  recursive integer(c_int) function goss_pool_publish(pool, model) result(status)
+    type(goss_pool), intent(in) :: pool
+    type(*), intent(in), target :: model(..)
+    type(section) :: holes
+    interface
+      integer(c_int) function c_pool_publish(pool, model, bytes) bind(c, name="goss_pool_publish")
+        import
+        type(c_ptr), value :: pool, model
+        integer(c_size_t), value :: bytes
+      end function
+    end interface
+    status = expect_size(model)
+    if (status == GOSS_OK) status = c_pool_publish(pool%handle, values_of(model, holes), bytes_of(model))
+  end function
+
+  recursive integer(c_int) function goss_pool_fetch(pool, model, is_new) result(status)
+    type(goss_pool), intent(in) :: pool
+    type(*), intent(inout), target :: model(..)
+    logical, intent(out), optional :: is_new
+    type(section) :: holes
+    integer(c_int) :: has_come
+    interface
+      integer(c_int) function c_pool_fetch(pool, model, bytes, is_new) bind(c, name="goss_pool_fetch")
+        import
+        type(c_ptr), value :: pool, model
+        integer(c_size_t), value :: bytes
+        integer(c_int), intent(inout) :: is_new
+      end function
+    end interface
+    has_come = 0
+    status = expect_size(model)
+    if (status == GOSS_OK) status = c_pool_fetch(pool%handle, values_of(model, holes), bytes_of(model), has_come)
+    if (has_come /= 0) call move(holes, back=.true.)
+    if (present(is_new)) is_new = has_come /= 0
   end function
 
   recursive integer(c_size_t) function goss_pool_count(pool)

@@ -419,6 +419,27 @@ class Pool {
     return request;
   }
 
+  /// goss_pool_finish and goss_pool_query.
+  void finish() { check(goss_pool_finish(get())); }
+  [[nodiscard]] goss_pool_info query() const {
+    goss_pool_info info{};
+    info.struct_size = sizeof info;
+    check(goss_pool_query(get(), &info));
+    return info;
+  }
+
+  /// goss_pool_publish and goss_pool_fetch, for a range of any numbers. fetch returns whether a model was new.
+  template <typename Range>
+  void publish(const Range& model) {
+    check(goss_pool_publish(get(), std::data(model), bytes_in(model)));
+  }
+  template <typename Range>
+  bool fetch(Range& model) {
+    int is_new = 0;
+    check(goss_pool_fetch(get(), std::data(model), bytes_in(model), &is_new));
+    return is_new != 0;
+  }
+
   /// goss_pool_count.
   [[nodiscard]] std::size_t count() const noexcept { return goss_pool_count(get()); }
 
@@ -440,6 +461,12 @@ class Pool {
 
   Pool(std::shared_ptr<goss_pool> handle, std::size_t width) : handle_(std::move(handle)), width_(width) {}
 
+  template <typename Range>
+  static std::size_t bytes_in(const Range& model) {
+    static_assert(std::is_trivially_copyable_v<std::remove_reference_t<decltype(*std::data(model))>>,
+                  "a model travels as bytes: pack its layers into one range of numbers");
+    return static_cast<std::size_t>(std::size(model)) * sizeof *std::data(model);
+  }
   template <typename Range>
   [[nodiscard]] std::size_t rows_in(const Range& rows) const {
     const auto values = static_cast<std::size_t>(std::size(rows));
@@ -567,8 +594,16 @@ class Comm {
   /// goss_pool_create, for rows of `width` values.
   template <typename T>
   [[nodiscard]] Pool<T> pool(std::size_t capacity, std::size_t width = 1, goss_keep keep = GOSS_KEEP_UNIFORM) const {
+    goss_pool_options options{};
+    options.keep = keep;
+    return pool<T>(capacity, width, options);
+  }
+  /// goss_pool_create_with. The options need no struct_size.
+  template <typename T, typename Options, typename = std::enable_if_t<std::is_same_v<Options, goss_pool_options>>>
+  [[nodiscard]] Pool<T> pool(std::size_t capacity, std::size_t width, Options options) const {
+    options.struct_size = sizeof options;
     goss_pool* made = nullptr;
-    check(goss_pool_create(get(), width * sizeof(T), capacity, keep, &made));
+    check(goss_pool_create_with(get(), width * sizeof(T), capacity, &options, &made));
     return {std::shared_ptr<goss_pool>(made, [kept_alive = handle_](goss_pool* each) { goss_pool_destroy(each); }),
             width};
   }

@@ -34,10 +34,19 @@ PoolSpec pool_spec_of(size_t row_bytes, size_t capacity, const goss_pool_options
     fail(Status::argument, "keep ", static_cast<int>(options.keep),
          " is neither GOSS_KEEP_UNIFORM nor GOSS_KEEP_NEWEST");
   }
+  if (options.when_full != GOSS_FULL_WAIT && options.when_full != GOSS_FULL_DROP) {
+    fail(Status::argument, "when_full ", static_cast<int>(options.when_full),
+         " is neither GOSS_FULL_WAIT nor GOSS_FULL_DROP");
+  }
   PoolSpec spec{.row_bytes = row_bytes,
                 .capacity = capacity,
                 .keeps_newest = options.keep == GOSS_KEEP_NEWEST,
-                .row_type = std::string(text_of(options.row_type))};
+                .row_type = std::string(text_of(options.row_type)),
+                .is_stream = options.stream != 0,
+                .drops = options.when_full == GOSS_FULL_DROP,
+                .queue_rows = options.queue_rows,
+                .min_rows = options.min_rows,
+                .model_bytes = options.model_bytes};
   spec.expect_valid();
   return spec;
 }
@@ -94,6 +103,44 @@ goss_status goss_pool_ideal(goss_pool* pool, goss_request** request) {
   return guard([&] {
     required(request, "request");
     *request = request_of(reinterpret_cast<goss_tensor*>(pool_of(pool).start_deal()));
+  });
+}
+
+goss_status goss_pool_finish(goss_pool* pool) {
+  return guard([&] { pool_of(pool).finish(); });
+}
+
+goss_status goss_pool_query(goss_pool* pool, goss_pool_info* info) {
+  return guard([&] {
+    Pool& own_pool = pool_of(pool);
+    if (required(info, "info").struct_size < sizeof *info) {
+      fail(Status::argument, "info has struct_size ", info->struct_size, ": set it to sizeof(goss_pool_info)");
+    }
+    PoolStream* const stream = own_pool.is_stream() ? &own_pool.stream("goss_pool_query") : nullptr;
+    *info = {.struct_size = info->struct_size,
+             .has_ended = stream != nullptr && stream->has_ended() ? 1 : 0,
+             .dropped_rows = own_pool.queue_watch().dropped_rows(),
+             .waits = own_pool.queue_watch().waits(),
+             .model = stream != nullptr ? stream->model_number() : 0};
+  });
+}
+
+goss_status goss_pool_publish(goss_pool* pool, const void* model, size_t bytes) {
+  return guard([&] {
+    PoolStream& stream = pool_of(pool).stream("goss_pool_publish");
+    stream.expect_model(bytes, true);
+    HostView view;
+    stream.publish(bytes_at(view, model, bytes, "model"));
+  });
+}
+
+goss_status goss_pool_fetch(goss_pool* pool, void* model, size_t bytes, int* is_new) {
+  return guard([&] {
+    PoolStream& stream = pool_of(pool).stream("goss_pool_fetch");
+    stream.expect_model(bytes, false);
+    required(static_cast<std::byte*>(model), "model");
+    const bool has_come = stream.fetch([&](Bytes newest) { HostView().copy(model, newest.data(), bytes); });
+    if (is_new != nullptr) *is_new = has_come ? 1 : 0;
   });
 }
 

@@ -23,6 +23,7 @@ constexpr double kPatience = 0.1;
 constexpr auto kStartingTime = std::chrono::microseconds(100);  // A turn starts jobs for so long.
 
 constexpr int kSleepMilliseconds = 5;
+constexpr int kSleepMillisecondsOfHolds = 100;  // Each waking takes the core from a program that computes.
 constexpr int kSleepMillisecondsBeforeHook = 1;
 constexpr auto kSleepBetweenPolls = std::chrono::microseconds(20);  // It applies while a handler must poll.
 
@@ -322,8 +323,11 @@ void Engine::drive(Predicate&& finished) {
 }
 
 void Engine::idle() {
+  const int sleepy_holds = sleepy_holds_.load(std::memory_order_relaxed);
+  const bool is_sleepy = sleepy_holds > 0 && sleepy_holds == active_jobs_ && callers_ == 0;
   // A simulated rank that spins keeps all other ranks from running.
-  const bool sleeps_at_once = (!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr;
+  const bool sleeps_at_once =
+      is_sleepy || (!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr;
   if (backoff_.spins(sleeps_at_once)) return;
   const Clock::time_point now = Clock::now();
   check_peers(now);
@@ -356,6 +360,8 @@ void Engine::sleep(Clock::duration waited) {
         std::this_thread::sleep_for(kSleepBetweenPolls);
       } else if (has_called_hook) {
         await_events(epoll_, IdleHook::kInterval);
+      } else if (sleepy_holds_ > 0 && sleepy_holds_ == active_jobs_ && callers_ == 0 && !stopping_) {
+        milliseconds = kSleepMillisecondsOfHolds;  // Whoever changes these values from now on wakes this thread.
       } else {
         milliseconds = options_.idle_hook && callers_ > 0 ? kSleepMillisecondsBeforeHook : kSleepMilliseconds;
       }
@@ -477,13 +483,15 @@ void Engine::poll_failures() {
   if (detector_ != nullptr) drive_unless_driven([this] { read_detector(); });
 }
 
-void Engine::hold() {
+void Engine::hold(Idling idling) {
+  if (idling == Idling::sleeps) sleepy_holds_.fetch_add(1);
   active_jobs_.fetch_add(1);
   const Lock lock(mutex_);
   if (callers_ == 0 && !is_driven_) work_available_.notify_one();
 }
 
-void Engine::release() noexcept {
+void Engine::release(Idling idling) noexcept {
+  if (idling == Idling::sleeps) sleepy_holds_.fetch_sub(1);
   active_jobs_.fetch_sub(1);
 }
 

@@ -119,10 +119,13 @@ class Engine {
   /// Reads news of failures from the control connections, unless another thread drives. Moves no messages. For a
   /// communicator that has failed: it is no longer driven.
   void poll_failures();
+  /// What the progress thread does after a message while it has only holds. Yielding answers sooner, and sleeping
+  /// leaves the core to the program.
+  enum class Idling { yields, sleeps };
   /// Makes the progress thread, if there is one, drive also while no job runs, until release() has been called as often
   /// as hold().
-  void hold();
-  void release() noexcept;
+  void hold(Idling idling = Idling::yields);
+  void release(Idling idling = Idling::yields) noexcept;
   /// Drives without a job until `finished` returns true, the communicator fails or `seconds` have passed.
   void linger(double seconds, FunctionRef<bool()> finished);
   /// Fails all calls, unless they have failed already, and halts the endpoint. Waits until no other thread drives.
@@ -265,11 +268,12 @@ class Engine {
   std::atomic<Job*> submitted_{nullptr};  // The newest job is the first.
   std::vector<Failure> failures_;         // Only the driving thread writes them. No rank comes twice.
 
-  // Order of memory: these four publish no data, so relaxed accesses suffice. numbers_ only has to count. Who raises
+  // Order of memory: these five publish no data, so relaxed accesses suffice. numbers_ only has to count. Who raises
   // active_jobs_ holds the mutex then or afterwards, so the progress thread misses no job before it waits. Only the
   // driving thread sets the two flags. Another thread that sees one of them takes the mutex to read the failures.
   std::atomic<std::uint32_t> numbers_{0};
   std::atomic<int> active_jobs_{0};      // Each hold() counts as a job until its release().
+  std::atomic<int> sleepy_holds_{0};     // So many of those holds have Idling::sleeps.
   std::atomic<bool> has_failed_{false};  // fatal_failure_ is set.
   std::atomic<bool> any_failed_{false};  // failures_ is not empty.
 

@@ -1,6 +1,6 @@
 #include "lib/pool/pool.hpp"
 
-#include <numeric>
+#include <exception>
 
 #include "lib/config/rules.hpp"
 #include "lib/plan/tensor_memory.hpp"
@@ -39,10 +39,11 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
   const auto random = [&](std::uint32_t use) {
     return RandomStream{team.config.seed, 2 * number + use, static_cast<std::uint32_t>(team.rank) + 1};
   };
+  PoolRanks ranks;
   {
     TeamCall call(team, CallHeader::Kind::pool);
     call.differences(0, error_of([&] { spec_ = spec(); }));
-    const PoolRanks ranks = compare_specs(call, spec_);
+    ranks = compare_specs(call, spec_);
     const std::optional<Error> lack = error_of([&] {
       expect_memory(team, ranks.capacities, spec_);
       reservoir_.emplace(spec_, random(0));
@@ -53,13 +54,24 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
     all_to_all_.emplace(std::move(hops), random(1), team.engine->memory(), spec_.row_bytes);
   }
   reset(0);
-  slot_ = &comm.create_tensor({sentence("pool #", number + 1), {DType::float64, {0}}, "identity"});
+  const std::string name = sentence("pool #", number + 1);
+  slot_ = &comm.create_tensor({name, {DType::float64, {0}}, "identity"});
+  if (!spec_.is_stream) return;
+  added_to_stream_.emplace(spec_.row_bytes);
+  given_.emplace(spec_.row_bytes);
+  stream_.emplace(PoolStream::Setup{team, spec_, ranks, queue_watch_, name, random(1)});
 }
 
 Pool::~Pool() {
-  if (only_gives()) {
-    if (const std::optional<Error> error = error_of([this] { wait_for_deals(); })) comm_.team().log.warn(error->what());
-  }
+  const Team& team = comm_.team();
+  const std::optional<Error> error = error_of([&] {
+    if (only_gives()) wait_for_deals();
+    if (!stream_ || has_finished_ || team.engine->has_failed()) return;
+    if (std::uncaught_exceptions() == 0) return finish();
+    team.engine->abort({team.rank, Status::peer, sentence("rank ", team.rank, " has left a stream by an exception")});
+  });
+  if (error) team.log.warn(error->what());
+  stream_.reset();
   comm_.destroy_tensor(*slot_);
 }
 
@@ -71,13 +83,23 @@ std::size_t Pool::size() {
 }
 
 void Pool::expect_room(std::size_t count) const {
-  const std::size_t most = kMaxWaitingBytes / spec_.row_bytes;
-  if (count <= most - std::min(most, added_->size())) return;
-  fail(Status::argument, added_->size(), " rows wait for the next deal, and ", count,
-       " more would exceed the limit of ", most, " rows, which are 1 GiB: add fewer rows, or deal more often");
+  if (stream_ && spec_.capacity > 0 && count > 0) {
+    fail(Status::argument, "rank ", comm_.team().rank,
+         " has a capacity, and so is a trainer of the stream: add rows on ", "ranks with the capacity 0");
+  }
+  if (has_finished_ && count > 0) fail(Status::argument, "this rank has finished: add rows before goss_pool_finish");
+  const std::size_t most = PoolSpec::kMaxWaitingBytes / spec_.row_bytes;
+  const std::size_t waiting = stream_ ? added_to_stream_->size() : added_->size();
+  if (count <= most - std::min(most, waiting)) return;
+  fail(Status::argument, waiting, " rows wait for the next deal, and ", count, " more would exceed the limit of ", most,
+       " rows, which are 1 GiB: add fewer rows, or deal more often");
 }
 
 void Pool::add(Bytes rows) {
+  stream_ ? added_to_stream_->push(rows) : add_in_lock_step(rows);
+}
+
+void Pool::add_in_lock_step(Bytes rows) {
   const std::size_t before = added_->size();
   try {
     for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) added_->add(&rows[at]);
@@ -91,6 +113,7 @@ void Pool::draw(MutableBytes rows) {
   if (size() == 0 && !rows.empty()) {
     fail(Status::argument, "the pool of rank ", comm_.team().rank, " is empty",
          spec_.capacity == 0 ? ", since its capacity is 0: draw only on ranks that have a capacity"
+         : stream_           ? ": draw only when its count is above 0, or let the deals wait for rows by min_rows"
                              : sentence(" after ", deals_, " deals: draw only when its count is above 0"));
   }
   for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) {
@@ -101,6 +124,10 @@ void Pool::draw(MutableBytes rows) {
 // ---- Deals ----------------------------------------------------------------------------------------------------------
 
 void Pool::deal() {
+  stream_ ? deal_in_stream() : deal_in_lock_step();
+}
+
+void Pool::deal_in_lock_step() {
   if (only_gives()) return queue_deal(Communicator::Form::non_blocking);
   queue_deal(Communicator::Form::blocking);
   comm_.wait(*slot_);
@@ -108,13 +135,28 @@ void Pool::deal() {
 }
 
 TensorSlot* Pool::start_deal() {
+  if (stream_) fail(Status::argument, "a stream's rows travel without requests: call goss_pool_deal");
   queue_deal(Communicator::Form::non_blocking);
   return only_gives() ? nullptr : slot_;
 }
 
+/// The job's own waits have the timeout.
+void Pool::wait_for_room() {
+  const Team& team = comm_.team();
+  const auto has_room = [this] { return queue_.memory_bytes() <= PoolSpec::kMaxWaitingBytes; };
+  queue_watch_.note_bytes(queue_.memory_bytes());
+  if (has_room()) return;
+  queue_watch_.note_wait();
+  const TimeBlocked::Span blocked(team.observations->blocked);
+  while (!has_room()) {
+    team.engine->linger(team.config.timeout_seconds, has_room);
+    team.expect_working();
+  }
+}
+
 void Pool::queue_deal(Communicator::Form form) {
   comm_.team().expect_working();
-  if (!only_gives() || queue_.memory_bytes() > kMaxWaitingBytes) wait_for_deals();
+  only_gives() ? wait_for_room() : wait_for_deals();
   SendBuffers next = all_to_all_->buffers_for(deals_ + 1);
   const bool needs_job = queue_.push(deals_, *added_);
   added_ = std::move(next);
@@ -139,7 +181,7 @@ void Pool::take_arrived() {
   if (!has_dealt_ || !comm_.tensors().is_idle(*slot_)) return;
   has_dealt_ = false;
   const std::vector<Rows> arrived = all_to_all_->take_arrived();
-  reservoir_->put([&](const auto& visit) { for_each_in_turn(arrived, visit); });
+  reservoir_->put_each([&](const auto& visit) { for_each_in_turn(arrived, visit); });
 }
 
 /// Afterwards no deal is under way. Throws `argument` if the program has a request.
@@ -147,6 +189,42 @@ void Pool::wait_for_deals() {
   if (only_gives() && !comm_.tensors().is_idle(*slot_)) comm_.wait(*slot_);
   comm_.tensors().expect_idle(*slot_);
   take_arrived();
+}
+
+// ---- Streams --------------------------------------------------------------------------------------------------------
+
+PoolStream& Pool::stream(std::string_view call) {
+  if (!stream_) fail(Status::argument, call, " needs a stream: make the pool with the option stream");
+  return *stream_;
+}
+
+void Pool::deal_in_stream() {
+  if (has_finished_) return;
+  if (spec_.capacity == 0) {
+    if (given_->empty()) std::swap(given_, added_to_stream_);
+    stream_->give(*given_);
+  } else {
+    stream_->take([this](RowQueue& arrived) { keep(arrived); }, [this] { return size() >= spec_.min_rows; });
+  }
+  comm_.tensors().add_traffic(stream_->take_traffic());
+}
+
+void Pool::keep(RowQueue& arrived) {
+  while (!arrived.empty()) {
+    const Bytes rows = arrived.front();
+    reservoir_->put(rows);
+    arrived.pop(rows.size() / spec_.row_bytes);
+  }
+}
+
+void Pool::finish() {
+  PoolStream& own = stream("goss_pool_finish");
+  if (!std::exchange(has_finished_, true) && spec_.capacity == 0) {
+    own.give(*given_);
+    own.give(*added_to_stream_);
+  }
+  own.finish([this](RowQueue& arrived) { keep(arrived); });
+  comm_.tensors().add_traffic(own.take_traffic());
 }
 
 // ---- Saved states ---------------------------------------------------------------------------------------------------
@@ -197,7 +275,10 @@ void Pool::load(FunctionRef<Bytes()> states) {
   }();
   reset(all.deals);
   all.unchanged == all.ranks ? restore(saved.front()) : redistribute(saved, all);
-  for (const SavedPool& state : saved) add(state.waiting);
+  for (const SavedPool& state : saved) add_in_lock_step(state.waiting);
+  if (!stream_) return;
+  deal_in_lock_step();  // No later deal would move these rows.
+  wait_for_deals();
 }
 
 void Pool::reset(std::uint64_t deals) {
@@ -207,9 +288,7 @@ void Pool::reset(std::uint64_t deals) {
 }
 
 void Pool::restore(const SavedPool& own) {
-  reservoir_->put([&](const auto& visit) {
-    for (std::size_t at = 0; at < own.kept.size(); at += spec_.row_bytes) visit(&own.kept[at]);
-  });
+  reservoir_->put(own.kept);
   reservoir_->counts = {own.header.got, own.header.drawn};
 }
 
@@ -220,9 +299,9 @@ void Pool::redistribute(std::span<const SavedPool> states, const LoadedPools& al
   for (std::size_t slice = 0; slice < kSlices; ++slice) {
     for (const SavedPool& state : states) {
       const auto start = [&](std::size_t number) { return state.header.kept * number / kSlices * spec_.row_bytes; };
-      add(state.kept.subspan(start(slice), start(slice + 1) - start(slice)));
+      add_in_lock_step(state.kept.subspan(start(slice), start(slice + 1) - start(slice)));
     }
-    deal();
+    deal_in_lock_step();
     wait_for_deals();
   }
   std::uint64_t& got = reservoir_->counts.got;

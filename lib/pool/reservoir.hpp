@@ -37,7 +37,7 @@ class Reservoir {
   /// for_each(visit) must call visit(row) for each new row, and the rows must outlive this call. The slots of many
   /// rows are drawn before the first of them is copied. So the cache misses overlap, and no branch depends on chance.
   template <typename ForEach>
-  void put(const ForEach& for_each) {
+  void put_each(const ForEach& for_each) {
     std::array<std::pair<std::byte*, const std::byte*>, kCopiesAtOnce> copies;
     std::size_t count = 0;
     const auto copy_all = [&] {
@@ -52,6 +52,11 @@ class Reservoir {
       if (count == copies.size()) copy_all();
     });
     copy_all();
+  }
+  void put(Bytes rows) {
+    put_each([&](const auto& visit) {
+      for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) visit(&rows[at]);
+    });
   }
   /// The reservoir must have rows.
   [[nodiscard]] const std::byte* draw() noexcept { return (*this)[draws_.below(size_, counts.drawn++)]; }

@@ -28,6 +28,9 @@ struct Cut {
   [[nodiscard]] std::size_t start(std::size_t part) const noexcept { return first + size * part / parts; }
   [[nodiscard]] std::size_t size_of(std::size_t part) const noexcept { return start(part + 1) - start(part); }
   [[nodiscard]] std::size_t part_of(std::size_t rank) const noexcept { return ((rank - first + 1) * parts - 1) / size; }
+  [[nodiscard]] Cut of_part(std::size_t part, std::size_t max_parts) const noexcept {
+    return {start(part), size_of(part), std::min(max_parts, size_of(part))};
+  }
   /// The rank of `part` to which `rank` sends.
   [[nodiscard]] std::size_t peer(std::size_t rank, std::size_t part) const noexcept {
     const std::size_t local_rank = rank - start(part_of(rank));
@@ -44,9 +47,11 @@ DealHop hop_in(const Cut& cut, std::size_t rank, std::span<const std::uint64_t> 
     const std::span<const std::uint64_t> of_part = capacities.subspan(cut.start(part), cut.size_of(part));
     end = std::accumulate(of_part.begin(), of_part.end(), end);
     const std::size_t peer = cut.peer(rank, part);
-    hop.destinations.push_back({static_cast<int>(peer), end});
+    const bool has_capacity = distance > 0 && hop.destinations.front().end > 0;
+    hop.destinations.push_back({static_cast<int>(peer), end, has_capacity && cut.peer(peer, own) == rank});
     const std::size_t last = cut.start(part + 1) - 1;
-    if (last != peer && cut.peer(last, own) == rank) hop.destinations.push_back({static_cast<int>(last), end});
+    if (last != peer && cut.peer(last, own) == rank)
+      hop.destinations.push_back({static_cast<int>(last), end, has_capacity});
   }
   return hop;
 }
@@ -59,10 +64,26 @@ std::vector<DealHop> deal_hops(int rank, std::span<const std::uint64_t> capaciti
   std::vector<DealHop> hops;
   for (Cut cut{0, capacities.size(), std::min(parts, capacities.size())};;) {
     hops.push_back(hop_in(cut, own, capacities));
-    const std::size_t size = cut.size_of(cut.part_of(own));
-    if (size == 1 || hops.back().destinations.front().end == 0) return hops;
-    cut = {cut.start(cut.part_of(own)), size, std::min(parts, size)};
+    cut = cut.of_part(cut.part_of(own), parts);
+    if (cut.size == 1 || hops.back().destinations.front().end == 0) return hops;
   }
+}
+
+ModelTree model_tree(int rank, int ranks, int root, std::span<const int> fetchers) {
+  const auto size = static_cast<std::size_t>(ranks);
+  const std::size_t parts = parts_for(size);
+  ModelTree tree;
+  for (int from : fetchers) {
+    for (Cut cut{0, size, std::min(parts, size)}; from != root;) {
+      const std::size_t part = cut.part_of(static_cast<std::size_t>(root));
+      const auto to = static_cast<int>(cut.peer(static_cast<std::size_t>(from), part));
+      if (from == rank && to != rank) tree.parent = to;
+      if (from != rank && to == rank) tree.children.insert(from);
+      from = to;
+      cut = cut.of_part(part, parts);
+    }
+  }
+  return tree;
 }
 
 }  // namespace gossamer

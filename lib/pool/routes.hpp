@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <span>
 #include <vector>
 
@@ -13,13 +14,17 @@ namespace gossamer {
 struct DealHop {
   struct Destination {
     int rank = 0;
-    std::uint64_t end = 0;  ///< The sum of the capacities to which this and the earlier destinations lead.
+    std::uint64_t end = 0;    ///< The sum of the capacities to which this and the earlier destinations lead.
+    bool sends_rows = false;  ///< That rank may send rows to this rank.
   };
   /// The first destination is this rank. Two ranks are destinations of each other, or neither is. So a destination
   /// may lead to no capacity.
   std::vector<Destination> destinations;
 
   [[nodiscard]] std::uint64_t capacity() const noexcept { return destinations.back().end; }
+  [[nodiscard]] bool gets_rows(std::size_t index) const noexcept {
+    return destinations[index].end > (index == 0 ? 0 : destinations[index - 1].end);
+  }
   /// Returns the index of the destination for a random number below capacity().
   [[nodiscard]] std::size_t destination_of(std::uint64_t random) const noexcept {
     std::size_t number = 0;
@@ -31,5 +36,13 @@ struct DealHop {
 /// Returns at least one hop. Some rank must have a capacity. Among 4,096 ranks or fewer, the hops of a rank lead to at
 /// most 24 other ranks.
 std::vector<DealHop> deal_hops(int rank, std::span<const std::uint64_t> capacities);
+
+/// A rank's neighbours in the tree along which models go: the routes of the rows from some ranks to the root, reversed.
+struct ModelTree {
+  int parent = -1;
+  std::set<int> children;
+};
+/// `root` must have a capacity.
+ModelTree model_tree(int rank, int ranks, int root, std::span<const int> fetchers);
 
 }  // namespace gossamer

@@ -97,6 +97,19 @@ static void with_pool(goss_comm* comm) {
   OK(goss_pool_load(pool, state, bytes));
 }
 
+static void with_stream(goss_comm* comm) {
+  const goss_pool_options options = {.struct_size = sizeof options, .stream = 1, .model_bytes = sizeof x};
+  goss_pool_info info = {.struct_size = sizeof info};
+  goss_pool* pool;
+  OK(goss_pool_create_with(comm, sizeof x, 0, &options, &pool));
+  OK(goss_pool_add(pool, fresh(), 1));
+  OK(goss_pool_deal(pool));
+  while (!info.has_ended) OK(goss_pool_query(pool, &info));
+  OK(goss_pool_fetch(pool, x, sizeof x, NULL));
+  EXPECT(is_times(7));
+  OK(goss_pool_finish(pool));
+}
+
 static void with_steps(void) {
   goss_comm* comm;
   goss_tensor* tensor;
@@ -118,6 +131,7 @@ int main(void) {
   without_tensors(comm);
   with_tensors(comm);
   with_pool(comm);
+  with_stream(comm);
   goss_comm_destroy(comm);
   with_steps();
   puts("C: ok");

@@ -16,6 +16,7 @@ program languages
   call without_tensors()
   call with_tensors()
   call with_pool()
+  call with_stream()
   call goss_comm_destroy(comm)
   call with_steps()
   print "(a)", "Fortran: ok"
@@ -95,6 +96,22 @@ contains
     call goss_or_stop(goss_wait(request))
     call goss_or_stop(goss_pool_save(pool, state))
     call goss_or_stop(goss_pool_load(pool, state))
+  end subroutine
+
+  subroutine with_stream()
+    type(goss_pool) :: pool
+    type(goss_pool_info) :: info
+    logical :: is_new
+    call goss_or_stop(goss_pool_create(comm, x, 0, pool, stream=.true., model=x))
+    call goss_or_stop(goss_pool_add(pool, x))
+    call goss_or_stop(goss_pool_deal(pool))
+    do while (.not. info%has_ended)
+      call goss_or_stop(goss_pool_query(pool, info))
+    end do
+    call goss_or_stop(goss_pool_fetch(pool, x, is_new))
+    if (.not. is_new) error stop "no model"
+    call expect_times(7, "goss_pool_fetch")
+    call goss_or_stop(goss_pool_finish(pool))
   end subroutine
 
   subroutine with_steps()

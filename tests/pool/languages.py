@@ -83,6 +83,14 @@ def with_pool(comm: gossamer.Comm) -> None:
     expect_rows_of_the_others(comm, pool)
 
 
+def with_stream(comm: gossamer.Comm) -> None:
+    pool = comm.pool(VALUES, capacity=5, stream=True, min_rows=2, model=VALUES)
+    assert pool.deal()
+    expect_rows_of_the_others(comm, pool)
+    pool.publish(7 * VALUES)
+    pool.finish()
+
+
 def with_steps(world: Any) -> None:
     with gossamer.Comm("on_failure=shrink transport==tcp meet=127.0.0.1 log=error", world) as comm:
         x, tensor = fresh(comm).ravel(), comm.tensor("plain", shape=6)
@@ -103,6 +111,7 @@ def main() -> None:
         without_tensors(comm)
         with_tensors(comm)
         with_pool(comm)
+        with_stream(comm)
     with_steps(world)
     print("Python: ok")
 

@@ -11,3 +11,20 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
       SKIP_RETURN_CODE 77 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   endif()
 endforeach()
+
+# Streams.
+function(add_pool_test_in_python name)
+  add_test(NAME pool.${name} COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/test_pool_${name}.py)
+  set_tests_properties(pool.${name} PROPERTIES LABELS "python;slow" TIMEOUT 300
+    ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
+endfunction()
+add_pool_test_in_python(stream)
+foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
+  add_mpi_program(pool_slow_trainer pool/slow_trainer.c ${flavour})  # a measurement, and no test
+  target_compile_options(pool_slow_trainer.${flavour} PRIVATE -O3)
+endforeach()
+if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
+  add_mpi_test(pool.failing_trainer openmpi 2 env GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>
+    PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python /usr/bin/python3 -B ${CMAKE_CURRENT_LIST_DIR}/failing_trainer.py)
+  set_tests_properties(pool.failing_trainer.openmpi.n2 PROPERTIES PASS_REGULAR_EXPRESSION "ValueError: a bug" TIMEOUT 60)
+endif()

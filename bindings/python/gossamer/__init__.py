@@ -15,7 +15,7 @@ from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library
 from ._core.own_codecs import Chunk, register_codec
 from ._core.pickles import name_modules as _name_modules
-from ._core.pool import Pool
+from ._core.pool import Pool, PoolInfo
 from ._core.report import Report
 from ._core.requests import Request
 
@@ -34,6 +34,7 @@ __all__ = [
     "Neighbours",
     "PeerError",
     "Pool",
+    "PoolInfo",
     "Report",
     "Request",
     "ShardedTensor",

@@ -22,8 +22,8 @@ from .devices import Staged, copier_of
 from .errors import Error, Status, c_text, check, kind_of, refuse
 from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
-from .mpi import messages_of
-from .pool import Pool
+from .mpi import abort_at_exit, messages_of
+from .pool import Pool, Streaming
 from .report import Report, report_of
 from .requests import AverageRequest, Request
 from .signals import heed_ctrl_c, interruptions, raise_interruption
@@ -164,6 +164,7 @@ class Comm(Closing):
         self._handle = ctypes.c_void_p()
         self._requests: set[Request] = set()  # under way: they keep their arrays alive
         self._tensors: weakref.WeakSet[Tensor] = weakref.WeakSet()
+        self._open_streams: set[Pool] = set()  # This rank has not finished them.
         self._kept: dict[str, Any] = {}
         self._copiers: dict[str, Any] = {}  # The library calls these functions for kept tensors that are staged.
         self._before_close: list[Callable[[], object]] = []  # stop other threads that use the communicator
@@ -266,14 +267,29 @@ class Comm(Closing):
         self._tensors.add(tensor)
         return tensor
 
-    def pool(self, *row: Any, capacity: int, keep: str = "uniform") -> Pool:
+    def pool(
+        self,
+        *row: Any,
+        capacity: int,
+        keep: str = "uniform",
+        stream: bool = False,
+        when_full: str = "wait",
+        queue_rows: int = 0,
+        min_rows: int = 0,
+        model: Any = None,
+    ) -> Pool:
         """Makes a `Pool` of samples, on all ranks and in the same order as `barrier` (docs/pool.md).
 
         row: the arrays of one sample, such as `inputs[0], targets[0]`. Only their types and shapes count.
         capacity: this rank keeps up to so many rows. A rank with the capacity 0 only gives rows.
         keep: "uniform" keeps a uniform sample of all rows that have come, and "newest" keeps the newest rows.
+        stream: lets each rank deal at its own speed. The next arguments are only for streams.
+        when_full: a giver whose queue is full can "wait" for room, or "drop" the oldest rows.
+        queue_rows: a giver's queue holds so many rows. 0 stands for 1 GiB.
+        min_rows: a trainer's deal waits until the trainer keeps so many rows.
+        model: an array like those of `Pool.publish` and `Pool.fetch`, on the ranks that call these.
         """
-        return Pool(self, row, capacity, keep)
+        return Pool(self, row, capacity, keep, Streaming(stream, when_full, queue_rows, min_rows, model))
 
     def _packed_tensor(self, name: str, sides: Sequence[tuple[int, int]], dtype: str, codec: Optional[str]) -> Tensor:
         """Registers a vector that consists of arrays with these rows and columns, which outer steps need to know."""
@@ -874,5 +890,7 @@ def _close_all() -> None:
         if getattr(sys, "last_type", None) is None:
             for comm in reversed(list(_open_communicators)):
                 comm.close()
+        elif any(comm._open_streams for comm in _open_communicators):
+            abort_at_exit()
     finally:
         own_codecs.unregister_all()

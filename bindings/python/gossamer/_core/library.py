@@ -112,6 +112,10 @@ void goss_pool_destroy(goss_pool* pool);
 goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t count);
 goss_status goss_pool_deal(goss_pool* pool);
 goss_status goss_pool_ideal(goss_pool* pool, goss_request** request);
+goss_status goss_pool_finish(goss_pool* pool);
+goss_status goss_pool_query(goss_pool* pool, goss_pool_info* info);
+goss_status goss_pool_publish(goss_pool* pool, const void* model, size_t bytes);
+goss_status goss_pool_fetch(goss_pool* pool, void* model, size_t bytes, int* is_new);
 size_t goss_pool_count(goss_pool* pool);
 goss_status goss_pool_draw(goss_pool* pool, void* rows, size_t count);
 goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capacity, size_t* bytes);
@@ -174,6 +178,23 @@ class PoolOptions(ctypes.Structure):
         ("struct_size", ctypes.c_size_t),
         ("keep", ctypes.c_int),
         ("row_type", ctypes.c_char_p),
+        ("stream", ctypes.c_int),
+        ("when_full", ctypes.c_int),
+        ("queue_rows", ctypes.c_size_t),
+        ("min_rows", ctypes.c_size_t),
+        ("model_bytes", ctypes.c_size_t),
+    ]
+
+
+class PoolInfo(ctypes.Structure):
+    """goss_pool_info"""
+
+    _fields_ = [
+        ("struct_size", ctypes.c_size_t),
+        ("has_ended", ctypes.c_int),
+        ("dropped_rows", ctypes.c_uint64),
+        ("waits", ctypes.c_uint64),
+        ("model", ctypes.c_uint64),
     ]
 
 

@@ -6,6 +6,7 @@ import array
 import atexit
 import ctypes
 import functools
+import importlib
 import itertools
 import os
 import sys
@@ -193,6 +194,13 @@ def messages_of(group: Any) -> Optional[Messages]:
     sizes = ctypes.sizeof(Messages), ctypes.sizeof(_Request)
     functions = _open, _isend, _irecv, _any, _cancel, _close, _progress_of(mpi)
     return Messages(*sizes, threads, 0, group, *functions, needs_threads=1, extended=_EXTENDED)
+
+
+def abort_at_exit() -> None:
+    """For a program that has failed. It would wait in MPI_Finalize, and a solver that drops rows would never notice."""
+    mpi = sys.modules.get("mpi4py.MPI")
+    if mpi is not None and _has_world(mpi):
+        importlib.import_module("mpi4py.run").set_abort_status(1)
 
 
 @atexit.register

@@ -6,11 +6,12 @@ import ctypes
 import itertools
 import operator
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from . import library as _library
 from .closing import Closing
 from .errors import ArgumentError, kind_of, refuse
-from .library import PoolOptions, library
+from .library import library
 from .requests import Request
 from .rows import Field
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from .communicator import Comm
 
 _KEEPS = {"uniform": 0, "newest": 1}  # goss_keep
+_WHEN_FULL = {"wait": 0, "drop": 1}  # goss_when_full
 
 
 def _count(name: str, value: int) -> int:
@@ -26,24 +28,62 @@ def _count(name: str, value: int) -> int:
     return operator.index(value)
 
 
+def _choice(name: str, value: str, known: dict[str, int]) -> int:
+    if not isinstance(value, str) or value not in known:
+        refuse(f"{name} is {value!r}: {' and '.join(map(repr, known))} are known")
+    return known[value]
+
+
+class Streaming(NamedTuple):
+    """The arguments of `Comm.pool` for streams."""
+
+    stream: bool = False
+    when_full: str = "wait"
+    queue_rows: int = 0
+    min_rows: int = 0
+    model: Any = None
+
+
+_LOCK_STEP = Streaming()
+
+
+class PoolInfo(NamedTuple):
+    """The state of a pool on this rank."""
+
+    has_ended: bool  # Whether this rank has finished the stream, or all ranks of the other side have.
+    dropped_rows: int  # The number of rows that this giver has dropped from its queue.
+    waits: int  # The number of this giver's deals that have waited for room.
+    model: int  # The number of the model that this rank has last published or fetched, from 1.
+
+
 class Pool(Closing):
     """Samples of all ranks and all times: see `Comm.pool`. A row is one sample, and may have several arrays of NumPy or
     PyTorch. `len(pool)` is the number of rows that this rank keeps."""
 
-    def __init__(self, comm: Comm, row: Sequence[Any], capacity: int, keep: str) -> None:
+    def __init__(self, comm: Comm, row: Sequence[Any], capacity: int, keep: str, how: Streaming = _LOCK_STEP) -> None:
         self._comm, self._handle = comm, ctypes.c_void_p()
-        options, made = PoolOptions(ctypes.sizeof(PoolOptions)), ctypes.byref(self._handle)
+        made = ctypes.byref(self._handle)
         try:
-            if keep not in _KEEPS:
-                refuse(f"keep is {keep!r}: 'uniform' and 'newest' are known")
             self._fields, capacity = [Field(each) for each in row], _count("capacity", capacity)
+            self._model = None if how.model is None else Field(how.model)
+            options = _library.PoolOptions(
+                struct_size=ctypes.sizeof(_library.PoolOptions),
+                keep=_choice("keep", keep, _KEEPS),
+                row_type=" and ".join(each.words for each in self._fields).encode(),
+                stream=bool(how.stream),
+                when_full=_choice("when_full", how.when_full, _WHEN_FULL),
+                queue_rows=_count("queue_rows", how.queue_rows),
+                min_rows=_count("min_rows", how.min_rows),
+                model_bytes=0 if self._model is None else self._model.bytes,
+            )
         except ArgumentError:
             library.goss_pool_create_with(comm._handle, 0, 0, None, made)  # The other ranks hear of this refusal.
             raise
-        options.keep, options.row_type = _KEEPS[keep], " and ".join(each.words for each in self._fields).encode()
         self._ends = list(itertools.accumulate((each.bytes for each in self._fields), initial=0))
         comm._check(library.goss_pool_create_with(comm._handle, self._ends[-1], capacity, ctypes.byref(options), made))
         comm._before_close.append(self.close)
+        if how.stream:
+            comm._open_streams.add(self)
 
     def add(self, *arrays: Any) -> None:
         """Copies rows, which wait for the next deal. The first dimension of each array counts the rows."""
@@ -57,10 +97,14 @@ class Pool(Closing):
         rows = numpy.concatenate(parts, axis=1)
         self._comm._check(library.goss_pool_add(self._open(), rows.ctypes.data, len(rows)))
 
-    def deal(self) -> None:
+    def deal(self) -> bool:
         """Sends each row that was added since the last deal to a random rank. All ranks call this. A rank with the
-        capacity 0 does not wait for the other ranks."""
+        capacity 0 does not wait for the other ranks.
+
+        In a stream each rank deals when it likes, and a trainer takes the rows that have arrived. Returns False if the
+        stream has ended, and otherwise True."""
         self._comm._check(library.goss_pool_deal(self._open()))
+        return not self.query().has_ended
 
     def ideal(self) -> Request:
         """Starts `deal`, and returns a `Request`. The rank may add and draw meanwhile. The rows that arrive can be
@@ -81,11 +125,38 @@ class Pool(Closing):
         arrays = tuple(field.array_of(rows[:, first:end]) for field, first, end in spans)
         return arrays if len(arrays) > 1 else arrays[0]
 
+    def finish(self) -> None:
+        """Ends this rank's part in a stream. When all givers or all trainers have finished, the stream ends for the
+        other side. A giver waits until its rows have been passed on, and a trainer until all givers have finished."""
+        self._comm._check(library.goss_pool_finish(self._open()))
+        self._comm._open_streams.discard(self)
+
+    def query(self) -> PoolInfo:
+        """Returns this rank's `PoolInfo`."""
+        info = _library.PoolInfo(struct_size=ctypes.sizeof(_library.PoolInfo))
+        self._comm._check(library.goss_pool_query(self._open(), ctypes.byref(info)))
+        return PoolInfo(bool(info.has_ended), info.dropped_rows, info.waits, info.model)
+
+    def publish(self, model: Any) -> None:
+        """Sends a copy of an array to the givers of a stream, without waiting. Only the trainer with the lowest rank
+        calls this."""
+        values = self._model_field().bytes_of_one(model)
+        self._comm._check(library.goss_pool_publish(self._open(), values.ctypes.data, values.size))
+
+    def fetch(self) -> Any:
+        """Returns the newest model as a new array, or None if no model has arrived since the last call. Never waits."""
+        import numpy
+
+        field, is_new = self._model_field(), ctypes.c_int()
+        values = numpy.empty((1, field.bytes), numpy.uint8)
+        self._comm._check(library.goss_pool_fetch(self._open(), values.ctypes.data, values.size, ctypes.byref(is_new)))
+        return field.array_of(values)[0] if is_new else None
+
     def __len__(self) -> int:
         return library.goss_pool_count(self._open())
 
     def save(self) -> bytes:
-        """Returns this rank's state. All ranks must save after the same deal."""
+        """Returns this rank's state. All ranks must save after the same deal, unless the pool is a stream."""
         size = ctypes.c_size_t()
         self._comm._check(library.goss_pool_save(self._open(), None, 0, ctypes.byref(size)))
         state = ctypes.create_string_buffer(size.value)
@@ -103,10 +174,16 @@ class Pool(Closing):
         self._comm._check(library.goss_pool_load(self._open(), joined, len(joined)))
 
     def close(self) -> None:
-        """Waits for the deals, and frees the rows."""
+        """Waits for the deals, or finishes the stream, and frees the rows."""
         self._comm._end_requests(self)
         library.goss_pool_destroy(self._handle)
         self._handle = ctypes.c_void_p()
+        self._comm._open_streams.discard(self)
+
+    def _model_field(self) -> Field:
+        if self._model is None:
+            refuse("this rank has made the pool without a model: pass stream=True and an array as model=")
+        return self._model
 
     def _open(self) -> ctypes.c_void_p:
         if not self._handle:

@@ -55,6 +55,13 @@ class Field:
             return plain.view(len(array), -1).view(torch.uint8).numpy()
         return numpy.frombuffer(array.tobytes(), numpy.uint8).reshape(len(array), self.bytes)
 
+    def bytes_of_one(self, values: Any) -> Any:
+        """The same for one array like the example."""
+        array = _as_array(values)
+        if (given := _words(array.dtype, tuple(array.shape))) != self.words:
+            refuse(f"the array is {given}, but the pool was made for {self.words}")
+        return self.bytes_of(array[None])
+
     def array_of(self, rows: Any) -> Any:
         """The inverse of `bytes_of`."""
         import numpy

@@ -1,0 +1,380 @@
+// The laws of a pool that is a stream, through the C API.
+#include <doctest/doctest.h>
+
+#include <random>
+#include <thread>
+
+#include "gossamer/gossamer.hpp"
+#include "tests/pool/id_pool.hpp"
+#include "tests/support/warnings.hpp"
+
+namespace gossamer::test::pools {
+namespace {
+
+struct StreamOptions {
+  goss_when_full when_full = GOSS_FULL_WAIT;
+  std::size_t queue_rows = 0;
+  std::size_t min_rows = 0;
+  std::size_t model_bytes = 0;
+  goss_keep keep = GOSS_KEEP_UNIFORM;
+
+  operator goss_pool_options() const {
+    return {sizeof(goss_pool_options), keep, nullptr, 1, when_full, queue_rows, min_rows, model_bytes};
+  }
+};
+
+/// Each rank has a speed of its own, which also varies.
+class RandomPace {
+ public:
+  explicit RandomPace(std::size_t seed) : random_(seed), longest_(1 + random_() % 1500) {}
+  void pause() { std::this_thread::sleep_for(std::chrono::microseconds(random_() % longest_)); }
+  std::size_t below(std::size_t end) { return random_() % end; }
+
+ private:
+  std::mt19937_64 random_;
+  std::uint64_t longest_;
+};
+
+void give_at_random(const IdPool& pool, std::size_t first, std::size_t rows, RandomPace pace) {
+  for (std::size_t given = 0; given < rows; pace.pause()) {
+    const std::size_t count = std::min(rows - given, pace.below(rows / 5 + 2));
+    pool.add(first + given, count);
+    given += count;
+    if (pace.below(3) > 0) pool.deal();
+  }
+  pool.finish();
+}
+
+void take_at_random(const IdPool& pool, RandomPace pace) {
+  for (; pool.query().has_ended == 0; pace.pause()) pool.deal();
+}
+
+/// The saved state counts all rows that a rank has got.
+std::uint64_t rows_got(const IdPool& pool) {
+  std::uint64_t got = 0;
+  std::memcpy(&got, &pool.save()[56], sizeof got);
+  return got;
+}
+
+std::size_t lines_with(const std::string& text, std::string_view words) {
+  std::size_t count = 0;
+  for (std::size_t at = text.find(words); at != std::string::npos; at = text.find(words, at + 1)) ++count;
+  return count;
+}
+
+}  // namespace
+
+TEST_CASE("a streamed row arrives whole on exactly one trainer, by chances that follow the capacities") {
+  const auto check = [](std::size_t ranks, const std::string& config, std::size_t row_bytes, std::size_t rows) {
+    const auto share_of = [&](std::size_t rank) { return rank % 3 == 1 && rank < 30 ? 1 + rank % 2 : 0; };
+    std::vector<std::size_t> firsts;
+    std::size_t total = 0;
+    double shares = 0;
+    for (std::size_t rank = 0; rank < ranks; ++rank) {
+      firsts.push_back(total);
+      total += share_of(rank) == 0 ? rows : 0;
+      shares += static_cast<double>(share_of(rank));
+    }
+    const std::vector<Ids> kept =
+        on_ranks(static_cast<int>(ranks), "log=error " + config, [&](goss_comm* comm, std::size_t rank) {
+          const IdPool pool(comm, share_of(rank) * total, StreamOptions{.queue_rows = rank == 2 ? 0 : 1 + rows / 20},
+                            row_bytes);
+          const RandomPace pace(100 * ranks + rank);
+          share_of(rank) == 0 ? give_at_random(pool, firsts[rank], rows, pace) : take_at_random(pool, pace);
+          Ids own = pool.kept();
+          pool.finish();
+          return own;
+        });
+    INFO(ranks, " ranks, ", config, ", rows of ", row_bytes, " bytes");
+    CHECK(sorted_union(kept) == first_ids(total));
+    for (std::size_t rank = 0; rank < ranks; ++rank) {
+      CHECK(is_likely(kept[rank].size(), total, static_cast<double>(share_of(rank)) / shares));
+    }
+  };
+  for (const std::size_t ranks : {2U, 3U, 5U, 8U, 23U, 47U}) check(ranks, "", 13, 601);
+  for (const char* config : {"transport=tcp", "transport=ucx", "progress=polling"}) check(5, config, 4096, 301);
+  check(23, "progress=polling", 13, 200);
+  check(3, "transport=tcp", 1'100'003, 3);
+}
+
+TEST_CASE("small pools hold up their givers, and each row is got or counted as dropped") {
+  for (const goss_when_full when_full : {GOSS_FULL_WAIT, GOSS_FULL_DROP}) {
+    for (const int ranks : {5, 22}) {
+      const auto counts = on_ranks(ranks, "log=error", [&](goss_comm* comm, std::size_t rank) {
+        const bool trains = rank % 4 == 3;
+        const IdPool pool(comm, trains ? 30 : 0, StreamOptions{.when_full = when_full, .queue_rows = 20});
+        trains ? take_at_random(pool, RandomPace(rank)) : give_at_random(pool, 500 * rank, 500, RandomPace(rank));
+        pool.finish();
+        const goss_pool_info info = pool.query();
+        expect((when_full == GOSS_FULL_WAIT ? info.dropped_rows : info.waits) == 0, "the other choice was counted");
+        return rows_got(pool) + info.dropped_rows;
+      });
+      CHECK(std::accumulate(counts.begin(), counts.end(), std::uint64_t{0}) == 500 * (ranks - ranks / 4));
+    }
+  }
+}
+
+TEST_CASE("a full stream keeps a uniform sample of all givers' rows") {
+  const std::vector<Ids> kept = on_ranks(6, "log=error", [](goss_comm* comm, std::size_t rank) {
+    const IdPool pool(comm, rank < 4 ? 0 : 1000, StreamOptions{.queue_rows = 500});
+    rank < 4 ? give_at_random(pool, 10'000 * rank, 10'000, RandomPace(rank)) : take_at_random(pool, RandomPace(rank));
+    return pool.kept();
+  });
+  for (Ids own : {kept[4], kept[5]}) {
+    CHECK(own.size() == 1000);
+    CHECK(is_uniform(own, 40'000));
+    for (std::uint32_t& id : own) id %= 10'000;
+    CHECK(is_uniform(own, 10'000));
+  }
+}
+
+TEST_CASE("beside a trainer that takes nothing a giver drops its oldest rows, and says so once") {
+  ThreadGroup program(2);
+  const CapturedStderr log;
+  const auto counts = on_ranks(2, "", [&](goss_comm* comm, std::size_t rank) {
+    const IdPool pool(comm, 50 * rank,
+                      StreamOptions{.when_full = GOSS_FULL_DROP, .queue_rows = 50, .keep = GOSS_KEEP_NEWEST});
+    for (std::size_t deal = 0; rank == 0 && deal < 100; ++deal) {
+      pool.add(30 * deal, 30);
+      pool.deal();
+    }
+    program.barrier();
+    pool.finish();
+    expect(rank == 0 || (pool.kept().front() == 2950 && pool.kept().back() == 2999), "not the newest rows");
+    return rank == 0 ? pool.query().dropped_rows : rows_got(pool);
+  });
+  CHECK(counts[0] + counts[1] == 3000);
+  CHECK(counts[1] <= 5 * 50);  // The queue, two messages, and the trainer's capacity with one more message.
+  CHECK(lines_with(log.text(), "drops the oldest rows") == 1);
+}
+
+TEST_CASE("a giver with a full queue waits for its trainer, and says so once") {
+  const CapturedStderr log;
+  std::atomic<goss_pool*> giver = nullptr;
+  std::atomic<std::size_t> dealt = 0;
+  ThreadGroup program(2);
+  on_ranks(2, "", [&](goss_comm* comm, std::size_t rank) {
+    const IdPool pool(comm, 10 * rank, StreamOptions{.queue_rows = 10});
+    if (rank == 0) giver = pool.get();
+    program.barrier();
+    for (; rank == 0 && dealt < 300; dealt += 10) {
+      pool.add(dealt, 10);
+      pool.deal();
+    }
+    for (goss_pool_info info{sizeof info, 0, 0, 0, 0}; rank == 1 && info.waits == 0; std::this_thread::yield()) {
+      ok(goss_pool_query(giver, &info), "goss_pool_query");
+      expect(dealt <= 5 * 10, dealt.load(), " rows have passed a full queue");
+    }
+    pool.finish();
+    expect(rank == 0 || rows_got(pool) == 300, "rows were lost");
+    return 0;
+  });
+  CHECK(lines_with(log.text(), "waits until the trainers") == 1);
+}
+
+TEST_CASE("a queue with the default bound warns once from 64 MiB on") {
+  for (const bool is_stream : {false, true}) {
+    ThreadGroup program(2);
+    const CapturedStderr log;
+    on_ranks(2, "", [&](goss_comm* comm, std::size_t rank) {
+      constexpr std::size_t kRowBytes = 1 << 20;
+      const IdPool pool =
+          is_stream ? IdPool(comm, rank, StreamOptions(), kRowBytes) : IdPool(comm, rank, GOSS_KEEP_NEWEST, kRowBytes);
+      const State row(kRowBytes);
+      if (rank == 1) program.barrier();
+      for (int deal = 0; deal < 72; ++deal) {
+        expect(rank == 1 || deal != 60 || log.text().empty(), "an early warning");
+        ok(goss_pool_add(pool.get(), row.data(), 1 - rank), "goss_pool_add");
+        pool.deal();
+      }
+      if (rank == 0) program.barrier();
+      return 0;
+    });
+    CHECK(lines_with(log.text(), "has reached 64 MiB") == 1);
+  }
+}
+
+TEST_CASE("a giver in lock-step waits at its bound only until there is room") {
+  constexpr std::size_t kBlocksInBound = 1 << 14;  // A deal of one short row takes a block of 64 KiB.
+  constexpr std::size_t kDeals = kBlocksInBound + 20;
+  ThreadGroup program(2);
+  std::atomic<goss_pool*> giver = nullptr;
+  on_ranks(2, "log=error", [&](goss_comm* comm, std::size_t rank) {
+    const IdPool pool(comm, rank, GOSS_KEEP_NEWEST, 4);
+    if (rank == 0) giver = pool.get();
+    program.barrier();
+    for (goss_pool_info info{sizeof info, 0, 0, 0, 0}; rank == 1 && info.waits == 0; std::this_thread::yield()) {
+      ok(goss_pool_query(giver, &info), "goss_pool_query");
+    }
+    for (std::size_t deal = 0; deal < kDeals; ++deal) {
+      if (rank == 1 && deal == 100) program.barrier();
+      pool.add(deal, 1 - rank);
+      pool.deal();
+    }
+    if (rank == 0) program.barrier();
+    return 0;
+  });
+}
+
+TEST_CASE("a trainer's deal waits for min_rows, unless the givers have finished") {
+  for (const std::size_t rows : {0U, 7U, 400U}) {
+    on_ranks(3, "", [&](goss_comm* comm, std::size_t rank) {
+      const IdPool pool(comm, rank == 1 ? 1000 : 0, StreamOptions{.min_rows = 100});
+      rank == 1 ? pool.deal() : give_at_random(pool, rank * rows, rows, RandomPace(rank));
+      expect(rank != 1 || goss_pool_count(pool.get()) >= std::min<std::size_t>(100, 2 * rows), "too few rows");
+      expect(rows == 400 || pool.query().has_ended == 1, "the stream has not ended");
+      return 0;
+    });
+  }
+}
+
+TEST_CASE("models arrive whole and in order, and the trainers stop the givers after the last model") {
+  const auto check = [](int ranks, const std::string& config) {
+    constexpr std::uint32_t kModels = 30;
+    std::atomic<int> training = 0;
+    on_ranks(ranks, "log=error " + config, [&](goss_comm* comm, std::size_t rank) {
+      const bool trains = rank % 9 == 1 || rank == 2;
+      Ids model(trains || rank % 4 != 3 ? 20'000 : 0);
+      const std::size_t bytes = model.size() * sizeof model[0];
+      training += trains ? 1 : 0;
+      const IdPool pool(comm, trains ? 10 : 0,
+                        StreamOptions{.when_full = GOSS_FULL_DROP, .queue_rows = 5, .model_bytes = bytes});
+      RandomPace pace(rank);
+      for (std::uint32_t number = 1; trains && number <= kModels; ++number, pace.pause()) {
+        std::ranges::fill(model, number);
+        if (rank == 1) ok(goss_pool_publish(pool.get(), model.data(), bytes), "goss_pool_publish");
+        pool.deal();
+      }
+      for (bool has_ended = trains; !has_ended; pace.pause()) {
+        pool.add(rank, 1);
+        pool.deal();
+        has_ended = pool.query().has_ended != 0;
+        expect(!has_ended || training == 0, "the stream has ended before the last trainer");
+        if (bytes == 0) continue;
+        const std::uint32_t before = model[0];
+        int is_new = -1;
+        ok(goss_pool_fetch(pool.get(), model.data(), bytes, &is_new), "goss_pool_fetch");
+        expect(is_new == 1 ? model[0] > before : model[0] == before, "model ", model[0], " after ", before);
+        expect(model == Ids(model.size(), static_cast<std::uint32_t>(pool.query().model)), "a torn model");
+      }
+      expect(bytes == 0 || model[0] == kModels, "the last model is ", bytes == 0 ? 0 : model[0]);
+      training -= trains ? 1 : 0;
+      pool.finish();
+      return 0;
+    });
+  };
+  for (const int ranks : {2, 5, 23, 47}) check(ranks, "");
+  for (const char* config : {"transport=tcp", "transport=ucx", "progress=polling"}) check(5, config);
+}
+
+TEST_CASE("givers may leave while the trainers go on, also without a call to finish") {
+  ThreadGroup group(4);
+  ThreadGroup program(4);
+  run_ranks(4, [&](int rank) {
+    CommHandle comm = make_comm(group, rank, "transport=inproc");
+    const IdPool pool(comm.get(), rank < 2 ? 0 : 100, StreamOptions{.model_bytes = sizeof rank});
+    if (rank < 2) {
+      pool.add(0, 50);
+      comm.reset();
+    }
+    program.barrier();
+    if (rank < 2) return;
+    if (rank == 2) ok(goss_pool_publish(pool.get(), &rank, sizeof rank), "goss_pool_publish");
+    take_at_random(pool, RandomPace(1));
+    expect(is_likely(goss_pool_count(pool.get()), 100, 0.5), "rows were lost");
+    pool.finish();
+  });
+}
+
+TEST_CASE("in C++ a stream ends in order with its handle, but not by an exception") {
+  for (const bool throws : {false, true}) {
+    on_ranks(2, "log=error", [&](goss_comm* comm, std::size_t rank) {
+      std::array<float, 2> model{};
+      const goss_pool_options options = StreamOptions{.min_rows = 1, .model_bytes = sizeof model};
+      try {
+        goss::Pool<double> pool = goss::Comm::borrow(comm).pool<double>(rank, 1, options);
+        if (rank == 0) pool.add(std::array{1.0});
+        pool.deal();
+        if (rank == 1) pool.publish(std::array{2.F, 3.F});
+        if (rank == 1 && throws) throw std::domain_error("a bug");
+        while (rank == 0 && pool.query().has_ended == 0) std::this_thread::yield();
+        expect(!throws && (rank == 1 || (pool.fetch(model) && model[1] == 3)), "an orderly end without a model");
+      } catch (const goss::Error& error) {
+        expect(throws && error.status() == GOSS_ERR_PEER, error.what());
+      } catch (const std::domain_error&) {
+        expect(rank == 1, "an exception on the giver");
+      }
+      return 0;
+    });
+  }
+}
+
+TEST_CASE("each wait of a stream ends at the timeout, and names a rank") {
+  for (const std::size_t waiting : {0U, 1U}) {
+    ThreadGroup program(2);
+    on_ranks(2, "timeout=1 log=error", [&](goss_comm* comm, std::size_t rank) {
+      const IdPool pool(comm, rank, StreamOptions{.queue_rows = 1, .min_rows = 1});
+      if (rank == waiting) {
+        pool.add(0, rank == 0 ? 50 : 0);
+        fails(goss_pool_deal(pool.get()), GOSS_ERR_TIMEOUT,
+              {sentence("rank ", 1 - rank, " did not"), rank == 0 ? "room" : "rows"}, "a deal");
+        goss_pool_destroy(pool.get());
+      }
+      program.barrier();
+      if (rank != waiting) static_cast<void>(goss_pool_finish(pool.get()));
+      return 0;
+    });
+  }
+}
+
+TEST_CASE("a stream resumes from states of any moments, also on other ranks") {
+  const std::vector<State> states = on_ranks(3, "", [](goss_comm* comm, std::size_t rank) {
+    const IdPool pool(comm, rank == 0 ? 0 : 1000, StreamOptions());
+    const State early = pool.save();
+    rank == 0 ? give_at_random(pool, 0, 600, RandomPace(rank)) : take_at_random(pool, RandomPace(rank));
+    return rank == 0 ? early : pool.save();
+  });
+  for (const int ranks : {2, 3, 5}) {
+    const std::vector<Ids> kept = on_ranks(ranks, "", [&](goss_comm* comm, std::size_t rank) {
+      const IdPool pool(comm, rank == 0 ? 0 : 1000, StreamOptions());
+      ok(pool.load(joined(states, rank, static_cast<std::size_t>(ranks))), "goss_pool_load");
+      pool.add(600, rank == 0 ? 300 : 0);
+      pool.finish();
+      return pool.kept();
+    });
+    CHECK(sorted_union(kept) == first_ids(900));
+  }
+}
+
+TEST_CASE("wrong options and calls of a stream are refused by name") {
+  on_ranks(3, "", [](goss_comm* comm, std::size_t rank) {
+    const auto make = [&](std::size_t capacity, goss_pool_options options, int stream = 1) {
+      goss_pool* made = nullptr;
+      options.stream = stream;
+      return goss_pool_create_with(comm, 8, capacity, &options, &made);
+    };
+    fails(make(rank, StreamOptions(), rank == 1 ? 0 : 1), GOSS_ERR_MISMATCH, {"not on rank 1"},
+          "no stream on one rank");
+    fails(make(5, StreamOptions()), GOSS_ERR_ARGUMENT, {"no giver"}, "only trainers");
+    fails(make(rank, StreamOptions{.queue_rows = 3}, 0), GOSS_ERR_ARGUMENT, {"for streams"}, "a bound in lock-step");
+    fails(make(rank, StreamOptions{.min_rows = 2}), GOSS_ERR_ARGUMENT, {rank == 1 ? "min_rows is 2" : "rank 1"},
+          "too many rows");
+    fails(make(rank, StreamOptions{.model_bytes = 4 + rank}), GOSS_ERR_MISMATCH, {"4 bytes", "5 bytes"}, "two models");
+    fails(goss_pool_finish(IdPool(comm, 1).get()), GOSS_ERR_ARGUMENT, {"needs a stream"}, "a finish in lock-step");
+
+    const IdPool pool(comm, rank, StreamOptions{.model_bytes = 4});
+    char bytes[13] = {};
+    goss_request* request = nullptr;
+    fails(goss_pool_ideal(pool.get(), &request), GOSS_ERR_ARGUMENT, {"goss_pool_deal"}, "a request");
+    fails(goss_pool_publish(pool.get(), bytes, 5), GOSS_ERR_ARGUMENT, {rank == 1 ? "5 bytes" : "on rank 1"}, "a model");
+    fails(goss_pool_fetch(pool.get(), bytes, 5, nullptr), GOSS_ERR_ARGUMENT, {rank == 0 ? "5 bytes" : "trainer"},
+          "a fetch");
+    pool.finish();
+    pool.finish();
+    pool.deal();
+    fails(goss_pool_add(pool.get(), bytes, 1), GOSS_ERR_ARGUMENT, {rank == 0 ? "finished" : "trainer"}, "a late row");
+    return 0;
+  });
+}
+
+}  // namespace gossamer::test::pools

@@ -436,8 +436,11 @@ GOSS_API goss_status goss_tensor_weight(const goss_tensor* tensor, double* weigh
 
 /* ---- Pools of samples (docs/pool.md) ---- */
 /* A pool holds rows of bytes, such as training samples. A rank adds rows and draws rows by itself. A deal moves the
- * added rows to random ranks. Rows may be in any memory, and seed= decides all chances. Only one thread at a time may
- * use a pool.
+ * added rows to random ranks. Rows may be in any memory, and seed= decides all chances.
+ *
+ * Any threads may call these functions at the same time, but none beside goss_pool_destroy. The rows of one add or draw
+ * stay together. Deals, saves and loads wait for each other, but a deal that waits for other ranks holds up no add and
+ * no draw. The batches then depend on the order in which the threads come.
  *
  * A rank with the capacity 0 is a giver, and the other ranks are trainers. By default all ranks deal in lock-step. In a
  * stream each rank deals when it likes, and only the givers add rows. */
@@ -549,7 +552,8 @@ GOSS_API goss_status goss_pool_publish(goss_pool* pool, const void* model, size_
  * Errors: ARGUMENT (this rank is a trainer, or `bytes` is not model_bytes), and those that end the communicator. */
 GOSS_API goss_status goss_pool_fetch(goss_pool* pool, void* model, size_t bytes, int* is_new);
 
-/* Returns the number of rows that this rank keeps, or 0 for NULL. Local; never blocks. */
+/* Returns the number of rows that this rank keeps, or 0 for NULL. Local; never blocks. A forked child gets 0
+ * and a warning. */
 GOSS_API size_t goss_pool_count(goss_pool* pool);
 
 /* Copies `count` of this rank's rows to `rows`. Each row is chosen anew among all kept rows, so a row may come twice.

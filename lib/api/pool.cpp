@@ -8,6 +8,8 @@ using namespace gossamer;
 struct goss_pool {
   goss_comm& comm;
   Pool pool;
+  // Order of memory: this flag only chooses who warns, and needs no order.
+  std::atomic<bool> has_warned_of_fork = false;
 };
 
 namespace {
@@ -89,9 +91,8 @@ void goss_pool_destroy(goss_pool* pool) {
 goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t count) {
   return guard([&] {
     Pool& own_pool = pool_of(pool);
-    own_pool.expect_room(count);
     HostView view;
-    own_pool.add(bytes_at(view, rows, count * own_pool.row_bytes(), "rows"));
+    own_pool.add(count, [&]() -> Bytes { return bytes_at(view, rows, count * own_pool.row_bytes(), "rows"); });
   });
 }
 
@@ -147,6 +148,12 @@ goss_status goss_pool_fetch(goss_pool* pool, void* model, size_t bytes, int* is_
 size_t goss_pool_count(goss_pool* pool) {
   std::size_t count = 0;
   if (pool != nullptr) guard([&] { count = pool_of(pool).size(); });
+  if (pool != nullptr && pool->pool.comm().is_of_parent() && !pool->has_warned_of_fork.exchange(true)) {
+    guard([&] {
+      pool->pool.comm().team().log.warn("this process was forked, and cannot use its parent's pool, whose count is 0 ",
+                                        "here: draw in the parent, or in a thread");
+    });
+  }
   return count;
 }
 
@@ -163,13 +170,15 @@ goss_status goss_pool_draw(goss_pool* pool, void* rows, size_t count) {
 goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capacity, size_t* bytes) {
   return guard([&] {
     required(bytes, "bytes");
-    const std::size_t needed = pool_of(pool).header().bytes();
-    if (buffer != nullptr) {
+    std::size_t needed = 0;
+    HostView view;
+    pool_of(pool).save([&](std::size_t size) {
+      needed = size;
+      if (buffer == nullptr) return MutableBytes();
       if (capacity < needed) fail(Status::argument, "capacity is ", capacity, " bytes; the pool's state has ", needed);
-      HostView view;
-      pool_of(pool).save(bytes_at(view, buffer, needed, "buffer"));
-      view.write_back();
-    }
+      return bytes_at(view, buffer, needed, "buffer");
+    });
+    if (buffer != nullptr) view.write_back();
     *bytes = needed;
   });
 }

@@ -46,6 +46,7 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
     ranks = compare_specs(call, spec_);
     const std::optional<Error> lack = error_of([&] {
       expect_memory(team, ranks.capacities, spec_);
+      const Lock lock(mutex_);
       reservoir_.emplace(spec_, random(0));
     });
     call.differences(0, lack, "has no memory for the capacity of its pool");
@@ -66,7 +67,7 @@ Pool::~Pool() {
   const Team& team = comm_.team();
   const std::optional<Error> error = error_of([&] {
     if (only_gives()) wait_for_deals();
-    if (!stream_ || has_finished_ || team.engine->has_failed()) return;
+    if (!stream_ || !stream_->is_open() || team.engine->has_failed()) return;
     if (std::uncaught_exceptions() == 0) return finish();
     team.engine->abort({team.rank, Status::peer, sentence("rank ", team.rank, " has left a stream by an exception")});
   });
@@ -78,6 +79,7 @@ Pool::~Pool() {
 // ---- Rows -----------------------------------------------------------------------------------------------------------
 
 std::size_t Pool::size() {
+  const Lock lock(mutex_);
   take_arrived();
   return reservoir_->size();
 }
@@ -95,11 +97,18 @@ void Pool::expect_room(std::size_t count) const {
        " rows, which are 1 GiB: add fewer rows, or deal more often");
 }
 
-void Pool::add(Bytes rows) {
-  stream_ ? added_to_stream_->push(rows) : add_in_lock_step(rows);
+void Pool::add(std::size_t count, FunctionRef<Bytes()> rows) {
+  const Lock lock(mutex_);
+  expect_room(count);
+  stream_ ? added_to_stream_->push(rows()) : buffer_rows(rows());
 }
 
 void Pool::add_in_lock_step(Bytes rows) {
+  const Lock lock(mutex_);
+  buffer_rows(rows);
+}
+
+void Pool::buffer_rows(Bytes rows) {
   const std::size_t before = added_->size();
   try {
     for (std::size_t at = 0; at < rows.size(); at += spec_.row_bytes) added_->add(&rows[at]);
@@ -110,7 +119,9 @@ void Pool::add_in_lock_step(Bytes rows) {
 }
 
 void Pool::draw(MutableBytes rows) {
-  if (size() == 0 && !rows.empty()) {
+  const Lock lock(mutex_);
+  take_arrived();
+  if (reservoir_->size() == 0 && !rows.empty()) {
     fail(Status::argument, "the pool of rank ", comm_.team().rank, " is empty",
          spec_.capacity == 0 ? ", since its capacity is 0: draw only on ranks that have a capacity"
          : stream_           ? ": draw only when its count is above 0, or let the deals wait for rows by min_rows"
@@ -124,6 +135,7 @@ void Pool::draw(MutableBytes rows) {
 // ---- Deals ----------------------------------------------------------------------------------------------------------
 
 void Pool::deal() {
+  const std::lock_guard one_at_a_time(call_mutex_);
   stream_ ? deal_in_stream() : deal_in_lock_step();
 }
 
@@ -131,11 +143,13 @@ void Pool::deal_in_lock_step() {
   if (only_gives()) return queue_deal(Communicator::Form::non_blocking);
   queue_deal(Communicator::Form::blocking);
   comm_.wait(*slot_);
+  const Lock lock(mutex_);
   take_arrived();
 }
 
 TensorSlot* Pool::start_deal() {
   if (stream_) fail(Status::argument, "a stream's rows travel without requests: call goss_pool_deal");
+  const std::lock_guard one_at_a_time(call_mutex_);
   queue_deal(Communicator::Form::non_blocking);
   return only_gives() ? nullptr : slot_;
 }
@@ -157,13 +171,17 @@ void Pool::wait_for_room() {
 void Pool::queue_deal(Communicator::Form form) {
   comm_.team().expect_working();
   only_gives() ? wait_for_room() : wait_for_deals();
-  SendBuffers next = all_to_all_->buffers_for(deals_ + 1);
-  const bool needs_job = queue_.push(deals_, *added_);
-  added_ = std::move(next);
-  ++deals_;
-  if (!needs_job) return;
+  {
+    const Lock lock(mutex_);
+    SendBuffers next = all_to_all_->buffers_for(deals_ + 1);
+    const bool needs_job = queue_.push(deals_, *added_);
+    added_ = std::move(next);
+    ++deals_;
+    if (!needs_job) return;
+  }
   wait_for_deals();
   comm_.start(*slot_, "deal", form, [this] { return make_queued_deals(slot_->tensor->plan().call()); });
+  const Lock lock(mutex_);
   has_dealt_ = true;
 }
 
@@ -188,6 +206,7 @@ void Pool::take_arrived() {
 void Pool::wait_for_deals() {
   if (only_gives() && !comm_.tensors().is_idle(*slot_)) comm_.wait(*slot_);
   comm_.tensors().expect_idle(*slot_);
+  const Lock lock(mutex_);
   take_arrived();
 }
 
@@ -199,9 +218,13 @@ PoolStream& Pool::stream(std::string_view call) {
 }
 
 void Pool::deal_in_stream() {
-  if (has_finished_) return;
+  if (!stream_->is_open()) return;
   if (spec_.capacity == 0) {
-    if (given_->empty()) std::swap(given_, added_to_stream_);
+    if (!given_->empty()) stream_->give(*given_);  // An error has ended the last deal.
+    {
+      const Lock lock(mutex_);
+      std::swap(given_, added_to_stream_);
+    }
     stream_->give(*given_);
   } else {
     stream_->take([this](RowQueue& arrived) { keep(arrived); }, [this] { return size() >= spec_.min_rows; });
@@ -210,6 +233,7 @@ void Pool::deal_in_stream() {
 }
 
 void Pool::keep(RowQueue& arrived) {
+  const Lock lock(mutex_);
   while (!arrived.empty()) {
     const Bytes rows = arrived.front();
     reservoir_->put(rows);
@@ -219,18 +243,19 @@ void Pool::keep(RowQueue& arrived) {
 
 void Pool::finish() {
   PoolStream& own = stream("goss_pool_finish");
-  if (!std::exchange(has_finished_, true) && spec_.capacity == 0) {
-    own.give(*given_);
-    own.give(*added_to_stream_);
+  const std::lock_guard one_at_a_time(call_mutex_);
+  {
+    const Lock lock(mutex_);
+    has_finished_ = true;
   }
+  if (spec_.capacity == 0) deal_in_stream();
   own.finish([this](RowQueue& arrived) { keep(arrived); });
   comm_.tensors().add_traffic(own.take_traffic());
 }
 
 // ---- Saved states ---------------------------------------------------------------------------------------------------
 
-SavedPool::Header Pool::header() {
-  wait_for_deals();
+SavedPool::Header Pool::header() const {
   const Team& team = comm_.team();
   return {.row_bytes = spec_.row_bytes,
           .capacity = spec_.capacity,
@@ -244,8 +269,14 @@ SavedPool::Header Pool::header() {
           .waiting = added_->size()};
 }
 
-void Pool::save(MutableBytes out) {
+void Pool::save(FunctionRef<MutableBytes(std::size_t)> room) {
+  const std::lock_guard one_at_a_time(call_mutex_);
+  wait_for_deals();
+  const Lock lock(mutex_);
+  const MutableBytes out = room(header().bytes());
+  if (out.empty()) return;
   SavedPool::write(out, header(), [this](ByteWriter& writer) {
+    mutex_.assume_held();
     const auto put = [&](const std::byte* row) { writer.put_bytes({row, spec_.row_bytes}); };
     for (std::size_t row = 0; row < reservoir_->size(); ++row) put((*reservoir_)[row]);
     added_->for_each(put);
@@ -253,9 +284,12 @@ void Pool::save(MutableBytes out) {
 }
 
 void Pool::load(FunctionRef<Bytes()> states) {
+  const std::lock_guard one_at_a_time(call_mutex_);
   std::vector<SavedPool> saved;
   LoadedPools mine;
   const std::optional<Error> refusal = error_of([&] {
+    wait_for_deals();
+    const Lock lock(mutex_);
     const SavedPool::Header now = header();
     saved = SavedPool::all_in(states());
     mine = LoadedPools::of(saved);
@@ -282,12 +316,14 @@ void Pool::load(FunctionRef<Bytes()> states) {
 }
 
 void Pool::reset(std::uint64_t deals) {
+  const Lock lock(mutex_);
   reservoir_->clear();
   deals_ = deals;
   added_ = all_to_all_->buffers_for(deals);
 }
 
 void Pool::restore(const SavedPool& own) {
+  const Lock lock(mutex_);
   reservoir_->put(own.kept);
   reservoir_->counts = {own.header.got, own.header.drawn};
 }
@@ -304,6 +340,7 @@ void Pool::redistribute(std::span<const SavedPool> states, const LoadedPools& al
     deal_in_lock_step();
     wait_for_deals();
   }
+  const Lock lock(mutex_);
   std::uint64_t& got = reservoir_->counts.got;
   const double stands_for = all.kept == 0 ? 1 : static_cast<double>(all.got) / static_cast<double>(all.kept);
   got = std::max(got, static_cast<std::uint64_t>(std::min(stands_for * static_cast<double>(got), 0x1p63)));

@@ -217,7 +217,6 @@ bool PoolStream::take_arrived(Keep keep) {
 }
 
 void PoolStream::take(Keep keep, FunctionRef<bool()> has_enough) {
-  if (!is_open_) return;
   while (!take_arrived(keep)) {
     if (has_enough()) return;
     wait_until(has_ended() ? "goss_pool_finish" : "deal", "waiting for rows,", [this] {

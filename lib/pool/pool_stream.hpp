@@ -40,6 +40,8 @@ class PoolStream final : private ProgressHandler {
   void take(Keep keep, FunctionRef<bool()> has_enough);
   /// Says that this rank has finished, and waits until it needs no further message, and owes none.
   void finish(Keep keep);
+  /// False after finish(). For the thread that may call that function.
+  [[nodiscard]] bool is_open() const noexcept { return is_open_; }
   /// Whether this rank has finished, or else all ranks of the other side. A trainer has taken all rows then.
   [[nodiscard]] bool has_ended();
 

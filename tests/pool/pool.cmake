@@ -28,3 +28,6 @@ if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for De
     PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python /usr/bin/python3 -B ${CMAKE_CURRENT_LIST_DIR}/failing_trainer.py)
   set_tests_properties(pool.failing_trainer.openmpi.n2 PROPERTIES PASS_REGULAR_EXPRESSION "ValueError: a bug" TIMEOUT 60)
 endif()
+
+# Threads and loaders.
+add_pool_test_in_python(loaders)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import itertools
 import operator
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+import os
+import threading
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple, NoReturn
 
 from . import library as _library
 from .closing import Closing
@@ -20,6 +23,7 @@ if TYPE_CHECKING:
 
 _KEEPS = {"uniform": 0, "newest": 1}  # goss_keep
 _WHEN_FULL = {"wait": 0, "drop": 1}  # goss_when_full
+_IN_THIS_PROCESS = "give a DataLoader num_workers=0, or draw in a thread (docs/pool.md)"
 
 
 def _count(name: str, value: int) -> int:
@@ -58,10 +62,14 @@ class PoolInfo(NamedTuple):
 
 class Pool(Closing):
     """Samples of all ranks and all times: see `Comm.pool`. A row is one sample, and may have several arrays of NumPy or
-    PyTorch. `len(pool)` is the number of rows that this rank keeps."""
+    PyTorch. `len(pool)` is the number of rows that this rank keeps.
+
+    Any threads may use a pool at the same time. Other processes cannot, such as the workers of a `DataLoader`."""
 
     def __init__(self, comm: Comm, row: Sequence[Any], capacity: int, keep: str, how: Streaming = _LOCK_STEP) -> None:
         self._comm, self._handle = comm, ctypes.c_void_p()
+        self._process = os.getpid()
+        self._calls, self._call_ended = 0, threading.Condition()  # close() waits for the calls of other threads.
         made = ctypes.byref(self._handle)
         try:
             self._fields, capacity = [Field(each) for each in row], _count("capacity", capacity)
@@ -95,7 +103,7 @@ class Pool(Closing):
         if len({len(each) for each in parts}) > 1:
             refuse(f"the arrays have {' and '.join(str(len(each)) for each in parts)} rows: pass equally many")
         rows = numpy.concatenate(parts, axis=1)
-        self._comm._check(library.goss_pool_add(self._open(), rows.ctypes.data, len(rows)))
+        self._call(library.goss_pool_add, rows.ctypes.data, len(rows))
 
     def deal(self) -> bool:
         """Sends each row that was added since the last deal to a random rank. All ranks call this. A rank with the
@@ -103,14 +111,15 @@ class Pool(Closing):
 
         In a stream each rank deals when it likes, and a trainer takes the rows that have arrived. Returns False if the
         stream has ended, and otherwise True."""
-        self._comm._check(library.goss_pool_deal(self._open()))
+        self._call(library.goss_pool_deal)
         return not self.query().has_ended
 
     def ideal(self) -> Request:
         """Starts `deal`, and returns a `Request`. The rank may add and draw meanwhile. The rows that arrive can be
         drawn once the request has ended."""
         request = Request(self._comm, None, self)
-        self._comm._posted(request, library.goss_pool_ideal(self._open(), ctypes.byref(request._handle)))
+        with self._open() as handle:
+            self._comm._posted(request, library.goss_pool_ideal(handle, ctypes.byref(request._handle)))
         if not request._handle:
             request.wait()
         return request
@@ -120,7 +129,7 @@ class Pool(Closing):
         import numpy
 
         rows = numpy.empty((_count("count", count), self._ends[-1]), numpy.uint8)
-        self._comm._check(library.goss_pool_draw(self._open(), rows.ctypes.data, len(rows)))
+        self._call(library.goss_pool_draw, rows.ctypes.data, len(rows))
         spans = zip(self._fields, self._ends, self._ends[1:])
         arrays = tuple(field.array_of(rows[:, first:end]) for field, first, end in spans)
         return arrays if len(arrays) > 1 else arrays[0]
@@ -128,20 +137,20 @@ class Pool(Closing):
     def finish(self) -> None:
         """Ends this rank's part in a stream. When all givers or all trainers have finished, the stream ends for the
         other side. A giver waits until its rows have been passed on, and a trainer until all givers have finished."""
-        self._comm._check(library.goss_pool_finish(self._open()))
+        self._call(library.goss_pool_finish)
         self._comm._open_streams.discard(self)
 
     def query(self) -> PoolInfo:
         """Returns this rank's `PoolInfo`."""
         info = _library.PoolInfo(struct_size=ctypes.sizeof(_library.PoolInfo))
-        self._comm._check(library.goss_pool_query(self._open(), ctypes.byref(info)))
+        self._call(library.goss_pool_query, ctypes.byref(info))
         return PoolInfo(bool(info.has_ended), info.dropped_rows, info.waits, info.model)
 
     def publish(self, model: Any) -> None:
         """Sends a copy of an array to the givers of a stream, without waiting. Only the trainer with the lowest rank
         calls this."""
         values = self._model_field().bytes_of_one(model)
-        self._comm._check(library.goss_pool_publish(self._open(), values.ctypes.data, values.size))
+        self._call(library.goss_pool_publish, values.ctypes.data, values.size)
 
     def fetch(self) -> Any:
         """Returns the newest model as a new array, or None if no model has arrived since the last call. Never waits."""
@@ -149,35 +158,44 @@ class Pool(Closing):
 
         field, is_new = self._model_field(), ctypes.c_int()
         values = numpy.empty((1, field.bytes), numpy.uint8)
-        self._comm._check(library.goss_pool_fetch(self._open(), values.ctypes.data, values.size, ctypes.byref(is_new)))
+        self._call(library.goss_pool_fetch, values.ctypes.data, values.size, ctypes.byref(is_new))
         return field.array_of(values)[0] if is_new else None
 
     def __len__(self) -> int:
-        return library.goss_pool_count(self._open())
+        with self._open() as handle:
+            return library.goss_pool_count(handle)
+
+    def __reduce__(self) -> NoReturn:
+        refuse(f"a pool cannot be pickled, and so cannot go to another process: {_IN_THIS_PROCESS}")
 
     def save(self) -> bytes:
         """Returns this rank's state. All ranks must save after the same deal, unless the pool is a stream."""
         size = ctypes.c_size_t()
-        self._comm._check(library.goss_pool_save(self._open(), None, 0, ctypes.byref(size)))
+        self._call(library.goss_pool_save, None, 0, ctypes.byref(size))
         state = ctypes.create_string_buffer(size.value)
-        self._comm._check(library.goss_pool_save(self._open(), state, len(state), ctypes.byref(size)))
-        return state.raw
+        self._call(library.goss_pool_save, state, len(state), ctypes.byref(size))
+        return state.raw[: size.value]
 
     def load(self, *states: bytes) -> None:
         """Replaces the rows by saved rows. All ranks call this, and each saved state must go to exactly one rank. On
         another number of ranks, a rank passes several states or none."""
         for state in states:
             if not isinstance(state, (bytes, bytearray, memoryview)):
-                library.goss_pool_load(self._open(), None, 1)  # The other ranks hear of this refusal.
+                with self._open() as handle:
+                    library.goss_pool_load(handle, None, 1)  # The other ranks hear of this refusal.
                 refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
         joined = b"".join(states)
-        self._comm._check(library.goss_pool_load(self._open(), joined, len(joined)))
+        self._call(library.goss_pool_load, joined, len(joined))
 
     def close(self) -> None:
         """Waits for the deals, or finishes the stream, and frees the rows."""
+        if os.getpid() != self._process:
+            return
+        with self._call_ended:
+            handle, self._handle = self._handle, ctypes.c_void_p()
+            self._call_ended.wait_for(lambda: self._calls == 0)
         self._comm._end_requests(self)
-        library.goss_pool_destroy(self._handle)
-        self._handle = ctypes.c_void_p()
+        library.goss_pool_destroy(handle)
         self._comm._open_streams.discard(self)
 
     def _model_field(self) -> Field:
@@ -185,7 +203,22 @@ class Pool(Closing):
             refuse("this rank has made the pool without a model: pass stream=True and an array as model=")
         return self._model
 
-    def _open(self) -> ctypes.c_void_p:
-        if not self._handle:
-            refuse("the pool or its communicator is closed: make the call before close()")
-        return self._handle
+    def _call(self, function: Callable[..., int], *arguments: Any) -> None:
+        with self._open() as handle:
+            self._comm._check(function(handle, *arguments))
+
+    @contextlib.contextmanager
+    def _open(self) -> Iterator[ctypes.c_void_p]:
+        if os.getpid() != self._process:
+            refuse(f"this process was forked, and cannot use its parent's pool: {_IN_THIS_PROCESS}")
+        with self._call_ended:
+            handle = self._handle
+            if not handle:
+                refuse("the pool or its communicator is closed: make the call before close()")
+            self._calls += 1
+        try:
+            yield handle
+        finally:
+            with self._call_ended:
+                self._calls -= 1
+                self._call_ended.notify_all()

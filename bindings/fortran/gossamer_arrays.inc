@@ -154,6 +154,7 @@
     type(descriptor), intent(out) :: to
     to%address = from%address
     to%element_bytes = from%element_bytes
+    to%version = from%version
     to%more = from%more
     to%dims(:, :dimensions) = from%dims(:, :dimensions)
     to%dims(2:, dimensions + 1:) = 1

@@ -86,6 +86,7 @@
       end function
     end interface
     status = expect_rows(pool, rows)
+    if (status == GOSS_OK) status = expect_no_addresses(rows)
     if (status == GOSS_OK) status = c_pool_add(pool%handle, values_of(rows, holes), bytes_of(rows) / pool%row_bytes)
   end function
 
@@ -233,6 +234,39 @@
       end function
     end interface
     status = c_pool_load(pool%handle, states, size(states, kind=c_size_t))
+  end function
+
+  ! Refuses a derived type with an allocated array, of which only the address would travel. Fortran cannot ask for the
+  ! components of a type, so this looks for a descriptor of gfortran or flang in the first element.
+  recursive integer(c_int) function expect_no_addresses(rows) result(status)
+    type(*), intent(in), target :: rows(..)
+    type(descriptor) :: array
+    integer(c_int64_t), pointer :: words(:)
+    integer(c_int64_t) :: i, last, dimensions, code
+    logical :: found
+    status = GOSS_OK
+    if (count_of(rows) < 1) return
+    array = describe(rows)
+    if (array%element_bytes < 48 .or. mod(array%element_bytes, 8_c_size_t) /= 0) return
+    call c_f_pointer(array%address, words, [array%element_bytes / 8])
+    do i = 1, size(words, kind=c_int64_t) - 5
+      if (words(i) < 4096 .or. ibits(words(i), 0, 2) /= 0) cycle
+      if (array%version > 1) then ! flang: the address, the bytes of an element, and a date as the version
+        found = ibits(words(i + 2), 0, 32) == array%version
+      else ! gfortran: the address, the offset, the bytes, the rank and the type, the span, and each stride and bounds
+        dimensions = ibits(words(i + 3), 32, 8)
+        code = ishft(words(i + 3), -40)
+        last = i + 4 + 3 * dimensions
+        found = ibits(words(i + 3), 0, 32) == 0 .and. dimensions > 0 .and. code > 0 .and. code < 8 .and. last <= size(words)
+        if (found) found = words(i + 5) == 1 .and. all(ibits(words(i + 5:last:3), 31, 33) == 0) .and. &
+          all(words(i + 6:last:3) > -2**24 .and. words(i + 6:last:3) < 2**24)
+        if (found) found = words(i + 1) == -sum(words(i + 5:last:3) * words(i + 6:last:3))
+      end if
+      if (.not. found) cycle
+      status = refuse("the rows have an allocatable or pointer component, of which only the address would travel: " // &
+                      "give the component a fixed size")
+      return
+    end do
   end function
 
   ! Refuses an array that is neither one row, nor has a row for each index of its last dimension.

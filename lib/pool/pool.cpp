@@ -1,5 +1,6 @@
 #include "lib/pool/pool.hpp"
 
+#include <cstdlib>
 #include <exception>
 
 #include "lib/config/rules.hpp"
@@ -21,6 +22,19 @@ void expect_memory(const Team& team, std::span<const std::uint64_t> capacities, 
   fail(Status::memory, "this rank's pool has the capacity ", spec.capacity, " for rows of ", spec.row_bytes,
        " bytes. The ranks of this host need ", size_in_words(bytes), " together, and the host has ",
        size_in_words(installed), ": take a smaller capacity");
+}
+
+/// Released programs keep their batches, so the seed cannot come from the launcher. One process of a job warns.
+void warn_of_equal_samples(const Team& team, const PoolSpec& spec) {
+  if (team.size > 1 || spec.keeps_newest || team.config.changed.contains("seed")) return;
+  for (const char* const name : {"RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID"}) {
+    const char* const rank = std::getenv(name);
+    if (rank == nullptr) continue;
+    if (std::string_view(rank) != "1") return;
+    return team.warn_once(
+        "pools on communicators of one rank keep the rows of the same steps in all processes: give each process's "
+        "communicator another seed=");
+  }
 }
 
 std::vector<int> peers_in(const std::vector<DealHop>& hops) {
@@ -55,6 +69,7 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
     all_to_all_.emplace(std::move(hops), random(1), team.engine->memory(), spec_.row_bytes);
   }
   reset(0);
+  warn_of_equal_samples(team, spec_);
   const std::string name = sentence("pool #", number + 1);
   slot_ = &comm.create_tensor({name, {DType::float64, {0}}, "identity"});
   if (!spec_.is_stream) return;

@@ -7,6 +7,11 @@ program pools
     real(c_double) :: x(3)
     integer :: label
   end type
+  type :: ragged
+    integer :: label
+    real(c_double), allocatable :: x(:, :)
+  end type
+  type(ragged) :: cell
   type(goss_comm) :: comm
   type(goss_pool) :: pool, of_types
   type(goss_tensor) :: tensor
@@ -49,6 +54,12 @@ program pools
   end do
   call goss_or_stop(goss_pool_draw(of_types, typed))
   if (any(typed%label /= 2) .or. nint(typed(2)%x(3)) /= 3) error stop "not the newest sample"
+  call goss_pool_destroy(of_types)
+
+  allocate (cell%x(0:2, 4))
+  call goss_or_stop(goss_pool_create(comm, cell, 1, of_types))
+  if (goss_pool_add(of_types, cell) /= GOSS_ERR_ARGUMENT) error stop "an address was taken for a row"
+  if (index(goss_last_error(), "allocatable") == 0) error stop "the refusal does not name the component"
   call goss_pool_destroy(of_types)
   call goss_tensor_destroy(tensor)
   call goss_comm_destroy(comm)

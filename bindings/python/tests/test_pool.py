@@ -79,6 +79,15 @@ class Ranks(unittest.TestCase):
 
         run_threads(3, body, "timeout=60")
 
+    def test_pools_of_single_ranks_with_equal_seeds_get_one_warning(self):
+        program = """if True:
+            import os, sys, gossamer
+            with gossamer.Comm(sys.argv[1].format(os.environ["RANK"]), (0, 1, lambda mine: [mine])) as alone:
+                alone.pool(0.0, capacity=5), alone.pool(0.0, capacity=5)
+        """
+        for config, warnings in ("", 1), ("seed={}", 0):
+            self.assertEqual(sum(each.stderr.count("seed=") for each in run_processes(3, program, [config])), warnings)
+
     def test_a_solver_gives_samples_and_gets_the_model(self):
         def body(comm):
             pool = comm.pool(torch.zeros(2), capacity=50 * comm.rank)

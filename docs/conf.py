@@ -25,8 +25,8 @@ html_show_copyright = False
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
     "Guide: begin": [
-        "docs/start", "docs/install", "docs/tutorials/simulation", "docs/tutorials/slow_network",
-        "examples/lammps_surrogate/README",
+        "docs/start", "docs/install", "docs/tutorials/simulation", "docs/tutorials/coupled",
+        "docs/tutorials/slow_network", "examples/lammps_surrogate/README",
     ],
     "Guide: your program": [
         "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/average", "docs/c_api", "docs/cpp",

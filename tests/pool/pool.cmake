@@ -31,3 +31,9 @@ endif()
 
 # Threads and loaders.
 add_pool_test_in_python(loaders)
+
+if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)
+  add_test(NAME pool.coupled_tutorial COMMAND ${CMAKE_CURRENT_LIST_DIR}/coupled_tutorial.sh $<TARGET_FILE:gossamer>)
+  set_tests_properties(pool.coupled_tutorial PROPERTIES LABELS "docs;mpi;openmpi;slow" TIMEOUT 300 PROCESSORS 2
+    SKIP_RETURN_CODE 77 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
+endif()

@@ -17,11 +17,13 @@ enum { DEAL_EVERY = 10, CHECKPOINT_EVERY = 100, POOL_ROWS = 4096, MODEL = 0 };
 static const char* folder;
 static Rod rod;
 static Network network;
+static MPI_Comm part;             /* the ranks that train, or those that only simulate */
 static goss_comm *all, *trainers; /* NULL on ranks that only simulate */
 static goss_array gradients[LAYERS];
 static goss_tensor *tensors[LAYERS], *model;
 static goss_pool* pool;
 static goss_request* broadcast;
+static int started, due;          /* This rank has started so many broadcasts, and has made so many deals. */
 static float travelling[WEIGHTS]; /* the broadcast's copy of the weights */
 static char state[1 << 20];
 static double waited_seconds;
@@ -35,10 +37,8 @@ static void check(goss_status status) {
 static void connect_ranks(void) {
   check(goss_comm_create_mpi(MPI_COMM_WORLD, "", &all));
   const int trains = goss_comm_rank(all) % 2 == 0;
-  MPI_Comm part;
   MPI_Comm_split(MPI_COMM_WORLD, trains, 0, &part);
   if (trains) check(goss_comm_create_mpi(part, "codec=int8", &trainers));
-  MPI_Comm_free(&part);
   check(goss_pool_create(all, sizeof(Sample), trains ? POOL_ROWS : 0, GOSS_KEEP_UNIFORM, &pool));
   check(goss_tensor_create(all, "model", GOSS_FLOAT32, 1, &(size_t){WEIGHTS}, "identity", &model));
   for (int k = 0; k < LAYERS; ++k) {
@@ -59,12 +59,17 @@ static void train(Sample batch[CELLS], int step) {
   network_update(&network, step);
 }
 
-/* Ends the last broadcast, and starts the next. */
-static void share_model(void) {
-  check(goss_wait(&broadcast));
-  if (trainers) memcpy(travelling, network.weights, sizeof travelling);
-  if (!trainers) memcpy(network.weights, travelling, sizeof travelling);
-  check(goss_ibroadcast(model, travelling, 0, &broadcast));
+/* Ends the last broadcast, and starts the next, until one has started for each deal. Unless a rank `waits`, it leaves
+ * a broadcast that has not ended to its next step. */
+static void share_model(int waits) {
+  for (int done = 1;; ++started) {
+    check(waits ? goss_wait(&broadcast) : goss_test(&broadcast, &done));
+    if (!done) return;
+    if (trainers) memcpy(travelling, network.weights, sizeof travelling);
+    if (!trainers) memcpy(network.weights, travelling, sizeof travelling);
+    if (started == due) return;
+    check(goss_ibroadcast(model, travelling, 0, &broadcast));
+  }
 }
 
 static void save(int step) {
@@ -119,15 +124,16 @@ static void simulate(int first_step, int last_step) {
     if (trainers) train(samples, step);
     if (step % DEAL_EVERY == 0) {
       check(goss_pool_deal(pool));
-      share_model();
+      ++due;
     }
-    rod_advance(&rod, step);
+    share_model(0);
+    rod_advance(&rod, step, part);
     if (step % CHECKPOINT_EVERY == 0 || step == last_step) {
+      share_model(1);
       report_error(step);
       save(step);
     }
   }
-  check(goss_wait(&broadcast));
 }
 
 int main(int argc, char** argv) {
@@ -139,7 +145,7 @@ int main(int argc, char** argv) {
   folder = argv[1];
   MPI_Init(&argc, &argv);
   connect_ranks();
-  rod_advance(&rod, 0);
+  rod_advance(&rod, 0, part);
   network_start(&network);
   const int done = checkpoint_latest(folder);
   if (done > 0) load(done);
@@ -157,5 +163,6 @@ int main(int argc, char** argv) {
   goss_tensor_destroy(model);
   goss_comm_destroy(trainers);
   goss_comm_destroy(all);
+  MPI_Comm_free(&part);
   return MPI_Finalize();
 }

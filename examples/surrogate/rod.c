@@ -1,18 +1,19 @@
 #include "rod.h"
 
-#include <mpi.h>
 #include <string.h>
 
 #include "random.h"
 
 enum { LENGTH = CELLS + 2 * REACH, SPOT = 8 };
 
-static void exchange_edges(float* cells, int rank, int ranks) {
+static void exchange_edges(float* cells, MPI_Comm ring) {
+  int rank, ranks;
+  MPI_Comm_rank(ring, &rank);
+  MPI_Comm_size(ring, &ranks);
   const int left = (rank + ranks - 1) % ranks, right = (rank + 1) % ranks;
-  MPI_Sendrecv(cells + REACH, REACH, MPI_FLOAT, left, 0, cells + REACH + CELLS, REACH, MPI_FLOAT, right, 0,
-               MPI_COMM_WORLD, MPI_STATUS_IGNORE);
-  MPI_Sendrecv(cells + CELLS, REACH, MPI_FLOAT, right, 1, cells, REACH, MPI_FLOAT, left, 1, MPI_COMM_WORLD,
+  MPI_Sendrecv(cells + REACH, REACH, MPI_FLOAT, left, 0, cells + REACH + CELLS, REACH, MPI_FLOAT, right, 0, ring,
                MPI_STATUS_IGNORE);
+  MPI_Sendrecv(cells + CELLS, REACH, MPI_FLOAT, right, 1, cells, REACH, MPI_FLOAT, left, 1, ring, MPI_STATUS_IGNORE);
 }
 
 static void spread_heat(float* cells) {
@@ -21,7 +22,7 @@ static void spread_heat(float* cells) {
   for (int i = 1; i < LENGTH - 1; ++i) cells[i] += 0.2F * (old[i - 1] - 2 * old[i] + old[i + 1]);
 }
 
-void rod_advance(Rod* rod, int step) {
+void rod_advance(Rod* rod, int step, MPI_Comm ring) {
   int rank, ranks;
   MPI_Comm_rank(MPI_COMM_WORLD, &rank);
   MPI_Comm_size(MPI_COMM_WORLD, &ranks);
@@ -30,7 +31,7 @@ void rod_advance(Rod* rod, int step) {
   const int spot = REACH + (int)(uniform(draw) * (CELLS - SPOT));
   for (int i = 0; i < SPOT; ++i) rod->after[spot + i] = 2 * uniform(draw + 1) - 1;
 
-  exchange_edges(rod->after, rank, ranks);
+  exchange_edges(rod->after, ring);
   memcpy(rod->before, rod->after, sizeof rod->before);
   for (int time = 0; time < REACH; ++time) spread_heat(rod->after);
 }

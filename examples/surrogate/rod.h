@@ -2,6 +2,8 @@
 #ifndef SURROGATE_ROD_H
 #define SURROGATE_ROD_H
 
+#include <mpi.h>
+
 enum {
   CELLS = 64, /* of each rank */
   REACH = 10  /* time steps in one step of the simulation, and so the number of cells that heat can cross in a step */
@@ -13,7 +15,7 @@ typedef struct Rod {
   float after[CELLS + 2 * REACH];  /* and when it ended */
 } Rod;
 
-/* Heats or cools a spot, and lets the heat spread for REACH time steps. Collective over MPI_COMM_WORLD. */
-void rod_advance(Rod* rod, int step);
+/* Heats or cools a spot, and lets the heat spread for REACH time steps. Collective over the ranks of `ring`. */
+void rod_advance(Rod* rod, int step, MPI_Comm ring);
 
 #endif

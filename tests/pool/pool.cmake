@@ -32,6 +32,20 @@ endif()
 # Threads and loaders.
 add_pool_test_in_python(loaders)
 
+# The first tutorial's solver does not wait for its trainers.
+foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
+  set(example ${PROJECT_SOURCE_DIR}/examples/surrogate)
+  add_mpi_program(pool_late_trainers pool/late_trainers.c ${flavour})
+  set(target pool_late_trainers.${flavour})
+  target_sources(${target} PRIVATE ${example}/main.c ${example}/checkpoint.c ${example}/network.c ${example}/rod.c)
+  target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
+  target_link_libraries(${target} PRIVATE m -Wl,--wrap=network_gradient,--wrap=rod_advance)
+  add_test(NAME pool.late_trainers.${flavour} COMMAND sh -c "rm -rf $0 && exec \"$@\" $0 100" late_trainers.${flavour}
+    ${MPIRUN_${flavour}} -n 4 $<TARGET_FILE:${target}>)
+  set_tests_properties(pool.late_trainers.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 120 PROCESSORS 2
+    ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};OMPI_MCA_rmaps_base_oversubscribe=1")
+endforeach()
+
 if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)
   add_test(NAME pool.coupled_tutorial COMMAND ${CMAKE_CURRENT_LIST_DIR}/coupled_tutorial.sh $<TARGET_FILE:gossamer>)
   set_tests_properties(pool.coupled_tutorial PROPERTIES LABELS "docs;mpi;openmpi;slow" TIMEOUT 300 PROCESSORS 2

@@ -4,7 +4,7 @@
 #   release     all tests of the optimised build (the default)
 #   quick       the same without those that are slow, run under MPI, need PyTorch or much memory, or train
 #   core        those that every .ci/run adds to quick: PyTorch's classes, released checkpoints, pairs of features,
-#               members under simulated faults
+#               members under simulated faults, a Fortran solver that feeds PyTorch
 #   rest        those that quick and core leave out, but for the long ones and those over RDMA
 #   long        those that take a minute and more, or train
 #   rdma        those over emulated RDMA

@@ -601,6 +601,7 @@ if(NOT GOSSAMER_SANITIZE)
 endif()
 
 include(mpi/guest.cmake)
+include(pool/pool.cmake)
 
 # The laws between far hosts.
 add_executable(laws_far mpi/laws_far.cpp)

@@ -10,9 +10,9 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
   members[.]churn members[.]simulator pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs;
-# members under simulated faults.
+# members under simulated faults; a solver that feeds PyTorch.
 string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits|own_codecs|comparison)"
-  released.* pairs.* members[.]simulator)
+  released.* pairs.* members[.]simulator pool[.]coupled_tutorial)
 
 # A minute and more each.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
@@ -60,7 +60,7 @@ get_property(folders DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTY SUBDIRECTORIES)  #
 foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt ${members_simulator_folder})
   get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX
-    "^(quick|gossamer_tests|golden_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker.*|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|guest.*|sessions.*|fresh_pages.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
+    "^(quick|gossamer_tests|golden_tests|slow_cases|crowd|laws.*|failure_hosts|members_worker.*|rdma_.*|survivors.*|mpi_conformance|transport_mpi.*|guest.*|sessions.*|fresh_pages.*|pool_.*|(.*_c99|cpp17)[.](openmpi|mpich)|Experimental.*|Nightly.*|Continuous.*)$")
   if(targets)
     add_dependencies(quick ${targets})
   endif()

@@ -8,7 +8,7 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
     add_test(NAME pool.languages.${flavour}
       COMMAND ${CMAKE_CURRENT_LIST_DIR}/languages.sh ${flavour} $<TARGET_FILE:gossamer>)
     set_tests_properties(pool.languages.${flavour} PROPERTIES LABELS "mpi;${flavour};slow" TIMEOUT 400 PROCESSORS 2
-      SKIP_RETURN_CODE 77 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
+      ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
   endif()
 endforeach()
 
@@ -49,5 +49,5 @@ endforeach()
 if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)
   add_test(NAME pool.coupled_tutorial COMMAND ${CMAKE_CURRENT_LIST_DIR}/coupled_tutorial.sh $<TARGET_FILE:gossamer>)
   set_tests_properties(pool.coupled_tutorial PROPERTIES LABELS "docs;mpi;openmpi;slow" TIMEOUT 300 PROCESSORS 2
-    SKIP_RETURN_CODE 77 ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
+    ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT}")
 endif()

@@ -37,7 +37,7 @@ class Classifier(Task):
         images, labels = _read("train")
         self._by_class = self.resized(images)[labels.argsort(stable=True)].unflatten(0, (CLASSES, -1))
         images, labels = (each[: self.held_out_images] for each in _read("t10k"))
-        self._held_out = self.resized(images)[None], labels[None]
+        self.held_out = self.resized(images)[None], labels[None]
 
     def resized(self, images: torch.Tensor) -> torch.Tensor:
         return images
@@ -52,7 +52,7 @@ class Classifier(Task):
         return functional.cross_entropy(self.logits(weights, batch[0]).flatten(0, 1), batch[1].flatten())
 
     def error(self, weights: Weights) -> float:
-        images, labels = self._held_out
+        images, labels = self.held_out
         return float((self.logits(weights, images).argmax(-1) != labels).float().mean())
 
 

@@ -43,7 +43,7 @@ class Subdomains(Perceptron):
         random = torch.Generator().manual_seed(6)
         self._waves = torch.randn(6, 8, generator=random) * 0.9
         self._amplitudes = torch.randn(8, 1, generator=random) / 2
-        self._held_out = self._samples_at(torch.rand(1, 4096, 6, generator=random))
+        self.held_out = self._samples_at(torch.rand(1, 4096, 6, generator=random))
 
     def _samples_at(self, places: torch.Tensor) -> Batch:
         x = 2 * places - 1
@@ -60,7 +60,7 @@ class Subdomains(Perceptron):
         return functional.mse_loss(self.forward(weights, batch[0]), batch[1])
 
     def error(self, weights: Weights) -> float:
-        return float(self.loss(weights, self._held_out).sqrt() / self._held_out[1].std())
+        return float(self.loss(weights, self.held_out).sqrt() / self.held_out[1].std())
 
 
 class LikeData(Subdomains):
@@ -87,7 +87,7 @@ class Labels(Perceptron):
         super().__init__(ranks)
         random = torch.Generator().manual_seed(6)
         self._centres = torch.randn(16, 6, 16, generator=random) * 0.8
-        x, labels = self._held_out = self._samples_of(torch.randint(16, (1, 8192), generator=random), random)
+        x, labels = self.held_out = self._samples_of(torch.randint(16, (1, 8192), generator=random), random)
         best_logits = (x[0, :, None, None] - self._centres).square().sum(-1).div(-2).logsumexp(-1)
         self._least = float(functional.cross_entropy(best_logits, labels[0]))
 
@@ -102,7 +102,7 @@ class Labels(Perceptron):
         return functional.cross_entropy(self.forward(weights, batch[0]).flatten(0, 1), batch[1].flatten())
 
     def error(self, weights: Weights) -> float:
-        return float(self.loss(weights, self._held_out)) - self._least
+        return float(self.loss(weights, self.held_out)) - self._least
 
 
 class Squares(Task):
@@ -158,7 +158,7 @@ class Spreading(Subdomains):
         self._step = 0
         self._frames = self._solve(seed=1)
         some = torch.randint(self._FRAMES * self._SIDE**2, (8192,), generator=torch.Generator().manual_seed(3))
-        self._held_out = [each.flatten(0, 2)[some][None] for each in self._solve(seed=2)]
+        self.held_out = [each.flatten(0, 2)[some][None] for each in self._solve(seed=2)]
 
     @classmethod
     def _solve(cls, seed: int) -> Batch:

@@ -30,7 +30,7 @@ class Attention(Task):
         super().__init__(ranks)
         pieces = pieces_of(Path("/usr/lib/python3.11"))
         self._texts = pieces[:, 1:].flatten().tensor_split(ranks)
-        self._held_out = [draw(pieces[:, 0].flatten(), 1024, torch.Generator().manual_seed(7))[None]]
+        self.held_out = [draw(pieces[:, 0].flatten(), 1024, torch.Generator().manual_seed(7))[None]]
 
     def first_weights(self) -> dict[str, torch.Tensor]:
         parts = nn.ModuleDict({"characters": nn.Embedding(CHARACTERS, WIDTH), "places": nn.Embedding(CONTEXT, WIDTH)})
@@ -68,4 +68,4 @@ class Attention(Task):
         return functional.cross_entropy(logits.flatten(0, 1), wanted.flatten())
 
     def error(self, weights: Weights) -> float:
-        return float(self.loss(weights, self._held_out))
+        return float(self.loss(weights, self.held_out))

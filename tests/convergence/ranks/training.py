@@ -20,6 +20,7 @@ class Task(abc.ABC):
     rate = 0.01  # A search for the best learning rate begins here.
     has_schedule = True
     has_batch_norms = False  # Their statistics are of one rank's samples, also in dense training.
+    held_out: Batch
 
     def __init__(self, ranks: int) -> None:
         self.ranks = ranks

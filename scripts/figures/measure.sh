@@ -27,6 +27,7 @@
 #   topologies   topologies on up to 4,096 simulated hosts
 #   gradients    three models under codecs
 #   outer        three models with outer steps
+#   real         MiniLM, distilgpt2 and a neural operator, under DDP, codecs, outer steps and gossip
 #   ranks        outer steps on up to 64 ranks
 #   periods      outer steps with every=1 to every=100
 #   pool         trainings with and without a pool
@@ -46,7 +47,8 @@ source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 usual=(machine rates local loopback backend alloc hosts calls priorities small deal own ddp far threads memory footprint
   exchange late straggler scale)
-long=(topologies gradients outer ranks periods pool ratios gossip race scattered picture gpu unequal churn simulator homes)
+long=(topologies gradients outer real ranks periods pool ratios gossip race scattered picture gpu unequal churn
+  simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
 for part in "$@"; do
@@ -100,6 +102,7 @@ for part in "$@"; do
     topologies) "$figures/scale_tables.sh" topologies ;;
     gradients) build release; torch_python tests/convergence/compare.py --gradients ;;
     outer) build release; torch_python tests/convergence/compare.py ;;
+    real) "$figures/real_models.sh" ;;
     ranks|periods|pool) "$figures/ranks_table.sh" "$part" ;;
     ratios) "$figures/codec_table.sh" ;;
     gossip) "$figures/convergence_tables.sh" gossip ;;

@@ -29,5 +29,7 @@ foreach(test ${tests})
   set_tests_properties(convergence.${test} PROPERTIES LABELS convergence TIMEOUT 1200 PROCESSORS 2 SKIP_RETURN_CODE 77)
 endforeach()
 
-add_test(NAME convergence.short_trainings COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/short_trainings.sh $<TARGET_FILE:gossamer>)
-set_tests_properties(convergence.short_trainings PROPERTIES LABELS convergence TIMEOUT 1200 PROCESSORS 2 SKIP_RETURN_CODE 77)
+add_test(NAME convergence.short_trainings
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/short_trainings.sh $<TARGET_FILE:gossamer>)
+set_tests_properties(convergence.short_trainings PROPERTIES
+  LABELS convergence TIMEOUT 1200 PROCESSORS 2 SKIP_RETURN_CODE 77)

@@ -75,8 +75,9 @@ def main() -> int:
     parser.add_argument("--only", default="", help="a part of the titles of the trainings")
     options = parser.parse_args()
     cases = [(each, ranks) for each in TRAININGS if options.only in each.title for ranks in RANKS]
+    jobs = [(options.outer, *case, steps) for case in cases for steps in STEPS]
     with multiprocessing.get_context("fork").Pool(2) as pool:
-        ratios = pool.starmap(ratio, [(options.outer, *case, steps) for case, steps in itertools.product(cases, STEPS)], 1)
+        ratios = pool.starmap(ratio, jobs, chunksize=1)
     cells = (f"{each:.3f}" for each in ratios)
     rows = [[each.title, str(ranks), *itertools.islice(cells, len(STEPS))] for each, ranks in cases]
     print(markdown([["training", "ranks", *(f"{steps} steps" for steps in STEPS)], *rows]))

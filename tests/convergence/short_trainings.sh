@@ -4,4 +4,5 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/environments.sh"
 
 python=$(with_torch torch==2.16.0)/bin/python || exit 77
-GOSSAMER_LIBRARY=$1 PYTHONPATH=$root/bindings/python exec "$python" -B "$root/tests/convergence/short_trainings.py" "${@:2}"
+export GOSSAMER_LIBRARY=$1 PYTHONPATH=$root/bindings/python
+exec "$python" -B "$root/tests/convergence/short_trainings.py" "${@:2}"

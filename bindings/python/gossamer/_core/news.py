@@ -51,7 +51,7 @@ def warn_of_dropped_defaults(comm: Comm, config: str) -> None:
     if says_nothing_of_exchange(config) and _speaks(comm) and comm.config_value("log") != "error":
         write_line(
             f"gossamer[{comm.rank}] warn: Outer sends the uncompressed model in every step, since its configuration "
-            'replaces the default "every=30 codec=int4". Add these two keys, or write every=1 if that is what you want\n'
+            'replaces the default "every=30 codec=int4". Add these two keys, or every=1 if that is what you want\n'
         )
 
 

@@ -3,7 +3,7 @@
  *
  * The solver makes the same steps with and without a stream, in turns. Then one long stream shows the
  * solver's memory, and the processor time that all its threads spend beside the computation. */
-#define _POSIX_C_SOURCE 200809L
+#define _POSIX_C_SOURCE 200809L /* NOLINT(bugprone-reserved-identifier) */
 #include <gossamer/gossamer_mpi.h>
 #include <stdio.h>
 #include <stdlib.h>

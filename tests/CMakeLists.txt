@@ -222,7 +222,7 @@ if(NOT GOSSAMER_SANITIZE)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
   set_tests_properties(python.gossamer python.arrays python.torch python.members python.training python.weights
     python.scripts python.outer_scripts python.outer_memory python.gossip python.pytorch_own python.waits
-    python.comparison python.own_codecs PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
+    python.comparison python.own_codecs python.pool PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
   add_test(NAME released.checkpoints COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/checkpoints.sh)
   # The first run downloads PyTorch.
   set_tests_properties(released.checkpoints PROPERTIES LABELS "python;slow" TIMEOUT 2700 PROCESSORS 2

@@ -149,10 +149,10 @@ def run(check: Check) -> bool:
             sys.stdout.buffer.write(line)
             sys.stdout.buffer.flush()
     seconds = round(time.monotonic() - begin)
-    if has_skipped or process.returncode == CANNOT_RUN:
-        outcome = "FAILED, since this machine has skipped tests"
-    elif process.returncode != 0:
+    if process.returncode not in (0, CANNOT_RUN):
         outcome = f"FAILED. To run it alone: scripts/checks.py {check.name}"
+    elif has_skipped or process.returncode == CANNOT_RUN:
+        outcome = "FAILED, since this machine has skipped tests"
     elif not (was_committed and check.sees_only(commit)):
         outcome = "passed, but not recorded: commit your changes first"
     else:

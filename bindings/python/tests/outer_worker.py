@@ -89,17 +89,22 @@ def follows_the_formulas():
         owns = [each.data - before for each, before in zip(by_hand.parameters(), common)]
         squares = [float(mean_of(each.square().sum())) for each in owns]
         moves = [mean_of(each) for each in owns]
-        moves[0] = flattened(moves[0])  # The second layer has a single row.
-        least_bound = min(bound_of(sum(squares), torch.cat([each.flatten() for each in moves])), 2.4 / 0.35)
+        age = step - 2
+        momentum = 0.65 * age / 360
+        rate = 1.2 * 1.65 / (1 + momentum)
+        kept = min(1.3 * (1 - age / 180) * (1 - momentum) / (rate * gains[0]), 1)
+        moves[0] = flattened(moves[0]).lerp(moves[0], kept)  # The second layer has a single row.
+        whole = torch.cat([each.flatten() for each in moves])
+        least_bound = min(bound_of(sum(squares), whole), 2 * rate / (1 - momentum))
         for i, (parameter, move) in enumerate(zip(by_hand.parameters(), moves)):
             bound = max(bound_of(squares[i], move), least_bound)
-            beta = min(0.65, 1 - 1 / bound)
+            beta = min(momentum, 1 - 1 / bound)
             cosine = float((move * momenta[i]).sum() / (move.norm() * momenta[i].norm())) if step > 2 else 0
             cosine -= 0.05
-            gains[i] = min(0.93 * gains[i] * (4 + cosine) / (4 - cosine) + 0.07, bound * (1 - beta) / 1.2)
-            gains[i] = min(gains[i], max(float(common[i].norm() / move.norm()) ** 0.5 / 2, (1 - beta) / 1.2))
+            gains[i] = min(0.93 * gains[i] * (4 + cosine) / (4 - cosine) + 0.07, bound * (1 - beta) / rate)
+            gains[i] = min(gains[i], max(float(common[i].norm() / move.norm()) ** 0.5 / 2, (1 - beta) / rate))
             momenta[i] = beta * momenta[i] + move
-            common[i] += 1.2 * gains[i] * (move + beta * momenta[i])
+            common[i] += rate * gains[i] * (move + beta * momenta[i])
             parameter.data.copy_(common[i])
     return same_on_all_ranks(model) and torch.allclose(values(model), values(by_hand), atol=1e-5)
 

@@ -208,7 +208,7 @@ if dist.get_rank() == 1:
 try:
     dist.all_reduce(data)
 except RuntimeError as error:
-    print("rank 1" in str(error))
+    print("rank 1" in str(error), flush=True)
 os._exit(0)
 """
         self.assertEqual(run_processes(2, program)[0].stdout.splitlines()[-1:], ["True"])

@@ -6,6 +6,7 @@ launch.py RANKS COMMAND…: runs the command on so many ranks. Returns the exit 
 
 from __future__ import annotations
 
+import gc
 import multiprocessing.connection
 import os
 import subprocess
@@ -31,7 +32,10 @@ def fork(work, *arguments, variables=()) -> multiprocessing.Process:
         work(*arguments)
 
     process = CONTEXT.Process(target=main, daemon=True)
+    # The child must not collect the parent's garbage: a Gloo group there would join threads that the child lacks.
+    gc.freeze()
     process.start()
+    gc.unfreeze()
     return process
 
 

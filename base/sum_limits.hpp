@@ -29,6 +29,8 @@ inline constexpr double kBytesOfAStep = 3072;
 inline constexpr std::size_t kMostNearBytes = std::size_t{64} << 10;
 /// A sum that travels with the headers trades messages for copies. Messages in UCX's shared memory cost little.
 inline constexpr std::size_t kMostPiggybackBytesOnOneHost = std::size_t{24} << 10;
+/// Two ranks swap so many bytes with their headers over TCP, which sends them without a copy. A ring sends as many.
+inline constexpr std::size_t kMaxSwappedBytes = std::size_t{256} << 10;
 /// The bucket of an average has no other way that is as quick.
 inline constexpr std::size_t kMostPiggybackBytesOfBucket = std::size_t{256} << 10;
 
@@ -62,6 +64,8 @@ inline constexpr std::size_t kShortestChunk = 4096;
 inline constexpr double kSlotShare = 0.245;
 /// The slots for uncompressed values may take as much as so many messages, however short the tensor is.
 inline constexpr std::size_t kLeastMessagesInSlots = 2;
+/// The same for codecs with fused kernels: two pipelines of four slots. Tensors share three of the four.
+inline constexpr std::size_t kFusedMessagesInSlots = 8;
 /// The slots for merged payloads may take so many bytes, unless the tensor has fewer.
 inline constexpr std::size_t kMergeSlotBytes = std::size_t{2} << 20;
 /// Between far hosts so many slabs are under way at once.

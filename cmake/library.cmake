@@ -47,7 +47,7 @@ endmacro()
 # Sources with options or large libraries of their own. round_trip.cpp has a header that excludes its neighbours', and
 # the fuzzer replaces spare_memory.cpp.
 gossamer_part(gossamer_singles)
-gossamer_take("/(sums|inner_product|gains|common_model|matrix_kernels|small_eigen|spectrum|round_trip|spare_memory)[.]cpp$")
+gossamer_take("/(sums|hop_kernels|inner_product|gains|common_model|matrix_kernels|small_eigen|spectrum|round_trip|spare_memory)[.]cpp$")
 target_sources(gossamer_singles PRIVATE ${taken})
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
   gossamer_take("/nccl[.]cpp$")  # GCC 14.3 and 16.2 crash on this source within its unit

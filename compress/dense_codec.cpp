@@ -43,7 +43,7 @@ std::size_t BlockCodec::all_codes(std::size_t count, std::size_t block) const no
 
 std::size_t BlockCodec::body_bytes(std::size_t count) const noexcept {
   const std::size_t block = block_for(count);
-  return sizeof(std::uint32_t) + all_floats(count, block) + all_codes(count, block);
+  return (floats_ > 0 ? sizeof(std::uint32_t) : 0) + all_floats(count, block) + all_codes(count, block);
 }
 
 template <typename Memory>
@@ -56,14 +56,14 @@ BlockCodec::Blocks<Memory> BlockCodec::part(const Blocks<Memory>& blocks, std::s
 
 BlockCodec::Blocks<MutableBytes> BlockCodec::begin_body(std::size_t count, ByteWriter& body) const {
   const std::size_t block = block_for(count);
-  body.put(static_cast<std::uint32_t>(block));
+  if (floats_ > 0) body.put(static_cast<std::uint32_t>(block));
   const MutableBytes floats = body.take(all_floats(count, block));
   return {block, floats, body.take(all_codes(count, block))};
 }
 
 BlockCodec::Blocks<Bytes> BlockCodec::open_body(std::size_t count, ByteReader& body) const {
   const std::size_t block = block_for(count);
-  const std::size_t theirs = body.get<std::uint32_t>();
+  const std::size_t theirs = floats_ > 0 ? body.get<std::uint32_t>() : block;
   if (theirs != block) {
     fail(Status::corrupt, label(), " payload has blocks of ", theirs, " values; ", block, " were expected");
   }
@@ -110,9 +110,11 @@ void BlockCodec::add_body(ByteReader& body, float scale, Chunk out) const {
 
 void BlockCodec::check_floats(Bytes floats) const {
   ByteReader reader(floats);
-  for (std::size_t index = 0; reader.remaining() != 0; index = (index + 1) % floats_) {
-    const auto value = reader.get<float>();
-    if (!possible(value, index)) fail(Status::corrupt, label(), " payload has a block scale of ", value);
+  while (reader.remaining() != 0) {
+    for (std::size_t index = 0; index < floats_; ++index) {
+      const auto value = reader.get<float>();
+      if (!possible(value, index)) fail(Status::corrupt, label(), " payload has a block scale of ", value);
+    }
   }
 }
 

@@ -1,10 +1,12 @@
 #pragma once
 
 #include <algorithm>
+#include <optional>
 #include <string_view>
 
 #include "base/threads.hpp"
 #include "compress/codec.hpp"
+#include "compress/kernels/hop_kernels.hpp"
 
 namespace gossamer {
 
@@ -47,10 +49,10 @@ class DenseCodec : public Codec {
   std::string_view name_;
 };
 
-/// Base of codecs that encode blocks of values independently. The values of a block share one or more floats, such as a
-/// scale.
+/// Base of codecs that encode blocks of values independently. The values of a block may share floats, such as a scale.
 ///
-/// Body: u32 values per block, the floats of each block, the codes of each block (whole bytes).
+/// Body: u32 values per block, the floats of each block, the codes of each block (whole bytes). Without floats the body
+/// has only the codes.
 ///
 /// Payloads are written and read in pieces, each of some blocks: in any order and by several threads. Whoever does more
 /// than one thing with the values does all of it to a piece while the piece is in the cache.
@@ -66,7 +68,13 @@ class BlockCodec : public DenseCodec {
   };
 
   [[nodiscard]] BlockCodec* in_blocks() noexcept final { return this; }
+  /// The format in which the fused kernels write and read this codec's blocks. Empty: they cannot.
+  [[nodiscard]] std::optional<kernels::CodeFormat> fused_format() const noexcept {
+    return kernels::is_hop_block(block_) ? code_format() : std::nullopt;
+  }
 
+  /// Values of a whole block, in a chunk of `count` values.
+  [[nodiscard]] std::size_t block_for(std::size_t count) const noexcept;
   /// Calls work(first value, values) for the pieces of a chunk of `count` values, on several threads if any are free.
   template <typename Work>
   void for_pieces(std::size_t count, const Work& work) const noexcept {
@@ -94,6 +102,8 @@ class BlockCodec : public DenseCodec {
 
   /// Bytes of the codes of a block of `values` values; 0 for an empty block.
   [[nodiscard]] virtual std::size_t code_bytes(std::size_t values) const noexcept = 0;
+  /// Only if a hop kernel has the very bits of the next two functions.
+  [[nodiscard]] virtual std::optional<kernels::CodeFormat> code_format() const noexcept { return {}; }
   virtual void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept = 0;
   virtual void add_blocks(const Blocks<Bytes>& in, float scale, std::span<float> out) const noexcept = 0;
   /// Whether an encoder may write `value` as a block's float number `index`.
@@ -121,7 +131,6 @@ class BlockCodec : public DenseCodec {
   [[nodiscard]] std::size_t body_bytes(std::size_t count) const noexcept final;
   void encode_body(Chunk chunk, ByteWriter& body) final;
   void add_body(ByteReader& body, float scale, Chunk out) const final;
-  [[nodiscard]] std::size_t block_for(std::size_t count) const noexcept;
   [[nodiscard]] std::size_t all_floats(std::size_t count, std::size_t block) const noexcept;
   [[nodiscard]] std::size_t all_codes(std::size_t count, std::size_t block) const noexcept;
   [[nodiscard]] Blocks<MutableBytes> begin_body(std::size_t count, ByteWriter& body) const;

@@ -18,6 +18,7 @@
 #include "compress/common_codec.hpp"
 #include "compress/linear_codec.hpp"
 #include "lib/api/guard.hpp"
+#include "lib/collectives/reducer.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/team/codec_work.hpp"
 #include "tools/advise_outer.hpp"
@@ -213,6 +214,7 @@ Row predict(const std::string& codec, double work, const Model& model, const Mac
     if (Codec* stepwise = plan.codec->stepwise(); compressed && stepwise != nullptr && sent > 0) {
       load.slack = static_cast<double>(stepwise->max_payload(shape.count())) / *load.payload_bytes;
       load.is_merged = stepwise->mergeable() != nullptr;
+      load.is_fused = reducer_kind(*stepwise, plan.gathered) == ReducerKind::fused;
     }
     const LinearCodec* const linear = plan.codec->linear();
     row.seconds =

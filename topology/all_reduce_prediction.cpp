@@ -209,7 +209,8 @@ std::optional<double> AllReducePrediction::seconds_with_header(std::span<const S
   const bool is_in_record =
       merges_ ? bytes <= limits::kMostMergedBytes : bytes * ranks_ * sharing_ <= limits::kMostGatheredBytes;
   const auto suits = [](const Stage& stage) { return stage.size <= (stage.direct ? limits::kPeersAtOnce : 2); };
-  const bool rides = bytes <= limits::kMostNearBytes && sharing_ == 1 && (!is_far_ || shortcuts_.empty()) &&
+  const auto most = static_cast<double>(ranks_ == 2 ? limits::kMaxSwappedBytes : limits::kMostNearBytes);
+  const bool rides = bytes <= most && sharing_ == 1 && (!is_far_ || shortcuts_.empty()) &&
                      std::all_of(route.begin(), route.end(), suits);
   if (!is_in_record && !rides) return std::nullopt;
   double seconds = 2 * bytes * (1 - 1 / sharing_) / kAssumedWithinHost.bytes_per_second;
@@ -269,15 +270,18 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
   const double chunks = ranks_ / static_cast<double>(route.front().size);  // of the longest message
   const double slots = buffers * chunks + (load.is_merged ? 2 + chunks : 0);
   double least = load.is_merged ? std::min<double>(bytes, limits::kMergeSlotBytes) : 0;
-  const bool has_long_messages = !load.payload_bytes && !is_far_;
-  if (has_long_messages) least = limits::kLeastMessagesInSlots * limits::kMessageBytes;
+  const bool has_long_messages = (!load.payload_bytes || load.is_fused) && !is_far_;
+  const std::size_t messages = load.is_fused ? limits::kFusedMessagesInSlots : limits::kLeastMessagesInSlots;
+  if (has_long_messages) least = static_cast<double>(messages * limits::kMessageBytes);
   const double budget = std::max(limits::kSlotShare * bytes, least);
   const double room = budget / (load.slack * slots);
   const double pipelines = !load.payload_bytes && room / 2 < limits::kShortMessageBytes ? 1 : 2;
   double chunk = std::max(std::min<double>(limits::kMessageBytes, room / pipelines),
                           limits::kShortestChunk * sizeof(float) * payload / bytes);
   const double half = payload / ranks_ / 2;
-  if (has_long_messages && ranks_ > 2 && half >= limits::kShortMessageBytes) chunk = std::min(chunk, half);
+  if (has_long_messages && (ranks_ > 2 || load.is_fused) && half >= limits::kShortMessageBytes)
+    chunk = std::min(chunk, half);
+  if (has_long_messages && load.is_fused) chunk = 2 * half / std::ceil(2 * half / chunk);
   return {.payload_bytes = payload,
           .bytes = std::min(chunk * ranks_, payload),
           .slack = load.slack,

@@ -33,6 +33,7 @@ struct Load {
   double work_seconds = 0;                   ///< of one rank's processor
   double slack = 1;        ///< Buffers have room for payloads that are so many times as long as `payload_bytes` says.
   bool is_merged = false;  ///< The codec merges payloads, which takes further buffers.
+  bool is_fused = false;   ///< The codec has fused kernels, and so gets long messages.
   bool may_ride = true;    ///< The values are known before the header, so they can travel with the header.
 };
 

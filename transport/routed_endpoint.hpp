@@ -17,6 +17,9 @@ class RoutedEndpoint : public Endpoint {
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) final {
     endpoint_to(peer).send(peer, tag, data, transfer);
   }
+  void send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Transfer& transfer) final {
+    endpoint_to(peer).send_with_tail(peer, tag, message, tail, transfer);
+  }
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) final {
     endpoint_to(peer).receive(peer, tag, buffer, transfer);
   }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -90,6 +91,12 @@ class Endpoint {
   /// Posts a send of `data` to a connected peer. If the transfer is done when send() returns, notify is not called. A
   /// message may have zero bytes.
   virtual void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) = 0;
+  /// Like send(), for a message whose last bytes are in a second buffer. `message` has room for `tail` at its end, and
+  /// an endpoint that cannot send two buffers copies the tail there.
+  virtual void send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Transfer& transfer) {
+    std::ranges::copy(tail, message.last(tail.size()).begin());
+    send(peer, tag, message, transfer);
+  }
   /// Posts a receive. A message longer than `buffer` fails the transfer with `corrupt`; of a shorter one
   /// `transfer.bytes` tells the length.
   virtual void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) = 0;

@@ -7,22 +7,28 @@ namespace gossamer {
 namespace {
 
 /// Payload: u64 count, then 2 bytes per value.
-class Cast final : public DenseCodec {
+class Cast final : public BlockCodec {
  public:
-  Cast(DType half, std::string_view name) noexcept : DenseCodec(name), half_(half) {}
+  Cast(DType half, std::string_view name) noexcept : BlockCodec(name, kBlock, 0), half_(half) {}
 
   [[nodiscard]] std::optional<cuda::Format> device_format() const noexcept override {
     return half_ == DType::float16 ? cuda::Format::float16 : cuda::Format::bfloat16;
   }
 
  private:
-  [[nodiscard]] std::size_t body_bytes(std::size_t count) const noexcept override { return 2 * count; }
-  void encode_body(Chunk chunk, ByteWriter& body) override {
-    kernels::narrow(half_, chunk.floats(), body.take(body_bytes(chunk.count)));
+  static constexpr std::size_t kBlock = 256;  // No payload shows it.
+
+  [[nodiscard]] std::size_t code_bytes(std::size_t values) const noexcept override { return 2 * values; }
+  [[nodiscard]] std::optional<kernels::CodeFormat> code_format() const noexcept override {
+    return half_ == DType::float16 ? kernels::CodeFormat::float16 : kernels::CodeFormat::bfloat16;
   }
-  void add_body(ByteReader& body, float scale, Chunk out) const override {
-    kernels::add_widened(half_, body.take(body_bytes(out.count)), scale, out.floats());
+  void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept override {
+    kernels::narrow(half_, chunk.floats(), out.codes);
   }
+  void add_blocks(const Blocks<Bytes>& in, float scale, std::span<float> out) const noexcept override {
+    kernels::add_widened(half_, in.codes, scale, out);
+  }
+  [[nodiscard]] bool possible(float /*value*/, std::size_t /*index*/) const noexcept override { return false; }
 
   DType half_;
 };

@@ -23,6 +23,9 @@ class Int4 final : public BlockCodec {
 
  private:
   [[nodiscard]] std::size_t code_bytes(std::size_t values) const noexcept override { return int4_bytes(values); }
+  [[nodiscard]] std::optional<kernels::CodeFormat> code_format() const noexcept override {
+    return kernels::CodeFormat::int4;
+  }
   void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept override {
     kernels::quantise_int4(chunk.floats(), {out.block, out.floats, out.codes});
   }

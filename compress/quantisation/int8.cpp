@@ -31,6 +31,9 @@ class Int8 final : public BlockCodec {
 
  private:
   [[nodiscard]] std::size_t code_bytes(std::size_t values) const noexcept override { return values; }
+  [[nodiscard]] std::optional<kernels::CodeFormat> code_format() const noexcept override {
+    return stochastic_ ? std::nullopt : std::optional(kernels::CodeFormat::int8);
+  }
 
   void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept override {
     const kernels::Int8Blocks blocks{out.block, out.floats, out.codes};

@@ -33,8 +33,8 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   const std::size_t payloads = (framed ? 1 : 0) + reducer_slots(kind, reducer);
   const std::size_t slots = (messages * message_chunks + payloads) * options.budget;
   const std::span<const double> shares = dimensions.size() == 1 ? dimensions.front().shares : std::span<const double>();
-  partition = choose_partition(codec, shape,
-                               {ranks, slots, kind, options.message_bytes, shares, !lossy && !options.saves_memory});
+  const bool wants_long_messages = (!lossy || kind == ReducerKind::fused) && !options.saves_memory;
+  partition = choose_partition(codec, shape, {ranks, slots, kind, options.message_bytes, shares, wants_long_messages});
   in_place = !lossy && !on_device;
   is_batched = lossy && !on_device;
   if (!lossy && !in_place) {
@@ -46,8 +46,11 @@ AllReducePlan::AllReducePlan(const std::vector<RankDimension>& dimensions_of_ran
   payload_bytes = codec.max_payload(reducer.chunk_count);
   longest = (framed ? 1 : message_chunks) * reducer.chunk_count;
   message_bytes = message_chunks * (payload_bytes + (framed ? sizeof(std::uint32_t) : 0));
-  slot_bytes =
-      partition.pipelines * (messages * Slots::room_for(message_bytes) + payloads * Slots::room_for(payload_bytes));
+  const std::size_t of_pipeline = messages * Slots::room_for(message_bytes) + payloads * Slots::room_for(payload_bytes);
+  // A slab that waits for its turn needs only the slot of its first receive.
+  if (wants_long_messages && is_batched && !dimensions.empty())
+    pooled_bytes = of_pipeline - Slots::room_for(message_bytes);
+  slot_bytes = partition.pipelines * (of_pipeline - pooled_bytes);
 }
 
 AllReduce::AllReduce(Engine& engine, AllReducePlan plan, Slots* shared, MakeReducer make)

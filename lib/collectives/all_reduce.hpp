@@ -24,8 +24,8 @@ struct AllReduceOptions {
   std::size_t budget = 1;  ///< slots take at most a quarter of the tensor, divided by this number
   std::size_t message_bytes = limits::kMessageBytes;
   bool on_device = false;  ///< The tensor is in device memory.
-  /// Uncompressed values get no more slots than others. A linear codec sums several arrays for a tensor, and between
-  /// far hosts many short slabs go at once.
+  /// No long messages: slots keep to their share of the tensor, however short that is. A linear codec sums several
+  /// arrays for a tensor, and between far hosts many short slabs go at once.
   bool saves_memory = false;
 };
 
@@ -50,12 +50,14 @@ struct AllReducePlan {
   std::size_t payload_bytes = 0;  ///< of the longest payload
   std::size_t message_bytes = 0;  ///< of the longest message
   std::size_t longest = 0;        ///< elements that a reducer works on at once: a chunk or, if not framed, a message
-  std::size_t slot_bytes = 0;     ///< of all slots of all pipelines
+  std::size_t slot_bytes = 0;     ///< of the slots that all pipelines own
+  std::size_t pooled_bytes = 0;   ///< of the further slots that a slab borrows from the engine's SlotPool; may be 0
 };
 
 /// All-reduce of one array with one codec: reduce-scatter along dimension 1, 2, …, then all-gather along the same
-/// dimensions in reverse order. Serves every codec and topology. Made once per tensor, with all the memory its calls
-/// need. Between far hosts a call on host memory may add pipelines, which it frees when it ends.
+/// dimensions in reverse order. Serves every codec and topology. Made once per tensor, with all the memory that its
+/// calls need and do not borrow. Between far hosts a call on host memory may add pipelines, which it frees when it
+/// ends.
 ///
 /// Slabs begin and end in their order. Each rank decides for itself how many are under way, but at most
 /// Tag::kMaxPipelines are, so that their tags differ.

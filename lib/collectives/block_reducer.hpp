@@ -6,7 +6,7 @@
 namespace gossamer {
 
 /// Decodes, adds and encodes again, piece by piece: a piece of the chunk is completed, added to, encoded and freed of
-/// the values that were sent while it is in the cache.
+/// the values that were sent while it is in the cache. For codecs with blocks that have no fused kernel.
 class BlockReducer final : public LossyReducer {
  public:
   explicit BlockReducer(BlockCodec& codec) noexcept : LossyReducer(codec), blocks_(codec) {}

@@ -37,7 +37,7 @@ void LossyReducer::move_dropped(Chunk chunk) noexcept {
     std::ranges::fill(values, 0.0F);
     return;
   }
-  const std::span<float> residual(operands_.residual + chunk.offset, chunk.count);
+  const std::span<float> residual = residual_of(chunk);
   if (!operands_.sent) return kernels::move_scaled(values, 1 / operands_.input_scale, residual);
   kernels::move_added(values, operands_.input_scale, residual);
   const std::size_t end = chunk.offset + chunk.count;

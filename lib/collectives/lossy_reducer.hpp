@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "compress/staging.hpp"
 #include "lib/collectives/reducer.hpp"
 
 namespace gossamer {
@@ -23,11 +24,17 @@ class OperandsReducer : public Reducer {
     chunk.data = operands_.data + chunk.offset * size_of(dtype_);
     return chunk;
   }
-  /// The chunk with its memory set. If it is `fresh`, the loader completes this rank's values first.
+  /// The chunk with its memory set. If it is `fresh`, this rank's values are completed first.
   Chunk touch(Chunk chunk, bool fresh) {
     chunk = in_memory(chunk);
     if (fresh && operands_.loader) operands_.loader(chunk);
+    if (fresh && operands_.is_raw) add_residual(chunk.floats(), residual_of(chunk), operands_.input_scale);
     return chunk;
+  }
+  /// Empty without error feedback.
+  [[nodiscard]] std::span<float> residual_of(Chunk chunk) const noexcept {
+    return operands_.residual == nullptr ? std::span<float>()
+                                         : std::span(operands_.residual + chunk.offset, chunk.count);
   }
 
   void note_finished(Chunk chunk, Bytes payload) const {

@@ -34,12 +34,14 @@ double longest_share(const std::vector<double>& borders) noexcept {
 
 /// The bytes that all slots may take: a quarter of the tensor, less the headers. A slot for merged payloads must hold a
 /// dense chunk, but is nearly empty. A quarter of a small tensor would then give dozens of messages of a few hundred
-/// bytes. Uncompressed values cost so little work that their time is that of the system calls, so their messages are
-/// long, too.
+/// bytes. Uncompressed values and fused kernels cost so little work that their time is that of the system calls, so
+/// their messages are long, too.
 double slot_budget(std::size_t tensor_bytes, const PipelineNeeds& needs) noexcept {
   std::size_t least = 0;
   if (needs.kind == ReducerKind::merge) least = std::min(tensor_bytes, limits::kMergeSlotBytes);
-  if (needs.wants_long_messages) least = limits::kLeastMessagesInSlots * needs.message_bytes;
+  const bool is_fused = needs.kind == ReducerKind::fused;
+  if (needs.wants_long_messages)
+    least = (is_fused ? limits::kFusedMessagesInSlots : limits::kLeastMessagesInSlots) * needs.message_bytes;
   return std::max(static_cast<double>(tensor_bytes) * limits::kSlotShare, static_cast<double>(least));
 }
 
@@ -108,15 +110,17 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
   const auto wanted = static_cast<std::size_t>(message_bytes / std::max(payload_bytes, 1e-3));
   const auto longest = static_cast<std::size_t>(kLongestChunk * (message_bytes / limits::kMessageBytes));
   std::size_t chunk = std::min({longest, wanted, affordable(pipelines)});
-  // Among more than two ranks a slab has many steps, whose latencies only a second slab hides.
+  // Only a second slab hides a codec's work, and the latencies of the many steps among more than two ranks.
   const std::size_t half = aligned(divide_up(whole, 2), partition.grain);
-  if (needs.wants_long_messages && needs.ranks > 2 &&
+  if (needs.wants_long_messages && (needs.ranks > 2 || !in_place) &&
       static_cast<double>(half) * payload_bytes >= limits::kShortMessageBytes) {
     chunk = std::min(chunk, half);
   }
+  // A payload has some bytes besides its codes, so a tensor of 2^k elements would end with a tiny slab.
+  if (needs.wants_long_messages && !in_place && chunk > 0) chunk = divide_up(whole, divide_up(whole, chunk));
   const std::size_t bounded = std::clamp(chunk, std::min(limits::kShortestChunk / stretch, whole), whole);
   const std::size_t unit = unit_of(bounded, partition.grain);
-  // Uncompressed chunks are rounded up. Otherwise a tensor of 2^k elements would end with a tiny slab.
+  // The chunks of long messages are rounded up. Otherwise a tensor of 2^k elements would end with a tiny slab.
   const std::size_t units =
       needs.wants_long_messages ? divide_up(bounded, unit) : std::max<std::size_t>(1, bounded / unit);
   partition.chunk_count = bounded == whole ? whole : units * unit;

@@ -41,12 +41,12 @@ struct PipelineNeeds {
   ReducerKind kind = ReducerKind::in_place;
   std::size_t message_bytes = limits::kMessageBytes;  ///< about as long should messages be
   std::span<const double> shares = {};                ///< see Dimension::shares
-  bool wants_long_messages = false;                   ///< See limits::kLeastMessagesInSlots.
+  bool wants_long_messages = false;                   ///< See limits::kLeastMessagesInSlots and kFusedMessagesInSlots.
 };
 
 /// Chooses chunks whose messages have the wanted length, if the tensor is long enough. All slots together take at most
 /// a quarter of the tensor, unless the tensor is too small for that to matter, or up to limits::kMergeSlotBytes for
-/// merges, or limits::kLeastMessagesInSlots messages of uncompressed values.
+/// merges, or a few long messages.
 Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds& needs);
 
 }  // namespace gossamer

@@ -158,9 +158,13 @@ void Piggyback::send_along(Call& call, Step& step, Records records) {
     if (!merged_.merge) message.put(std::uint64_t{used_});
     merged_.merge ? put(merged_.own) : for_records_of(records, own_record_, dimension, dimension.digit, put);
     const Range part = part_of(step, link.digit);
-    message.put_bytes(sums_.subspan(part.offset - first_, part.bytes));
-    link.send.send(dimension.peers[link.digit], piggyback_tag(call, Phase::agree, dimension, dimension.digit),
-                   message.written(), call.traffic);
+    const Bytes values = sums_.subspan(part.offset - first_, part.bytes);
+    // The first step sends the program's values, which stay. A later step's sums are overwritten by the next step.
+    const Bytes tail = &step == &steps_.front() ? values : Bytes();
+    if (tail.empty()) message.put_bytes(values);
+    static_cast<void>(message.take(tail.size()));
+    link.send.send_with_tail(dimension.peers[link.digit], piggyback_tag(call, Phase::agree, dimension, dimension.digit),
+                             link.outgoing.first(message.written().size()), tail, call.traffic);
   }
 }
 

@@ -1,6 +1,7 @@
 #include "lib/collectives/pipeline.hpp"
 
 #include <cstring>
+#include <utility>
 
 #include "base/sum_limits.hpp"
 
@@ -26,15 +27,11 @@ Pipeline::Pipeline(Engine& engine, const AllReducePlan& plan, std::unique_ptr<Re
       steps_(steps_of(plan.dimensions)),
       part_(engine),
       receives_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)},
-      sends_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)} {
-  for (std::size_t i = 0; i < plan.receive_buffers; ++i) incoming_.push_back(slots.take(plan.message_bytes));
-  if (!plan_.in_place) {
-    for (MutableBytes& slot : outgoing_) slot = slots.take(plan.message_bytes);
-  }
-  if (!plan.framed) return;
-  payload_slot_ = slots.take(plan.payload_bytes);
-  finished_frame_ = slots.take(plan.message_bytes);
-  order_.reserve(plan.reducer.ranks);
+      sends_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)},
+      incoming_(plan.receive_buffers) {
+  incoming_.front() = slots.take(plan.message_bytes);
+  if (plan.pooled_bytes == 0) take_further_slots(slots);
+  if (plan.framed) order_.reserve(plan.reducer.ranks);
 }
 
 void Pipeline::begin(Call& call, const Operands& operands) {
@@ -47,6 +44,29 @@ void Pipeline::start(std::size_t slab) {
   slab_ = static_cast<std::uint32_t>(slab % Tag::kMaxPipelines);
   task = guarded(slab);
   task.start();
+}
+
+// ---- Memory ---------------------------------------------------------------------------------------------------------
+
+void Pipeline::take_further_slots(Slots& slots) {
+  for (MutableBytes& slot : std::span(incoming_).subspan(1)) slot = slots.take(plan_.message_bytes);
+  if (!plan_.in_place) {
+    for (MutableBytes& slot : outgoing_) slot = slots.take(plan_.message_bytes);
+  }
+  if (!plan_.framed) return;
+  payload_slot_ = slots.take(plan_.payload_bytes);
+  finished_frame_ = slots.take(plan_.message_bytes);
+}
+
+void Pipeline::borrow_slots() {
+  if (plan_.pooled_bytes == 0 || !borrowed_.bytes().empty()) return;
+  borrowed_ = call_->engine.slot_pool().take(plan_.pooled_bytes);
+  Slots slots(borrowed_.bytes());
+  take_further_slots(slots);
+}
+
+void Pipeline::return_slots() {
+  if (plan_.pooled_bytes > 0) call_->engine.slot_pool().give_back(std::exchange(borrowed_, {}));
 }
 
 // ---- Codec work on the chunks of a segment -------------------------------------------------------------------------
@@ -94,10 +114,12 @@ void Pipeline::keep(const Segment& segment, Bytes incoming) {
   for_chunks(segment, incoming, [&](Chunk chunk, Bytes payload) { reducer_->keep(chunk, segment.fresh, payload); });
 }
 
-void Pipeline::finish(const Segment& segment) {
-  const Stopwatch watch(call_->time.encode);
-  finished_ = message(
-      segment, {}, [&](Chunk chunk, Bytes, MutableBytes slot) { return reducer_->finish(chunk, segment.fresh, slot); });
+void Pipeline::finish(const Segment& segment, std::optional<Bytes> incoming) {
+  const Stopwatch watch(incoming ? call_->time.reduce : call_->time.encode);
+  finished_ = message(segment, incoming.value_or(Bytes()), [&](Chunk chunk, Bytes payload, MutableBytes slot) {
+    return incoming ? reducer_->finish_with(chunk, segment.fresh, payload, slot)
+                    : reducer_->finish(chunk, segment.fresh, slot);
+  });
   if (!plan_.framed) return;
   append_finished(0, finished_);
   order_.assign(1, segment.first);
@@ -174,6 +196,7 @@ void Pipeline::abandon() noexcept {
   part_.end();
   for (Flight& flight : receives_) flight.abandon();
   for (Flight& flight : sends_) flight.abandon();
+  borrowed_ = {};
 }
 
 // ---- The collectives -----------------------------------------------------------------------------------------------
@@ -182,6 +205,7 @@ Task Pipeline::reduce_scatter_ring(const RankDimension& dimension, Segment segme
   const std::size_t n = dimension.size;
   post(dimension.previous(), tag(dimension, Phase::reduce_scatter, 0));
   if (segment.fresh) co_await begin_slab();
+  borrow_slots();
   co_await send_slot();
   Bytes first;
   co_await compute([&] { first = partial_sum(segment.of_digit(dimension, dimension.digit + n - 1)); });
@@ -194,7 +218,10 @@ Task Pipeline::reduce_scatter_ring(const RankDimension& dimension, Segment segme
     const std::size_t bytes = co_await arrival();
     const Bytes incoming = take(bytes);
     const Segment theirs = segment.of_digit(dimension, dimension.digit + 2 * n - step - 2);
-    if (last) {
+    if (last && finishes_along(dimension)) {
+      co_await send_slot();
+      co_await compute([&] { finish(theirs, incoming); });
+    } else if (last) {
       co_await compute([&] { keep(theirs, incoming); });
       co_await reduced();
     } else {
@@ -215,6 +242,7 @@ Task Pipeline::reduce_scatter_direct(const RankDimension& dimension, Segment seg
   };
   post_from(1);
   if (segment.fresh) co_await begin_slab();
+  borrow_slots();
   std::size_t sent = 0;
   for (std::size_t j = 1; j < n; ++j) {
     if (j + 1 < n) post_from(j + 1);
@@ -231,8 +259,13 @@ Task Pipeline::reduce_scatter_direct(const RankDimension& dimension, Segment seg
     const std::size_t bytes = co_await arrival();
     Segment own = segment.of_digit(dimension, dimension.digit);
     own.fresh = segment.fresh && j == 1;
-    co_await compute([&] { keep(own, take(bytes)); });
-    co_await reduced();
+    if (j + 1 == n && finishes_along(dimension)) {
+      co_await send_slot();
+      co_await compute([&] { finish(own, take(bytes)); });
+    } else {
+      co_await compute([&] { keep(own, take(bytes)); });
+      co_await reduced();
+    }
   }
 }
 
@@ -291,6 +324,7 @@ Task Pipeline::all_gather_direct(const RankDimension& dimension, Segment segment
 Task Pipeline::one_slab(std::size_t slab) {
   const Partition& partition = plan_.partition;
   reducer_->next_slab();
+  posted_ = taken_ = 0;
   Segment segment{slab, 0, partition.ranks, true};
   for (const RankDimension& dimension : plan_.dimensions) {
     if (partition.gathered) {
@@ -303,10 +337,12 @@ Task Pipeline::one_slab(std::size_t slab) {
     segment = segment.of_digit(dimension, dimension.digit);
     segment.fresh = false;
   }
-  co_await send_slot();
-  co_await compute([&] { finish({slab, segment.first, 1, plan_.dimensions.empty() || partition.gathered}); });
-  co_await reduced();
-  finished_ = reducer_->checked(finished_);
+  if (plan_.dimensions.empty() || !finishes_along(plan_.dimensions.back())) {
+    co_await send_slot();
+    co_await compute([&] { finish({slab, segment.first, 1, plan_.dimensions.empty() || partition.gathered}, {}); });
+    co_await reduced();
+    finished_ = reducer_->checked(finished_);
+  }
   for (auto dimension = plan_.dimensions.rbegin(); dimension != plan_.dimensions.rend(); ++dimension) {
     if (segment.chunks > 1 && !plan_.framed) {
       finished_ = partial_sum(segment);
@@ -324,6 +360,7 @@ Task Pipeline::one_slab(std::size_t slab) {
     co_await send_slot();
   }
   co_await reduced();
+  return_slots();
   // Only gathered contributions leave work to do.
   co_await call_->compute(plan_.is_batched && partition.gathered ? partition.chunk_count : 0, [&] {
     const Stopwatch watch(call_->time.decode);

@@ -67,9 +67,21 @@ class Pipeline {
   Bytes partial_sum(const Segment& segment);
   Bytes pass(const Segment& segment, Bytes incoming);
   void keep(const Segment& segment, Bytes incoming);
-  void finish(const Segment& segment);
+  /// Whether the last hop of the reduce-scatter along this dimension also finishes the chunk, in the same sweep.
+  [[nodiscard]] bool finishes_along(const RankDimension& dimension) const noexcept {
+    return plan_.kind == ReducerKind::fused && !plan_.on_device && &dimension == &plan_.dimensions.back();
+  }
+  void finish(const Segment& segment, std::optional<Bytes> incoming);
   void place(const RankDimension& dimension, const Segment& theirs, std::size_t own_chunks, Bytes incoming);
   void append_finished(std::size_t at, Bytes frame);
+
+  // Memory.
+  /// All slots but the first receive buffer.
+  void take_further_slots(Slots& slots);
+  /// Before a slab's first send and second receive. Does nothing if the slab has borrowed its slots already.
+  void borrow_slots();
+  /// When all transfers of a slab have ended.
+  void return_slots();
 
   // Messages.
   /// The part of the tensor that a finished segment is received into, if values are received in place. Empty: any
@@ -97,6 +109,7 @@ class Pipeline {
 
   const AllReducePlan& plan_;
   std::unique_ptr<Slots> own_slots_;
+  MessageBuffer borrowed_;  // from the engine's SlotPool, for the slab under way
   std::unique_ptr<Reducer> reducer_;
   Call* call_ = nullptr;    // the call under way
   std::uint32_t slab_ = 0;  // the one under way, as its tags call it
@@ -109,8 +122,8 @@ class Pipeline {
   std::vector<MutableBytes> incoming_;    // receive buffers, unused if messages are received into the tensor
   std::array<MutableBytes, 2> outgoing_;  // send buffers; none if payloads stay in the tensor
   std::array<MutableBytes, 2> landing_;   // memory of the two receives
-  std::size_t posted_ = 0;                // receives posted so far
-  std::size_t taken_ = 0;                 // receives taken so far
+  std::size_t posted_ = 0;                // receives posted so far in this slab
+  std::size_t taken_ = 0;                 // receives taken so far in this slab
   std::size_t sent_ = 0;                  // sends posted so far
 
   // A message of several chunks is a frame: for each chunk its payload's length (32 bits) and the payload.

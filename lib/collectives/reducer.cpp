@@ -6,6 +6,7 @@
 #include "base/error.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/collectives/block_reducer.hpp"
+#include "lib/collectives/fused_reducer.hpp"
 #include "lib/collectives/lossy_reducer.hpp"
 
 namespace gossamer {
@@ -134,6 +135,8 @@ class GatherReducer final : public LossyReducer {
 ReducerKind reducer_kind(Codec& codec, bool gathered) noexcept {
   if (gathered) return ReducerKind::gather;
   if (codec.in_place() != nullptr) return ReducerKind::in_place;
+  if (const BlockCodec* const blocks = codec.in_blocks(); blocks != nullptr && blocks->fused_format())
+    return ReducerKind::fused;
   return codec.mergeable() != nullptr ? ReducerKind::merge : ReducerKind::re_encode;
 }
 
@@ -151,11 +154,14 @@ std::unique_ptr<Reducer> make_reducer(ReducerKind kind, Codec& codec, DType dtyp
       return std::make_unique<MergeReducer>(*codec.mergeable(), size, slots);
     case ReducerKind::gather:
       return std::make_unique<GatherReducer>(codec, size, slots);
+    case ReducerKind::fused:
     case ReducerKind::re_encode:
       break;
   }
-  if (BlockCodec* const blocks = codec.in_blocks()) return std::make_unique<BlockReducer>(*blocks);
-  return std::make_unique<ReencodeReducer>(codec);
+  BlockCodec* const blocks = codec.in_blocks();
+  if (blocks == nullptr) return std::make_unique<ReencodeReducer>(codec);
+  if (const auto format = blocks->fused_format()) return std::make_unique<FusedReducer>(*blocks, *format);
+  return std::make_unique<BlockReducer>(*blocks);
 }
 
 }  // namespace gossamer

@@ -16,7 +16,7 @@
 
 namespace gossamer {
 
-/// Completes this rank's values of a chunk when a hop first touches them: adds the residual, scales, or projects.
+/// Completes this rank's values of a chunk when a hop first touches them: divides them, or projects.
 /// Codecs with blocks have it done piece by piece, by several threads at once: then it must not throw.
 using Loader = FunctionRef<void(Chunk)>;
 
@@ -38,7 +38,8 @@ struct FinishedChunk {
 struct Operands {
   std::byte* data = nullptr;   ///< the whole tensor, in and out
   float* residual = nullptr;   ///< as long as `data`; null without error feedback
-  float input_scale = 1;       ///< the factor by which the loader multiplies the input
+  float input_scale = 1;       ///< the factor by which the input is multiplied, after the residual is added
+  bool is_raw = false;         ///< The hop that first touches a value still has to add its residual, and to scale it.
   double result_scale = 1;     ///< the factor of an uncompressed sum: 1/n for a mean whose input is not scaled
   bool check_finite = false;   ///< a result that is not finite is an error
   Entries* entries = nullptr;  ///< counted if not null, with a codec that is Sparse
@@ -75,6 +76,11 @@ class Reducer {
   virtual void keep(Chunk chunk, bool fresh, Bytes incoming) = 0;
   /// The sum is complete: encodes it, puts the decoded payload into the tensor and returns the payload.
   virtual Bytes finish(Chunk chunk, bool fresh, MutableBytes slot) = 0;
+  /// keep() of the last incoming payload, and finish(). Only for reducers that work on the processor.
+  virtual Bytes finish_with(Chunk chunk, bool fresh, Bytes incoming, MutableBytes slot) {
+    keep(chunk, fresh, incoming);
+    return finish(chunk, false, slot);
+  }
   /// Puts a finished chunk from another rank into the tensor.
   virtual void place(Chunk chunk, Bytes payload) = 0;
   /// Called when all chunks of the slab have been placed.
@@ -96,7 +102,7 @@ class Reducer {
   virtual void abandon() noexcept {}
 };
 
-enum class ReducerKind { in_place, re_encode, merge, gather };
+enum class ReducerKind { in_place, fused, re_encode, merge, gather };
 
 /// `gathered`: every rank gets every rank's payload, and no partial sums are sent.
 ReducerKind reducer_kind(Codec& codec, bool gathered) noexcept;

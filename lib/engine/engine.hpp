@@ -23,6 +23,7 @@
 #include "lib/engine/name_check.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
+#include "lib/engine/slot_pool.hpp"
 #include "lib/engine/timeouts.hpp"
 #include "lib/engine/work_batch.hpp"
 #include "lib/membership/failure_detector.hpp"
@@ -167,6 +168,7 @@ class Engine {
   // ---- For the driving thread --------------------------------------------------------------------------------------
 
   [[nodiscard]] Schedule& schedule() noexcept { return schedule_; }
+  [[nodiscard]] SlotPool& slot_pool() noexcept { return slot_pool_; }
   /// Returns the batch for work on so many values, or null if that work is best done at once.
   [[nodiscard]] WorkBatch* batch_for(std::size_t values) noexcept {
     if (!batch_.takes(values) || !is_batching_) return nullptr;
@@ -294,6 +296,7 @@ class Engine {
   Job* finished_ = nullptr;
   std::vector<ProgressHandler*> handlers_;
   Schedule schedule_;
+  SlotPool slot_pool_{memory_};
   WorkBatch batch_{options_.threads};
   bool is_batching_ = true;
   bool reads_peers_memory_ = endpoint_->reads_peers_memory();

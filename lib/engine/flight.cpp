@@ -83,19 +83,29 @@ bool Flight::refused(int peer) noexcept {
   return true;
 }
 
-void Flight::send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic) {
+template <typename Post>
+void Flight::send_by(int peer, Bytes message, Traffic& traffic, const Post& post) {
   transfer_.context = nullptr;
   if (refused(peer)) return;
   // With several jobs, other messages for this peer often follow in the same turn. Between far hosts a pending send
   // could cost a pipeline a further latency.
   constexpr std::size_t kShortSend = std::size_t{16} << 10;  // A system call costs more than so many bytes.
-  transfer_.may_wait = engine_.active_jobs_.load(std::memory_order_relaxed) > 1 && data.size() < kShortSend &&
+  transfer_.may_wait = engine_.active_jobs_.load(std::memory_order_relaxed) > 1 && message.size() < kShortSend &&
                        !engine_.schedule_.is_far();
   engine_.sends_may_wait_ |= transfer_.may_wait;
-  transfer_.address = data.data();
-  engine_.endpoint_->send(peer, tag ^ engine_.options_.tag_salt, data, transfer_);
+  transfer_.address = message.data();
+  post(*engine_.endpoint_, engine_.options_.tag_salt);
   if (has_failed()) transfer_.expose();
-  traffic.sent += data.size();
+  traffic.sent += message.size();
+}
+
+void Flight::send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic) {
+  send_by(peer, data, traffic, [&](Endpoint& by, std::uint64_t salt) { by.send(peer, tag ^ salt, data, transfer_); });
+}
+
+void Flight::send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Traffic& traffic) {
+  send_by(peer, message, traffic,
+          [&](Endpoint& by, std::uint64_t salt) { by.send_with_tail(peer, tag ^ salt, message, tail, transfer_); });
 }
 
 void Flight::receive(int peer, std::uint64_t tag, MutableBytes buffer) {

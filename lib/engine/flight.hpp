@@ -81,6 +81,8 @@ class Flight {
   Flight& operator=(const Flight&) = delete;
 
   void send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic);
+  /// See Endpoint::send_with_tail(). Only for a flight `of_program`.
+  void send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Traffic& traffic);
   void receive(int peer, std::uint64_t tag, MutableBytes buffer);
   [[nodiscard]] Wait done(const Call& call) noexcept { return Wait(engine_, transfer_, call); }
   [[nodiscard]] TolerantWait outcome(const Call& call) noexcept { return {engine_, transfer_, call}; }
@@ -104,6 +106,8 @@ class Flight {
   };
 
   bool refused(int peer) noexcept;
+  template <typename Post>
+  void send_by(int peer, Bytes message, Traffic& traffic, const Post& post);
 
   Engine& engine_;
   Message transfer_;

@@ -40,9 +40,6 @@ double work_per_element(std::string_view spec) {
   std::vector<float> values(shape.count(), 1.0F);
   std::vector<float> theirs(kChunk, 1.0F);
   std::vector<float> residual(choice.error_feedback ? shape.count() : 0);
-  const auto complete = [&](Chunk chunk) {
-    if (!residual.empty()) add_residual(chunk.floats(), std::span(residual).subspan(chunk.offset, chunk.count), 1);
-  };
   codec.begin(chunk_of(values), {});
   const Bytes incoming = codec.encode(chunk_of(theirs), slots.take(slot_bytes));
   const MutableBytes outgoing = slots.take(slot_bytes);
@@ -55,8 +52,8 @@ double work_per_element(std::string_view spec) {
   }
   reducer->begin({.data = chunk_of(values).data,
                   .residual = residual.empty() ? nullptr : residual.data(),
-                  .check_finite = true,
-                  .loader = complete});
+                  .is_raw = true,
+                  .check_finite = true});
   for (std::size_t i = 0; i < kChunks; ++i) reducer->pass(chunk_at(i), true, incoming, outgoing);
   for (std::size_t i = 0; i < kChunks; ++i) reducer->place(chunk_at(i), incoming);
   return (processor_seconds() - start) / static_cast<double>(shape.count());

@@ -20,7 +20,8 @@ using Line = std::deque<tcp::Segment>;
 void deliver(const tcp::Segment& segment, tcp::Inbox& inbox) {
   tcp::Message& message = inbox.begin_segment(segment.head);
   if (message.target != nullptr) {
-    std::copy_n(segment.send->data + segment.head.offset, segment.head.length, message.target + segment.head.offset);
+    std::ranges::copy(segment.send->data.subspan(segment.head.offset, segment.head.length),
+                      message.target + segment.head.offset);
   }
   inbox.arrived(message, segment.head.length);
 }
@@ -38,7 +39,7 @@ void expect_order(std::uint32_t seed) {
     out.emplace_back(below(5) == 0 ? 0 : below(900), i);
     tags.push_back(below(4));
   }
-  for (std::uint32_t i = 0; i < kMessages; ++i) outbox.post(tags[i], out[i].buffer, out[i].transfer);
+  for (std::uint32_t i = 0; i < kMessages; ++i) outbox.post(tags[i], out[i].buffer, {}, out[i].transfer);
 
   std::array<Line, 4> lines;
   for (tcp::Segment segment; outbox.take(segment, 200);) lines[below(lines.size())].push_back(segment);

@@ -77,6 +77,25 @@ inline void exchanges_every_size(World& world) {
   }
 }
 
+/// The border between the two buffers lies before, within and behind the segments of a long message.
+inline void joins_two_buffers(World& world) {
+  const int peer = 1 - world.rank();
+  std::uint32_t tag = 0;
+  for (const std::size_t size : {0, 7, 100003, 1048583}) {
+    for (const std::size_t head : {std::size_t{0}, std::min<std::size_t>(size, 24), size / 3 * 2, size}) {
+      Outgoing out(size, ++tag);
+      const std::vector<std::byte> tail(out.buffer.begin() + static_cast<std::ptrdiff_t>(head), out.buffer.end());
+      std::ranges::fill(std::span(out.buffer).subspan(head), std::byte{0});
+      Incoming in(size);
+      world.send_with_tail(peer, tag, out.buffer, tail, out.transfer);
+      world.receive(peer, tag, in.buffer, in.transfer);
+      world.complete(in.transfer, "a receive");
+      world.complete(out.transfer, "a send");
+      expect_pattern(in.received(), size, tag, sentence("a tail behind ", head, " bytes"));
+    }
+  }
+}
+
 /// Messages with equal tags arrive in the order of the sends, whether the receives are posted before or after them.
 inline void keeps_order_of_equal_tags(World& world) {
   constexpr std::uint32_t kMessages = 120;
@@ -392,6 +411,7 @@ inline std::span<const ConformanceCase> conformance_cases() {
   using namespace conformance;
   static constexpr std::array kCases = {
       ConformanceCase{"messages of every size arrive whole, asked for or not", 2, exchanges_every_size},
+      ConformanceCase{"two buffers arrive as one message", 2, joins_two_buffers},
       ConformanceCase{"equal tags keep their order", 2, keeps_order_of_equal_tags},
       ConformanceCase{"different tags match out of order", 2, matches_tags_out_of_order},
       ConformanceCase{"a message longer than its buffer is corrupt", 2, refuses_too_long_messages},

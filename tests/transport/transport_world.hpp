@@ -82,6 +82,9 @@ class World {
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) {
     post(transfer, [&] { endpoint_->send(peer, tag, data, transfer); });
   }
+  void send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Transfer& transfer) {
+    post(transfer, [&] { endpoint_->send_with_tail(peer, tag, message, tail, transfer); });
+  }
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) {
     post(transfer, [&] { endpoint_->receive(peer, tag, buffer, transfer); });
   }

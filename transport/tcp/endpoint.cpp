@@ -170,15 +170,23 @@ void TcpEndpoint::begin_burst(Peer& peer, std::size_t bytes) noexcept {
 }
 
 void TcpEndpoint::send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) {
+  post_send(peer, tag, data, {}, transfer);
+}
+
+void TcpEndpoint::send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Transfer& transfer) {
+  post_send(peer, tag, message.first(message.size() - tail.size()), tail, transfer);
+}
+
+void TcpEndpoint::post_send(int peer, std::uint64_t tag, Bytes data, Bytes tail, Transfer& transfer) {
   Peer& to = connected_peer(peer);
   if (to.failed) {
     transfer.peer = peer;
     return settle(transfer, Status::peer, 0);
   }
-  begin_burst(to, data.size());
-  dial_for(to, data.size());
+  begin_burst(to, data.size() + tail.size());
+  dial_for(to, data.size() + tail.size());
   activate(to);
-  Send& send = to.out.post(tag, data, transfer);
+  Send& send = to.out.post(tag, data, tail, transfer);
   if (to.awaits_flush || transfer.may_wait) {
     if (!std::exchange(to.awaits_flush, true)) to_flush_.push_back(&to);
   } else {

@@ -24,6 +24,7 @@ class TcpEndpoint final : public Endpoint {
   [[nodiscard]] std::vector<std::byte> address() const override { return source_->address(); }
   void connect(int peer, Bytes address, bool same_host) override;
   void send(int peer, std::uint64_t tag, Bytes data, Transfer& transfer) override;
+  void send_with_tail(int peer, std::uint64_t tag, MutableBytes message, Bytes tail, Transfer& transfer) override;
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) override;
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
@@ -63,6 +64,7 @@ class TcpEndpoint final : public Endpoint {
   Peer& connected_peer(int rank);
   bool meet();
   void add_stream(StreamSource::Arrival arrival);
+  void post_send(int peer, std::uint64_t tag, Bytes data, Bytes tail, Transfer& transfer);
   void dial_for(Peer& peer, std::size_t bytes);
   static void begin_burst(Peer& peer, std::size_t bytes) noexcept;
   void activate(Peer& peer);

@@ -29,8 +29,9 @@ struct Send : Operation {
   std::uint64_t tag = 0;
   std::uint64_t number = 0;
   std::uint32_t after = 0;
-  const std::byte* data = nullptr;
-  std::unique_ptr<std::byte[]> copy;  ///< of the data, once abandoned
+  Bytes data;
+  Bytes tail;                         ///< follows the data in the message
+  std::unique_ptr<std::byte[]> copy;  ///< of both, once abandoned
   std::size_t size = 0;
   std::size_t begun = 0;    ///< bytes in segments that a stream has taken
   std::size_t written = 0;  ///< bytes of segments that the system has taken

@@ -6,12 +6,13 @@
 
 namespace gossamer::tcp {
 
-Send& Outbox::post(std::uint64_t tag, Bytes data, Transfer& transfer) {
+Send& Outbox::post(std::uint64_t tag, Bytes data, Bytes tail, Transfer& transfer) {
   Send& send = pool_.take();
   send.is_send = true;
   send.tag = tag;
-  send.data = data.data();
-  send.size = data.size();
+  send.data = data;
+  send.tail = tail;
+  send.size = data.size() + tail.size();
   send.previous = last_;
   (last_ != nullptr ? last_->next : first_) = &send;
   last_ = &send;
@@ -69,8 +70,9 @@ bool Outbox::abandon(Send& send) noexcept {
   }
   send.copy.reset(new (std::nothrow) std::byte[send.size]);
   if (send.copy == nullptr) return false;
-  std::copy_n(send.data, send.size, send.copy.get());
-  send.data = send.copy.get();
+  std::ranges::copy(send.tail, std::ranges::copy(send.data, send.copy.get()).out);
+  send.data = {send.copy.get(), send.size};
+  send.tail = {};
   return true;
 }
 

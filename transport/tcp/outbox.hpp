@@ -17,7 +17,7 @@ class Outbox {
  public:
   explicit Outbox(int peer) : peer_(peer) {}
 
-  Send& post(std::uint64_t tag, Bytes data, Transfer& transfer);
+  Send& post(std::uint64_t tag, Bytes data, Bytes tail, Transfer& transfer);
   /// The next segment, with at most `most` bytes of a message. False when all are taken.
   bool take(Segment& segment, std::size_t most) noexcept;
   /// The system has taken all of a segment.

@@ -38,7 +38,7 @@ void Stream::resume(const Sessions& sessions) {
 
 /// The segments that the stream has taken must go out whole, since the receiver finds each head by the head before.
 void Stream::suspend() {
-  std::array<iovec, 2 * kMostSegments> parts;
+  std::array<iovec, kMaxParts> parts;
   for (const iovec& part : std::span(parts).first(list_unwritten(parts))) {
     const auto* const first = static_cast<const std::byte*>(part.iov_base);
     backlog_.insert(backlog_.end(), first, first + part.iov_len);
@@ -131,7 +131,7 @@ bool Stream::write_backlog() {
 bool Stream::write(Outbox& outbox, const Batch& batch) {
   if (!backlog_.empty()) return write_backlog();
   take_segments(outbox, batch);
-  std::array<iovec, 2 * kMostSegments> parts;
+  std::array<iovec, kMaxParts> parts;
   const std::size_t count = list_unwritten(parts);
   if (count == 0) return false;
   // A broken connection is noticed by reading, after the last messages that have come.
@@ -150,7 +150,7 @@ void Stream::take_segments(Outbox& outbox, const Batch& batch) noexcept {
 }
 
 /// Returns the number of parts.
-std::size_t Stream::list_unwritten(std::array<iovec, 2 * kMostSegments>& parts) const noexcept {
+std::size_t Stream::list_unwritten(std::array<iovec, kMaxParts>& parts) const noexcept {
   std::size_t used = 0;
   const auto add = [&](const void* data, std::size_t size, std::size_t skipped) {
     if (size <= skipped) return;
@@ -160,8 +160,12 @@ std::size_t Stream::list_unwritten(std::array<iovec, 2 * kMostSegments>& parts) 
     const Segment& segment = segments_[i];
     const std::size_t skipped = i == 0 ? written_ : 0;
     add(&segment.head, sizeof segment.head, skipped);
-    add(segment.send->data + segment.head.offset, segment.head.length,
-        skipped - std::min(skipped, sizeof segment.head));
+    const Send& send = *segment.send;
+    const std::size_t from = segment.head.offset + skipped - std::min(skipped, sizeof segment.head);
+    const std::size_t to = segment.head.offset + segment.head.length;
+    const std::size_t split = send.data.size();
+    add(send.data.data(), std::min(to, split), from);
+    add(send.tail.data(), std::max(to, split) - split, std::max(from, split) - split);
   }
   return used;
 }

@@ -69,13 +69,14 @@ class Stream {
  private:
   static constexpr std::size_t kStaging = std::size_t{32} << 10;
   static constexpr std::size_t kMostSegments = 16;
+  static constexpr std::size_t kMaxParts = 3 * kMostSegments;  // A segment has a head, data and a tail.
 
   bool read_once(Inbox& inbox);
   void take_head(Inbox& inbox);
   bool write_backlog();
   void arrive(Inbox& inbox, std::size_t bytes) noexcept;
   void take_segments(Outbox& outbox, const Batch& batch) noexcept;
-  std::size_t list_unwritten(std::array<iovec, 2 * kMostSegments>& parts) const noexcept;
+  std::size_t list_unwritten(std::array<iovec, kMaxParts>& parts) const noexcept;
   void wrote(Outbox& outbox, std::size_t bytes) noexcept;
 
   ByteStream bytes_;

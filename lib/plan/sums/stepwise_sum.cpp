@@ -18,7 +18,9 @@ StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState&
   std::vector<AllReducePlan> needs;
   for (const ReductionPlan& plan : state_.plans) {
     Codec& of_plan = *plan.codec->stepwise();
-    const AllReduceOptions options{.gathered = plan.gathered, .message_bytes = ranks.team.config.message_bytes};
+    const AllReduceOptions options{.gathered = plan.gathered,
+                                   .message_bytes = ranks.team.config.message_bytes,
+                                   .saves_memory = ranks.team.shortcuts.are_far()};
     needs.emplace_back(ranks.dimensions_for(of_plan, shape.count()), of_plan, shape_, options);
   }
   slots_.emplace(ranks.team.engine->memory(),
@@ -48,9 +50,6 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, Su
   context.step.input_scale = mean;
   const Chunk chunk{reinterpret_cast<std::byte*>(tensor.data()), tensor.size()};
   const std::span<float> residual(state_.residual);
-  const auto complete = [&](Chunk part) {
-    add_residual(part.floats(), residual.empty() ? residual : residual.subspan(part.offset, part.count), mean);
-  };
   Entries entries;
   Operands operands;
   operands.data = chunk.data;
@@ -67,11 +66,11 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, Su
       sender->take_largest(largest_.indices(), largest_.values());
       operands.sent = largest_.indices();
     } else if (codec().surveys()) {
-      complete(chunk);
+      add_residual(tensor, residual, mean);
       codec().begin(chunk, context.step);
     } else {
       codec().begin(chunk, context.step);
-      operands.loader = complete;
+      operands.is_raw = true;
     }
   }
   if (maxima_) co_await maxima_->run(call, codec().maxima());

@@ -262,6 +262,37 @@ TEST_CASE("slots take at most a quarter of a tensor of some MiB, or 2 MiB for me
   }
 }
 
+TEST_CASE("a tensor of 256 KiB makes one message for each hop under a codec with fused kernels") {
+  const Topology topology = Topology::from_spec("ring", std::vector<Place>(2));
+  const std::unique_ptr<Team> team = bare_team(topology, 0, open_inproc(0, 1));
+  const Shape shape{DType::float32, {256, 256}};
+  for (const std::string codec : {"int8", "int4", "bf16", "fp16"}) {
+    const CodecChoice choice = make_codec(codec, shape);
+    CHECK(AllReducePlan(team->dimensions, *choice.codec->stepwise(), shape, {}).partition.slabs() == 1);
+  }
+}
+
+// All slots of such a tensor are as long as the tensor. It owns a quarter of them.
+TEST_CASE("tensors that are summed one after another share their further slots") {
+  constexpr std::size_t kTensors = 16;
+  constexpr std::size_t kValues = std::size_t{1} << 18;
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc node=off");
+    std::vector<float> values(kValues, 1.0F);
+    std::vector<TensorHandle> tensors;
+    const auto make_and_sum = [&] {
+      for (std::size_t i = 0; i < kTensors; ++i) {
+        tensors.push_back(make_tensor(comm.get(), sentence("w", i), {kValues}, "bf16"));
+        ok(goss_allreduce(tensors.back().get(), values.data(), GOSS_MEAN), "goss_allreduce");
+      }
+    };
+    if (rank != 0) return make_and_sum();
+    const std::size_t of_both_ranks = bytes_allocated_by(make_and_sum);
+    expect(of_both_ranks < kTensors * kValues * sizeof(float), "two ranks have allocated ", of_both_ranks, " bytes");
+  });
+}
+
 TEST_CASE("goss_comm_describe includes the residual in a tensor's memory") {
   ThreadGroup group(2);
   run_ranks(2, [&](int rank) {

@@ -57,14 +57,19 @@ HWY_INLINE Vector times(hn::Vec<Ints> codes, float scale) {
   return hn::Mul(hn::ConvertTo(Floats(), codes), hn::Set(Floats(), scale));
 }
 
-/// Returns words whose low bits are the codes. Adding 1.5 · 2^23 rounds to the nearest integer, ties to even. No code
-/// needs clamping, see int8_scale().
-HWY_INLINE hn::Vec<Words> round_to_scale(Vector& values, const Int8Scale& scale) {
+HWY_INLINE Vector clamped(Vector values, float limit) {
+  return hn::Min(hn::Max(values, hn::Set(Floats(), -limit)), hn::Set(Floats(), limit));
+}
+
+/// Returns the codes. Adding 1.5 · 2^23 rounds to the nearest integer, ties to even. Codes leave their range only if
+/// the program has changed the mode of rounding or of denormals.
+HWY_INLINE hn::Vec<Words> round_to_scale(Vector& values, const Int8Scale& scale, float levels) {
   const Floats d;
   const Vector shift = hn::Set(d, 0x1.8p23F);
-  const Vector shifted = hn::Add(hn::Mul(hn::Mul(values, hn::Set(d, scale.lift)), hn::Set(d, scale.inverse)), shift);
-  values = hn::Mul(hn::Sub(shifted, shift), hn::Set(d, scale.scale));
-  return hn::BitCast(Words(), shifted);
+  const Vector steps = clamped(hn::Mul(hn::Mul(values, hn::Set(d, scale.lift)), hn::Set(d, scale.inverse)), levels);
+  const auto codes = hn::Sub(hn::BitCast(Ints(), hn::Add(steps, shift)), hn::BitCast(Ints(), shift));
+  values = times(codes, scale.scale);
+  return hn::BitCast(Words(), codes);
 }
 
 struct Int8Format {
@@ -75,8 +80,8 @@ struct Int8Format {
     high = times(load_signed(codes + i + kApart), scale);
   }
   static HWY_INLINE void encode(Vector& low, Vector& high, const Int8Scale& scale, std::byte* codes, std::size_t i) {
-    store_low_bytes(round_to_scale(low, scale), codes + i);
-    store_low_bytes(round_to_scale(high, scale), codes + i + kApart);
+    store_low_bytes(round_to_scale(low, scale, kLevels), codes + i);
+    store_low_bytes(round_to_scale(high, scale, kLevels), codes + i + kApart);
   }
 };
 
@@ -89,8 +94,8 @@ struct Int4Format {
     high = times(hn::ShiftRight<4>(both), scale);
   }
   static HWY_INLINE void encode(Vector& low, Vector& high, const Int8Scale& scale, std::byte* codes, std::size_t i) {
-    const auto low_bits = hn::And(round_to_scale(low, scale), hn::Set(Words(), 15));
-    store_low_bytes(hn::Or(low_bits, hn::ShiftLeft<4>(round_to_scale(high, scale))), codes + int4_byte(i));
+    const auto low_bits = hn::And(round_to_scale(low, scale, kLevels), hn::Set(Words(), 15));
+    store_low_bytes(hn::Or(low_bits, hn::ShiftLeft<4>(round_to_scale(high, scale, kLevels))), codes + int4_byte(i));
   }
 };
 
@@ -109,8 +114,7 @@ struct HalfFormat {
   }
   static HWY_INLINE Vector round(Vector values, std::byte* codes) {
     const Floats d;
-    const Vector limit = hn::Set(d, kType == DType::float16 ? kFloat16Max : kBFloat16Max);
-    const auto bits = Rounding::narrow_finite(d, hn::Min(hn::Max(values, hn::Neg(limit)), limit));
+    const auto bits = Rounding::narrow_finite(d, clamped(values, kType == DType::float16 ? kFloat16Max : kBFloat16Max));
     hn::StoreU(bits, Halves(), reinterpret_cast<std::uint16_t*>(codes));
     return Rounding::widen(d, bits);
   }

@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include <cfenv>
 #include <limits>
 
 #include "compress/kernels/int4_kernels.hpp"
@@ -137,6 +138,23 @@ TEST_CASE("a fused sweep has the bits of the scalar kernels, with every instruct
     }
     INFO("format " << static_cast<int>(format) << ", in pieces for threads");
     expect_bits_of_steps({format, 192, 33013, 1});
+  }
+}
+
+TEST_CASE("the owner of a chunk stores the bits that the other ranks decode, however the program rounds") {
+  for (const CodeFormat format : kFormats) {
+    for (const int mode : {FE_UPWARD, FE_DOWNWARD, FE_TOWARDZERO}) {
+      on_every_target([&] {
+        Operands owner(format, 64, 4099, 1);
+        Operands other = owner;
+        std::fesetround(mode);
+        const bool has_finished = owner.sweep({Sweep::finish, true, true, true});
+        other.in = owner.out;
+        const bool has_placed = other.sweep({Sweep::place, false, true, true});
+        std::fesetround(FE_TONEAREST);
+        CHECK((has_finished && has_placed && same_bits(owner.values, other.values)));
+      });
+    }
   }
 }
 

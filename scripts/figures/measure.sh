@@ -3,12 +3,12 @@
 # Measures the release build, and writes the tables into docs/measurements.md. Needs root, and an idle machine.
 # Without a PART it measures these, in about twenty minutes:
 #   machine      the processor and the versions
-#   rates        codecs on links of several rates, beside the predictions of `gossamer simulate` and `gossamer advise`
+#   rates        codecs on links of several rates, beside the fastest tuned MPI, `gossamer simulate` and `gossamer advise`
 #   local        two ranks of one host, beside Open MPI, UCC, MVAPICH, Intel MPI and oneCCL
 #   loopback     the same over TCP
 #   backend      the backend of torch.distributed on one host, beside Gloo
 #   alloc        two ranks of one host with data from goss_alloc
-#   hosts        ResNet-50's gradients on four hosts, beside Open MPI
+#   hosts        ResNet-50's gradients on four hosts, beside the fastest tuned MPI
 #   calls        reduce-scatter, all-gather, gossip and encryption
 #   priorities   training steps whose first layers go first, with their picture
 #   small        small calls between hosts, beside Open MPI
@@ -74,11 +74,13 @@ machine_table() {
   echo "| rivals | Open MPI $(mpirun.openmpi --version | sed -n '1s/.* //p'), PyTorch ${torch#*==} |"
 }
 
+# intel_mpi: prints its folder, or nothing on a processor for which there is none.
+intel_mpi() { [ "$(uname -m)" != x86_64 ] || with_packages oneccl oneccl-devel impi-rt impi-devel; }
+
 # rivals_table local|loopback
 rivals_table() {
-  local open_mpi mvapich intel=
-  open_mpi=$(with_conda openmpi=5 ucc) && mvapich=$(with_conda mvapich) || return
-  [ "$(uname -m)" != x86_64 ] || intel=$(with_packages oneccl oneccl-devel impi-rt impi-devel) || return
+  local open_mpi mvapich intel
+  open_mpi=$(with_conda openmpi=5 ucc) && mvapich=$(with_conda mvapich) && intel=$(intel_mpi) || return
   /usr/bin/python3 -B "$figures/rivals.py" "$1" "$open_mpi" "$mvapich" "$intel"
 }
 
@@ -90,11 +92,16 @@ torch_python() {
 }
 
 configure release
-quietly build-release.log Building cmake --build --preset release --target gossamer gossamer_command gossamer-perf-openmpi
+quietly build-release.log Building cmake --build --preset release --target gossamer gossamer_command \
+  gossamer-perf-{openmpi,mpich}
 for part in "$@"; do
   case $part in
     machine) write machine machine_table ;;
     local|loopback) write "$part" rivals_table "$part" ;;
+    rates|hosts)
+      intel=$(intel_mpi)
+      write "$part" env INTEL_MPI="$intel" /usr/bin/python3 -B "$figures/timing_tables.py" "$part"
+      ;;
     backend|ddp|unequal|race|scattered) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
     churn) build release members_worker; write churn /usr/bin/python3 -B "$figures/timing_tables.py" churn ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;

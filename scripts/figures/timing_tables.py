@@ -93,22 +93,43 @@ def transport_speed() -> float:
     return result["wire_bytes"] / (result["median_seconds"] - result["reduce_seconds"]) / 1e9
 
 
+def tuned_mpis(hosts: int) -> Iterator[tuple[str, Launcher]]:
+    """Open MPI with each of its algorithms for long arrays, and Intel MPI if INTEL_MPI names its folder."""
+    tuned = "OMPI_MCA_coll_tuned_use_dynamic_rules=1", "OMPI_MCA_coll_tuned_allreduce_algorithm_segmentsize=262144"
+    for number, name in (4, "ring"), (5, "segmented ring"), (6, "Rabenseifner"):
+        algorithm = f"OMPI_MCA_coll_tuned_allreduce_algorithm={number}"
+        yield f"Open MPI, {name}", ("env", *tuned, algorithm, *NETLAB, "openmpi", hosts, "--")
+    if intel := os.environ.get("INTEL_MPI"):  # It has MPICH's binary interface.
+        library = f"LD_LIBRARY_PATH={intel}/lib", f"LD_PRELOAD={intel}/lib/libmpi.so.12", f"I_MPI_ROOT={intel}"
+        tcp = f"FI_PROVIDER_PATH={intel}/lib", "FI_PROVIDER=tcp", "FI_TCP_IFACE=eth0", "I_MPI_FABRICS=ofi"
+        yield "Intel MPI", (*NETLAB, "mpirun", hosts, "--", "env", *library, *tcp, "I_MPI_COLL_INTRANODE=pt2pt")
+
+
+def fastest_mpi(hosts: int, size: int) -> tuple[float, str]:
+    """The seconds and the name of the MPI that sums one array of so many bytes soonest."""
+    options = f"-b {size} -e {size} -n 5 -w 1 --transport tcp --against mpi"
+    return min((perf(options, launcher)["rival_median_seconds"], name) for name, launcher in tuned_mpis(hosts))
+
+
 def rates() -> Rows:
     transport = f"--transport-speed {transport_speed():.2f}"
-    yield ["links", f"ms, with `{transport}`", *(f"`{codec}`" for codec in MILD_CODECS), "speed-up by `int8`"]
-    for gigabits in 2, 5, 10:
+    codecs = *MILD_CODECS, "int4"
+    yield ["links", f"ms, with `{transport}`", "the fastest MPI", *(f"`{each}`" for each in codecs), "speed-up by `int8`"]
+    for gigabits in 2, 5, 10, 25:
         with emulated(2, f"{gigabits}gbit") as (plain, _):
-            results = in_turn([f"{RESNET} -n 5 -w 1 -c {codec}" for codec in MILD_CODECS], plain)
+            results = in_turn([f"{RESNET} -n 5 -w 1 -c {codec}" for codec in codecs], plain)
+            rival, rivals_name = fastest_mpi(2, results[0]["bytes"])
         link = f"{gigabits * TCP_SHARE:.3f}gbit --latency 50 --ranks 2 {transport}"
         simulate = f"simulate --bandwidth {link} -b {results[0]['bytes']} --values never --codec-speed measured -c "
         predictions = {
             "`simulate`": [gossamer(simulate + " ".join(MILD_CODECS))["results"] for _ in range(3)],
             "`advise`": [gossamer(f"advise --model resnet50 --link {link}")["codecs"] for _ in range(3)],
         }
-        yield [f"{gigabits} Gbit/s", "measured", *with_speedup([each["median_seconds"] for each in results])]
+        *mild, int4 = (each["median_seconds"] for each in results)
+        yield [f"{gigabits} Gbit/s", "measured", f"{ms(rival)} ({rivals_name})", *with_speedup(mild, ms(int4))]
         for name, runs in predictions.items():
             medians = [statistics.median(run[i]["seconds"] for run in runs) for i in range(len(MILD_CODECS))]
-            yield ["", name, *with_speedup(medians)]
+            yield ["", name, "", *with_speedup(medians, "")]
 
 
 def alloc() -> Rows:
@@ -118,19 +139,19 @@ def alloc() -> Rows:
         yield [f"{size[:-1]} {size[-1]}iB", *(f"{1e6 * each['median_seconds']:.0f}" for each in results)]
 
 
-def with_speedup(seconds: list[float]) -> list[str]:
-    return [*map(ms, seconds), f"{seconds[0] / seconds[-1]:.1f}"]
+def with_speedup(seconds: list[float], *further_cells: str) -> list[str]:
+    return [*map(ms, seconds), *further_cells, f"{seconds[0] / seconds[-1]:.1f}"]
 
 
 def hosts() -> Rows:
     yield ["all-reduce", "ms", "floor, ms", "MB that a rank sends"]
     with emulated(4, "1gbit") as (_, mpi):
         for codec in *MILD_CODECS, *STRONG_CODECS:
-            has_rival = codec == "identity"
-            result = perf(f"{RESNET} -n 5 -w 1 -c {codec}" + " --against mpi" * has_rival, mpi)
+            result = perf(f"{RESNET} -n 5 -w 1 -c {codec}", mpi)
             floor = ms(link_seconds(result, 1))
-            if has_rival:
-                yield ["Open MPI", ms(result["rival_median_seconds"]), floor, ""]
+            if codec == "identity":
+                rival, rivals_name = fastest_mpi(4, result["bytes"])
+                yield [rivals_name, ms(rival), floor, ""]
             yield [f"`{codec}`", ms(result["median_seconds"]), floor, f"{result['wire_bytes'] / 1e6:.1f}"]
 
 

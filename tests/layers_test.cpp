@@ -76,7 +76,7 @@ const std::vector<Rule>& rules() {
       {"compress/staging.hpp", {"base/", "compress/kernels/"}},
       {"compress/",
        {"base/", "compress/codec.hpp", "compress/common_codec.hpp", "compress/dense_codec.hpp",
-        "compress/linear_codec.hpp", "compress/local_sums.hpp"}},
+        "compress/kernels/hop_kernels.hpp", "compress/linear_codec.hpp", "compress/local_sums.hpp"}},
       {"transport/inproc/", {"base/", "transport/transport.hpp", "transport/match_table.hpp", "transport/inproc/"}},
       {"transport/mpi/",
        {"base/", "gossamer/gossamer.h", "transport/transport.hpp", "transport/carrier.hpp", "transport/match_table.hpp",

@@ -76,7 +76,8 @@ Pipeline* AllReduce::next(std::size_t busy, Call& call, const Operands& operands
   if (busy == limits::kFarPipelines || plan_.on_device || !engine_.schedule().is_far()) return nullptr;
   if (busy < pipelines_.size()) return pipelines_[busy].get();
   try {
-    auto slots = std::make_unique<Slots>(engine_.memory(), plan_.slot_bytes / plan_.partition.pipelines);
+    const std::size_t bytes = plan_.slot_bytes / plan_.partition.pipelines + plan_.pooled_bytes;
+    auto slots = std::make_unique<Slots>(engine_.memory(), bytes);
     std::unique_ptr<Reducer> reducer = reducer_in(*slots);
     pipelines_.push_back(std::make_unique<Pipeline>(engine_, plan_, std::move(reducer), *slots, std::move(slots)));
   } catch (const std::bad_alloc&) {

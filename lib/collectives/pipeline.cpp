@@ -30,7 +30,7 @@ Pipeline::Pipeline(Engine& engine, const AllReducePlan& plan, std::unique_ptr<Re
       sends_{Flight(engine, plan.in_place), Flight(engine, plan.in_place)},
       incoming_(plan.receive_buffers) {
   incoming_.front() = slots.take(plan.message_bytes);
-  if (plan.pooled_bytes == 0) take_further_slots(slots);
+  if (!borrows()) take_further_slots(slots);
   if (plan.framed) order_.reserve(plan.reducer.ranks);
 }
 
@@ -59,14 +59,14 @@ void Pipeline::take_further_slots(Slots& slots) {
 }
 
 void Pipeline::borrow_slots() {
-  if (plan_.pooled_bytes == 0 || !borrowed_.bytes().empty()) return;
+  if (!borrows() || !borrowed_.bytes().empty()) return;
   borrowed_ = call_->engine.slot_pool().take(plan_.pooled_bytes);
   Slots slots(borrowed_.bytes());
   take_further_slots(slots);
 }
 
 void Pipeline::return_slots() {
-  if (plan_.pooled_bytes > 0) call_->engine.slot_pool().give_back(std::exchange(borrowed_, {}));
+  if (borrows()) call_->engine.slot_pool().give_back(std::exchange(borrowed_, {}));
 }
 
 // ---- Codec work on the chunks of a segment -------------------------------------------------------------------------

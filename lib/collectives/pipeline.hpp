@@ -76,6 +76,8 @@ class Pipeline {
   void append_finished(std::size_t at, Bytes frame);
 
   // Memory.
+  /// An extra pipeline owns all its slots, so that their memory is freed with it.
+  [[nodiscard]] bool borrows() const noexcept { return plan_.pooled_bytes > 0 && !is_extra(); }
   /// All slots but the first receive buffer.
   void take_further_slots(Slots& slots);
   /// Before a slab's first send and second receive. Does nothing if the slab has borrowed its slots already.

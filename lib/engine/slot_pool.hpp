@@ -11,8 +11,8 @@
 namespace gossamer {
 
 /// Memory for messages that all tensors of an engine share. It grows to what the slabs that are under way at the same
-/// time need, which the Schedule limits. The block that came back last goes out first, since the cache still has it.
-/// For the driving thread.
+/// time need, and never shrinks. The Schedule keeps those slabs few, unless a peer stalls. The block that came back
+/// last goes out first, since the cache still has it. For the driving thread.
 class SlotPool {
  public:
   explicit SlotPool(MessageMemory& memory) noexcept : memory_(memory) {}

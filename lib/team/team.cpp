@@ -7,6 +7,8 @@
 #include "lib/gossip/survivors.hpp"
 #include "lib/team/proxies.hpp"
 
+#include "transport/carrier.hpp"
+
 namespace gossamer {
 namespace {
 
@@ -130,6 +132,12 @@ void Team::log_survived_failures() const {
   if (const std::vector<int> ranks = ranks_cut_off(); !ranks.empty()) {
     log.warn("deaths have cut this rank off from others, with which it no longer mixes:", list_of(ranks));
   }
+}
+
+bool Team::has_tcp_between_hosts() const {
+  if (carrier) return carrier->simulated_host().has_value();
+  const std::string transport = Spec::parse(config.transport).name;
+  return !has_rdma && (transport == "auto" || transport == "tcp");
 }
 
 bool Team::is_on_this_host(int other) const noexcept {

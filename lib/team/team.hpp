@@ -61,6 +61,8 @@ class Team {
   [[nodiscard]] bool sums_by_nccl() const noexcept {
     return !dimensions.empty() && dimensions.front().summed_by == SummedBy::nccl;
   }
+  /// Whether this rank reaches other hosts by TCP, unless UCX's own variables say otherwise. Simulated hosts count.
+  [[nodiscard]] bool has_tcp_between_hosts() const;
   [[nodiscard]] bool is_on_this_host(int other) const noexcept;
   /// All ranks to which this rank sends messages, in ascending order.
   [[nodiscard]] std::vector<int> neighbours() const;

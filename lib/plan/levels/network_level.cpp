@@ -29,8 +29,7 @@ std::size_t most_piggyback_bytes(const NetworkLevel::Setup& setup) {
   const bool is_shared =
       (transport == "auto" || transport == "ucx") && std::ranges::all_of(team.places, is_on_first_host);
   if (is_shared) return limits::kMostPiggybackBytesOnOneHost;
-  const bool copies_tails = team.has_rdma || transport == "ucx" || transport == "mpi";
-  return team.size == 2 && !copies_tails ? limits::kMaxSwappedBytes : limits::kMostNearBytes;
+  return team.size == 2 && team.has_tcp_between_hosts() ? limits::kMaxSwappedBytes : limits::kMostNearBytes;
 }
 
 /// Returns null if the headers travel alone. Any call without a tensor may meet a call whose sum rides.

@@ -78,8 +78,8 @@ TEST_CASE("between far hosts the slabs of a tensor go together, and messages to 
     for (const std::string topology : {"ring", "complete"}) {
       CAPTURE(topology);
       const std::size_t alone = topology == "ring" ? 6 : 2;
-      CHECK(Calls(topology, 4, 1 << 19, codec).latencies() > alone);
-      CHECK(Calls(topology, 4, 1 << 19, codec, std::chrono::milliseconds(100)).latencies() == alone);
+      CHECK(Calls(topology, 4, 1 << 21, codec).latencies() > alone);
+      CHECK(Calls(topology, 4, 1 << 21, codec, std::chrono::milliseconds(100)).latencies() == alone);
     }
   }
 }

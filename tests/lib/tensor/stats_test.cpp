@@ -77,6 +77,27 @@ TEST_CASE("identity sends 2(n-1)/n of the tensor and n-1 records, to the byte, o
   }
 }
 
+TEST_CASE("over TCP two ranks swap up to 256 KiB in the message of their record, and a mismatch changes nothing") {
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=tcp node=off");
+    for (const std::size_t count : {20011UL, 65536UL}) {
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "identity");
+      std::vector<float> data = normal_values(kSeed, rank, 0, count);
+      std::vector<float> sums = normal_values(kSeed, 1 - rank, 0, count);
+      std::ranges::transform(data, sums, sums.begin(), std::plus<>());
+      ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "goss_allreduce");
+      expect(same_bits(data, sums), "a wrong sum of ", count, " values");
+      // Only the message of a record that carries a sum has the record's length before it.
+      const std::size_t wanted = sizeof(std::uint64_t) + kRecordBytes + count * sizeof(float);
+      expect(stats_of(tensor.get()).bytes_sent == wanted, "sent ", stats_of(tensor.get()).bytes_sent, " bytes");
+      if (count < 65536) continue;
+      fails(goss_allreduce(tensor.get(), data.data(), rank == 0 ? GOSS_SUM : GOSS_MEAN), GOSS_ERR_MISMATCH, {}, "ops");
+      expect(same_bits(data, sums), "a refused call has changed the data");
+    }
+  });
+}
+
 TEST_CASE("small tensors go with the n-1 records by which ranks compare their calls, and with nothing else") {
   for (int ranks = 1; ranks <= 8; ++ranks) {
     for (const std::string& topology : topologies_of(ranks)) {

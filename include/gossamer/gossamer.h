@@ -563,9 +563,9 @@ GOSS_API size_t goss_pool_count(goss_pool* pool);
 GOSS_API goss_status goss_pool_draw(goss_pool* pool, void* rows, size_t count);
 
 /* Writes this rank's state into `buffer`, and its size to *bytes. The state has the kept rows, and the rows that wait
- * for a deal. To learn only the size, pass NULL as `buffer`. All ranks must save after the same deal. Local, but a rank
- * with the capacity 0 first waits for its deals. In a stream each rank saves when it likes, and without waiting: the
- * state then has only the kept rows.
+ * for a deal. To learn only the size, pass NULL as `buffer`. All ranks must save after the same deal. Local, and waits
+ * for no other rank: the rows that a rank with the capacity 0 has dealt belong to the states of their receivers. In a
+ * stream each rank saves when it likes, and the state then has only the kept rows.
  *
  * Errors: ARGUMENT (`capacity` is too small, or a request has not ended). */
 GOSS_API goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capacity, size_t* bytes);

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum { LONGEST_PATH = 4096 };
+enum { LONGEST_PATH = 4096, TAG_OF_SAVED = 1 };
 
 typedef struct Latest {
   int step, ranks;
@@ -30,9 +30,9 @@ static int world_size(void) {
   return ranks;
 }
 
-static const char* path_of(const char* folder, int step) {
+static const char* path_of(const char* folder, int step, int rank) {
   static char path[LONGEST_PATH];
-  snprintf(path, sizeof path, "%s/%d.%d", folder, step, world_rank());
+  snprintf(path, sizeof path, "%s/%d.%d", folder, step, rank);
   return path;
 }
 
@@ -70,7 +70,7 @@ int checkpoint_latest(const char* folder) {
 }
 
 FILE* checkpoint_open(const char* folder, int step, const char* mode) {
-  return open_or_stop(path_of(folder, step), mode);
+  return open_or_stop(path_of(folder, step, world_rank()), mode);
 }
 
 void checkpoint_write(FILE* file, const void* data, size_t bytes) {
@@ -105,10 +105,16 @@ void checkpoint_publish(const char* folder, const char* name, const void* data, 
 
 void checkpoint_commit(FILE* file, const char* folder, int step) {
   if (fclose(file) != 0) stop("cannot write the checkpoint", strerror(errno));
-  const int before = checkpoint_latest(folder);
-  MPI_Barrier(MPI_COMM_WORLD); /* All files are whole. */
-  const Latest latest = {step, world_size()};
-  if (world_rank() == 0) checkpoint_publish(folder, "latest", &latest, sizeof latest);
-  MPI_Barrier(MPI_COMM_WORLD); /* No job will ask for the checkpoint before. */
-  if (before > 0) remove(path_of(folder, before));
+  if (world_rank() != 0) {
+    MPI_Request saved;
+    MPI_Isend(NULL, 0, MPI_BYTE, 0, TAG_OF_SAVED, MPI_COMM_WORLD, &saved);
+    MPI_Request_free(&saved);
+    return;
+  }
+  const Latest before = read_latest(folder), latest = {step, world_size()};
+  for (int rank = 1; rank < latest.ranks; ++rank) {
+    MPI_Recv(NULL, 0, MPI_BYTE, rank, TAG_OF_SAVED, MPI_COMM_WORLD, MPI_STATUS_IGNORE);
+  }
+  checkpoint_publish(folder, "latest", &latest, sizeof latest);
+  for (int rank = 0; before.step > 0 && rank < latest.ranks; ++rank) remove(path_of(folder, before.step, rank));
 }

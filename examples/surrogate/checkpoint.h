@@ -14,7 +14,8 @@ void checkpoint_read(FILE* file, void* data, size_t bytes);
 /* Reading returns the state's size, or 0 at the file's end. */
 void checkpoint_write_state(FILE* file, const void* state, size_t bytes);
 size_t checkpoint_read_state(FILE* file, void* state, size_t capacity);
-/* Closes the file, makes `step` the latest, and removes the checkpoint before. Collective over MPI_COMM_WORLD. */
+/* Closes the file. All ranks call this, and only rank 0 waits for the others. That rank then makes `step` the latest,
+ * and removes the checkpoint before. */
 void checkpoint_commit(FILE* file, const char* folder, int step);
 /* Replaces the file `name` of the folder as a whole: a reader finds the old bytes or the new ones. */
 void checkpoint_publish(const char* folder, const char* name, const void* data, size_t bytes);

@@ -105,13 +105,28 @@ static void load(int step) {
   fclose(file);
 }
 
-/* Samples are predicted before they are learnt, so this is an error on new data. */
-static void report_error(int step) {
+/* Of all predictions since the last call. Samples are predicted before they are learnt, so these are new data. */
+static double error_percent(goss_comm* ranks) {
   double sums[] = {network.missed, network.changed};
-  check(goss_comm_allreduce(all, sums, sums, 2, GOSS_FLOAT64, GOSS_SUM, "identity"));
-  if (goss_comm_rank(all) == 0) printf("step %d: error %.1f %%\n", step, 100 * sqrt(sums[0] / sums[1]));
-  fflush(stdout);
+  check(goss_comm_allreduce(ranks, sums, sums, 2, GOSS_FLOAT64, GOSS_SUM, "identity"));
   network.missed = network.changed = 0;
+  return 100 * sqrt(sums[0] / sums[1]);
+}
+
+static void report_error(int step) {
+  const double error = error_percent(trainers);
+  if (goss_comm_rank(all) == 0) printf("step %d: error %.1f %%\n", step, error);
+  fflush(stdout);
+}
+
+/* The job ends when the solver has the last model. The solver tries that model on its last step. */
+static void report_solver(void) {
+  Sample samples[CELLS];
+  share_model(1);
+  network.missed = network.changed = 0;
+  if (!trainers) network_predict(&network, &rod, samples);
+  const double error = error_percent(all);
+  if (goss_comm_rank(all) == 0) printf("solver: error %.1f %%\n", error);
 }
 
 static void simulate(int first_step, int last_step) {
@@ -129,8 +144,7 @@ static void simulate(int first_step, int last_step) {
     share_model(0);
     rod_advance(&rod, step, part);
     if (step % CHECKPOINT_EVERY == 0 || step == last_step) {
-      share_model(1);
-      report_error(step);
+      if (trainers) report_error(step);
       save(step);
     }
   }
@@ -153,6 +167,7 @@ int main(int argc, char** argv) {
 
   const double start = MPI_Wtime();
   simulate(done + 1, steps);
+  if (goss_comm_size(all) > 1) report_solver();
   if (goss_comm_rank(all) == 0) {
     goss_stats stats = {.struct_size = sizeof stats};
     check(goss_comm_stats(trainers, &stats));

@@ -1,5 +1,5 @@
 /* Is linked around two functions of the first tutorial's program. The trainers begin only when the solver has made all
- * steps before the first checkpoint. So a solver that waits for them hangs. */
+ * 250 steps, with two checkpoints among them. So a solver that waits for them hangs. */
 #include "examples/surrogate/network.h"
 
 void real_gradient(Network* network, const Sample batch[CELLS]) __asm__("__real_network_gradient");
@@ -20,5 +20,5 @@ void noted_advance(Rod* rod, int step, MPI_Comm ring) {
   int rank;
   MPI_Comm_rank(MPI_COMM_WORLD, &rank);
   real_advance(rod, step, ring);
-  if (rank % 2 == 1 && step == 100) MPI_Send(NULL, 0, MPI_BYTE, rank - 1, 0, MPI_COMM_WORLD);
+  if (rank % 2 == 1 && step == 250) MPI_Send(NULL, 0, MPI_BYTE, rank - 1, 0, MPI_COMM_WORLD);
 }

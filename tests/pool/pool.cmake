@@ -40,7 +40,7 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   target_sources(${target} PRIVATE ${example}/main.c ${example}/checkpoint.c ${example}/network.c ${example}/rod.c)
   target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${target} PRIVATE m -Wl,--wrap=network_gradient,--wrap=rod_advance)
-  add_test(NAME pool.late_trainers.${flavour} COMMAND sh -c "rm -rf $0 && exec \"$@\" $0 100" late_trainers.${flavour}
+  add_test(NAME pool.late_trainers.${flavour} COMMAND sh -c "rm -rf $0 && exec \"$@\" $0 250" late_trainers.${flavour}
     ${MPIRUN_${flavour}} -n 4 $<TARGET_FILE:${target}>)
   set_tests_properties(pool.late_trainers.${flavour} PROPERTIES LABELS "mpi;${flavour}" TIMEOUT 120 PROCESSORS 2
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};OMPI_MCA_rmaps_base_oversubscribe=1")

@@ -15,13 +15,14 @@ fail() {
 
 "$mpirun" -n 3 "$program" whole 250 >whole.log
 awk '$2 == "250:" && $4 < 15 { learnt = 1 } END { exit !learnt }' whole.log || fail "the error is not below 15 %"
+awk '$1 == "solver:" && $3 < 15 { has_it = 1 } END { exit !has_it }' whole.log || fail "the solver lacks the model"
 
 "$mpirun" -n 3 "$program" resumed 130 >first.log
 echo "half a checkpoint" >resumed/200.0  # A job that is killed while it saves leaves such a file.
 "$mpirun" -n 3 "$program" resumed 250 >second.log
 grep -qx "resumed after step 130" second.log || fail "the second job has not resumed"
 cmp whole/weights resumed/weights || fail "the resumed training has other weights"
-[ "$(echo resumed/*.0)" = resumed/250.0 ] || fail "older checkpoints are left: $(echo resumed/*)"
+[ "$(echo resumed/*.?)" = "resumed/250.0 resumed/250.1 resumed/250.2" ] || fail "older checkpoints are left: $(echo resumed/*)"
 
 if "$mpirun" -n 1 "$program" resumed 300 >fewer.log 2>&1; then fail "one rank has taken the checkpoint of three"; fi
 grep -q "the checkpoint is of 3 ranks" fewer.log || fail "the refusal does not name the number of ranks"

@@ -20,6 +20,7 @@
 #include "tools/perf/device_array.hpp"
 #include "tools/perf/ranks.hpp"
 #include "tools/perf/session.hpp"
+#include "topology/numa.hpp"
 #include "topology/topology.hpp"
 #include "transport/rdma.hpp"
 #include "transport/transport.hpp"
@@ -223,6 +224,8 @@ void print_machine() {
     std::printf("  %s\n", std::string(entry.name).c_str());
     print_indented(devices_of(entry), "    ");
   }
+  std::printf("  NUMA\n");
+  print_indented(NumaNodes::find().describe(), "    ");
   std::printf("  RDMA\n");
   print_indented(describe_rdma(), "    ");
   std::printf("  GPUs\n");
@@ -297,6 +300,7 @@ void print_json() {
   write_rules(out);
   out.open_object("in_use");
   for (const TransportEntry& entry : transports()) out.text(entry.name, devices_of(entry));
+  out.text("numa", NumaNodes::find().describe());
   out.text("rdma", describe_rdma());
   out.text("gpus", DeviceArray::describe_devices());
   out.text("gpu_kernels", kernels_for_devices());

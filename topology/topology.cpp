@@ -79,6 +79,8 @@ Topology Topology::from_spec(std::string_view text, std::span<const Place> place
   Topology topology;
   topology.spec_ = text;
   topology.place_ranks(order);
+  topology.is_reordered_by_numa_ =
+      !std::ranges::is_sorted(order, {}, [&](int rank) { return std::pair(assumed.first_of_host(rank), rank); });
   if (const auto* make = std::get_if<TopologyEntry::MakeProduct>(&entry.make)) {
     topology.set_product((*make)(options, layout), choice.weights);
     // Measured links play no part in the default, so that a run repeats.
@@ -164,6 +166,7 @@ void Topology::set_graph(GossipGraph graph, std::span<const Place> places, const
   const std::optional<int> kept = graph.is_repeatable ? choice.rank : std::nullopt;
   if (kept) origin_ = Origin{*kept, {places.begin(), places.end()}, std::string(choice.weights), choice.seed};
   std::vector<int> rank_of = order_;
+  follows_order_ = !graph.on_ranks;
   if (graph.on_ranks) std::sort(rank_of.begin(), rank_of.end());
   MixingMatrices matrices = mixing_matrices(std::move(graph), rank_of, choice.weights, spec_, kept);
   rounds_ = std::move(matrices.rounds);

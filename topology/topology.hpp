@@ -162,6 +162,10 @@ class Topology {
   /// A hash by which ranks find out whether all have the same topology: of the gossip graph, or of dimensions and order
   /// where these were chosen by links; 0 for products that follow from the spec and the places alone.
   [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
+  /// Whether a rank's neighbours depend on order(). They do not in a graph that names the ranks themselves.
+  [[nodiscard]] bool follows_order() const noexcept { return follows_order_; }
+  /// Whether order() would be another without the NUMA nodes, as it was in versions that did not know them.
+  [[nodiscard]] bool is_reordered_by_numa() const noexcept { return is_reordered_by_numa_; }
 
  private:
   /// The rank whose row is the only one kept, and what whole() makes the graph from.
@@ -194,6 +198,8 @@ class Topology {
   std::optional<Origin> origin_;                    // nothing: rounds_ has the rows of all ranks
   MatrixFacts facts_;
   std::uint64_t fingerprint_ = 0;
+  bool follows_order_ = true;
+  bool is_reordered_by_numa_ = false;
 };
 
 /// Returns whether, over enough rounds, the values of every rank reach every other rank.
@@ -224,8 +230,8 @@ std::span<const TopologyEntry> topologies() noexcept;
 const TopologyEntry& find_topology(std::string_view name);
 
 /// Where the calling thread runs. `host` is a hash of boot id, network namespace and host name: equal on two ranks when
-/// they run on one machine in one network namespace. `numa` is the NUMA node (operating system's number) of the core
-/// the thread last ran on, by hwloc, and `cache` belongs to that core, so bind ranks before calling; 0 when unknown.
+/// they run on one machine in one network namespace. `numa` is NumaNodes::own(). `cache` belongs to the core on which
+/// the thread runs, so bind ranks before calling; 0 when unknown.
 /// Takes some milliseconds (3 on two cores, more on larger machines), any thread, never throws for lack of information.
 Place this_place();
 

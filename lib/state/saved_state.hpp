@@ -47,7 +47,8 @@ class SavedState {
     std::uint64_t residual_count = 0;  ///< floats
     std::uint64_t codec_count = 0;     ///< floats
     std::uint64_t gossip_count = 0;    ///< floats
-    std::uint64_t gossip = 0;          ///< see Gossip::state_fingerprint()
+    std::uint32_t gossip = 0;          ///< see Gossip::state_fingerprint()
+    std::uint32_t positions = 0;       ///< see Gossip::positions(); 0 in the states of earlier versions
   };
   static_assert(sizeof(Header) == 104, "states are saved without padding");
 

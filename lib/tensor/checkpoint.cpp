@@ -92,6 +92,22 @@ std::span<float> take_added_span(GossipState& state, const Mixer* mixer, const G
   return added;
 }
 
+/// All ranks get the same answer. A state of an earlier version does not say where the ranks were. But that version has
+/// not ordered them by NUMA nodes.
+bool have_ranks_moved(const SavedState& saved, const Gossip& gossip, const Team& team) noexcept {
+  const std::uint32_t then = saved.header().positions;
+  return then == 0 ? team.topology->is_reordered_by_numa() : then != gossip.positions();
+}
+
+/// Where hosts mix, the fingerprint of a state has always had the neighbours.
+void warn_of_unknown_neighbours(const SavedState& saved, const Gossip& gossip, const Plan& plan) {
+  if (saved.header().positions != 0 || !gossip.depends_on_positions() || plan.host_mixing() != nullptr) return;
+  plan.team().warn_once(sentence("the loaded state of mixing=", plan.team().gossip.mixing,
+                                 " is of an earlier version, ",
+                                 "and does not name its neighbours. If other ranks share a host now than then, the ",
+                                 "models may never meet: load the model without that state"));
+}
+
 Tensor& after_exchange(Tensor& tensor) {
   if (!tensor.team().config.shrinks) tensor.wait_for_exchange();
   return tensor;
@@ -157,7 +173,8 @@ SavedState::Header Checkpoint::header() const {
       .residual_count = residual_floats(),
       .codec_count = floats_in(codec_memory()),
       .gossip_count = gossip_floats(gossip_state(), GossipParts::all),
-      .gossip = gossip != nullptr ? gossip->state_fingerprint() : 0};
+      .gossip = gossip != nullptr ? gossip->state_fingerprint() : 0,
+      .positions = gossip != nullptr ? gossip->positions() : 0};
 }
 
 SavedState::Origin Checkpoint::origin() const {
@@ -374,12 +391,19 @@ Checkpoint::GossipFit Checkpoint::fit_of_gossip(const SavedState& saved, const O
   const GossipReader reader = gossip_reader(saved, from, mixed_);
   take_added_span(state, gossip.mixer(), reader);
   const bool is_of_other_rank = from.ranks != 0 && from.rank != team_.rank && gossip.has_own_state();
+  const bool have_moved = have_ranks_moved(saved, gossip, team_);
   if (saved.header().gossip == gossip.state_fingerprint() && reader.has_exactly(state, GossipParts::all)) {
-    if (!is_of_other_rank) return GossipFit::own;
-    if (state.own.has_only_residuals()) return GossipFit::other_rank;
-    refuse_gossip(from, true);
+    if (is_of_other_rank && state.own.has_only_residuals()) return GossipFit::other_rank;
+    if (is_of_other_rank) refuse_gossip(from, true);
+    if (!have_moved || !gossip.depends_on_positions()) {
+      warn_of_unknown_neighbours(saved, gossip, mixed_.plan());
+      return GossipFit::own;
+    }
+    if (team_.rank == 0)
+      team_.log.info("the ranks have other neighbours, so the gossip of '", mixed_.name(), "' begins anew");
   }
-  if (from.ranks == team_.size && from.placement == mixed_.plan().placement()) refuse_gossip(from, is_of_other_rank);
+  if (from.ranks == team_.size && from.placement == mixed_.plan().placement() && !have_moved)
+    refuse_gossip(from, is_of_other_rank);
   const bool has_same_outer = from.outer == outer_in_floats_of(mixed_) || from.outer == outer_of(mixed_);
   if (from.outer == 0 || !has_same_outer) return GossipFit::none;
   if (!reader.has_at_least(state, GossipParts::common)) {

@@ -112,6 +112,20 @@ std::uint32_t Gossip::state_fingerprint() const {
   return static_cast<std::uint32_t>(hash ^ hash >> 32);
 }
 
+std::uint32_t Gossip::positions() const noexcept {
+  const std::span<const int> order = plan_.team().topology->order();
+  const std::uint64_t hosts = plan_.host_mixing() != nullptr ? plan_.placement_of_ranks() : 0;
+  const std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes()) ^ hosts;
+  return std::max(static_cast<std::uint32_t>(hash ^ hash >> 32), 1U);
+}
+
+bool Gossip::depends_on_positions() const {
+  const Team& team = plan_.team();
+  if (mixer() == nullptr || mixer()->state().empty() || team.size <= 2) return false;
+  if (plan_.host_mixing() == nullptr && !team.topology->follows_order()) return false;
+  return find_gossip_method(team.gossip.mixing).graph.constant || mixer()->learns_from_neighbours();
+}
+
 Task Gossip::mix(Call& call, const CallData& model, MixStep step) {
   if (fragments() == nullptr) {  // fragments have plans of their own, which number their calls themselves
     if (!std::exchange(rounds_.are_compared, true) && mixing_graph_of(plan_).topology.period() > 1) {

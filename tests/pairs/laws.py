@@ -109,6 +109,8 @@ class Trial:
         yield "one model after a flush", self.has_one_model
         if self.is_repeatable and runs.call_of(self.job).has_state:
             yield "resumes", self.resumes
+            if self.job.ranks > 3 and not self.run(self.job, self.short).is_doubted:
+                yield "resumes on another placement", self.resumes_elsewhere
         yield "advice can be followed", self.gives_good_advice
 
     def _quick_twin(self, **kept):
@@ -161,7 +163,7 @@ class Trial:
 
     # ---- The job learns ----------------------------------------------------------------------------------------------
 
-    def learns(self):
+    def learns(self, run_of=None):
         """Any job may take more steps. Only a job that names a reason may take a lower rate."""
         least_squares = problem.problem_of(self.job["model"], self.job.ranks, self.job.seed)
         may_lower = _has_any(self.job, features.LOWER_RATE)
@@ -169,7 +171,7 @@ class Trial:
         counted = int(self.job["every"]) if self.job["period"] else 1  # A rank may make only one step in a period.
         for steps, rate in ((60, 1), (180, 1 / 3), (600, 1 / 8), (1800, 1 / 24)):
             script = Script(steps * counted, rate=rate if may_lower else 1)
-            run = self._long_run(script)
+            run = (run_of or self._long_run)(script)
             if self._is_doubted_by_chance(run):
                 return None
             if run.failure:
@@ -185,13 +187,13 @@ class Trial:
                 break
         return f"in {script.steps} steps at {script.rate:.2g} of the rate: {sentence}"
 
-    def comes_together(self):
+    def comes_together(self, run_of=None):
         def spread(models):
             return max(problem.norm(model - models[0]) for model in models)
 
         at_first = spread(problem.problem_of(self.job["model"], self.job.ranks, self.job.seed).targets)
         for steps in (24, 96, 384, 1536):
-            run = self._long_run(Script(steps, learner=problem.Mixer))
+            run = (run_of or self._long_run)(Script(steps, learner=problem.Mixer))
             if self._is_doubted_by_chance(run):
                 return None
             if run.failure:
@@ -228,6 +230,21 @@ class Trial:
             return _difference_of_models(resumed) or self.resumes(job.with_(codec="topk"))
         difference = abs(resumed.results[0].model - unbroken.results[0].model).max()
         return f"resumed after step {self.short.saves_after}, rank 0 ends {difference:.2g} from the unbroken job"
+
+    def resumes_elsewhere(self):
+        """With the ranks dealt to two hosts in turn, the load is refused, or the job keeps the laws that it kept."""
+
+        def resumed(script, job=self.job):
+            saving = self.run(job, dataclasses.replace(script, steps=self.short.steps, saves_after=self.short.saves_after))
+            checkpoints = tuple(each.checkpoint for each in saving.results)
+            return runs.run(job, dataclasses.replace(script, resumes=checkpoints, placement="cyclic"))
+
+        first = resumed(self.short)
+        if first.is_doubted or all(each.steps == 0 and "MISMATCH" in each.error for each in first.results):
+            return None
+        law = self.comes_together if runs.call_of(self.job).has_own_model else self.learns
+        sentence = law(lambda script: resumed(script, self._quick_twin()))
+        return sentence if sentence and not law() else None
 
     # ---- Whatever the report advises is accepted when followed, and differs from what the job has --------------------
 

@@ -16,6 +16,13 @@ import problem
 import ranks
 import troubles
 
+#: A rank's host, among so many ranks.
+PLACEMENTS = {
+    "one": lambda rank, ranks: 0,
+    "two": lambda rank, ranks: 2 * rank // ranks,
+    "each": lambda rank, ranks: rank,
+    "cyclic": lambda rank, ranks: rank % 2,
+}
 STRIKES_AT = 2  # the step before which a trouble strikes
 _REFUSALS = gossamer.Status.ARGUMENT, gossamer.Status.UNSUPPORTED
 _IDLE = re.compile(r"warn: (.*) (?:has no effect|have no effect|does not guard)")
@@ -35,6 +42,7 @@ class Script:
     timeout: float = None
     saves_after: int = None
     resumes: tuple = None  # the ranks' checkpoints
+    placement: str = None  # a key of PLACEMENTS, in place of the job's hosts
     asks_advice: bool = False
 
 
@@ -161,8 +169,7 @@ class _Rank:
 
     def run(self):
         job, result = self.job, self.result
-        hosts = {"one": 1, "two": 2, "each": job.ranks}[job["hosts"]]
-        machine.become_host(f"host{self.rank * hosts // job.ranks}")
+        machine.become_host(f"host{PLACEMENTS[self.script.placement or job['hosts']](self.rank, job.ranks)}")
         if self.script.trouble is troubles.STRANGER and self.is_last:
             job = job.with_(secret_file=None)
         try:

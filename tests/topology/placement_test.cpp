@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <map>
 #include <set>
 #include <string>
@@ -9,6 +10,7 @@
 
 #include "base/error.hpp"
 #include "tests/topology/topology_cases.hpp"
+#include "topology/numa.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer::test::placement_test {
@@ -152,12 +154,88 @@ TEST_CASE("dot text refuses a placement of another size") {
   CHECK_THROWS_WITH_AS(to_dot(topology, std::vector<Place>(2)), "to_dot: 2 places are given for 3 ranks", Error);
 }
 
-TEST_CASE("this_place is the same each time, and names a NUMA node") {
+TEST_CASE("this_place is the same each time") {
   const Place first = this_place();
   const Place second = this_place();
   CHECK(first.host == second.host);
   CHECK(first.host != 0);
-  CHECK(first.numa >= 0);
+  CHECK(first.numa == second.numa);
+}
+
+namespace {
+
+/// While the object exists, hwloc sees a made-up host. Each of these hosts has 16 cores.
+struct SyntheticHost {
+  explicit SyntheticHost(const char* description) { setenv("HWLOC_SYNTHETIC", description, 1); }
+  ~SyntheticHost() { unsetenv("HWLOC_SYNTHETIC"); }
+  SyntheticHost(SyntheticHost&&) = delete;
+};
+
+struct Nodes {
+  const char* description;
+  int count;
+};
+constexpr int kCores = 16;
+constexpr Nodes kHosts[] = {{"pack:2 core:4 pu:2", 1},
+                            {"pack:2 numa:1 l3:2 core:2 pu:2", 2},
+                            {"pack:2 numa:2 core:2 pu:2", 4},
+                            {"pack:1 l3:4 [numa] core:4 pu:1", 4},
+                            {"pack:2 die:2 numa:2 core:2 pu:1", 8}};
+
+/// A ring of ranks that are bound to these sets of cores.
+Topology ring_on(const std::vector<std::string>& bindings) {
+  std::vector<Place> places;
+  for (const std::string& cores : bindings) places.push_back({.host = 1, .numa = NumaNodes::find(cores).own()});
+  return Topology::from_spec("ring", places);
+}
+
+}  // namespace
+
+TEST_CASE("a ring of bound ranks enters each NUMA node once") {
+  for (const Nodes& nodes : kHosts) {
+    INFO(std::string(nodes.description));
+    const SyntheticHost host(nodes.description);
+    const auto node_of = [&](int core) { return core / (kCores / nodes.count); };
+    CHECK(NumaNodes::find().count == nodes.count);
+    for (const int ranks : {3, 7, kCores}) {
+      const auto core_of = [](int rank) { return 7 * rank % kCores; };
+      std::vector<std::string> bindings;
+      std::set<int> used;
+      for (int rank = 0; rank < ranks; ++rank) {
+        bindings.push_back(std::to_string(core_of(rank)));
+        used.insert(node_of(core_of(rank)));
+        CHECK(NumaNodes::find(bindings.back()).allowed == std::vector{node_of(core_of(rank))});
+      }
+      const Topology ring = ring_on(bindings);
+      std::size_t crossings = 0;
+      for (int rank = 0; rank < ranks; ++rank) {
+        for (const int other : ring.neighbours(rank)) {
+          crossings += other > rank && node_of(core_of(rank)) != node_of(core_of(other)) ? 1U : 0U;
+        }
+      }
+      CHECK(crossings == (used.size() == 1 ? 0 : used.size()));
+    }
+  }
+}
+
+TEST_CASE("unbound ranks keep the order of their numbers, and ranks in cpusets go by their first NUMA node") {
+  for (const Nodes& nodes : kHosts) {
+    INFO(std::string(nodes.description));
+    const SyntheticHost host(nodes.description);
+    CHECK(std::ssize(NumaNodes::find("0-15").allowed) == nodes.count);
+    CHECK(std::ranges::is_sorted(ring_on(std::vector<std::string>(6, "0-15")).order()));
+    const Topology by_halves = ring_on({"0-7", "8-15", "0-7", "8-15"});
+    CHECK(std::ranges::equal(by_halves.order(), nodes.count == 1 ? std::vector{0, 1, 2, 3} : std::vector{0, 2, 1, 3}));
+  }
+}
+
+TEST_CASE("memory without cores of its own is no rank's NUMA node") {
+  const SyntheticHost host("[numa] pack:2 [numa] [numa] core:8 pu:1");
+  const NumaNodes first = NumaNodes::find("0");
+  const NumaNodes second = NumaNodes::find("8-9");
+  CHECK(first.count == 5);
+  CHECK(first.own() != second.own());
+  CHECK(second.describe() == sentence("5 nodes, and this process may run on node ", second.own()));
 }
 
 }  // namespace gossamer::test::placement_test

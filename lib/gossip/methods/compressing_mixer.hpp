@@ -31,6 +31,7 @@ class CompressingMixer : public Mixer {
   Bytes encode(std::size_t message, MutableBytes slot) final;
   void receive(std::size_t message, std::span<const Bytes> payloads) final;
   [[nodiscard]] std::vector<std::span<float>> state() final;
+  [[nodiscard]] bool learns_from_neighbours() const noexcept final { return !codec_streams_.senders.empty(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  protected:

@@ -43,7 +43,7 @@ void Connector::begin_next(Clock::time_point now) {
   last_begun_ = now;
   if (std::ranges::any_of(attempts_, [&](const auto& each) { return each.connected && each.candidate == next; }))
     return;
-  if (Fd socket = start_connect(candidates_[next]); socket.valid()) {
+  if (Fd socket = start_connect(candidates_[next], max_segment_bytes_); socket.valid()) {
     attempts_.push_back({FrameStream(std::move(socket), frame_bytes_), next, now});
   } else {
     note_failure(next, errno_text(errno));

@@ -39,6 +39,8 @@ class Connector {
   Connector(std::vector<SocketAddress> candidates, std::size_t frame_bytes, Handshake handshake)
       : candidates_(std::move(candidates)), frame_bytes_(frame_bytes), handshake_(std::move(handshake)) {}
 
+  /// Holds for further attempts: see start_connect().
+  void limit_segments(int bytes) noexcept { max_segment_bytes_ = bytes; }
   /// Continues all attempts. Returns the connection once there is one.
   std::optional<FrameStream> step();
   /// Says whether attempts have failed as often as there are addresses.
@@ -69,6 +71,7 @@ class Connector {
   std::size_t frame_bytes_;
   Handshake handshake_;
   bool is_persistent_ = true;
+  int max_segment_bytes_ = 0;
   std::size_t begun_ = 0;
   Clock::time_point last_begun_{};
   std::vector<Attempt> attempts_;

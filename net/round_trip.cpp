@@ -10,6 +10,17 @@
 #include <cstring>
 
 namespace gossamer {
+namespace {
+
+/// All fields are 0 if the kernel does not answer.
+tcp_info tcp_info_of(int fd) noexcept {
+  tcp_info info{};
+  socklen_t length = sizeof info;
+  getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length);
+  return info;
+}
+
+}  // namespace
 
 Clock::duration round_trip_of(int fd) noexcept {
   tcp_info info{};
@@ -42,8 +53,8 @@ std::optional<Clock::duration> unanswered_for(int fd) noexcept {
   socklen_t length = sizeof info;
   if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return std::nullopt;
   // A receiver without room answers a repeated packet, and yet does not take that packet.
-  const bool repeats_in_vain = info.tcpi_retransmits > 0 && info.tcpi_last_data_sent < info.tcpi_last_ack_recv;
-  if (!repeats_in_vain && info.tcpi_probes <= 1) return std::nullopt;
+  const bool is_ignored = info.tcpi_retransmits > 0 && info.tcpi_last_data_sent < info.tcpi_last_ack_recv;
+  if (!is_ignored && info.tcpi_probes <= 1) return std::nullopt;
   return std::chrono::milliseconds(info.tcpi_last_ack_recv);
 }
 
@@ -51,6 +62,18 @@ std::size_t segment_bytes_of(int fd) noexcept {
   unsigned bytes = 0;
   socklen_t length = sizeof bytes;
   return getsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &bytes, &length) == 0 ? bytes : 0;
+}
+
+bool repeats_in_vain(int fd) noexcept {
+  return tcp_info_of(fd).tcpi_retransmits >= 2;
+}
+
+bool reports_gaps(int fd) noexcept {
+  return (tcp_info_of(fd).tcpi_options & TCPI_OPT_SACK) != 0;
+}
+
+bool has_lasting_gap(int fd) noexcept {
+  return repeats_in_vain(fd) && tcp_info_of(fd).tcpi_sacked > 0;
 }
 
 void acknowledge_at_once(int fd) noexcept {

@@ -30,6 +30,18 @@ std::optional<Clock::duration> unanswered_for(int fd) noexcept;
 /// A full packet of the connection carries so many bytes; 0 if the kernel does not say.
 std::size_t segment_bytes_of(int fd) noexcept;
 
+/// Packets with so many bytes pass all usual tunnels. Linux's own probing of the MTU begins above this size.
+inline constexpr int kSmallSegmentBytes = 1000;
+/// Only the loopback has longer packets.
+inline constexpr std::size_t kJumboFrameBytes = 9000;
+
+/// Whether the kernel has repeated a packet several times in vain.
+bool repeats_in_vain(int fd) noexcept;
+/// Whether the other side reports packets that arrive behind a gap (SACK). Only then can the next function say yes.
+bool reports_gaps(int fd) noexcept;
+/// Whether a packet is lost again and again, although a later packet has arrived.
+bool has_lasting_gap(int fd) noexcept;
+
 /// Until this side sends again, its kernel delays no acknowledgement. So the other side measures true round trips.
 void acknowledge_at_once(int fd) noexcept;
 

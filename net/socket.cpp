@@ -159,10 +159,12 @@ Fd accept_on(const Fd& listener) {
   return socket;
 }
 
-Fd start_connect(const SocketAddress& to) {
+Fd start_connect(const SocketAddress& to, int max_segment_bytes) {
   Fd socket = open_socket(to.storage.ss_family);
   if (!socket.valid()) return socket;
   enable(socket, IPPROTO_TCP, TCP_NODELAY);
+  if (max_segment_bytes > 0)
+    setsockopt(socket.get(), IPPROTO_TCP, TCP_MAXSEG, &max_segment_bytes, sizeof max_segment_bytes);
   const int result = connect(socket.get(), reinterpret_cast<const sockaddr*>(&to.storage), to.length);
   if (result == 0 || errno == EINPROGRESS) return socket;
   return {};

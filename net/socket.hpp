@@ -52,8 +52,8 @@ Fd listen_at(const std::string& host, std::uint16_t port);
 std::uint16_t local_port(const Fd& socket);
 /// Accepts the next connection that waits. Invalid if none does.
 Fd accept_on(const Fd& listener);
-/// Begins to connect.
-Fd start_connect(const SocketAddress& to);
+/// Begins to connect. Unless `max_segment_bytes` is 0, no packet in either direction carries more bytes.
+Fd start_connect(const SocketAddress& to, int max_segment_bytes = 0);
 /// What start_connect() has come to: 0 connected, EINPROGRESS not yet, else the errno of the failure.
 int connect_result(const Fd& socket);
 /// Firewalls forget connections that are silent for minutes, as between outer steps. This function prevents that.

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "net/round_trip.hpp"
 #include "net/spare_memory.hpp"
 
 namespace gossamer {
@@ -45,6 +46,7 @@ std::vector<Frame> RendezvousChildren::read() {
   const std::size_t most_bytes = largest_frame() + wire::kLargestBlob;  // The second part is for news.
   children_.remove_if([&](Child& child) {
     if (!read_child(child, most_bytes, frames)) return false;
+    has_lost_packets_ |= repeats_in_vain(child.stream.fd());
     frames.push_back({wire::left, blob_with(wire::Left{child.seat, rendezvous_.rank})});
     return true;
   });
@@ -57,6 +59,11 @@ void RendezvousChildren::add_to(std::vector<pollfd>& ready) {
 
 bool RendezvousChildren::have_sent_all() const noexcept {
   return std::ranges::all_of(children_, &Child::has_sent_all);
+}
+
+bool RendezvousChildren::loses_packets() const noexcept {
+  return has_lost_packets_ ||
+         std::ranges::any_of(children_, [](const Child& each) { return repeats_in_vain(each.stream.fd()); });
 }
 
 void RendezvousChildren::tell(wire::Kind kind) {

@@ -30,6 +30,8 @@ class RendezvousChildren {
   /// Appends the descriptors that read() waits for.
   void add_to(std::vector<pollfd>& ready);
   [[nodiscard]] bool have_sent_all() const noexcept;
+  /// Whether packets to a child get lost again and again, or did so when that child went.
+  [[nodiscard]] bool loses_packets() const noexcept;
 
   /// Sends a frame without payload to all children.
   void tell(rendezvous_wire::Kind kind);
@@ -45,6 +47,7 @@ class RendezvousChildren {
 
   const Rendezvous& rendezvous_;
   std::list<Child> children_;
+  bool has_lost_packets_ = false;
 };
 
 }  // namespace gossamer

@@ -5,6 +5,7 @@
 #include "base/long_wait.hpp"
 #include "lib/bootstrap/rendezvous_arrival.hpp"
 #include "lib/bootstrap/speakers.hpp"
+#include "net/round_trip.hpp"
 
 namespace gossamer {
 namespace {
@@ -46,7 +47,9 @@ std::vector<std::byte> MemberBootstrap::allgather(Bytes mine) {
     deliver(all);
     return all;
   } catch (const Error& error) {
+    const bool loses_packets = children_.loses_packets() || repeats_in_vain(parent_.stream.fd());
     children_.dismiss(error);
+    if (loses_packets) throw wire::with_lost_packets(error);
     throw;
   }
 }

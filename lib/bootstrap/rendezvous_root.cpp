@@ -84,7 +84,9 @@ std::vector<std::byte> RootBootstrap::allgather(Bytes mine) {
     collect(collection);
     children_.deliver(collection.all, exchange_);
   } catch (const Error& error) {
+    const bool loses_packets = children_.loses_packets();
     children_.dismiss(error);
+    if (loses_packets) throw wire::with_lost_packets(error);
     throw;
   }
   return std::move(collection.all);

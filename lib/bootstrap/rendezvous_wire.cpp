@@ -4,6 +4,7 @@
 #include <cerrno>
 
 #include "base/interruption.hpp"
+#include "net/round_trip.hpp"
 
 namespace gossamer::rendezvous_wire {
 
@@ -46,9 +47,16 @@ void wait_a_moment(std::span<pollfd> descriptors, const Deadline& deadline) {
   expect_no_interruption();
 }
 
+Error with_lost_packets(const Error& error) {
+  return {error.status(),
+          sentence(error.what(), ". Small packets have passed between these hosts, and longer ones stay ",
+                   "unanswered: check the MTU on the way")};
+}
+
 Fd connect_to(const SocketAddress& address, const Deadline& deadline) {
   const Deadline give_up = Deadline::in(std::min(kConnectingSeconds, deadline.remaining_seconds()));
-  Fd socket = start_connect(address);
+  // The ranks say little here, so they can afford packets that pass where full packets get lost.
+  Fd socket = start_connect(address, address.is_local_only() ? 0 : kSmallSegmentBytes);
   if (!socket.valid()) return socket;
   for (;;) {
     const int error = connect_result(socket);

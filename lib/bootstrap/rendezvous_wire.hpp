@@ -136,4 +136,7 @@ pollfd flushed(FrameStream& stream);
 /// Waits for the next frame. Returns nothing when the connection or the time has ended. Throws as next() does.
 std::optional<Frame> await_frame(FrameStream& stream, const Deadline& deadline);
 
+/// Adds the likely cause to the error of a rank whose kernel repeats a packet in vain.
+Error with_lost_packets(const Error& error);
+
 }  // namespace gossamer::rendezvous_wire

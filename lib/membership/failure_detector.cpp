@@ -96,7 +96,7 @@ void FailureDetector::reach_all(std::span<const int> neighbours, std::span<const
     }
     wait_.mind([&] {
       return name_of(lacks_neighbour ? *neighbour : *missing.begin()) +
-             " to connect. The ranks have met, so check the firewalls and interface=";
+             " to connect. The ranks have met, so check the MTU, the firewalls and interface=";
     });
     std::vector<pollfd> ready = network_->waits_for();
     ready.push_back({wait_fd(), POLLIN, 0});

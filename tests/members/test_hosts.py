@@ -47,9 +47,15 @@ class Cuts(unittest.TestCase):
         lab.mend()
         self.fleet.works(self.members)
 
+    def test_a_host_that_loses_full_packets_goes_on_with_small_ones(self):
+        lab.set_firewalls({0: [1, 2, 3], **{host: [0] for host in (1, 2, 3)}}, "meta length > 1300 drop")
+        self.fleet.until(lambda: "check the MTU" in self.members[0].said, "no small packets")
+        self.fleet.works(self.members, steps=20)
+        self.assertEqual(self.members[0].said.count("full packets have got lost"), 1)
+
     def test_a_host_that_loses_long_packets_is_left_out_until_it_is_mended(self):
         for strangers in {2: [0, 1, 3]}, {host: [0] for host in (1, 2, 3)}:
-            lab.set_firewalls(strangers, "meta length > 1400 drop")
+            lab.set_firewalls(strangers, "meta length > 900 drop")
             broken = self.members[2 if len(strangers) == 1 else 0]
             self.fleet.works([each for each in self.members if each is not broken], steps=20)
             lab.mend()
@@ -76,6 +82,21 @@ class Firewalls(unittest.TestCase):
 
     def pass_only(self, ports):
         lab.cut(range(4), range(4), f"tcp dport != {{ {ports} }} tcp flags & (syn | ack) == syn reject with tcp reset")
+
+    def test_founders_stay_together_where_full_packets_get_lost(self):
+        lab.cut([0], [1, 2], "meta length > 1300 drop")
+        with Fleet("patience=600", lab, weights=1 << 17) as fleet:
+            for member in fleet.found(3):
+                self.assertEqual(member.said.count("full packets have got lost"), 1)
+
+    def test_a_start_at_which_only_tiny_packets_pass_names_the_mtu(self):
+        lab.cut([0], [1], "meta length > 500 drop")
+        with Fleet("timeout=5", lab) as fleet:
+            fleet.founders = 2
+            founders = [fleet.start(rank, rank) for rank in range(2)]
+            self.assertNotIn(0, [each.wait() for each in founders])
+            self.assertIn("check the MTU", founders[1].said)
+            self.assertNotIn("firewall", founders[1].said)
 
     def test_one_port_serves_all_purposes_and_views(self):
         for config in "", "topology=auto", "encrypt=off":

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cmath>
 
 #include "base/log.hpp"
 #include "net/device.hpp"
@@ -296,6 +297,11 @@ void TcpEndpoint::check_stalls() {
     Clock::duration stall{};
     for (const auto& stream : peer->streams) stall = std::max(stall, stream->stall(now));
     if (stall > longest_stall_) source_->note_stall(peer->rank, stall);
+    if (stall > 2 * longest_stall_ && !std::exchange(has_named_stall_, true)) {
+      Log(rank_).error("the host of rank ", peer->rank, " has taken no packet of a data connection for ",
+                       std::lround(Seconds(stall).count()), " s. If that host runs, check the MTU on the way: ",
+                       "net.ipv4.tcp_mtu_probing=1 lets Linux find packets that pass");
+    }
     if (fatal_stall_ && stall > *fatal_stall_) {
       refuse(*peer, Error(Status::peer, sentence("its host has taken no packet for ", fatal_stall_->count(), " s")));
     }

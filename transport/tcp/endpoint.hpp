@@ -88,6 +88,7 @@ class TcpEndpoint final : public Endpoint {
   /// A longer stall loses the peer. Empty if the calls' timeout comes as soon.
   std::optional<Seconds> fatal_stall_;
   Clock::time_point next_stall_check_{};
+  bool has_named_stall_ = false;
   Fd events_;
   std::unique_ptr<StreamSource> source_;
   std::vector<std::unique_ptr<Peer>> peers_;  ///< by rank; null until either side connects

@@ -68,6 +68,7 @@ std::optional<ProvenConnection> ConnectionPair::dial() {
   if (addresses_.empty()) return std::nullopt;
   if (has_new_address_) note_new_address();
   if (!handshake_) handshake_.emplace(self_, other_, addresses_, Purpose::link, token());
+  if (dials_small_ || has_small_packets()) handshake_->take_small_packets();
   return handshake_->step();
 }
 
@@ -80,6 +81,7 @@ std::optional<ProvenConnection> ConnectionPair::dial_way_back(bool hears, Clock:
   }
   if (Clock::now() - std::max(heard, out_since_) < kHeadStart + kRoundTrips * round_trip_) return std::nullopt;
   if (!way_back_) way_back_.emplace(self_, other_, std::vector{addresses_.front()}, Purpose::way_back, token());
+  if (dials_small_ || has_small_packets()) way_back_->take_small_packets();
   return way_back_->step();
 }
 
@@ -150,6 +152,14 @@ bool ConnectionPair::is_far() const noexcept {
 
 Clock::duration ConnectionPair::shortest_round_trip() const noexcept {
   return out_ ? round_trip_of(out_->stream.fd()) : Clock::duration();
+}
+
+bool ConnectionPair::has_small_packets() const noexcept {
+  const auto is_small = [](const FrameStream* stream) {
+    const std::size_t bytes = stream != nullptr ? segment_bytes_of(stream->fd()) : 0;
+    return bytes > 0 && bytes <= kSmallSegmentBytes;
+  };
+  return is_small(outgoing()) || is_small(incoming());
 }
 
 std::vector<SocketAddress> ConnectionPair::data_addresses() const {

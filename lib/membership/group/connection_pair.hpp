@@ -29,6 +29,8 @@ class ConnectionPair {
   /// These two functions go on dialling, and return the connection once there is one.
   std::optional<ProvenConnection> dial();
   std::optional<ProvenConnection> dial_way_back(bool hears, Clock::time_point heard);
+  /// Says whether those two functions dial with small packets even without has_small_packets().
+  void dial_small(bool is_small) noexcept { dials_small_ = is_small; }
   void take_outgoing(ProvenConnection connection);
   void take_incoming(ProvenConnection connection);
   /// Ends all dialling, and the outgoing connection in a way that proves nothing.
@@ -75,6 +77,8 @@ class ConnectionPair {
   [[nodiscard]] bool dials_first() const noexcept { return has_dialled_ && (!was_called_ || self_.id < other_); }
   /// Where this process can dial data connections; empty if nowhere.
   [[nodiscard]] std::vector<SocketAddress> data_addresses() const;
+  /// Whether either connection has small packets. The data connections then need them, too.
+  [[nodiscard]] bool has_small_packets() const noexcept;
   /// Whether either process has named a device for data, so that this pair proves little about their way.
   [[nodiscard]] bool has_data_device() const noexcept {
     return !data_contact_.addresses.empty() || !self_.data_contact.addresses.empty();
@@ -110,7 +114,8 @@ class ConnectionPair {
   std::unique_ptr<Outgoing> out_;
   std::unique_ptr<FrameStream> in_;
   Clock::time_point out_since_{};
-  bool has_dialled_ = false;    // This side has dialled out_.
+  bool has_dialled_ = false;  // This side has dialled out_.
+  bool dials_small_ = false;
   bool was_called_ = false;     // The other side has dialled some in_.
   bool has_spoken_ = false;     // Frames have come on in_.
   bool came_in_steps_ = false;  // in_ has come after this process had begun its steps.

@@ -56,8 +56,7 @@ void ControlLink::send_long(std::uint32_t kind, std::shared_ptr<const Blob> payl
 }
 
 void ControlLink::pad() {
-  constexpr std::size_t kJumboFrame = 9000;  // Only the loopback has longer packets.
-  if (can_send()) send(padding, Blob(std::min(segment_bytes_of(pair_.outgoing()->fd()), kJumboFrame)));
+  if (can_send()) send(padding, Blob(std::min(segment_bytes_of(pair_.outgoing()->fd()), kJumboFrameBytes)));
 }
 
 void ControlLink::beat() {
@@ -74,6 +73,7 @@ void ControlLink::beat_if_due(Clock::time_point now) {
 
 void ControlLink::write(const std::vector<int>& ready) {
   if (has_died_) return;
+  pair_.dial_small(futile_connections_ >= 2);  // Handshakes have passed, and nothing behind the padding.
   FrameStream* const out = pair_.outgoing();
   if (out == nullptr) {
     if (auto connection = pair_.dial()) take_outgoing(std::move(*connection));

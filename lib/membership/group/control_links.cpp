@@ -1,6 +1,7 @@
 #include "lib/membership/group/control_links.hpp"
 
 #include "lib/membership/failure_detector.hpp"
+#include "net/round_trip.hpp"
 
 namespace gossamer::group {
 namespace {
@@ -121,6 +122,14 @@ std::string ControlLinks::black_hole() const {
   return "";
 }
 
+void ControlLinks::warn_of_small_packets(const ControlLink& link) {
+  if (!link.connections().has_small_packets()) return;
+  if (std::exchange(has_warned_of_packets_, true)) return;
+  self_.log.warn("full packets have got lost between host ", printable(self_.contact.host), " and host ",
+                 printable(link.contact()->host), ". Their connections now carry ", kSmallSegmentBytes,
+                 " bytes in a packet, which is slower: check the MTU on the way");
+}
+
 /// A process that was stopped, or had no core, does not blame the others. Their hosts may be as busy as this one.
 void ControlLinks::excuse_absence(Clock::time_point now) {
   const Clock::duration absence = now - std::exchange(served_, now);
@@ -230,6 +239,7 @@ void ControlLinks::judge(std::vector<Event>& events) {
     for (const Reach reach : link.judge(patience, served_)) {
       data_.notice(other, reach);
       events.push_back({other, reach});
+      if (reach == Reach::alive) warn_of_small_packets(link);
       if (reach == Reach::lost && members_.contains(other)) next_beat_ = served_;
     }
     if (const Seconds left = patience - link.liveness().lateness(served_); left > Seconds(0))

@@ -72,6 +72,7 @@ class ControlLinks {
   void serve_prober(Clock::time_point now);
   void give_up_stalled();
   void forget_lost(Clock::time_point now);
+  void warn_of_small_packets(const ControlLink& link);
   void excuse_absence(Clock::time_point now);
   void serve(NodeId other, ControlLink& link, const std::vector<int>& ready, bool has_called,
              std::vector<Event>& events);
@@ -87,6 +88,7 @@ class ControlLinks {
   std::map<NodeId, ControlLink> links_;
   std::set<std::string> stalled_hosts_;
   NodeIds members_;
+  bool has_warned_of_packets_ = false;
   bool is_first_ = false;   // of the members
   NodeId predecessor_ = 0;  // the rank before this one, around the ring
   SeedProber prober_{self_};

@@ -51,6 +51,7 @@ bool DataConnections::dial(NodeId other, const ControlLink& control, Link& link)
     for (const std::size_t lacking = pool_->lacking(other); link.calls.size() < lacking;) {
       link.calls.emplace_back(self_, other, control.connections().data_addresses(), Purpose::data,
                               control.contact()->token);
+      if (control.connections().has_small_packets()) link.calls.back().take_small_packets();
     }
   }
   link.calls.remove_if([&](OutgoingHandshake& call) {

@@ -2,14 +2,22 @@
 
 #include "base/error.hpp"
 #include "base/philox.hpp"
+#include "net/round_trip.hpp"
 
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 21;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 22;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
-enum Kind : std::uint32_t { challenge = 101, hello = 102, welcome = 103, start_tls = 104, card = 105 };
+enum Kind : std::uint32_t {
+  challenge = 101,
+  hello = 102,
+  welcome = 103,
+  start_tls = 104,
+  card = 105,
+  full_packet = 106
+};
 
 using ContactBlob = std::array<std::byte, Contact::kBlobBytes>;
 
@@ -77,7 +85,8 @@ IncomingHandshakes::IncomingHandshakes(const Identity& self, Fd listener)
     : self_(self),
       acceptor_(
           std::move(listener),
-          {.connections = kMostMembers + 64, .frame_bytes = kLongestFrame, .rest = std::chrono::milliseconds(100)}) {}
+          {.connections = kMostMembers + 64, .frame_bytes = kJumboFrameBytes, .rest = std::chrono::milliseconds(100)}) {
+}
 
 std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready, Welcomes is_welcome) {
   std::vector<ProvenConnection> proven;
@@ -95,7 +104,8 @@ std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& r
 bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_welcome,
                                     std::vector<ProvenConnection>& proven) {
   try {
-    const std::optional<Frame> frame = caller.stream.next();
+    std::optional<Frame> frame = caller.stream.next();
+    if (frame && frame->kind == full_packet) frame = caller.stream.next();
     if (!frame) return caller.stream.ended() || seconds_since(caller.since) > Connector::kHandshakeSeconds;
     if (frame->kind == card && !self_.has_fixed_ranks) {
       cards_.push_back(caller.address.with_port(content_of<std::uint16_t>(*frame, card)));
@@ -148,6 +158,25 @@ void OutgoingHandshake::give_up_stalled() {
     return true;
   };
   if (self_.has_begun_steps) std::erase_if(connector_.attempts(), is_stalled);
+  // The hello lies behind the gap, so the callee knows nothing of such an attempt.
+  std::erase_if(connector_.attempts(), [this](Connector::Attempt& attempt) {
+    if (has_small_packets_ || !attempt.has_replied || !has_lasting_gap(attempt.stream.fd())) return false;
+    take_small_packets();
+    reset_connection(attempt.stream);
+    return true;
+  });
+}
+
+void OutgoingHandshake::take_small_packets() noexcept {
+  has_small_packets_ = true;
+  connector_.limit_segments(kSmallSegmentBytes);
+}
+
+/// A path that loses full packets shows before the steps begin, while a new attempt still costs no member its place.
+void OutgoingHandshake::pad(FrameStream& stream) const {
+  if (self_.has_begun_steps || purpose_ != Purpose::link || has_small_packets_ || !reports_gaps(stream.fd())) return;
+  if (const std::size_t bytes = segment_bytes_of(stream.fd()); bytes <= kJumboFrameBytes)
+    stream.send(full_packet, Blob(bytes));
 }
 
 OutgoingHandshake::~OutgoingHandshake() {
@@ -195,6 +224,7 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
                         secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
     return Progress::failed;
   }
+  pad(attempt.stream);
   if (needs_tls(self_, purpose_)) {
     attempt.stream.send(start_tls, {});
     attempt.stream.encrypt(self_.secret, TlsRole::client);

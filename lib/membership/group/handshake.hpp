@@ -111,6 +111,8 @@ class OutgoingHandshake {
   ~OutgoingHandshake();
   OutgoingHandshake(OutgoingHandshake&&) = delete;
 
+  /// Further attempts ask for packets that pass where full packets get lost.
+  void take_small_packets() noexcept;
   /// Continues all attempts. Returns the connection once there is one.
   std::optional<ProvenConnection> step();
   /// Says who has been seen, which may be this process.
@@ -134,6 +136,7 @@ class OutgoingHandshake {
   using Progress = Connector::Progress;
 
   void give_up_stalled();
+  void pad(FrameStream& stream) const;
   Progress take_challenge(Connector::Attempt& attempt, const Frame& frame);
   Progress take_welcome(const Connector::Attempt& attempt, const Frame& frame);
 
@@ -145,6 +148,7 @@ class OutgoingHandshake {
   Contact welcomed_by_;
   Contact data_contact_;
   bool is_direct_ = false;
+  bool has_small_packets_ = false;
   int stalls_ = 0;  // So many attempts have connected, and then got no answer in time.
   std::optional<Sighting> seen_;
   std::string refusal_;

@@ -24,6 +24,11 @@ struct Site {
 /// Why this process has no UCX, and the cure. Empty if the process has UCX. The ranks of a job may differ in that.
 std::string_view lack_of_ucx() noexcept;
 
+/// What a rank reserves in /dev/shm when it opens an endpoint of UCX with shared memory, by the library's defaults.
+inline constexpr std::uint64_t kSharedMemoryBytes = std::uint64_t{2} << 20;
+/// Why so many ranks of this host cannot have UCX's queues in shared memory, and the cure. Empty if they can.
+std::string lack_of_shared_memory(std::size_t ranks);
+
 /// A fast network that MPI can use, and UCX hardly or not at all.
 struct ForeignFabric {
   enum class Kind : std::uint8_t { none, omni_path, efa, slingshot };

@@ -9,6 +9,7 @@
 
 #include "base/descriptors.hpp"
 #include "base/error.hpp"
+#include "base/file_limit.hpp"
 
 namespace gossamer {
 
@@ -31,6 +32,10 @@ bool is_forbidden(int error) {
 
 SharedRegion::SharedRegion(std::size_t bytes) : file_(make_file()), bytes_(bytes) {
   const bool forbidden = !file_.valid() && is_forbidden(errno);
+  if (file_.valid() && bytes > max_file_bytes()) {
+    fail(Status::memory, "the ranks of this host need ", bytes, " bytes of shared memory, and a file may have only ",
+         max_file_bytes(), " bytes: raise ulimit -f, or set node=off");
+  }
   if (!forbidden && (!file_.valid() || ftruncate(file_.get(), static_cast<off_t>(bytes)) != 0)) {
     fail(Status::memory, "no ", bytes, " bytes of memory for the ranks of this host to share: ", std::strerror(errno));
   }

@@ -32,12 +32,14 @@ struct Findings {
   std::vector<std::string> devices{};  ///< that lead to other hosts; the first few
   std::string device_of_shortcuts{};   ///< that leads only to possible peers of shortcuts; empty if there is none
   bool sees_files = true;              ///< of its neighbours on this host, and has UCX
+  bool has_room = true;                ///< for UCX's shared memory, if the transport is auto
   bool has_shortcuts = true;           ///< has reached all their possible peers, by these devices
   Clock::duration round_trip{};        ///< to its farthest neighbour
 
   [[nodiscard]] Blob blob() const {
     Blob bytes;
-    append_number(bytes, devices.size() << 2 | (sees_files ? 2U : 0U) | (has_shortcuts ? 1U : 0U));
+    append_number(bytes,
+                  devices.size() << 3 | (has_room ? 4U : 0U) | (sees_files ? 2U : 0U) | (has_shortcuts ? 1U : 0U));
     append_number(bytes, static_cast<std::uint64_t>(round_trip / std::chrono::microseconds(1)));
     append_text(bytes, device_of_shortcuts);
     for (const std::string& device : devices) append_text(bytes, device);
@@ -45,10 +47,11 @@ struct Findings {
   }
   static Findings take(ByteReader& reader) {
     const std::uint64_t first = take_number(reader);
-    Findings findings{.sees_files = (first & 2U) != 0, .has_shortcuts = (first & 1U) != 0};
+    Findings findings{
+        .sees_files = (first & 2U) != 0, .has_room = (first & 4U) != 0, .has_shortcuts = (first & 1U) != 0};
     findings.round_trip = std::chrono::microseconds(take_number(reader));
     findings.device_of_shortcuts = take_text(reader);
-    while (findings.devices.size() < first >> 2) findings.devices.push_back(take_text(reader));
+    while (findings.devices.size() < first >> 3) findings.devices.push_back(take_text(reader));
     return findings;
   }
 };
@@ -74,6 +77,8 @@ class Wiring {
   Blob tell(const Findings& findings);
   std::vector<Blob> exchange_addresses(FunctionRef<Blob()> make);
   Findings explore();
+  [[nodiscard]] std::string lack_of_room() const;
+  void warn_of_lacking_room(const std::vector<Findings>& all) const;
   void learn(const std::vector<Findings>& all);
   Clock::duration longest_round_trip(const std::vector<Findings>& all);
   void make_shortcuts();
@@ -106,6 +111,7 @@ class Wiring {
   Connections made_;
   RdmaChoice rdma_;
   std::vector<Blob> addresses_;    // of the ranks' endpoints, once they have told them
+  std::string lack_of_room_;       // see Findings::has_room
   bool several_networks_ = false;  // some hosts have several that lead to other hosts
 };
 
@@ -158,6 +164,7 @@ void Wiring::find_ways(Listener listener) {
   note_use_of_ucx();
   made_.detector = std::move(listener.detector);
   const std::vector<Findings> all = exchange_findings();
+  warn_of_lacking_room(all);
   made_.round_trip = longest_round_trip(all);
   add_shortcuts(all);
   if (may_use_rdma()) choose_rdma(std::move(listener.rdma));
@@ -284,6 +291,8 @@ Findings Wiring::explore() {
     }
     note(made_.detector->device_to(neighbour));
   }
+  if (may_use_ucx && findings.sees_files) lack_of_room_ = lack_of_room();
+  findings.has_room = lack_of_room_.empty();
   for (const int spare : spares) {
     findings.has_shortcuts &= made_.detector->has_reached(spare);
     const std::string device = made_.detector->device_to(spare);
@@ -292,6 +301,20 @@ Findings Wiring::explore() {
     findings.device_of_shortcuts = device;
   }
   return findings;
+}
+
+/// No rank of the host has opened its endpoint yet. A transport that the user has named may fail.
+std::string Wiring::lack_of_room() const {
+  const auto ranks = static_cast<std::size_t>(std::ranges::count(places_, host_of(bootstrap_.rank()), &Place::host));
+  if (Spec::parse(config_.transport).name != "auto" || ranks == 1 || !lack_of_ucx().empty()) return {};
+  return lack_of_shared_memory(ranks);
+}
+
+void Wiring::warn_of_lacking_room(const std::vector<Findings>& all) const {
+  if (std::ranges::find(all, false, &Findings::has_room) - all.begin() != bootstrap_.rank()) return;
+  Log(bootstrap_.rank(), config_.log)
+      .warn("the ranks of this host exchange messages by TCP, which is slower than shared memory, since ",
+            lack_of_room_);
 }
 
 std::vector<int> Wiring::without_neighbours(std::vector<int> ranks) const {
@@ -333,7 +356,7 @@ void Wiring::learn(const std::vector<Findings>& all) {
     for (const std::string& device : all[rank].devices) {
       if (std::ranges::find(known, device) == known.end()) known.push_back(device);
     }
-    if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files;
+    if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files && all[rank].has_room;
   }
   several_networks_ = std::ranges::any_of(devices_, [](const auto& host) { return host.second.size() > 1; });
   if (made_.context.interface.empty()) made_.context.devices = devices_[host_of(bootstrap_.rank())];

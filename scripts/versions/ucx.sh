@@ -70,6 +70,8 @@ check() {
   try silence test ! -s "$said"
   try settings alone "$root/tests/transport/settings_check.sh" "$gossamer"
   try networks "$root/tests/transport/networks_check.sh" "$gossamer"
+  try survivors alone env "GOSSAMER_LIBRARY=$root/build/release/libgossamer.so" "PYTHONPATH=$root/bindings/python" \
+    /usr/bin/python3 -B "$root/tests/transport/survivors_ucx_check.py"
   try tests alone "$root/build/release/tests/gossamer_tests" "${selection[@]}"
   if [ -n "${1:-}" ] && [ "$quick" != quick ]; then
     for file in "$root"/transport/ucx/*.cpp; do

@@ -84,6 +84,17 @@ class Essentials(LabTest):
                 self.assert_codes([1, -signal.SIGKILL])
                 self.assert_says(ranks[0], PEER + ".*rank 1")
 
+    def test_survivors_with_a_cache_of_registrations_do_not_crash(self):
+        for _ in range(3):
+            command = worker("broadcast", 4 * MIB)
+            ranks = self.start([1, 2, 2], ["env", "LD_PRELOAD=libucp.so.0", *command], UCX_RNDV_THRESH="16k")
+            self.await_first_call()
+            ranks[1].popen.kill()
+            self.assert_codes([1, -signal.SIGKILL, 1])
+            for rank in ranks[::2]:
+                self.assert_says(rank, PEER + ".*rank 1")
+                self.assertNotIn("not removed", rank.text)
+
     def test_gossip_goes_on_without_the_host_that_is_cut_off(self):
         ranks = self.start([1, 2, 3], worker("mix", MIB // 4, "on_failure=continue"))
         self.await_first_call()

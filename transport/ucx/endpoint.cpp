@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <sched.h>
-#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <array>
@@ -16,9 +15,10 @@
 
 #include "base/blob.hpp"
 #include "base/fd.hpp"
+#include "base/file_limit.hpp"
+#include "transport/site.hpp"
 #include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/log.hpp"
-#include "transport/ucx/own_settings.hpp"
 #include "transport/ucx/tls.hpp"
 
 namespace gossamer::ucx {
@@ -60,13 +60,8 @@ void expect_descriptors() {
 
 /// The end of an error message that says why UCX could not reserve its shared memory; "" when there is enough.
 std::string memory_shortage() {
-  const std::string folder(OwnSettings().value("POSIX_DIR"));
-  struct statvfs status {};
-  if (::statvfs(folder.c_str(), &status) != 0) return {};
-  const std::uint64_t free = std::uint64_t{status.f_bavail} * status.f_frsize;
-  if (free >= kSharedMemoryBytes) return {};
-  return sentence("; ", folder, " has ", free, " bytes free, and each rank of this host needs ", kSharedMemoryBytes,
-                  " there: enlarge it (docker run --shm-size), or take transport=ucx:tls=self+tcp");
+  const std::string lack = lack_of_shared_memory(1);
+  return lack.empty() ? "" : sentence("; ", lack, ", or take transport=ucx:tls=self+tcp");
 }
 
 /// Buffers are never GPU memory, so that UCX need not look up the kind of memory for every message.
@@ -129,6 +124,9 @@ UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()>
 }
 
 void UcxEndpoint::open_worker() {
+  // UCX would get a signal.
+  if (settings_.shared_memory && max_file_bytes() < kSharedMemoryBytes)
+    fail(Status::system, "transport ucx cannot start", memory_shortage());
   ucp_worker_params_t params{};
   params.field_mask = UCP_WORKER_PARAM_FIELD_THREAD_MODE;
   params.thread_mode = UCS_THREAD_MODE_SERIALIZED;
@@ -499,14 +497,25 @@ void UcxEndpoint::end_copies(const Deadline& deadline) noexcept {
 
 /// Closes the connections without a word to the peers. UCX 1.13 ends the process if the worker is destroyed during a
 /// rendezvous with a peer that it watches.
-void UcxEndpoint::drop_connections() noexcept {
+///
+/// UCX closes in callbacks of the worker. From 1.17 on, a worker that is destroyed before they have run frees their
+/// requests twice.
+void UcxEndpoint::drop_connections(const Deadline& deadline) noexcept {
   ucp_request_param_t params{};
   params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
   params.flags = UCP_EP_CLOSE_FLAG_FORCE;
+  std::vector<void*> closing;
+  closing.reserve(peers_.size());
   for (const auto& peer : peers_) {
     if (peer == nullptr || !peer->watched || is_stuck(*peer)) continue;
-    void* const request = api().ucp_ep_close_nbx(peer->ep, &params);
-    if (UCS_PTR_IS_PTR(request)) api().ucp_request_free(request);
+    closing.push_back(api().ucp_ep_close_nbx(peer->ep, &params));
+  }
+  for (void* const request : closing) {
+    if (!UCS_PTR_IS_PTR(request)) continue;
+    await(request, deadline);
+    api().ucp_request_free(request);
+  }
+  while (!closing.empty() && api().ucp_worker_progress(worker_) != 0 && !deadline.expired()) {
   }
 }
 
@@ -519,7 +528,7 @@ void UcxEndpoint::halt() noexcept {
   }
   cancel_receives();
   if (includes_single_copy(settings_.tls)) end_copies(Deadline::in(kCloseSeconds));
-  drop_connections();
+  drop_connections(Deadline::in(kCloseSeconds));
   release();
 }
 

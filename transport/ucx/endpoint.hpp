@@ -76,7 +76,7 @@ class UcxEndpoint final : public Endpoint {
   void close_connections(const Deadline& deadline) noexcept;
   void discard_unexpected(const Deadline& deadline) noexcept;
   void end_copies(const Deadline& deadline) noexcept;
-  void drop_connections() noexcept;
+  void drop_connections(const Deadline& deadline) noexcept;
   void await(void* request, const Deadline& deadline) noexcept;
 
   int rank_;

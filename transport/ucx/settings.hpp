@@ -22,9 +22,6 @@ struct Settings {
   ucp_config_t* config;     ///< the caller releases it
 };
 
-/// What a rank reserves in /dev/shm when it opens an endpoint with shared memory, by the defaults of make_settings().
-constexpr std::size_t kSharedMemoryBytes = std::size_t{2} << 20;
-
 /// Reads UCX's configuration and applies the settings to it, without changing this process's environment. Throws
 /// `argument` when UCX refuses a value, when `context.interface` is no device of this machine, or when shared
 /// memory is asked for though ranks must go on when one fails; `system` when UCX cannot read its configuration.

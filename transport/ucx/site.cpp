@@ -1,11 +1,13 @@
 #include "transport/site.hpp"
 
 #include <net/if.h>
+#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <climits>
 
 #include "base/error.hpp"
+#include "base/file_limit.hpp"
 #include "base/number.hpp"
 #include "transport/rdma.hpp"
 #include "transport/ucx/c_defaults.hpp"
@@ -34,6 +36,22 @@ std::string first_with_ip(std::string_view devices) {
 }
 
 }  // namespace
+
+std::string lack_of_shared_memory(std::size_t ranks) {
+  if (max_file_bytes() < kSharedMemoryBytes) {
+    return sentence("a file may have only ", max_file_bytes(), " bytes, and UCX's shared memory needs ",
+                    kSharedMemoryBytes, ": raise ulimit -f");
+  }
+  const ucx::CDefaults defaults;
+  std::string folder(ucx::OwnSettings::remembered().value("POSIX_DIR"));
+  if (folder.empty()) folder = "/dev/shm";
+  struct statvfs status {};
+  if (::statvfs(folder.c_str(), &status) != 0 || status.f_blocks == 0) return {};  // Without blocks there is no limit.
+  const std::uint64_t free = std::uint64_t{status.f_bavail} * status.f_frsize;
+  if (free >= ranks * kSharedMemoryBytes) return {};
+  return sentence(folder, " has ", free, " bytes free, and each rank of this host needs ", kSharedMemoryBytes,
+                  " there: enlarge it (docker run --shm-size)");
+}
 
 Site Site::read(const std::string& interface) {
   const ucx::CDefaults defaults;

@@ -47,7 +47,7 @@ void Team::finish_at_start(Job& job) const {
   constexpr double kQuietSeconds = 10;
   if (has_stalled_at_start_) return;
   const TimeBlocked::Span blocked(observations->blocked);
-  const double longest = 0.75 * config.timeout_seconds;
+  const double longest = 0.75 * config.call_timeout_seconds;
   const double quiet = std::min(longest / 2, kQuietSeconds);
   const std::optional<int> late = engine->wait_while_answered(job, quiet);
   if (!late) return;

@@ -92,6 +92,28 @@ static void wait_ends(const char* config, double seconds, const char* words) {
   fclose(log);
 }
 
+/* Without a progress thread the call must have finished when it returns, or rank 1 would wait for ever. */
+static void late_rank_joins_non_blocking_call(void) {
+  static float values[COUNT];
+  goss_comm* comm = NULL;
+  goss_request* request = NULL;
+  OK(goss_comm_create_mpi(MPI_COMM_WORLD, "transport=mpi node=off", &comm));
+  for (int i = 0; i < COUNT; ++i) values[i] = 1;
+  OK(goss_comm_allreduce(comm, values, values, COUNT, GOSS_FLOAT32, GOSS_SUM, NULL));
+  MPI_Barrier(MPI_COMM_WORLD);
+  half_seconds_to_arrival = 2L * 5 * MINUTE;
+  goss_set_interrupt(rank == 0 ? let_time_pass : NULL);
+  if (rank == 1) sleep_until_woken();
+  OK(goss_comm_iallreduce(comm, values, values, COUNT, GOSS_FLOAT32, GOSS_SUM, NULL, &request));
+  goss_set_interrupt(NULL);
+  TRUE(rank == 1 || half_seconds_to_arrival == 0);
+  if (rank == 1) OK(goss_wait(&request));
+  MPI_Barrier(MPI_COMM_WORLD);
+  OK(goss_wait(&request));
+  TRUE(values[COUNT - 1] == 4);
+  goss_comm_destroy(comm);
+}
+
 static void timeout_is(goss_comm* comm, const char* seconds) {
   char value[20];
   OK(goss_comm_config_value(comm, "timeout", value, sizeof value));
@@ -117,6 +139,7 @@ int main(int argc, char** argv) {
   late_rank_is_awaited("");
   late_rank_is_awaited("transport=tcp node=off");
   late_rank_is_awaited("transport=mpi node=off");
+  late_rank_joins_non_blocking_call();
   wait_ends("", 30 * MINUTE, "(timeout=1800)");
   wait_ends("timeout=30", 30, "(timeout=30)");
   setenv("GOSSAMER_TIMEOUT", "30", 1);

@@ -21,7 +21,15 @@ if(NOT SKBUILD)  # A wheel has the licences in its metadata.
   install(FILES LICENSE ${licences} DESTINATION ${CMAKE_INSTALL_DATAROOTDIR}/licenses/gossamer COMPONENT library)
 endif()
 install(DIRECTORY include/gossamer DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} FILES_MATCHING PATTERN "*.h" PATTERN "*.hpp")
+# A host project without a build type installs no files of Release, such as the one that says where the library is.
+if(has_own_build_type)
+  install(CODE [[set(gossamer_host_config "${CMAKE_INSTALL_CONFIG_NAME}")
+    set(CMAKE_INSTALL_CONFIG_NAME Release)]])
+endif()
 install(EXPORT gossamer_targets NAMESPACE gossamer:: FILE gossamer-targets.cmake DESTINATION ${package_dir})
+if(has_own_build_type)
+  install(CODE [[set(CMAKE_INSTALL_CONFIG_NAME "${gossamer_host_config}")]])
+endif()
 install(DIRECTORY bindings/fortran DESTINATION ${CMAKE_INSTALL_DATADIR}/gossamer)
 file(RELATIVE_PATH modules_from_package
   ${CMAKE_INSTALL_FULL_LIBDIR}/cmake/gossamer ${CMAKE_INSTALL_FULL_DATADIR}/gossamer/fortran)

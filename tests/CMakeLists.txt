@@ -603,6 +603,14 @@ endif()
 include(mpi/guest.cmake)
 include(pool/pool.cmake)
 
+# Several NUMA nodes, containers, limits, other placements, and deaths under UCX.
+if(UCX_FOUND AND NOT GOSSAMER_SANITIZE)
+  add_test(NAME real_hosts COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/failure/test_real_hosts.py)
+  add_test(NAME survivors_ucx COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/transport/survivors_ucx_check.py)
+  set_tests_properties(real_hosts survivors_ucx PROPERTIES LABELS "python;processes" TIMEOUT 300
+    ENVIRONMENT "GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>;PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python")
+endif()
+
 # The laws between far hosts.
 add_executable(laws_far mpi/laws_far.cpp)
 target_link_libraries(laws_far PRIVATE laws)

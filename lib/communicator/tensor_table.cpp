@@ -35,6 +35,13 @@ Cargo cargo_of(const TensorSlot& slot) noexcept {
   return is_small ? Cargo::small_sums : Cargo::sums;
 }
 
+/// Whether such calls neither compress, nor leave out any rank or step.
+bool is_plain(const Tensor& tensor, Cargo cargo) noexcept {
+  if (tensor.codec_spec() != "identity" || cargo == Cargo::pushes) return false;
+  const GossipChoice& gossip = tensor.team().gossip;
+  return (cargo != Cargo::mixes && cargo != Cargo::other_mixes) || (!gossip.between_neighbours && gossip.every == 1);
+}
+
 double codec_seconds(const TimeSplit& time) noexcept {
   return time.encode + time.reduce + time.decode + time.device;
 }
@@ -193,8 +200,14 @@ void TensorTable::count_call(TensorSlot& slot, Cargo cargo) {
     slot.step = steps();
     if (now.traffic.sent > before.traffic.sent || now.traffic.received > before.traffic.received) ++counted_.exchanges;
     counted_.codec += codec_seconds(now.time) - codec_seconds(before.time);
-    counted_.dense_bytes += static_cast<double>(now.dense_bytes - before.dense_bytes);
-    counted_.bytes_sent[static_cast<std::size_t>(cargo)] += static_cast<double>(now.traffic.sent - before.traffic.sent);
+    const auto dense = static_cast<double>(now.dense_bytes - before.dense_bytes);
+    const auto sent = static_cast<double>(now.traffic.sent - before.traffic.sent);
+    counted_.dense_bytes += dense;
+    counted_.bytes_sent[static_cast<std::size_t>(cargo)] += sent;
+    if (is_plain(*slot.tensor, cargo)) {
+      counted_.plain_dense_bytes += dense;
+      counted_.plain_bytes_sent += sent;
+    }
   }
   slot.totals = now;
   slot.busy = false;

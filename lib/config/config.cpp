@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <filesystem>
 
 #include "base/did_you_mean.hpp"
 #include "base/error.hpp"
@@ -340,6 +341,8 @@ Config Config::parse(std::string_view text) {
   config.log = static_cast<LogLevel>(options.choice("log", {"error", "warn", "info", "debug"}));
   config.trace = options.text("trace");
   config.report = place_of_report(options.text("report"));
+  std::error_code ignored;
+  config.folder = std::filesystem::current_path(ignored).string();
   config.interface = options.text("interface");
   static_cast<void>(options.choice("bootstrap", {"auto", "pmix", "pmi", "tcp"}));  // read by bootstrap_options()
   return config;

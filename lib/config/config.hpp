@@ -84,6 +84,7 @@ struct Config {
   LogLevel log = LogLevel::warn;
   std::string trace;      ///< file name, or empty
   std::string report;     ///< "stderr", "stdout", "json", a file name, or empty
+  std::string folder;     ///< the current folder at parse(), to which those two names are relative
   std::string interface;  ///< network device, or empty
 
   // These four fields follow from the caller's MPI, and not from the text.

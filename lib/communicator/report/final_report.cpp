@@ -57,7 +57,7 @@ int write_file(const std::filesystem::path& path, std::string_view text) {
 void write(const Report& report, const Team& team) {
   const std::string& place = team.config.report;
   if (!is_stream(place)) {
-    const std::filesystem::path path = unused_path(place);
+    const std::filesystem::path path = unused_path(std::filesystem::path(team.config.folder) / place);
     const bool is_json = in_lower_case(path.extension().string()) == ".json";
     const int error = write_file(path, is_json ? json_of(report) : text_of(report));
     if (error == 0) return;

@@ -18,6 +18,8 @@ Cost cost_of(const Reading& growth) {
           .codec_seconds = codec,
           .bytes_sent = std::accumulate(growth.bytes_sent.begin(), growth.bytes_sent.end(), 0.0),
           .dense_bytes = growth.dense_bytes,
+          .plain_dense_bytes = growth.plain_dense_bytes,
+          .plain_bytes_sent = growth.plain_bytes_sent,
           .unseen_waits = growth.unseen_waits};
 }
 
@@ -51,8 +53,9 @@ RankFigures own_figures(const Communicator& comm) {
   Observations& noted = *comm.team().observations;
   const History::Stretch recent = comm.history().recent();
   const auto& cargoes = recent.growth.bytes_sent;
+  const Reading now = comm.reading();
   RankFigures figures{.joined = noted.joined,
-                      .total = cost_of(comm.history().since_first(comm.reading())),
+                      .total = cost_of(comm.history().since_first(now)),
                       .recent = cost_of(recent.growth),
                       .usual_wait = usual_wait_in(recent),
                       .cargo = static_cast<std::uint64_t>(std::ranges::max_element(cargoes) - cargoes.begin()),
@@ -65,6 +68,8 @@ RankFigures own_figures(const Communicator& comm) {
   figures.total.steps = static_cast<double>(comm.tensors().most_calls());
   figures.total.bytes_sent = static_cast<double>(totals.traffic.sent);
   figures.total.dense_bytes = static_cast<double>(totals.dense_bytes);
+  figures.total.plain_dense_bytes = now.plain_dense_bytes;
+  figures.total.plain_bytes_sent = now.plain_bytes_sent;
   const Lock lock(noted.mutex);
   figures.outer = noted.outer;
   return figures;

@@ -17,6 +17,8 @@ struct Cost {
   double codec_seconds = 0;
   double bytes_sent = 0;
   double dense_bytes = 0;
+  double plain_dense_bytes = 0;  ///< See Reading, as for the next field.
+  double plain_bytes_sent = 0;
   double unseen_waits = 0;  ///< If there are any, the waiting is all the time in which calls were under way.
 };
 

@@ -31,11 +31,14 @@ struct Reading {
   double exchanges = 0;  ///< These calls have sent or received something.
   double codec = 0;
   double dense_bytes = 0;
+  double plain_dense_bytes = 0;  ///< This part of dense_bytes has gone to all ranks without a codec,
+  double plain_bytes_sent = 0;   ///< by so many bytes.
   std::array<double, kCargoes> bytes_sent{};
 
   friend Reading operator-(Reading later, const Reading& earlier) noexcept {
     for (const auto field : {&Reading::seconds, &Reading::blocked, &Reading::in_calls, &Reading::unseen_waits,
-                             &Reading::steps, &Reading::exchanges, &Reading::codec, &Reading::dense_bytes}) {
+                             &Reading::steps, &Reading::exchanges, &Reading::codec, &Reading::dense_bytes,
+                             &Reading::plain_dense_bytes, &Reading::plain_bytes_sent}) {
       later.*field -= earlier.*field;
     }
     for (std::size_t cargo = 0; cargo < kCargoes; ++cargo) later.bytes_sent[cargo] -= earlier.bytes_sent[cargo];

@@ -60,9 +60,10 @@ struct Report {
   std::optional<Outer> outer;
   std::vector<std::string> advice;
 
-  /// Against an uncompressed all-reduce in each call.
+  /// Against an uncompressed all-reduce in each call. An uncompressed call saves nothing, whichever way it takes.
   [[nodiscard]] double bytes_saved(const Cost& cost) const noexcept {
-    return std::max(0.0, cost.dense_bytes * 2 * (ranks - 1) / ranks - cost.bytes_sent);
+    const double by_ring = (cost.dense_bytes - cost.plain_dense_bytes) * 2 * (ranks - 1) / ranks;
+    return std::max(0.0, by_ring - (cost.bytes_sent - cost.plain_bytes_sent));
   }
 };
 

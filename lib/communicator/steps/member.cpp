@@ -1,6 +1,7 @@
 #include "lib/communicator/steps/member.hpp"
 
 #include <cassert>
+#include <filesystem>
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/speakers.hpp"
@@ -172,7 +173,9 @@ void Member::enter(const GroupStatus& now) {
   const std::unique_ptr<Bootstrap> members = node_->bootstrap(now.view.number, entry);
   const auto configuration = [&] {
     Config config = training_.config;
-    if (!config.trace.empty()) config.trace += sentence(".view", now.view.number);
+    if (!config.trace.empty()) {
+      config.trace = sentence((std::filesystem::path(config.folder) / config.trace).string(), ".view", now.view.number);
+    }
     return config;
   };
   training_.log.change_team(*training_.comm, build_team(*members, configuration, &training_.comm->team()));

@@ -100,6 +100,8 @@ Seeds::Seeds(const std::string& meet, std::uint64_t family, std::size_t number, 
       port_(kFirstDerivedPort + static_cast<int>(job_ % (kDerivedPorts / kPorts)) * kPorts),
       rendezvous_port_(rendezvous_port) {
   (meet.find('/') == std::string::npos ? list_ : file_) = meet;
+  std::error_code ignored;
+  if (!file_.empty()) file_ = std::filesystem::current_path(ignored) / file_;  // The program may change its folder.
   if (meet.empty()) {
     list_ = trimmed(sentence(variable_value("MASTER_ADDR"), " ", variable_value("SLURM_JOB_NODELIST")));
     words_ = list_.empty() ? "meet=, which is not set" : list_ + " (meet= is not set)";

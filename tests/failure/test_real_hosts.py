@@ -152,6 +152,37 @@ class NumaNodes(unittest.TestCase):
         ring = self.ring(on_two_numa_nodes)
         self.assertEqual(sum(rank % 2 != other % 2 for rank in range(6) for other in ring[rank] if other > rank), 2)
 
+    def test_calls_are_right_where_ranks_are_out_of_order_and_rank_0_is_not_first(self):
+        inputs = numpy.random.default_rng(0).normal(size=(6, 60, 400)).astype("f4")
+
+        def expect(values, right):
+            self.assertLess(numpy.linalg.norm(values - right), 0.05 * numpy.linalg.norm(right))
+
+        def body(hosts, config, rank):
+            on_hosts(hosts)(rank)
+            on_two_numa_nodes(rank + 1)
+            own, rows = inputs[rank], slice(10 * rank, 10 * rank + 10)
+            with gossamer.Comm(config) as comm:
+                self.assertEqual(comm.allgather(bytes([rank])), [bytes([each]) for each in range(6)])
+                expect(comm.broadcast(own.copy(), 2), inputs[2])
+                sums = comm.tensor("sums", own).allreduce(own.copy())
+                expect(sums, inputs.sum(axis=0))
+                sharded, shard, whole = comm.sharded_tensor("sharded", own, rows=10), own[rows].copy(), own.copy()
+                sharded.reduce_scatter(own.copy(), shard)
+                expect(shard, inputs.sum(axis=0)[rows])
+                sharded.allgather(inputs[0][rows].copy(), whole)
+                expect(whole, inputs[0])
+                model, tensor = own.copy(), comm.tensor("model", own)
+                for _ in range(30):
+                    tensor.mix(model)
+                expect(model, inputs.mean(axis=0))
+                return sums.tobytes()
+
+        for hosts in "aaaaaa", "aaabbb", "aaaabb":
+            for config in "", "codec=int8 mixing=choco", "codec=int8 mixing=mean node=on", "node=off topology=torus:2x3":
+                with self.subTest(hosts=hosts, config=config):
+                    self.assertEqual(len(set(run(6, functools.partial(body, hosts, config))[0])), 1)
+
     def test_unbound_ranks_keep_their_order_wherever_they_run(self):
         ring = self.ring(functools.partial(on_two_numa_nodes, is_bound=False))
         self.assertEqual(ring, [{(rank - 1) % 6, (rank + 1) % 6} for rank in range(6)])

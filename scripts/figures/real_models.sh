@@ -4,16 +4,16 @@
 # docs/measurements.md, in 40 minutes. Goes on where it was stopped; delete build/trainings to begin anew.
 #   --check  trains MiniLM and the operator anew, only by DDP, Outer and plain averaging, and writes no page
 # Exits with 1 if Outer is behind plain averaging, or more than three points behind DDP's accuracy.
-# Needs Debian's package fortunes, and downloads the two language models from huggingface.co.
-# Exits with 77 without these.
+# Installs Debian's package fortunes, and downloads the two language models from huggingface.co.
+# Exits with 77 if that site is out of reach.
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 case ${1:-} in ''|--check) ;; --help|-h) usage; exit ;; *) usage >&2; exit 2 ;; esac
-[ -e /usr/share/games/fortunes/songs-poems ] || { echo "Install Debian's package fortunes." >&2; exit 77; }
+"$root/scripts/install_deps.sh" fortunes
 python=$(with_torch torch==2.16.0 transformers==5.27.1 neuraloperator==2.0.0)/bin/python
 "$python" -c 'import huggingface_hub as hub; hub.hf_hub_download("distilbert/distilgpt2", "config.json")' ||
-  { echo "huggingface.co is out of reach." >&2; exit 77; }
+  cannot_run "huggingface.co is out of reach"
 build release gossamer
 export GOSSAMER_LIBRARY=$root/build/release/libgossamer.so PYTHONPATH=$root/bindings/python
 export MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=8000000000  # Each step would otherwise map its gradients anew.
